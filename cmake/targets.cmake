@@ -1,22 +1,36 @@
 if(QUEEN_PRECOMPILE_HEADERS)
-  # A target of its own, because GCC ignores a precompiled header that was built with a macro its user lacks.
-  file(CONFIGURE OUTPUT common_headers.cc CONTENT "")
-  add_library(common_headers OBJECT ${PROJECT_BINARY_DIR}/common_headers.cc)
-  target_link_libraries(common_headers PRIVATE fmt::fmt tl::expected Threads::Threads)
-  target_precompile_headers(common_headers PRIVATE
-    <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <deque> <functional> <map> <memory> <mutex>
-    <optional> <set> <shared_mutex> <span> <string> <thread> <unordered_map> <variant> <vector>
-    <fmt/format.h> <fmt/ranges.h> <tl/expected.hpp>)
+  # Targets of their own, because GCC ignores a precompiled header that was built with a macro its user lacks.
+  file(CONFIGURE OUTPUT empty.cc CONTENT "")
+  set(headers
+    <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <coroutine> <deque> <functional> <map> <memory>
+    <mutex> <optional> <ranges> <set> <shared_mutex> <span> <string> <thread> <unordered_map> <variant> <vector>
+    <boost/describe.hpp> <boost/mp11.hpp> <fmt/format.h> <fmt/ranges.h> <tl/expected.hpp>)
+  add_library(common_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
+  target_link_libraries(common_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads)
+  target_precompile_headers(common_headers PRIVATE ${headers})
+  if(BUILD_TESTING)
+    add_library(test_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
+    target_link_libraries(test_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads GTest::gmock)
+    target_precompile_headers(test_headers PRIVATE ${headers} <filesystem> <fstream> <future> <gmock/gmock.h> <gtest/gtest.h>)
+  endif()
 endif()
+
+# queen_reuse_headers(<common_headers|test_headers> <target>...)
+# Compiles the targets with that precompiled header, if the build has them.
+function(queen_reuse_headers headers)
+  if(QUEEN_PRECOMPILE_HEADERS)
+    foreach(target ${ARGN})
+      target_precompile_headers(${target} REUSE_FROM ${headers})
+    endforeach()
+  endif()
+endfunction()
 
 # queen_add_module(<name> <source>...)
 # Adds the static library queen_<name>. Its headers are included as "<name>/...".
 function(queen_add_module name)
   add_library(queen_${name} STATIC ${ARGN})
   target_include_directories(queen_${name} PUBLIC ${QUEEN_MODULES_DIR})
-  if(QUEEN_PRECOMPILE_HEADERS)
-    target_precompile_headers(queen_${name} REUSE_FROM common_headers)
-  endif()
+  queen_reuse_headers(common_headers queen_${name})
   if(QUEEN_FUZZ)
     target_compile_options(queen_${name} PRIVATE -fsanitize=fuzzer-no-link)
   endif()
@@ -39,6 +53,7 @@ function(queen_add_unit_tests name)
   add_executable(${name}_tests ${ARGN})
   target_link_libraries(${name}_tests PRIVATE queen_${name} test_support GTest::gmock_main rapidcheck)
   queen_compile_quickly(${name}_tests)
+  queen_reuse_headers(test_headers ${name}_tests)
   add_test(NAME ${name}_tests COMMAND ${name}_tests)
   set_tests_properties(${name}_tests PROPERTIES
     LABELS unit

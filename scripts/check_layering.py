@@ -5,13 +5,21 @@ import re
 import sys
 import tempfile
 
-LAYER = {
-    "app": 7, "cli": 7, "proxy": 6, "ops": 6, "dashboard": 6, "catalog": 6, "api": 5, "sink": 5, "broker": 4, "ephemeral": 4, "replica": 3, "auth": 3, "iceberg": 3, "machine": 3,
-    "store": 2, "qlog": 2, "lake": 2, "s3": 2, "http": 2, "peer": 2, "crypto": 2, "disk": 1, "config": 1, "json": 1, "base": 0,
-}
+LAYERS = [  # from the lowest
+    ("base",),
+    ("json",),
+    ("wire",),
+    ("disk", "config"),
+    ("store", "qlog", "lake", "s3", "http", "peer", "crypto"),
+    ("machine", "replica", "auth", "iceberg", "ephemeral"),
+    ("broker",),
+    ("api", "sink"),
+    ("proxy", "ops", "dashboard", "catalog"),
+    ("app", "cli"),
+]
+LAYER = {module: number for number, modules in enumerate(LAYERS) for module in modules}
 SAME_LAYER_INCLUDES = {("replica", "machine")}  # allowed (module, included module) pairs within one layer
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([a-z0-9_]+)/')
-LINES_MAX = 500
 
 
 def violations(source: pathlib.Path) -> list[str]:
@@ -21,12 +29,9 @@ def violations(source: pathlib.Path) -> list[str]:
             continue
         module = path.relative_to(source).parts[0]
         if module not in LAYER:
-            found.append(f"{path}: {module} is not a known module; add it to LAYER")
+            found.append(f"{path}: {module} is not a known module; add it to LAYERS")
             continue
-        lines = path.read_text(encoding="utf-8").splitlines()
-        if len(lines) > LINES_MAX:
-            found.append(f"{path}: {len(lines)} lines, more than {LINES_MAX}: split the file")
-        for number, line in enumerate(lines, 1):
+        for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
             match = INCLUDE.match(line)
             if not match:
                 continue
@@ -37,7 +42,7 @@ def violations(source: pathlib.Path) -> list[str]:
                 if "tests" not in path.relative_to(source).parts:
                     found.append(f"{path}:{number}: only tests may include tests/support")
             elif other not in LAYER:
-                found.append(f"{path}:{number}: {other} is not a known module; add it to LAYER")
+                found.append(f"{path}:{number}: {other} is not a known module; add it to LAYERS")
             elif LAYER[other] > LAYER[module]:
                 found.append(f"{path}:{number}: {module} (layer {LAYER[module]}) includes {other} (layer {LAYER[other]}): only lower layers may be included")
             elif LAYER[other] == LAYER[module] and (module, other) not in SAME_LAYER_INCLUDES:

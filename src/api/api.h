@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "auth/access.h"
 #include "base/async/executor.h"
 #include "base/clock.h"
 #include "base/ids.h"
@@ -17,6 +18,10 @@
 #include "http/server.h"
 #include "machine/model/commands.h"
 #include "peer/node_id.h"
+
+namespace queen::config {
+class Reader;
+}
 
 namespace queen::broker {
 class Backups;
@@ -32,11 +37,12 @@ class Engine;
 
 namespace queen::api {
 
-class LakeHandlers;
+struct Context;
+struct Route;
 
 struct ApiSettings {
-  std::int64_t default_timeout_ms = 30'000;  // DEFAULT_TIMEOUT; clamped to 1..60,000
-  std::int64_t stmt_timeout_ms = 30'000;     // QUEEN_STMT_TIMEOUT_MS; clamped to 1..60,000
+  std::int64_t default_timeout_ms = 30'000;  // clamped to 1..60,000
+  std::int64_t stmt_timeout_ms = 30'000;     // 1..60,000
   // DEFAULT_SUBSCRIPTION_MODE: `all` or `fresh`.
   machine::Subscription::Mode default_subscription = machine::Subscription::Mode::fresh;
   std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for reads; never null
@@ -51,7 +57,6 @@ struct ApiSettings {
   std::uint32_t timers_ops_max = 256;
   std::int64_t timers_payload_bytes_max = 1 << 20;  // decoded
   const crypto::PayloadCipher* cipher = nullptr;    // outlives the routes; null = no key
-  LakeHandlers* lake = nullptr;                     // outlives the routes; null = the lake routes get 404
   broker::Backups* backups = nullptr;               // outlives the routes; null = no backups
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
   // Payload budget of one fetch. Once it is spent, each remaining entry returns at most one record.
@@ -63,6 +68,9 @@ struct ApiSettings {
   std::uint16_t port = 0;     // reported by the analytics routes
   std::string version = "0";  // product version reported in /openapi.json
 };
+
+// `memory_bytes` is the memory limit of the process.
+ApiSettings read_settings(config::Reader& in, std::uint64_t memory_bytes);
 
 // The Raft groups of a node, each of which has a broker of its own.
 struct RaftGroups {
@@ -82,10 +90,17 @@ struct ApiHandle {
   std::function<void()> release_pops;
 };
 
-// Adds the API routes, /openapi.json, and a 404 `no_such_route` fallback. Deadlines run on `timers` and large
+// Returns the routes that this module declares, except /openapi.json.
+std::vector<Route> api_routes();
+
+// Serves `table`, /openapi.json, and a 404 `no_such_route` fallback. Deadlines run on `timers` and large
 // requests on `parsers`. All references must outlive the last response. Handlers block only for short disk
 // reads.
-ApiHandle add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
-                     Executor& timers, Pool& parsers, const ApiSettings& settings, const Logger& log);
+ApiHandle add_routes(auth::RouteTable& routes, std::vector<Route> table, const RaftGroups& groups,
+                     Clock& clock, Random& random, Executor& timers, Pool& parsers,
+                     const ApiSettings& settings, const Logger& log);
+// Serves only `table`, with the given context for each Raft group and without Route::on_start().
+void add_routes(http::Routes& routes, std::vector<Route> table,
+                const std::vector<std::shared_ptr<Context>>& contexts, Pool& parsers);
 
 }  // namespace queen::api

@@ -1,28 +1,46 @@
-// Maps error codes to an HTTP status and a Retry-After value.
+// JSON responses, and the usual forms of an error.
 #pragma once
-
-#include <span>
-#include <string_view>
 
 #include "broker/quota/tenant_limiter.h"
 #include "http/server.h"
+#include "wire/json.h"
 
 namespace queen::api {
 
-struct ErrorRow {
-  std::string_view code;
-  int status;
-  int retry_after_seconds;  // 0: the header is not sent
+struct ErrorBody {
+  std::string_view error;
+  wire::Omitted<ErrorCode> code{};
+  wire::Omitted<std::string_view> reason{}, detail{};
 };
+BOOST_DESCRIBE_STRUCT(ErrorBody, (), (error, code, reason, detail))
 
-// A code that is not in the table is a permanent error with status 400.
-ErrorRow error_row(std::string_view code);
+// `items` is the number of messages that were stored or delivered, which the proxy meters.
+http::Response text_response(int status, std::string json, std::size_t items = 0);
+template <class T>
+http::Response json_response(int status, const T& body, std::size_t items = 0) {
+  static_assert(!std::is_convertible_v<T, std::string_view>, "use text_response() for JSON text");
+  return text_response(status, wire::to_json(body), items);
+}
+// Adds the header Retry-After, unless `seconds` is 0.
+http::Response with_retry_after(http::Response response, std::int64_t seconds);
 
-// Returns `{"error":text,"code":code}` with the code's status and headers.
-http::Response error_response(std::string_view code, std::string_view text);
+// Returns `{"error":…,"code":…}` with the code's status and Retry-After.
+http::Response error_response(const RequestError& error);
+// Returns 404 `{"error":text}`.
+http::Response not_found(std::string_view text);
+http::Response no_such_route(std::string_view path);
+// Returns 400 in plain text.
+http::Response query_error_response(std::string_view error);
 
 int status_of(const broker::Denied& denied);
 // Returns `{"error":…,"detail":…}`, with Retry-After where it applies.
 http::Response denied_response(const broker::Denied& denied);
+
+RequestError bad_body(std::string what);
+RequestError bad_request(std::string what);
+// For a request whose http::Responder::reserve_body() has failed.
+RequestError body_budget_error();
+// For a request that has changed nothing and whose response the ResponseBudget does not admit.
+RequestError response_budget_error();
 
 }  // namespace queen::api

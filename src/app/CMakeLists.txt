@@ -1,17 +1,10 @@
 queen_add_module(app
   brokers.cc
-  cluster_settings.cc
-  descriptors.cc
-  embedded_proxy.cc
-  group_settings.cc
   heap_trimmer.cc
-  memory_limit.cc
   node.cc
-  process_use.cc
+  process.cc
   security.cc
-  security_settings.cc
-  settings.cc
-  signals.cc)
+  settings.cc)
 target_link_libraries(queen_app PUBLIC queen_api queen_catalog queen_crypto queen_config queen_dashboard queen_ops queen_peer queen_proxy queen_sink)
 target_compile_definitions(queen_app PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 
@@ -21,7 +14,6 @@ install(TARGETS queen)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(app
-    tests/cluster_settings_test.cc
     tests/group_settings_test.cc
     tests/heap_trimmer_test.cc
     tests/memory_limit_test.cc

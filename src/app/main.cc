@@ -1,46 +1,70 @@
 // Entry point of the broker.
 #include <fmt/format.h>
+#include <pthread.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <chrono>
+#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
-#include <map>
+#include <functional>
 #include <thread>
 
-#include "app/descriptors.h"
 #include "app/heap_trimmer.h"
-#include "app/memory_limit.h"
 #include "app/node.h"
-#include "app/signals.h"
-#include "app/version.h"
+#include "app/process.h"
 #include "base/core_scrub.h"
 #include "base/crash_points.h"
 #include "base/text.h"
+#include "config/report.h"
 #include "disk/mapped_reads.h"
-
-extern char** environ;
 
 namespace queen::app {
 namespace {
 
-std::vector<std::string> environment_names() {
-  std::vector<std::string> names;
-  for (char** at = environ; *at != nullptr; ++at) {
-    const std::string_view item = *at;
-    names.emplace_back(item.substr(0, item.find('=')));
-  }
-  return names;
+// Blocks both signals and ignores SIGPIPE. Call before starting any thread, so that all inherit the mask.
+sigset_t block_stop_signals() {
+  std::signal(SIGPIPE, SIG_IGN);
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGTERM);
+  sigaddset(&signals, SIGINT);
+  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  return signals;
 }
 
-std::string host_name() {
+// Waits for one of `signals` and returns its number.
+int wait_for_stop(const sigset_t& signals) {
+  int number = 0;
+  while (sigwait(&signals, &number) != 0) {
+  }
+  return number;
+}
+
+// Returns a function that any thread may call to end the calling thread's wait_for_stop(), even before it
+// starts.
+// The signal is directed at one thread, so it never counts as the second signal of exit_on_next_signal().
+std::function<void()> stop_trigger() {
+  // NOLINTNEXTLINE(bugprone-bad-signal-to-kill-thread): the signal is blocked, and the thread waits for it
+  return [waiter = pthread_self()] { pthread_kill(waiter, SIGTERM); };
+}
+
+// Makes the next stop signal exit the process immediately with status 1.
+void exit_on_next_signal(const sigset_t& signals) {
+  std::thread([signals] {
+    wait_for_stop(signals);
+    _exit(1);
+  }).detach();
+}
+
+Host this_host() {
   char name[256] = {};
-  return gethostname(name, sizeof name - 1) == 0 ? name : "";
+  return {gethostname(name, sizeof name - 1) == 0 ? name : "", std::thread::hardware_concurrency(),
+          memory_limit("", machine_memory_bytes())};
 }
 
 // Descriptors reserved for the store, pipes, S3 connections and log rotation.
@@ -64,37 +88,39 @@ int fatal(Logger log, const std::string& text, int status = kExitStartupError) {
   return status;
 }
 
-// Settings given on the command line, by the name of the environment variable that they override.
-using Overrides = std::map<std::string, std::string, std::less<>>;
+struct Options {
+  config::Variables flags;  // by the name of the setting that they override
+  std::optional<std::string> config_file;
+  bool check_only = false;
+};
 
-CLI::Option* add_override(CLI::App& app, Overrides& overrides, const char* option, const char* variable) {
-  const auto rows = config::engine_rows();
-  const auto row = std::ranges::find(rows, std::string_view(variable), &config::Row::name);
-  const auto set = [&overrides, variable](const std::string& value) { overrides[variable] = value; };
+std::string check_not_blank(const std::string& value) {
+  return trim(value).empty() ? "must not be empty" : "";
+}
+
+CLI::Option* add_override(CLI::App& app, Options& options, const char* option,
+                          const config::Setting& setting) {
+  const auto set = [&](const std::string& value) { options.flags[std::string(setting.name)] = value; };
   return app
-      .add_option_function<std::string>(option, set, fmt::format("{} Overrides {}.", row->help, variable))
-      ->default_str(row->default_value)
-      ->check([](const std::string& value) { return trim(value).empty() ? "must not be empty" : ""; });
+      .add_option_function<std::string>(option, set,
+                                        fmt::format("{} Overrides {}.", setting.help, setting.name))
+      ->default_str(setting.default_text)
+      ->check(check_not_blank);
 }
 
 // A CLI11 validator. CLI::Range would accept "0x50", which the setting does not.
 std::string check_port(const std::string& text) {
-  std::uint16_t port = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  const bool valid = error == std::errc{} && end == text.data() + text.size();
-  return valid ? "" : fmt::format("{} is not a number from 0 to 65535", text);
+  return config::parse_number(text, 0, 65535) ? "" : fmt::format("{} is not a number from 0 to 65535", text);
 }
 
 // The settings that --help lists: what a first deployment needs.
-std::vector<config::Row> common_rows() {
+bool is_common(const config::Setting& setting) {
   constexpr auto kCommon = std::to_array<std::string_view>(
       {"LOG_LEVEL", "QUEEN_RAFT_DISK_HIGH_PCT", "JWT_ENABLED", "JWT_SECRET", "QUEEN_TLS_CERT",
        "QUEEN_TLS_KEY", "QUEEN_ENCRYPTION_KEY", "QUEEN_S3_EMBEDDED", "QUEEN_S3_QUEUES", "QUEEN_S3_ENDPOINT",
        "QUEEN_S3_REGION", "QUEEN_S3_BUCKET", "QUEEN_S3_ACCESS_KEY", "QUEEN_S3_SECRET_KEY",
        "QUEEN_S3_PATH_STYLE", "QUEEN_S3_FORMAT"});
-  std::vector<config::Row> rows = all_rows();
-  std::erase_if(rows, [&](const config::Row& row) { return std::ranges::count(kCommon, row.name) == 0; });
-  return rows;
+  return std::ranges::count(kCommon, setting.name) > 0;
 }
 
 // The environment is part of a core dump, and of /proc/PID/environ.
@@ -105,14 +131,17 @@ void erase_keys_from_environment() {
   }
 }
 
-void log_settings(const NodeSettings& settings, Logger& boot) {
+void log_settings(config::Reader& in, const NodeSettings& settings, Logger& boot) {
   boot.info("queen", {{"version", kVersion}, {"pid", getpid()}});
-  for (const auto& warning : settings.warnings) {
+  for (const auto& warning : in.warnings()) {
     boot.warn("setting", {{"name", warning.name}, {"value", warning.value}, {"reason", warning.text}});
   }
-  for (const auto& [heading, line] : settings.summary)
-    boot.info("settings", {{"section", heading}, {"values", line}});
-  boot.info("config: security", {{"encryption_key", settings.masked_encryption_key},
+  for (const config::Section& section : config::sections_of(in, &config::Setting::used)) {
+    std::string line;
+    for (const auto& setting : section.settings) line += fmt::format(" {}={}", setting.name, setting.value);
+    boot.info("settings", {{"section", section.heading}, {"values", trim(line)}});
+  }
+  boot.info("config: security", {{"encryption_key", in["QUEEN_ENCRYPTION_KEY"].value},
                                  {"jwt", settings.security.jwt.has_value()},
                                  {"tls", settings.http.tls.has_value()},
                                  {"tenancy_header", settings.api.tenancy_header}});
@@ -138,8 +167,7 @@ void set_up_descriptors(NodeSettings& settings, Logger& boot) {
   settings.descriptors_max = limit.now;
 }
 
-void set_up_memory(NodeSettings& settings, const config::Lookup& lookup, Logger& boot) {
-  fit_to_memory(settings, lookup, memory_limit("", machine_memory_bytes()));
+void set_up_memory(NodeSettings& settings, Logger& boot) {
   fit_heap_to_limit(settings.broker.memory.limit_bytes);
   settings.broker.memory.used_bytes = resident_anonymous_bytes;
   boot.info("memory", {{"limit_bytes", settings.broker.memory.limit_bytes},
@@ -150,32 +178,44 @@ void set_up_memory(NodeSettings& settings, const config::Lookup& lookup, Logger&
                        {"ephemeral_bytes", settings.api.ephemeral.node_bytes_max}});
 }
 
-int run(const Overrides& overrides) {
-  const auto lookup = [&overrides](std::string_view name) -> std::optional<std::string> {
-    if (const auto given = overrides.find(name); given != overrides.end()) return given->second;
-    // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread changes the environment
-    const char* value = std::getenv(std::string(name).c_str());
-    return value == nullptr ? std::nullopt : std::optional<std::string>(value);
-  };
-  const sigset_t signals = block_stop_signals();
-  SystemClock clock;
-  SystemRandom random;
-  auto settings = read_settings(lookup, environment_names(), std::thread::hardware_concurrency(), host_name(),
-                                random.next());
-  if (!settings) return fatal(Logger(*make_stdout_log("info", false), "boot"), settings.error().what);
-  erase_keys_from_environment();
+int refuse_settings(const Options& options, const std::string& text, int status = kExitStartupError) {
+  if (!options.check_only) return fatal(Logger(*make_stdout_log("info", false), "boot"), text, status);
+  fmt::print(stderr, "error: {}\n", text);
+  return status;
+}
 
-  const auto log_sink = make_stdout_log(settings->log_level, settings->log_json);
-  Logger boot(*log_sink, "boot");
-  log_settings(*settings, boot);
+void print_settings(const config::Reader& in) {
+  for (const auto& warning : in.warnings())
+    fmt::print(stderr, "warning: {}: {}\n", warning.name, warning.text);
+  fmt::print("{}", config::as_effective_values(config::sections_of(in, &config::Setting::used)));
+}
+
+int run(const Options& options) {
+  const sigset_t signals = block_stop_signals();
+  auto file = options.config_file ? config::read_config_file(*options.config_file) : config::Variables();
+  if (!file) return refuse_settings(options, file.error().what);
+  auto in = std::make_unique<config::Reader>(
+      config::Sources{options.flags, config::process_environment(), *std::move(file)});
+  auto settings = read_settings(*in, this_host());
+  if (!settings) return refuse_settings(options, settings.error().what);
+  erase_keys_from_environment();
   CrashPoints crash_points(kill_this_process);
   if (!settings->test_faults.empty()) {
     if (auto armed = crash_points.arm(settings->test_faults); !armed)
-      return fatal(boot, "QUEEN_TEST_FAULTS: " + armed.error().what, kExitUnknownCrashPoint);
+      return refuse_settings(options, "QUEEN_TEST_FAULTS: " + armed.error().what, kExitUnknownCrashPoint);
     settings->broker.crash_points = &crash_points;
   }
+  if (options.check_only) {
+    print_settings(*in);
+    return 0;
+  }
+
+  const auto log_sink = make_stdout_log(settings->log_level, settings->log_json);
+  Logger boot(*log_sink, "boot");
+  log_settings(*in, *settings, boot);
+  in.reset();  // overwrites its copies of the secrets
   set_up_descriptors(*settings, boot);
-  set_up_memory(*settings, lookup, boot);
+  set_up_memory(*settings, boot);
   settings->broker.logs.maps_limit = map_limit();
   settings->broker.logs.pause = [](std::int64_t us) {
     std::this_thread::sleep_for(std::chrono::microseconds(us));
@@ -183,6 +223,8 @@ int run(const Overrides& overrides) {
   disk::install_bus_error_handler();
   scrub_secrets_on_fatal_signals();
 
+  SystemClock clock;
+  SystemRandom random;
   Node node(std::move(*settings), clock, random, *log_sink);
   if (auto started = node.start(stop_trigger()); !started)
     return fatal(boot, started.error().what,
@@ -201,10 +243,18 @@ int run(const Overrides& overrides) {
 int main(int argc, char** argv) {
   using namespace queen;
   CLI::App cli{"queen: a durable message broker over HTTP, with an exactly-once S3 sink", "queen"};
-  app::Overrides overrides;
-  app::add_override(cli, overrides, "--data-dir", "QUEEN_RAFT_DIR")->type_name("DIR");
-  app::add_override(cli, overrides, "--port", "PORT")->type_name("PORT")->check(app::check_port);
-  app::add_override(cli, overrides, "--bind", "QUEEN_BIND_ADDR")->type_name("ADDRESS");
+  config::Reader defaults;
+  ignore(app::read_settings(defaults, {}), "only the declarations are needed");
+  app::Options options;
+  cli.add_option("--config", options.config_file,
+                 "YAML file with settings. Options and the environment override it.")
+      ->type_name("FILE")
+      ->check(app::check_not_blank);
+  cli.add_flag("--check-config", options.check_only,
+               "Check the settings, print their effective values without secrets, and exit.");
+  app::add_override(cli, options, "--data-dir", defaults["QUEEN_RAFT_DIR"])->type_name("DIR");
+  app::add_override(cli, options, "--port", defaults["PORT"])->type_name("PORT")->check(app::check_port);
+  app::add_override(cli, options, "--bind", defaults["QUEEN_BIND_ADDR"])->type_name("ADDRESS");
   // CLI11 would reflow the settings if they were its footer, so they are printed here.
   cli.set_help_flag();
   const auto* help = cli.add_flag("-h,--help", "Show the options and the most used settings.");
@@ -213,14 +263,15 @@ int main(int argc, char** argv) {
   cli.set_version_flag("--version", fmt::format("queen {}", app::kVersion), "Print the version.");
   CLI11_PARSE(cli, argc, argv);
   if (*help || *help_all) {
-    fmt::print("{}\n{}", cli.help(), config::as_help(*help_all ? app::all_rows() : app::common_rows()));
+    fmt::print("{}\n{}", cli.help(),
+               config::as_help(config::sections_of(defaults, *help_all ? nullptr : app::is_common)));
     return 0;
   }
   if (*markdown) {
-    fmt::print("{}", config::as_markdown(app::all_rows()));
+    fmt::print("{}", config::as_markdown(config::sections_of(defaults)));
     return 0;
   }
-  const int status = app::run(overrides);
+  const int status = app::run(options);
   std::fflush(stdout);
   return status;
 }

@@ -6,14 +6,13 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "app/version.h"
-#include "base/async/background.h"
+#include "app/node.h"
+#include "base/async/pool.h"
 #include "broker/encryption_keys.h"
 #include "broker/settings.h"
 #include "catalog/catalog.h"
 #include "dashboard/dashboard.h"
 #include "ops/ops.h"
-#include "ops/state_metrics.h"
 #include "s3/object_store.h"
 #include "s3/request_limiter.h"
 #include "sink/broker_adapter.h"
@@ -51,7 +50,7 @@ constexpr std::int64_t kSinkRegistrationWaitUs = 5'000'000;
 void warn_of_missing_key(const api::RaftGroups& groups, const crypto::PayloadCipher* cipher, Logger& log) {
   for (broker::Broker* one : groups.brokers) {
     if (const auto error = broker::EncryptionKeys(cipher, one->queries().state()).missing())
-      return log.warn(broker::kKeyMissing, {{"reason", error->error}});
+      return log.warn("encryption_key_missing", {{"reason", error->error}});
   }
 }
 
@@ -65,13 +64,12 @@ Node::Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log)
       boot_(log, "boot"),
       shutdown_(log, "shutdown"),
       descriptors_(clock, settings_.descriptors_max),
-      disk_(disk::make_posix_disk(settings_.sync_delay_us)) {
-  if (settings_.proxy) proxy_.emplace(settings_, clock_, log_sink_);
-}
+      disk_(disk::make_posix_disk(settings_.sync_delay_us)) {}
 
 Node::~Node() {
   security_.stop();
   if (proxy_) proxy_->stop();
+  if (proxy_server_) proxy_server_->stop();
   if (server_) server_->stop();
 }
 
@@ -79,7 +77,7 @@ Status Node::start(std::function<void()> request_stop) {
   if (auto status = listen(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
   if (auto status = open_brokers(std::move(request_stop)); !status) return status;
-  if (auto status = proxy_ ? proxy_->start(brokers_, *disk_, random_) : Status(); !status) return status;
+  if (auto status = start_proxy(); !status) return status;
   start_sink();
   start_backups();
   serve();
@@ -89,12 +87,22 @@ Status Node::start(std::function<void()> request_stop) {
 // Opens the port before recovery, so that clients get 503 "starting" during log replay.
 Status Node::listen() {
   const auto starting = ops::starting_routes([this] { return progress_.load(); });
-  auto server =
-      http::Server::listen(broker_listener_settings(settings_), clock_, Logger(log_sink_, "http"), starting);
+  const auto proxy_port = settings_.proxy ? settings_.proxy->port : std::nullopt;
+  http::ServerSettings listener = settings_.http;
+  // The shares are fixed, so that tenants cannot use up the connections of the operator's port.
+  if (proxy_port) listener.connections_max /= 4;
+  auto server = http::Server::listen(listener, clock_, Logger(log_sink_, "http"), starting);
   if (!server) return std::move(server).error();
   server_ = std::move(*server);
   if (serves_broker_routes()) security_.warn_if_open(settings_.http);
-  return proxy_ ? proxy_->listen(starting) : Status();
+  if (!proxy_port) return {};
+
+  listener.port = *proxy_port;
+  listener.connections_max = settings_.http.connections_max - listener.connections_max;
+  server = http::Server::listen(listener, clock_, Logger(log_sink_, "http"), starting);
+  if (!server) return Error{server.error().code, "QUEEN_PROXY_PORT: " + server.error().what};
+  proxy_server_ = std::move(*server);
+  return {};
 }
 
 Status Node::open_brokers(std::function<void()> request_stop) {
@@ -107,6 +115,19 @@ Status Node::open_brokers(std::function<void()> request_stop) {
   }
   settings_.broker.metrics.process = &process_;
   return brokers_.open(*disk_, clock_, random_, [this](double share) { progress_ = share; });
+}
+
+Status Node::start_proxy() {
+  if (!settings_.proxy) return {};
+  const auto broker_of = [this](std::string_view tenant) -> broker::Broker& {
+    return brokers_.of_tenant(tenant);
+  };
+  const proxy::SinkSupport sinks{settings_.sink.has_value(), settings_.cipher.get()};
+  auto proxy = proxy::Proxy::start(*settings_.proxy,
+                                   {clock_, random_, *disk_, Logger(log_sink_, "proxy"), broker_of, sinks});
+  if (!proxy) return std::move(proxy).error();
+  proxy_ = std::move(*proxy);
+  return {};
 }
 
 void Node::start_sink() {
@@ -140,7 +161,14 @@ void Node::start_sink() {
   };
   const auto registered = std::make_shared<Event>();  // the sink may call back after the wait has ended
   parts.on_registered = [registered] { registered->set(); };
-  if (proxy_) proxy_->connect_sink(parts, *sink_executor_);
+  if (proxy_) {
+    sink_rows_port_ = parts.broker(std::string(broker::kProxyTenant));
+    sink_rows_ =
+        sink::make_kv_control_plane(*sink_rows_port_, *sink_executor_,
+                                    [this](const std::string& id) { return proxy_->cluster_status(id); });
+    parts.control_plane = sink_rows_.get();
+    parts.cipher = settings_.cipher.get();
+  }
   sink_ = sink::make_sink(*settings_.sink, std::move(parts), *sink_executor_, random_, log,
                           std::string(kVersion));
   sink_->start();
@@ -176,15 +204,15 @@ void Node::serve() {
   heap_executor_->post([this] { watch_heap(); });
   api_timers_ = std::make_unique<ThreadExecutor>("queen-calls", clock_);
   parsers_ = std::make_unique<ThreadPool>("queen-parse", settings_.http.threads);
-  auto routes = std::make_shared<http::Routes>();
+  auto routes = std::make_shared<auth::RouteTable>();
   api::ApiSettings api = settings_.api;
   api.version = kVersion;
   api.port = server_->port();
   const api::RaftGroups groups{
       brokers_.all(), [this](std::string_view tenant) { return settings_.groups.tenants.group_of(tenant); }};
-  lake_handlers_ = catalog::make_handlers(groups, sink_.get());
-  api.lake = lake_handlers_.get();
-  api_ = api::add_routes(*routes, groups, clock_, random_, *api_timers_, *parsers_, api,
+  std::vector<api::Route> table = api::api_routes();
+  std::ranges::move(catalog::routes(groups, sink_.get()), std::back_inserter(table));
+  api_ = api::add_routes(*routes, std::move(table), groups, clock_, random_, *api_timers_, *parsers_, api,
                          Logger(log_sink_, "api"));
   ops::Extensions extensions;
   extensions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
@@ -203,7 +231,12 @@ void Node::serve() {
   if (serves_broker_routes())
     security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name);
   broker_routes_ = std::move(routes);
-  if (proxy_) proxy_->serve(*server_, broker_routes_);
+  if (proxy_) {
+    http::Server& listener = proxy_server_ ? *proxy_server_ : *server_;
+    listener.set_routes(proxy_->make_routes(broker_routes_, settings_.security.browser));
+    Logger(log_sink_, "proxy")
+        .info("listening", {{"port", listener.port()}, {"enforce", settings_.proxy->gateway.enforce}});
+  }
   if (serves_broker_routes()) server_->set_routes(broker_routes_);
   warn_of_missing_key(groups, settings_.cipher.get(), boot_);
   boot_.info("ready", {{"address", settings_.http.bind_address},
@@ -232,6 +265,7 @@ void Node::stop() {
     sink_readers_->stop();
   }
   if (proxy_) proxy_->stop();
+  if (proxy_server_) proxy_server_->stop();
   server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();
   backups_->stop();
@@ -261,11 +295,11 @@ void Node::drain_http(std::int64_t grace_us) {
   const auto proxy_drained = std::make_shared<Event>();
   const std::int64_t deadline_us = clock_.mono_us() + grace_us + 1'000'000;
   server_->drain(grace_us, [drained] { drained->set(); });
-  if (proxy_) proxy_->drain(grace_us, [proxy_drained] { proxy_drained->set(); });
+  if (proxy_server_) proxy_server_->drain(grace_us, [proxy_drained] { proxy_drained->set(); });
   brokers_.drain();
   api_.release_pops();
   drained->wait_for_us(deadline_us - clock_.mono_us());
-  if (proxy_) proxy_drained->wait_for_us(deadline_us - clock_.mono_us());
+  if (proxy_server_) proxy_drained->wait_for_us(deadline_us - clock_.mono_us());
 }
 
 }  // namespace queen::app

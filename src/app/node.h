@@ -4,12 +4,11 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <string_view>
 
 #include "app/brokers.h"
-#include "app/descriptors.h"
-#include "app/embedded_proxy.h"
 #include "app/heap_trimmer.h"
-#include "app/process_use.h"
+#include "app/process.h"
 #include "app/security.h"
 #include "app/settings.h"
 #include "base/async/executor.h"
@@ -17,6 +16,7 @@
 #include "base/log.h"
 #include "broker/backup/backups.h"
 #include "disk/disk.h"
+#include "proxy/proxy.h"
 #include "sink/sink.h"
 
 namespace queen::app {
@@ -36,10 +36,11 @@ class Node {
  private:
   Status listen();
   Status open_brokers(std::function<void()> request_stop);
+  Status start_proxy();
   void start_sink();
   void start_backups();
   void serve();
-  bool serves_broker_routes() const { return !proxy_ || !proxy_->replaces_broker(); }
+  bool serves_broker_routes() const { return !settings_.proxy || settings_.proxy->port; }
   void resign();
   void hand_over_ephemeral(std::int64_t grace_us);
   void drain_http(std::int64_t grace_us);
@@ -56,19 +57,24 @@ class Node {
   SystemProcessProbe process_;
   HeapTrimmer heap_{resident_anonymous_bytes, trim_heap};
   std::unique_ptr<disk::Disk> disk_;
-  std::optional<EmbeddedProxy> proxy_;  // destroyed after everything that may hold a tenant's request
+  std::unique_ptr<proxy::Proxy> proxy_;  // destroyed after everything that may hold a tenant's request
+  std::unique_ptr<sink::BrokerPort> sink_rows_port_;
+  std::unique_ptr<sink::ControlPlanePort> sink_rows_;  // the sinks of the proxy's tenants
+  std::unique_ptr<http::Server> proxy_server_;         // null unless the proxy has a port of its own
   std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
   std::unique_ptr<broker::Backups> backups_;  // destroyed after the brokers, whose threads call it
   Brokers brokers_{settings_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
-  std::shared_ptr<api::LakeHandlers> lake_handlers_;
   std::unique_ptr<ThreadPool> parsers_;  // handle large requests
   Security security_{settings_.security, clock_, log_sink_};
-  std::shared_ptr<const http::Routes> broker_routes_;
+  std::shared_ptr<const auth::RouteTable> broker_routes_;
   std::unique_ptr<http::Server> server_;
   api::ApiHandle api_;
 };
+
+// The product version, set by the build.
+inline constexpr std::string_view kVersion = QUEEN_VERSION;
 
 }  // namespace queen::app

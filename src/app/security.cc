@@ -1,10 +1,7 @@
 #include "app/security.h"
 
-#include "api/route_levels.h"
 #include "auth/broker_guard.h"
 #include "config/address.h"
-#include "dashboard/dashboard.h"
-#include "ops/ops.h"
 
 namespace queen::app {
 
@@ -19,12 +16,11 @@ void Security::warn_if_open(const http::ServerSettings& listener) const {
               "or set QUEEN_BIND_ADDR=127.0.0.1"}});
 }
 
-void Security::protect(http::Routes& routes, auth::TenantHeader tenant_header, std::string_view server_id) {
+void Security::protect(auth::RouteTable& routes, auth::TenantHeader tenant_header,
+                       std::string_view server_id) {
   const auto authentication = settings_.jwt ? auth::Authentication::on : auth::Authentication::off;
-  auth::BrokerGuardParts parts;
-  for (const auto& levels : {api::route_levels(), ops::route_levels(), dashboard::route_levels(),
-                             auth::add_identity_routes(routes, authentication, tenant_header, server_id)})
-    parts.routes.insert(parts.routes.end(), levels.begin(), levels.end());
+  auth::add_identity_routes(routes, authentication, tenant_header, server_id);
+  auth::BrokerGuardParts parts{routes.access, {}};
   if (settings_.jwt) {
     start_verifier(*settings_.jwt);
     parts.skip_paths = settings_.jwt->skip_paths;
@@ -36,7 +32,7 @@ void Security::protect(http::Routes& routes, auth::TenantHeader tenant_header, s
                                              auth::make_broker_guard(std::move(parts), audit_log)));
 }
 
-void Security::start_verifier(const JwtSettings& jwt) {
+void Security::start_verifier(const auth::JwtSettings& jwt) {
   if (jwt.jwks) {
     jwks_ = std::make_unique<auth::Jwks>(
         std::make_unique<ThreadExecutor>("queen-jwks", clock_),

@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "app/security_settings.h"
 #include "auth/identity_routes.h"
+#include "auth/settings.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "http/server.h"
@@ -17,22 +17,22 @@ namespace queen::app {
 // Must outlive the server. All references must outlive this.
 class Security {
  public:
-  Security(const SecuritySettings& settings, Clock& clock, LogSink& log)
+  Security(const auth::Settings& settings, Clock& clock, LogSink& log)
       : settings_(settings), clock_(clock), log_sink_(log) {}
 
   // Logs a warning if other machines can reach the listener and it requires no token.
   void warn_if_open(const http::ServerSettings& listener) const;
   // Adds the identity routes, sets the guard and starts to fetch the JWKS. Call at most once.
-  void protect(http::Routes& routes, auth::TenantHeader tenant_header, std::string_view server_id);
+  void protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id);
   // Returns a warning for /health while the JWKS has no key. Thread-safe after protect().
   std::optional<std::string> jwks_warning() const;
   // Cancels the fetch of the JWKS and releases the requests that wait for it. Call before the server stops.
   void stop();
 
  private:
-  void start_verifier(const JwtSettings& jwt);
+  void start_verifier(const auth::JwtSettings& jwt);
 
-  const SecuritySettings& settings_;
+  const auth::Settings& settings_;
   Clock& clock_;
   LogSink& log_sink_;
   std::unique_ptr<auth::Jwks> jwks_;

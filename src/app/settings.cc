@@ -1,128 +1,253 @@
 #include "app/settings.h"
 
-#include <fmt/format.h>
-
-#include <algorithm>
 #include <filesystem>
+#include <set>
 
-#include "app/cluster_settings.h"
-#include "base/core_scrub.h"
 #include "base/text.h"
-#include "base/time_units.h"
-#include "config/secret_files.h"
-#include "sink/config/settings_table.h"
+#include "config/address.h"
+#include "qlog/format/record.h"
 
 namespace queen::app {
 namespace {
 
-using config::Values;
+using config::kMsAsUs, config::Reader, config::Setting;
 
-constexpr const char* kEncryptionKey = "QUEEN_ENCRYPTION_KEY";
-constexpr const char* kOldEncryptionKeys = "QUEEN_ENCRYPTION_OLD_KEYS";
-constexpr std::uint64_t kReserveBytes = 64ULL << 20;  // disk space reserved for when the volume fills up
+constexpr std::size_t kDigestChars = 16;
 
-Error fatal(std::string text) {
-  return Error{Errc::invalid, std::move(text)};
-}
-
-// Rejects values and combinations that have no safe fallback.
-Status validate_values(const Values& values) {
-  if (values.flag("QUEEN_TENANCY_HEADER") && !values.flag("QUEEN_KV_TRUSTED_PROXY")) {
-    return fatal(
-        "QUEEN_TENANCY_HEADER is on without QUEEN_KV_TRUSTED_PROXY: any client could impersonate any "
-        "tenant");
+void read_tenant_groups(Reader& in, broker::TenantGroups& out) {
+  in.section("Node and data directory");
+  std::size_t count = out.count();
+  in.integer(count, "QUEEN_RAFT_GROUPS", {1, broker::TenantGroups::kGroupsMax},
+             "Number of independent Raft groups over which the tenants are spread. Group N uses the peer "
+             "port plus N. Must be the same on every node, and cannot be changed later.");
+  out = broker::TenantGroups(count);
+  const Setting& pins =
+      in.text("QUEEN_TENANT_GROUPS",
+              "Assigns tenants to Raft groups, as tenant=group,... Other tenants are assigned by a hash. "
+              "Must be the same on every node. A tenant that has data cannot move.");
+  std::set<Uuid> seen;
+  for (const std::string& item : config::list_items(pins.value)) {
+    const std::size_t equals = item.find('=');
+    const auto tenant = Uuid::parse(trim(item.substr(0, equals)));
+    const auto group = config::parse_number(trim(item.substr(equals + 1)), 0, count - 1);
+    if (!tenant || !group)
+      return in.reject(pins, "has the item '{}': use tenant=group, with a UUID and a group from 0 to {}",
+                       item, count - 1);
+    if (!seen.insert(*tenant).second) in.reject(pins, "lists tenant {} twice", tenant->str());
+    out.pin(tenant->str(), *group);
   }
-  const std::string bind = trim(values.text("QUEEN_BIND_ADDR"));
-  const bool one_colon = std::count(bind.begin(), bind.end(), ':') == 1;
-  if (bind.empty() || one_colon || bind.find(']') != std::string::npos) {
-    return fatal(fmt::format(
-        "QUEEN_BIND_ADDR={} must be an address or a host name without a port (the port is PORT)", bind));
+}
+
+bool add_skip(std::string_view item, GroupSettings& out) {
+  std::optional<std::uint64_t> group = 0;
+  if (const std::size_t slash = item.find('/'); item.starts_with('g') && slash != std::string_view::npos) {
+    group = config::parse_number(item.substr(1, slash - 1), 0, out.tenants.count() - 1);
+    item.remove_prefix(slash + 1);
   }
-  if (trim(values.text("QUEEN_RAFT_DIR")).empty())
-    return fatal("QUEEN_RAFT_DIR= is empty: it must name the data directory");
-  return {};
+  const std::size_t colon = item.find(':');
+  const bool has_digest = colon != std::string_view::npos;
+  const EntryIndex index{config::parse_number(item.substr(0, colon), 1, INT64_MAX - 1).value_or(0)};
+  const std::string digest(has_digest ? item.substr(colon + 1) : "");
+  const bool is_digest =
+      digest.size() == kDigestChars && digest.find_first_not_of("0123456789abcdef") == std::string::npos;
+  if (!group || index.value == 0 || (has_digest && !is_digest)) return false;
+  out.apply_skip[*group].push_back({index, digest});
+  return true;
 }
 
-// Rejects PEM text, also in base64, before it can be logged as the value of a setting or as a path.
-Status reject_pem_text(std::string_view name, const config::Lookup& environment) {
-  const std::string value = environment(name).value_or("");
-  if (value.find("-----BEGIN") == std::string::npos && value.find("LS0tLS1CRUdJT") == std::string::npos)
-    return {};
-  return fatal(
-      fmt::format("{} must not contain PEM text; give the path of a PEM file where one is expected", name));
+void read_apply_skip(Reader& in, GroupSettings& out) {
+  const Setting& skips =
+      in.text("QUEEN_RAFT_APPLY_SKIP",
+              "Entries that no node can apply, as [gN/]index[:digest],... At startup each is discarded, with "
+              "the later commands of its term. Set the same value on every node.");
+  out.apply_skip.resize(out.tenants.count());
+  for (const std::string& item : config::list_items(skips.value))
+    if (!add_skip(lower_ascii(item), out))
+      in.reject(skips,
+                "has the item '{}': use [gN/]index[:digest], with a group from 0 to {}, an index from 1 and "
+                "a digest of {} hexadecimal digits",
+                item, out.tenants.count() - 1, kDigestChars);
 }
 
-// Rejects a setting that is given like a secret but is none. Ignoring QUEEN_TLS_KEY_FILE would turn TLS off.
-Status check_plain_settings(const config::Lookup& environment) {
-  for (const config::Row& row : all_rows()) {
-    if (row.secret) continue;
-    if (auto checked = reject_pem_text(row.name, environment); !checked) return checked;
-    const std::string variable = config::file_variable(row);
-    const bool ours = variable.starts_with("QUEEN_") || variable.starts_with("JWT_");
-    if (ours && !trim(environment(variable).value_or("")).empty())
-      return fatal(fmt::format("{} is not a setting; set {} instead", variable, row.name));
+// The largest message is an entry, a forwarded command or an ephemeral partition. An entry has one record of
+// effects, and the payloads of a batch that its last command may overfill. A command's payloads came in one
+// request, and encryption encodes them in base64.
+std::uint64_t peer_message_bytes_max(const NodeSettings& node) {
+  const std::uint64_t command = std::max(node.broker.entry_bytes_max, 2 * node.http.body_bytes_max);
+  // A partition may come from a node with more memory, whose default budget is not lowered.
+  const std::int64_t budget =
+      std::max(node.api.ephemeral.node_bytes_max, ephemeral::Settings().node_bytes_max);
+  const auto partition = static_cast<std::uint64_t>(std::min(node.api.ephemeral.queue_bytes_max, budget));
+  return qlog::kRecordBytesMax + node.broker.batch_bytes_max + std::max(command, partition);
+}
+
+std::optional<peer::TlsFiles> read_peer_tls(Reader& in) {
+  peer::TlsFiles tls;
+  const Setting& certificate = in.text(
+      tls.certificate, "QUEEN_RAFT_TLS_CERT",
+      "PEM file with this node's certificate, for mutual TLS on the peer port. Requires the next two.");
+  const Setting& key =
+      in.text(tls.key, "QUEEN_RAFT_TLS_KEY", "PEM file with the private key of that certificate.");
+  const Setting& ca =
+      in.text(tls.ca, "QUEEN_RAFT_TLS_CA", "PEM file with the CA that signed the certificates of all nodes.");
+  if (!certificate.is_set() && !key.is_set() && !ca.is_set()) return std::nullopt;
+  for (const Setting* file : {&certificate, &key, &ca})
+    if (!file->is_set())
+      in.fail("{} is not set: mutual TLS requires {}, {} and {}", file->name, certificate.name, key.name,
+              ca.name);
+  return tls;
+}
+
+// Each node takes one port for each group, from the listed one on.
+void check_port_ranges(Reader& in, const NodeSettings& node) {
+  const Setting& groups = in["QUEEN_RAFT_GROUPS"];
+  const std::size_t count = node.groups.tenants.count();
+  const auto port_of = [&](const std::string& first, std::size_t group) {
+    const auto address = config::add_to_port(first, group);
+    if (!address) in.reject(groups, "needs {} consecutive ports from {}", count, first);
+    return address.value_or("");
+  };
+  port_of(node.transport->listen, count - 1);
+  std::set<std::string> taken;
+  for (const replica::Peer& peer : node.broker.raft->peers)
+    for (std::size_t group = 0; group < count; ++group)
+      if (const auto [address, is_new] = taken.insert(port_of(peer.raft_address, group)); !is_new)
+        in.reject(groups, "gives {} to two nodes: keep the ports in QUEEN_RAFT_PEERS {} apart", *address,
+                  count);
+}
+
+void read_transport(Reader& in, NodeSettings& out) {
+  peer::TcpSettings& tcp = out.transport.emplace();
+  tcp.self = out.broker.raft->self;
+  tcp.message_bytes_max = peer_message_bytes_max(out);
+  for (const auto& [id, raft_address, http_address] : out.broker.raft->peers)
+    if (id == tcp.self)
+      tcp.listen =
+          (raft_address.starts_with('[') ? "[::]" : "0.0.0.0") + raft_address.substr(raft_address.rfind(':'));
+  const Setting& listen = in.text("QUEEN_RAFT_LISTEN",
+                                  "host:port that the peer port binds. Defaults to all interfaces and this "
+                                  "node's port in QUEEN_RAFT_PEERS.",
+                                  tcp.listen);
+  tcp.listen = listen.value;
+  tcp.token =
+      trim(in.secret("QUEEN_RAFT_TOKEN",
+                     "Secret with which nodes authenticate each other. Must be the same on every node."));
+  tcp.tls = read_peer_tls(in);
+  const auto address = config::parse_address(tcp.listen);
+  if (!address) return in.reject(listen, "must be host:port");
+  if (tcp.token.empty() && !tcp.tls && !address->is_loopback())
+    in.warn(in["QUEEN_RAFT_TOKEN"],
+            fmt::format("not set: anyone who can reach {} can read and change all data", tcp.listen));
+  check_port_ranges(in, out);
+}
+
+// Call it after the modules have declared their settings of the section Cluster.
+void read_cluster(Reader& in, NodeSettings& out) {
+  in.section("Node and data directory");
+  bool replicated = false;
+  in.choice(replicated, "QUEEN_RAFT_REPLICATOR",
+            {"a replicator", {{"local", false}, {"raft", true}, {"openraft", true}}},
+            "local: a single node. raft (or openraft): a member of a cluster. Fixed when the data directory "
+            "is created.");
+  const std::uint64_t group_bytes = out.broker.memory.limit_bytes / out.groups.tenants.count();
+  out.broker.raft = replica::read_raft_settings(in, out.api.node_name, group_bytes);
+  out.api.node_id = out.broker.raft->self;
+  in.section("Cluster");
+  const bool has_peers = !out.broker.raft->peers.empty();
+  for (const Setting& ignored : in.only_if(has_peers, [&] { read_transport(in, out); }))
+    in.warn(ignored, "has no effect: without QUEEN_RAFT_PEERS there is no peer port");
+  if (!has_peers) out.transport.reset();
+  read_apply_skip(in, out.groups);
+  if (replicated) return;
+
+  out.broker.raft.reset();
+  // Ignoring one of these would leave the operator believing that the node replicates.
+  for (const char* name : {"QUEEN_RAFT_PEERS", "QUEEN_RAFT_FORCE_RECOVER", "QUEEN_RAFT_APPLY_SKIP"})
+    if (in[name].is_set())
+      in.reject(in[name], "requires QUEEN_RAFT_REPLICATOR=raft; the local replicator has no peers");
+  for (const Setting& setting : in.settings())
+    if (setting.section == "Cluster" && setting.is_set())
+      in.warn(setting, "has no effect, because QUEEN_RAFT_REPLICATOR is local");
+}
+
+// Lanes have no effect on shared logs. A directory or a cluster that was created with both keeps that layout,
+// which a new member must match, so only a new single node can be refused.
+void check_log_layout(Reader& in, const broker::Settings& broker) {
+  const qlog::Layout& layout = broker.logs.layout_if_new;
+  if (layout.shards == 0 || layout.lanes == 1) return;
+  const std::string reason = fmt::format("has no effect with QUEEN_QLOG_SHARDS={}", layout.shards);
+  std::error_code ignored;  // the boot reports a directory that cannot be read
+  if (!broker.raft && !std::filesystem::exists(broker.directory + "/qlog", ignored))
+    in.reject(in["QUEEN_QLOG_LANES"], "{}; unset one of them", reason);
+  in.warn(in["QUEEN_QLOG_LANES"], reason);
+}
+
+// Only the cipher keeps a copy of the keys.
+void read_encryption_keys(Reader& in, NodeSettings& out) {
+  in.section("Security");
+  std::string key =
+      trim(in.secret("QUEEN_ENCRYPTION_KEY",
+                     "Key of 64 hex digits that encrypts the payloads of queues with encryptionEnabled. "
+                     "Every node needs it. If unset, those queues reject messages.",
+                     Setting::Type::key));
+  const std::string_view list = in.secret(
+      "QUEEN_ENCRYPTION_OLD_KEYS",
+      "Up to 8 keys, comma separated, that only decrypt, for key rotation. Requires QUEEN_ENCRYPTION_KEY.",
+      Setting::Type::key);
+  if (key.empty() && !list.empty()) in.fail("QUEEN_ENCRYPTION_OLD_KEYS requires QUEEN_ENCRYPTION_KEY");
+  if (key.empty()) return;
+  in["QUEEN_ENCRYPTION_KEY"].value = config::masked(key);
+  auto cipher = crypto::PayloadCipher::from_hex(key);
+  crypto::wipe(key);
+  if (!cipher) return in.fail("QUEEN_ENCRYPTION_KEY is invalid: {}", cipher.error().what);
+  out.cipher = std::move(*cipher);
+  out.api.cipher = out.broker.cipher = out.cipher.get();
+
+  constexpr std::string_view kSeparators = ", \t\r\n";
+  std::size_t begin = 0;
+  for (int number = 1; (begin = list.find_first_not_of(kSeparators, begin)) != list.npos; ++number) {
+    const std::string_view old_key = list.substr(begin, list.find_first_of(kSeparators, begin) - begin);
+    if (const Status added = out.cipher->add_key(old_key); !added)
+      in.fail("QUEEN_ENCRYPTION_OLD_KEYS is invalid: key {}: {}", number, added.error().what);
+    begin += old_key.size();
   }
-  return reject_pem_text("SSL_CERT_FILE", environment);
 }
 
-// The default is large enough to keep the planning pipeline full.
-std::uint64_t admission_bytes(const Values& values) {
-  const auto set = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_ADMIT_MAX_MB")) << 20;
-  if (values.is_set("QUEEN_RAFT_ADMIT_MAX_MB")) return set;
-  const auto pipeline = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_PIPELINE"));
-  const auto batch = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_BATCH_MAX_BYTES"));
-  return std::max(set, (pipeline + 2) * batch);
+void read_access(Reader& in, NodeSettings& out) {
+  out.security = auth::read_settings(in, out.api.node_name);
+  out.proxy = proxy::read_settings(in, out.http.port, out.broker.directory);
+  if (out.proxy) out.proxy->control.cell_id = out.api.cell_id;
+  if (!out.security.jwt) return;
+  if (out.api.tenancy_header && out.security.jwt->tokens.claims.tenant_claim.empty())
+    in.warn(in["JWT_TENANT_CLAIM"], "unset, so any token may name any tenant in x-queen-tenant");
+  if (out.proxy && !out.proxy->port)
+    in.warn(in["JWT_ENABLED"], "it has no effect, because the proxy replaces the broker on PORT");
 }
 
-broker::RetentionSettings retention_settings(const Values& values) {
-  broker::RetentionSettings out;
-  out.interval_us = values.integer("RETENTION_INTERVAL") * 1000;
-  out.partitions_per_s = values.integer("QUEEN_RAFT_RETENTION_SCAN_PER_S");
-  out.batch_appends = static_cast<std::size_t>(values.integer("RETENTION_BATCH_SIZE"));
-  out.txn_window_min_us = values.integer("QUEEN_RAFT_TXN_WINDOW_MIN_S") * kSecondUs;
-  out.rows_window = values.flag("QUEEN_RAFT_ROWS_WINDOW");
-  const bool cleanup = values.flag("QUEEN_PARTITION_CLEANUP_ENABLED");
-  out.cleanup_us = cleanup ? values.integer("PARTITION_CLEANUP_DAYS") * 86'400 * kSecondUs : 0;
-  return out;
+void read_sink(Reader& in, unsigned cores, NodeSettings& out) {
+  in.section("S3 sink");
+  bool enabled = false;
+  const Setting& embedded = in.boolean(enabled, "QUEEN_S3_EMBEDDED", "Starts the S3 sink on this node.");
+  const sink::SettingsContext context{out.api.node_id.value, cores, out.api.node_name,
+                                      out.broker.memory.limit_bytes};
+  for (const Setting& ignored : in.only_if(enabled, [&] { out.sink = sink::read_settings(in, context); }))
+    in.warn(ignored, "QUEEN_S3_EMBEDDED is off, so no queue is exported to S3");
+  if (!enabled) return out.sink.reset();
+  if (!out.proxy && !out.sink->environment)
+    in.warn(embedded, "QUEEN_S3_QUEUES is empty, so it selects no queue for export to S3");
 }
 
-constexpr std::int64_t kFlushMsMin = 1000, kFlushMsDefault = 60'000;
-
-broker::MetricsSettings metrics_settings(const Values& values) {
-  broker::MetricsSettings out;
-  const std::int64_t flush_ms = values.integer("METRICS_FLUSH_MS");
-  out.flush_us = (flush_ms < kFlushMsMin ? kFlushMsDefault : flush_ms) * 1000;
-  out.node_hours = values.integer("QUEEN_DASH_NODE_RETENTION_H");
-  out.queue_hours = values.integer("QUEEN_DASH_QUEUE_RETENTION_H");
-  out.queue_rows_max = static_cast<std::uint64_t>(values.integer("QUEEN_DASH_MAX_QUEUE_ROWS"));
-  out.series_max = static_cast<std::size_t>(values.integer("QUEEN_METRICS_SERIES_MAX"));
-  return out;
-}
-
-broker::MemorySettings memory_settings(const Values& values) {
-  broker::MemorySettings out;
-  out.limit_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_MEMORY_LIMIT_MB")) << 20;
-  out.tenant_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_TENANT_MEMORY_MB")) << 20;
-  out.high_pct = values.percent("QUEEN_MEMORY_HIGH_PCT");
-  out.low_pct = std::min(values.percent("QUEEN_MEMORY_LOW_PCT"), out.high_pct);
-  return out;
-}
-
-broker::TimerSettings timer_settings(const Values& values) {
-  broker::TimerSettings out;
-  out.tick_us = values.integer("QUEEN_RAFT_TIMER_TICK_MS") * 1000;
-  out.fire_batch = static_cast<std::size_t>(values.integer("QUEEN_RAFT_TIMER_FIRE_BATCH"));
-  out.fire_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_TIMER_FIRE_MAX_BYTES"));
-  out.backoff_min_us = values.integer("QUEEN_SWEEPER_BACKOFF_MIN_MS") * 1000;
-  out.backoff_max_us = values.integer("QUEEN_SWEEPER_BACKOFF_MAX_MS") * 1000;
-  out.transient_backoff_us = values.integer("QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS") * 1000;
-  out.attempts_max = static_cast<std::uint32_t>(values.integer("QUEEN_SWEEPER_MAX_ATTEMPTS"));
-  return out;
-}
-
-decltype(broker::Settings::apply_fault) failing_partition_fault(const Values& values) {
-  if (!values.is_set("QUEEN_TEST_FAILING_PARTITION")) return nullptr;
-  return [name = values.text("QUEEN_TEST_FAILING_PARTITION")](const machine::Entry& entry) -> Status {
+void read_fault_injection(Reader& in, NodeSettings& out) {
+  in.section("Tests only");
+  in.text(out.test_faults, "QUEEN_TEST_FAULTS",
+          "Crash points, as point[:n],... The process kills itself the n-th time it reaches one.");
+  in.integer(out.sync_delay_us, "QUEEN_TEST_FSYNC_DELAY_MS", {0, 60'000, kMsAsUs},
+             "Delay added to every log fsync.");
+  std::string name;
+  in.text(name, "QUEEN_TEST_FAILING_PARTITION",
+          "An entry that creates a partition of this name cannot be applied.");
+  if (name.empty()) return;
+  out.broker.apply_fault = [name](const machine::Entry& entry) -> Status {
     for (const machine::Effect& effect : entry.effects)
       if (const auto* create = std::get_if<machine::PartitionCreate>(&effect);
           create && create->partition == name)
@@ -131,308 +256,58 @@ decltype(broker::Settings::apply_fault) failing_partition_fault(const Values& va
   };
 }
 
-// Lanes have no effect on shared logs. A directory or a cluster that was created with both keeps that layout,
-// which a new member must match, so only a new single node can be refused.
-Status check_log_layout(NodeSettings& settings) {
-  const qlog::Layout& layout = settings.broker.logs.layout_if_new;
-  if (layout.shards == 0 || layout.lanes == 1) return {};
-  const std::string reason = fmt::format("has no effect with QUEEN_QLOG_SHARDS={}", layout.shards);
-  std::error_code ignored;  // the boot reports a directory that cannot be read
-  if (!settings.broker.raft && !std::filesystem::exists(settings.broker.directory + "/qlog", ignored))
-    return fatal(fmt::format("QUEEN_QLOG_LANES={} {}; unset one of them", layout.lanes, reason));
-  settings.warnings.push_back({"QUEEN_QLOG_LANES", std::to_string(layout.lanes), reason});
-  return {};
-}
-
-broker::Settings broker_settings(const Values& values) {
-  broker::Settings out;
-  out.apply_fault = failing_partition_fault(values);
-  out.directory = trim(values.text("QUEEN_RAFT_DIR"));
-  out.logs.segment_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_SEGMENT_BYTES"));
-  out.logs.layout_if_new.shards = static_cast<std::uint32_t>(values.integer("QUEEN_QLOG_SHARDS"));
-  out.logs.layout_if_new.lanes = static_cast<std::uint32_t>(values.integer("QUEEN_QLOG_LANES"));
-  out.logs.entry_copies = values.text("QUEEN_QLOG_ENTRY_LAYOUT") == "copies";
-  out.logs.precreate = values.flag("QUEEN_QLOG_PRECREATE");
-  out.logs.prealloc_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_QLOG_PREALLOC_KB")) * 1024;
-  out.logs.prealloc_min_syncs =
-      static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_QLOG_PREALLOC_MIN_SYNCS"));
-  out.logs.fd_cache = static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_QLOG_FD_CACHE"));
-  out.logs.drop_behind_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_QLOG_DROP_BEHIND_MB")) << 20;
-  out.scrub_bytes_per_second = static_cast<std::uint64_t>(values.integer("QUEEN_QLOG_SCRUB_MB_PER_S")) << 20;
-  out.logs.directories = values.flag("QUEEN_QLOG_DIRX");
-  out.compaction.seal_age_us = values.integer("QUEEN_QLOG_SEAL_AGE_S") * 1'000'000;
-  out.compaction.reclaim = values.flag("QUEEN_QLOG_RECLAIM");
-  if (!values.text("QUEEN_QLOG_COMPACT_MIN_DEAD_PCT").empty())
-    out.compaction.min_dead_pct = values.percent("QUEEN_QLOG_COMPACT_MIN_DEAD_PCT");
-  out.map_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_MAP_BYTES"));
-  out.store_verify = values.flag("QUEEN_STORE_VERIFY");
-  out.store_verify_reads = values.flag("QUEEN_STORE_VERIFY_READS");
-  out.scrub_every_us = values.integer("QUEEN_STORE_SCRUB_EVERY_S") * 1'000'000;
-  out.scrub_rows_per_s = static_cast<std::uint64_t>(values.integer("QUEEN_STORE_SCRUB_ROWS_PER_S"));
-  out.durable_every_us = values.integer("QUEEN_RAFT_DURABLE_EVERY_MS") * 1000;
-  out.durable_every_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_DURABLE_EVERY_BYTES"));
-  out.batch_commands_max = static_cast<std::size_t>(values.integer("QUEEN_RAFT_BATCH_MAX_CMDS"));
-  out.batch_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_BATCH_MAX_BYTES"));
-  out.pipeline = static_cast<std::size_t>(values.integer("QUEEN_RAFT_PIPELINE"));
-  out.command_queue_depth = static_cast<std::size_t>(values.integer("QUEEN_RAFT_COMMAND_QUEUE_DEPTH"));
-  out.entry_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_ENTRY_MAX_BYTES"));
-  out.zstd_level = static_cast<int>(values.integer("QUEEN_RAFT_QLOG_ZSTD_LEVEL"));
-  out.kv_sweep_us = values.integer("QUEEN_RAFT_KV_SWEEP_MS") * 1000;
-  out.kv_sweep_limit = static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_KV_SWEEP_LIMIT"));
-  out.retention = retention_settings(values);
-  out.responses = std::make_shared<ResponseBudget>(
-      static_cast<std::uint64_t>(values.integer("QUEEN_RESPONSE_BUDGET_MB")) << 20);
-  out.dedup.bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_DEDUP_MEMORY_MB")) << 20;
-  out.memory = memory_settings(values);
-  out.groups_per_queue_max = static_cast<std::size_t>(values.integer("QUEEN_GROUPS_PER_QUEUE_MAX"));
-  out.metrics = metrics_settings(values);
-  out.traces.retention_us = values.integer("QUEEN_RAFT_TRACE_RETENTION_S") * 1'000'000;
-  out.timers = timer_settings(values);
-  out.traces.trim_limit = static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_TRACE_TRIM_LIMIT"));
-  out.fsync_threads = static_cast<int>(values.integer("QUEEN_QLOG_FSYNC_THREADS"));
-  out.disk_high_pct = values.percent("QUEEN_RAFT_DISK_HIGH_PCT");
-  out.admit_bytes_max = admission_bytes(values);
-  out.admit_hold_us = values.integer("QUEEN_RAFT_ADMIT_HOLD_MS") * 1000;
-  out.wall_clock = lower_ascii(trim(values.text("QUEEN_RAFT_CLOCK"))) == "wall";
-  out.disk_check_us = values.integer("QUEEN_RAFT_DISK_CHECK_MS") * 1000;
-  out.reserve_bytes = kReserveBytes;
-  out.disk_low_pct = std::min(values.percent("QUEEN_RAFT_DISK_LOW_PCT"), out.disk_high_pct);
-  out.ready_lag_entries = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_READY_LAG_ENTRIES"));
-  out.ready_lag_us = values.integer("QUEEN_RAFT_READY_LAG_MS") * 1000;
-  out.ready_quorum_us = values.integer("QUEEN_RAFT_READY_QUORUM_MS") * 1000;
-  return out;
-}
-
-// The built-in rates protect tenants from each other. The default tenant is limited only on request.
-broker::QuotaSettings::Rate rate_limit(const Values& values, const char* rate, const char* burst) {
-  return {values.integer(rate), values.integer(burst), values.is_set(rate) || values.is_set(burst)};
-}
-
-api::ApiSettings api_settings(const Values& values) {
-  api::ApiSettings out;
-  out.default_timeout_ms =
-      values.integer(values.is_set("DEFAULT_TIMEOUT") ? "DEFAULT_TIMEOUT" : "POP_DEFAULT_TIMEOUT_MS");
-  out.body_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_MAX_BODY_BYTES"));
-  out.stmt_timeout_ms = values.integer("QUEEN_STMT_TIMEOUT_MS");
-  const std::string mode = lower_ascii(trim(values.text("DEFAULT_SUBSCRIPTION_MODE")));
-  const bool fresh = mode == "new" || mode == "new-only" || mode == "new_only" || mode == "newonly";
-  out.default_subscription = fresh ? machine::Subscription::Mode::fresh : machine::Subscription::Mode::all;
-  out.tenancy_header = values.flag("QUEEN_TENANCY_HEADER");
-  out.kv_value_bytes_max = values.integer("QUEEN_KV_MAX_VALUE_BYTES");
-  out.quota.kv_require_grant = values.flag(values.is_set("QUEEN_KV_REQUIRE_GRANT") ? "QUEEN_KV_REQUIRE_GRANT"
-                                                                                   : "QUEEN_TENANCY_HEADER");
-  out.quota.kv_reads = rate_limit(values, "QUEEN_KV_READ_RATE", "QUEEN_KV_READ_BURST");
-  out.quota.kv_writes = rate_limit(values, "QUEEN_KV_WRITE_RATE", "QUEEN_KV_WRITE_BURST");
-  out.quota.ephemeral_require_grant =
-      values.flag(values.is_set("QUEEN_EPHEMERAL_REQUIRE_GRANT") ? "QUEEN_EPHEMERAL_REQUIRE_GRANT"
-                                                                 : "QUEEN_TENANCY_HEADER");
-  out.quota.ephemeral_messages = rate_limit(values, "QUEEN_EPHEMERAL_RATE", "QUEEN_EPHEMERAL_BURST");
-  out.ephemeral.node_bytes_max = values.integer("QUEEN_EPHEMERAL_MAX_BYTES");
-  out.ephemeral.queue_bytes_max = values.integer("QUEEN_EPHEMERAL_QUEUE_MAX_BYTES");
-  out.ephemeral.queue_length_max = values.integer("QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH");
-  out.ephemeral.lease_seconds = values.integer("QUEEN_EPHEMERAL_LEASE_S");
-  out.ephemeral.retry_limit = values.integer("QUEEN_EPHEMERAL_RETRY_LIMIT");
-  out.ephemeral.idle_seconds = values.integer("QUEEN_EPHEMERAL_IMPLICIT_IDLE_S");
-  out.ephemeral_member_ttl_ms = values.integer("QUEEN_EPHEMERAL_MEMBER_TTL_MS");
-  out.cell_id = trim(values.text("QUEEN_CELL_ID"));
-  out.quota.tenants_max = static_cast<std::size_t>(values.integer("QUEEN_KV_MAX_TENANTS"));
-  out.quota.kv_quota_release_percent = values.integer("QUEEN_KV_QUOTA_RELEASE_PERCENT");
-  out.quota.kv_quota_hot_percent = values.integer("QUEEN_KV_QUOTA_HOT_PERCENT");
-  out.partitions_listed_max = static_cast<std::size_t>(values.integer("QUEEN_DASH_SIZES_MAX"));
-  out.kv_ops_max = static_cast<std::uint32_t>(values.integer("QUEEN_KV_MAX_OPS_PER_CALL"));
-  out.kv_keys_max = static_cast<std::uint32_t>(values.integer("QUEEN_KV_MAX_KEYS_PER_CALL"));
-  out.timers_horizon_s = values.integer("QUEEN_TIMERS_MAX_HORIZON_S");
-  out.timers_ops_max = static_cast<std::uint32_t>(values.integer("QUEEN_TIMERS_MAX_OPS_PER_CALL"));
-  out.timers_payload_bytes_max = values.integer("QUEEN_TIMERS_MAX_PAYLOAD_BYTES");
-  return out;
-}
-
-http::ServerSettings http_settings(const Values& values, unsigned cores) {
-  http::ServerSettings out;
-  out.bind_address = trim(values.text("QUEEN_BIND_ADDR"));
-  out.port = static_cast<std::uint16_t>(values.integer("PORT"));
-  out.threads = static_cast<int>(std::clamp(cores, 1U, 8U));
-  out.body_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_MAX_BODY_BYTES"));
-  out.body_budget_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_HTTP_BODY_BUDGET_MB")) << 20;
-  out.body_bytes_per_s_min = values.integer("QUEEN_HTTP_BODY_MIN_RATE");
-  out.write_timeout_us = values.integer("QUEEN_HTTP_WRITE_TIMEOUT_MS") * 1000;
-  return out;
-}
-
-// The key bypasses config::Values so that only the cipher keeps a copy.
-Status read_encryption_key(const config::Lookup& lookup, NodeSettings& out) {
-  auto raw = lookup(kEncryptionKey);
-  if (!raw) return {};
-  std::string key = trim(*raw);
-  crypto::wipe(*raw);
-  if (key.empty()) return {};
-  out.masked_encryption_key = fmt::format("<set:{} chars>", key.size());
-  auto cipher = crypto::PayloadCipher::from_hex(key);
-  crypto::wipe(key);
-  if (!cipher) return fatal(fmt::format("{} is invalid: {}", kEncryptionKey, cipher.error().what));
-  out.cipher = std::move(*cipher);
-  out.api.cipher = out.broker.cipher = out.cipher.get();
-  return {};
-}
-
-Status add_old_keys(std::string_view list, crypto::PayloadCipher* cipher) {
-  constexpr std::string_view kSeparators = ", \t\r\n";
-  std::size_t begin = 0;
-  for (int number = 1; (begin = list.find_first_not_of(kSeparators, begin)) != list.npos; ++number) {
-    if (cipher == nullptr) return fatal(fmt::format("{} requires {}", kOldEncryptionKeys, kEncryptionKey));
-    const std::string_view key = list.substr(begin, list.find_first_of(kSeparators, begin) - begin);
-    if (const Status added = cipher->add_key(key); !added)
-      return fatal(fmt::format("{} is invalid: key {}: {}", kOldEncryptionKeys, number, added.error().what));
-    begin += key.size();
-  }
-  return {};
-}
-
-Status read_old_encryption_keys(const config::Lookup& lookup, NodeSettings& out) {
-  auto list = lookup(kOldEncryptionKeys);
-  if (!list) return {};
-  Status added = add_old_keys(*list, out.cipher.get());
-  crypto::wipe(*list);
-  return added;
-}
-
-Result<bool> sink_enabled(const config::Lookup& lookup) {
-  const std::string raw = trim(lookup("QUEEN_S3_EMBEDDED").value_or(""));
-  if (raw.empty()) return false;
-  const auto value = config::parse_boolean(raw);
-  if (!value)
-    return fatal(
-        fmt::format("QUEEN_S3_EMBEDDED={} is not a boolean: use true, 1, yes, on or false, 0, no, off", raw));
-  return *value;
-}
-
-// Returns all settings except the sink's, which it parses itself.
-std::vector<config::Row> node_rows() {
-  std::vector<config::Row> out;
-  for (const auto rows : {config::engine_rows(), proxy::setting_rows(), proxy::user_setting_rows()})
-    out.insert(out.end(), rows.begin(), rows.end());
-  return out;
-}
-
-Status read_proxy_settings(const Values& values, NodeSettings& out) {
-  auto settings = proxy::read_settings(values);
-  if (!settings) return std::move(settings).error();
-  out.proxy = std::move(*settings);
-  if (!out.proxy && values.is_set("QUEEN_PROXY_PORT"))
-    out.warnings.push_back(
-        {"QUEEN_PROXY_PORT", values.text("QUEEN_PROXY_PORT"), "QUEEN_PROXY_EMBEDDED is off"});
-  if (out.proxy && !out.proxy->port && out.security.jwt)
-    out.warnings.push_back(
-        {"JWT_ENABLED", "true", "it has no effect, because the proxy replaces the broker on PORT"});
-  return {};
-}
-
-std::vector<std::pair<std::string, std::string>> summarize_by_section(const Values& values) {
-  std::vector<std::pair<std::string, std::string>> out;
-  std::vector<config::Row> rows = node_rows();
-  if (!values.flag("QUEEN_PROXY_EMBEDDED")) rows.resize(config::engine_rows().size());
-  for (const config::Row& row : rows) {
-    if (row.kind == config::Kind::custom) continue;  // logged separately
-    if (out.empty() || out.back().first != row.section) out.emplace_back(row.section, "");
-    auto& line = out.back().second;
-    if (!line.empty()) line += ' ';
-    line += fmt::format("{}={}", row.name, config::masked(row, values.text(row.name)));
-  }
-  return out;
-}
-
-std::vector<std::string> known_names() {
-  // The sink reports the first three itself: it ignores two and rejects the third. The others are queenctl's.
-  std::vector<std::string> known{"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT", "QUEEN_S3_PARTITIONS",
-                                 "QUEEN_TOKEN", "QUEEN_TOKEN_FILE"};
-  for (const config::Row& row : all_rows()) {
-    known.emplace_back(row.name);
-    if (row.secret) known.push_back(config::file_variable(row));
-  }
-  return known;
-}
-
 }  // namespace
 
-std::vector<config::Row> all_rows() {
-  std::vector<config::Row> out = node_rows();
-  for (const auto& row : sink::kSettingRows) {
-    const bool unset = std::string_view(row.fallback) == "unset";
-    config::Row added{row.name, config::Kind::custom, unset ? "" : row.fallback};
-    added.section = "S3 sink";
-    added.help = row.help;
-    added.choices = row.range;
-    const std::string_view name = row.name;
-    added.secret = name == "QUEEN_S3_SECRET_KEY" || name == "QUEEN_S3_SESSION_TOKEN";
-    out.push_back(added);
-  }
+Result<NodeSettings> read_settings(Reader& in, const Host& host) {
+  NodeSettings out;
+  in.section("Server");
+  const Setting& filter = in.text(out.log_level, "LOG_LEVEL",
+                                  "Log filter: a comma-separated list of level and target=level items.");
+  if (!is_log_filter(out.log_level))
+    in.reject(filter, "has an unknown level: use trace, debug, info, warn or error");
+  in.boolean(out.log_json, "QUEEN_LOG_JSON", "Write each log line as a JSON object.");
+  in.integer(
+      out.backup_idle_us, "QUEEN_BACKUP_IDLE_MS", {100, 86'400'000, kMsAsUs},
+      "A backup that its client does not read for this long is abandoned, and its disk space is freed.");
+  out.ca_file = in.other("SSL_CERT_FILE");
+  for (const char* name : {"QUEEN_TOKEN", "QUEEN_TOKEN_FILE"}) in.other(name);  // queenctl's
+
+  read_tenant_groups(in, out.groups.tenants);
+  out.broker = broker::read_settings(in, host.memory_bytes, out.groups.tenants.count());
+  out.api = api::read_settings(in, out.broker.memory.limit_bytes);
+  out.http = http::read_settings(in, host.cores, out.broker.memory.limit_bytes);
+  out.api.responses = out.broker.responses;
+  out.api.body_bytes_max = out.http.body_bytes_max;
+  out.api.node_name = in.other("HOSTNAME");
+  if (out.api.node_name.empty()) out.api.node_name = host.name;
+  read_cluster(in, out);
+  check_log_layout(in, out.broker);
+  read_encryption_keys(in, out);
+  read_access(in, out);
+  read_sink(in, host.cores, out);
+  read_fault_injection(in, out);
+  if (auto status = in.finish(); !status) return std::move(status).error();
   return out;
 }
 
-Result<NodeSettings> read_settings(const config::Lookup& environment, const std::vector<std::string>& names,
-                                   unsigned cores, const std::string& host_name, std::uint64_t random_bits) {
-  if (auto checked = check_plain_settings(environment); !checked) return std::move(checked).error();
-  const auto with_files = config::with_secret_files(all_rows(), environment);
-  if (!with_files) return with_files.error();
-  const config::Lookup& lookup = *with_files;
-  for (const char* name : {"QUEEN_S3_SECRET_KEY", "QUEEN_S3_SESSION_TOKEN"})
-    register_secret(trim(lookup(name).value_or("")));
-  auto values = Values::read(node_rows(), lookup);
-  if (!values) return std::move(values).error();
-  if (auto valid = validate_values(*values); !valid) return std::move(valid).error();
-  NodeSettings out;
-  out.log_level = values->text("LOG_LEVEL");
-  out.log_json = values->flag("QUEEN_LOG_JSON");
-  out.http = http_settings(*values, cores);
-  out.api = api_settings(*values);
-  out.broker = broker_settings(*values);
-  if (auto key = read_encryption_key(lookup, out); !key) return std::move(key).error();
-  if (auto keys = read_old_encryption_keys(lookup, out); !keys) return std::move(keys).error();
-  out.backup_idle_us = values->integer("QUEEN_BACKUP_IDLE_MS") * 1000;
-  out.test_faults = trim(values->text("QUEEN_TEST_FAULTS"));
-  out.sync_delay_us = values->integer("QUEEN_TEST_FSYNC_DELAY_MS") * 1000;
-  out.warnings = values->warnings();
-  if (const auto ms = values->integer("METRICS_FLUSH_MS"); ms < kFlushMsMin)
-    out.warnings.push_back(
-        {"METRICS_FLUSH_MS", std::to_string(ms), fmt::format("below 1000; {} is used", kFlushMsDefault)});
-  out.api.node_name = lookup("HOSTNAME").value_or(host_name);
-  out.summary = summarize_by_section(*values);
-  auto security = read_security_settings(*values, out.api.node_name, lookup("SSL_CERT_FILE").value_or(""));
-  if (!security) return std::move(security).error();
-  out.security = *std::move(security);
-  out.http.tls = out.security.tls;
-  for (const auto& warning : out.security.warnings) out.warnings.push_back(warning);
-  if (auto status = read_proxy_settings(*values, out); !status) return std::move(status).error();
-  for (auto& warning : config::unknown_names(names, known_names()))
-    out.warnings.push_back(std::move(warning));
+broker::Settings broker_of_group(broker::Settings node, const GroupSettings& groups, std::size_t group) {
+  node.directory = broker::group_directory(node.directory, group);
+  node.logs.maps_limit /= groups.tenants.count();
+  node.dedup.bytes_max /= groups.tenants.count();
+  if (!node.raft) return node;
+  node.raft->group = group;
+  node.raft->groups = groups.tenants.count();
+  node.raft->apply_skip = groups.apply_skip[group];
+  for (replica::Peer& peer : node.raft->peers)
+    peer.raft_address = config::add_to_port(peer.raft_address, group).value_or("");
+  return node;
+}
 
-  auto cluster = read_cluster_settings(*values, out.api.node_name);
-  if (!cluster) return std::move(cluster).error();
-  auto groups = read_group_settings(*values, *cluster);
-  if (!groups) return std::move(groups).error();
-  out.groups = *std::move(groups);
-  out.api.node_id = cluster->self;
-  out.broker.raft = std::move(cluster->raft);
-  out.transport = std::move(cluster->transport);
-  for (auto& warning : cluster->warnings) out.warnings.push_back(std::move(warning));
-  if (auto layout = check_log_layout(out); !layout) return std::move(layout).error();
-  const auto enabled = sink_enabled(lookup);
-  if (!enabled) return enabled.error();
-  if (!*enabled && !trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {
-    out.warnings.push_back({"QUEEN_S3_QUEUES", lookup("QUEEN_S3_QUEUES").value_or(""),
-                            "QUEEN_S3_EMBEDDED is off, so no queue is exported to S3"});
-  }
-  if (*enabled && !out.proxy && trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {
-    out.warnings.push_back(
-        {"QUEEN_S3_EMBEDDED", "true", "QUEEN_S3_QUEUES is empty, so it selects no queue for export to S3"});
-  }
-  if (*enabled) {
-    auto sink = sink::read_settings(lookup, {cluster->self.value, cores, host_name, random_bits});
-    if (!sink) return std::move(sink).error();
-    out.sink = std::move(*sink);
-    out.ca_file = lookup("SSL_CERT_FILE").value_or("");
-  }
-  return out;
+peer::TcpSettings transport_of_group(peer::TcpSettings node, const GroupSettings& groups, std::size_t group) {
+  node.group = static_cast<std::uint16_t>(group);
+  node.shared_settings = groups.tenants.fingerprint();
+  node.listen = config::add_to_port(node.listen, group).value_or("");
+  return node;
 }
 
 }  // namespace queen::app

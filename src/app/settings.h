@@ -1,4 +1,4 @@
-// Converts environment variables into the settings structs of the modules.
+// Collects the settings of the modules, and reads those that span several of them.
 #pragma once
 
 #include <memory>
@@ -7,12 +7,12 @@
 #include <vector>
 
 #include "api/api.h"
-#include "app/group_settings.h"
-#include "app/security_settings.h"
+#include "auth/settings.h"
 #include "base/result.h"
 #include "broker/broker.h"
 #include "broker/settings.h"
-#include "config/settings.h"
+#include "broker/tenant_groups.h"
+#include "config/reader.h"
 #include "crypto/payload_cipher.h"
 #include "http/server.h"
 #include "peer/tcp_transport.h"
@@ -21,12 +21,17 @@
 
 namespace queen::app {
 
+struct GroupSettings {
+  broker::TenantGroups tenants;
+  std::vector<std::vector<replica::EntryToSkip>> apply_skip;  // by group
+};
+
 // Validated settings. Move-only, so that the encryption key is never copied.
 struct NodeSettings {
-  std::string log_level;
+  std::string log_level = "info";
   bool log_json = false;
   http::ServerSettings http;
-  SecuritySettings security;
+  auth::Settings security;
   api::ApiSettings api;
   broker::Settings broker;
   GroupSettings groups;                           // each group adapts `broker` and `transport`
@@ -34,22 +39,25 @@ struct NodeSettings {
   std::unique_ptr<crypto::PayloadCipher> cipher;  // null without a key; `api` and `broker` borrow it
   std::optional<sink::SinkSettings> sink;         // set if QUEEN_S3_EMBEDDED is on
   std::optional<proxy::Settings> proxy;           // set if QUEEN_PROXY_EMBEDDED is on
-  std::string masked_encryption_key = "<unset>";
-  std::string ca_file;                   // SSL_CERT_FILE: extra CA certificates for the S3 client
-  std::uint64_t descriptors_max = 1024;  // RLIMIT_NOFILE
-  std::int64_t backup_idle_us = 0;       // QUEEN_BACKUP_IDLE_MS
-  std::string test_faults;               // QUEEN_TEST_FAULTS, unchecked: see CrashPoints::arm()
-  std::int64_t sync_delay_us = 0;        // QUEEN_TEST_FSYNC_DELAY_MS
-  std::vector<config::Warning> warnings;
-  // (section, "name=value ...") pairs for the startup log. Secrets are masked.
-  std::vector<std::pair<std::string, std::string>> summary;
+  std::string ca_file;                            // SSL_CERT_FILE: extra CA certificates for the S3 client
+  std::uint64_t descriptors_max = 1024;           // RLIMIT_NOFILE
+  std::int64_t backup_idle_us = 2 * kMinuteUs;
+  std::string test_faults;         // QUEEN_TEST_FAULTS, unchecked: see CrashPoints::arm()
+  std::int64_t sync_delay_us = 0;  // QUEEN_TEST_FSYNC_DELAY_MS
 };
 
-// `names` lists all environment variables. Fails with Errc::invalid, naming the variable and its value.
-Result<NodeSettings> read_settings(const config::Lookup& environment, const std::vector<std::string>& names,
-                                   unsigned cores, const std::string& host_name, std::uint64_t random_bits);
+// What defaults are derived from. The initial values give the defaults that the reference shows.
+struct Host {
+  std::string name;
+  unsigned cores = 1;
+  std::uint64_t memory_bytes = INT64_MAX;
+};
 
-// Returns the definitions of all settings, including the sink's.
-std::vector<config::Row> all_rows();
+// Declares every setting of the node in `in`. Changes nothing on disk. Errors: invalid, naming the setting.
+Result<NodeSettings> read_settings(config::Reader& in, const Host& host);
+
+// Each converts the settings of the node into those of one group.
+broker::Settings broker_of_group(broker::Settings node, const GroupSettings& groups, std::size_t group);
+peer::TcpSettings transport_of_group(peer::TcpSettings node, const GroupSettings& groups, std::size_t group);
 
 }  // namespace queen::app

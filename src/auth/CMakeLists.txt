@@ -1,19 +1,17 @@
 queen_add_module(auth
-  api_keys.cc
   audit.cc
   bearer.cc
   broker_guard.cc
   browser_policy.cc
-  capabilities.cc
   claims.cc
   identity_routes.cc
   jwks.cc
   jwks_download.cc
   keys.cc
-  token_cache.cc
+  settings.cc
   token_verifier.cc)
 target_link_libraries(queen_auth
-  PUBLIC queen_base queen_http
+  PUBLIC queen_base queen_config queen_http queen_wire
   PRIVATE Boost::json Boost::url CURL::libcurl OpenSSL::Crypto PkgConfig::sodium jwt-cpp::jwt-cpp)
 
 if(BUILD_TESTING)

@@ -2,8 +2,10 @@
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
+#include <sodium.h>
 
 #include <algorithm>
+#include <array>
 
 #include "base/invariant.h"
 #include "base/text.h"
@@ -31,6 +33,21 @@ Digest digest_of(std::string_view secret) {
 bool secrets_equal(std::string_view a, std::string_view b) {
   const Digest digest_a = digest_of(a), digest_b = digest_of(b);
   return CRYPTO_memcmp(digest_a.data(), digest_b.data(), digest_a.size()) == 0;
+}
+
+std::string generate_api_key() {
+  INVARIANT(sodium_init() >= 0, "libsodium failed to initialise");
+  constexpr int kVariant = sodium_base64_VARIANT_URLSAFE_NO_PADDING;
+  std::array<unsigned char, 32> secret;
+  randombytes_buf(secret.data(), secret.size());
+  std::array<char, 44> text;  // with the terminating zero
+  sodium_bin2base64(text.data(), text.size(), secret.data(), secret.size(), kVariant);
+  return std::string(kApiKeyPrefix) + "live_" + text.data();
+}
+
+std::string hash_api_key(std::string_view key) {
+  const Digest digest = digest_of(key);
+  return hex_lower({reinterpret_cast<const char*>(digest.data()), digest.size()});
 }
 
 }  // namespace queen::auth

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <string>
 #include <string_view>
 
 #include "http/server.h"
@@ -18,5 +19,13 @@ Digest digest_of(std::string_view secret);
 
 // Compares two secrets in a time that reveals neither their common prefix nor whether their lengths match.
 bool secrets_equal(std::string_view a, std::string_view b);
+
+// API keys. A generated key has 256 random bits, so a fast unsalted hash is enough to protect it.
+inline constexpr std::string_view kApiKeyPrefix = "qk_";
+
+// Returns `qk_live_` and 43 base64url characters from the system's CSPRNG. Thread-safe.
+std::string generate_api_key();
+// Returns the SHA-256 of the key in lower-case hex. Thread-safe.
+std::string hash_api_key(std::string_view key);
 
 }  // namespace queen::auth

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "auth/bearer.h"
-#include "auth/capabilities.h"
+#include "auth/identity_routes.h"
 #include "base/text.h"
 
 namespace queen::auth {
@@ -24,27 +24,28 @@ class BrokerGuard {
   BrokerGuard(BrokerGuardParts parts, AuditLog audit_log)
       : parts_(std::move(parts)), audit_log_(std::move(audit_log)) {
     for (const RouteAccess& route : parts_.routes)
-      routes_.emplace(std::pair{route.method, route.pattern}, route);
+      routes_.emplace(std::pair{route.method, route.pattern}, route.permission);
   }
 
   http::Verdict operator()(http::Request& head, bool retried) const {
-    const RouteAccess route = route_of(head);
+    const Permission route = permission_of(head);
     const bool asks_about_token = head.route == kAccessRoute && !bearer_credential(head.headers).empty();
     const bool open = parts_.verifier == nullptr ||
                       (!asks_about_token && (route.access == Access::open || is_skipped(head.path)));
     http::Verdict verdict = open ? http::Verdict() : authorize(head, route, retried);
     const bool reads = head.method == http::Method::get || head.method == http::Method::head;
-    if ((route.access == Access::admin || route.audited) && !verdict.wait && (verdict.rejection || !reads))
+    if (route.audited() && !verdict.wait && (verdict.rejection || !reads))
       verdict.filter =
           audit_log_.call(head, head.principal ? "token:" + head.principal->subject : "anonymous");
     return verdict;
   }
 
  private:
-  RouteAccess route_of(const http::Request& head) const {
-    if (head.route.empty()) return {head.method, head.route, Access::read_write, Reach::tenant};  // gets 404
+  Permission permission_of(const http::Request& head) const {
+    if (head.route.empty()) return {Access::read_write, Scope::read, Operation::read};  // gets 404
     const auto found = routes_.find({head.method, head.route});
-    return found != routes_.end() ? found->second : RouteAccess{head.method, head.route, Access::admin};
+    return found != routes_.end() ? found->second
+                                  : Permission{Access::admin, Scope::node, Operation::configure};
   }
 
   // The router neither decodes literal segments nor resolves dot segments, so a path below a skipped prefix
@@ -55,7 +56,7 @@ class BrokerGuard {
     });
   }
 
-  http::Verdict authorize(http::Request& head, const RouteAccess& route, bool retried) const {
+  http::Verdict authorize(http::Request& head, const Permission& route, bool retried) const {
     const std::string_view token = bearer_credential(head.headers);
     if (token.empty()) return reject_with_challenge(401, "Authentication required", "Bearer");
     const auto verified = parts_.verifier->verify(token);
@@ -66,14 +67,14 @@ class BrokerGuard {
       return reject_with_challenge(401, verified.error().what, R"(Bearer error="invalid_token")");
     head.principal = *verified;
     const Identity& identity = **verified;
-    if (!identity.roles.allow(route.access) || (route.reach == Reach::node && !identity.tenant.empty()))
+    if (!identity.roles.allow(route.access) || (route.scope == Scope::node && !identity.tenant.empty()))
       return reject_with_challenge(403, "Insufficient permissions", R"(Bearer error="insufficient_scope")");
     return {};
   }
 
   BrokerGuardParts parts_;
   AuditLog audit_log_;
-  std::map<std::pair<http::Method, std::string_view>, RouteAccess> routes_;
+  std::map<std::pair<http::Method, std::string_view>, Permission> routes_;
 };
 
 }  // namespace

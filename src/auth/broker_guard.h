@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "auth/access.h"
 #include "auth/audit.h"
-#include "auth/route_access.h"
 #include "auth/token_verifier.h"
 #include "http/server.h"
 
@@ -23,7 +23,7 @@ struct BrokerGuardParts {
 };
 
 // The guard responds 401 to a missing or invalid token and 403 to one with too little access. It writes an
-// audit line for each call of an admin or `audited` route that is rejected or is not a read, with or without
+// audit line for each call of an audited() route that is rejected or is not a read, with or without
 // a verifier.
 http::Guard make_broker_guard(BrokerGuardParts parts, AuditLog audit_log);
 

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 
+#include "base/request_error.h"
 #include "base/text.h"
 
 namespace queen::auth {
@@ -84,15 +85,15 @@ bool is_allowed_host(const BrowserSettings& settings, const http::Headers& heade
          std::any_of(settings.allowed_hosts.begin(), settings.allowed_hosts.end(), matches);
 }
 
-http::Verdict forbid_request(std::string_view code, const std::string& message) {
+http::Verdict forbid_request(ErrorCode code, const std::string& message) {
   http::Response response;
-  response.status = 403;
+  response.status = http_status(code);
   response.body = fmt::format(R"({{"error":{},"code":"{}"}})", json_string(to_valid_utf8(message)), code);
   return {.rejection = std::move(response)};
 }
 
 http::Verdict forbid_host(const http::Headers& headers) {
-  return forbid_request("host_not_allowed",
+  return forbid_request(ErrorCode::host_not_allowed,
                         fmt::format("the host '{}' is not allowed; add its name to QUEEN_ALLOWED_HOSTS",
                                     headers.get("host").substr(0, kQuotedHeaderBytesMax)));
 }
@@ -103,7 +104,7 @@ http::Verdict forbid_cross_site(std::string_view origin) {
                        "page whose origin is in QUEEN_ALLOWED_ORIGINS"
                      : fmt::format("the origin '{}' is not allowed; add it to QUEEN_ALLOWED_ORIGINS",
                                    origin.substr(0, kQuotedHeaderBytesMax));
-  return forbid_request("cross_site_request", message);
+  return forbid_request(ErrorCode::cross_site_request, message);
 }
 
 bool is_preflight(const http::Request& head) {

@@ -3,13 +3,25 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 
-#include "auth/capabilities.h"
 #include "auth/claims.h"
-#include "base/ids.h"
-#include "base/text.h"
+#include "wire/json.h"
 
 namespace queen::auth {
+
+BOOST_DESCRIBE_ENUM(Listener, broker, proxy)
+BOOST_DESCRIBE_ENUM(Credential, missing, not_needed, token, session)
+BOOST_DESCRIBE_STRUCT(Capabilities, (), (read, push, configure, remove, write_state, read_nodes))
+
 namespace {
+
+struct CallerAccess {
+  Listener listener;
+  Credential credential;
+  std::string subject;
+  std::optional<std::string_view> tenant;
+  Capabilities can;
+};
+BOOST_DESCRIBE_STRUCT(CallerAccess, (), (listener, credential, subject, tenant, can))
 
 http::Response fixed_response(int status, std::string body) {
   http::Response response;
@@ -85,24 +97,28 @@ http::Response redirect_to_dashboard() {
   return response;
 }
 
-std::vector<RouteAccess> add_identity_routes(http::Routes& routes, Authentication authentication,
-                                             TenantHeader tenant_header, std::string_view server_id) {
-  std::vector<RouteAccess> levels;
+http::Response access_response(Listener listener, Credential credential, std::string_view subject,
+                               std::string_view tenant, const Capabilities& can) {
+  CallerAccess access{listener, credential, to_valid_utf8(subject), std::nullopt, can};
+  if (!tenant.empty()) access.tenant = tenant;
+  return fixed_response(200, wire::to_json(access));
+}
+
+void add_identity_routes(RouteTable& routes, Authentication authentication, TenantHeader tenant_header,
+                         std::string_view server_id) {
+  static constexpr auto kAnyone = Permission(Access::open, Scope::read, Operation::read).unproxied();
   const auto add = [&](http::Method method, std::string_view path, const http::Response& response) {
-    routes.add(method, path,
+    routes.add({method, path, kAnyone},
                [response](const http::Request&, http::Responder responder) { responder.send(response); });
-    levels.push_back({method, path, Access::open});
   };
   const bool on = authentication == Authentication::on;
   add(http::Method::get, "/auth/me", on ? no_identity() : local_identity(server_id));
   add(http::Method::get, "/auth/login", redirect_to_dashboard());
   add(http::Method::post, "/auth/logout", fixed_response(200, R"({"ok":true})"));
-  routes.add(http::Method::get, kAccessRoute,
+  routes.add({http::Method::get, kAccessRoute, kAnyone},
              [authentication, tenant_header](const http::Request& request, http::Responder responder) {
                responder.send(broker_access(request, authentication, tenant_header));
              });
-  levels.push_back({http::Method::get, kAccessRoute, Access::open, Reach::tenant});
-  return levels;
 }
 
 }  // namespace queen::auth

@@ -2,21 +2,38 @@
 #pragma once
 
 #include <string_view>
-#include <vector>
 
-#include "auth/route_access.h"
-#include "http/server.h"
+#include "auth/access.h"
 
 namespace queen::auth {
 
 enum class Authentication : bool { off, on };
 enum class TenantHeader : bool { ignored, read };  // QUEEN_TENANCY_HEADER
 
-// Returns the access levels of the routes that it added. `server_id` is reported as the cell.
-std::vector<RouteAccess> add_identity_routes(http::Routes& routes, Authentication authentication,
-                                             TenantHeader tenant_header, std::string_view server_id);
+// `server_id` is reported as the cell.
+void add_identity_routes(RouteTable& routes, Authentication authentication, TenantHeader tenant_header,
+                         std::string_view server_id);
 
 // The response of GET /auth/login, on the proxy's listener too.
 http::Response redirect_to_dashboard();
+
+inline constexpr std::string_view kAccessRoute = "/auth/access";
+
+enum class Listener : bool { broker, proxy };
+enum class Credential : std::uint8_t { missing, not_needed, token, session };
+
+struct Capabilities {
+  bool read = false, push = false;
+  bool configure = false;    // change options, seek and replay
+  bool remove = false;       // delete queues, groups and dead letters
+  bool write_state = false;  // change keys and timers
+  bool read_nodes = false;
+};
+
+// The response of GET /auth/access, from which the dashboard learns how to sign in and what to offer. The
+// routes enforce access by themselves. The fields are described in docs/operations/dashboard.md.
+// `tenant` is the broker tenant on which the caller's requests act, or empty if there is none.
+http::Response access_response(Listener listener, Credential credential, std::string_view subject,
+                               std::string_view tenant, const Capabilities& can);
 
 }  // namespace queen::auth

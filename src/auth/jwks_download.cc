@@ -1,5 +1,4 @@
-#include "auth/jwks_download.h"
-
+// Downloads a JWK Set with libcurl.
 #include <curl/curl.h>
 #include <fmt/format.h>
 
@@ -7,6 +6,7 @@
 #include <boost/url/parse.hpp>
 #include <memory>
 
+#include "auth/jwks.h"
 #include "base/trust_store.h"
 
 namespace queen::auth {

@@ -1,14 +1,16 @@
 // Verifies JSON Web Tokens (RFC 7519, RFC 8725).
 #pragma once
 
+#include <map>
 #include <memory>
+#include <mutex>
 #include <string_view>
 #include <vector>
 
+#include "auth/bearer.h"
 #include "auth/claims.h"
 #include "auth/jwks.h"
 #include "auth/keys.h"
-#include "auth/token_cache.h"
 #include "base/clock.h"
 
 namespace queen::auth {
@@ -17,6 +19,30 @@ struct TokenSettings {
   std::vector<Algorithm> algorithms;
   std::vector<Key> keys;  // tried before those of the JWKS, whatever the token's `kid`
   ClaimRules claims;
+};
+
+// Remembers verified tokens, so that a signature is checked once and not on every request.
+// Holds at most two generations of `generation_size` tokens. When the young one is full it replaces the old
+// one, and a hit moves a token to the young one. So a token in use stays, whatever else is added.
+// Thread-safe.
+class TokenCache {
+ public:
+  explicit TokenCache(std::size_t generation_size) : generation_size_(generation_size) {}
+
+  // Returns null unless the token was added with the same version of the key set.
+  std::shared_ptr<const Identity> find(const Digest& token, std::uint64_t keys_version);
+  void add(const Digest& token, std::uint64_t keys_version, std::shared_ptr<const Identity> identity);
+
+ private:
+  struct Entry {
+    std::uint64_t keys_version = 0;
+    std::shared_ptr<const Identity> identity;  // shared with the requests in flight
+  };
+  void add_to_young(const Digest& token, Entry entry);
+
+  const std::size_t generation_size_;
+  std::mutex mutex_;  // guards both generations
+  std::map<Digest, Entry> young_, old_;
 };
 
 // Thread-safe.

@@ -10,13 +10,13 @@ queen_add_module(base
   table_hash.cc
   text.cc
   trust_store.cc
-  async/background.cc
   async/executor.cc
+  async/frame_pool.cc
   async/pool.cc
   async/shared_threads.cc)
 target_link_libraries(queen_base
-  PUBLIC fmt::fmt tl::expected Threads::Threads
-  PRIVATE Boost::headers OpenSSL::Crypto prometheus-cpp::core simdjson::simdjson spdlog::spdlog PkgConfig::xxhash)
+  PUBLIC Boost::headers fmt::fmt tl::expected Threads::Threads
+  PRIVATE OpenSSL::Crypto prometheus-cpp::core simdjson::simdjson spdlog::spdlog PkgConfig::xxhash)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(base
@@ -26,5 +26,6 @@ if(BUILD_TESTING)
     tests/metrics_page_test.cc
     tests/response_budget_test.cc
     tests/shared_threads_test.cc
+    tests/task_test.cc
     tests/text_test.cc)
 endif()

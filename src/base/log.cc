@@ -30,7 +30,7 @@ struct Filter {
   std::map<std::string, LogLevel, std::less<>> per_target;
 };
 
-Filter parse_filter(std::string_view text) {
+std::optional<Filter> parse_filter(std::string_view text) {
   Filter filter;
   while (!text.empty()) {
     const auto comma = text.find(',');
@@ -39,7 +39,7 @@ Filter parse_filter(std::string_view text) {
     if (item.empty()) continue;
     const auto equals = item.find('=');
     const auto level = parse_level(trim(equals == std::string::npos ? item : item.substr(equals + 1)));
-    if (!level) return {};
+    if (!level) return std::nullopt;
     if (equals == std::string::npos) {
       filter.all = *level;
     } else {
@@ -128,8 +128,12 @@ class NullLog final : public LogSink {
 
 }  // namespace
 
+bool is_log_filter(std::string_view filter) {
+  return parse_filter(filter).has_value();
+}
+
 std::unique_ptr<LogSink> make_stdout_log(std::string_view filter, bool json) {
-  return std::make_unique<StdoutLog>(parse_filter(filter), json);
+  return std::make_unique<StdoutLog>(parse_filter(filter).value_or(Filter{}), json);
 }
 
 LogSink& null_log() {

@@ -39,6 +39,7 @@ class LogSink {
 // `filter` is a comma-separated list of `level` and `target=level`, such as `info,rsm=debug`. An invalid
 // filter is treated as `info`.
 std::unique_ptr<LogSink> make_stdout_log(std::string_view filter, bool json);
+bool is_log_filter(std::string_view filter);
 // Returns a sink that discards all lines.
 LogSink& null_log();
 

@@ -5,6 +5,7 @@ queen_add_module(broker
   backup/snapshot_source.cc
   boot.cc
   encryption_keys.cc
+  ephemeral_queues.cc
   cluster/broker_message.cc
   cluster/cluster_node.cc
   cluster/command_intake.cc
@@ -13,23 +14,14 @@ queen_add_module(broker
   cluster/peer_calls.cc
   cluster/snapshot_storage.cc
   consume/ack_flow.cc
-  consume/dead_lettering.cc
-  consume/group_flow.cc
-  consume/lease_expiry_stats.cc
   consume/pop_flow.cc
   consume/pop_waiters.cc
-  dedup/id_filter.cc
   dedup/id_index.cc
   dedup/id_run.cc
-  dedup/id_source.cc
   dedup/row_evictor.cc
   dedup/run_chain.cc
-  leader/due_timers.cc
   leader/leader_tasks.cc
-  leader/retention_holds.cc
   leader/retention_scanner.cc
-  leader/sink_pointer.cc
-  leader/sweeps.cc
   leader/timer_firing.cc
   locks/lock_protocol.cc
   maintenance/checkpointer.cc
@@ -37,50 +29,40 @@ queen_add_module(broker
   maintenance/log_scrub.cc
   maintenance/maintenance.cc
   maintenance/store_scrub.cc
-  metrics/counters.cc
-  metrics/history_codec.cc
   metrics/history_files.cc
   metrics/metrics.cc
   metrics/node_metrics.cc
   metrics/request_metrics.cc
   metrics/state_sampler.cc
-  metrics/state_scans.cc
-  metrics/top_series.cc
-  moved_tenants.cc
+  metrics/state_sample.cc
+  metrics/time_buckets.cc
   node.cc
+  settings.cc
   tenant_groups.cc
-  node_admin.cc
-  node_writes.cc
   pipeline/admission.cc
   pipeline/applier.cc
   pipeline/command_queue.cc
-  pipeline/core.cc
-  pipeline/core_lost_entries.cc
-  pipeline/core_memory.cc
-  pipeline/disk_reserve.cc
   pipeline/disk_watermark.cc
   pipeline/growth.cc
   pipeline/memory_watermark.cc
-  pipeline/payload_encryptor.cc
   pipeline/pipeline.cc
   pipeline/placement.cc
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
-  pipeline/queue_deletion.cc
-  pipeline/tenant_purge.cc
+  pipeline/sequencer.cc
+  pipeline/stepped.cc
+  pipeline/submitter.cc
   query/append_index.cc
   query/browse/dead_letters.cc
-  query/browse/message_browse.cc
-  query/browse/message_detail.cc
-  query/browse/message_page.cc
-  query/browse/message_status.cc
+  query/browse/error_signature.cc
+  query/browse/message_reads.cc
   query/browse/traces.cc
   query/cold_log.cc
   query/partition_lookup.cc
   query/dead_letter_payload.cc
   query/payload_decryptor.cc
+  query/queries.cc
   query/reads.cc
-  query/ready_partitions.cc
   query/state/kv_reads.cc
   query/state/state_reads.cc
   query/state/streams_reads.cc
@@ -88,16 +70,13 @@ queen_add_module(broker
   query/stats/group_reads.cc
   query/stats/partition_stats.cc
   query/stats/queue_counter.cc
-  query/stats/queue_counts.cc
-  query/stats/queue_depth.cc
   query/stats/queue_reads.cc
-  query/stats/queue_status.cc
   query/stats/summary_cache.cc
+  quota/settings.cc
   quota/tenant_footprint.cc
-  quota/tenant_limiter.cc
-  quota/tenant_usage.cc)
+  quota/tenant_limiter.cc)
 target_link_libraries(queen_broker
-  PUBLIC queen_crypto queen_machine queen_qlog queen_replica queen_store
+  PUBLIC queen_crypto queen_ephemeral queen_machine queen_qlog queen_replica queen_store
   PRIVATE queen_config queen_json simdjson::simdjson)
 
 if(BUILD_TESTING)
@@ -109,7 +88,6 @@ if(BUILD_TESTING)
     tests/cold_log_test.cc
     tests/command_queue_test.cc
     tests/compactor_test.cc
-    tests/core_test.cc
     tests/dead_letters_test.cc
     tests/disk_watermark_test.cc
     tests/forwarding_test.cc
@@ -134,6 +112,7 @@ if(BUILD_TESTING)
     tests/request_metrics_test.cc
     tests/state_sampler_test.cc
     tests/retention_scanner_test.cc
+    tests/sequencer_test.cc
     tests/sink_pointer_test.cc
     tests/snapshot_storage_test.cc
     tests/store_scrub_test.cc

@@ -6,16 +6,16 @@
 
 #include "broker/backup/restore.h"
 #include "broker/maintenance/store_scrub.h"
-#include "broker/moved_tenants.h"
-#include "broker/pipeline/disk_reserve.h"
+#include "broker/pipeline/disk_watermark.h"
 #include "broker/pipeline/placement.h"
 #include "machine/apply/apply.h"
+#include "machine/model/tenant_rows.h"
 #include "replica/raft/apply_skip.h"
 #include "replica/raft/discard.h"
 #include "replica/raft/snapshot/snapshots.h"
 #include "store/schema/keys.h"
-#include "store/schema/row_versions.h"
 #include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -50,6 +50,29 @@ void warn_of_file_system(const std::string& directory, disk::Disk& disk, Logger 
            {{"directory", directory},
             {"file_system", kind},
             {"reason", "fsync and file locks may be unreliable there; use a local file system"}});
+}
+
+Error tenant_cannot_move(const Settings& settings, const std::string& tenant) {
+  return {Errc::invalid,
+          fmt::format("QUEEN_TENANT_GROUPS moves tenant {} to another group, but it has data in "
+                      "{}: restore the previous value",
+                      tenant, settings.directory)};
+}
+
+// Keeps a change of QUEEN_TENANT_GROUPS from hiding a tenant's data.
+// Checks at startup that none of Settings::moved_tenants has rows in `store` or occurs in an entry that
+// `store` does not include yet. Errors: invalid (one has; the text is for the operator), corrupt,
+// unavailable.
+Status check_moved_tenants(const Settings& settings, const store::View& store, qlog::QueueLogs& logs) {
+  for (const std::string& tenant : settings.moved_tenants)
+    if (machine::tenant_has_rows(store, tenant)) return tenant_cannot_move(settings, tenant);
+  // Only a cluster node leaves entries unapplied. An effect that creates such a row names the tenant.
+  if (!settings.raft || settings.moved_tenants.empty()) return {};
+  return logs.replay([&settings](const qlog::RecoveredEntry& recovered) -> Status {
+    for (const std::string& tenant : settings.moved_tenants)
+      if (recovered.entry.find(tenant) != Bytes::npos) return tenant_cannot_move(settings, tenant);
+    return {};
+  });
 }
 
 }  // namespace
@@ -135,11 +158,15 @@ Status check_version(const store::Store& store) {
   if (!found)
     return boot_error(
         "store keyspace meta: cluster_version does not parse; restore a backup of the directory");
-  if (*found <= kClusterVersion) return {};
+  if (*found < machine::kDataVersionMin)
+    return boot_error(fmt::format(
+        "the store has data version {} and this build supports {} to {}: start the build that wrote it",
+        *found, machine::kDataVersionMin, machine::kDataVersion));
+  if (*found <= machine::kDataVersion) return {};
   return boot_error(
-      fmt::format("the store has cluster_version {} and this build supports {}: start the build that wrote "
+      fmt::format("the store has data version {} and this build supports {}: start the build that wrote "
                   "it, or a newer one",
-                  *found, kClusterVersion));
+                  *found, machine::kDataVersion));
 }
 
 namespace {
@@ -176,11 +203,11 @@ Status replay(OpenedStorage& opened, CrashPoints* crash_points, Clock& clock,
   return boot_error(fmt::format("replay ended at entry {}, the logs at {}", applied, report.last_index));
 }
 
-// Marks the data with this build's version, so that older builds reject it from now on. New directories, and
-// those of the earliest builds, have no version yet.
+// Marks the data with this build's version, so that older builds reject it from now on. A new directory has
+// no version yet.
 Status upgrade_version(store::Store& store) {
   if (auto known = check_version(store); !known) return known;
-  const Bytes ours = store::encode_meta_u64(kClusterVersion);
+  const Bytes ours = store::encode_meta_u64(machine::kDataVersion);
   if (store.get(Keyspace::meta, store::kMetaClusterVersion) != ours)
     store.put(Keyspace::meta, store::kMetaClusterVersion, ours);
   return {};

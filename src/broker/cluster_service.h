@@ -22,8 +22,8 @@ class ClusterService {
 
   // Sends a request to another node, at most once. Errors: retry (it was not delivered, or the node does not
   // serve it yet), timeout (it may have been handled).
-  virtual void call(NodeId to, PeerService service, BytesView request, std::int64_t deadline_mono_us,
-                    Callback<Bytes> done) = 0;
+  virtual Task<RequestResult<Bytes>> call(NodeId to, PeerService service, Bytes request,
+                                          std::int64_t deadline_mono_us) = 0;
   // Runs on a transport thread and must not block. `request` is valid until it returns; `respond` may be
   // called later, on any thread, until the broker is destroyed.
   using Handler = std::function<void(NodeId from, BytesView request, UniqueFunction<void(Bytes)> respond)>;

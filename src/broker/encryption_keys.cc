@@ -6,7 +6,7 @@
 #include "base/invariant.h"
 #include "broker/query/store_scan.h"
 #include "crypto/payload_cipher.h"
-#include "machine/model/key_flags.h"
+#include "machine/commands/admin.h"
 
 namespace queen::broker {
 namespace {
@@ -14,9 +14,6 @@ namespace {
 using machine::kKeyFlagPrefix;
 using machine::kKeyInUse;
 using machine::kKeyLost;
-
-// The first data version whose builds read envelopes with a key id.
-constexpr std::uint64_t kEnvelopeDataVersion = 8;
 
 std::string flag_of_key(std::string_view key_id) {
   return std::string(kKeyFlagPrefix).append(key_id);
@@ -27,18 +24,10 @@ KeyState state_of_flag(const std::optional<Bytes>& value) {
   return *value == kKeyLost ? KeyState::lost : KeyState::in_use;
 }
 
-bool members_read_envelopes(const store::Store& store) {
-  const auto store_lock = store.read_lock();
-  const auto bytes = store.get(store::Keyspace::meta, store::kMetaClusterVersion);
-  if (!bytes) return true;
-  const auto version = store::decode_meta_u64(*bytes);
-  return version && *version >= kEnvelopeDataVersion;
-}
-
 }  // namespace
 
 RequestError key_missing_error(std::string_view key_id) {
-  return {std::string(kKeyMissing),
+  return {ErrorCode::encryption_key_missing,
           fmt::format("this node lacks the encryption key {}; add it to QUEEN_ENCRYPTION_KEY or "
                       "QUEEN_ENCRYPTION_OLD_KEYS, or, if it is lost for good, record that with POST "
                       "/api/v1/system/encryption-keys",
@@ -74,26 +63,18 @@ bool EncryptionKeys::active() const {
   return cipher_ != nullptr && state_of(cipher_->current_key_id()) == KeyState::in_use && !missing();
 }
 
-void EncryptionKeys::activate(const Submit& submit, Uuid request_id, Callback<void> done) const {
-  if (auto error = missing()) return done(tl::unexpected(*std::move(error)));
-  if (active()) return done({});
-  if (!members_read_envelopes(state_.rows()))
-    return done(tl::unexpected(RequestError{
-        "retry", fmt::format("encryption needs data version {}; upgrade every node of the cluster",
-                             kEnvelopeDataVersion)}));
-  // A leader of an older build stores this value as it is, and every build reads it as in use.
+Task<RequestResult<void>> EncryptionKeys::activate(Submit submit, Uuid request_id) const {
+  if (auto error = missing()) co_return *std::move(error);
+  if (active()) co_return {};
   machine::FlagCommand record{
       flag_of_key(cipher_->current_key_id()),
       fmt::format("{}{}", machine::kKeyInUseIfHeld, fmt::join(cipher_->key_ids(), " "))};
-  submit({std::string(kDefaultTenant), request_id, std::move(record)},
-         [done = std::move(done)](const RequestResult<machine::Outcome>& outcome) mutable {
-           if (!outcome) return done(tl::unexpected(outcome.error()));
-           if (outcome->code == machine::kKeyNotHeld)
-             return done(tl::unexpected(key_missing_error(outcome->error)));
-           if (!outcome->code.empty())
-             return done(tl::unexpected(RequestError{outcome->code, outcome->error}));
-           done({});
-         });
+  machine::Command command{std::string(kDefaultTenant), request_id, std::move(record)};
+  const auto outcome = co_await submit(std::move(command));
+  if (outcome && outcome->code == ErrorCode::encryption_key_missing)
+    co_return key_missing_error(outcome->error);
+  if (auto failure = failure_of(outcome)) co_return *std::move(failure);
+  co_return {};
 }
 
 machine::FlagCommand EncryptionKeys::set_state(std::string_view key_id, KeyState state) {

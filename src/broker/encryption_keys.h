@@ -18,8 +18,6 @@ class PayloadCipher;
 
 namespace queen::broker {
 
-// The code of a request that needs a key that this node lacks. Another node may be able to serve it.
-inline constexpr std::string_view kKeyMissing = "encryption_key_missing";
 // Returns that error, with the key id and the remedy.
 RequestError key_missing_error(std::string_view key_id);
 
@@ -50,9 +48,9 @@ class EncryptionKeys {
 
   // Returns true if this node may encrypt.
   bool active() const;
-  // Records this node's key as in use, unless it is already. Requires a cipher. `done` may run on any thread.
-  // Errors: kKeyMissing; retry (a member is too old to read envelopes); those of `submit`.
-  void activate(const Submit& submit, Uuid request_id, Callback<void> done) const;
+  // Records this node's key as in use, unless it is already. Requires a cipher. May end on any thread.
+  // Errors: encryption_key_missing; those of `submit`.
+  Task<RequestResult<void>> activate(Submit submit, Uuid request_id) const;
 
   // Returns the command that sets the state of a key.
   static machine::FlagCommand set_state(std::string_view key_id, KeyState state);

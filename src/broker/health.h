@@ -12,9 +12,6 @@
 
 namespace queen::broker {
 
-// The data version that this build writes, which identifies its set of effects. Newer data is rejected.
-inline constexpr std::uint64_t kClusterVersion = machine::kKindsVersion;
-
 // Progress of the store scrub.
 struct ScrubStats {
   std::uint64_t passes = 0;          // completed since startup

@@ -1,15 +1,30 @@
-// Constructs the parts of a node, connects them, and starts and stops them in order.
+// Constructs the parts of a node, starts and stops them in order, and gives each request to its part.
+#include <fmt/format.h>
+
 #include <atomic>
 
 #include "base/async/shared_threads.h"
+#include "broker/backup/snapshot_source.h"
 #include "broker/boot.h"
 #include "broker/broker.h"
-#include "broker/node_admin.h"
-#include "broker/node_queries.h"
-#include "broker/node_writes.h"
+#include "broker/consume/pop_flow.h"
+#include "broker/encryption_keys.h"
+#include "broker/leader/leader_tasks.h"
+#include "broker/maintenance/maintenance.h"
+#include "broker/metrics/request_metrics.h"
+#include "broker/pipeline/push_flow.h"
+#include "broker/pipeline/stepped.h"
+#include "broker/query/browse/dead_letters.h"
+#include "broker/query/browse/traces.h"
+#include "broker/query/queries.h"
+#include "broker/query/stats/group_reads.h"
+#include "broker/query/stats/queue_reads.h"
 
 namespace queen::broker {
 namespace {
+
+constexpr std::uint64_t kMapsWarnPct = 70;
+constexpr std::int64_t kClockLeadWarnUs = 1'000'000;  // less is ordinary clock adjustment
 
 // What Broker::open() creates before the node.
 struct NodeResources {
@@ -19,7 +34,7 @@ struct NodeResources {
   NodeThreads threads;
 };
 
-class Node final : public Broker {
+class Node final : public Broker, WriteService, AdminService {
  public:
   Node(NodeResources resources, disk::Disk& disk, Clock& clock, Random& random, const Logger& log)
       : owned_(std::move(resources)),
@@ -32,25 +47,20 @@ class Node final : public Broker {
               clock,
               random,
               log},
-        pipeline_(node_, {[this](std::span<const Pending> batch) { return writes_.pops().wake_for(batch); },
+        pipeline_(node_, {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
                           {[this](const machine::Entry& entry) { counts_.entry(entry); },
                            [this](const machine::Applied& applied) { on_applied(applied); }},
                           [this](bool leading) { on_leadership(leading); }}),
         metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
-                  [this] { return gauges(); }, [this] { return writes_.pops().parked(); },
+                  [this] { return gauges(); }, [this] { return pops_.parked(); },
                   [this] { return pipeline_.watermark().closed(); },
                   [this] { return make_state_scans(node_.store, node_.logs, node_.clock); },
-                  [this] { return pipeline_.core().replicator().role() == replica::Role::leader; }},
+                  [this] { return pipeline_.sequencer().replicator().role() == replica::Role::leader; }},
                  node_.settings.directory, node_.settings.metrics, log),
-        counts_(metrics_, node_.store, clock),
-        queries_(node_, pipeline_.direct()),
-        writes_(node_, pipeline_, queries_.reads(), counts_),
-        leader_(node_, {counts_.counting(pipeline_.admitted()),
-                        [this] { return !pipeline_.core().stopped_cause().empty(); },
-                        [this] { return pipeline_.core().clock_lead_us(); }}),
-        maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }),
-        admin_(node_,
-               {pipeline_, queries_, queries_.reads(), writes_.pops(), leader_, maintenance_, metrics_}) {}
+        leader_(node_, {[this](machine::Command command) { return submit_counted(std::move(command)); },
+                        [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
+                        [this] { return pipeline_.sequencer().clock_lead_us(); }}),
+        maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }) {}
   ~Node() override { stop(); }
 
   void start(Executors& executors) {
@@ -60,14 +70,14 @@ class Node final : public Broker {
     metrics_.start();
   }
 
-  WriteService& writes() override { return writes_; }
+  WriteService& writes() override { return *this; }
   QueryService& queries() override { return queries_; }
-  AdminService& admin() override { return admin_; }
+  AdminService& admin() override { return *this; }
   ClusterService* cluster() override { return pipeline_.cluster(); }
 
   void drain() override {
     draining_ = true;
-    writes_.pops().release_parked();
+    pops_.release_parked();
     queries_.wake_all();
     if (ClusterNode* cluster = pipeline_.cluster()) cluster->router().drain();
   }
@@ -75,8 +85,8 @@ class Node final : public Broker {
 
   void stop() override {
     if (stopped_.exchange(true)) return;
-    writes_.pops().release_parked();
-    pipeline_.core().replicator().wait_for_draining_peers();
+    pops_.release_parked();
+    pipeline_.sequencer().replicator().wait_for_draining_peers();
     leader_.stop();
     pipeline_.close_admission();
     node_.threads.timers->stop();
@@ -88,10 +98,67 @@ class Node final : public Broker {
     pipeline_.close();
   }
 
+  OutcomeTask submit(machine::Command command) override;
+  Task<RequestResult<PushResponse>> push(machine::Command command) override {
+    auto count = counts_.push(command);
+    auto response = co_await push_in_slices(submitter_, reads_, command);
+    count(response);
+    co_return response;
+  }
+  Task<RequestResult<PopResponse>> pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
+                                       std::stop_token cancelled) override {
+    command.deadline_mono_us = deadline_mono_us;
+    auto count = counts_.pop(command);
+    auto response = co_await pops_.pop(command, wait, std::move(cancelled));
+    count(response);
+    co_return response;
+  }
+  void release(const std::string& tenant, const std::string& group, Uuid lease_id,
+               const PopResponse& response) override {
+    pops_.release(tenant, group, lease_id, response);
+  }
+  Task<RequestResult<GroupDeleted>> delete_group(std::string tenant, GroupDeletion deletion) override {
+    return broker::delete_group(submitter_, std::move(tenant), std::move(deletion));
+  }
+  Options options() const override { return {node_.settings.entry_bytes_max, node_.settings.zstd_level}; }
+
+  QueuesResponse queues(const std::string& tenant, QueueDetail detail) override {
+    return reads_.queues(tenant, detail);
+  }
+  Resources& resources() override { return resources_; }
+  Groups& groups() override { return groups_; }
+  const DeadLetters& dead_letters() const override { return dead_letters_; }
+  const Traces& traces() const override { return traces_; }
+  const Metrics& metrics() const override { return metrics_; }
+  Health health() override;
+  SnapshotSource* snapshots() override { return &snapshots_; }
+  void post(UniqueFunction<void()> work) override { node_.threads.admin_readers->post(std::move(work)); }
+
  private:
+  OutcomeTask ack(machine::Command command) {
+    auto count = counts_.ack(command);
+    auto result = co_await acks_.ack(command);
+    count(result);
+    co_return result;
+  }
+
+  OutcomeTask submit_counted(machine::Command command) {
+    auto result = co_await submitter_.run_once(std::move(command));
+    if (result) counts_.other(*result);
+    co_return result;
+  }
+
+  OutcomeTask refuse_size(std::uint64_t bytes) const {
+    co_return RequestError{ErrorCode::bad_request,
+                           fmt::format("the request ({} bytes) exceeds QUEEN_RAFT_ENTRY_MAX_BYTES ({})",
+                                       bytes, node_.settings.entry_bytes_max)};
+  }
+
+  void add_warnings(Health& out);
+
   NodeGauges gauges() {
     NodeGauges out = pipeline_.gauges();
-    out.waiting_pops = writes_.pops().waiting();
+    out.waiting_pops = pops_.waiting();
     return out;
   }
 
@@ -103,10 +170,10 @@ class Node final : public Broker {
   void on_applied(const machine::Applied& applied) {
     for (const auto& [tenant, queue] : applied.queues) {
       const QueueName name{tenant, queue};
-      writes_.pops().wake(name);
+      pops_.wake(name);
       queries_.wake(name);
     }
-    for (const auto& [tenant, queue, at] : applied.later) writes_.pops().wake_at({tenant, queue}, at);
+    for (const auto& [tenant, queue, at] : applied.later) pops_.wake_at({tenant, queue}, at);
     if (applied.timer_due) leader_.on_timer_scheduled(*applied.timer_due);
   }
 
@@ -114,14 +181,88 @@ class Node final : public Broker {
   const NodeContext node_;
   Pipeline pipeline_;
   NodeMetrics metrics_;
-  RequestMetrics counts_;
-  NodeQueries queries_;
-  NodeWrites writes_;
+  const Submitter& submitter_ = pipeline_.submitter();
+  RequestMetrics counts_{metrics_, node_.store, node_.clock};
+  Reads reads_{node_.store, node_.logs, node_.clock, node_.settings.cipher};
+  Queries queries_{submitter_, reads_.decryptor()};
+  AckFlow acks_{submitter_, reads_};
+  PopFlow pops_{submitter_, acks_, reads_, [this] { return pipeline_.log_time_offset_us(); }};
   LeaderTasks leader_;
   Maintenance maintenance_;
-  NodeAdmin admin_;
+  QueueReads resources_{node_.store, node_.logs, node_.clock, reads_};
+  GroupReads groups_{node_.store, node_.logs, node_.clock};
+  DeadLetters dead_letters_{node_.store, node_.settings.cipher, &reads_};
+  Traces traces_{node_.store};
+  SnapshotSource snapshots_{node_, pipeline_};
   std::atomic<bool> stopped_{false}, draining_{false};
 };
+
+OutcomeTask Node::submit(machine::Command command) {
+  using namespace machine;
+  const auto& body = command.body;
+  if (holds_alternative<AckCommand>(body) || holds_alternative<TransactionCommand>(body))
+    return ack(std::move(command));
+  if (holds_alternative<DeadLetterDeleteCommand>(body))
+    return delete_dead_letters(submitter_, std::move(command));
+  if (holds_alternative<TenantPurgeCommand>(body)) return purge_tenant(submitter_, std::move(command));
+  const std::uint64_t bytes = holds_alternative<PushCommand>(body) ? 0 : estimated_bytes(command);
+  if (bytes > node_.settings.entry_bytes_max) return refuse_size(bytes);
+  if (holds_alternative<QueueDeleteCommand>(body)) return delete_queue(submitter_, std::move(command));
+  if (holds_alternative<SeekCommand>(body)) return seek(submitter_, std::move(command));
+  if (holds_alternative<SubscribeCommand>(body)) return subscribe(submitter_, std::move(command));
+  return submit_counted(std::move(command));
+}
+
+Health Node::health() {
+  const Sequencer& sequencer = pipeline_.sequencer();
+  Health out;
+  out.stopped_cause = sequencer.stopped_cause();
+  out.ready = out.stopped_cause.empty();
+  out.role = out.ready ? sequencer.replicator().role() : replica::Role::stopped;
+  out.term = sequencer.replicator().term();
+  out.applied = sequencer.applied().value;
+  out.store_scrub = maintenance_.store_scrub_stats();
+  out.commit = sequencer.replicator().committed().value;
+  out.cold_claims = pops_.cold_claims();
+  out.expired_leases = pops_.expired_leases();
+  out.retention_holds = leader_.retention_holds();
+  out.retention_rounds = leader_.retention_rounds();
+  out.damaged = node_.logs.damaged_files();
+  out.apply_failure = sequencer.applier().failure();
+  out.skipped = sequencer.applier().skipped();
+  out.clock_lead_us = sequencer.clock_lead_us();
+  if (const ClusterNode* cluster = pipeline_.cluster()) cluster->describe(out);
+  add_warnings(out);
+  return out;
+}
+
+void Node::add_warnings(Health& out) {
+  if (pipeline_.watermark().closed())
+    out.warnings.emplace_back("disk", "disk usage of the data directory is above the high watermark");
+  if (const MemoryWatermark& memory = pipeline_.memory(); memory.closed())
+    out.warnings.emplace_back("memory", memory.error_text());
+  if (const std::int64_t stall_us = pipeline_.sequencer().applier().stall_us();
+      stall_us >= Applier::kLongStallUs)
+    out.warnings.emplace_back(
+        "write_stall", fmt::format("writes have waited {} s for a checkpoint to free memory; check the "
+                                   "disk, or raise the memory limit",
+                                   stall_us / 1'000'000));
+  if (const auto usage = node_.checkpoint.usage(); usage.nearly_full())
+    out.warnings.emplace_back("map", fmt::format("the store's file uses {} of the {} bytes of its map",
+                                                 usage.used_bytes, usage.map_bytes));
+  const auto logs = node_.logs.stats();
+  if (logs.maps * 100 > logs.maps_limit * kMapsWarnPct)
+    out.warnings.emplace_back(
+        "map", fmt::format("{} index files of the logs are mapped, and vm.max_map_count is {}", logs.maps,
+                           logs.maps_limit));
+  if (auto missing = EncryptionKeys(node_.settings.cipher, StateReads(node_.store)).missing())
+    out.warnings.emplace_back("encryption_key", std::move(missing->error));
+  if (auto hold = leader_.retention_warning()) out.warnings.emplace_back("retention_hold", std::move(*hold));
+  if (out.clock_lead_us > kClockLeadWarnUs)
+    out.warnings.emplace_back(
+        "clock_lead",
+        fmt::format("log time is {} ms ahead of the clock of this machine", out.clock_lead_us / 1000));
+}
 
 }  // namespace
 

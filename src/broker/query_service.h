@@ -85,9 +85,9 @@ class QueryService {
                            UniqueFunction<void()> wake) = 0;
   virtual void cancel_wait(WaitId id) = 0;
 
-  // Calls `done` once reads include every write that was acknowledged before this call. Errors: as
+  // Ends once reads include every write that was acknowledged before this call. Errors: as
   // WriteService::submit().
-  virtual void barrier(Callback<void> done) = 0;
+  virtual Task<RequestResult<void>> barrier() = 0;
 
   // Runs `work` on the reader threads, which pops also use. It may block on the disk.
   virtual void post(UniqueFunction<void()> work) = 0;

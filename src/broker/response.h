@@ -7,20 +7,14 @@
 #include <string>
 #include <vector>
 
+#include "base/async/task.h"
 #include "base/bytes.h"
 #include "base/ids.h"
+#include "base/request_error.h"
 #include "base/result.h"
 #include "base/unique_function.h"
 
 namespace queen::broker {
-
-// Why a request failed. The API maps the code to an HTTP status.
-struct RequestError {
-  std::string code;  // retry, timeout, storage_full, overloaded, internal, bad_request, name_too_long …
-  std::string error;
-};
-template <class T>
-using RequestResult = tl::expected<T, RequestError>;
 
 // Runs exactly once, on a broker thread or, for a request that is rejected at once, on the caller's. It must
 // not block.

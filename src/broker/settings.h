@@ -13,6 +13,10 @@
 #include "replica/local/local_replicator.h"
 #include "replica/raft/settings.h"
 
+namespace queen::config {
+class Reader;
+}
+
 namespace queen::store {
 class CheckpointFactory;
 }
@@ -110,5 +114,9 @@ struct Settings {
   CrashPoints* crash_points = nullptr;                  // outlives the broker; null = none
   store::CheckpointFactory* checkpoint_home = nullptr;  // outlives the broker; null = the LMDB file
 };
+
+// Reads the settings of a node with `groups` Raft groups, except `raft`. `memory_bytes` is the memory limit
+// unless a setting gives one.
+Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size_t groups);
 
 }  // namespace queen::broker

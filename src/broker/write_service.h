@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -47,35 +48,32 @@ struct GroupDeleted {
 
 // Thread-safe; no call blocks. A successful response means that the change is durable and visible to reads on
 // this node. After `timeout` or `outcome_unknown` the change may have been made. After Broker::stop() every
-// call fails with `retry`.
+// call fails with `retry`. A task ends on a broker thread or, if it is rejected at once, on the caller's; the
+// coroutine that awaits it must not block there.
 class WriteService {
  public:
   virtual ~WriteService() = default;
 
   // Runs any command that has no method of its own. Deletions, seeks and subscription changes take several
   // log entries: after an error the completed steps remain, and repeating the request continues it.
-  virtual void submit(machine::Command command, Callback<machine::Outcome> done) = 0;
+  virtual Task<RequestResult<machine::Outcome>> submit(machine::Command command) = 0;
 
   // Runs a PushCommand, which is atomic for each partition but not across partitions.
-  virtual void push(machine::Command command, Callback<PushResponse> done) = 0;
-
-  // Runs an AckCommand or a TransactionCommand, after reading the messages that it may dead-letter.
-  virtual void ack(machine::Command command, Callback<machine::Outcome> done) = 0;
+  virtual Task<RequestResult<PushResponse>> push(machine::Command command) = 0;
 
   // Leases messages and reads them. With `wait`, it waits for messages until shortly before the deadline. A
   // response without parts means that there were none. A lease ends before a message that cannot be read
   // or does not fit the response budget.
-  using PopId = std::uint64_t;
-  virtual PopId pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
-                    Callback<PopResponse> done) = 0;
-  // Ends a pop whose client has disconnected, and releases what it has leased. Its callback still runs.
-  virtual void cancel_pop(PopId id) = 0;
+  // A stop request on `cancelled` ends the pop without parts, possibly inside request_stop(), and releases
+  // what it has leased.
+  virtual Task<RequestResult<PopResponse>> pop(machine::Command command, bool wait,
+                                               std::int64_t deadline_mono_us, std::stop_token cancelled) = 0;
   // Releases the leases of a response that was not delivered. The delivery attempt is not counted.
   virtual void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                        const PopResponse& response) = 0;
 
   // Deletes a group's cursors in steps, as submit() does. Messages and dead letters remain.
-  virtual void delete_group(std::string tenant, GroupDeletion deletion, Callback<GroupDeleted> done) = 0;
+  virtual Task<RequestResult<GroupDeleted>> delete_group(std::string tenant, GroupDeletion deletion) = 0;
 
   // The settings that callers need to prepare a command.
   struct Options {

@@ -1,14 +1,9 @@
 queen_add_module(catalog
   catalog.cc
+  iceberg.cc
   object_reader.cc
-  sink_rows.cc
-  rest/namespaces.cc
-  rest/tables.cc
-  routes/columns.cc
-  routes/loss.cc
-  routes/node_report.cc
-  routes/status.cc
-  routes/windows.cc)
+  queues.cc
+  status.cc)
 target_link_libraries(queen_catalog PUBLIC queen_api queen_sink PRIVATE simdjson::simdjson)
 
 if(BUILD_TESTING)

@@ -1,100 +1,135 @@
 #include "catalog/catalog.h"
 
-#include "api/common/barrier.h"
-#include "api/lake/lake_handlers.h"
-#include "catalog/rest/rest.h"
-#include "catalog/routes/node_report.h"
-#include "catalog/routes/routes.h"
+#include <set>
+
+#include "broker/query/state/kv_reads.h"
+#include "catalog/lake.h"
+#include "catalog/node_report.h"
+#include "machine/model/sink_keys.h"
 
 namespace queen::catalog {
 namespace {
 
-using api::LakeRoute;
+// The Route::state of every route.
+struct Sinks {
+  static const Sinks& of(const Request& request) { return std::any_cast<const Sinks&>(request.route.state); }
 
-struct Handler {
-  void (*run)(LakeRequest);
-  enum Start : std::uint8_t {
-    at_once,
-    caught_up,                 // after a read barrier, so that no node shows an older commit than another did
-    caught_up_on_admin_thread  // likewise, for a handler that scans the store
-  } start;
-};
-
-Handler handler_of(LakeRoute route) {
-  switch (route) {
-    case LakeRoute::status:
-      return {show_status, Handler::at_once};
-    case LakeRoute::windows:
-      return {list_windows, Handler::caught_up};
-    case LakeRoute::get_columns:
-      return {get_columns, Handler::caught_up};
-    case LakeRoute::put_columns:
-      return {put_columns, Handler::caught_up_on_admin_thread};
-    case LakeRoute::acknowledge_loss:
-      return {acknowledge_loss, Handler::caught_up};
-    case LakeRoute::config:
-      return {get_config, Handler::at_once};
-    case LakeRoute::list_namespaces:
-      return {list_namespaces, Handler::at_once};
-    case LakeRoute::load_namespace:
-      return {load_namespace, Handler::at_once};
-    case LakeRoute::list_tables:
-      return {list_tables, Handler::caught_up_on_admin_thread};
-    case LakeRoute::load_table:
-      return {load_table, Handler::caught_up};
-    case LakeRoute::report_metrics:
-      return {accept_metrics, Handler::at_once};
-    case LakeRoute::unsupported:
-      break;
-  }
-  return {reject_operation, Handler::at_once};
-}
-
-// Returns a retriable error for a route that would otherwise report that the tenant has no sink. The status
-// must work without a leader, and the sinks cannot be loaded without one.
-std::optional<http::Response> loading_response(LakeRoute route) {
-  constexpr const char* kMessage = "this node has not loaded the settings of the S3 sink yet; retry";
-  if (route == LakeRoute::status || route == LakeRoute::report_metrics || route == LakeRoute::unsupported)
-    return std::nullopt;
-  if (route == LakeRoute::windows || route == LakeRoute::get_columns || route == LakeRoute::put_columns ||
-      route == LakeRoute::acknowledge_loss)
-    return api::error_response("lake_unavailable", kMessage);
-  return iceberg_error(503, "ServiceUnavailableException", kMessage);
-}
-
-class Handlers final : public api::LakeHandlers {
- public:
-  explicit Handlers(const sink::SinkManager* sinks) : sinks_(sinks) {}
-
-  void serve(LakeRoute route, const api::SharedContext& context, api::Inbound inbound) override {
-    const Handler handler = handler_of(route);
-    auto reply = std::move(inbound.reply);
-    auto run = [route, handler,
-                request = LakeRequest{context, std::move(inbound), sinks_, nullptr, objects_}](
-                   std::unique_ptr<api::Reply> back) mutable {
-      request.inbound.reply = std::move(back);
-      if (request.sinks != nullptr && request.sinks->loading(request.inbound.tenant))
-        if (auto response = loading_response(route)) return request.send(*std::move(response));
-      if (request.sinks != nullptr) request.lake = request.sinks->lake(request.inbound.tenant);
-      handler.run(std::move(request));
-    };
-    if (handler.start == Handler::at_once) return run(std::move(reply));
-    const auto wait = handler.start == Handler::caught_up ? api::catch_up : api::catch_up_on_admin_thread;
-    wait(context, std::move(reply), std::move(run));
-  }
-
- private:
-  const sink::SinkManager* sinks_;
-  // Shared with the reads in progress.
-  const std::shared_ptr<ObjectReader> objects_ = std::make_shared<ObjectReader>();
+  const sink::SinkManager* manager;                                          // null if the node runs none
+  std::shared_ptr<ObjectReader> objects = std::make_shared<ObjectReader>();  // shared with the reads
 };
 
 }  // namespace
 
-std::shared_ptr<api::LakeHandlers> make_handlers(const api::RaftGroups& groups,
-                                                 const sink::SinkManager* sinks) {
+std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkManager* sinks) {
   for (broker::Broker* broker : groups.brokers) serve_node_reports(*broker, sinks);
-  return std::make_shared<Handlers>(sinks);
+  const Sinks state{sinks};
+  std::vector<api::Route> all;
+  for (const auto& [tag, family] :
+       {std::pair{"lake", status_routes()}, {"lake", queue_routes()}, {"iceberg", iceberg_routes()}}) {
+    for (const api::Route& declared : family) {
+      all.emplace_back(declared).state = state;
+      all.back().doc.tag = tag;
+    }
+  }
+  return all;
+}
+
+RequestResult<Lake> Lake::of(const Request& request) {
+  if (const auto* sinks = Sinks::of(request).manager; sinks != nullptr && sinks->loading(request.tenant))
+    return RequestError{ErrorCode::lake_unavailable,
+                        "this node has not loaded the settings of the S3 sink yet; retry"};
+  if (auto lake = if_loaded(request)) return *std::move(lake);
+  return RequestError{ErrorCode::lake_not_configured,
+                      "no S3 sink with valid settings mirrors these queues; see GET /api/v1/lake"};
+}
+
+std::optional<sink::SinkStatus> Lake::sink_status(const Request& request) {
+  const sink::SinkManager* sinks = Sinks::of(request).manager;
+  return sinks != nullptr ? sinks->status(request.tenant) : std::nullopt;
+}
+
+std::optional<Lake> Lake::if_loaded(const Request& request) {
+  const sink::SinkManager* sinks = Sinks::of(request).manager;
+  auto lake = sinks != nullptr ? sinks->lake(request.tenant) : nullptr;
+  return lake ? std::optional(Lake(request, std::move(lake))) : std::nullopt;
+}
+
+Task<RequestResult<std::vector<ObjectReader::Object>>> Lake::download(ObjectReader::Read read) && {
+  auto objects = co_await completion<Result<std::vector<ObjectReader::Object>>>([&](auto done) {
+    read.lake = std::move(lake_);
+    Sinks::of(request_).objects->read(read, request_.context->deadlines, std::move(done));
+    read.lake.reset();
+  });
+  if (!objects) co_return RequestError{ErrorCode::lake_unavailable, objects.error().what};
+  co_return *std::move(objects);
+}
+
+// The sink's documents never expire, except leases, so no clock is passed.
+std::optional<store::KvRow> Lake::find(const std::string& key) const {
+  const broker::KvListQuery query{
+      .ns = std::string(machine::kSinkNamespace), .prefix = key, .after = "", .limit = 1};
+  auto page = broker::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
+  if (page.rows.empty() || page.rows[0].key != key) return std::nullopt;
+  return std::move(page.rows[0].row);
+}
+
+Result<std::optional<CommitPointer>> Lake::pointer(const std::string& queue) const {
+  const auto row = find(sink::committed_key(settings().sink, queue));
+  if (!row) return std::optional<CommitPointer>();
+  auto committed = sink::parse_committed(row->value);
+  if (!committed) return std::move(committed).error();
+  return std::optional(CommitPointer{*std::move(committed), row->created});
+}
+
+std::vector<std::string> Lake::live_queues() const {
+  std::vector<std::string> names;
+  for (const auto& queue :
+       request_.broker().admin().queues(request_.tenant, broker::QueueDetail::names).queues)
+    names.push_back(queue.name);
+  return names;
+}
+
+std::vector<std::string> Lake::committed_queues() const {
+  broker::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
+                            .prefix = "s3:" + settings().sink + ":",
+                            .after = "",
+                            .limit = 1000,
+                            .values = false};
+  std::set<std::string> keys;
+  std::vector<std::string> names = live_queues();
+  for (bool more = true; more;) {
+    const auto page = broker::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
+    for (const broker::KvListed& row : page.rows) {
+      query.after = row.key;
+      const std::string_view rest = std::string_view(row.key).substr(query.prefix.size());
+      if (!rest.ends_with(":committed")) continue;
+      keys.insert(row.key);
+      names.push_back(percent_decode(rest.substr(0, rest.find(':')), PlusIs::plus));
+    }
+    more = page.truncated;
+  }
+  std::erase_if(names, [&](const std::string& name) {
+    return !is_utf8(name) || !keys.contains(sink::committed_key(settings().sink, name));
+  });
+  std::ranges::sort(names);
+  names.erase(std::unique(names.begin(), names.end()), names.end());
+  return names;
+}
+
+std::map<std::string, std::uint64_t> Lake::unacknowledged_losses() const {
+  broker::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
+                            .prefix = sink::loss_count_prefix(settings().sink),
+                            .after = ""};
+  sink::LossCounts counts;
+  for (bool more = true; more;) {
+    const auto page = broker::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
+    for (const broker::KvListed& row : page.rows) {
+      query.after = row.key;
+      counts.add(row.key, row.row.value);
+    }
+    more = page.truncated;
+  }
+  return counts.unacknowledged();
 }
 
 }  // namespace queen::catalog

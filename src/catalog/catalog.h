@@ -1,9 +1,7 @@
 // Serves the routes under /api/v1/lake and the Iceberg REST catalog.
 #pragma once
 
-#include <memory>
-
-#include "api/api.h"
+#include "api/route.h"
 
 namespace queen::sink {
 class SinkManager;
@@ -11,9 +9,8 @@ class SinkManager;
 
 namespace queen::catalog {
 
-// Returns the handlers for ApiSettings::lake, and makes the brokers report this node's sinks to the other
+// Returns the routes for api::add_routes(), and makes the brokers report this node's sinks to the other
 // nodes. `sinks` is null if the node runs none; otherwise it must exist until the brokers have stopped.
-std::shared_ptr<api::LakeHandlers> make_handlers(const api::RaftGroups& groups,
-                                                 const sink::SinkManager* sinks);
+std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkManager* sinks);
 
 }  // namespace queen::catalog

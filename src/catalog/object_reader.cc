@@ -9,7 +9,7 @@
 
 namespace queen::catalog {
 
-// The requests of one read(). Shared by their callbacks and the deadline.
+// The requests of one read(). Shared by their callbacks.
 class ObjectReader::Download : public std::enable_shared_from_this<Download> {
  public:
   Download(std::shared_ptr<ObjectReader> reader, const Read& read, api::Deadlines& deadlines, Done done)
@@ -48,11 +48,12 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
 
  private:
   void set_deadline(const Read& read) {
-    auto expire = [self = shared_from_this(), lake = std::weak_ptr(read.lake), keys = read.keys] {
-      self->fail(fmt::format("no response within {} s", kTimeoutUs / 1'000'000));
+    auto expire = [download = weak_from_this(), lake = std::weak_ptr(read.lake), keys = read.keys] {
+      if (const auto self = download.lock())
+        self->fail(fmt::format("no response within {} s", kTimeoutUs / 1'000'000));
       if (const auto held = lake.lock()) held->store().cancel_keys(keys);
     };
-    ticket_ = deadlines_.add(deadlines_.now_us() + kTimeoutUs, std::move(expire));
+    timer_ = deadlines_.add(deadlines_.now_us() + kTimeoutUs, std::move(expire));
   }
 
   Object object_of(const std::string& key, s3::Outcome<std::optional<Bytes>> got) {
@@ -78,7 +79,7 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
     if (--waiting_ > 0) return;
     Done done = std::exchange(done_, nullptr);
     lock.unlock();
-    deadlines_.cancel(ticket_);
+    timer_.reset();
     reader_->end_read(tenant_);
     if (done) done(std::move(objects_));
   }
@@ -96,11 +97,11 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
   const decltype(Read::convert) convert_;
   const std::uint64_t memory_bytes_max_;
   api::Deadlines& deadlines_;
-  api::Deadlines::Ticket ticket_ = 0;
   std::mutex mutex_;  // guards everything below once the first request has started
   Done done_;         // null after it has been called
   std::vector<Object> objects_;
   std::size_t waiting_ = 0;
+  api::Deadlines::Timer timer_;
 };
 
 void ObjectReader::read(const Read& read, api::Deadlines& deadlines, Done done) {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "api/common/reply.h"
+#include "api/deadlines.h"
 #include "base/lru_cache.h"
 #include "base/result.h"
 #include "sink/tenant_lake.h"

@@ -19,32 +19,22 @@ target_link_libraries(queen_cli_framework
 
 # The commands that read or write stored data.
 queen_add_module(cli
-  backup/archive_file.cc
   backup/archive_reader.cc
-  backup/archive_writer.cc
-  backup/checksums.cc
+  backup/archive_format.cc
   backup/commands.cc
-  backup/download.cc
-  backup/restore_target.cc
   data/commands.cc
-  data/coverage.cc
   data/directory.cc
   data/dump.cc
-  data/key_text.cc
   data/report.cc
-  data/row_text.cc
   data/verify.cc
   lake/broker_log.cc
   lake/bucket.cc
   lake/commands.cc
-  lake/compare.cc
   lake/connection.cc
-  lake/objects.cc
   lake/positions.cc
   lake/report.cc
   lake/restore/restore.cc
   lake/restore/target.cc
-  lake/settings.cc
   lake/show.cc
   lake/table/check.cc
   lake/table/files.cc

@@ -1,9 +1,6 @@
 #include "cli/command_tree.h"
 
-#include "cli/backup/commands.h"
 #include "cli/commands/groups.h"
-#include "cli/data/commands.h"
-#include "cli/lake/commands.h"
 
 namespace queen::cli {
 

@@ -9,7 +9,6 @@
 
 #include "base/clock.h"
 #include "cli/command_tree.h"
-#include "cli/commands/completion.h"
 #include "cli/framework/invocation.h"
 #include "cli/framework/values.h"
 #include "disk/mapped_reads.h"

@@ -1,12 +1,12 @@
 queen_add_module(config
   address.cc
-  secret_files.cc
-  settings.cc
-  table.cc)
-target_link_libraries(queen_config PUBLIC queen_base)
+  reader.cc
+  report.cc
+  sources.cc)
+target_link_libraries(queen_config PUBLIC queen_base PRIVATE yaml-cpp::yaml-cpp)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(config
-    tests/secret_files_test.cc
-    tests/settings_test.cc)
+    tests/reader_test.cc
+    tests/secret_files_test.cc)
 endif()

@@ -3,7 +3,7 @@ queen_add_module(crypto
   payload_cipher.cc)
 target_link_libraries(queen_crypto
   PUBLIC queen_base
-  PRIVATE OpenSSL::Crypto PkgConfig::sodium)
+  PRIVATE PkgConfig::sodium)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(crypto

@@ -6,7 +6,6 @@ namespace queen::crypto {
 namespace {
 
 constexpr std::string_view kKeyIdField = R"({"keyId":")", kDataField = R"(","data":")", kEnd = R"("})";
-constexpr std::size_t kLegacyFieldBytes = 16;
 
 // Removes `opening` and the characters up to the next quote from `text`, and returns those characters.
 std::optional<BytesView> take_field(BytesView& text, std::string_view opening) {
@@ -15,12 +14,6 @@ std::optional<BytesView> take_field(BytesView& text, std::string_view opening) {
   const BytesView value = text.substr(0, text.find('"'));
   text.remove_prefix(value.size());
   return value;
-}
-
-std::optional<Bytes> take_base64(BytesView& text, std::string_view opening) {
-  const auto value = take_field(text, opening);
-  if (!value) return std::nullopt;
-  return base64_decode(*value);
 }
 
 }  // namespace
@@ -38,18 +31,10 @@ Bytes write_envelope(const Envelope& envelope) {
 std::optional<Envelope> read_envelope(BytesView text) {
   const auto key_id = take_field(text, kKeyIdField);
   if (!key_id || !is_key_id(*key_id)) return std::nullopt;
-  auto data = take_base64(text, kDataField);
+  const auto base64 = take_field(text, kDataField);
+  auto data = base64 ? base64_decode(*base64) : std::nullopt;
   if (!data || text != kEnd) return std::nullopt;
   return Envelope{std::string(*key_id), *std::move(data)};
-}
-
-std::optional<LegacyEnvelope> read_legacy_envelope(BytesView text) {
-  auto ciphertext = take_base64(text, R"({"encrypted":")");
-  auto iv = take_base64(text, R"(","iv":")");
-  auto tag = take_base64(text, R"(","authTag":")");
-  if (!ciphertext || !iv || !tag || text != kEnd) return std::nullopt;
-  if (iv->size() != kLegacyFieldBytes || tag->size() != kLegacyFieldBytes) return std::nullopt;
-  return LegacyEnvelope{*std::move(ciphertext), *std::move(iv), *std::move(tag)};
 }
 
 bool is_key_id(std::string_view text) {
@@ -58,7 +43,6 @@ bool is_key_id(std::string_view text) {
 
 std::optional<std::string> key_id_of(BytesView text) {
   if (auto envelope = read_envelope(text)) return std::move(envelope->key_id);
-  if (read_legacy_envelope(text)) return std::string(kLegacyKeyId);
   return std::nullopt;
 }
 

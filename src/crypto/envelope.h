@@ -1,5 +1,5 @@
-// The stored forms of ciphertext, which are JSON texts: docs/formats/encryption.md. Any client can send bytes
-// of these forms, so they never decide whether a payload is encrypted; the flag stored beside it does.
+// The stored form of ciphertext, which is a JSON text: docs/formats/encryption.md. Any client can send bytes
+// of this form, so they never decide whether a payload is encrypted; the flag stored beside it does.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +12,7 @@
 namespace queen::crypto {
 
 inline constexpr std::size_t kKeyIdDigits = 8;
-// Stands for the key of legacy envelopes, which have no key id.
+// The key id of what was encrypted before data version 8. No key decrypts it, but it can be recorded as lost.
 inline constexpr std::string_view kLegacyKeyId = "legacy";
 
 // `{"keyId":"<8 hex digits>","data":"<base64>"}`
@@ -24,16 +24,9 @@ Bytes write_envelope(const Envelope& envelope);
 // Accepts only the exact layout that write_envelope() produces.
 std::optional<Envelope> read_envelope(BytesView text);
 
-// `{"encrypted":"<base64>","iv":"<base64>","authTag":"<base64>"}`, as written before data version 8.
-struct LegacyEnvelope {
-  Bytes ciphertext;
-  Bytes iv, tag;  // 16 bytes each
-};
-std::optional<LegacyEnvelope> read_legacy_envelope(BytesView text);
-
 // Returns true for 8 lowercase hex digits.
 bool is_key_id(std::string_view text);
-// Returns the id of the key that decrypts `text`, or kLegacyKeyId; nullopt if `text` is not an envelope.
+// Returns the id of the key that decrypts `text`, or nullopt if `text` is not an envelope.
 std::optional<std::string> key_id_of(BytesView text);
 
 }  // namespace queen::crypto

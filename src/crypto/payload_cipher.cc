@@ -1,11 +1,9 @@
 #include "crypto/payload_cipher.h"
 
 #include <fmt/format.h>
-#include <openssl/evp.h>
 #include <sodium.h>
 
 #include <algorithm>
-#include <climits>
 
 #include "base/core_scrub.h"
 #include "base/text.h"
@@ -51,30 +49,10 @@ std::optional<Bytes> decrypt_data(const KeyBytes& key, BytesView associated, Byt
   return out;
 }
 
-// AES-256-GCM. OpenSSL's default nonce is the first 12 bytes of the IV, as the format requires.
-std::optional<Bytes> decrypt_legacy(const KeyBytes& key, LegacyEnvelope& envelope) {
-  if (envelope.ciphertext.size() > INT_MAX) return std::nullopt;
-  Bytes out(envelope.ciphertext.size(), '\0');
-  const std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> context(EVP_CIPHER_CTX_new(),
-                                                                                EVP_CIPHER_CTX_free);
-  int size = 0, rest = 0;
-  const bool authentic =
-      context &&
-      EVP_DecryptInit_ex2(context.get(), EVP_aes_256_gcm(), key.data(), bytes_of(envelope.iv), nullptr) ==
-          1 &&
-      EVP_DecryptUpdate(context.get(), writable_bytes_of(out), &size, bytes_of(envelope.ciphertext),
-                        static_cast<int>(envelope.ciphertext.size())) == 1 &&
-      EVP_CIPHER_CTX_ctrl(context.get(), EVP_CTRL_AEAD_SET_TAG, static_cast<int>(envelope.tag.size()),
-                          envelope.tag.data()) == 1 &&
-      EVP_DecryptFinal_ex(context.get(), writable_bytes_of(out) + size, &rest) == 1;
-  if (!authentic) return std::nullopt;
-  return out;
-}
-
 }  // namespace
 
 struct PayloadCipher::Key {
-  KeyBytes configured;  // decrypts legacy envelopes
+  KeyBytes configured;  // yields `derived` and the key id
   KeyBytes derived;     // so that no key is used with two algorithms
 };
 
@@ -136,16 +114,10 @@ Bytes PayloadCipher::encrypt_with_nonce(const Binding& binding, BytesView plaint
 }
 
 std::optional<Bytes> PayloadCipher::decrypt(const Binding& binding, BytesView stored) const {
-  if (const auto envelope = read_envelope(stored)) {
-    const Key* key = find(envelope->key_id);
-    if (key == nullptr) return std::nullopt;
-    return decrypt_data(key->derived, associated_data(binding), envelope->data);
-  }
-  auto legacy = read_legacy_envelope(stored);
-  if (!legacy || binding.purpose != Purpose::payload) return std::nullopt;
-  for (std::size_t i = 0; i < ids_.size(); ++i)
-    if (auto plaintext = decrypt_legacy(keys_[i].configured, *legacy)) return plaintext;
-  return std::nullopt;
+  const auto envelope = read_envelope(stored);
+  const Key* key = envelope ? find(envelope->key_id) : nullptr;
+  if (key == nullptr) return std::nullopt;
+  return decrypt_data(key->derived, associated_data(binding), envelope->data);
 }
 
 void wipe(std::string& text) {

@@ -49,8 +49,7 @@ class PayloadCipher {
   Bytes encrypt(const Binding& binding, BytesView plaintext) const;
   // Like encrypt(), for reproducible output. A nonce must never repeat for a key.
   Bytes encrypt_with_nonce(const Binding& binding, BytesView plaintext, const Nonce& nonce) const;
-  // Returns nullopt if `stored` is not an envelope, its key is not held, or it fails authentication. A legacy
-  // envelope has no associated data: it decrypts as a payload of any tenant, and never as a secret.
+  // Returns nullopt if `stored` is not an envelope, its key is not held, or it fails authentication.
   std::optional<Bytes> decrypt(const Binding& binding, BytesView stored) const;
 
  private:

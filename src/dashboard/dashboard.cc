@@ -1,13 +1,11 @@
 #include "dashboard/dashboard.h"
 
-#include <array>
-
 #include "dashboard/files.h"
 
 namespace queen::dashboard {
 namespace {
 
-constexpr std::array kMethods = {http::Method::get, http::Method::head};
+constexpr auth::Permission kAnyone{auth::Access::open, auth::Scope::read, auth::Operation::read};
 
 // Payloads and names are written by untrusted clients. If one were ever inserted as HTML, it could neither
 // run nor send anything.
@@ -41,19 +39,13 @@ http::Response file_response(const File& file, const http::Request& request) {
 
 }  // namespace
 
-void add_routes(http::Routes& routes) {
+void add_routes(auth::RouteTable& routes) {
   for (const File& file : files())
-    for (const http::Method method : kMethods)
-      routes.add(method, file.path, [&file](const http::Request& request, http::Responder responder) {
-        responder.send(file_response(file, request));
-      });
-}
-
-std::vector<auth::RouteAccess> route_levels() {
-  std::vector<auth::RouteAccess> levels;
-  for (const File& file : files())
-    for (const http::Method method : kMethods) levels.push_back({method, file.path, auth::Access::open});
-  return levels;
+    for (const http::Method method : {http::Method::get, http::Method::head})
+      routes.add({method, file.path, kAnyone},
+                 [&file](const http::Request& request, http::Responder responder) {
+                   responder.send(file_response(file, request));
+                 });
 }
 
 }  // namespace queen::dashboard

@@ -2,17 +2,11 @@
 // credentials.
 #pragma once
 
-#include <vector>
-
-#include "auth/route_access.h"
-#include "http/server.h"
+#include "auth/access.h"
 
 namespace queen::dashboard {
 
 // Adds GET and HEAD for `/` and for each file below `/assets/`.
-void add_routes(http::Routes& routes);
-
-// Returns the access levels of those routes.
-std::vector<auth::RouteAccess> route_levels();
+void add_routes(auth::RouteTable& routes);
 
 }  // namespace queen::dashboard

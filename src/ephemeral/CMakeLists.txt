@@ -1,18 +1,13 @@
 queen_add_module(ephemeral
   engine.cc
   message_id.cc
-  partition_data.cc
+  settings.cc
   cluster/calls.cc
   cluster/host.cc
-  cluster/owners.cc
   cluster/router.cc
-  detail/ring.cc
   detail/state.cc
-  detail/transfer.cc
   detail/waiting.cc)
-target_link_libraries(queen_ephemeral PUBLIC queen_base PRIVATE Boost::headers msgpack-cxx)
-# Its adaptors for all structs and enums must not apply to other files.
-set_source_files_properties(cluster/calls.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+target_link_libraries(queen_ephemeral PUBLIC queen_config queen_wire)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(ephemeral

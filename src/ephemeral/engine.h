@@ -16,10 +16,47 @@
 #include "base/result.h"
 #include "base/unique_function.h"
 #include "ephemeral/options.h"
-#include "ephemeral/partition_data.h"
-#include "ephemeral/queue_name.h"
+#include "wire/fields.h"
 
 namespace queen::ephemeral {
+
+// The name of an ephemeral queue.
+struct QueueName {
+  std::string tenant, queue;
+};
+BOOST_DESCRIBE_STRUCT(QueueName, (), (tenant, queue))
+
+// The contents of a partition in the form in which they move to another node.
+// Positions are indexes into `messages`. Leases are not kept: a leased message awaits redelivery.
+struct PartitionData {
+  struct Message {
+    std::shared_ptr<const std::string> payload;
+    std::int64_t age_us = 0;
+  };
+  struct Unsettled {
+    std::uint64_t position = 0;
+    std::uint32_t deliveries = 0, failures = 0;
+  };
+  struct Group {
+    std::string name;
+    std::uint64_t next = 0;            // the first message never delivered
+    std::vector<Unsettled> unsettled;  // all below `next`
+    std::uint64_t skipped = 0;
+  };
+
+  QueueName name;
+  std::string partition;
+  std::vector<Message> messages;  // oldest first
+  std::vector<Group> groups;
+};
+BOOST_DESCRIBE_STRUCT(PartitionData::Message, (), (payload, age_us))
+BOOST_DESCRIBE_STRUCT(PartitionData::Unsettled, (), (position, deliveries, failures))
+BOOST_DESCRIBE_STRUCT(PartitionData::Group, (), (name, next, unsettled, skipped))
+BOOST_DESCRIBE_STRUCT(PartitionData, (), (name, partition, messages, groups))
+
+// Appends the messages of `later` to `earlier`. Each group still has to consume what it had to in either
+// part, which is all of a part that does not know the group.
+void concatenate(PartitionData& earlier, const PartitionData& later);
 
 // The group used by pops that specify none.
 inline constexpr std::string_view kSharedGroup = "__QUEUE_MODE__";
@@ -30,11 +67,13 @@ struct TenantQuota {
   std::int64_t bytes = 0, queues = 0;
   std::int64_t memory_bytes = 0;  // payloads and the overhead of queues, partitions, cursors and messages
 };
+BOOST_DESCRIBE_STRUCT(TenantQuota, (), (bytes, queues, memory_bytes))
 enum class CapacityError : std::uint8_t {
   queue_full,   // full under Policy::reject, or a message exceeds max_bytes
   tenant_full,  // the tenant's byte or queue limit
   node_full,    // Settings::node_bytes_max
 };
+BOOST_DESCRIBE_ENUM(CapacityError, queue_full, tenant_full, node_full)
 
 struct PopRequest {
   QueueName name;
@@ -47,11 +86,14 @@ struct PopRequest {
   std::optional<std::int64_t> window_limit_us;
   std::uint64_t reserved_bytes = 0;  // memory that the caller holds for the messages; see Batch
 };
+BOOST_DESCRIBE_STRUCT(PopRequest, (),
+                      (name, partition, group, batch, commit, wait_until_us, window_limit_us, reserved_bytes))
 struct Message {
   std::string id, partition;
   std::uint32_t attempts = 1;
   std::shared_ptr<const std::string> payload;
 };
+BOOST_DESCRIBE_STRUCT(Message, (), (id, partition, attempts, payload))
 // The size of a message in a response. An upper estimate, unless the partition's name needs escaping.
 inline std::uint64_t message_bytes(std::string_view partition, std::string_view payload) {
   return 96 + 2 * partition.size() + payload.size();
@@ -69,19 +111,23 @@ struct Batch {
   std::uint64_t bytes_to_reserve = 0;  // a sum of message_bytes(); if not 0, `messages` is empty
   bool nothing_available() const { return messages.empty() && bytes_to_reserve == 0; }
 };
+BOOST_DESCRIBE_STRUCT(Batch, (), (messages, bytes_to_reserve))
 using PopResult = tl::expected<Batch, CapacityError>;
 using PopDone = UniqueFunction<void(PopResult)>;
 
 enum class Status : std::uint8_t { done, retry, failed };
+BOOST_DESCRIBE_ENUM(Status, done, retry, failed)
 struct Ack {
   std::string_view id;
   Status status = Status::done;
 };
 enum class AckOutcome : std::uint8_t { acked, redelivered, stale, unknown };
+BOOST_DESCRIBE_ENUM(AckOutcome, acked, redelivered, stale, unknown)
 
 struct Drops {
   std::uint64_t bounds = 0, ttl = 0, retry = 0;
 };
+BOOST_DESCRIBE_STRUCT(Drops, (), (bounds, ttl, retry))
 struct QueueView {
   std::string queue;
   bool declared = false;

@@ -5,6 +5,10 @@
 #include <cstdint>
 #include <optional>
 
+namespace queen::config {
+class Reader;
+}
+
 namespace queen::ephemeral {
 
 enum class Policy : std::uint8_t { reject, drop_oldest };
@@ -32,6 +36,9 @@ struct Settings {
   std::int64_t retry_limit = 5;
   std::int64_t idle_seconds = 300;  // empty undeclared queues are removed after this idle time; 0 = never
 };
+
+// `memory_bytes` is the memory limit of the process.
+Settings read_settings(config::Reader& in, std::uint64_t memory_bytes);
 
 // Applies the node's defaults and limits. `declared` is nullopt for an implicitly created queue.
 inline Declaration effective(const std::optional<Declaration>& declared, const Settings& settings) {

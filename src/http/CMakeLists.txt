@@ -3,10 +3,9 @@ queen_add_module(http
   responder.cc
   routes.cc
   server.cc
+  settings.cc
   detail/body_budget.cc
   detail/connection.cc
-  detail/connection_dispatch.cc
-  detail/connection_write.cc
   detail/error_responses.cc
   detail/request_parser.cc
   detail/response_head.cc
@@ -14,7 +13,7 @@ queen_add_module(http
   detail/tls_certificate.cc
   detail/worker.cc)
 target_link_libraries(queen_http
-  PUBLIC queen_base
+  PUBLIC queen_base queen_config
   PRIVATE beast OpenSSL::SSL)
 
 # Asio and Beast are compiled once, here, instead of in every file that includes them.

@@ -11,14 +11,14 @@ Responder::Responder(Responder&&) noexcept = default;
 // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder& Responder::operator=(Responder&& other) noexcept {
   if (this == &other) return *this;
-  if (impl_) send(detail::dropped_response());
+  if (!sent()) send(detail::dropped_response());
   impl_ = std::move(other.impl_);
   return *this;
 }
 
 // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder::~Responder() {
-  if (impl_) send(detail::dropped_response());
+  if (!sent()) send(detail::dropped_response());
 }
 
 Responder Responder::to_callback(UniqueFunction<void(Response)> done) {
@@ -28,12 +28,12 @@ Responder Responder::to_callback(UniqueFunction<void(Response)> done) {
 }
 
 void Responder::add_filter(ResponseFilter filter) {
-  if (impl_ && filter) impl_->filters.push_back(std::move(filter));
+  if (!sent() && filter) impl_->filters.push_back(std::move(filter));
 }
 
 void Responder::send(Response response) {
-  const std::shared_ptr<Impl> impl = std::move(impl_);
-  if (!impl) return;
+  const std::shared_ptr<Impl> impl = impl_;
+  if (!impl || impl->sent.exchange(true)) return;
   // The worker runs the filters: the sender is often the apply thread, for which all writes wait.
   if (impl->worker && !(impl->worker->on_own_thread() && impl->dispatching))
     return impl->worker->post_response(impl, std::move(response));
@@ -42,15 +42,26 @@ void Responder::send(Response response) {
   impl->inline_response = std::move(response);
 }
 
+bool Responder::sent() const {
+  return !impl_ || impl_->sent.load();
+}
+
+void Responder::post(UniqueFunction<void()> work) {
+  // `work` may destroy this responder before the call returns.
+  const std::shared_ptr<detail::Worker> worker = impl_->worker;
+  if (!worker) return work();
+  worker->post_work(impl_, std::move(work));
+}
+
 void Responder::on_disconnect(UniqueFunction<void()> callback) {
-  if (!impl_) return;
+  if (sent()) return;
   {
     const std::lock_guard lock(impl_->mutex);
     impl_->disconnect_callback = std::move(callback);
     impl_->body_charge.reset();
   }
   // The connection sets `disconnected` before reading the callback, so at least one side sees the other.
-  if (impl_->disconnected.load()) impl_->worker->post_disconnect(impl_);
+  if (impl_->disconnected.load() && impl_->worker) impl_->worker->post_disconnect(impl_);
 }
 
 bool Responder::reserve_body(std::uint64_t bytes) {

@@ -59,16 +59,6 @@ struct Routes::Node {
     params.pop_back();
     return nullptr;
   }
-
-  void list(std::vector<std::pair<Method, std::string_view>>& out) const {
-    for (std::size_t i = 0; i < kMethods; ++i) {
-      if (leaves[i].handler) out.emplace_back(static_cast<Method>(i), leaves[i].pattern);
-      if (catch_all && (*catch_all)[i].handler)
-        out.emplace_back(static_cast<Method>(i), (*catch_all)[i].pattern);
-    }
-    for (const auto& literal : literals) literal.second->list(out);
-    if (param) param->list(out);
-  }
 };
 
 Routes::Routes() : root_(std::make_unique<Node>()) {}
@@ -112,25 +102,22 @@ const Handler* Routes::match(Request& request) const {
   return fallback_ ? &fallback_ : nullptr;
 }
 
-std::vector<std::pair<Method, std::string_view>> Routes::patterns() const {
-  std::vector<std::pair<Method, std::string_view>> all;
-  root_->list(all);
-  return all;
+std::vector<std::pair<std::string, std::string>> Request::query_parameters() const {
+  std::vector<std::pair<std::string, std::string>> out;
+  for (std::string_view rest = query; !rest.empty();) {
+    const std::string_view item = rest.substr(0, rest.find('&'));
+    rest.remove_prefix(std::min(item.size() + 1, rest.size()));
+    if (item.empty()) continue;
+    const std::string_view name = item.substr(0, item.find('='));
+    const std::string_view value = item.substr(std::min(name.size() + 1, item.size()));
+    out.emplace_back(percent_decode(name, PlusIs::space), percent_decode(value, PlusIs::space));
+  }
+  return out;
 }
 
 std::optional<std::string> Request::query_value(std::string_view name) const {
-  std::string_view rest = query;
-  while (!rest.empty()) {
-    const std::size_t end = std::min(rest.find('&'), rest.size());
-    const std::string_view item = rest.substr(0, end);
-    rest.remove_prefix(std::min(end + 1, rest.size()));
-    const std::size_t equals = std::min(item.find('='), item.size());
-    const std::string_view key = item.substr(0, equals);
-    const bool same = key == name || (key.find_first_of("%+") != std::string_view::npos &&
-                                      percent_decode(key, PlusIs::space) == name);
-    if (!same || item.empty()) continue;
-    return percent_decode(item.substr(std::min(equals + 1, item.size())), PlusIs::space);
-  }
+  for (auto& [key, value] : query_parameters())
+    if (key == name) return std::move(value);
   return std::nullopt;
 }
 

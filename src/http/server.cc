@@ -18,19 +18,19 @@ using detail::Shared;
 using detail::Socket;
 using detail::tcp;
 using detail::Worker;
-using ErrorCode = boost::system::error_code;
+using IoError = boost::system::error_code;
 using Acceptor = boost::asio::basic_socket_acceptor<tcp, boost::asio::io_context::executor_type>;
 
 // Delay before accepting again when out of descriptors or memory.
 constexpr std::chrono::milliseconds kAcceptRetry{100};
 
-bool is_resource_exhausted(const ErrorCode& error) {
+bool is_resource_exhausted(const IoError& error) {
   using boost::system::errc::errc_t;
   return error == errc_t::too_many_files_open || error == errc_t::too_many_files_open_in_system ||
          error == errc_t::no_buffer_space || error == errc_t::not_enough_memory;
 }
 
-Error bind_error(const ServerSettings& settings, const ErrorCode& error) {
+Error bind_error(const ServerSettings& settings, const IoError& error) {
   std::string cause = error.message();
   if (error == boost::system::errc::address_in_use) cause = "address already in use";
   return {
@@ -46,7 +46,7 @@ class BeastServer final : public Server {
   ~BeastServer() override { BeastServer::stop(); }
 
   Status load_certificate();
-  ErrorCode bind();
+  IoError bind();
   void start();
 
   void set_routes(std::shared_ptr<const Routes> routes) override;
@@ -58,7 +58,7 @@ class BeastServer final : public Server {
 
  private:
   void accept_next();
-  void on_accept(const ErrorCode& error, Socket socket);
+  void on_accept(const IoError& error, Socket socket);
   void accept_later(std::string_view cause);
   void close_acceptor();
 
@@ -91,9 +91,9 @@ Status BeastServer::load_certificate() {
   return {};
 }
 
-ErrorCode BeastServer::bind() {
+IoError BeastServer::bind() {
   const ServerSettings& settings = shared_->settings;
-  ErrorCode error;
+  IoError error;
   tcp::resolver resolver(workers_.front()->context());
   const auto found =
       resolver.resolve(settings.bind_address, std::to_string(settings.port), tcp::resolver::passive, error);
@@ -118,12 +118,11 @@ void BeastServer::accept_next() {
   if (shared_->connections.load() >= shared_->settings.connections_max)
     return accept_later("connection limit");
   Worker& worker = *workers_[next_worker_];
-  acceptor_->async_accept(worker.context(), [this](const ErrorCode& error, Socket socket) {
-    on_accept(error, std::move(socket));
-  });
+  acceptor_->async_accept(
+      worker.context(), [this](const IoError& error, Socket socket) { on_accept(error, std::move(socket)); });
 }
 
-void BeastServer::on_accept(const ErrorCode& error, Socket socket) {
+void BeastServer::on_accept(const IoError& error, Socket socket) {
   if (!acceptor_->is_open()) return;
   if (is_resource_exhausted(error)) return accept_later(error.message());
   // Other errors mean that the client disconnected before the accept.
@@ -141,13 +140,13 @@ void BeastServer::accept_later(std::string_view cause) {
   if (!accept_paused_) shared_->log.warn("http_accept_paused", {{"cause", cause}});
   accept_paused_ = true;
   accept_timer_->expires_after(kAcceptRetry);
-  accept_timer_->async_wait([this](const ErrorCode& cancelled) {
+  accept_timer_->async_wait([this](const IoError& cancelled) {
     if (!cancelled && acceptor_->is_open()) accept_next();
   });
 }
 
 void BeastServer::close_acceptor() {
-  ErrorCode error;
+  IoError error;
   acceptor_->close(error);
   accept_timer_->cancel();
 }
@@ -195,7 +194,7 @@ Result<std::unique_ptr<Server>> Server::listen(ServerSettings settings, Clock& c
   try {
     auto server = std::make_unique<BeastServer>(std::move(settings), clock, std::move(log));
     if (Status loaded = server->load_certificate(); !loaded) return std::move(loaded).error();
-    if (const ErrorCode error = server->bind()) return bind_error(wanted, error);
+    if (const IoError error = server->bind()) return bind_error(wanted, error);
     if (routes) server->set_routes(std::move(routes));
     server->start();
     return std::unique_ptr<Server>(std::move(server));

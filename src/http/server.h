@@ -15,6 +15,10 @@
 #include "base/result.h"
 #include "base/unique_function.h"
 
+namespace queen::config {
+class Reader;
+}
+
 namespace queen::http {
 
 enum class Method : std::uint8_t { get, head, post, put, del, other };  // `other` must be last
@@ -56,6 +60,7 @@ struct Request {
   bool over_tls = false;                       // the connection is encrypted
   std::shared_ptr<const Principal> principal;  // set by the guard; null without authentication
   std::optional<std::string> query_value(std::string_view name) const;  // returns the first match, decoded
+  std::vector<std::pair<std::string, std::string>> query_parameters() const;  // in order, decoded
 };
 
 // Runs a callback on destruction, unless the response that holds it was fully written to the socket.
@@ -81,8 +86,7 @@ struct Response {
 // Sees a response, and may change it, before it is sent. Runs once, on any thread, and must not block.
 using ResponseFilter = UniqueFunction<void(Response&)>;
 
-// Sends the response to one request. Call send() exactly once, from any thread. If the responder is destroyed
-// without it, the client gets 500 `internal`.
+// Sends the response to one request. If it is destroyed without that, the client gets 500 `internal`.
 class Responder {
  public:
   struct Impl;
@@ -92,7 +96,12 @@ class Responder {
   Responder(Responder&&) noexcept;
   Responder& operator=(Responder&&) noexcept;
   ~Responder();
+  // Thread-safe. Only the first response is sent.
   void send(Response response);
+  bool sent() const;
+  // Runs `work` on the connection's thread, or at once if there is none. A response that `work` sends needs
+  // no further wake-up. Thread-safe.
+  void post(UniqueFunction<void()> work);
   // Filters run in the reverse order of their addition, even if the client has gone. Call before send().
   void add_filter(ResponseFilter filter);
   // Runs `callback` on a server thread if the client disconnects before send(). Call at most once. This marks
@@ -147,8 +156,6 @@ class Routes {
   // Returns the best match, or else the fallback, or else null, and sets `request.params` and
   // `request.route`. The table owns the handler and the pattern. Thread-safe.
   const Handler* match(Request& request) const;
-  // Returns the method and pattern of every route.
-  std::vector<std::pair<Method, std::string_view>> patterns() const;
 
  private:
   struct Node;
@@ -180,6 +187,9 @@ struct ServerSettings {
   std::size_t connections_max = SIZE_MAX;      // accepting pauses here, leaving descriptors for files
   std::int64_t idle_timeout_us = 600'000'000;  // keep-alive connection without a request
 };
+
+// `memory_bytes` is the memory limit of the process.
+ServerSettings read_settings(config::Reader& in, unsigned cores, std::uint64_t memory_bytes);
 
 class Server {
  public:

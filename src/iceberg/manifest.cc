@@ -7,8 +7,8 @@
 
 #include "base/text.h"
 #include "iceberg/avro/avro_file.h"
-#include "json/field_reader.h"
-#include "json/writer.h"
+#include "wire/hex.h"
+#include "wire/json.h"
 
 namespace queen::iceberg {
 namespace {
@@ -57,81 +57,65 @@ std::string entry_schema(Partitioning partitioning) {
                                        });
 }
 
-constexpr std::pair<const char*, std::int64_t ColumnStatistics::*> kCountMaps[] = {
-    {"value_counts", &ColumnStatistics::value_count}, {"null_value_counts", &ColumnStatistics::null_count}};
-constexpr std::pair<const char*, std::optional<Bytes> ColumnStatistics::*> kBoundMaps[] = {
-    {"lower_bounds", &ColumnStatistics::lower_bound}, {"upper_bounds", &ColumnStatistics::upper_bound}};
+template <class T>
+struct ByFieldId {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{wire::field("key").range(0, lake::kPayloadFieldId + lake::kColumnsMax)};
+  int key = 0;
+  T value{};
+  BOOST_DESCRIBE_CLASS(ByFieldId, (), (key, value), (), ())
+};
 
-void write_statistics(JsonWriter& json, const std::vector<ColumnStatistics>& columns) {
-  const auto key = [&](const ColumnStatistics& column) -> JsonWriter& {
-    return json.open('{').name("key").number(column.field_id).name("value");
-  };
-  json.name("column_sizes").open('[');
-  for (const ColumnStatistics& column : columns)
-    if (column.stored_bytes != 0) key(column).number(column.stored_bytes).close('}');
-  json.close(']');
-  for (const auto& [name, count] : kCountMaps) {
-    json.name(name).open('[');
-    for (const ColumnStatistics& column : columns) key(column).number(column.*count).close('}');
-    json.close(']');
+struct FileRecord {
+  static constexpr bool kAllRequired = true, kSnakeCase = true;
+  int content = 0;
+  std::string file_path, file_format;
+  std::map<std::string, std::int32_t> partition;  // has at most one field
+  std::uint64_t record_count = 0, file_size_in_bytes = 0;
+  std::vector<ByFieldId<std::int64_t>> column_sizes{}, value_counts{}, null_value_counts{};
+  std::vector<ByFieldId<wire::Hex>> lower_bounds{}, upper_bounds{};
+};
+BOOST_DESCRIBE_STRUCT(FileRecord, (),
+                      (content, file_path, file_format, partition, record_count, file_size_in_bytes,
+                       column_sizes, value_counts, null_value_counts, lower_bounds, upper_bounds))
+
+struct EntryRecord {
+  static constexpr bool kAllRequired = true, kSnakeCase = true;
+  static constexpr std::array kFields{wire::field("status").range(kStatusExisting, kStatusAdded)};
+  int status = 0;
+  std::uint64_t snapshot_id = 0, sequence_number = 0, file_sequence_number = 0;
+  FileRecord data_file;
+};
+BOOST_DESCRIBE_STRUCT(EntryRecord, (),
+                      (status, snapshot_id, sequence_number, file_sequence_number, data_file))
+
+EntryRecord to_record(const DataFile& file, std::uint64_t snapshot_id, Partitioning spec) {
+  FileRecord out{0, file.location, "PARQUET", {}, file.records, file.bytes};
+  if (spec != Partitioning::none) out.partition[partition_field_name(spec)] = file.partition;
+  for (const ColumnStatistics& column : file.columns) {
+    if (column.stored_bytes != 0) out.column_sizes.push_back({column.field_id, column.stored_bytes});
+    out.value_counts.push_back({column.field_id, column.value_count});
+    out.null_value_counts.push_back({column.field_id, column.null_count});
+    if (column.lower_bound) out.lower_bounds.push_back({column.field_id, *column.lower_bound});
+    if (column.upper_bound) out.upper_bounds.push_back({column.field_id, *column.upper_bound});
   }
-  for (const auto& [name, bound] : kBoundMaps) {
-    json.name(name).open('[');
-    for (const ColumnStatistics& column : columns)
-      if (column.*bound) key(column).text(hex_lower(*(column.*bound))).close('}');
-    json.close(']');
-  }
+  const int status = file.snapshot_id == snapshot_id ? kStatusAdded : kStatusExisting;
+  return {status, file.snapshot_id, file.snapshot_id, file.snapshot_id, std::move(out)};
 }
 
-void append_entry(std::string& out, const DataFile& file, std::uint64_t snapshot_id, Partitioning spec) {
-  JsonWriter json(out);
-  json.open('{').name("status").number(file.snapshot_id == snapshot_id ? kStatusAdded : kStatusExisting);
-  for (const char* name : {"snapshot_id", "sequence_number", "file_sequence_number"})
-    json.name(name).number(file.snapshot_id);
-  json.name("data_file").open('{').name("content").number(0).name("file_path").text(file.location);
-  json.name("file_format").text("PARQUET").name("partition").open('{');
-  if (spec != Partitioning::none) json.name(partition_field_name(spec)).number(file.partition);
-  json.close('}').name("record_count").number(file.records).name("file_size_in_bytes").number(file.bytes);
-  write_statistics(json, file.columns);
-  json.close('}').close('}');
-}
-
-std::vector<ColumnStatistics> read_statistics(FieldReader& file) {
+DataFile from_record(const EntryRecord& entry) {
+  const FileRecord& in = entry.data_file;
+  DataFile out{in.file_path, entry.snapshot_id, 0, in.record_count, in.file_size_in_bytes, {}};
+  for (const Partitioning spec : {Partitioning::day, Partitioning::hour})
+    if (const auto found = in.partition.find(partition_field_name(spec)); found != in.partition.end())
+      out.partition = found->second;
   std::map<int, ColumnStatistics> columns;
-  const auto column_of = [&](FieldReader& pair) -> ColumnStatistics& {
-    const std::uint64_t id = pair.count("key");
-    if (id > lake::kPayloadFieldId + lake::kColumnsMax) pair.fail("has an unknown field id");
-    return columns[static_cast<int>(id)];
-  };
-  file.each("column_sizes", [&](FieldReader& pair) { column_of(pair).stored_bytes = pair.integer("value"); });
-  for (const auto& map : kCountMaps)
-    file.each(map.first, [&](FieldReader& pair) { column_of(pair).*map.second = pair.integer("value"); });
-  for (const auto& map : kBoundMaps)
-    file.each(map.first, [&](FieldReader& pair) { column_of(pair).*map.second = pair.hex("value"); });
-  std::vector<ColumnStatistics> out;
-  for (auto& [id, column] : columns) {
-    column.field_id = id;
-    out.push_back(std::move(column));
-  }
-  return out;
-}
-
-DataFile read_entry(FieldReader& entry) {
-  DataFile out;
-  if (entry.count("status") > kStatusAdded) entry.fail("deletes a file");
-  out.snapshot_id = entry.count("snapshot_id");
-  entry.object("data_file", [&](FieldReader& file) {
-    out.location = file.text("file_path");
-    out.records = file.count("record_count");
-    out.bytes = file.count("file_size_in_bytes");
-    out.columns = read_statistics(file);
-    file.object("partition", [&](FieldReader& partition) {
-      for (const Partitioning spec : {Partitioning::day, Partitioning::hour}) {
-        const std::string name = partition_field_name(spec);
-        if (partition.has(name)) out.partition = static_cast<std::int32_t>(partition.integer(name));
-      }
-    });
-  });
+  for (const auto& [id, value] : in.column_sizes) columns[id].stored_bytes = value;
+  for (const auto& [id, value] : in.value_counts) columns[id].value_count = value;
+  for (const auto& [id, value] : in.null_value_counts) columns[id].null_count = value;
+  for (const auto& [id, value] : in.lower_bounds) columns[id].lower_bound = value;
+  for (const auto& [id, value] : in.upper_bounds) columns[id].upper_bound = value;
+  for (auto& [id, column] : columns) out.columns.emplace_back(std::move(column)).field_id = id;
   return out;
 }
 
@@ -146,15 +130,19 @@ Result<Bytes> encode_manifest(const TableMetadata& table, std::uint64_t snapshot
   header.text("partition-spec-id", std::to_string(static_cast<int>(partitioning)));
   header.text("queen.table-uuid", table.uuid);
   std::string records;
-  for (const DataFile& file : files) append_entry(records, file, snapshot_id, partitioning);
+  for (const DataFile& file : files) records += wire::to_json(to_record(file, snapshot_id, partitioning));
   return encode_avro(header.str(), records);
 }
 
 Result<std::vector<DataFile>> decode_manifest(BytesView bytes) {
   std::vector<DataFile> files;
-  auto status = decode_avro(bytes, "an entry of the manifest", [&](FieldReader& entry) {
-    if (files.size() == kManifestFilesMax) entry.fail(fmt::format("exceeds {} files", kManifestFilesMax));
-    files.push_back(read_entry(entry));
+  auto status = decode_avro(bytes, [&](std::string_view record) -> Status {
+    if (files.size() == kManifestFilesMax)
+      return Error{Errc::corrupt, fmt::format("the manifest exceeds {} files", kManifestFilesMax)};
+    const auto entry = wire::from_json<EntryRecord>(record, "an entry of the manifest");
+    if (!entry) return entry.error();
+    files.push_back(from_record(*entry));
+    return {};
   });
   if (!status) return std::move(status).error();
   return files;

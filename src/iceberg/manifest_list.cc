@@ -4,10 +4,9 @@
 
 #include <utility>
 
-#include "base/text.h"
 #include "iceberg/avro/avro_file.h"
-#include "json/field_reader.h"
-#include "json/writer.h"
+#include "wire/hex.h"
+#include "wire/json.h"
 
 namespace queen::iceberg {
 namespace {
@@ -38,59 +37,65 @@ std::string list_schema() {
                                       });
 }
 
-std::string encode_partition_bound(std::int32_t partition) {
-  Bytes bytes;
-  append_le(bytes, partition);
-  return hex_lower(bytes);
-}
+struct PartitionSummary {
+  static constexpr bool kAllRequired = true, kSnakeCase = true;
+  bool contains_null = false, contains_nan = false;
+  wire::Hex lower_bound, upper_bound;  // int32, little-endian
+};
+BOOST_DESCRIBE_STRUCT(PartitionSummary, (), (contains_null, contains_nan, lower_bound, upper_bound))
 
-std::int32_t read_partition_bound(FieldReader& summary, std::string_view field) {
-  const Bytes bytes = summary.hex(field);
-  ByteReader reader(bytes);
-  const auto partition = reader.le<std::int32_t>();
-  if (!reader.done()) summary.fail("has a bound that is not 4 bytes long");
-  return partition;
-}
+struct ListRecord {
+  static constexpr bool kAllRequired = true, kSnakeCase = true;
+  std::string manifest_path;
+  std::uint64_t manifest_length = 0, partition_spec_id = 0, content = 0;
+  std::uint64_t sequence_number = 0, min_sequence_number = 0, added_snapshot_id = 0;
+  std::uint64_t added_files_count = 0, added_rows_count = 0, existing_files_count = 0,
+                existing_rows_count = 0;
+  std::uint64_t deleted_files_count = 0, deleted_rows_count = 0;
+  std::vector<PartitionSummary> partitions{};
+};
+BOOST_DESCRIBE_STRUCT(ListRecord, (),
+                      (manifest_path, manifest_length, partition_spec_id, content, sequence_number,
+                       min_sequence_number, added_snapshot_id, added_files_count, added_rows_count,
+                       existing_files_count, existing_rows_count, deleted_files_count, deleted_rows_count,
+                       partitions))
 
-void append_manifest_file(std::string& out, const ManifestFile& manifest) {
-  JsonWriter json(out);
-  json.open('{').name("manifest_path").text(manifest.location).name("manifest_length").number(manifest.bytes);
-  json.name("partition_spec_id").number(static_cast<int>(manifest.partitioning)).name("content").number(0);
-  json.name("sequence_number").number(manifest.snapshot_id);
-  json.name("min_sequence_number").number(manifest.oldest_snapshot_id);
-  json.name("added_snapshot_id").number(manifest.snapshot_id);
-  json.name("added_files_count").number(manifest.added_files);
-  json.name("added_rows_count").number(manifest.added_records);
-  json.name("existing_files_count").number(manifest.existing_files);
-  json.name("existing_rows_count").number(manifest.existing_records);
-  json.name("deleted_files_count").number(0).name("deleted_rows_count").number(0);
-  json.name("partitions").open('[');
-  if (manifest.partitioning != Partitioning::none) {
-    json.open('{').name("contains_null").boolean(false).name("contains_nan").boolean(false);
-    json.name("lower_bound").text(encode_partition_bound(manifest.partition_min));
-    json.name("upper_bound").text(encode_partition_bound(manifest.partition_max)).close('}');
-  }
-  json.close(']').close('}');
-}
-
-ManifestFile read_manifest_file(FieldReader& fields) {
-  ManifestFile out;
-  out.location = fields.text("manifest_path");
-  out.bytes = fields.count("manifest_length");
-  const auto partitioning = partitioning_of(fields.count("partition_spec_id"));
-  if (!partitioning) fields.fail("has an unknown partition_spec_id");
-  out.partitioning = partitioning.value_or(Partitioning::none);
-  out.snapshot_id = fields.count("added_snapshot_id");
-  out.oldest_snapshot_id = fields.count("min_sequence_number");
-  out.added_files = fields.count("added_files_count");
-  out.added_records = fields.count("added_rows_count");
-  out.existing_files = fields.count("existing_files_count");
-  out.existing_records = fields.count("existing_rows_count");
-  fields.each("partitions", [&](FieldReader& summary) {
-    out.partition_min = read_partition_bound(summary, "lower_bound");
-    out.partition_max = read_partition_bound(summary, "upper_bound");
-  });
+ListRecord to_record(const ManifestFile& in) {
+  const auto spec_id = static_cast<std::uint64_t>(in.partitioning);
+  ListRecord out{in.location,
+                 in.bytes,
+                 spec_id,
+                 0,
+                 in.snapshot_id,
+                 in.oldest_snapshot_id,
+                 in.snapshot_id,
+                 in.added_files,
+                 in.added_records,
+                 in.existing_files,
+                 in.existing_records};
+  if (in.partitioning == Partitioning::none) return out;
+  PartitionSummary& summary = out.partitions.emplace_back();
+  append_le(summary.lower_bound, in.partition_min);
+  append_le(summary.upper_bound, in.partition_max);
   return out;
+}
+
+Status read_list_record(std::string_view record, ManifestFile& out) {
+  const auto in = wire::from_json<ListRecord>(record, "an entry of the manifest list");
+  if (!in) return in.error();
+  const auto partitioning = partitioning_of(in->partition_spec_id);
+  if (!partitioning) return Error{Errc::corrupt, "the manifest list has an unknown partition_spec_id"};
+  out = {in->manifest_path,     in->manifest_length,      *partitioning,
+         in->added_snapshot_id, in->min_sequence_number,  in->added_files_count,
+         in->added_rows_count,  in->existing_files_count, in->existing_rows_count};
+  for (const PartitionSummary& summary : in->partitions) {
+    ByteReader lower(summary.lower_bound), upper(summary.upper_bound);
+    out.partition_min = lower.le<std::int32_t>();
+    out.partition_max = upper.le<std::int32_t>();
+    if (!lower.done() || !upper.done())
+      return Error{Errc::corrupt, "the manifest list has a bound that is not 4 bytes long"};
+  }
+  return {};
 }
 
 }  // namespace
@@ -103,14 +108,14 @@ Result<Bytes> encode_manifest_list(const TableMetadata& table, const Snapshot& s
   header.text("snapshot-id", id).text("sequence-number", id).text("queen.table-uuid", table.uuid);
   if (snapshot.parent_id != 0) header.text("parent-snapshot-id", std::to_string(snapshot.parent_id));
   std::string records;
-  for (const ManifestFile& manifest : manifests) append_manifest_file(records, manifest);
+  for (const ManifestFile& manifest : manifests) records += wire::to_json(to_record(manifest));
   return encode_avro(header.str(), records);
 }
 
 Result<std::vector<ManifestFile>> decode_manifest_list(BytesView bytes) {
   std::vector<ManifestFile> manifests;
-  auto status = decode_avro(bytes, "an entry of the manifest list",
-                            [&](FieldReader& entry) { manifests.push_back(read_manifest_file(entry)); });
+  auto status = decode_avro(
+      bytes, [&](std::string_view record) { return read_list_record(record, manifests.emplace_back()); });
   if (!status) return std::move(status).error();
   return manifests;
 }

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <utility>
 
-#include "json/field_reader.h"
-#include "json/writer.h"
+#include "wire/json.h"
 
 namespace queen::iceberg {
 namespace {
@@ -69,53 +69,96 @@ void write_specs(JsonWriter& json, const TableMetadata& metadata) {
   json.close(']').name("last-partition-id").number(last_field_id);
 }
 
+// The parts of the metadata that are read back. The rest follows from them.
+using Properties = std::map<std::string, std::string>;
+
+struct StoredField {
+  static constexpr bool kAllRequired = true;
+  std::int64_t id = 0;
+  std::string name, type;
+};
+BOOST_DESCRIBE_STRUCT(StoredField, (), (id, name, type))
+
+struct StoredSchema {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{wire::field("schema_id").named("schema-id")};
+  std::uint64_t schema_id = 0;
+  std::vector<StoredField> fields;
+};
+BOOST_DESCRIBE_STRUCT(StoredSchema, (), (schema_id, fields))
+
+struct StoredSpec {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{wire::field("spec_id").named("spec-id")};
+  std::uint64_t spec_id = 0;
+};
+BOOST_DESCRIBE_STRUCT(StoredSpec, (), (spec_id))
+
+struct StoredSnapshot {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{
+      wire::field("snapshot_id").named("snapshot-id"), wire::field("schema_id").named("schema-id"),
+      wire::field("parent_snapshot_id").named("parent-snapshot-id"),
+      wire::field("timestamp_ms").named("timestamp-ms"), wire::field("manifest_list").named("manifest-list")};
+  std::uint64_t snapshot_id = 0, schema_id = 0;
+  std::optional<std::uint64_t> parent_snapshot_id;
+  std::int64_t timestamp_ms = 0;
+  std::string manifest_list;
+  Properties summary;
+};
+BOOST_DESCRIBE_STRUCT(StoredSnapshot, (),
+                      (snapshot_id, schema_id, parent_snapshot_id, timestamp_ms, manifest_list, summary))
+
+struct StoredMetadata {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{wire::field("format_version").named("format-version"),
+                                      wire::field("current_schema_id").named("current-schema-id"),
+                                      wire::field("default_spec_id").named("default-spec-id"),
+                                      wire::field("current_snapshot_id").named("current-snapshot-id"),
+                                      wire::field("table_uuid").named("table-uuid"),
+                                      wire::field("partition_specs").named("partition-specs")};
+  std::uint64_t format_version = 0, current_schema_id = 0, default_spec_id = 0, current_snapshot_id = 0;
+  std::string table_uuid, location;
+  std::vector<StoredSchema> schemas;
+  std::vector<StoredSpec> partition_specs;
+  Properties properties;
+  std::vector<StoredSnapshot> snapshots;
+};
+BOOST_DESCRIBE_STRUCT(StoredMetadata, (),
+                      (format_version, current_schema_id, default_spec_id, current_snapshot_id, table_uuid,
+                       location, schemas, partition_specs, properties, snapshots))
+
+Error corrupt_metadata(const std::string& why) {
+  return {Errc::corrupt, "the table metadata " + why};
+}
+
 // Summaries and properties hold numbers as text.
-std::uint64_t read_digits(FieldReader& fields, std::string_view field) {
-  const std::string text = fields.text(field);
-  std::uint64_t value = 0;
+Status read_digits(Properties& properties, const std::string& name, std::uint64_t& value) {
+  const std::string& text = properties[name];
   const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (failure != std::errc() || end != text.data() + text.size())
-    fields.fail("has a field " + std::string(field) + " that is not a number");
-  return value;
+  if (failure == std::errc() && end == text.data() + text.size()) return {};
+  return corrupt_metadata("has a field " + name + " that is not a number");
 }
 
-Snapshot read_snapshot(FieldReader& fields) {
-  Snapshot snapshot;
-  snapshot.id = fields.count("snapshot-id");
-  if (fields.has("parent-snapshot-id")) snapshot.parent_id = fields.count("parent-snapshot-id");
-  snapshot.timestamp_ms = fields.integer("timestamp-ms");
-  snapshot.manifest_list = fields.text("manifest-list");
-  snapshot.schema_id = fields.count("schema-id");
-  fields.object("summary", [&](FieldReader& summary) {
-    snapshot.added = {read_digits(summary, "added-data-files"), read_digits(summary, "added-records"),
-                      read_digits(summary, "added-files-size")};
-    snapshot.total = {read_digits(summary, "total-data-files"), read_digits(summary, "total-records"),
-                      read_digits(summary, "total-files-size")};
-    snapshot.lost_records = read_digits(summary, "queen.lost-records");
-  });
-  if (snapshot.id <= snapshot.parent_id) fields.fail("is not newer than its parent");
-  if (snapshot.timestamp_ms > kTimestampMsMax) fields.fail("has a timestamp-ms that is out of range");
-  return snapshot;
-}
-
-Partitioning read_spec_id(FieldReader& fields, std::string_view field) {
-  const auto partitioning = partitioning_of(fields.count(field));
-  if (!partitioning) fields.fail("has an unknown " + std::string(field));
-  return partitioning.value_or(Partitioning::none);
-}
-
-Fields read_current_schema(FieldReader& metadata) {
-  const std::uint64_t current = metadata.count("current-schema-id");
-  Fields fields;
-  metadata.each("schemas", [&](FieldReader& schema) {
-    if (schema.count("schema-id") != current) return;
-    schema.each("fields", [&](FieldReader& field) {
-      if (field.integer("id") > lake::kPayloadFieldId)
-        fields.push_back({field.text("name"), field.text("type")});
-    });
-  });
-  if (fields.size() != current || current > lake::kColumnsMax) metadata.fail("has an invalid current schema");
-  return fields;
+Status read_snapshot(StoredSnapshot& in, Snapshot& out) {
+  out = {in.snapshot_id,
+         in.parent_snapshot_id.value_or(0),
+         in.timestamp_ms,
+         in.manifest_list,
+         in.schema_id,
+         {},
+         {}};
+  if (out.id <= out.parent_id) return corrupt_metadata("has a snapshot that is not newer than its parent");
+  if (out.timestamp_ms > kTimestampMsMax) return corrupt_metadata("has a timestamp-ms that is out of range");
+  for (const auto& [name, value] : {std::pair{"added-data-files", &out.added.files},
+                                    {"added-records", &out.added.records},
+                                    {"added-files-size", &out.added.bytes},
+                                    {"total-data-files", &out.total.files},
+                                    {"total-records", &out.total.records},
+                                    {"total-files-size", &out.total.bytes},
+                                    {"queen.lost-records", &out.lost_records}})
+    if (Status status = read_digits(in.summary, name, *value); !status) return status;
+  return {};
 }
 
 }  // namespace
@@ -139,27 +182,31 @@ std::string encode(const TableMetadata& metadata) {
 }
 
 Result<TableMetadata> parse_table_metadata(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the table metadata");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the table metadata", *document);
-  if (fields.count("format-version") != 2) fields.fail("has a format-version other than 2");
-  TableMetadata out;
-  out.uuid = fields.text("table-uuid");
-  out.location = fields.text("location");
-  out.fields = read_current_schema(fields);
-  out.partitioning = read_spec_id(fields, "default-spec-id");
-  fields.each("partition-specs", [&](FieldReader& spec) { out.specs.insert(read_spec_id(spec, "spec-id")); });
-  fields.object("properties", [&](FieldReader& properties) {
-    out.windows_omitted = read_digits(properties, "queen.windows-omitted");
-  });
-  fields.each("snapshots", [&](FieldReader& item) {
-    out.snapshots.push_back(read_snapshot(item));
-    if (out.snapshots.back().schema_id > out.fields.size()) item.fail("has an unknown schema-id");
-  });
-  if (out.snapshots.empty() || out.snapshots.back().id != fields.count("current-snapshot-id"))
-    fields.fail("does not end with its current snapshot");
-  if (auto status = fields.status(); !status) return std::move(status).error();
+  auto in = wire::from_json<StoredMetadata>(json, "the table metadata");
+  if (!in) return in.error();
+  if (in->format_version != 2) return corrupt_metadata("has a format-version other than 2");
+  const auto partitioning = partitioning_of(in->default_spec_id);
+  if (!partitioning) return corrupt_metadata("has an unknown default-spec-id");
+  TableMetadata out{in->table_uuid, in->location, {}, *partitioning, {}, {}};
+  for (const StoredSchema& schema : in->schemas)
+    for (const auto& [id, name, type] : schema.fields)
+      if (schema.schema_id == in->current_schema_id && id > lake::kPayloadFieldId)
+        out.fields.push_back({name, type});
+  if (out.fields.size() != in->current_schema_id || out.fields.size() > lake::kColumnsMax)
+    return corrupt_metadata("has an invalid current schema");
+  for (const auto& [spec_id] : in->partition_specs) {
+    const auto spec = partitioning_of(spec_id);
+    if (!spec) return corrupt_metadata("has an unknown spec-id");
+    out.specs.insert(*spec);
+  }
+  if (auto read = read_digits(in->properties, "queen.windows-omitted", out.windows_omitted); !read)
+    return read.error();
+  for (StoredSnapshot& snapshot : in->snapshots) {
+    if (snapshot.schema_id > out.fields.size()) return corrupt_metadata("has an unknown schema-id");
+    if (auto read = read_snapshot(snapshot, out.snapshots.emplace_back()); !read) return read.error();
+  }
+  if (out.snapshots.empty() || out.snapshots.back().id != in->current_snapshot_id)
+    return corrupt_metadata("does not end with its current snapshot");
   return out;
 }
 

@@ -65,10 +65,6 @@ class JsonWriter {
     const auto end = std::to_chars(digits, digits + sizeof digits, value).ptr;
     return raw({digits, static_cast<std::size_t>(end - digits)});
   }
-  template <class T>
-  JsonWriter& number_or_null(const std::optional<T>& value) {
-    return value ? number(*value) : null();
-  }
   JsonWriter& boolean(bool value) { return raw(value ? "true" : "false"); }
   JsonWriter& null() { return raw("null"); }
   JsonWriter& uuid(const Uuid& id) {

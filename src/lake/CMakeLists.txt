@@ -4,17 +4,12 @@ queen_add_module(lake
   record_reader.cc
   detail/record_rules.cc
   detail/zstd_parameters.cc
-  jsonl/json_line.cc
   jsonl/reader.cc
-  jsonl/text_codec.cc
-  jsonl/text_source.cc
   jsonl/writer.cc
-  typed/conversion.cc
   typed/decimal.cc
   typed/extractor.cc
   typed/json_pointer.cc
   parquet/bounds.cc
-  parquet/file_encoder.cc
   parquet/footer.cc
   parquet/reader.cc
   parquet/schema.cc

@@ -38,7 +38,7 @@ inline constexpr std::size_t kPointerDepthMax = 16;  // reference tokens
 inline constexpr int kDecimalDigitsMax = 38;
 inline constexpr std::size_t kStringValueBytesMax = 16 << 10;  // a longer string does not fit
 
-// Parquet and Iceberg field ids. Files before writer generation 3 have these columns without ids.
+// Parquet and Iceberg field ids.
 inline constexpr int kPartitionFieldId = 1;      // `partition`, required string
 inline constexpr int kOffsetFieldId = 2;         // `offset`, required long
 inline constexpr int kTransactionIdFieldId = 3;  // `transaction_id`, required string

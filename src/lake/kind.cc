@@ -23,17 +23,7 @@ std::string_view name_of(Format format) {
 }
 
 std::string_view name_of(Codec codec) {
-  switch (codec) {
-    case Codec::zstd:
-      return "zstd";
-    case Codec::gzip:
-      return "gzip";
-    case Codec::snappy:
-      return "snappy";
-    case Codec::none:
-      break;
-  }
-  return "none";
+  return boost::describe::enum_to_string(codec, "");
 }
 
 std::optional<Format> parse_format(std::string_view name) {

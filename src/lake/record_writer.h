@@ -1,6 +1,8 @@
 // Encodes records into a lake object. The output is deterministic. See docs/formats/lake.md.
 #pragma once
 
+#include <boost/describe/enum.hpp>
+#include <boost/describe/enum_to_string.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -18,7 +20,7 @@ namespace queen::lake {
 inline constexpr int kWriterGeneration = 3;
 
 enum class Format : std::uint8_t { jsonl, parquet };
-enum class Codec : std::uint8_t { zstd, gzip, none, snappy };
+BOOST_DEFINE_FIXED_ENUM_CLASS(Codec, std::uint8_t, zstd, gzip, none, snappy)
 std::string_view name_of(Format format);  // `jsonl`, `parquet`
 std::string_view name_of(Codec codec);    // `zstd`, `gzip`, `none`, `snappy`
 std::optional<Format> parse_format(std::string_view name);

@@ -32,12 +32,11 @@ struct ObjectStatistics {
   std::vector<ColumnStatistics> columns;    // by ascending field id, from 1
   std::vector<std::int64_t> split_offsets;  // where each row group starts
   Columns typed_columns;                    // the columns that the object was written with
-  bool has_field_ids = false;               // false before generation 3: a table then needs a name mapping
 
   bool operator==(const ObjectStatistics&) const = default;
 };
 
-// `tail` is an untrusted Parquet object of any writer generation, or any suffix of it that holds the footer.
+// `tail` is an untrusted Parquet object, or any suffix of it that holds the footer.
 // Thread-safe. Errors: corrupt (the footer is damaged or incomplete, or Queen did not write it).
 Result<ObjectStatistics> read_statistics(BytesView tail);
 

@@ -6,54 +6,45 @@ queen_add_module(machine
   apply/state.cc
   apply/timers.cc
   apply/traces.cc
-  model/command_check.cc
+  commands/ack.cc
+  commands/admin.cc
+  commands/configure.cc
+  commands/dead_letters.cc
+  commands/deletion.cc
+  commands/kv.cc
+  commands/leases.cc
+  commands/pop.cc
+  commands/push.cc
+  commands/retention.cc
+  commands/seek.cc
+  commands/streams.cc
+  commands/timers.cc
+  commands/traces.cc
+  commands/transaction.cc
+  model/coalescing_view.cc
   model/command_codec.cc
+  model/commands.cc
   model/control_entry.cc
   model/decimal.cc
-  model/effect_codec.cc
-  model/effect_kinds.cc
   model/effects.cc
-  model/queue_state.cc
   model/retention_policy.cc
   model/row_lookup.cc
-  model/streams_rows.cc
   model/tenant_rows.cc
   model/validate.cc
-  plan/admin.cc
   plan/command_budget.cc
-  plan/configure.cc
-  plan/dedup/dedup_index.cc
-  plan/dedup/evict_rows.cc
-  plan/dedup/evicted_id_check.cc
-  plan/delete.cc
-  plan/effect_check.cc
-  plan/kv.cc
-  plan/planner.cc
-  plan/push.cc
-  plan/retention.cc
-  plan/size_estimate.cc
-  plan/streams.cc
-  plan/tenant_purge.cc
-  plan/timers.cc
-  plan/tombstones.cc
-  plan/traces.cc
-  plan/transaction.cc
-  plan/consume/ack.cc
   plan/consume/ack_resolve.cc
   plan/consume/ack_settle.cc
-  plan/consume/dead_letters.cc
   plan/consume/group.cc
-  plan/consume/lease_release.cc
-  plan/consume/lease_renewal.cc
-  plan/consume/pop.cc
   plan/consume/pop_claim.cc
   plan/consume/position.cc
-  plan/consume/seek.cc
-  verify/check_state.cc
-  verify/counter_check.cc)
+  plan/dedup/dedup_index.cc
+  plan/dedup/evicted_id_check.cc
+  plan/planner.cc
+  plan/tombstones.cc
+  verify/check_state.cc)
 target_link_libraries(queen_machine
-  PUBLIC queen_store
-  PRIVATE queen_json Boost::headers msgpack-cxx PkgConfig::mpdecimal)
+  PUBLIC queen_store queen_wire
+  PRIVATE queen_json PkgConfig::mpdecimal)
 # Its templates are slow to compile, and should not be compiled again when a neighbour changes.
 set_source_files_properties(model/command_codec.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 

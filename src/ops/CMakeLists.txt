@@ -1,8 +1,7 @@
 queen_add_module(ops
   ops.cc
-  prometheus.cc
-  state_metrics.cc)
-target_link_libraries(queen_ops PUBLIC queen_auth queen_broker queen_ephemeral queen_http queen_json)
+  prometheus.cc)
+target_link_libraries(queen_ops PUBLIC queen_api)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(ops

@@ -3,12 +3,13 @@
 #include <algorithm>
 #include <cmath>
 
-#include "json/writer.h"
+#include "api/errors.h"
 #include "machine/model/effects.h"
-#include "ops/prometheus.h"
 
 namespace queen::ops {
 namespace {
+
+using wire::Omitted;
 
 // Rounds down, so that 1.00 is reported only when replay is complete.
 std::string two_decimals(double value) {
@@ -27,74 +28,149 @@ bool knows_leader(const broker::Health& health) {
   return role == replica::Role::leader || role == replica::Role::follower;
 }
 
-void write_cluster_fields(JsonWriter& out, const replica::ClusterStatus& cluster) {
-  out.name("nodeId").number(cluster.self.value);
-  if (cluster.leader.value != 0) out.name("leaderId").number(cluster.leader.value);
-  if (cluster.quorum_age_us) out.name("quorumAckMs").number(*cluster.quorum_age_us / 1000);
-  if (cluster.loading_snapshot) out.name("loadingSnapshot").boolean(true);
-  if (cluster.problem == replica::Problem::none) return;
-  out.name("problem").text(replica::name_of(cluster.problem)).name("problemText").text(cluster.problem_text);
-}
-
 bool is_healthy(const broker::Health& health) {
   return health.ready && role_of(health) != replica::Role::stopped;
 }
 
-void write_group_fields(JsonWriter& out, const broker::Health& health, std::string_view role_suffix = "") {
-  const replica::Role role = role_of(health);
-  out.name("role").text(std::string(replica::name_of(role)).append(role_suffix));
-  out.name("leader").boolean(knows_leader(health));
-  out.name("term").number(health.term).name("applied").number(health.applied);
-  out.name("commit").number(health.commit);
-  out.name("lag").number(role == replica::Role::leader ? 0 : health.apply_lag_us / 1000);
+struct GroupState {
+  Omitted<std::size_t> group;  // this and `ready` only in the list of groups
+  Omitted<bool> ready;
+  std::string role;
+  bool leader = false;
+  std::uint64_t term = 0, applied = 0, commit = 0;
+  std::int64_t lag = 0;  // milliseconds
+  bool storage_ready = false;
+  Omitted<std::uint64_t> node_id, leader_id;
+  Omitted<std::int64_t> quorum_ack_ms;
+  Omitted<bool> loading_snapshot;
+  Omitted<std::string> problem, problem_text;
+};
+BOOST_DESCRIBE_STRUCT(GroupState, (),
+                      (group, ready, role, leader, term, applied, commit, lag, storage_ready, node_id,
+                       leader_id, quorum_ack_ms, loading_snapshot, problem, problem_text))
+
+GroupState group_state(const broker::Health& health) {
+  GroupState out;
+  out.role = replica::name_of(role_of(health));
+  out.leader = knows_leader(health);
+  out.term = health.term;
+  out.applied = health.applied;
+  out.commit = health.commit;
+  out.lag = role_of(health) == replica::Role::leader ? 0 : health.apply_lag_us / 1000;
   // A cluster node's storage works even while it is not ready for lack of a leader.
-  out.name("storageReady").boolean(health.cluster ? health.stopped_cause.empty() : health.ready);
-  if (health.cluster) write_cluster_fields(out, *health.cluster);
+  out.storage_ready = health.cluster ? health.stopped_cause.empty() : health.ready;
+  if (!health.cluster) return out;
+  const replica::ClusterStatus& cluster = *health.cluster;
+  out.node_id = cluster.self.value;
+  if (cluster.leader.value != 0) out.leader_id = cluster.leader.value;
+  if (cluster.quorum_age_us) out.quorum_ack_ms = *cluster.quorum_age_us / 1000;
+  if (cluster.loading_snapshot) out.loading_snapshot = true;
+  if (cluster.problem == replica::Problem::none) return out;
+  out.problem.emplace(replica::name_of(cluster.problem));
+  out.problem_text = cluster.problem_text;
+  return out;
 }
 
-// Writes the fields that the `raft` objects of all three endpoints share. The plain ones describe group 0.
-void write_raft_fields(JsonWriter& out, const GroupHealth& groups) {
+// What the `raft` objects of all three endpoints share. The inherited fields describe group 0.
+struct RaftState : GroupState {
+  Omitted<std::vector<GroupState>> groups{};
+};
+BOOST_DESCRIBE_STRUCT(RaftState, (GroupState), (groups))
+
+RaftState raft_state(const GroupHealth& groups) {
   const auto leads = [](const broker::Health& health) { return role_of(health) == replica::Role::leader; };
-  const bool leads_only_others = !leads(groups.front()) && std::ranges::any_of(groups, leads);
-  write_group_fields(out, groups.front(), leads_only_others ? "+leader" : "");
-  if (groups.size() == 1) return;
-  out.name("groups").open('[');
-  for (std::size_t group = 0; group < groups.size(); ++group) {
-    out.open('{').name("group").number(group).name("ready").boolean(is_healthy(groups[group]));
-    write_group_fields(out, groups[group]);
-    out.close('}');
-  }
-  out.close(']');
-}
-
-// Opens the object that describes an entry.
-void open_entry(JsonWriter& out, const GroupHealth& groups, const broker::Health& of) {
-  out.open('{');
-  if (groups.size() > 1) out.name("group").number(&of - groups.data());
-}
-
-void write_failure(JsonWriter& out, const GroupHealth& groups) {
-  const auto failed =
-      std::ranges::find_if(groups, [](const auto& health) { return health.apply_failure.has_value(); });
-  if (failed == groups.end()) return void(out.null());
-  const auto& failure = *failed->apply_failure;
-  open_entry(out, groups, *failed);
-  out.name("index").number(failure.index).name("term").number(failure.term);
-  out.name("digest").text(failure.digest).name("class").text(failure.error_class);
-  out.name("error").text(failure.error).close('}');
-}
-
-void write_apply(JsonWriter& out, const GroupHealth& groups) {
-  write_failure(out.name("apply").open('{').name("failure"), groups);
-  out.name("skipped").open('[');
+  RaftState out{group_state(groups.front())};
+  if (!leads(groups.front()) && std::ranges::any_of(groups, leads)) out.role += "+leader";
+  if (groups.size() == 1) return out;
+  out.groups.emplace();
   for (const broker::Health& health : groups) {
-    for (const auto& entry : health.skipped) {
-      open_entry(out, groups, health);
-      out.name("index").number(entry.index).name("term").number(entry.term).close('}');
-    }
+    GroupState& state = out.groups->emplace_back(group_state(health));
+    state.group = out.groups->size() - 1;
+    state.ready = is_healthy(health);
   }
-  out.close(']').close('}');
+  return out;
 }
+
+struct UnappliedEntry {
+  Omitted<std::size_t> group;  // if there are several
+  std::uint64_t index, term;
+  Omitted<std::string> digest{}, class_{}, error{};  // of a failure
+};
+BOOST_DESCRIBE_STRUCT(UnappliedEntry, (), (group, index, term, digest, class_, error))
+
+struct ApplyState {
+  std::optional<UnappliedEntry> failure;
+  std::vector<UnappliedEntry> skipped;
+};
+BOOST_DESCRIBE_STRUCT(ApplyState, (), (failure, skipped))
+
+ApplyState apply_state(const GroupHealth& groups) {
+  ApplyState out;
+  for (std::size_t i = 0; i < groups.size(); ++i) {
+    const auto group = groups.size() > 1 ? std::optional(i) : std::nullopt;
+    if (const auto& failed = groups[i].apply_failure; failed && !out.failure)
+      out.failure = {group, failed->index, failed->term, failed->digest, failed->error_class, failed->error};
+    for (const auto& entry : groups[i].skipped) out.skipped.push_back({group, entry.index, entry.term});
+  }
+  return out;
+}
+
+struct RaftHealth : RaftState {
+  std::uint64_t cluster_version, kinds;
+  ApplyState apply;
+};
+BOOST_DESCRIBE_STRUCT(RaftHealth, (RaftState), (cluster_version, kinds, apply))
+
+struct Damage {
+  wire::Digits log;  // JSON parsers lose precision on 64-bit numbers
+  std::string_view file;
+  std::uint64_t position;
+  std::string_view what;
+};
+BOOST_DESCRIBE_STRUCT(Damage, (), (log, file, position, what))
+
+struct StorageHealth {
+  std::vector<Damage> damaged;
+};
+BOOST_DESCRIBE_STRUCT(StorageHealth, (), (damaged))
+
+struct Warning {
+  std::string_view code, text;
+};
+BOOST_DESCRIBE_STRUCT(Warning, (), (code, text))
+
+struct NodeHealth {
+  std::string_view status, engine, version;
+  RaftHealth raft;
+  Omitted<std::string> cause{};
+  std::int64_t clock_lead_ms = 0;
+  StorageHealth storage{};
+  std::vector<Warning> warnings{};
+};
+BOOST_DESCRIBE_STRUCT(NodeHealth, (),
+                      (status, engine, version, raft, cause, clock_lead_ms, storage, warnings))
+
+struct Hold {
+  std::string_view tenant, queue, sink;
+  std::uint64_t bytes;
+};
+BOOST_DESCRIBE_STRUCT(Hold, (), (tenant, queue, sink, bytes))
+
+struct NodeStatus {
+  std::string_view status = "ok", engine = "raft";
+  Omitted<RaftState> raft;
+  Omitted<std::vector<Hold>> retention_holds;
+  Omitted<JsonValue> s3;
+};
+BOOST_DESCRIBE_STRUCT(NodeStatus, (), (status, engine, raft, retention_holds, s3))
+
+struct NodeMetrics {
+  std::int64_t uptime = 0;  // seconds
+  std::vector<std::pair<std::string_view, std::uint64_t>> requests, messages, memory, cpu;
+  std::string_view engine = "raft";
+  RaftState raft;
+};
+BOOST_DESCRIBE_STRUCT(NodeMetrics, (), (uptime, requests, messages, memory, cpu, engine, raft))
 
 // Combines the causes, warnings, damage, holds and clock leads of all groups.
 broker::Health node_wide(const GroupHealth& groups) {
@@ -127,54 +203,27 @@ http::Response health_response(const GroupHealth& groups, std::string_view versi
   broker::Health health = node_wide(groups);
   health.warnings.insert(health.warnings.end(), of_process.begin(), of_process.end());
   const auto& cluster = groups.front().cluster;
-  const bool stopped = !health.stopped_cause.empty();
   const bool healthy = std::ranges::all_of(groups, is_healthy);
-  http::Response response;
-  response.status = healthy ? 200 : 503;
-  JsonWriter out(response.body);
-  out.open('{').name("status").text(healthy ? "healthy" : "settling").name("engine").text("raft");
-  write_raft_fields(out.name("version").text(version).name("raft").open('{'), groups);
-  out.name("clusterVersion");
-  out.number(cluster ? cluster->membership.data_version : broker::kClusterVersion);
-  out.name("kinds").number(machine::kKindsVersion);
-  write_apply(out, groups);
-  out.close('}');
-  if (stopped) out.name("cause").text(health.stopped_cause);
-  out.name("clockLeadMs").number(health.clock_lead_us / 1000);
-  out.name("storage").open('{').name("damaged").open('[');
-  // Log ids are strings because JSON parsers lose precision on 64-bit numbers.
-  for (const auto& file : health.damaged) {
-    out.open('{').name("log").text(std::to_string(file.log.value)).name("file").text(file.path);
-    out.name("position").number(file.position).name("what").text(file.what).close('}');
-  }
-  out.close(']').close('}').name("warnings").open('[');
-  for (const auto& [code, text] : health.warnings)
-    out.open('{').name("code").text(code).name("text").text(text).close('}');
-  out.close(']').close('}');
-  if (!healthy) response.headers.emplace_back("Retry-After", "1");
-  return response;
+  const auto cluster_version = cluster ? cluster->membership.data_version : machine::kDataVersion;
+  const RaftHealth raft{raft_state(groups), cluster_version, machine::kDataVersion, apply_state(groups)};
+  NodeHealth out{healthy ? "healthy" : "settling", "raft", version, raft};
+  if (!health.stopped_cause.empty()) out.cause = health.stopped_cause;
+  out.clock_lead_ms = health.clock_lead_us / 1000;
+  for (const auto& file : health.damaged)
+    out.storage.damaged.push_back({file.log.value, file.path, file.position, file.what});
+  for (const auto& [code, text] : health.warnings) out.warnings.push_back({code, text});
+  return healthy ? api::json_response(200, out) : api::with_retry_after(api::json_response(503, out), 1);
 }
 
 http::Response status_response(std::string_view s3_status, const GroupHealth& groups) {
   const broker::Health health = node_wide(groups);
-  http::Response response;
-  JsonWriter out(response.body);
-  out.open('{').name("status").text("ok").name("engine").text("raft");
-  if (groups.front().cluster) {
-    write_raft_fields(out.name("raft").open('{'), groups);
-    out.close('}');
-  }
-  if (!health.retention_holds.empty()) {
-    out.name("retentionHolds").open('[');
-    for (const auto& hold : health.retention_holds) {
-      out.open('{').name("tenant").text(hold.tenant).name("queue").text(hold.queue);
-      out.name("sink").text(hold.sink).name("bytes").number(hold.bytes).close('}');
-    }
-    out.close(']');
-  }
-  if (!s3_status.empty()) out.name("s3").raw(s3_status);
-  out.close('}');
-  return response;
+  NodeStatus out;
+  if (groups.front().cluster) out.raft = raft_state(groups);
+  if (!health.retention_holds.empty()) out.retention_holds.emplace();
+  for (const auto& hold : health.retention_holds)
+    out.retention_holds->push_back({hold.tenant, hold.queue, hold.sink, hold.bytes});
+  if (!s3_status.empty()) out.s3 = wire::raw(s3_status);
+  return api::json_response(200, out);
 }
 
 http::Response metrics_response(const std::vector<const broker::Metrics*>& metrics,
@@ -182,78 +231,60 @@ http::Response metrics_response(const std::vector<const broker::Metrics*>& metri
   using broker::Op;
   broker::OpCounts total;
   for (const broker::Metrics* of_group : metrics) total += of_group->totals();
-  http::Response response;
-  JsonWriter out(response.body);
-  out.open('{')
-      .name("uptime")
-      .number(metrics.front()->uptime_us() / 1'000'000)
-      .name("requests")
-      .open('{')
-      .name("total");
-  out.number(total[Op::push_requests] + total[Op::pop_requests] + total[Op::ack_requests]);
-  out.name("rate").number(0).close('}').name("messages").open('{').name("total");
-  out.number(total[Op::push_messages] + total[Op::pop_messages] + total.acks());
-  out.name("rate").number(0).close('}').name("memory").open('{').name("rss").number(
-      metrics.front()->process().rss_bytes);
-  for (const std::string_view name : {"heapTotal", "heapUsed", "external", "arrayBuffers"})
-    out.name(name).number(0);
-  out.close('}').name("cpu").open('{').name("user").number(0).name("system").number(0).close('}');
-  write_raft_fields(out.name("engine").text("raft").name("raft").open('{'), groups);
-  out.close('}').close('}');
-  return response;
+  NodeMetrics out;
+  out.uptime = metrics.front()->uptime_us() / 1'000'000;
+  out.requests = {{"total", total[Op::push_requests] + total[Op::pop_requests] + total[Op::ack_requests]},
+                  {"rate", 0}};
+  out.messages = {{"total", total[Op::push_messages] + total[Op::pop_messages] + total.acks()}, {"rate", 0}};
+  const auto rss = metrics.front()->process().rss_bytes;
+  out.memory = {{"rss", rss}, {"heapTotal", 0}, {"heapUsed", 0}, {"external", 0}, {"arrayBuffers", 0}};
+  out.cpu = {{"user", 0}, {"system", 0}};
+  out.raft = raft_state(groups);
+  return api::json_response(200, out);
 }
 
 http::Response starting_response(double progress) {
-  http::Response response;
-  response.status = 503;
-  response.body = R"({"status":"starting","progress":)" + two_decimals(progress) + "}";
-  response.headers.emplace_back("Retry-After", "1");
-  return response;
+  const std::string body = R"({"status":"starting","progress":)" + two_decimals(progress) + "}";
+  return api::with_retry_after(api::text_response(503, body), 1);
 }
 
-void add_routes(http::Routes& routes, const std::vector<broker::Broker*>& brokers, std::string version,
+void add_routes(auth::RouteTable& routes, const std::vector<broker::Broker*>& brokers, std::string version,
                 Extensions extensions) {
   // Probes may use HEAD. API routes do not accept it, because it must never consume messages.
-  const auto add = [&routes](std::string_view path, const http::Handler& handler) {
+  const auto add = [&routes](std::string_view path, auth::Access access, const http::Handler& handler) {
+    const auto permission = auth::Permission(access, auth::Scope::node, auth::Operation::read).unproxied();
     for (const http::Method method : {http::Method::get, http::Method::head})
-      routes.add(method, path, handler);
+      routes.add({method, path, permission}, handler);
   };
-  add("/health", [brokers, version = std::move(version), more = extensions.warnings](
-                     const http::Request&, http::Responder responder) {
-    Warnings warnings;
-    if (more) more(warnings);
-    responder.send(health_response(health_of(brokers), version, warnings));
-  });
-  add("/status", [brokers, s3_status = std::move(extensions.s3_status)](const http::Request&,
-                                                                        http::Responder responder) {
-    responder.send(status_response(s3_status ? s3_status() : std::string(), health_of(brokers)));
-  });
-  add("/metrics", [brokers](const http::Request&, http::Responder responder) {
+  add("/health", auth::Access::open,
+      [brokers, version = std::move(version), more = extensions.warnings](const http::Request&,
+                                                                          http::Responder responder) {
+        Warnings warnings;
+        if (more) more(warnings);
+        responder.send(health_response(health_of(brokers), version, warnings));
+      });
+  add("/status", auth::Access::read_only,
+      [brokers, s3_status = std::move(extensions.s3_status)](const http::Request&,
+                                                             http::Responder responder) {
+        responder.send(status_response(s3_status ? s3_status() : std::string(), health_of(brokers)));
+      });
+  // The metrics name every tenant's queues. They are public only as long as JWT_SKIP_PATHS lists them.
+  add("/metrics", auth::Access::read_only, [brokers](const http::Request&, http::Responder responder) {
     std::vector<const broker::Metrics*> metrics;
     metrics.reserve(brokers.size());
     for (broker::Broker* broker : brokers) metrics.push_back(&broker->admin().metrics());
     responder.send(metrics_response(metrics, health_of(brokers)));
   });
-  add("/metrics/prometheus", [brokers, metrics = std::move(extensions.metrics), more = extensions.warnings](
-                                 const http::Request&, http::Responder responder) {
-    Warnings warnings;
-    if (more) more(warnings);
-    brokers.front()->admin().post(
-        [brokers, metrics, warnings = std::move(warnings), responder = std::move(responder)]() mutable {
-          responder.send(prometheus_response(brokers, warnings, metrics ? metrics() : std::string()));
-        });
-  });
-}
-
-std::vector<auth::RouteAccess> route_levels() {
-  std::vector<auth::RouteAccess> out;
-  for (const http::Method method : {http::Method::get, http::Method::head}) {
-    out.push_back({method, "/health", auth::Access::open});
-    // The metrics name every tenant's queues. They are public only as long as JWT_SKIP_PATHS lists them.
-    for (const std::string_view path : {"/status", "/metrics", "/metrics/prometheus"})
-      out.push_back({method, path, auth::Access::read_only});
-  }
-  return out;
+  add("/metrics/prometheus", auth::Access::read_only,
+      [brokers, metrics = std::move(extensions.metrics), more = extensions.warnings](
+          const http::Request&, http::Responder responder) {
+        Warnings warnings;
+        if (more) more(warnings);
+        brokers.front()->admin().post(
+            [brokers, metrics, warnings = std::move(warnings), responder = std::move(responder)]() mutable {
+              responder.send(prometheus_response(brokers, warnings, metrics ? metrics() : std::string()));
+            });
+      });
 }
 
 std::shared_ptr<http::Routes> starting_routes(std::function<double()> progress) {

@@ -6,9 +6,13 @@
 #include <string>
 #include <vector>
 
-#include "auth/route_access.h"
+#include "auth/access.h"
 #include "broker/broker.h"
 #include "http/server.h"
+
+namespace queen::ephemeral {
+class Engine;
+}
 
 namespace queen::ops {
 
@@ -27,10 +31,8 @@ struct Extensions {
 
 // Adds `GET /health`, `GET /status`, `GET /metrics` and `GET /metrics/prometheus`. `brokers` has the broker
 // of each Raft group; they must outlive the routes.
-void add_routes(http::Routes& routes, const std::vector<broker::Broker*>& brokers, std::string version,
+void add_routes(auth::RouteTable& routes, const std::vector<broker::Broker*>& brokers, std::string version,
                 Extensions extensions = {});
-// Returns the access levels of those routes.
-std::vector<auth::RouteAccess> route_levels();
 
 // Returns the routes used during recovery. Every request gets 503 `{"status":"starting","progress":0.42}`
 // with `Retry-After: 1`. `progress` returns 0..1 and must be thread-safe.
@@ -44,5 +46,14 @@ http::Response status_response(std::string_view s3_status, const GroupHealth& gr
 http::Response metrics_response(const std::vector<const broker::Metrics*>& metrics,
                                 const GroupHealth& groups);
 http::Response starting_response(double progress);
+// Renders the metrics of the brokers of all Raft groups and appends `more`, which holds complete families,
+// verbatim. The response may be large, so call it through AdminService::post().
+http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, const Warnings& of_process,
+                                   std::string_view more);
+
+// Returns complete families for the engines of all Raft groups, each of which may use `bytes_max` of memory.
+// Visits every ephemeral queue, so call it through AdminService::post().
+std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines, std::int64_t bytes_max,
+                              std::size_t series_max);
 
 }  // namespace queen::ops

@@ -1,16 +1,30 @@
-#include "ops/prometheus.h"
-
+// Prometheus exposition of the broker's metrics.
+#include <algorithm>
 #include <map>
+#include <optional>
 #include <set>
 
 #include "base/metrics_page.h"
-#include "ops/state_metrics.h"
+#include "broker/metrics/state_sample.h"
+#include "broker/query/state/state_reads.h"
+#include "ephemeral/engine.h"
+#include "ops/ops.h"
 
 namespace queen::ops {
 namespace {
 
 using broker::Op;
 using Type = MetricsPage::Type;
+
+void write_gauge(MetricsPage& out, std::string_view name, std::string_view help, auto value) {
+  out.family(name, Type::Gauge, help);
+  out.sample({}, value);
+}
+
+void write_counter(MetricsPage& out, std::string_view name, std::string_view help, auto value) {
+  out.family(name, Type::Counter, help);
+  out.sample({}, value);
+}
 
 void write_counters(MetricsPage& out, const broker::OpCounts& total) {
   const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
@@ -41,22 +55,21 @@ void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers
     total += broker->admin().metrics().totals();
     for (const auto& pops : broker->admin().metrics().parked()) parked[pops.queue] += pops.count;
   }
-  out.family("queen_uptime_seconds", Type::Gauge, "Seconds since the process began to serve.");
-  out.sample({}, static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
+  write_gauge(out, "queen_uptime_seconds", "Seconds since the process began to serve.",
+              static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
   out.family("queen_process_resident_memory_bytes", Type::Gauge, "Resident memory of the process.");
   const broker::ProcessUsage process = metrics.process();
   out.sample({}, process.rss_bytes);
-  out.family("queen_process_cpu_seconds_total", Type::Counter, "User and system CPU time of the process.");
-  out.sample({}, static_cast<double>(process.cpu_user_us + process.cpu_system_us) / 1e6);
+  write_counter(out, "queen_process_cpu_seconds_total", "User and system CPU time of the process.",
+                static_cast<double>(process.cpu_user_us + process.cpu_system_us) / 1e6);
   write_counters(out, total);
   out.family("queen_parked_long_polls", Type::Gauge, "Waiting long polls across all tenants.");
   for (const auto& [queue, count] : parked) out.sample({{"queue", queue}}, count);
   const broker::LagSum loop = metrics.loop_lag();
   const double average =
       loop.count == 0 ? 0 : static_cast<double>(loop.sum_us) / static_cast<double>(loop.count) / 1000;
-  out.family("queen_event_loop_lag_avg_milliseconds", Type::Gauge,
-             "Average lateness of a 100 ms timer since startup.");
-  out.sample({}, average);
+  write_gauge(out, "queen_event_loop_lag_avg_milliseconds",
+              "Average lateness of a 100 ms timer since startup.", average);
 }
 
 void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
@@ -66,56 +79,49 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   out.sample({{"kind", "applied"}}, now.applied);
   out.sample({{"kind", "durable"}}, now.durable);
   if (health.cluster) out.sample({{"kind", "purged"}}, health.cluster->purged.value);
-  out.family("queen_raft_inflight", Type::Gauge, "Entries proposed or committed and not applied.");
-  out.sample({}, now.inflight);
+  write_gauge(out, "queen_raft_inflight", "Entries proposed or committed and not applied.", now.inflight);
   out.family("queen_raft_log_storage", Type::Gauge, "Number and total size of the log files.");
   out.sample({{"kind", "files"}}, now.log_files);
   out.sample({{"kind", "bytes"}}, now.log_bytes);
-  out.family("queen_raft_storage_full", Type::Gauge, "1 while writes are rejected for lack of disk space.");
-  out.sample({}, std::uint64_t{now.storage_full ? 1U : 0U});
-  out.family("queen_consume_cold_claims_total", Type::Counter,
-             "Claims whose first message had been evicted from the in-memory index.");
-  out.sample({}, health.cold_claims);
-  out.family("queen_clock_lead_milliseconds", Type::Gauge, "How far log time is ahead of the wall clock.");
-  out.sample({}, static_cast<double>(health.clock_lead_us) / 1000);
+  write_gauge(out, "queen_raft_storage_full", "1 while writes are rejected for lack of disk space.",
+              std::uint64_t{now.storage_full ? 1U : 0U});
+  write_counter(out, "queen_consume_cold_claims_total",
+                "Claims whose first message had been evicted from the in-memory index.", health.cold_claims);
+  write_gauge(out, "queen_clock_lead_milliseconds", "How far log time is ahead of the wall clock.",
+              static_cast<double>(health.clock_lead_us) / 1000);
 }
 
 void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
-  out.family("queen_memory_pressure", Type::Gauge, "1 while writes are rejected for lack of memory.");
-  out.sample({}, std::uint64_t{now.memory_pressure ? 1U : 0U});
-  out.family("queen_write_stall_seconds", Type::Gauge,
-             "How long writes have been waiting for a checkpoint to free memory.");
-  out.sample({}, static_cast<double>(now.stall_us) / 1e6);
+  write_gauge(out, "queen_memory_pressure", "1 while writes are rejected for lack of memory.",
+              std::uint64_t{now.memory_pressure ? 1U : 0U});
+  write_gauge(out, "queen_write_stall_seconds",
+              "How long writes have been waiting for a checkpoint to free memory.",
+              static_cast<double>(now.stall_us) / 1e6);
   out.family("queen_memory_bytes", Type::Gauge, "Anonymous memory of the process, and its limit.");
   out.sample({{"kind", "used"}}, now.memory_used_bytes);
   out.sample({{"kind", "limit"}}, now.memory_limit_bytes);
   out.family("queen_dedup_memory_bytes", Type::Gauge, "Memory of the append rows and of the id filter.");
   out.sample({{"kind", "rows"}}, now.dedup_row_bytes);
   out.sample({{"kind", "filter"}}, now.dedup_filter_bytes);
-  out.family("queen_dedup_indexed_ids", Type::Gauge, "Transaction ids in the index on disk.");
-  out.sample({}, now.dedup_indexed_ids);
-  out.family("queen_dedup_lookups_total", Type::Counter, "Transaction ids that were looked up on disk.");
-  out.sample({}, now.dedup_lookups);
+  write_gauge(out, "queen_dedup_indexed_ids", "Transaction ids in the index on disk.", now.dedup_indexed_ids);
+  write_counter(out, "queen_dedup_lookups_total", "Transaction ids that were looked up on disk.",
+                now.dedup_lookups);
 }
 
 void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
-  const auto single = [&out](std::string_view name, Type type, std::string_view help, auto value) {
-    out.family(name, type, help);
-    out.sample({}, value);
-  };
-  single("queen_disk_used_ratio", Type::Gauge, "Used share of the data volume.", now.disk_used_pct / 100);
-  single("queen_disk_high_watermark_ratio", Type::Gauge, "Used share at which writes are rejected.",
-         now.disk_high_pct / 100);
-  single("queen_log_syncs_total", Type::Counter, "Group commits synced to disk.", now.syncs);
-  single("queen_log_sync_seconds_total", Type::Counter, "Time spent in those syncs.",
-         static_cast<double>(now.sync_us) / 1e6);
-  single("queen_log_damaged_files", Type::Gauge, "Log files with corrupt records.", health.damaged.size());
-  single("queen_writes_stopped", Type::Gauge, "1 after a failure has stopped writes until a restart.",
-         !health.stopped_cause.empty());
+  write_gauge(out, "queen_disk_used_ratio", "Used share of the data volume.", now.disk_used_pct / 100);
+  write_gauge(out, "queen_disk_high_watermark_ratio", "Used share at which writes are rejected.",
+              now.disk_high_pct / 100);
+  write_counter(out, "queen_log_syncs_total", "Group commits synced to disk.", now.syncs);
+  write_counter(out, "queen_log_sync_seconds_total", "Time spent in those syncs.",
+                static_cast<double>(now.sync_us) / 1e6);
+  write_gauge(out, "queen_log_damaged_files", "Log files with corrupt records.", health.damaged.size());
+  write_gauge(out, "queen_writes_stopped", "1 after a failure has stopped writes until a restart.",
+              !health.stopped_cause.empty());
   if (now.sample_age_us) {
-    single("queen_state_sample_age_seconds", Type::Gauge,
-           "Time since the start of the scan that the metrics of queues and groups come from.",
-           static_cast<double>(*now.sample_age_us) / 1e6);
+    write_gauge(out, "queen_state_sample_age_seconds",
+                "Time since the start of the scan that the metrics of queues and groups come from.",
+                static_cast<double>(*now.sample_age_us) / 1e6);
   }
 }
 
@@ -127,31 +133,25 @@ void write_warnings(MetricsPage& out, const Warnings& warnings) {
 }
 
 void write_consensus(MetricsPage& out, const replica::ClusterStatus& cluster, std::int64_t apply_lag_us) {
-  const auto single = [&out](std::string_view name, Type type, std::string_view help, auto value) {
-    out.family(name, type, help);
-    out.sample({}, value);
-  };
-  single("queen_raft_term", Type::Gauge, "The current term.", cluster.term);
-  single("queen_raft_is_leader", Type::Gauge, "1 on the leader.", cluster.role == replica::Role::leader);
-  single("queen_raft_has_leader", Type::Gauge, "1 while this node knows a leader.",
-         cluster.leader.value != 0);
-  single("queen_raft_apply_lag_seconds", Type::Gauge,
-         "Time since this node had last applied every committed entry.",
-         static_cast<double>(apply_lag_us) / 1e6);
+  write_gauge(out, "queen_raft_term", "The current term.", cluster.term);
+  write_gauge(out, "queen_raft_is_leader", "1 on the leader.", cluster.role == replica::Role::leader);
+  write_gauge(out, "queen_raft_has_leader", "1 while this node knows a leader.", cluster.leader.value != 0);
+  write_gauge(out, "queen_raft_apply_lag_seconds",
+              "Time since this node had last applied every committed entry.",
+              static_cast<double>(apply_lag_us) / 1e6);
   if (cluster.quorum_age_us) {
-    single("queen_raft_quorum_age_seconds", Type::Gauge, "Time since a leader last heard from a majority.",
-           static_cast<double>(*cluster.quorum_age_us) / 1e6);
+    write_gauge(out, "queen_raft_quorum_age_seconds", "Time since a leader last heard from a majority.",
+                static_cast<double>(*cluster.quorum_age_us) / 1e6);
   }
-  single("queen_raft_log_cache_bytes", Type::Gauge, "Memory used by cached log entries.",
-         cluster.cache_bytes);
+  write_gauge(out, "queen_raft_log_cache_bytes", "Memory used by cached log entries.", cluster.cache_bytes);
   const auto& counters = cluster.counters;
-  single("queen_raft_proposals_total", Type::Counter, "Entries proposed by this node.", counters.proposals);
-  single("queen_raft_leader_changes_total", Type::Counter, "Leader changes seen by this node.",
-         counters.leader_changes);
-  single("queen_raft_messages_dropped_total", Type::Counter,
-         "Messages to other nodes that could not be sent.", counters.messages_dropped);
-  single("queen_raft_snapshots_offered_total", Type::Counter, "Snapshots offered to other nodes.",
-         counters.snapshots_offered);
+  write_counter(out, "queen_raft_proposals_total", "Entries proposed by this node.", counters.proposals);
+  write_counter(out, "queen_raft_leader_changes_total", "Leader changes seen by this node.",
+                counters.leader_changes);
+  write_counter(out, "queen_raft_messages_dropped_total", "Messages to other nodes that could not be sent.",
+                counters.messages_dropped);
+  write_counter(out, "queen_raft_snapshots_offered_total", "Snapshots offered to other nodes.",
+                counters.snapshots_offered);
 }
 
 // Only the leader reports each member's progress, so that a cluster has one series per member.
@@ -219,6 +219,114 @@ void write_group(MetricsPage& out, broker::Broker& broker, const broker::Health&
   out.merge(std::move(queues));
 }
 
+using broker::Series;
+using broker::StateSample;
+
+double count_of(const Series& series) {
+  return static_cast<double>(series.count);
+}
+double bytes_of(const Series& series) {
+  return static_cast<double>(series.bytes);
+}
+double age_of(const Series& series) {
+  return static_cast<double>(series.age_us) / 1e6;
+}
+
+struct SeriesFamily {
+  std::string_view name, help;
+  double (*value)(const Series&);
+  std::string name_label = "queue";
+};
+
+// Each family has at most QUEEN_METRICS_SERIES_MAX named series, and one with the label `overflow="true"` for
+// all others.
+void write_series(MetricsPage& out, const broker::TopSeries& top, const SeriesFamily& family) {
+  out.family(family.name, Type::Gauge, family.help);
+  for (const Series& series : top.largest()) {
+    MetricsPage::Labels labels{{family.name_label, series.name}};
+    if (!series.group.empty()) labels.push_back({"group", series.group});
+    out.sample(tenant_labels(series.tenant, std::move(labels)), family.value(series));
+  }
+  if (top.overflow()) out.sample({{"overflow", "true"}}, family.value(*top.overflow()));
+}
+
+void merge_sample(StateSample& sum, const StateSample& other) {
+  for (const auto series : {&StateSample::queues, &StateSample::dead_letters, &StateSample::groups,
+                            &StateSample::timers, &StateSample::streams})
+    (sum.*series).merge(other.*series);
+  sum.queue_count += other.queue_count;
+  sum.partitions += other.partitions;
+  sum.timers_due += other.timers_due;
+  sum.timers_late_us = std::max(sum.timers_late_us, other.timers_late_us);
+}
+
+void write_sample(MetricsPage& out, const StateSample& sample) {
+  write_gauge(out, "queen_queues", "Queues of all tenants.", sample.queue_count);
+  write_gauge(out, "queen_partitions", "Partitions of all queues.", sample.partitions);
+  write_series(out, sample.queues,
+               {"queen_queue_retained_messages", "Messages that a queue retains.", count_of});
+  write_series(out, sample.queues,
+               {"queen_queue_retained_bytes", "Size of a queue's messages before compression.", bytes_of});
+  write_series(out, sample.dead_letters, {"queen_dlq_depth_by_queue", "Dead letters of a queue.", count_of});
+  write_series(
+      out, sample.groups,
+      {"queen_consumer_group_lag_messages", "Messages that a group has not acknowledged.", count_of});
+  write_series(out, sample.groups,
+               {"queen_consumer_group_lag_seconds",
+                "Age of the oldest message that a group has not acknowledged.", age_of});
+  write_series(out, sample.timers, {"queen_timers_pending", "Timers that have not fired.", count_of});
+  write_gauge(out, "queen_timers_due", "Timers that are due and have not fired.", sample.timers_due);
+  write_gauge(out, "queen_timers_oldest_late_seconds", "How long the oldest due timer has been due.",
+              static_cast<double>(sample.timers_late_us) / 1e6);
+  write_series(out, sample.streams,
+               {"queen_stream_state_rows", "State rows of a stream query.", count_of, "query"});
+  write_series(out, sample.streams,
+               {"queen_stream_state_bytes", "Size of a stream query's state.", bytes_of, "query"});
+}
+
+void write_tenant_memory(MetricsPage& out, const std::vector<broker::Broker*>& brokers) {
+  constexpr std::size_t kTenantsMax = 100;
+  store::MemoryByTenant sum;
+  for (broker::Broker* broker : brokers) {
+    const store::Store& rows = broker->queries().state().rows();
+    const auto store_lock = rows.read_lock();
+    for (const auto& [tenant, bytes] : rows.memory_by_tenant()) sum[tenant] += bytes;
+  }
+  std::vector<std::pair<std::string, std::int64_t>> largest(sum.begin(), sum.end());
+  std::ranges::stable_sort(largest, std::greater(), [](const auto& tenant) { return tenant.second; });
+  largest.resize(std::min(largest.size(), kTenantsMax));
+  out.family("queen_tenant_memory_bytes", Type::Gauge,
+             "Memory of a tenant's rows, for the 100 largest tenants.");
+  for (const auto& [tenant, bytes] : largest) out.sample(tenant_labels(tenant, {}), bytes);
+  write_gauge(out, "queen_tenant_memory_limit_bytes", "Memory that each tenant but the default one may use.",
+              brokers.front()->admin().metrics().gauges().tenant_limit_bytes);
+}
+
+MetricsPage engine_page(const ephemeral::Engine& engine, std::int64_t bytes_max) {
+  MetricsPage out;
+  write_gauge(out, "queen_ephemeral_bytes", "Memory used by ephemeral queues.", engine.bytes());
+  write_gauge(out, "queen_ephemeral_limit_bytes", "Memory that ephemeral queues may use.", bytes_max);
+  write_gauge(out, "queen_ephemeral_parked_pops", "Waiting long polls of ephemeral queues.", engine.parked());
+  const ephemeral::Drops drops = engine.drops();
+  out.family("queen_ephemeral_dropped_total", Type::Counter, "Ephemeral messages dropped.");
+  out.sample({{"cause", "bounds"}}, drops.bounds);
+  out.sample({{"cause", "ttl"}}, drops.ttl);
+  out.sample({{"cause", "retry"}}, drops.retry);
+  return out;
+}
+
+// Writes the latest samples of the Raft groups that this node leads. Does not read the store.
+void write_state(MetricsPage& out, const std::vector<broker::Broker*>& brokers) {
+  std::optional<StateSample> sum;
+  for (broker::Broker* broker : brokers) {
+    const auto sample = broker->admin().metrics().state();
+    if (sample && sum) merge_sample(*sum, *sample);
+    if (sample && !sum) sum = *sample;
+  }
+  if (sum) write_sample(out, *sum);
+  write_tenant_memory(out, brokers);
+}
+
 }  // namespace
 
 http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, const Warnings& of_process,
@@ -241,6 +349,28 @@ http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, 
   response.body = out.text();
   response.body += more;
   return response;
+}
+
+std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines, std::int64_t bytes_max,
+                              std::size_t series_max) {
+  MetricsPage out;
+  broker::TopSeries queues(series_max);
+  std::uint64_t queue_count = 0;
+  for (std::size_t group = 0; group < engines.size(); ++group) {
+    MetricsPage::Labels labels;
+    if (engines.size() > 1) labels.push_back({"group", std::to_string(group)});
+    out.merge(engine_page(*engines[group], bytes_max), labels);
+    engines[group]->each_size([&](const auto& name, std::uint64_t messages, std::int64_t bytes) {
+      ++queue_count;
+      if (messages > 0) queues.add({name.tenant, name.queue, {}, static_cast<std::int64_t>(messages), bytes});
+    });
+  }
+  write_gauge(out, "queen_ephemeral_queues", "Ephemeral queues in this node's memory.", queue_count);
+  write_series(out, queues, {"queen_ephemeral_queue_messages", "Messages of an ephemeral queue.", count_of});
+  write_series(out, queues,
+               {"queen_ephemeral_queue_bytes", "Payload bytes of an ephemeral queue.", bytes_of});
+  out.drop_empty_families();
+  return out.text();
 }
 
 }  // namespace queen::ops

@@ -5,16 +5,14 @@ queen_add_module(peer
   detail/dialer.cc
   detail/listener.cc
   detail/resolver.cc
-  detail/failure_log.cc
   detail/frame.cc
   detail/frame_stream.cc
   detail/handshake.cc
-  detail/peer_table.cc
-  detail/tls.cc)
+  detail/peer_table.cc)
 # `beast` holds the one compiled copy of Asio (src/http/CMakeLists.txt).
 target_link_libraries(queen_peer
   PUBLIC queen_base
-  PRIVATE queen_config beast OpenSSL::SSL)
+  PRIVATE queen_wire queen_config beast OpenSSL::SSL)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(peer

@@ -1,45 +1,29 @@
 queen_add_module(proxy
-  context.cc
-  json_body.cc
-  probes.cc
+  bodies.cc
   proxy.cc
+  route.cc
   settings.cc
   control/clusters.cc
-  control/control.cc
-  control/draft.cc
-  control/plans.cc
   control/provisioning.cc
-  control/seed.cc
   control/sinks.cc
   control/tenants.cc
-  directory/memory_directory.cc
-  directory/names.cc
-  directory/proxy_kv.cc
+  directory/directory.cc
+  directory/model.cc
   directory/store.cc
   directory/stored_rows.cc
   gateway/caller.cc
   gateway/client_address.cc
   gateway/cluster_limiter.cc
   gateway/gateway.cc
-  gateway/name_registry.cc
   gateway/node_limiter.cc
-  gateway/route_classes.cc
-  gateway/tenant_request.cc
-  usage/stored_meter.cc
+  usage/meter.cc
   usage/usage_rows.cc
-  usage/usage_store.cc
-  usage/usage_writer.cc
-  users/cookies.cc
-  users/identity.cc
-  users/keys.cc
+  users/console.cc
   users/login.cc
-  users/members.cc
-  users/overview.cc
   users/passwords.cc
   users/sessions.cc
   users/settings.cc
-  users/throttle.cc
-  users/users.cc)
+  users/throttle.cc)
 target_link_libraries(queen_proxy
   PUBLIC queen_api queen_auth queen_sink Boost::json
   PRIVATE Boost::url PkgConfig::sodium jwt-cpp::jwt-cpp OpenSSL::Crypto)

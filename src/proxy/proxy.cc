@@ -1,56 +1,76 @@
 #include "proxy/proxy.h"
 
+#include "base/invariant.h"
 #include "proxy/control/control.h"
 #include "proxy/gateway/client_address.h"
 #include "proxy/gateway/gateway.h"
-#include "proxy/probes.h"
-#include "proxy/usage/usage_writer.h"
-#include "proxy/users/users.h"
 
 namespace queen::proxy {
 namespace {
 
-// The dashboard's files are the same on both listeners, and public.
-bool is_dashboard_file(std::string_view pattern) {
-  return pattern == "/" || pattern.starts_with("/assets/");
+constexpr int kHandlersRunningMax = 512;  // for each of the control plane, users and strangers
+
+// The broker's report describes the node, so only the control plane sees more than its status.
+void respond_with_health(const Context& context, const http::Handler& of_broker, http::Request request,
+                         http::Responder responder) {
+  const bool detailed = !check_control_token(context, request);
+  const bool loaded = !check_directory_loaded(context);
+  responder.add_filter([detailed, loaded](http::Response& response) {
+    if (detailed && (loaded || response.status != 200)) return;
+    if (!loaded) response.status = 503;
+    response.body = fmt::format(R"({{"status":"{}"}})", response.status == 200 ? "healthy" : "settling");
+  });
+  of_broker(std::move(request), std::move(responder));
 }
 
-// The meter with what stores its rows.
-struct Metering {
-  Metering(Context& context, disk::Disk& disk)
-      : store(make_usage_store(context)),
-        meter(*store, context.clock, fmt::format("{:016x}", context.random.next()),
-              context.settings.usage.keep_days),
-        writer(context.settings.usage, meter, *store, disk, context.log) {}
+Task<http::Response> respond(Services& proxy, const Route& route, const http::Request& request) {
+  if (route.options.needs_sinks && !proxy.sinks.runs_sinks)
+    co_return error_response(ErrorCode::s3_unavailable, "this node runs no sinks; set QUEEN_S3_EMBEDDED");
+  if (route.options.caught_up) {
+    const Status current = co_await proxy.context.store->catch_up();
+    if (!current) co_return unavailable_response(current.error());
+  }
+  Task<http::Response> handler = route.handle(proxy, request);
+  co_return co_await handler;
+}
 
-  std::unique_ptr<UsageStore> store;
-  StoredMeter meter;
-  UsageWriter writer;
-};
+Task<void> run_handler(Services& proxy, Route route, http::Request request, http::Responder responder) {
+  try {
+    responder.send(co_await respond(proxy, route, request));
+  } catch (const std::exception& failure) {
+    proxy.context.log.error("handler_failed", {{"error", failure.what()}});  // the responder sends 500
+  }
+}
+
+Task<http::Response> no_control_route(Services&, const http::Request&) {
+  co_return error_response(ErrorCode::not_found, "no such route");
+}
+
+http::Verdict admit_anyone(http::Request&, bool) {
+  return {.body_bytes_max = 0};
+}
 
 class RunningProxy final : public Proxy {
  public:
-  RunningProxy(Settings settings, ProxyParts parts)
+  RunningProxy(Settings settings, const ProxyParts& parts)
       : executor_("queen-proxy", parts.clock),
-        context_{std::move(settings),        executor_, parts.clock, parts.random, parts.log,
-                 std::move(parts.broker_of), nullptr},
-        sinks_(parts.sinks),
-        metering_(context_, parts.disk) {
-    context_.store = make_directory_store(context_);
+        context_{std::move(settings), executor_, parts.clock, parts.random, parts.log, parts.broker_of} {
+    context_.store = make_directory_store(context_, make_proxy_kv(context_));
   }
   ~RunningProxy() override { stop(); }
 
-  Status start_tasks() {
+  Status start_tasks(const ProxyParts& parts) {
     auto sessions = make_sessions(context_.settings.users, context_.directory(), context_.clock);
     if (!sessions) return std::move(sessions).error();
     sessions_ = std::move(*sessions);
-    gateway_.emplace(GatewayServices{context_, *sessions_, limiter_, metering_.meter});
+    services_.reset(new Services{context_, *sessions_, meter_, limiter_, parts.sinks});
+    gateway_.emplace(*services_);
     if (!context_.settings.separate_tenants)
       context_.log.warn("clusters_share_data", {{"cause", "QUEEN_PROXY_TENANT_HEADER is false"}});
     run_until_stop(context_.store->follow(stop_));
-    run_until_stop(seed_directory(context_, control_passwords_, stop_));
+    run_until_stop(seed_directory(context_, services_->control_passwords, stop_));
     run_until_stop(limiter_.run(stop_));
-    run_until_stop(metering_.writer.run(stop_));
+    run_until_stop(meter_.run(context_.settings.usage, parts.disk, context_.log, stop_));
     return {};
   }
 
@@ -58,33 +78,27 @@ class RunningProxy final : public Proxy {
     return sink_cluster_status(context_, cluster_id);
   }
 
-  std::shared_ptr<const http::Routes> make_routes(std::shared_ptr<const http::Routes> broker_routes,
+  std::shared_ptr<const http::Routes> make_routes(std::shared_ptr<const auth::RouteTable> broker_routes,
                                                   auth::BrowserSettings browser) override {
-    context_.broker_routes = std::move(broker_routes);
-    auto routes = std::make_shared<http::Routes>();
-    gateway_->add_routes(*routes);
-    add_probe_routes(*routes, context_);
-    for (const auto& [method, pattern] : context_.broker_routes->patterns())
-      if (is_dashboard_file(pattern))
-        routes->add(method, pattern, std::cref(broker_handler(context_, method, pattern)));
-    add_control_routes(*routes, {context_, metering_.meter, limiter_, control_passwords_});
-    add_sink_routes(*routes, context_, sinks_);
-    http::Guard users =
-        add_user_routes(*routes, {context_, *sessions_, passwords_, metering_.meter, limiter_});
+    services_->broker_routes = std::move(broker_routes);
+    add_broker_routes();
+    add_probe_routes();
+    for (const auto family : {provisioning_routes(), tenant_routes(), cluster_routes(), sink_routes(),
+                              login_routes(), console_routes()})
+      for (const Route& route : family) add(route);
+    for (int method = 0; method <= static_cast<int>(http::Method::other); ++method)
+      add({static_cast<http::Method>(method), "/api/cp/*path", Audience::control_plane, no_control_route});
     browser.restrict_browser_hosts = false;
     if (const std::string& origin = context_.settings.users.public_origin; !origin.empty())
       browser.allowed_origins.push_back(origin);
-    http::Guard policy =
-        auth::with_browser_policy(std::move(browser), context_.audit,
-                                  [this, users = std::move(users)](http::Request& head, bool retried) {
-                                    return guard(users, head, retried);
-                                  });
-    routes->set_guard([this, policy = std::move(policy)](http::Request& head, bool retried) {
+    http::Guard policy = auth::with_browser_policy(std::move(browser), context_.audit,
+                                                   std::bind_front(&RunningProxy::guard, this));
+    routes_->set_guard([this, policy = std::move(policy)](http::Request& head, bool retried) {
       if (const auto& trusted = context_.settings.gateway.trusted_proxies; !trusted.empty() && !retried)
         head.peer_address = client_address(trusted, head);
       return policy(head, retried);
     });
-    return routes;
+    return routes_;
   }
 
   std::string metrics_text() const override {
@@ -93,16 +107,16 @@ class RunningProxy final : public Proxy {
     limiter_.write_metrics(page);
     page.family("queen_proxy_usage_unstored_rows", MetricsPage::Type::Gauge,
                 "Usage rows with counts that are only in memory.");
-    page.sample({}, static_cast<double>(metering_.meter.unstored_rows()));
+    page.sample({}, static_cast<double>(meter_.unstored_rows()));
     return page.text();
   }
 
   void stop() final {
     if (std::exchange(stopped_, true)) return;
     executor_.post([this] { stop_.set(); });
-    executor_.run_until([this] { return tasks_running_ == 0 && context_.handlers_running == 0; });
+    executor_.run_until([this] { return tasks_running_ == 0; });
     executor_.stop();
-    context_.broker_routes.reset();  // they must not outlive the brokers
+    if (services_) services_->broker_routes.reset();  // they must not outlive the brokers
   }
 
  private:
@@ -111,22 +125,86 @@ class RunningProxy final : public Proxy {
     spawn(executor_, std::move(task), [this] { --tasks_running_; });
   }
 
-  http::Verdict guard(const http::Guard& users, http::Request& head, bool retried) {
-    if (head.route.starts_with(kControlRoutePrefix)) return guard_control_route(context_, head);
-    if (is_user_route(head.route)) return users(head, retried);
-    if (is_dashboard_file(head.route)) return {.body_bytes_max = 0};
-    if (is_probe_route(head.route)) return guard_probe_route(context_, head);
-    return gateway_->guard(head, retried);
+  void add(http::Method method, std::string_view pattern, http::Guard admit, http::Handler handler) {
+    guards_.emplace(std::pair(method, pattern), std::move(admit));
+    routes_->add(method, pattern, std::move(handler));
+  }
+
+  http::Verdict guard(http::Request& head, bool retried) {
+    const auto found = guards_.find({head.method, head.route});
+    return found != guards_.end() ? found->second(head, retried) : gateway_->guard(nullptr, head, retried);
+  }
+
+  const http::Handler& broker_handler(http::Method method, std::string_view pattern) const {
+    http::Request request;
+    request.method = method;
+    request.path = pattern;
+    const http::Handler* handler = services_->broker_routes->match(request);
+    INVARIANT(request.route == pattern, "the broker has no route {}", pattern);
+    return *handler;
+  }
+
+  void add_broker_routes() {
+    for (const auth::RouteAccess& route : services_->broker_routes->access) {
+      if (!route.permission.proxied) continue;
+      const http::Handler& handler = broker_handler(route.method, route.pattern);
+      if (route.permission.access == auth::Access::open)
+        add(route.method, route.pattern, admit_anyone, std::cref(handler));
+      else
+        add(route.method, route.pattern, std::bind_front(&Gateway::guard, &*gateway_, &route),
+            Gateway::forward_to(handler));
+    }
+  }
+
+  void add_probe_routes() {
+    const auto admit_control_plane = [this](http::Request& head, bool) {
+      return http::Verdict{.rejection = check_control_token(context_, head), .body_bytes_max = 0};
+    };
+    const std::string alive =
+        fmt::format(R"({{"status":"ok","enforce":{}}})", context_.settings.gateway.enforce);
+    for (const http::Method method : {http::Method::get, http::Method::head}) {
+      add(method, "/healthz", admit_anyone, [alive](const http::Request&, http::Responder responder) {
+        responder.send(api::text_response(200, alive));
+      });
+      const auto health = std::cref(broker_handler(method, "/health"));
+      add(method, "/health", admit_anyone, std::bind_front(respond_with_health, std::cref(context_), health));
+      for (const std::string_view pattern : {"/metrics", "/metrics/prometheus"})
+        add(method, pattern, admit_control_plane, std::cref(broker_handler(method, pattern)));
+    }
+  }
+
+  void add(const Route& route) {
+    const bool in_cluster = route.audience == Audience::member || route.audience == Audience::admin;
+    std::atomic<int>& running = handlers_running_[in_cluster ? Audience::user : route.audience];
+    const auto handler = [this, route, &running](http::Request request, http::Responder responder) {
+      if (++running > kHandlersRunningMax) {
+        --running;
+        const auto text =
+            fmt::format("{} administrative requests are in progress; retry", kHandlersRunningMax);
+        return responder.send(error_response(ErrorCode::unavailable, text));
+      }
+      ++tasks_running_;
+      spawn(executor_, run_handler(*services_, route, std::move(request), std::move(responder)),
+            [this, &running] {
+              --running;
+              --tasks_running_;
+            });
+    };
+    add(route.method, route.pattern, std::bind_front(guard_route, std::ref(*services_), route), handler);
   }
 
   ThreadExecutor executor_;
   Context context_;
-  const SinkSupport sinks_;
-  Metering metering_;
-  NodeLimiter limiter_{context_, metering_.meter};
-  Passwords passwords_{executor_};
-  Passwords control_passwords_{executor_};  // separate, so that logins cannot fill its queue
+  const std::unique_ptr<UsageStore> usage_ = make_usage_store(context_);
+  Meter meter_{*usage_, context_.clock, fmt::format("{:016x}", context_.random.next()),
+               context_.settings.usage.keep_days};
+  NodeLimiter limiter_{context_, meter_};
   std::unique_ptr<Sessions> sessions_;
+  std::unique_ptr<Services> services_;
+  // These three get their entries in make_routes(). The listener shares the routes.
+  const std::shared_ptr<http::Routes> routes_ = std::make_shared<http::Routes>();
+  std::map<std::pair<http::Method, std::string_view>, http::Guard> guards_;
+  std::map<Audience, std::atomic<int>> handlers_running_;
   std::optional<Gateway> gateway_;
   Signal stop_{executor_};
   std::atomic<int> tasks_running_{0};
@@ -135,9 +213,9 @@ class RunningProxy final : public Proxy {
 
 }  // namespace
 
-Result<std::unique_ptr<Proxy>> Proxy::start(Settings settings, ProxyParts parts) {
-  auto proxy = std::make_unique<RunningProxy>(std::move(settings), std::move(parts));
-  if (auto started = proxy->start_tasks(); !started) return std::move(started).error();
+Result<std::unique_ptr<Proxy>> Proxy::start(Settings settings, const ProxyParts& parts) {
+  auto proxy = std::make_unique<RunningProxy>(std::move(settings), parts);
+  if (auto started = proxy->start_tasks(parts); !started) return std::move(started).error();
   return std::unique_ptr<Proxy>(std::move(proxy));
 }
 

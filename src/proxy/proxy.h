@@ -6,9 +6,8 @@
 #include <string>
 
 #include "auth/browser_policy.h"
-#include "disk/disk.h"
-#include "proxy/context.h"
-#include "proxy/control/sinks.h"
+#include "proxy/route.h"
+#include "sink/control_plane.h"
 
 namespace queen::proxy {
 
@@ -27,14 +26,14 @@ class Proxy {
  public:
   virtual ~Proxy() = default;
   // Starts to load the directory, without waiting for it. Fails with Errc::invalid for a bad session key.
-  static Result<std::unique_ptr<Proxy>> start(Settings settings, ProxyParts parts);
+  static Result<std::unique_ptr<Proxy>> start(Settings settings, const ProxyParts& parts);
 
   // See sink_cluster_status().
   virtual sink::ClusterStatus cluster_status(std::string_view cluster_id) const = 0;
   // Returns the routes of the proxy's listener, with their guard. Call it once. `broker_routes` must outlive
   // the last response.
-  virtual std::shared_ptr<const http::Routes> make_routes(std::shared_ptr<const http::Routes> broker_routes,
-                                                          auth::BrowserSettings browser) = 0;
+  virtual std::shared_ptr<const http::Routes> make_routes(
+      std::shared_ptr<const auth::RouteTable> broker_routes, auth::BrowserSettings browser) = 0;
   // Returns metric families in the Prometheus text format. Thread-safe.
   virtual std::string metrics_text() const = 0;
   // Stores or spools the usage and waits for all tasks, each of which has a deadline. Call it after the

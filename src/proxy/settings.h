@@ -1,15 +1,12 @@
-// Settings of the embedded proxy. settings.cc has the table of variables.
+// Settings of the embedded proxy.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <string>
 #include <vector>
 
-#include "base/result.h"
-#include "config/settings.h"
 #include "proxy/users/settings.h"
 
 namespace queen::proxy {
@@ -43,7 +40,8 @@ struct ControlSettings {
   std::string cell_id;               // QUEEN_CELL_ID
   std::int64_t poll_us = 1'000'000;  // how often a node looks for changes to the directory
   // The tenant that is created at startup; none if `bootstrap_tenant` is empty.
-  std::string bootstrap_tenant, bootstrap_plan, bootstrap_email, bootstrap_password, bootstrap_api_key;
+  std::string bootstrap_tenant, bootstrap_plan = "dev", bootstrap_email = "admin@localhost";
+  std::string bootstrap_password, bootstrap_api_key;
 };
 
 struct Settings {
@@ -55,8 +53,8 @@ struct Settings {
   UserSettings users;
 };
 
-std::span<const config::Row> setting_rows();
-// Returns nullopt if the proxy is off. Fails with Errc::invalid, naming the variable.
-Result<std::optional<Settings>> read_settings(const config::Values& values);
+// Returns nullopt if the proxy is off.
+std::optional<Settings> read_settings(config::Reader& in, std::uint16_t broker_port,
+                                      const std::string& data_directory);
 
 }  // namespace queen::proxy

@@ -1,33 +1,25 @@
 queen_add_module(qlog
   stats.cc
   compaction/compaction.cc
-  compaction/idle_pass.cc
-  compaction/liveness.cc
   compaction/log_files.cc
   compaction/reclaim.cc
-  compaction/rewrite.cc
   format/compression.cc
   format/file_scan.cc
   format/layout.cc
   format/message_frame.cc
   format/paths.cc
   format/record.cc
-  format/record_check.cc
   index/active_index.cc
   index/directory_builder.cc
   index/directory_file.cc
   index/index_cache.cc
   index/index_file.cc
-  index/sealed_index.cc
   read/damage.cc
   read/entry_read.cc
   read/log_cursor.cc
   read/log_read.cc
-  read/log_seek.cc
-  read/lookup.cc
   read/read.cc
   read/record_read.cc
-  recovery/cut_bytes.cc
   recovery/inspect.cc
   recovery/link_logs.cc
   recovery/merge.cc
@@ -37,17 +29,13 @@ queen_add_module(qlog
   repair/fill_hole.cc
   repair/find_hole.cc
   repair/record_range.cc
-  verify/directory_check.cc
   verify/log_scrub.cc
-  verify/part_table.cc
   verify/verify.cc
-  verify/walk.cc
-  write/drop_behind.cc
   write/group_commit.cc
   write/log_truncate.cc
   write/log_writer.cc)
 target_link_libraries(queen_qlog
-  PUBLIC queen_disk
+  PUBLIC queen_disk queen_wire
   PRIVATE zstd::libzstd)
 
 if(BUILD_TESTING)

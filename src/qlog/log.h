@@ -3,22 +3,55 @@
 
 #include <algorithm>
 #include <atomic>
+#include <condition_variable>
+#include <cstdint>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <vector>
 
+#include "disk/disk.h"
 #include "qlog/index/active_index.h"
 #include "qlog/index/directory_file.h"
 #include "qlog/index/index_cache.h"
 #include "qlog/index/seq_points.h"
-#include "qlog/log_lock.h"
 #include "qlog/queue_logs.h"
 #include "qlog/read/damage.h"
 #include "qlog/read/lru_cache.h"
-#include "qlog/write/drop_behind.h"
 
 namespace queen::qlog::detail {
+
+// The exclusive lock that protects changes to a log's files. It is held across I/O.
+// Satisfies Lockable; any thread may unlock it. The writer locks every log of a group, possibly thousands, in
+// no fixed order. That cannot deadlock because all other threads use try_lock(). This is not a std::mutex
+// because ThreadSanitizer would report the lock order and supports only 64 held mutexes.
+class LogLock {
+ public:
+  void lock() {
+    std::unique_lock guard(mutex_);
+    freed_.wait(guard, [this] { return !taken_; });
+    taken_ = true;
+  }
+
+  bool try_lock() {
+    const std::lock_guard guard(mutex_);
+    if (taken_) return false;
+    taken_ = true;
+    return true;
+  }
+
+  void unlock() {
+    // Notify under the mutex, because the woken thread may destroy this object.
+    const std::lock_guard guard(mutex_);
+    taken_ = false;
+    freed_.notify_one();
+  }
+
+ private:
+  std::mutex mutex_;  // guards taken_; never held across I/O
+  std::condition_variable freed_;
+  bool taken_ = false;
+};
 
 inline bool lists_file(const std::vector<std::uint32_t>& ids, std::uint32_t id) {
   return std::ranges::find(ids, id) != ids.end();
@@ -229,7 +262,6 @@ class Log {
   Result<std::shared_ptr<disk::File>> make_file(const FileHeader& header);
   Status take_next_file(const FileHeader& header);
   Status write_seal();
-  void drop_behind();
   void preallocate();
   std::uint64_t zeros_due() const;
   SealedFile active_extent() const;  // requires mutex_ or log_lock()
@@ -255,9 +287,6 @@ class Log {
   std::optional<std::uint32_t> next_id_;  // the precreated next file
   bool removed_ = false;
 
-  // Used only by the syncer.
-  DropBehind drop_behind_;
-
   std::atomic<bool> removal_planned_{false};
   std::atomic<bool> unsynced_{false};
   std::atomic<std::uint64_t> disk_bytes_{0};  // size of the active file, including preallocated zeros
@@ -273,8 +302,6 @@ class Log {
     std::uint64_t bytes = 0;           // written since the last sync
     std::uint64_t average_bytes = 0;   // moving average per sync
     std::uint64_t count = 0;
-    std::uint32_t file_id = 0;
-    std::uint64_t end = 0;  // the logical length that the next sync makes durable
   } sync_;
 };
 

@@ -56,8 +56,6 @@ struct Options {
   std::uint32_t prealloc_min_syncs = 64;      // syncs before a log starts to preallocate
   std::uint32_t fd_cache = 256;               // files kept open; 0 = open per use
   bool directories = true;                    // build directory files over sealed files
-  std::uint64_t drop_behind_bytes =
-      0;  // synced bytes this far behind a log's tail leave the page cache; 0 = never
   // Sleeps for the given µs while waiting for a file descriptor. If unset, the call fails without waiting.
   std::function<void(std::int64_t)> pause;
   std::uint64_t maps_limit = 65530;            // vm.max_map_count of this machine

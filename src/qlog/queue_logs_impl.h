@@ -11,7 +11,7 @@
 #include "qlog/compaction/compaction.h"
 #include "qlog/log.h"
 #include "qlog/queue_logs.h"
-#include "qlog/read/entry_bookmarks.h"
+#include "qlog/read/log_cursor.h"
 #include "qlog/recovery/merge.h"
 
 namespace queen::qlog::detail {

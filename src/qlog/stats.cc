@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "qlog/format/paths.h"
-#include "qlog/verify/log_scrub.h"
+#include "qlog/queue_logs_impl.h"
 
 namespace queen::qlog::detail {
 
@@ -32,10 +32,6 @@ LogStats QueueLogsImpl::stats() const {
           .bytes = bytes,
           .syncs = syncs_.load(),
           .sync_us = sync_us_.load()};
-}
-
-std::unique_ptr<LogScrub> QueueLogsImpl::make_scrub() {
-  return std::make_unique<LogScrubber>(*this);
 }
 
 std::vector<DamagedFile> QueueLogsImpl::damaged_files() const {

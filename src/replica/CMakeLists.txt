@@ -7,41 +7,31 @@ queen_add_module(replica
   raft/consensus/consensus.cc
   raft/consensus/doubt.cc
   raft/consensus/input_checks.cc
-  raft/consensus/log_index.cc
   raft/consensus/pending_writes.cc
   raft/consensus/raft_core.cc
   raft/discard.cc
   raft/fitness.cc
   raft/leadership.cc
-  raft/log/append_stream.cc
   raft/log/entries.cc
-  raft/log/entry_cache.cc
   raft/log/raft_log.cc
-  raft/members/change_plan.cc
-  raft/members/change_requests.cc
   raft/members/change_runner.cc
   raft/members/discovery.cc
   raft/peers/peer_links.cc
   raft/peers/peer_message.cc
   raft/peers/peer_tracker.cc
-  raft/preferred_leader.cc
   raft/raft_node.cc
-  raft/raft_node_status.cc
   raft/raft_replicator.cc
   raft/recovery.cc
-  raft/repair/boot_repair.cc
   raft/repair/log_repair.cc
   raft/snapshot/chunked_files.cc
   raft/snapshot/file_tree.cc
   raft/snapshot/install.cc
-  raft/snapshot/receiver.cc
-  raft/snapshot/sender.cc
   raft/snapshot/snapshot_format.cc
   raft/snapshot/snapshot_offers.cc
   raft/snapshot/snapshots.cc
-  raft/snapshot/staging_writer.cc
+  raft/settings.cc
   raft/state_files.cc)
-target_link_libraries(queen_replica PUBLIC queen_machine queen_peer queen_qlog queen_store PRIVATE queen_json queen_rust)
+target_link_libraries(queen_replica PUBLIC queen_machine queen_config queen_peer queen_qlog queen_store PRIVATE queen_json queen_rust)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(replica

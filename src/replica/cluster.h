@@ -4,13 +4,20 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "base/request_error.h"
 #include "base/unique_function.h"
 #include "replica/membership.h"
-#include "replica/role.h"
+#include "wire/fields.h"
 
 namespace queen::replica {
+
+// The role of a node in replication.
+enum class Role : std::uint8_t { leader, follower, learner, candidate, stopped };
+BOOST_DESCRIBE_ENUM(Role, leader, follower, learner, candidate, stopped)
+std::string_view name_of(Role role);
 
 // What the leader knows about a member.
 struct MemberProgress {
@@ -20,6 +27,7 @@ struct MemberProgress {
   bool live = false;                        // responded within three election timeouts
   bool other_directory = false;             // its data directory is not the one in the membership
 };
+BOOST_DESCRIBE_STRUCT(MemberProgress, (), (id, matched, last_ack_us, live, other_directory))
 
 // Why a node cannot take part in its cluster.
 enum class Problem : std::uint8_t {
@@ -37,6 +45,8 @@ enum class Problem : std::uint8_t {
   behind,           // has not applied what the leader committed
   stopped,          // has stopped after a failure
 };
+BOOST_DESCRIBE_ENUM(Problem, none, founding, joining, other_directory, removed, other_cluster, unreachable,
+                    log_in_doubt, disk_stalled, disk_full, no_leader, behind, stopped)
 std::string_view name_of(Problem problem);
 
 struct ClusterStatus {
@@ -73,13 +83,18 @@ struct MemberChange {
   std::string raft_address, http_address;  // add_learner
   bool force = false;                      // promote a learner although it is behind
 };
+BOOST_DESCRIBE_ENUM(MemberChange::Kind, add_learner, promote, set_voters, remove)
+BOOST_DESCRIBE_STRUCT(MemberChange, (), (kind, ids, raft_address, http_address, force))
 struct MemberChangeResult {
-  // Empty on success. Otherwise in_flight, no_quorum, last_voter, learner_behind, learner_unreachable,
+  // `none` on success. Otherwise in_flight, no_quorum, last_voter, learner_behind, learner_unreachable,
   // already_voter, address_mismatch, not_a_member, version, bad_request, retry (no leader; nothing was done)
   // or timeout (the change may still complete).
-  std::string code;
+  ErrorCode code = ErrorCode::none;
   std::string error;
+
+  bool ok() const { return code == ErrorCode::none; }
 };
+BOOST_DESCRIBE_STRUCT(MemberChangeResult, (), (code, error))
 
 // Thread-safe; no call blocks. Callbacks run once, on a thread of the replicator, and must not block.
 class Cluster {

@@ -2,10 +2,25 @@
 
 #include <algorithm>
 
+#include "wire/binary.h"
+
 namespace queen::replica {
 namespace {
 
 constexpr std::uint8_t kMembershipVersion = 1;
+
+struct MembershipFormat {
+  static void layout(auto& io, wire::Is<Membership> auto& membership) {
+    io.constant(kMembershipVersion);
+    io(membership.index, membership.cluster_id, membership.data_version);
+    io.template sized<std::uint8_t>(membership.members);
+  }
+  static void layout(auto& io, wire::Is<Member> auto& member) {
+    io(member.id, member.voter, member.directory_id);
+    io.template sized<std::uint16_t>(member.raft_address);
+    io.template sized<std::uint16_t>(member.http_address);
+  }
+};
 
 bool is_valid(const Membership& membership) {
   NodeId previous;
@@ -34,38 +49,13 @@ std::size_t Membership::voters() const {
 }
 
 Bytes encode_membership(const Membership& membership) {
-  Bytes out;
-  append_le(out, kMembershipVersion);
-  append_le(out, membership.index.value);
-  append_le(out, membership.cluster_id);
-  append_le(out, membership.data_version);
-  append_le(out, static_cast<std::uint8_t>(membership.members.size()));
-  for (const Member& member : membership.members) {
-    append_le(out, member.id.value);
-    append_le(out, static_cast<std::uint8_t>(member.voter));
-    append_le(out, member.directory_id);
-    append_sized16(out, member.raft_address);
-    append_sized16(out, member.http_address);
-  }
-  return out;
+  return wire::to_binary<MembershipFormat>(membership);
 }
 
 Result<Membership> decode_membership(BytesView bytes) {
-  ByteReader reader(bytes);
-  if (reader.le<std::uint8_t>() != kMembershipVersion) reader.fail();
   Membership out;
-  out.index.value = reader.le<std::uint64_t>();
-  out.cluster_id = reader.le<std::uint64_t>();
-  out.data_version = reader.le<std::uint32_t>();
-  out.members.resize(reader.le<std::uint8_t>());
-  for (Member& member : out.members) {
-    member.id.value = reader.le<std::uint64_t>();
-    member.voter = reader.boolean();
-    member.directory_id = reader.le<std::uint64_t>();
-    member.raft_address = reader.sized16();
-    member.http_address = reader.sized16();
-  }
-  if (!reader.done() || !is_valid(out)) return Error{Errc::corrupt, "the membership is malformed"};
+  if (!wire::read_binary<MembershipFormat>(bytes, out) || !is_valid(out))
+    return Error{Errc::corrupt, "the membership is malformed"};
   return out;
 }
 

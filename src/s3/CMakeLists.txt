@@ -4,7 +4,6 @@ queen_add_module(s3
   link_local.cc
   request_limiter.cc
   detail/call.cc
-  detail/credentials.cc
   detail/errors.cc
   detail/objects.cc
   detail/sdk.cc

@@ -148,7 +148,7 @@ struct ClientSettings {
   std::int64_t progress_timeout_us = 30'000'000;
 };
 
-// Creates a client on the AWS SDK, with pooled HTTP/1.1 connections and retries (see detail/retry.h).
+// Creates a client on the AWS SDK, with pooled HTTP/1.1 connections and retries (see detail/errors.h).
 // Requests run on the threads of request_limiter.h; an idle client has none. It honours the usual proxy
 // environment variables. Destroying it cancels in-flight requests and is not allowed from a `done` callback.
 // `clock` must follow real time, because it times requests. `clock` and `random` must be thread-safe and

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/async/background.h"
+#include "base/async/pool.h"
 
 namespace queen::s3 {
 namespace {

@@ -5,18 +5,13 @@ queen_add_module(sink
   sink.cc
   tenant_lake.cc
   commit/bucket_calls.cc
-  commit/column_choice.cc
   commit/commit_sequence.cc
-  commit/earlier_attempt.cc
   commit/loss_check.cc
   commit/restore.cc
   commit/stored_window.cc
   commit/tombstones.cc
-  config/setting_reader.cc
   config/settings.cc
-  config/startup_log.cc
   config/tenant_document.cc
-  config/unit_reader.cc
   format/checkpoint.cc
   format/documents.cc
   format/json_limit.cc
@@ -38,21 +33,19 @@ queen_add_module(sink
   runtime/queue_task.cc
   runtime/sink_context.cc
   runtime/sink_unit.cc
-  runtime/tenant_sinks.cc
   table/adoption.cc
   table/table_store.cc
   table/table_writer.cc
   table/window_files.cc
   window/engine_state.cc
   window/offset_range.cc
-  window/partition_losses.cc
   window/partition_table.cc
   window/record_list.cc
   window/seek.cc
   window/window_close.cc
   window/window_engine.cc)
 target_link_libraries(queen_sink
-  PUBLIC queen_crypto queen_broker queen_iceberg queen_json queen_lake queen_s3
+  PUBLIC queen_crypto queen_config queen_broker queen_iceberg queen_json queen_lake queen_s3 queen_wire
   PRIVATE simdjson::simdjson zstd::libzstd)
 if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
   # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.

@@ -19,7 +19,7 @@ std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string
                                              Random& random, FetchThreads fetch_threads);
 
 // Converts a broker error, using the status that the public HTTP API would return.
-CallError call_error_of(const broker::RequestError& error);
+CallError call_error_of(const RequestError& error);
 
 // Copies the records, so that the buffers of `messages`, which hold whole appends, can be freed.
 RecordList records_of(const broker::Messages& messages);

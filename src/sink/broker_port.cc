@@ -3,21 +3,7 @@
 namespace queen::sink {
 
 std::string_view name_of(CallClass cls) {
-  switch (cls) {
-    case CallClass::transport:
-      return "transport";
-    case CallClass::status:
-      return "status";
-    case CallClass::body:
-      return "body";
-    case CallClass::integrity:
-      return "integrity";
-    case CallClass::precondition:
-      return "precondition";
-    case CallClass::config:
-      return "config";
-  }
-  return "transport";
+  return boost::describe::enum_to_string(cls, "");
 }
 
 CallError make_call_error(CallClass cls, int status, std::string text,

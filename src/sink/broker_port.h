@@ -1,6 +1,8 @@
 // The interface through which a sink calls the broker for one tenant.
 #pragma once
 
+#include <boost/describe/enum.hpp>
+#include <boost/describe/enum_to_string.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -24,7 +26,8 @@ inline constexpr std::string_view kErrorUnknown = "UNKNOWN_TOPIC_OR_PARTITION";
 inline constexpr std::string_view kErrorOutOfRange = "OFFSET_OUT_OF_RANGE";
 inline constexpr std::string_view kErrorBadCursor = "BAD_CURSOR";
 
-enum class CallClass : std::uint8_t { transport, status, body, integrity, precondition, config };
+BOOST_DEFINE_FIXED_ENUM_CLASS(CallClass, std::uint8_t, transport, status, body, integrity, precondition,
+                              config)
 std::string_view name_of(CallClass cls);
 
 struct CallError {

@@ -1,14 +1,24 @@
 #include "sink/control_plane.h"
 
-#include <fmt/format.h>
+#include <simdjson.h>
 
-#include "base/text.h"
-#include "json/field_reader.h"
+#include "wire/json.h"
 
 namespace queen::sink {
 namespace {
 
 constexpr std::uint32_t kPage = 1000;
+
+struct SinkRowDocument {
+  static constexpr bool kAllRequired = true, kSnakeCase = true;
+  std::string cluster_id, broker_tenant;
+  bool enabled = true;
+  JsonValue config;
+  std::string secret_key_sealed;
+  std::int64_t updated_at_us = 0;
+};
+BOOST_DESCRIBE_STRUCT(SinkRowDocument, (),
+                      (cluster_id, broker_tenant, enabled, config, secret_key_sealed, updated_at_us))
 
 class KvControlPlane final : public ControlPlanePort {
  public:
@@ -48,32 +58,21 @@ class KvControlPlane final : public ControlPlanePort {
 }  // namespace
 
 Result<StoredSink> parse_sink_row(std::string_view json) {
+  const auto in = wire::from_json<SinkRowDocument>(json, "the sink row");
+  if (!in) return in.error();
   simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the sink row");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the sink row", *document);
-  StoredSink out;
-  out.cluster_id = fields.text("cluster_id");
-  out.tenant = fields.text("broker_tenant");
-  if (const auto enabled = fields.raw("enabled"); !enabled || enabled->get(out.enabled) != simdjson::SUCCESS)
-    fields.fail("has no field enabled that is a boolean");
-  if (const auto config = fields.raw("config"); config && config->is_object()) {
-    out.config = simdjson::minify(*config);
-  } else {
-    fields.fail("has no field config that is an object");
-  }
-  out.encrypted_secret_key = fields.text("secret_key_sealed");
-  out.updated_at_us = fields.integer("updated_at_us");
-  if (out.tenant.empty() || out.cluster_id.empty()) fields.fail("names no cluster or no tenant");
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return out;
+  simdjson::dom::object config;
+  if (parser.parse(in->config.text.data(), in->config.text.size()).get(config) != simdjson::SUCCESS)
+    return Error{Errc::corrupt, "the sink row has no field config that is an object"};
+  if (in->broker_tenant.empty() || in->cluster_id.empty())
+    return Error{Errc::corrupt, "the sink row names no cluster or no tenant"};
+  return StoredSink{in->cluster_id,           in->broker_tenant,     in->enabled,
+                    simdjson::minify(config), in->secret_key_sealed, in->updated_at_us};
 }
 
 std::string encode_sink_row(const StoredSink& sink) {
-  return fmt::format(
-      R"({{"cluster_id":{},"broker_tenant":{},"enabled":{},"config":{},"secret_key_sealed":{},"updated_at_us":{}}})",
-      json_string(sink.cluster_id), json_string(sink.tenant), sink.enabled, sink.config,
-      json_string(sink.encrypted_secret_key), sink.updated_at_us);
+  return wire::to_json(SinkRowDocument{sink.cluster_id, sink.tenant, sink.enabled, wire::raw(sink.config),
+                                       sink.encrypted_secret_key, sink.updated_at_us});
 }
 
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,

@@ -4,24 +4,19 @@ queen_add_module(store
   overlay.cc
   scrub.cc
   store.cc
-  checkpoint/lmdb.cc
   checkpoint/lmdb_check.cc
   checkpoint/lmdb_checkpoint.cc
-  checkpoint/stored_value.cc
   checkpoint/verify.cc
-  schema/compact_rows.cc
-  schema/key_parts.cc
+  schema/key_codec.cc
   schema/keys.cc
-  schema/row_check.cc
-  schema/row_versions.cc
   schema/rows.cc
+  schema/tables.cc
   table/block.cc
-  table/block_index.cc
   table/key_order.cc
   table/table.cc)
 target_link_libraries(queen_store
-  PUBLIC queen_disk
-  PRIVATE Boost::headers LMDB::LMDB)
+  PUBLIC queen_disk queen_wire
+  PRIVATE LMDB::LMDB)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(store

@@ -25,6 +25,8 @@ class CrashEverywhere {
 
   // Runs only the workload and its model checks.
   void without_crashes() { inject_crashes_ = false; }
+  // Crashes only at every `stride`th change of the disk.
+  void set_stride(std::uint64_t stride) { stride_ = stride; }
   void run(int steps) {
     SCOPED_TRACE(seed_);
     // A node expects its data directory to exist.
@@ -52,7 +54,7 @@ class CrashEverywhere {
  private:
   void at_change() {
     if (testing::Test::HasFailure()) return;
-    ++changes_;
+    if (++changes_ % stride_ != 0) return;
     for (int variant = 0; variant <= kKilled; ++variant) {
       auto disk = disk_.copy();
       SeededRandom random(seed_ * 1'000'003 + changes_ * 8 + static_cast<std::uint64_t>(variant));
@@ -174,7 +176,7 @@ class CrashEverywhere {
   disk::RamDisk disk_;
   Workload work_;
   std::map<std::uint64_t, std::uint64_t> unacknowledged_;
-  std::uint64_t points_ = 0, changes_ = 0;
+  std::uint64_t points_ = 0, changes_ = 0, stride_ = 1;
   bool inject_crashes_ = true;
 };
 
@@ -198,6 +200,18 @@ TEST(CrashPoints, AcknowledgedEntriesSurvivePowerLossAtEveryMutation) {
   }
   std::printf("crash points: %llu\n", static_cast<unsigned long long>(points));
   EXPECT_GE(points, 20'000u);
+}
+
+// The short form of the test above. The stride is odd, so that some of its points get the deep checks.
+TEST(CrashPoints, ASampleOfPowerLossesLosesNoAcknowledgedEntry) {
+  std::uint64_t seed = 0;
+  for (const LogConfig& log_config : log_configs()) {
+    SCOPED_TRACE(log_config.name);
+    CrashEverywhere crash(log_config, ++seed);
+    crash.set_stride(61);
+    crash.run(50);
+    EXPECT_GT(crash.points(), 0U);
+  }
 }
 
 // Validates the workload and the model without any crashes.

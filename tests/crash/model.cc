@@ -283,7 +283,7 @@ Result<std::vector<machine::PopClaim>> claims_of(MiniNode& node, const std::stri
   for (int round = 0; round < kRoundsMax; ++round) {
     const auto planned = node.plan({command});
     const auto* popped = std::get_if<machine::PopOutcome>(&planned.outcomes.at(0).body);
-    if (popped == nullptr) return Error{Errc::invalid, planned.outcomes[0].code};
+    if (popped == nullptr) return Error{Errc::invalid, std::string(name_of(planned.outcomes[0].code))};
     if (popped->cold_reads.empty()) return popped->claims;
     auto& facts = std::get<machine::PopCommand>(command.body).cold;
     if (auto status = broker::ColdLog(node.logs()).read(popped->cold_reads, facts); !status)

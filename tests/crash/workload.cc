@@ -82,8 +82,8 @@ std::vector<Outcome> Workload::submit(std::vector<Requests> entries) {
     if (planned.index == 0) continue;
     auto model = std::make_shared<Model>(*models_.at(planned.index - 1));
     for (std::size_t i = 0; i < requests.size(); ++i) {
-      if (!planned.outcomes[i].code.empty())
-        violation_ = planned.outcomes[i].code + ": " + planned.outcomes[i].error;
+      if (!planned.outcomes[i].ok())
+        violation_ = std::string(name_of(planned.outcomes[i].code)) + ": " + planned.outcomes[i].error;
       model->planned(commands[i], planned.outcomes[i], requests[i].numbers);
     }
     model->entry(*planned.entry);

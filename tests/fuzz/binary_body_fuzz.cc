@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "api/messages/binary_body.h"
-#include "api/messages/transaction.h"
+#include "api/routes/messages.h"
+#include "api/tests/fake_broker.h"
 #include "base/invariant.h"
 #include "base/text.h"
 #include "json/reader.h"
@@ -12,6 +12,24 @@
 
 namespace queen::api {
 namespace {
+
+const std::vector<Route>& all_routes() {
+  static const std::vector<Route> routes = api_routes();
+  return routes;
+}
+
+void check_transaction(std::string_view body, std::size_t messages) {
+  constexpr std::string_view kPath = "/api/v1/transaction";
+  ApiHarness harness;
+  harness.serve({*std::ranges::find(all_routes(), kPath, &Route::pattern)});
+  harness.post(kPath, std::string(body));
+  if (harness.broker.commands.empty()) return;
+  std::size_t submitted = 0;
+  for (const auto& batch :
+       std::get<machine::TransactionCommand>(harness.broker.commands[0].body).push.batches)
+    submitted += batch.items();
+  INVARIANT(submitted >= messages, "messages were dropped");
+}
 
 void check_body(std::string_view body) {
   constexpr std::uint64_t kBytesMax = 1 << 20;
@@ -37,9 +55,7 @@ void check_body(std::string_view body) {
   for (const auto& batch : prepared.command.batches)
     INVARIANT(qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items())).has_value(),
               "the log frames do not decode");
-  const TimerLimits timers{256, 7'776'000, 1 << 20, 4 << 20, nullptr};
-  const auto transaction = parse_transaction(json_part(body), kDefaultTenant, {}, timers, *parsed);
-  INVARIANT(!transaction || transaction->push.items.size() >= parsed->items.size(), "messages were dropped");
+  if (is_binary_transaction(body)) check_transaction(body, parsed->items.size());
 }
 
 // A push of one group that holds `frames` in a stored zstd block, because mutations rarely yield valid zstd.
@@ -60,11 +76,11 @@ Bytes as_framed_push(std::string_view frames, std::uint32_t count) {
 }
 
 void check_ignored_names(const Bytes& input) {
-  static const std::vector<KnownInput> routes = KnownInput::of_all_routes();
-  http::Request request;
-  request.query = request.body = input;
+  const Route& route = all_routes()[input.size() % all_routes().size()];
+  Request request(route, nullptr, {}, http::Responder::to_callback([](const http::Response&) {}));
+  request.http.query = request.http.body = input;
   INVARIANT(decoded_size(input) >= input.size(), "the size estimate overflowed");
-  for (const char c : routes[input.size() % routes.size()].unknown_in(request).joined())
+  for (const char c : KnownInput(route).unknown_in(request).joined())
     INVARIANT(c >= ' ' && c <= '~', "byte {} in a header", static_cast<int>(c));
 }
 

@@ -3,25 +3,32 @@
 #include <cstdint>
 
 #include "base/invariant.h"
-#include "proxy/control/handlers.h"
-#include "proxy/directory/names.h"
+#include "proxy/bodies.h"
+
+using namespace queen;
+using namespace queen::proxy;
+
+struct EveryField {
+  static constexpr bool kSnakeCase = true;
+  std::optional<Text> name;
+  std::optional<Uuid> id;
+  std::optional<Email> email;
+  std::optional<KeyHash> key_hash;
+  std::optional<Role> role;
+  std::optional<Scopes> scopes;
+  std::optional<AccountStatus> status;
+  std::optional<Slug> slug;
+  JsonValue overrides;
+};
+BOOST_DESCRIBE_STRUCT(EveryField, (), (name, id, email, key_hash, role, scopes, status, slug, overrides))
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-  using namespace queen::proxy;
-  JsonBody body({reinterpret_cast<const char*>(data), size});
-  body.text("name", "");
-  body.uuid("id");
-  body.email("email");
-  body.key_hash("key_hash");
-  body.role("role");
-  body.scopes("scopes");
-  body.status("status", {AccountStatus::active, AccountStatus::deleting});
-  const std::string slug = body.slug("slug");
-  if (const auto* overrides = body.find("overrides"))
-    queen::ignore(control::parse_overrides(*overrides), "either result is valid");
-  if (const auto error = body.error())
-    INVARIANT(boost::json::parse(error->body).is_object(), "the error is not an object: {}", error->body);
-  else
-    INVARIANT(is_slug(slug), "accepted the slug {}", slug);
+  EveryField body;
+  if (const auto error = read_body({reinterpret_cast<const char*>(data), size}, body))
+    INVARIANT(wire::from_json<JsonValue>(error->body, "it").has_value(), "the error is not JSON: {}",
+              error->body);
+  else if (body.slug)
+    INVARIANT(is_slug(*body.slug), "accepted the slug {}", std::string(*body.slug));
+  ignore(parse_overrides(body.overrides), "either result is valid");
   return 0;
 }

@@ -10,10 +10,10 @@ namespace {
 
 using namespace queen;
 
-// Omits the frame and catalogue version: the encoder writes the lowest version, but higher ones decode.
-Bytes body_without_catalogue(BytesView entry) {
-  constexpr std::size_t kFrame = 12, kFormat = 2, kCatalogue = 4;
-  return Bytes(entry.substr(kFrame, kFormat)).append(entry.substr(kFrame + kFormat + kCatalogue));
+// Omits the frame and data version: the encoder writes the lowest version, but higher ones decode.
+Bytes body_without_version(BytesView entry) {
+  constexpr std::size_t kFrame = 12, kFormat = 2, kDataVersion = 4;
+  return Bytes(entry.substr(kFrame, kFormat)).append(entry.substr(kFrame + kFormat + kDataVersion));
 }
 
 void check_round_trip(BytesView bytes) {
@@ -21,7 +21,7 @@ void check_round_trip(BytesView bytes) {
   const auto entry = machine::decode_entry(bytes);
   if (!entry) return;
   INVARIANT(appends.has_value(), "an entry decodes and its appends do not: {}", appends.error().what);
-  INVARIANT(body_without_catalogue(machine::encode_entry(*entry)) == body_without_catalogue(bytes),
+  INVARIANT(body_without_version(machine::encode_entry(*entry)) == body_without_version(bytes),
             "an entry of {} bytes does not round-trip", bytes.size());
   INVARIANT(machine::entry_digest(*entry).size() == 16, "a digest is not 16 digits");
   ignore(machine::validate_entry(*entry), "validation only has to terminate");

@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "base/invariant.h"
 #include "qlog/index/directory_file.h"
-#include "qlog/index/sealed_index.h"
+#include "qlog/index/index_cache.h"
 
 namespace {
 

@@ -3,13 +3,13 @@
 #include <cstdint>
 
 #include "base/invariant.h"
-#include "catalog/routes/node_report.h"
+#include "catalog/node_report.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-  using namespace queen::catalog;
-  const auto report = parse_node_report({reinterpret_cast<const char*>(data), size});
+  using namespace queen;
+  const auto report = wire::from_json<catalog::NodeReport>({reinterpret_cast<const char*>(data), size}, "it");
   if (!report) return 0;
-  const auto again = parse_node_report(encode(*report));
+  const auto again = wire::from_json<catalog::NodeReport>(wire::to_json(*report), "it");
   INVARIANT(again && *again == *report, "the report changed when it was encoded");
   return 0;
 }

@@ -4,16 +4,8 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "api/ephemeral/ephemeral.h"
-#include "api/kv/kv.h"
-#include "api/locks/locks.h"
-#include "api/messages/ack.h"
-#include "api/messages/changed.h"
-#include "api/messages/fetch.h"
-#include "api/messages/push.h"
-#include "api/queues/configure.h"
-#include "api/streams/streams.h"
-#include "api/timers/timers.h"
+#include "api/routes/messages.h"
+#include "api/tests/fake_broker.h"
 #include "base/invariant.h"
 #include "json/reader.h"
 #include "qlog/format/record.h"
@@ -38,17 +30,25 @@ void check_push(std::string_view body) {
   INVARIANT(items == parsed->items.size(), "{} items became {}", parsed->items.size(), items);
 }
 
-const queen::api::TimerLimits kTimers{256, 7'776'000, 1 << 20, 4 << 20, nullptr};
-
-// Tries the body on both the batch route and the single-key route.
-bool accepts_kv(std::string_view body) {
-  const auto batch = queen::api::read_kv_batch(body);
-  const bool as_batch = batch && !queen::api::check_kv_limits(*batch, {}) &&
-                        queen::api::parse_kv(*batch, queen::kDefaultTenant, {});
-  const auto one = queen::api::read_kv_path({queen::machine::KvKind::put, "ns", "key"}, body);
-  const bool as_one =
-      one && !queen::api::check_kv_limits(*one, {}) && queen::api::parse_kv(*one, queen::kDefaultTenant, {});
-  return as_batch || as_one;
+// Sends the body to each route that requires one and acts on a tenant.
+void check_routes(std::string_view body) {
+  using namespace queen::api;
+  static const std::vector<Route> routes = [] {
+    std::vector<Route> all = api_routes();
+    std::erase_if(all, [](const Route& one) {
+      return !one.input.body_required || one.permission.scope == Scope::node;
+    });
+    return all;
+  }();
+  const bool may_be_valid = queen::is_json(body) || is_binary_push(body) || is_binary_transaction(body);
+  ApiHarness harness;
+  harness.serve(routes);
+  for (const Route& route : routes) {
+    std::string path(route.pattern);
+    std::erase_if(path, [](char c) { return c == ':' || c == '*'; });
+    const std::string response = response_of(harness.call(route.method, path, std::string(body)));
+    INVARIANT(may_be_valid || response.starts_with("4"), "{} accepted a body that is not JSON", path);
+  }
 }
 
 }  // namespace
@@ -56,19 +56,6 @@ bool accepts_kv(std::string_view body) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view body(reinterpret_cast<const char*>(data), size);
   check_push(body);
-  const bool json = queen::is_json(body);
-  const bool accepted = queen::api::parse_ack(body).has_value() ||
-                        queen::api::parse_configure(body, queen::kDefaultTenant).has_value() ||
-                        queen::api::parse_fetch(body).has_value() ||
-                        queen::api::parse_changed(body).has_value() || accepts_kv(body) ||
-                        queen::api::parse_locks(body).has_value() ||
-                        queen::api::parse_streams_query(body).has_value() ||
-                        queen::api::parse_streams_state(body).has_value() ||
-                        queen::api::parse_streams_cycle(body, queen::kDefaultTenant).has_value() ||
-                        queen::api::parse_ephemeral_push(body).has_value() ||
-                        queen::api::parse_ephemeral_acks(body).has_value() ||
-                        queen::api::parse_ephemeral_configure(body).has_value() ||
-                        queen::api::parse_timers(body, queen::kDefaultTenant, kTimers).has_value();
-  INVARIANT(json || !accepted, "a body that is not JSON was accepted");
+  check_routes(body);
   return 0;
 }

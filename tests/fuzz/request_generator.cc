@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "api/openapi/document.h"
 #include "base/text.h"
 
 namespace queen::fuzz {
@@ -12,19 +11,17 @@ using simdjson::dom::array;
 using simdjson::dom::element;
 using simdjson::dom::object;
 
-// `text` is a literal of a route's documentation.
-element parsed_schema(std::string_view text) {
-  static std::map<std::string_view, simdjson::dom::document> documents;
-  const auto [at, fresh] = documents.try_emplace(text);
-  simdjson::dom::parser parser;
-  if (fresh) parser.parse_into_document(at->second, text.data(), text.size()).value();
-  return at->second.root();
-}
-
 element referenced_schema(std::string_view reference) {
   static simdjson::dom::parser parser;
   static const element document = parser.parse(api::openapi_document(api::api_routes(), "0"));
   return document.at_pointer(reference.substr(1));
+}
+
+element operation_of(const api::Route& route) {
+  for (const auto [path, methods] : object(referenced_schema("#/paths")))
+    for (const auto [method, operation] : object(methods))
+      if (std::string_view(operation["operationId"]) == route.doc.id) return operation;
+  std::abort();
 }
 
 // The first type, if the schema allows several; empty if it allows any.
@@ -102,7 +99,10 @@ void RequestGenerator::write(JsonWriter& out, Schema schema, std::string_view fi
   if (std::string_view reference; schema["$ref"].get(reference) == SUCCESS)
     return write(out, referenced_schema(reference), field);
   array choices;
-  if (schema["anyOf"].get(choices) == SUCCESS) return write(out, choices.at(below(choices.size())), field);
+  if (schema["anyOf"].get(choices) == SUCCESS) {
+    const element choice = choices.at(below(choices.size()));
+    return write(out, type_of(choice) == "null" ? element(choices.at(0)) : choice, field);
+  }
   const std::string_view type = one_in(128) ? "" : type_of(schema);
   if (schema["enum"].get(choices) == SUCCESS) {
     out.raw(simdjson::minify(choices.at(below(choices.size()))));
@@ -135,21 +135,22 @@ std::string RequestGenerator::query_value(Schema schema, std::string_view field)
 }
 
 http::Request RequestGenerator::request_for(const api::Route& route) {
-  const api::RouteDoc& doc = *api::find_doc(route);
+  const element operation = operation_of(route);
   http::Request request;
   request.method = route.method;
   request.path = route.pattern;
   if (one_in(32)) request.tenant_header = "00000000-0000-0000-0000-0000000000aa";
-  for (std::size_t at = 0; (at = route.pattern.find_first_of(":*", at)) != std::string_view::npos;) {
-    const std::string_view rest = route.pattern.substr(++at);
-    request.params.push_back(text_for(rest.substr(0, rest.find('/'))));
+  for (const element parameter : array(operation["parameters"])) {
+    const std::string_view name(parameter["name"]);
+    if (std::string_view(parameter["in"]) == "path")
+      request.path.replace(request.path.find_first_of(":*"), name.size() + 1,
+                           percent_encode_name(text_for(name)));
+    else if (bool(parameter["required"]) || one_in(4))
+      request.query += fmt::format("{}={}&", name, query_value(parameter["schema"], name));
   }
-  for (const api::QueryDoc& parameter : doc.query)
-    if (parameter.required || one_in(4))
-      request.query +=
-          fmt::format("{}={}&", parameter.name, query_value(parsed_schema(parameter.schema), parameter.name));
   JsonWriter out(request.body);
-  if (!doc.body.empty()) write(out, parsed_schema(doc.body), {});
+  if (route.input.body != nullptr)
+    write(out, operation["requestBody"]["content"]["application/json"]["schema"], {});
   request.body.reserve(request.body.size() + simdjson::SIMDJSON_PADDING);  // as the server does
   return request;
 }

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "api/common/context.h"
+#include "api/route.h"
 #include "json/writer.h"
 
 namespace queen::fuzz {

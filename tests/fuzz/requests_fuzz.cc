@@ -1,15 +1,15 @@
 // Sequences of requests over every API route, through planner, log, apply, checkpoint and restart. The node
 // runs in virtual time on an in-memory disk. QUEEN_FUZZ_TRACE=1 prints each request and response.
-#include <fmt/ranges.h>
-
 #include <cstdlib>
 
-#include "api/openapi/document.h"
+#include "api/route.h"
+#include "base/async/pool.h"
 #include "base/invariant.h"
 #include "broker/settings.h"
 #include "crash/disk_checkpoint.h"
 #include "crypto/payload_cipher.h"
 #include "fuzz/request_generator.h"
+#include "http/detail/responder_impl.h"
 #include "machine/verify/check_state.h"
 #include "sim/runtime/scheduler.h"
 #include "store/store.h"
@@ -21,27 +21,10 @@ namespace {
 constexpr int kActionsMax = 48;
 constexpr std::uint64_t kStepsMax = 1'000'000;  // per wait; more indicates a livelock
 
-struct Exchange {
-  std::optional<http::Response> response;
-  UniqueFunction<void()> disconnect;  // set by long polls
-  bool gone = false;
-};
-
-class RecordedReply final : public api::Reply {
- public:
-  explicit RecordedReply(std::shared_ptr<Exchange> exchange) : exchange_(std::move(exchange)) {}
-  void send(http::Response response) override {
-    INVARIANT(!exchange_->response, "a second response");
-    if (const auto undelivered = std::move(response.undelivered); undelivered && !exchange_->gone)
-      undelivered->run = nullptr;
-    exchange_->response = std::move(response);
-  }
-  void on_disconnect(UniqueFunction<void()> gone) override { exchange_->disconnect = std::move(gone); }
-  bool client_gone() const override { return exchange_->gone; }
-
- private:
-  std::shared_ptr<Exchange> exchange_;
-};
+const std::vector<api::Route>& all_routes() {
+  static const std::vector<api::Route> routes = api::api_routes();
+  return routes;
+}
 
 class FuzzedNode {
  public:
@@ -63,19 +46,27 @@ class FuzzedNode {
     api.tenancy_header = true;
     api.cipher = cipher->get();
     context_.reset(new api::Context{*broker_, clock_, random_, *timers_, api, Logger(null_log(), "api")});
+    parsers_.stop();  // so that it runs its work inline
+    api::add_routes(routes_.emplace(), all_routes(), {context_}, parsers_);
   }
 
   // Returns nullopt for an idle long poll, after disconnecting its client.
-  std::optional<http::Response> call(const api::Route& route, http::Request request) {
-    const auto exchange = std::make_shared<Exchange>();
-    api::serve(context_, route.handler, std::move(request), std::make_unique<RecordedReply>(exchange));
+  std::optional<http::Response> call(http::Request request) {
+    const auto received = std::make_shared<std::optional<http::Response>>();
+    const auto client = std::make_shared<http::Responder::Impl>();
+    client->done = [received, &gone = client->disconnected](http::Response response) {
+      if (const auto undelivered = std::move(response.undelivered); undelivered && !gone)
+        undelivered->run = nullptr;
+      *received = std::move(response);
+    };
+    const http::Handler& handler = *routes_->match(request);
+    handler(std::move(request), http::Responder(client));
     const std::int64_t deadline_us = scheduler_.now_us() + 200 * kMsUs;
     run_until(
-        [&] { return exchange->response || (exchange->disconnect && scheduler_.now_us() > deadline_us); });
-    auto disconnect = std::exchange(exchange->disconnect, nullptr);
-    if (exchange->response) return exchange->response;
-    exchange->gone = true;
-    disconnect();
+        [&] { return *received || (client->disconnect_callback && scheduler_.now_us() > deadline_us); });
+    if (*received) return *received;
+    client->disconnected = true;
+    client->disconnect_callback();
     return std::nullopt;
   }
 
@@ -88,9 +79,10 @@ class FuzzedNode {
 
   void stop() {
     broker_->drain();
-    context_->ephemeral.release_parked();
+    context_->ephemeral.release_pops();
     broker_->stop();
     timers_->stop();
+    routes_.reset();
     context_.reset();
     broker_.reset();
   }
@@ -128,10 +120,12 @@ class FuzzedNode {
   std::unique_ptr<Executor> timers_;
   std::unique_ptr<broker::Broker> broker_;
   api::SharedContext context_;
+  ThreadPool parsers_{"parse", 1};
+  std::optional<http::Routes> routes_;
 };
 
 const api::Route& pick_route(FuzzedDataProvider& input) {
-  const auto routes = api::api_routes();
+  const auto& routes = all_routes();
   if (input.ConsumeIntegralInRange(0, 1) > 0)
     return routes[input.ConsumeIntegralInRange<std::size_t>(0, routes.size() - 1)];
   // These create the state that the other routes act on.
@@ -145,9 +139,8 @@ void send_request(FuzzedNode& node, RequestGenerator& generator, const api::Rout
   static const bool trace = std::getenv("QUEEN_FUZZ_TRACE") != nullptr;
   static simdjson::dom::parser parser;
   http::Request request = generator.request_for(route);
-  if (trace)
-    fmt::print(stderr, "> {} {} ?{} {}\n", route.pattern, request.params, request.query, request.body);
-  const auto response = node.call(route, std::move(request));
+  if (trace) fmt::print(stderr, "> {}?{} {}\n", request.path, request.query, request.body);
+  const auto response = node.call(std::move(request));
   if (!response) return;
   if (trace) fmt::print(stderr, "< {} {}\n", response->status, response->body);
   INVARIANT(response->status != 500, "{}: {}", route.pattern, response->body);

@@ -3,8 +3,7 @@
 #include <cstdint>
 
 #include "base/invariant.h"
-#include "proxy/directory/memory_directory.h"
-#include "proxy/users/cookies.h"
+#include "proxy/directory/directory.h"
 #include "proxy/users/sessions.h"
 
 namespace {
@@ -13,7 +12,7 @@ using namespace queen;
 
 const proxy::Sessions& sessions() {
   static SystemClock clock;
-  static const auto directory = proxy::make_memory_directory();
+  static const auto directory = proxy::make_directory();
   static const auto made = [] {
     proxy::UserSettings settings;
     settings.jwt_secret = std::string(32, 's');

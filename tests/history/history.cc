@@ -60,7 +60,7 @@ std::string History::submit(machine::Command command, machine::Outcome& outcome,
   const auto planned = node_.plan({command});
   now = planned.entry ? planned.entry->now_us : clock_.wall_us();
   outcome = planned.outcomes.at(0);
-  if (!outcome.code.empty()) return "rejected: " + outcome.code + ": " + outcome.error;
+  if (!outcome.ok()) return fmt::format("rejected: {}: {}", outcome.code, outcome.error);
   if (planned.index == 0) return {};
   if (auto done = node_.write_and_sync({planned}); !done) return done.error().what;
   if (auto done = node_.apply({planned}); !done) return done.error().what;

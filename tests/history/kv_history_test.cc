@@ -251,7 +251,7 @@ class LocksHistory {
         server_.sweep();
       } else {
         RC_ASSERT(server_.restart(step[1]) == "");
-        for (Client& client : clients_) client.step.reset();
+        for (Client& client : clients_) client.batch.reset();
       }
     }
   }
@@ -259,7 +259,8 @@ class LocksHistory {
  private:
   static constexpr std::uint32_t kLimit = 2;
   struct Client {
-    std::optional<broker::LockStep> step;
+    std::optional<broker::LockBatch> batch;
+    std::optional<machine::KvCommand> next;  // of `batch`
     broker::LockOp op;
     std::optional<std::uint32_t> slot;  // the slot of its permit, if any
     std::uint64_t token = 0;
@@ -268,7 +269,7 @@ class LocksHistory {
   void act(const Numbers& numbers) {
     const int number = numbers[1] % static_cast<int>(clients_.size());
     Client& client = clients_.at(static_cast<std::size_t>(number));
-    if (client.step) return advance(number, client);
+    if (client.batch) return advance(number, client);
     if (client.slot && numbers[2] % 4 == 0) return guard(number, client);
     broker::LockOp op;
     op.name = "n";
@@ -281,19 +282,21 @@ class LocksHistory {
     op.slot = client.slot.value_or(0);
     op.token = client.token;
     client.op = op;
-    client.step.emplace(op);
+    client.batch.emplace(std::vector{op}, random_);
+    client.next = client.batch->next_command();
     advance(number, client);
   }
 
   void advance(int number, Client& client) {
-    const bool writes = client.step->phase() == broker::LockStep::Phase::write;
-    const KvOp request = client.step->next_op(random_);
+    const KvOp request = client.next->ops.at(0);
+    const bool writes = request.kind != KvKind::get && request.kind != KvKind::get_many;
     std::int64_t now = 0;
     const KvOutcome out = server_.call({request}, now);
     const KvOpOutcome& response = out.ops.at(0);
     if (writes && response.applied) written(number, request, response, now);
-    client.step->on_outcome(response);
-    if (client.step->phase() == broker::LockStep::Phase::done) ended(number, client, now);
+    client.batch->on_outcome(out);
+    client.next = client.batch->next_command();
+    if (!client.next) ended(number, client, now);
   }
 
   // Checks that a successful write did not take a permit from another client.
@@ -316,9 +319,9 @@ class LocksHistory {
 
   // Checks the client's result against the model's permit holders.
   void ended(int number, Client& client, std::int64_t now) {
-    const broker::LockResult result = client.step->result();
+    const broker::LockResult result = client.batch->results().front();
     const bool release = client.op.kind == broker::LockKind::release;
-    client.step.reset();
+    client.batch.reset();
     client.slot.reset();
     if (release) return;  // a stale token releases nothing; the next acquire returns that permit
     for (const auto& [slot, permit] : permits_) {

@@ -7,7 +7,7 @@
 #include <array>
 #include <map>
 
-#include "broker/leader/due_timers.h"
+#include "broker/leader/timer_firing.h"
 #include "crash/mini_node.h"
 #include "crash/model.h"
 #include "store/schema/keys.h"
@@ -202,7 +202,7 @@ class TimerHistory {
   std::string submit(Body body, machine::Outcome& outcome, std::int64_t* now = nullptr) {
     const auto planned = node_.plan({machine::Command{std::string(kDefaultTenant), uuid(), std::move(body)}});
     outcome = planned.outcomes.at(0);
-    if (!outcome.code.empty()) return outcome.code;
+    if (!outcome.ok()) return std::string(name_of(outcome.code));
     if (now != nullptr) *now = planned.entry ? planned.entry->now_us : clock_.wall_us();
     if (planned.index == 0) return {};
     if (auto done = node_.write_and_sync({planned}); !done) return done.error().what;

@@ -66,7 +66,7 @@ void expect_undamaged(Trace& trace, const disk::RamDisk& disk, const LmdbDirecto
              report->logs.last_index, report->logs.logs);
   for (const auto& found : report->findings)
     if (found.severity == Severity::damage || found.boot == Boot::refused)
-      return trace.violate("crashes leave no damage", "{}: {} {}", when, found.rule, found.what);
+      return trace.violate("crashes leave no damage", "{}: {} {}", when, name_of(found.kind), found.what);
 }
 
 }  // namespace queen::sim

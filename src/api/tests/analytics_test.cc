@@ -1,29 +1,20 @@
 // Tests time ranges, buckets and response formats of the status and analytics routes.
-#include "api/admin/analytics.h"
-
 #include <gtest/gtest.h>
 
-#include "api/queues/queues.h"
-#include "api/queues/resources.h"
 #include "api/tests/fake_broker.h"
+#include "broker/metrics/time_buckets.h"
 
 namespace queen::api::analytics_test {
 namespace {
 
 using broker::Op;
+using broker::TimeBuckets;
 
 constexpr std::int64_t kMinute = 60'000'000;
 constexpr std::int64_t kHour = 60 * kMinute;
 constexpr std::int64_t kNow = 1'700'000'000'000'000;  // 2023-11-14T22:13:20Z, the initial clock time
 const std::string kTenant{kDefaultTenant};
 
-std::string get_response(ApiHarness& harness, RouteHandler handler, std::string query = "",
-                         std::vector<std::string> params = {}) {
-  http::Request request;
-  request.query = std::move(query);
-  request.params = std::move(params);
-  return response_of(harness.call(handler, std::move(request)));
-}
 bool has(const std::string& text, std::string_view part) {
   return text.find(part) != std::string::npos;
 }
@@ -80,21 +71,22 @@ TEST(AnalyticsRanges, ChooseTheWidthByTheirMinutes) {
                                                    {10'081, 360}, {-5, 1}};
   for (const auto& [minutes, width] : cases) {
     const auto span = static_cast<std::int64_t>(minutes) * kMinute;
-    EXPECT_EQ(bucket_minutes(kNow, kNow + span, Span::whole_minutes), width) << minutes;
-    EXPECT_EQ(bucket_minutes(kNow, kNow + span, Span::exact), width) << minutes;
+    EXPECT_EQ(TimeBuckets::between(kNow, kNow + span, TimeBuckets::Length::whole_minutes).minutes, width)
+        << minutes;
+    EXPECT_EQ(TimeBuckets::between(kNow, kNow + span, TimeBuckets::Length::exact).minutes, width) << minutes;
   }
 }
 
 TEST(AnalyticsRanges, RoundTheirSpanToWholeMinutesUnlessExact) {
   const std::int64_t a_bit_more = kNow + kHour + 20'000'000;
-  EXPECT_EQ(bucket_minutes(kNow, a_bit_more, Span::whole_minutes), 1);
-  EXPECT_EQ(bucket_minutes(kNow, a_bit_more, Span::exact), 5);
+  EXPECT_EQ(TimeBuckets::between(kNow, a_bit_more, TimeBuckets::Length::whole_minutes).minutes, 1);
+  EXPECT_EQ(TimeBuckets::between(kNow, a_bit_more, TimeBuckets::Length::exact).minutes, 5);
 }
 
 TEST(AnalyticsRanges, FloorTheMinuteInsideItsHour) {
   constexpr std::int64_t kTen = 472'210 * kHour;  // a whole hour
   const auto start = [](std::int64_t width, std::int64_t us) {
-    return AnalyticsRange{0, 0, width}.bucket_of(us);
+    return TimeBuckets{0, 0, width}.start_of(us);
   };
   EXPECT_EQ(start(1, kTen + 13 * kMinute + 59'999'999), kTen + 13 * kMinute);
   EXPECT_EQ(start(5, kTen + 13 * kMinute), kTen + 10 * kMinute);
@@ -110,30 +102,24 @@ TEST(AnalyticsRanges, DefaultToTheLastHourAndAreInclusive) {
   const std::int64_t first = broker::minute_of(kNow - kHour) + kMinute;
   harness.broker.fake_metrics.queues = {queue_row(first, "orders", 1, 0),
                                         queue_row(kNow - 2 * kHour, "orders", 100, 0)};
-  const std::string all = get_response(harness, handle_queue_ops);
+  const std::string all = response_of(harness.get("/api/v1/analytics/queue-ops"));
   EXPECT_TRUE(has(
       all,
       R"("timeRange":{"from":"2023-11-14T21:13:20.000Z","to":"2023-11-14T22:13:20.000Z"},"bucketMinutes":1)"))
       << all;
   EXPECT_TRUE(has(all, R"("pushMessages":1,)"));
   EXPECT_FALSE(has(all, R"("pushMessages":100)"));
-  const std::string exact =
-      get_response(harness, handle_queue_ops, "from=2023-11-14T21:14:00Z&to=2023-11-14T21:14:00Z");
+  const std::string exact = response_of(
+      harness.get("/api/v1/analytics/queue-ops?from=2023-11-14T21:14:00Z&to=2023-11-14T21:14:00Z"));
   EXPECT_TRUE(has(exact, R"("pushMessages":1,)")) << exact;
 }
 
-TEST(AnalyticsRanges, RejectInvalidValuesAndIgnoreEmptyOnes) {
-  const RouteHandler handlers[] = {handle_status,    handle_system_metrics, handle_worker_metrics,
-                                   handle_queue_ops, handle_queue_lag,      handle_parked_replicas};
-  for (const RouteHandler handler : handlers) {
-    ApiHarness harness;
-    EXPECT_TRUE(get_response(harness, handler, "from=yesterday").starts_with(R"(400 {"error":)"));
-    EXPECT_TRUE(get_response(harness, handler, "to=17").starts_with(R"(400 {"error":)"));
-    EXPECT_TRUE(get_response(harness, handler, "from=&to=&queue=&hostname=&workerId=").starts_with("200 "));
-  }
+TEST(AnalyticsRanges, IgnoreEmptyValues) {
   ApiHarness harness;
-  EXPECT_TRUE(get_response(harness, handle_worker_metrics, "workerId=one").starts_with(R"(400 {"error":)"));
-  EXPECT_TRUE(get_response(harness, handle_worker_metrics, "workerId=0").starts_with("200 "));
+  for (const std::string route :
+       {"status", "analytics/system-metrics", "analytics/worker-metrics", "analytics/queue-ops"})
+    EXPECT_EQ(response_of(harness.get("/api/v1/" + route + "?from=&to=&queue=&hostname=&workerId=")),
+              response_of(harness.get("/api/v1/" + route)));
 }
 
 TEST(QueueOps, HasTheDocumentedShape) {
@@ -141,7 +127,7 @@ TEST(QueueOps, HasTheDocumentedShape) {
   add_queue(harness, "orders");
   harness.broker.fake_metrics.queues = {queue_row(kNow, "orders", 120, 30)};
   EXPECT_EQ(
-      get_response(harness, handle_queue_ops),
+      response_of(harness.get("/api/v1/analytics/queue-ops")),
       R"(200 {"timeRange":{"from":"2023-11-14T21:13:20.000Z","to":"2023-11-14T22:13:20.000Z"},"bucketMinutes":1,"series":[{"bucket":"2023-11-14T22:13:00Z","queueName":"orders","pushRequests":1,"pushMessages":120,"popMessages":30,"popEmpty":0,"ackRequests":0,"ackSuccess":30,"ackFailed":0,"transactions":0,"partitionsCreated":0,"partitionsDeleted":0,"partitionCount":null,"avgLagMs":2,"maxLagMs":3.5,"pushPerSecond":2,"popPerSecond":0.5,"ackPerSecond":0.5,"emptyPerSecond":0,"parkedCount":1}],"queues":["orders"]})");
 }
 
@@ -153,8 +139,8 @@ TEST(QueueOps, MergesTheMinutesOfABucketAndDividesByItsWidth) {
   harness.broker.fake_metrics.queues = {queue_row(bucket, "orders", 100, 0),
                                         queue_row(bucket, "orders", 50, 0),
                                         queue_row(bucket + kMinute, "orders", 150, 0)};
-  const std::string text =
-      get_response(harness, handle_queue_ops, "from=2023-11-14T20:00:00Z&to=2023-11-14T23:00:00Z");
+  const std::string text = response_of(
+      harness.get("/api/v1/analytics/queue-ops?from=2023-11-14T20:00:00Z&to=2023-11-14T23:00:00Z"));
   EXPECT_TRUE(has(
       text,
       R"("bucketMinutes":5,"series":[{"bucket":"2023-11-14T22:00:00Z","queueName":"orders","pushRequests":3,"pushMessages":300)"))
@@ -167,7 +153,7 @@ TEST(QueueOps, OmitsRowsOfDeletedQueues) {
   add_queue(harness, "recreated", kNow - kMinute);
   harness.broker.fake_metrics.queues = {queue_row(kNow - 10 * kMinute, "recreated", 100, 0),
                                         queue_row(kNow, "recreated", 7, 0), queue_row(kNow, "gone", 100, 0)};
-  const std::string text = get_response(harness, handle_queue_ops);
+  const std::string text = response_of(harness.get("/api/v1/analytics/queue-ops"));
   EXPECT_TRUE(has(text, R"("pushMessages":7,)"));
   EXPECT_FALSE(has(text, R"("pushMessages":100,)"));
   EXPECT_TRUE(text.ends_with(R"("queues":["recreated"]})")) << text;
@@ -178,9 +164,11 @@ TEST(QueueOps, ShowsOneQueueWhenItIsNamed) {
   add_queue(harness, "a");
   add_queue(harness, "b");
   harness.broker.fake_metrics.queues = {queue_row(kNow, "b", 1, 0), queue_row(kNow, "a", 2, 0)};
-  EXPECT_TRUE(get_response(harness, handle_queue_ops).ends_with(R"("queues":["a","b"]})"));
-  EXPECT_TRUE(get_response(harness, handle_queue_ops, "queue=b").ends_with(R"("queues":["b"]})"));
-  EXPECT_TRUE(get_response(harness, handle_queue_ops, "queue=c").ends_with(R"("series":[],"queues":[]})"));
+  EXPECT_TRUE(response_of(harness.get("/api/v1/analytics/queue-ops")).ends_with(R"("queues":["a","b"]})"));
+  EXPECT_TRUE(
+      response_of(harness.get("/api/v1/analytics/queue-ops?queue=b")).ends_with(R"("queues":["b"]})"));
+  EXPECT_TRUE(response_of(harness.get("/api/v1/analytics/queue-ops?queue=c"))
+                  .ends_with(R"("series":[],"queues":[]})"));
 }
 
 TEST(QueueLag, IsABareArrayOfTheNewestBucketFirst) {
@@ -190,7 +178,7 @@ TEST(QueueLag, IsABareArrayOfTheNewestBucketFirst) {
   harness.broker.fake_metrics.queues = {queue_row(kNow - kMinute, "a", 1, 4), queue_row(kNow, "b", 1, 0),
                                         queue_row(kNow, "a", 1, 2)};
   EXPECT_EQ(
-      get_response(harness, handle_queue_lag),
+      response_of(harness.get("/api/v1/analytics/queue-lag")),
       R"(200 [{"queueName":"a","popCount":2,"avgLagMs":2,"maxLagMs":3.5,"bucketMinutes":1,"bucketTime":"2023-11-14T22:13:00Z"},{"queueName":"b","popCount":0,"avgLagMs":null,"maxLagMs":null,"bucketMinutes":1,"bucketTime":"2023-11-14T22:13:00Z"},{"queueName":"a","popCount":4,"avgLagMs":2,"maxLagMs":3.5,"bucketMinutes":1,"bucketTime":"2023-11-14T22:12:00Z"}])");
 }
 
@@ -200,7 +188,7 @@ TEST(ParkedReplicas, NamesTheNode) {
   add_queue(harness, "orders");
   harness.broker.fake_metrics.queues = {queue_row(kNow, "orders", 1, 0)};
   EXPECT_TRUE(
-      get_response(harness, handle_parked_replicas)
+      response_of(harness.get("/api/v1/analytics/queue-parked-replicas"))
           .ends_with(
               R"("series":[{"bucket":"2023-11-14T22:13:00Z","queueName":"orders","hostname":"node-a","workerId":0,"parkedCount":1}],"replicas":[{"hostname":"node-a","workerId":0}]})"));
 }
@@ -216,14 +204,14 @@ TEST(StatusRoute, HasTheDocumentedShape) {
   harness.broker.fake_metrics.nodes = {node_row(kNow, 120)};
   harness.broker.fake_metrics.written_until = kNow - 7'900'000;
   EXPECT_EQ(
-      get_response(harness, handle_status),
+      response_of(harness.get("/api/v1/status")),
       R"(200 {"timeRange":{"from":"2023-11-14T21:13:20.000Z","to":"2023-11-14T22:13:20.000Z"},"bucketMinutes":1,"pointCount":1,"throughput":[{"timestamp":"2023-11-14T22:13:00Z","ingested":120,"processed":4,"popMessages":0,"ingestedPerSecond":2,"processedPerSecond":0.07,"popPerSecond":0,"avgLagMs":0,"maxLagMs":0,"avgEventLoopLagMs":2,"maxEventLoopLagMs":4,"minFreeSlots":null,"dbErrors":5,"ackFailed":1,"dlqCount":0,"queenCpuUserPct":1.5,"queenCpuSysPct":0.5,"queenRssMb":3,"dbPoolActive":null,"dbPoolIdle":null,"dbPoolSize":null}],"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"orders","namespace":"acme","task":null,"partitions":2,"totalConsumed":6}],"messages":{"total":10,"pending":4,"processing":3,"completed":5,"failed":0,"deadLetter":1,"requests":{"push":2,"pop":0,"ack":2},"batchEfficiency":{"push":60,"pop":0,"ack":2}},"leases":{"active":2,"partitionsWithLeases":1,"totalBatchSize":3,"totalAcked":0},"deadLetterQueue":{"totalMessages":1,"currentMessages":1,"affectedPartitions":1,"topErrors":[{"error":"boom","count":3},{"error":"unknown","count":1}]},"workers":[{"hostname":"node-a","workerId":0,"avgEventLoopLagMs":2,"maxEventLoopLagMs":4,"freeSlots":null,"dbConnections":null,"jobQueueSize":null,"messagesProcessed":124}],"errors":{"dbErrors":5,"ackFailed":1,"dlqMessages":0},"statsAge":7,"engine":"raft"})");
 }
 
 TEST(StatusRoute, ShowsTheNewestBucketFirstAndNoAgeBeforeTheFirstRow) {
   ApiHarness harness;
   harness.broker.fake_metrics.nodes = {node_row(kNow - kMinute, 1), node_row(kNow, 2)};
-  const std::string text = get_response(harness, handle_status);
+  const std::string text = response_of(harness.get("/api/v1/status"));
   EXPECT_LT(text.find("22:13:00Z"), text.find("22:12:00Z"));
   EXPECT_TRUE(has(text, R"("statsAge":-1)"));
 }
@@ -236,8 +224,8 @@ TEST(StatusRoute, CountsOnlyMatchingQueues) {
   harness.broker.fake_metrics.nodes = {node_row(kNow, 1000)};
   harness.broker.fake_metrics.queues = {queue_row(kNow, "orders", 60, 6), queue_row(kNow, "bills", 500, 50),
                                         queue_row(kNow - 5 * kMinute, "orders", 1, 0)};
-  for (const char* filter : {"queue=orders", "queue=orders&namespace=acme"}) {
-    const std::string text = get_response(harness, handle_status, filter);
+  for (const std::string filter : {"queue=orders", "queue=orders&namespace=acme"}) {
+    const std::string text = response_of(harness.get("/api/v1/status?" + filter));
     EXPECT_TRUE(has(text, R"("pointCount":2)")) << text;
     EXPECT_TRUE(has(text, R"("ingested":60,"processed":6,"popMessages":6)"));
     EXPECT_TRUE(
@@ -248,37 +236,37 @@ TEST(StatusRoute, CountsOnlyMatchingQueues) {
         R"("avgEventLoopLagMs":null,"maxEventLoopLagMs":null,"minFreeSlots":null,"dbErrors":null,"ackFailed":0,"dlqCount":0,"queenCpuUserPct":null,"queenCpuSysPct":null,"queenRssMb":null)"));
     EXPECT_FALSE(has(text, R"("name":"bills")"));
   }
-  EXPECT_TRUE(has(get_response(harness, handle_status, "task=none"), R"("throughput":[],"queues":[])"));
+  EXPECT_TRUE(has(response_of(harness.get("/api/v1/status?task=none")), R"("throughput":[],"queues":[])"));
 }
 
 TEST(StatusRoute, OmitsEmptyQueues) {
   ApiHarness harness;
   add_queue(harness, "empty");
   harness.broker.fake_resources.status_view.queues[0].stats = {};
-  EXPECT_TRUE(has(get_response(harness, handle_status), R"("queues":[],)"));
+  EXPECT_TRUE(has(response_of(harness.get("/api/v1/status")), R"("queues":[],)"));
 }
 
 TEST(StatusSubroutes, HasTheDocumentedShapes) {
   ApiHarness harness;
   add_queue(harness, "orders");
   harness.broker.fake_metrics.now.inflight = 3;
-  EXPECT_EQ(get_response(harness, handle_status_buffers),
+  EXPECT_EQ(response_of(harness.get("/api/v1/status/buffers")),
             R"(200 {"pending":3,"failed":0,"worker":0,"engine":"raft","spool":false})");
-  EXPECT_EQ(get_response(harness, handle_stats_refresh),
+  EXPECT_EQ(response_of(harness.post("/api/v1/stats/refresh", "")),
             R"(200 {"success":true,"refreshed":false,"engine":"raft"})");
   EXPECT_EQ(
-      get_response(harness, handle_status_analytics),
+      response_of(harness.get("/api/v1/status/analytics")),
       R"(200 {"dataPoints":[{"timestamp":"2023-11-14T22:13:20Z","messages":10}],"interval":"hour","from":"2023-11-13T22:13:20Z","to":"2023-11-14T22:13:20Z"})");
-  const std::string queues = get_response(harness, handle_status_queues);
+  const std::string queues = response_of(harness.get("/api/v1/status/queues"));
   EXPECT_TRUE(has(queues, R"("name":"orders")"));
   EXPECT_EQ(harness.broker.queues_detail, broker::QueueDetail::stats);
   EXPECT_FALSE(has(queues, "kvRows"));
-  EXPECT_EQ(get_response(harness, handle_status_queue, "", {"none"}), R"(404 {"error":"Queue not found"})");
+  EXPECT_EQ(response_of(harness.get("/api/v1/status/queues/none")), R"(404 {"error":"Queue not found"})");
   broker::QueueView view;
   view.row.priority = 4;
   view.totals = {9, 4, 1, 2, 77};
   harness.broker.fake_resources.queue_view = view;
-  const std::string queue = get_response(harness, handle_status_queue, "", {"orders"});
+  const std::string queue = response_of(harness.get("/api/v1/status/queues/orders"));
   EXPECT_TRUE(has(queue, R"("priority":4,"createdAt":"1970-01-01T00:00:00.000000Z","config":{)")) << queue;
   EXPECT_TRUE(queue.ends_with(
       R"("partitions":[],"totals":{"messages":{"total":9,"pending":4,"processing":1,"completed":3,"failed":null,"deadLetter":2}}})"))
@@ -293,8 +281,8 @@ TEST(SystemMetrics, WeighsItsAveragesBySamples) {
   second.gauges = {};
   for (int i = 0; i < 3; ++i) second.gauges.add_sample({350, 50, 7 << 20, 9 << 20, 1, 0, 0, 77, 2, 4});
   harness.broker.fake_metrics.nodes = {second, first};
-  const std::string text =
-      get_response(harness, handle_system_metrics, "from=2023-11-14T21:20:00Z&to=2023-11-14T22:14:00Z");
+  const std::string text = response_of(
+      harness.get("/api/v1/analytics/system-metrics?from=2023-11-14T21:20:00Z&to=2023-11-14T22:14:00Z"));
   EXPECT_TRUE(has(
       text,
       R"("replicaCount":1,"replicas":[{"hostname":"node-a","port":6632,"workerId":"worker-0","timeSeries":[{"timestamp":"2023-11-14T22:13:00.000Z","sampleCount":4,"metrics":{"cpu":{"user_us":{"avg":300,"min":150,"max":350,"last":350})"))
@@ -302,9 +290,10 @@ TEST(SystemMetrics, WeighsItsAveragesBySamples) {
   EXPECT_TRUE(has(text, R"("database":{"pool_size":null)"));
   EXPECT_TRUE(has(text, R"("raft":{"inflight":{"avg":0,"min":0,"max":0,"last":0})"));
   EXPECT_TRUE(text.ends_with(R"("bucketMinutes":1,"pointCount":1})"));
-  EXPECT_TRUE(has(get_response(harness, handle_system_metrics, "hostname=node-b"),
+  EXPECT_TRUE(has(response_of(harness.get("/api/v1/analytics/system-metrics?hostname=node-b")),
                   R"("replicaCount":0,"replicas":[])"));
-  EXPECT_TRUE(has(get_response(harness, handle_system_metrics, "workerId=worker-1"), R"("replicas":[])"));
+  EXPECT_TRUE(has(response_of(harness.get("/api/v1/analytics/system-metrics?workerId=worker-1")),
+                  R"("replicas":[])"));
 }
 
 TEST(WorkerMetrics, SumsNodeCounters) {
@@ -315,7 +304,7 @@ TEST(WorkerMetrics, SumsNodeCounters) {
   harness.broker.fake_metrics.nodes = {node_row(kNow - kMinute, 60), node_row(kNow, 120)};
   harness.broker.fake_metrics.queues = {queue_row(kNow, "few", 1, 1), queue_row(kNow, "many", 1, 5),
                                         queue_row(kNow, "none", 1, 9)};
-  const std::string text = get_response(harness, handle_worker_metrics);
+  const std::string text = response_of(harness.get("/api/v1/analytics/worker-metrics"));
   EXPECT_TRUE(has(
       text,
       R"("pointCount":2,"timeSeries":[{"timestamp":"2023-11-14T22:13:00Z","pushMessages":120,"popMessages":0,"ackMessages":4,"pushRequests":2,"popRequests":0,"ackRequests":2,"jobsDone":2,"pushPerSecond":2,)"))
@@ -330,50 +319,8 @@ TEST(WorkerMetrics, SumsNodeCounters) {
   EXPECT_TRUE(text.ends_with(
       R"("summary":{"totalPushMessages":180,"totalPopMessages":0,"totalAckMessages":8,"totalPushRequests":4,"totalPopRequests":0,"totalAckRequests":4,"totalDbErrors":10,"totalAckFailed":2,"totalDlq":0,"pendingMessages":8}})"))
       << text;
-  EXPECT_TRUE(has(get_response(harness, handle_worker_metrics, "workerId=1"),
+  EXPECT_TRUE(has(response_of(harness.get("/api/v1/analytics/worker-metrics?workerId=1")),
                   R"("pointCount":0,"timeSeries":[],"workers":[],"queues":[])"));
-}
-
-TEST(ErrorSignature, ReplacesNumbersDatesAndIds) {
-  const std::pair<std::string, std::string> cases[] = {
-      {"", "(no message)"},
-      {" \t\n ", "(no message)"},
-      {"job 42 died at 2026-01-02T03:04:05Z", "job <n> died at <date>"},
-      {"on 2026-01-02, 2026-01-02T03:04:05.123 and 2026-01-02x", "on <date>, <date> and <n>-<n>-02x"},
-      {"order 01b7c0de-0001-7aaa-8bbb-000000000001 is gone", "order <id> is gone"},
-      {"key 0123456789abcdefABCD, 0123456789abcdefABC", "key <id>, 0123456789abcdefABC"},
-      {"v2 took 3.5 s,  really\n42", "v2 took <n>.<n> s, really <n>"},
-      {"a42 42a _42 42", "a42 42a _42 <n>"},
-  };
-  for (const auto& [error, folded] : cases) EXPECT_EQ(error_signature(error), folded) << error;
-  std::string long_text;
-  for (int i = 0; i < 200; ++i) long_text += "é";
-  EXPECT_EQ(error_signature(long_text), long_text.substr(0, 240));  // 120 characters of two bytes
-}
-
-TEST(DeadLetterSignatures, SummarizeTheNewestDeadLetters) {
-  broker::DeadLetterPage page;
-  page.total = 9;
-  for (int i = 0; i < 4; ++i) {
-    broker::DeadLetter dead_letter;
-    dead_letter.row.group = i == 0 ? "a" : "b";
-    dead_letter.row.error = i == 3 ? "odd" : "job " + std::to_string(i) + " failed";
-    dead_letter.row.retry_count = 3;
-    dead_letter.row.failed_at = kNow - i * kMinute;
-    dead_letter.row.payload = Bytes(static_cast<std::size_t>(10 * (i + 1)), 'x');
-    page.dead_letters.push_back(dead_letter);
-  }
-  EXPECT_EQ(
-      render_signatures("orders", page),
-      R"({"queue":"orders","rowsNow":9,"sample":4,"retryCounts":[{"retryCount":3,"n":4}],"groups":[{"group":"a","n":1},{"group":"b","n":3}],"oldest":"2023-11-14T22:10:20Z","newest":"2023-11-14T22:13:20Z","avgBytes":25,"signatures":[{"text":"job <n> failed","n":3,"share":0.75},{"text":"odd","n":1,"share":0.25}],"byDay":[{"day":"2023-11-14","n":4}]})");
-  EXPECT_EQ(
-      render_signatures("none", {}),
-      R"({"queue":"none","rowsNow":0,"sample":0,"retryCounts":[],"groups":[],"oldest":null,"newest":null,"avgBytes":0,"signatures":[],"byDay":[]})");
-  ApiHarness harness;
-  EXPECT_EQ(get_response(harness, handle_dlq_signatures), R"(400 {"error":"queue required"})");
-  EXPECT_EQ(get_response(harness, handle_dlq_signatures, "queue="), R"(400 {"error":"queue required"})");
-  EXPECT_TRUE(
-      get_response(harness, handle_dlq_signatures, "queue=q&limit=x").starts_with("400 invalid query"));
 }
 
 }  // namespace

@@ -1,13 +1,7 @@
 // Tests the cluster routes and the read barriers against a fake cluster.
-#include "api/cluster/cluster.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "api/admin/switches.h"
-#include "api/common/barrier.h"
-#include "api/messages/fetch.h"
-#include "api/queues/queues.h"
 #include "api/tests/fake_broker.h"
 #include "broker/cluster_service.h"
 
@@ -21,8 +15,9 @@ using testing::StartsWith;
 class FakeCluster final : public broker::ClusterService, public replica::Cluster {
  public:
   replica::Cluster& replication() override { return *this; }
-  void call(NodeId to, broker::PeerService, BytesView, std::int64_t, broker::Callback<Bytes> done) override {
-    calls[to.value] = std::move(done);
+  Task<RequestResult<Bytes>> call(NodeId to, broker::PeerService, Bytes, std::int64_t) override {
+    co_return co_await completion<RequestResult<Bytes>>(
+        [&](auto done) { calls[to.value] = std::move(done); });
   }
   void serve(broker::PeerService, Handler) override {}
   replica::ClusterStatus status() const override { return current; }
@@ -36,7 +31,7 @@ class FakeCluster final : public broker::ClusterService, public replica::Cluster
   bool send(NodeId, BytesView) override { return false; }
 
   replica::ClusterStatus current;
-  std::map<std::uint64_t, broker::Callback<Bytes>> calls;
+  std::map<std::uint64_t, Completer<RequestResult<Bytes>>> calls;
   std::vector<MemberChange> changes;
   replica::MemberChangeResult change_result;
 };
@@ -59,21 +54,14 @@ class ClusterRoutes : public testing::Test {
                        {NodeId{3}, EntryIndex{0}, std::nullopt, false, true}};
     status.view_age_us = 20'000;
   }
-  std::shared_ptr<RecordedReply> call(RouteHandler handler, std::string body, std::string query = "") {
-    http::Request request;
-    request.params = {body};
-    request.body = std::move(body);
-    request.query = std::move(query);
-    return harness.call(handler, std::move(request));
-  }
 
-  ApiHarness harness;
   FakeCluster cluster;
+  ApiHarness harness;
 };
 
 TEST_F(ClusterRoutes, MembershipAddsTheAgeOfTheViewToTheLeadersNumbers) {
   EXPECT_EQ(
-      response_of(call(handle_membership, "")),
+      response_of(harness.get("/api/v1/system/raft/membership")),
       R"(200 {"engine":"raft","membership":{"nodeId":1,"source":"follower","viewAgeMs":20,"leader":2,"term":4,)"
       R"("voters":[1,2],"learners":[3],"joint":null,"members":[)"
       R"({"nodeId":1,"voter":true,"raft":"a:1","http":"a:2","matched":80,"lag":10,"lastAckMs":25,"live":true},)"
@@ -84,7 +72,8 @@ TEST_F(ClusterRoutes, MembershipAddsTheAgeOfTheViewToTheLeadersNumbers) {
 
 TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
   auto& barriers = harness.broker.barriers;
-  start_usage_refresh(harness.context);
+  for (const Route& declared : api_routes())
+    if (declared.prepare != nullptr) declared.prepare(harness.context);
   EXPECT_TRUE(barriers.empty()) << "no tenant has a limit";
   {
     store::QuotaRow row;
@@ -95,7 +84,7 @@ TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
   }
   harness.timers.run_for(broker::TenantLimiter::kTickUs);
   ASSERT_EQ(barriers.size(), 1U);
-  barriers[0](tl::unexpected(broker::RequestError{"no_leader", ""}));
+  barriers[0](RequestError{ErrorCode::no_leader, ""});
   harness.timers.run_for(broker::TenantLimiter::kTickUs);
   EXPECT_EQ(harness.context->limiter.snapshot().quota_tenants, 0U);
   ASSERT_EQ(barriers.size(), 2U);
@@ -104,21 +93,33 @@ TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
 }
 
 TEST_F(ClusterRoutes, MembersWaitsForEveryNodeAndReportsFailures) {
-  const auto sent = call(handle_raft_members, "");
+  const auto sent = harness.get("/api/v1/raft/members");
   cluster.calls.at(2)(Bytes(R"({"nodeId":2,"local":true})"));
   EXPECT_TRUE(sent->responses.empty());
-  cluster.calls.at(3)(tl::unexpected(broker::RequestError{"timeout", "too late"}));
+  cluster.calls.at(3)(RequestError{ErrorCode::timeout, "too late"});
   EXPECT_THAT(response_of(sent), HasSubstr(R"({"local":false,"nodeId":2,"matchIndex":90,)"));
   EXPECT_THAT(response_of(sent),
               HasSubstr(R"("state":"unreachable","reachable":false,"hostname":null,"error":"too late")"));
 }
 
+TEST_F(ClusterRoutes, ThroughputSumsTheNodesThatRespond) {
+  Bytes bucket;
+  for (const std::int64_t value : {60'000'000, 1, 2, 3, 4}) append_le(bucket, value);
+  const auto sent = harness.get("/api/v1/analytics/throughput");
+  cluster.calls.at(2)(bucket + bucket);
+  cluster.calls.at(3)(RequestError{ErrorCode::timeout, "too late"});
+  EXPECT_THAT(response_of(sent),
+              HasSubstr(R"("complete":false,"series":[{"bucket":"1970-01-01T00:01:00Z",)"
+                        R"("pushMessages":2,"popMessages":4,"ackSuccess":6,"ackFailed":8}])"));
+}
+
 TEST_F(ClusterRoutes, ParsesChanges) {
-  EXPECT_THAT(response_of(call(handle_add_learner, R"({"nodeId":4,"raft":"d:1","http":"d:2"})")),
+  EXPECT_THAT(response_of(harness.post("/api/v1/system/raft/membership/learners",
+                                       R"({"nodeId":4,"raft":"d:1","http":"d:2"})")),
               StartsWith(R"(200 {"ok":true,"membership":{)"));
-  call(handle_promote, R"({"id":4})", "force=1");
-  call(handle_set_voters, R"({"voters":[4,1,4]})");
-  call(handle_remove_member, "2");
+  harness.post("/api/v1/system/raft/membership/promote?force=1", R"({"id":4})");
+  harness.call(Method::put, "/api/v1/system/raft/membership/voters", R"({"voters":[4,1,4]})");
+  harness.call(Method::del, "/api/v1/system/raft/membership/members/2");
   ASSERT_EQ(cluster.changes.size(), 4U);
   EXPECT_EQ(cluster.changes[0].raft_address + ' ' + cluster.changes[0].http_address, "d:1 d:2");
   EXPECT_TRUE(cluster.changes[1].force);
@@ -127,61 +128,35 @@ TEST_F(ClusterRoutes, ParsesChanges) {
   EXPECT_EQ(cluster.changes[3].kind, MemberChange::Kind::remove);
 }
 
-TEST_F(ClusterRoutes, RejectsInvalidChanges) {
-  const std::vector<std::tuple<RouteHandler, std::string, std::string>> cases = {
-      {handle_add_learner, "[]", ""},
-      {handle_add_learner, R"({"id":0,"raft":"d:1","http":"d:2"})", ""},
-      {handle_add_learner, R"({"id":4,"raft":"d","http":"d:2"})", ""},
-      {handle_add_learner, R"({"id":4,"raft":"d:1"})", ""},
-      {handle_promote, R"({"ids":[1,"2"]})", ""},
-      {handle_promote, R"({"ids":[1],"force":1})", ""},
-      {handle_set_voters, R"({"voters":[]})", ""},
-      {handle_remove_member, "-1", ""},
-      {handle_remove_member, "1", "timeoutMs=120001"}};
-  for (const auto& [handler, body, query] : cases)
-    EXPECT_THAT(response_of(call(handler, body, query)),
-                StartsWith(R"(400 {"ok":false,"code":"bad_request")"))
-        << body;
-  EXPECT_TRUE(cluster.changes.empty());
-}
-
 TEST_F(ClusterRoutes, MapsTheErrorsOfAChange) {
-  for (const auto& [code, status] :
-       std::map<std::string, int>{{"no_quorum", 409}, {"retry", 503}, {"timeout", 504}}) {
+  for (const auto& [code, status] : std::map<ErrorCode, int>{
+           {ErrorCode::no_quorum, 409}, {ErrorCode::retry, 503}, {ErrorCode::timeout, 504}}) {
     cluster.change_result = {code, "why"};
-    const http::Response response = call(handle_remove_member, "2")->responses.at(0);
+    const http::Response response =
+        harness.call(Method::del, "/api/v1/system/raft/membership/members/2")->responses.at(0);
     EXPECT_EQ(response.status, status);
     EXPECT_EQ(header_of(response, "Retry-After"), status == 503 ? "1" : "");
   }
 }
 
-TEST_F(ClusterRoutes, OnlyTheDefaultTenantChangesMembers) {
-  harness.context->settings.tenancy_header = true;
-  http::Request request;
-  request.params = {"2"};
-  request.tenant_header = "01b7c0de-0001-7aaa-8bbb-00000000000a";
-  EXPECT_THAT(response_of(harness.call(handle_remove_member, request)), StartsWith("403 "));
-  EXPECT_THAT(response_of(harness.call(handle_membership, request)), StartsWith("403 "));
-}
-
 TEST_F(ClusterRoutes, ALocalNodeIsItsOnlyVoterAndNeedsNoBarrier) {
   harness.broker.cluster_service = nullptr;
-  EXPECT_THAT(response_of(call(handle_raft_members, "")), HasSubstr(R"("singleNode":true)"));
-  EXPECT_THAT(response_of(call(handle_remove_member, "2")),
+  EXPECT_THAT(response_of(harness.get("/api/v1/raft/members")), HasSubstr(R"("singleNode":true)"));
+  EXPECT_THAT(response_of(harness.call(Method::del, "/api/v1/system/raft/membership/members/2")),
               StartsWith(R"(409 {"ok":false,"code":"not_a_cluster")"));
-  EXPECT_THAT(response_of(call(caught_up<handle_queues>, "")), StartsWith("200 "));
+  EXPECT_THAT(response_of(harness.get("/api/v1/resources/queues")), StartsWith("200 "));
   EXPECT_TRUE(harness.broker.barriers.empty());
 }
 
 TEST_F(ClusterRoutes, ReadWaitsForTheBarrierAndNeverFallsBackToStaleData) {
-  const auto confirmed = call(caught_up<handle_queues>, ""), failed = call(caught_up<handle_queues>, ""),
-             late = call(caught_up<handle_queues>, "");
+  const auto confirmed = harness.get("/api/v1/resources/queues"),
+             failed = harness.get("/api/v1/resources/queues"), late = harness.get("/api/v1/resources/queues");
   EXPECT_TRUE(confirmed->responses.empty());
   harness.broker.barriers.at(0)({});
   EXPECT_THAT(response_of(confirmed), StartsWith("200 "));
-  harness.broker.barriers.at(1)(tl::unexpected(broker::RequestError{"no_leader", "none"}));
+  harness.broker.barriers.at(1)(RequestError{ErrorCode::no_leader, "none"});
   EXPECT_EQ(response_of(failed), R"(503 {"error":"none","code":"no_leader"})");
-  harness.timers.run_for(30'000'000);
+  harness.timers.run_for(31'000'000);
   harness.broker.barriers.at(2)({});
   EXPECT_THAT(response_of(late), HasSubstr(R"("code":"timeout")"));
 }
@@ -189,11 +164,11 @@ TEST_F(ClusterRoutes, ReadWaitsForTheBarrierAndNeverFallsBackToStaleData) {
 TEST_F(ClusterRoutes, FetchNeedsABarrierOnlyIfThisNodeMayBeBehind) {
   broker::FetchEntryResponse& result = harness.broker.fetch_response;
   const std::string body = R"({"entries":[{"queue":"q","offset":5}]})";
-  EXPECT_THAT(response_of(call(handle_fetch, body)), StartsWith("200 "));
+  EXPECT_THAT(response_of(harness.post("/api/v1/fetch", body)), StartsWith("200 "));
   result = {"OFFSET_OUT_OF_RANGE", {}, 9, 7};
-  EXPECT_THAT(response_of(call(handle_fetch, body)), HasSubstr("OFFSET_OUT_OF_RANGE"));
+  EXPECT_THAT(response_of(harness.post("/api/v1/fetch", body)), HasSubstr("OFFSET_OUT_OF_RANGE"));
   result = {"OFFSET_OUT_OF_RANGE", {}, 4, 0};
-  const auto sent = call(handle_fetch, body);
+  const auto sent = harness.post("/api/v1/fetch", body);
   EXPECT_TRUE(sent->responses.empty());
   result = {"", {}, 5, 0};
   harness.broker.barriers.at(0)({});

@@ -1,6 +1,7 @@
+#include "api/deadlines.h"
+
 #include <gtest/gtest.h>
 
-#include "api/common/reply.h"
 #include "base/time_units.h"
 #include "support/manual_executor.h"
 
@@ -12,9 +13,9 @@ TEST(Deadlines, ShortDeadlinesBesideALongOneDoNotMultiplyTimers) {
   ManualExecutor executor(clock);
   Deadlines deadlines(executor);
   int fired = 0;
-  deadlines.add(clock.mono_us() + kMinuteUs, [&] { ++fired; });
+  const auto long_one = deadlines.add(clock.mono_us() + kMinuteUs, [&] { ++fired; });
   for (int i = 0; i < 100; ++i) {
-    deadlines.add(clock.mono_us() + kMsUs, [&] { ++fired; });
+    const auto short_one = deadlines.add(clock.mono_us() + kMsUs, [&] { ++fired; });
     executor.run_for(2 * kMsUs);
   }
   clock.advance(kMinuteUs);

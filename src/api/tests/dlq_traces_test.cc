@@ -1,9 +1,7 @@
 // Tests the dead-letter and trace handlers. The underlying reads are tested in the broker module.
 #include <gtest/gtest.h>
 
-#include "api/dead_letters/dead_letters.h"
 #include "api/tests/fake_broker.h"
-#include "api/traces/traces.h"
 #include "machine/plan/planner.h"
 
 namespace queen::api::dlq_traces_test {
@@ -33,12 +31,8 @@ struct DeadLetterHarness : ApiHarness {
     const auto store_lock = broker.store.write_lock();
     ASSERT_TRUE(machine::run_effect(broker.store, effect, EntryIndex{1}, 0, 1));
   }
-  std::shared_ptr<RecordedReply> replay(std::string body = "", std::string id = numbered(1).str()) {
-    http::Request request;
-    request.method = http::Method::post;
-    request.params = {std::move(id)};
-    request.body = std::move(body);
-    return call(handle_dlq_replay, std::move(request));
+  std::shared_ptr<RecordedReply> replay(std::string body = "", const std::string& id = numbered(1).str()) {
+    return post("/api/v1/dlq/" + id + "/replay", std::move(body));
   }
   void complete(machine::Outcome outcome) {
     broker.outcomes.front()(std::move(outcome));
@@ -73,11 +67,13 @@ TEST(Replay, MapsOutcomesToResponses) {
   };
   EXPECT_EQ(response_for({{}, {}, machine::DeadLetterReplayOutcome{Verdict::gone, 0}}),
             R"(404 {"success":false,"result":"gone","error":"Message not found"})");
-  EXPECT_EQ(response_for({"too_large", "large", {}}),
+  EXPECT_EQ(response_for({ErrorCode::too_large, "large", {}}),
             R"(409 {"success":false,"error":"large","reason":"too_large","dlqRowRemoved":false})");
-  EXPECT_EQ(response_for({"storage_full", "full", {}}), R"(507 {"error":"full","code":"storage_full"})");
-  EXPECT_EQ(response_for({"outcome_unknown", "?", {}}), R"(503 {"error":"?","code":"outcome_unknown"})");
-  EXPECT_EQ(response_for({"overloaded", "!", {}}), R"(429 {"error":"!","code":"overloaded"})");
+  EXPECT_EQ(response_for({ErrorCode::storage_full, "full", {}}),
+            R"(507 {"error":"full","code":"storage_full"})");
+  EXPECT_EQ(response_for({ErrorCode::outcome_unknown, "?", {}}),
+            R"(503 {"error":"?","code":"outcome_unknown"})");
+  EXPECT_EQ(response_for({ErrorCode::overloaded, "!", {}}), R"(429 {"error":"!","code":"overloaded"})");
   const std::string duplicate =
       response_for({{}, {}, machine::DeadLetterReplayOutcome{Verdict::duplicate, 9}});
   EXPECT_EQ(
@@ -106,23 +102,11 @@ TEST(Replay, SubmitsNothingForInvalidRequests) {
   EXPECT_TRUE(harness.broker.commands.empty());
 }
 
-TEST(ReplayTargetTest, TakesStringsAndNothingElse) {
-  EXPECT_EQ(parse_replay("")->queue, std::nullopt);
-  EXPECT_EQ(parse_replay(R"({"queue":"a","partition":null,"x":1})")->queue, "a");
-  EXPECT_EQ(parse_replay(R"({"partition":"b"})")->partition, "b");
-  for (const char* bad : {"{", "[]", "null", R"({"queue":1})", R"({"queue":""})", R"({"partition":""})",
-                          R"({"queue":"\ud800"})", "{}x"})
-    EXPECT_FALSE(parse_replay(bad)) << bad;
-}
-
 // Purging a queue that has no dead letters submits no command.
 TEST(Purge, NamesTheDeadLettersOfTheQueue) {
   DeadLetterHarness harness;
-  const auto purge = [&](std::string query) {
-    http::Request request;
-    request.method = http::Method::del;
-    request.query = std::move(query);
-    return harness.call(handle_dlq_purge, std::move(request));
+  const auto purge = [&](const std::string& query) {
+    return harness.call(Method::del, "/api/v1/dlq?" + query);
   };
   EXPECT_EQ(response_of(purge("queue=none")),
             R"(200 {"success":true,"queue":"none","consumerGroup":null,"deleted":0})");
@@ -135,9 +119,44 @@ TEST(Purge, NamesTheDeadLettersOfTheQueue) {
   EXPECT_EQ(response_of(sent), R"(200 {"success":true,"queue":"q","consumerGroup":"g","deleted":1})");
 }
 
+TEST(ErrorSignature, ReplacesNumbersDatesAndIds) {
+  const std::pair<std::string, std::string> cases[] = {
+      {"", "(no message)"},
+      {" \t\n ", "(no message)"},
+      {"job 42 died at 2026-01-02T03:04:05Z", "job <n> died at <date>"},
+      {"on 2026-01-02, 2026-01-02T03:04:05.123 and 2026-01-02x", "on <date>, <date> and <n>-<n>-02x"},
+      {"order 01b7c0de-0001-7aaa-8bbb-000000000001 is gone", "order <id> is gone"},
+      {"key 0123456789abcdefABCD, 0123456789abcdefABC", "key <id>, 0123456789abcdefABC"},
+      {"v2 took 3.5 s,  really\n42", "v2 took <n>.<n> s, really <n>"},
+      {"a42 42a _42 42", "a42 42a _42 <n>"},
+  };
+  for (const auto& [error, folded] : cases) EXPECT_EQ(broker::error_signature(error), folded) << error;
+  std::string long_text;
+  for (int i = 0; i < 200; ++i) long_text += "é";
+  EXPECT_EQ(broker::error_signature(long_text), long_text.substr(0, 240));  // 120 characters of two bytes
+}
+
+TEST(DeadLetterSignatures, SummarizeTheNewestDeadLetters) {
+  DeadLetterHarness harness;
+  for (std::uint8_t i = 0; i < 4; ++i) {
+    store::DeadLetterRow row;
+    row.pid = Pid{7};
+    row.offset = i;
+    row.group = i == 0 ? "a" : "b";
+    row.error = i == 3 ? "odd" : "job " + std::to_string(i) + " failed";
+    row.retry_count = 3;
+    row.failed_at = harness.clock.wall_us() - i * kMinuteUs;
+    row.payload = Bytes(static_cast<std::size_t>(10 * (i + 1)), '1');
+    harness.run(machine::DlqInsert{numbered(9 - i), std::string(kDefaultTenant), "q", row});
+  }
+  EXPECT_EQ(
+      response_of(harness.get("/api/v1/analytics/dlq-signatures?queue=q&limit=4")),
+      R"(200 {"queue":"q","rowsNow":5,"sample":4,"retryCounts":[{"retryCount":3,"n":4}],"groups":[{"group":"a","n":1},{"group":"b","n":3}],"oldest":"2023-11-14T22:10:20Z","newest":"2023-11-14T22:13:20Z","avgBytes":25,"signatures":[{"text":"job <n> failed","n":3,"share":0.75},{"text":"odd","n":1,"share":0.25}],"byDay":[{"day":"2023-11-14","n":4}]})");
+}
+
 TEST(TraceBodyTest, GeneratesIdsAndDefaults) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_trace_append, R"({"transactionId":"t","data":{"a":1.50}})");
+  const auto sent = harness.post("/api/v1/traces", R"({"transactionId":"t","data":{"a":1.50}})");
   const auto& body = std::get<machine::TraceCommand>(harness.broker.commands.at(0).body);
   EXPECT_EQ(body.pid, std::nullopt);
   EXPECT_EQ(body.row.data, R"({"a":1.50})");
@@ -152,25 +171,11 @@ TEST(TraceBodyTest, GeneratesIdsAndDefaults) {
 TEST(TraceBodyTest, UnknownPartitionIs404) {
   DeadLetterHarness harness;
   const std::string gone = R"(404 {"success":false,"error":"Partition not found"})";
-  EXPECT_EQ(response_of(harness.post(handle_trace_append, R"({"transactionId":"t","partitionId":"8"})")),
-            gone);
+  EXPECT_EQ(response_of(harness.post("/api/v1/traces", R"({"transactionId":"t","partitionId":"8"})")), gone);
   EXPECT_TRUE(harness.broker.commands.empty());
-  const auto sent = harness.post(handle_trace_append, R"({"transactionId":"t","partitionId":"7"})");
+  const auto sent = harness.post("/api/v1/traces", R"({"transactionId":"t","partitionId":"7"})");
   harness.complete({{}, {}, machine::TraceOutcome{false}});
   EXPECT_EQ(response_of(sent), gone);
-}
-
-TEST(TraceBodyTest, AcceptsKeysUpToTheLimit) {
-  const auto parse = [](const std::string& fields) {
-    const auto parsed = parse_trace("{" + fields + "}", kDefaultTenant);
-    return parsed ? std::string("taken") : parsed.error().code;
-  };
-  // Key overhead without a pid: tenant 36 + 2, flag 1, terminator 2, sequence 8.
-  EXPECT_EQ(parse(R"("transactionId":")" + std::string(462, 't') + "\""), "taken");
-  EXPECT_EQ(parse(R"("transactionId":")" + std::string(463, 't') + "\""), "name_too_long");
-  EXPECT_EQ(parse(R"("partitionId":"1","transactionId":")" + std::string(454, 't') + "\""), "taken");
-  EXPECT_EQ(parse(R"("partitionId":"1","transactionId":")" + std::string(455, 't') + "\""), "name_too_long");
-  EXPECT_EQ(trace_error_response({"name_too_long", "x"}).status, 400);
 }
 
 }  // namespace

@@ -1,11 +1,6 @@
 // Tests payload encryption before submission, and the retry after `encryption_required`.
-#include "api/common/encryption.h"
-
 #include <gtest/gtest.h>
 
-#include "api/dead_letters/dead_letters.h"
-#include "api/messages/push.h"
-#include "api/messages/transaction.h"
 #include "api/tests/fake_broker.h"
 #include "crypto/payload_cipher.h"
 #include "machine/plan/planner.h"
@@ -61,7 +56,7 @@ const machine::PushCommand& pushed(const machine::Command& command) {
 TEST(PayloadEncryption, AppliesOnlyToEncryptedQueues) {
   EncryptionHarness harness;
   harness.flag(true);
-  harness.post(handle_push, kPush);
+  harness.post("/api/v1/push", kPush);
   const auto& batches = pushed(harness.broker.commands.at(0)).batches;
   EXPECT_EQ(frames_of(batches.at(0), *harness.cipher), "encrypted {\"a\":1}; encrypted null; ");
   EXPECT_EQ(frames_of(batches.at(1), *harness.cipher), "plain {\"b\":2}; ");
@@ -73,9 +68,9 @@ TEST(PayloadEncryption, WithoutAKeyLeavesItToThePlanner) {
   EncryptionHarness harness;
   harness.context->settings.cipher = nullptr;
   harness.flag(true);
-  const auto sent = harness.post(handle_push, kPush);
+  const auto sent = harness.post("/api/v1/push", kPush);
   EXPECT_FALSE(pushed(harness.broker.commands.at(0)).batches.at(0).encrypted);
-  harness.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", "no key"}));
+  harness.broker.pushes.at(0)(RequestError{ErrorCode::encryption_required, "no key"});
   EXPECT_EQ(response_of(sent).substr(0, 4), "400 ");
   EXPECT_EQ(harness.broker.commands.size(), 1U);
 }
@@ -83,16 +78,16 @@ TEST(PayloadEncryption, WithoutAKeyLeavesItToThePlanner) {
 // Encryption is enabled after the command is prepared but before it is planned.
 TEST(PayloadEncryption, PushIsEncryptedAndResubmitted) {
   EncryptionHarness harness;
-  const auto sent = harness.post(handle_push, kPush);
+  const auto sent = harness.post("/api/v1/push", kPush);
   EXPECT_FALSE(pushed(harness.broker.commands.at(0)).batches.at(0).encrypted);
   harness.flag(true);
-  harness.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", "encrypted ones"}));
+  harness.broker.pushes.at(0)(RequestError{ErrorCode::encryption_required, "encrypted ones"});
   EXPECT_TRUE(sent->responses.empty());
   ASSERT_EQ(harness.broker.commands.size(), 2U);
   EXPECT_EQ(frames_of(pushed(harness.broker.commands[1]).batches.at(0), *harness.cipher),
             "encrypted {\"a\":1}; encrypted null; ");
   EXPECT_EQ(harness.broker.commands[1].deadline_mono_us, harness.broker.commands[0].deadline_mono_us);
-  harness.broker.pushes.at(1)(tl::unexpected(broker::RequestError{"encryption_required", "still"}));
+  harness.broker.pushes.at(1)(RequestError{ErrorCode::encryption_required, "still"});
   EXPECT_EQ(response_of(sent).substr(0, 4), "400 ");
   EXPECT_EQ(harness.broker.commands.size(), 2U);
 }
@@ -100,7 +95,7 @@ TEST(PayloadEncryption, PushIsEncryptedAndResubmitted) {
 TEST(PayloadEncryption, TransactionIsEncryptedAndResubmitted) {
   EncryptionHarness harness;
   const auto sent = harness.post(
-      handle_transaction, R"({"operations":[{"type":"push","items":[{"queue":"vault","payload":7}]}]})");
+      "/api/v1/transaction", R"({"operations":[{"type":"push","items":[{"queue":"vault","payload":7}]}]})");
   harness.flag(true);
   machine::TransactionOutcome rejected;
   rejected.reason = "encryption_required";
@@ -114,33 +109,31 @@ TEST(PayloadEncryption, TransactionIsEncryptedAndResubmitted) {
   EXPECT_NE(response_of(sent).find(R"("success":false,"reason":"encryption_required")"), std::string::npos);
 }
 
+TEST(PayloadEncryption, TimerIsEncryptedAndResubmitted) {
+  EncryptionHarness harness;
+  harness.post(
+      "/api/v1/timers",
+      R"([{"op":"schedule","queue":"vault","timerKey":"k","delayMs":1,"txn":"x","payload":"MQ=="}])");
+  harness.flag(true);
+  harness.broker.outcomes.at(0)(machine::Outcome{ErrorCode::encryption_required, "", {}});
+  const auto& again = std::get<machine::TimersCommand>(harness.broker.commands.at(1).body).ops.at(0);
+  EXPECT_TRUE(again.encrypted);
+  EXPECT_EQ(harness.cipher->decrypt(kPayload, again.payload), "1");
+}
+
 TEST(PayloadEncryption, NewKeyIsRecordedBeforeItsFirstUse) {
   EncryptionHarness harness;
   harness.flag(true);
   harness.set_key(harness.cipher->current_key_id(), broker::KeyState::retired);
-  harness.post(handle_push, kPush);
+  harness.post("/api/v1/push", kPush);
   EXPECT_FALSE(pushed(harness.broker.commands.at(0)).batches.at(0).encrypted);
-  harness.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", ""}));
+  harness.broker.pushes.at(0)(RequestError{ErrorCode::encryption_required, ""});
   ASSERT_EQ(harness.broker.commands.size(), 2U);
   EXPECT_EQ(std::get<machine::FlagCommand>(harness.broker.commands[1].body).name,
             "encryption_key/" + harness.cipher->current_key_id());
   harness.set_key(harness.cipher->current_key_id(), broker::KeyState::in_use);
   harness.broker.outcomes.at(0)(machine::Outcome{});
   EXPECT_TRUE(pushed(harness.broker.commands.at(2)).batches.at(0).encrypted);
-}
-
-TEST(PayloadEncryption, NewKeyWaitsUntilEveryMemberCanReadIt) {
-  EncryptionHarness harness;
-  harness.flag(true);
-  harness.set_key(harness.cipher->current_key_id(), broker::KeyState::retired);
-  {
-    const auto store_lock = harness.broker.store.write_lock();
-    harness.broker.store.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(7));
-  }
-  const auto sent = harness.post(handle_push, kPush);
-  harness.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", ""}));
-  EXPECT_NE(response_of(sent).find("encryption needs data version 8"), std::string::npos);
-  EXPECT_EQ(harness.broker.commands.size(), 1U);
 }
 
 TEST(PayloadEncryption, OnePayloadForItsQueue) {

@@ -1,6 +1,4 @@
 // Tests the ephemeral queue routes, including pops whose client disconnects.
-#include "api/ephemeral/ephemeral.h"
-
 #include <gtest/gtest.h>
 
 #include "api/tests/fake_broker.h"
@@ -8,14 +6,12 @@
 namespace queen::api::ephemeral_test {
 namespace {
 
-std::shared_ptr<RecordedReply> pop(ApiHarness& harness, std::string query) {
-  http::Request request;
-  request.query = std::move(query);
-  return harness.call(handle_ephemeral_pop, std::move(request));
+std::shared_ptr<RecordedReply> pop(ApiHarness& harness, const std::string& query) {
+  return harness.get("/api/v1/ephemeral/pop?" + query);
 }
 std::string push(ApiHarness& harness, const std::string& payload) {
   return response_of(
-      harness.post(handle_ephemeral_push, R"({"queue":"q","messages":[{"payload":)" + payload + "}]}"));
+      harness.post("/api/v1/ephemeral/push", R"({"queue":"q","messages":[{"payload":)" + payload + "}]}"));
 }
 std::string payloads(const std::shared_ptr<RecordedReply>& sent) {
   const std::string response = response_of(sent);
@@ -41,9 +37,9 @@ TEST(EphemeralRoutes, AnAbandonedPopTakesNothing) {
   ApiHarness harness;
   const auto parked = pop(harness, "queue=q&wait=true&timeout=1000");
   EXPECT_TRUE(parked->responses.empty());
-  EXPECT_EQ(harness.context->ephemeral.parked(), 1U);
-  parked->gone();
-  EXPECT_EQ(harness.context->ephemeral.parked(), 0U);
+  EXPECT_EQ(harness.context->ephemeral.engine().parked(), 1U);
+  parked->disconnect();
+  EXPECT_EQ(harness.context->ephemeral.engine().parked(), 0U);
   push(harness, "1");
   EXPECT_EQ(payloads(pop(harness, "queue=q")), "1;");
 }
@@ -51,12 +47,9 @@ TEST(EphemeralRoutes, AnAbandonedPopTakesNothing) {
 TEST(EphemeralRoutes, UndeliveredResponseDoesNotCountAsAnAttempt) {
   ApiHarness harness;
   push(harness, "1");
+  harness.delivers = false;
   for (int i = 0; i < 10; ++i) {  // more than the retry limit
-    auto unread = std::make_shared<RecordedReply>();
-    unread->delivered = false;
-    http::Request request;
-    request.query = "queue=q";
-    serve(harness.context, handle_ephemeral_pop, std::move(request), std::make_unique<FakeReply>(unread));
+    const auto unread = pop(harness, "queue=q");
     EXPECT_EQ(payloads(unread), "1;") << i;
     unread->responses.clear();  // the server drops a response that it cannot send
   }
@@ -112,14 +105,14 @@ TEST_F(EphemeralPopWithoutBudget, WaitsForItAndThenForMessagesThatAnotherPopTook
 TEST_F(EphemeralPopWithoutBudget, TakesASmallMessageOnceTheLargeOneIsGone) {
   const auto waiting = pop(harness, kWaiting);
   harness.timers.run_for(200'000);
-  harness.context->ephemeral.reset({std::string(kDefaultTenant), "q"});
+  harness.context->ephemeral.engine().reset({std::string(kDefaultTenant), "q"});
   push(harness, "1");
   harness.timers.run_for(200'000);
   EXPECT_EQ(payloads(waiting), "1;");
 }
 
 TEST_F(EphemeralPopWithoutBudget, TakesNothingOnceItsClientHasLeft) {
-  pop(harness, kWaiting)->gone();
+  pop(harness, kWaiting)->disconnect();
   unread = nullptr;
   harness.timers.run_for(200'000);
   EXPECT_TRUE(delivers_large(pop(harness, "queue=q")));
@@ -127,7 +120,7 @@ TEST_F(EphemeralPopWithoutBudget, TakesNothingOnceItsClientHasLeft) {
 
 TEST_F(EphemeralPopWithoutBudget, StopsWaitingAtShutdown) {
   const auto waiting = pop(harness, kWaiting);
-  harness.context->stopping = true;
+  harness.context->ephemeral.release_pops();
   harness.timers.run_for(100'000);
   EXPECT_TRUE(is_rejected(waiting));
 }
@@ -136,10 +129,18 @@ class EphemeralPopBehindAnother : public EphemeralPopWithoutBudget {
  protected:
   EphemeralPopBehindAnother() {
     unread = nullptr;
-    harness.context->ephemeral_batches.enter(ephemeral::Batch::kBytesMax,
-                                             [this](auto permit) { in_progress = std::move(permit); });
+    start_largest_pop();
   }
-  std::optional<broker::Admission::Permit> in_progress;
+  void start_largest_pop() {
+    ephemeral::PopRequest other;
+    other.commit = true;
+    other.name = {std::string(kDefaultTenant), "other"};
+    std::vector<std::string> payloads{std::string(ephemeral::Batch::kBytesMax - 1000, '1')};
+    EXPECT_TRUE(harness.context->ephemeral.engine().push(other.name, "p", std::move(payloads), {}));
+    start(harness.context->ephemeral.pop(other, {}, {}),
+          [this](const auto& popped) { in_progress = popped->reservation; });
+  }
+  std::shared_ptr<const void> in_progress;
 };
 
 TEST_F(EphemeralPopBehindAnother, StartsWhenTheOtherEnds) {
@@ -149,7 +150,8 @@ TEST_F(EphemeralPopBehindAnother, StartsWhenTheOtherEnds) {
   in_progress.reset();
   harness.timers.run_for(1000);
   EXPECT_TRUE(delivers_large(waiting));
-  EXPECT_EQ(harness.context->ephemeral_batches.stats().held_bytes, 0U);
+  start_largest_pop();
+  EXPECT_NE(in_progress, nullptr) << "a reservation was not released";
 }
 
 TEST_F(EphemeralPopBehindAnother, IsRejectedAfterTheHoldTimeAndTakesNothing) {
@@ -157,12 +159,13 @@ TEST_F(EphemeralPopBehindAnother, IsRejectedAfterTheHoldTimeAndTakesNothing) {
   harness.timers.run_for(20'000'000);
   EXPECT_TRUE(is_rejected(waiting));
   in_progress.reset();
+  harness.timers.run_ready();
   EXPECT_TRUE(delivers_large(pop(harness, "queue=q")));
 }
 
 TEST(EphemeralRoutes, DeclarationsGoThroughTheLogAndThenToTheEngine) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_ephemeral_configure,
+  const auto sent = harness.post("/api/v1/ephemeral/configure",
                                  R"({"queue":"q","options":{"maxLength":2,"policy":"dropOldest"}})");
   const auto& command = std::get<machine::EphemeralConfigureCommand>(harness.broker.commands.at(0).body);
   EXPECT_EQ(command.queue, "q");
@@ -193,9 +196,7 @@ TEST(EphemeralRoutes, LoadsDeclaredQueuesFromTheStore) {
     harness.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
                              row.encode());
   }
-  http::Request request;
-  request.params = {"q"};
-  EXPECT_EQ(response_of(harness.call(handle_ephemeral_depth, std::move(request))),
+  EXPECT_EQ(response_of(harness.get("/api/v1/ephemeral/queues/q/depth")),
             R"(200 {"queue":"q","group":"__QUEUE_MODE__","tier":"declared","pending":0,)"
             R"("partitionsPending":0,"bytes":0,"partitions":[],"groups":[]})");
   push(harness, "1");

@@ -7,12 +7,14 @@
 #include <utility>
 #include <vector>
 
-#include "api/common/context.h"
+#include "api/route.h"
+#include "base/async/pool.h"
 #include "broker/query/browse/dead_letters.h"
 #include "broker/query/browse/traces.h"
 #include "broker/query/state/state_reads.h"
 #include "broker/query/stats/groups.h"
 #include "broker/query/stats/resources.h"
+#include "http/detail/responder_impl.h"
 #include "support/manual_executor.h"
 
 namespace queen::api {
@@ -21,29 +23,29 @@ namespace queen::api {
 class FakeResources final : public broker::Resources {
  public:
   template <class T>
-  broker::RequestResult<T> result_or_error(T value) const {
-    if (fail_reads) return tl::unexpected(broker::RequestError{"internal", "damaged"});
+  RequestResult<T> result_or_error(T value) const {
+    if (fail_reads) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
     return value;
   }
   std::optional<broker::QueueView> queue(const std::string&, const std::string& queue, std::size_t) override {
     last_request = queue;
     return queue_view;
   }
-  broker::RequestResult<std::optional<broker::DepthView>> depth(
-      const std::string&, const std::string& queue, const std::optional<std::string>& group) override {
+  RequestResult<std::optional<broker::DepthView>> depth(const std::string&, const std::string& queue,
+                                                        const std::optional<std::string>& group) override {
     last_request = queue + "/" + group.value_or("-");
     return result_or_error(depth_view);
   }
   std::optional<broker::SizesView> sizes(const std::string&, const std::string&, std::size_t) override {
     return sizes_view;
   }
-  broker::RequestResult<std::optional<broker::BusyView>> busiest(const std::string&,
-                                                                 const std::optional<std::string>& queue,
-                                                                 std::size_t limit, std::size_t) override {
+  RequestResult<std::optional<broker::BusyView>> busiest(const std::string&,
+                                                         const std::optional<std::string>& queue,
+                                                         std::size_t limit, std::size_t) override {
     last_request = queue.value_or("-") + " " + std::to_string(limit);
     return result_or_error(busy_view);
   }
-  broker::RequestResult<broker::OverviewView> overview(const std::string&) override {
+  RequestResult<broker::OverviewView> overview(const std::string&) override {
     return result_or_error(overview_view);
   }
   std::vector<broker::QueueSummaryView> summaries(const std::string&,
@@ -59,15 +61,14 @@ class FakeResources final : public broker::Resources {
   std::vector<broker::QueueActivity> activity(const std::string&, const broker::QueueFilter&) override {
     return status_view.queues;
   }
-  broker::RequestResult<broker::MessagesView> messages(const std::string&,
-                                                       const broker::MessageQuery& query) override {
+  RequestResult<broker::MessagesView> messages(const std::string&,
+                                               const broker::MessageQuery& query) override {
     browsed = query;
     return result_or_error(messages_view);
   }
-  broker::RequestResult<std::optional<broker::MessageDetail>> message(const std::string&,
-                                                                      std::string_view partition,
-                                                                      std::string_view transaction_id,
-                                                                      std::int64_t) override {
+  RequestResult<std::optional<broker::MessageDetail>> message(const std::string&, std::string_view partition,
+                                                              std::string_view transaction_id,
+                                                              std::int64_t) override {
     last_request = std::string(partition) + " " + std::string(transaction_id);
     return result_or_error(message_view);
   }
@@ -141,6 +142,12 @@ class FakeMetrics final : public broker::Metrics {
   std::vector<broker::QueueOpsRow> queues;
 };
 
+// Adds a callback to `calls`, and ends when the test calls it.
+template <class T>
+Task<RequestResult<T>> completed_by_test(std::deque<broker::Callback<T>>& calls) {
+  co_return co_await completion<RequestResult<T>>([&](auto done) { calls.emplace_back(std::move(done)); });
+}
+
 class FakeBroker final : public broker::Broker,
                          public broker::WriteService,
                          public broker::QueryService,
@@ -155,43 +162,42 @@ class FakeBroker final : public broker::Broker,
   AdminService& admin() override { return *this; }
   broker::ClusterService* cluster() override { return cluster_service; }
 
-  void submit(machine::Command command, OutcomeDone done) override {
+  Task<RequestResult<machine::Outcome>> submit(machine::Command command) override {
     commands.push_back(std::move(command));
-    outcomes.push_back(std::move(done));
+    return completed_by_test(outcomes);
   }
-  void push(machine::Command command, PushDone done) override {
+  Task<RequestResult<broker::PushResponse>> push(machine::Command command) override {
     commands.push_back(std::move(command));
-    pushes.push_back(std::move(done));
+    return completed_by_test(pushes);
   }
-  PopId pop(machine::Command command, bool wait, std::int64_t deadline_mono_us, PopDone done) override {
+  Task<RequestResult<broker::PopResponse>> pop(machine::Command command, bool wait,
+                                               std::int64_t deadline_mono_us,
+                                               std::stop_token cancelled) override {
     commands.push_back(std::move(command));
-    pops.push_back(std::move(done));
     pop_waits.push_back(wait);
     pop_deadlines.push_back(deadline_mono_us);
-    return pops.size();
+    const std::stop_callback record(cancelled,
+                                    [this, number = pops.size() + 1] { cancelled_pops.push_back(number); });
+    co_return co_await completed_by_test(pops);
   }
-  void cancel_pop(PopId id) override { cancelled_pops.push_back(id); }
   void release(const std::string&, const std::string& group, Uuid, const broker::PopResponse&) override {
     released_groups.push_back(group);
   }
   void drain() override { released = true; }
   bool draining() const override { return released; }
-  void ack(machine::Command command, OutcomeDone done) override {
-    submit(std::move(command), std::move(done));
-  }
 
-  broker::RequestResult<std::vector<broker::FetchEntryResponse>> fetch(
+  RequestResult<std::vector<broker::FetchEntryResponse>> fetch(
       const std::string&, std::span<const broker::FetchEntry> entries) override {
     fetched.emplace_back(entries.begin(), entries.end());
-    if (reads_fail) return tl::unexpected(broker::RequestError{"internal", "damaged"});
+    if (reads_fail) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
     std::vector<broker::FetchEntryResponse> out;
     for (std::size_t i = 0; i < entries.size(); ++i) out.push_back(fetch_response);
     return out;
   }
-  broker::RequestResult<std::vector<broker::OffsetEntryResponse>> offsets(
+  RequestResult<std::vector<broker::OffsetEntryResponse>> offsets(
       const std::string&, std::span<const broker::OffsetEntry> entries) override {
     offsets_requests.assign(entries.begin(), entries.end());
-    if (reads_fail) return tl::unexpected(broker::RequestError{"internal", "damaged"});
+    if (reads_fail) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
     return offsets_response;
   }
   broker::ChangedResponse changed(const std::string&,
@@ -203,10 +209,10 @@ class FakeBroker final : public broker::Broker,
     queues_detail = detail;
     return queues_response;
   }
-  void delete_group(std::string, broker::GroupDeletion deletion,
-                    broker::Callback<broker::GroupDeleted> done) override {
+  Task<RequestResult<broker::GroupDeleted>> delete_group(std::string,
+                                                         broker::GroupDeletion deletion) override {
     group_deletions.push_back(std::move(deletion));
-    done(group_deleted);
+    co_return group_deleted;
   }
   const broker::DeadLetters& dead_letters() const override { return dead_letter_reads; }
   const broker::Traces& traces() const override { return stored_traces; }
@@ -218,16 +224,21 @@ class FakeBroker final : public broker::Broker,
     return wakes.size();
   }
   void cancel_wait(WaitId id) override { cancelled_waits.push_back(id); }
-  void barrier(broker::Callback<void> done) override { barriers.push_back(std::move(done)); }
+  Task<RequestResult<void>> barrier() override { return completed_by_test(barriers); }
   broker::Resources& resources() override { return fake_resources; }
   broker::Groups& groups() override { return group_reads; }
-  void post(UniqueFunction<void()> work) override { work(); }
+  void post(UniqueFunction<void()> work) override {
+    if (!holds_work) return work();
+    held_work.push_back(std::move(work));
+  }
   const broker::Metrics& metrics() const override { return fake_metrics; }
   broker::Health health() override { return {}; }
   Options options() const override { return {entry_bytes, 1}; }
   void stop() override {}
 
   broker::ClusterService* cluster_service = nullptr;
+  bool holds_work = false;
+  std::deque<UniqueFunction<void()>> held_work;
   FakeResources fake_resources;
   FakeGroups group_reads;
   FakeMetrics fake_metrics;
@@ -243,7 +254,7 @@ class FakeBroker final : public broker::Broker,
   std::deque<PopDone> pops;
   std::vector<bool> pop_waits;
   std::vector<std::int64_t> pop_deadlines;
-  std::vector<PopId> cancelled_pops;
+  std::vector<std::uint64_t> cancelled_pops;  // positions in `pops`, from 1
   std::vector<std::string> released_groups;
   std::vector<std::vector<broker::FetchEntry>> fetched;
   broker::FetchEntryResponse fetch_response;
@@ -264,53 +275,82 @@ class FakeBroker final : public broker::Broker,
 
 struct RecordedReply {
   std::vector<http::Response> responses;
-  UniqueFunction<void()> gone;
-  bool client_gone = false;
   bool delivered = true;  // false simulates an undelivered response
-};
-class FakeReply final : public Reply {
- public:
-  explicit FakeReply(std::shared_ptr<RecordedReply> sent) : sent_(std::move(sent)) {}
-  void send(http::Response response) override {
-    if (response.undelivered && sent_->delivered) response.undelivered->run = nullptr;
-    sent_->responses.push_back(std::move(response));
+  std::weak_ptr<http::Responder::Impl> connection;
+
+  void disconnect() const {
+    const auto impl = connection.lock();
+    if (!impl) return;
+    impl->disconnected = true;
+    if (auto callback = std::exchange(impl->disconnect_callback, nullptr)) callback();
   }
-  void on_disconnect(UniqueFunction<void()> gone) override { sent_->gone = std::move(gone); }
-  bool client_gone() const override { return sent_->client_gone; }
-
- private:
-  std::shared_ptr<RecordedReply> sent_;
 };
 
-// Runs handlers against the fake broker in virtual time.
+// Runs the routes against the fake broker in virtual time. `context` may be replaced before the first call.
 struct ApiHarness {
-  // Breaks the reference cycle between an unfinished job and its reply's disconnect callback.
+  struct InlinePool final : Pool {
+    void post(UniqueFunction<void()> work) override { work(); }
+    void stop() override {}
+  };
+
+  // Ends what is unfinished while the broker and the context exist.
   ~ApiHarness() {
-    for (const auto& sent : replies) {
-      sent->gone = nullptr;
-      sent->responses.clear();
-    }
+    for (const auto& sent : replies) sent->disconnect();
+    broker.outcomes.clear();
+    broker.pushes.clear();
+    broker.pops.clear();
+    broker.barriers.clear();
+    broker.held_work.clear();
+    for (const auto& sent : replies) sent->responses.clear();
   }
   std::vector<std::shared_ptr<RecordedReply>> replies;
   ManualClock clock;
   ManualExecutor timers{clock};
   SeededRandom random{7};
+  InlinePool parsers;
   FakeBroker broker;
   SharedContext context{new Context{broker, clock, random, timers, {}, Logger(null_log(), "api")}};
+  std::optional<http::Routes> routes;
+  bool delivers = true;  // RecordedReply::delivered of later calls
 
-  std::shared_ptr<RecordedReply> call(RouteHandler handler, http::Request request) {
-    auto sent = std::make_shared<RecordedReply>();
-    replies.push_back(sent);
-    serve(context, handler, std::move(request), std::make_unique<FakeReply>(sent));
+  // Serves only these routes, which is quicker to set up. Call it before the first request.
+  void serve(std::vector<Route> table) { add_routes(routes.emplace(), std::move(table), {context}, parsers); }
+
+  // `target` is a path with an optional query. `request` supplies the headers and the principal.
+  std::shared_ptr<RecordedReply> call(Method method, std::string_view target, std::string body = {},
+                                      http::Request request = {}) {
+    if (!routes) serve(api_routes());
+    request.method = method;
+    request.path = target.substr(0, target.find('?'));
+    request.query = target.substr(std::min(request.path.size() + 1, target.size()));
+    request.body = std::move(body);
+    const auto sent = replies.emplace_back(std::make_shared<RecordedReply>());
+    const auto impl = std::make_shared<http::Responder::Impl>();
+    sent->connection = impl;
+    sent->delivered = delivers;
+    impl->done = [sent](http::Response response) {
+      if (response.undelivered && sent->delivered) response.undelivered->run = nullptr;
+      sent->responses.push_back(std::move(response));
+    };
+    if (const http::Handler* handler = routes->match(request))
+      (*handler)(std::move(request), http::Responder(impl));
     return sent;
   }
-  std::shared_ptr<RecordedReply> post(RouteHandler handler, std::string body) {
-    http::Request request;
-    request.method = http::Method::post;
-    request.body = std::move(body);
-    return call(handler, std::move(request));
+  std::shared_ptr<RecordedReply> get(std::string_view target) { return call(Method::get, target); }
+  std::shared_ptr<RecordedReply> post(std::string_view target, std::string body) {
+    return call(Method::post, target, std::move(body));
   }
 };
+
+// Returns the command that a request submits, or else its response.
+template <class Command>
+tl::expected<Command, http::Response> command_for(Method method, std::string_view target,
+                                                  std::string_view body = {}) {
+  ApiHarness harness;
+  const auto sent = harness.call(method, target, std::string(body));
+  if (harness.broker.commands.empty()) return tl::unexpected(sent->responses.at(0));
+  return std::get<Command>(harness.broker.commands[0].body);
+}
 
 // Formats the only response as `status body`.
 inline std::string response_of(const std::shared_ptr<RecordedReply>& sent) {

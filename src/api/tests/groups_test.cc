@@ -1,23 +1,45 @@
 // Tests the consumer group and lease renewal routes.
 #include <gtest/gtest.h>
 
-#include "api/groups/consumer_groups.h"
-#include "api/groups/group_commands.h"
-#include "api/messages/lease.h"
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
 namespace queen::api::groups_test {
 namespace {
 
-std::shared_ptr<RecordedReply> call(ApiHarness& harness, RouteHandler handler,
-                                    std::vector<std::string> params, std::string body = {},
-                                    std::string query = {}) {
-  http::Request request;
-  request.params = std::move(params);
-  request.body = std::move(body);
-  request.query = std::move(query);
-  return harness.call(handler, std::move(request));
+struct Target {
+  Method method;
+  std::string_view path;
+};
+constexpr Target kLeaseExtend{Method::post, "/api/v1/lease/{}/extend"};
+constexpr Target kSeekQueue{Method::post, "/api/v1/consumer-groups/{}/queues/{}/seek"};
+constexpr Target kSeekPartition{Method::post, "/api/v1/consumer-groups/{}/queues/{}/partitions/{}/seek"};
+constexpr Target kSubscription{Method::post, "/api/v1/consumer-groups/{}/subscription"};
+constexpr Target kGroupDeleteQueue{Method::del, "/api/v1/consumer-groups/{}/queues/{}"};
+constexpr Target kGroupDelete{Method::del, "/api/v1/consumer-groups/{}"};
+constexpr Target kGroup{Method::get, "/api/v1/consumer-groups/{}"};
+constexpr Target kLagging{Method::get, "/api/v1/consumer-groups/lagging"};
+constexpr Target kPositions{Method::post, "/api/v1/consumer-groups/positions"};
+
+std::shared_ptr<RecordedReply> call(ApiHarness& harness, Target target, std::vector<std::string> params,
+                                    std::string body = {}, const std::string& query = {}) {
+  params.resize(3);
+  const std::string path = fmt::format(fmt::runtime(target.path), params[0], params[1], params[2]);
+  return harness.call(target.method, path + '?' + query, std::move(body));
+}
+auto parse_renewal_seconds(std::string_view body) {
+  return command_for<machine::RenewCommand>(Method::post, "/api/v1/lease/l/extend", body)
+      .map([](const auto& renew) { return renew.seconds; });
+}
+auto parse_seek(std::string_view body) {
+  return command_for<machine::SeekCommand>(Method::post, "/api/v1/consumer-groups/g/queues/q/seek", body)
+      .value()
+      .since_us;
+}
+std::string render_groups(std::vector<broker::GroupOnQueue> groups) {
+  ApiHarness harness;
+  harness.broker.group_reads.found = std::move(groups);
+  return harness.get("/api/v1/consumer-groups")->responses.at(0).body;
 }
 template <class Out>
 void complete(ApiHarness& harness, Out out) {
@@ -25,8 +47,8 @@ void complete(ApiHarness& harness, Out out) {
   harness.broker.outcomes.pop_front();
 }
 
-// A missing or invalid value means 60. Values below 1 mean 1.
-TEST(LeaseExtend, ReadsSecondsAndNeverRejects) {
+// A missing value means 60. Values below 1 mean 1.
+TEST(LeaseExtend, ClampsTheSeconds) {
   const std::vector<std::pair<std::string, std::int64_t>> rows = {
       {"", 60},
       {"{}", 60},
@@ -44,7 +66,7 @@ TEST(LeaseExtend, ReadsSecondsAndNeverRejects) {
 
 TEST(LeaseExtend, ReturnsTheEarliestExpiryUnderThreeNamesOrNulls) {
   ApiHarness harness;
-  auto sent = call(harness, handle_lease_extend, {"01b7"}, R"({"seconds":45})");
+  auto sent = call(harness, kLeaseExtend, {"01b7"}, R"({"seconds":45})");
   const auto& request = std::get<machine::RenewCommand>(harness.broker.commands.at(0).body);
   EXPECT_EQ(request.lease_id, "01b7");
   EXPECT_EQ(request.seconds, 45);
@@ -53,7 +75,7 @@ TEST(LeaseExtend, ReturnsTheEarliestExpiryUnderThreeNamesOrNulls) {
       response_of(sent),
       R"(200 {"leaseId":"01b7","success":true,"renewed":3,"newExpiresAt":"2031-04-05T06:08:53.000123Z",)"
       R"("expiresAt":"2031-04-05T06:08:53.000123Z","lease_expires_at":"2031-04-05T06:08:53.000123Z"})");
-  sent = call(harness, handle_lease_extend, {"no\xFF"});
+  sent = call(harness, kLeaseExtend, {"no\xFF"});
   complete(harness, machine::RenewOutcome{});
   EXPECT_EQ(response_of(sent),
             "200 {\"leaseId\":\"no\xEF\xBF\xBD\",\"success\":false,\"renewed\":0,"
@@ -66,78 +88,78 @@ TEST(SeekBody, NamesTheEndOrATimestamp) {
        {"{}", R"({"toEnd":false})", R"({"toEnd":"true"})", R"({"toEnd":null,"timestamp":null})",
         R"({"timestamp":"yesterday"})", R"({"timestamp":1700000000000})", R"({"timestamp":""})"}) {
     ApiHarness harness;
-    EXPECT_EQ(response_of(call(harness, handle_seek_queue, {"g", "q"}, body)), neither) << body;
+    EXPECT_EQ(response_of(call(harness, kSeekQueue, {"g", "q"}, body)), neither) << body;
     EXPECT_TRUE(harness.broker.commands.empty());
   }
   for (const char* body : {"{", "[]", "7", "\"x\"", "{\"toEnd\":true} x", "\xFF"}) {
     ApiHarness harness;
-    const auto sent = call(harness, handle_seek_queue, {"g", "q"}, body);
+    const auto sent = call(harness, kSeekQueue, {"g", "q"}, body);
     EXPECT_EQ(sent->responses.at(0).status, 400) << body;
     EXPECT_NE(sent->responses[0].body.find("bad_body"), std::string::npos) << body;
   }
   using Since = std::optional<std::int64_t>;
-  EXPECT_EQ(*parse_seek(""), Since());
-  EXPECT_EQ(*parse_seek(" \r\n"), Since());
-  EXPECT_EQ(*parse_seek(R"({"toEnd":true})"), Since());
-  EXPECT_EQ(*parse_seek(R"({"toEnd":true,"timestamp":"2031-04-05T00:00:00Z"})"), Since());
-  EXPECT_EQ(*parse_seek(R"({"timestamp":"1970-01-01T00:00:00Z"})"), Since(0));
-  EXPECT_EQ(*parse_seek(R"({"timestamp":"1970-01-01T00:00:00.001999Z","toEnd":false})"), Since(1'000));
+  EXPECT_EQ(parse_seek(""), Since());
+  EXPECT_EQ(parse_seek(" \r\n"), Since());
+  EXPECT_EQ(parse_seek(R"({"toEnd":true})"), Since());
+  EXPECT_EQ(parse_seek(R"({"toEnd":true,"timestamp":"2031-04-05T00:00:00Z"})"), Since());
+  EXPECT_EQ(parse_seek(R"({"timestamp":"1970-01-01T00:00:00Z"})"), Since(0));
+  EXPECT_EQ(parse_seek(R"({"timestamp":"1970-01-01T00:00:00.001999Z","toEnd":false})"), Since(1'000));
 }
 
 TEST(SeekRoute, ReportsUpdatedPartitions) {
   ApiHarness harness;
-  auto sent =
-      call(harness, handle_seek_queue, {"billing", "meters"}, R"({"timestamp":"2031-04-05T00:00:00Z"})");
+  auto sent = call(harness, kSeekQueue, {"billing", "meters"}, R"({"timestamp":"2031-04-05T00:00:00Z"})");
   complete(harness, machine::SeekOutcome{true, 12, {}, 0, {}});
   EXPECT_EQ(
       response_of(sent),
       R"(200 {"success":true,"consumerGroup":"billing","queueName":"meters","partitionName":null,)"
       R"("seekToEnd":false,"targetTimestamp":"2031-04-05T00:00:00.000000Z","partitionsUpdated":12,"updated":true})");
-  sent = call(harness, handle_seek_partition, {"billing", "meters", "unit-7"});
+  sent = call(harness, kSeekPartition, {"billing", "meters", "unit-7"});
   EXPECT_EQ(std::get<machine::SeekCommand>(harness.broker.commands.at(1).body).partition, "unit-7");
   complete(harness, machine::SeekOutcome{true, 1, {}, 0, {}});
   EXPECT_EQ(response_of(sent),
             R"(200 {"success":true,"consumerGroup":"billing","queueName":"meters","partitionName":"unit-7",)"
             R"("seekToEnd":true,"targetTimestamp":null,"partitionsUpdated":1,"updated":true})");
-  sent = call(harness, handle_seek_queue, {"billing", "none"});
+  sent = call(harness, kSeekQueue, {"billing", "none"});
   complete(harness, machine::SeekOutcome{});
   EXPECT_EQ(response_of(sent), R"(404 {"success":false,"error":"Queue not found or without partitions",)"
                                R"("consumerGroup":"billing","queueName":"none","partitionsUpdated":0})");
 }
 
 TEST(GroupPaths, AreBoundedAndMustBeNames) {
-  const auto status = [](RouteHandler handler, std::vector<std::string> params) {
+  const auto status = [](Target handler, std::vector<std::string> params) {
     ApiHarness harness;
     const auto sent =
-        call(harness, handler, std::move(params), R"({"subscriptionTimestamp":"2031-04-05T00:00:00Z"})");
+        call(harness, handler, std::move(params),
+             handler.method == Method::del ? "" : R"({"subscriptionTimestamp":"2031-04-05T00:00:00Z"})");
     return sent->responses.empty() ? 0 : sent->responses[0].status;
   };
   const std::string longest(411, 'n');
-  for (const RouteHandler handler : {handle_seek_queue, handle_group_delete_queue}) {
+  for (const Target handler : {kSeekQueue, kGroupDeleteQueue}) {
     EXPECT_EQ(status(handler, {"g", ""}), 400);
     EXPECT_EQ(status(handler, {"", "q"}), 400);
     EXPECT_EQ(status(handler, {"g", "\xFF"}), 400);
     EXPECT_EQ(status(handler, {"g", longest}), 413);
   }
-  EXPECT_EQ(status(handle_seek_partition, {"g", "q", ""}), 400);
-  EXPECT_EQ(status(handle_seek_partition, {"g", "q", longest}), 413);
-  EXPECT_EQ(status(handle_subscription, {longest + "n"}), 413);
-  EXPECT_EQ(status(handle_subscription, {longest}), 0);
-  EXPECT_EQ(status(handle_group_delete, {longest + "n"}), 413);
-  EXPECT_EQ(status(handle_group_delete, {longest}), 200);
+  EXPECT_EQ(status(kSeekPartition, {"g", "q", ""}), 400);
+  EXPECT_EQ(status(kSeekPartition, {"g", "q", longest}), 413);
+  EXPECT_EQ(status(kSubscription, {longest + "n"}), 413);
+  EXPECT_EQ(status(kSubscription, {longest}), 0);
+  EXPECT_EQ(status(kGroupDelete, {longest + "n"}), 413);
+  EXPECT_EQ(status(kGroupDelete, {longest}), 200);
 }
 
 TEST(SubscriptionRoute, RequiresAndEchoesATimestamp) {
   for (const char* body : {"", "{}", R"({"subscriptionTimestamp":null})", R"({"subscriptionTimestamp":7})",
                            R"({"subscriptionTimestamp":"soon"})"}) {
     ApiHarness harness;
-    const auto sent = call(harness, handle_subscription, {"g"}, body);
+    const auto sent = call(harness, kSubscription, {"g"}, body);
     EXPECT_EQ(sent->responses.at(0).status, 400) << body;
     EXPECT_NE(sent->responses[0].body.find("bad_request"), std::string::npos) << body;
   }
   ApiHarness harness;
   const auto sent =
-      call(harness, handle_subscription, {"g"}, R"({"subscriptionTimestamp":"1970-01-01T00:00:01Z"})");
+      call(harness, kSubscription, {"g"}, R"({"subscriptionTimestamp":"1970-01-01T00:00:01Z"})");
   EXPECT_EQ(std::get<machine::SubscribeCommand>(harness.broker.commands.at(0).body).from_us, 1'000'000);
   complete(harness, machine::SubscribeOutcome{2, {}});
   EXPECT_EQ(response_of(sent),
@@ -148,17 +170,16 @@ TEST(SubscriptionRoute, RequiresAndEchoesATimestamp) {
 TEST(GroupDeleteRoute, ReportsDeletionsAndHonorsDeleteMetadata) {
   ApiHarness harness;
   harness.broker.group_deleted = {12, {"meters"}};
-  EXPECT_EQ(response_of(call(harness, handle_group_delete, {"billing"})),
+  EXPECT_EQ(response_of(call(harness, kGroupDelete, {"billing"})),
             R"(200 {"success":true,"consumerGroup":"billing","queueName":null,"deletedPartitions":12,)"
             R"("metadataDeleted":true,"queues":["meters"]})");
-  EXPECT_EQ(response_of(
-                call(harness, handle_group_delete_queue, {"billing", "meters"}, "", "deleteMetadata=false")),
+  EXPECT_EQ(response_of(call(harness, kGroupDeleteQueue, {"billing", "meters"}, "", "deleteMetadata=false")),
             R"(200 {"success":true,"consumerGroup":"billing","queueName":"meters","deletedPartitions":12,)"
             R"("metadataDeleted":false,"queues":["meters"]})");
   EXPECT_EQ(harness.broker.group_deletions.at(1).queue, "meters");
   EXPECT_TRUE(harness.broker.group_deletions.at(1).keep_registration);
   for (const char* query : {"deleteMetadata=True", "deleteMetadata=1", "deleteMetadata=true"}) {
-    call(harness, handle_group_delete, {"billing"}, "", query);
+    call(harness, kGroupDelete, {"billing"}, "", query);
     EXPECT_FALSE(harness.broker.group_deletions.back().keep_registration) << query;
   }
 }
@@ -220,8 +241,7 @@ TEST(GroupList, ReportsStateAndPolicy) {
 
 TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
   ApiHarness harness;
-  EXPECT_EQ(response_of(call(harness, handle_group, {"nobody"})),
-            R"(404 {"error":"Consumer group not found"})");
+  EXPECT_EQ(response_of(call(harness, kGroup, {"nobody"})), R"(404 {"error":"Consumer group not found"})");
   auto first = billing();
   broker::GroupCursor cursor;
   cursor.partition = "unit-7";
@@ -235,7 +255,7 @@ TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
   second.cursors = {cursor};
   harness.broker.group_reads.found = {first, second};
   EXPECT_EQ(
-      response_of(call(harness, handle_group, {"billing"})),
+      response_of(call(harness, kGroup, {"billing"})),
       R"(200 {"meters":{"conflation":false,"kind":"queen","partitions":[{"partition":"unit-7","workerId":null,)"
       R"("lastConsumedAt":null,"totalConsumed":41,"offsetLag":0,"timeLagSeconds":0,"leaseActive":false}]},)"
       R"("a\"b":{"conflation":false,"kind":"queen","partitions":[{"partition":"unit-7","workerId":"01b7",)"
@@ -253,16 +273,16 @@ TEST(Lagging, PassesTheThresholdAndRendersCursors) {
   cursor.oldest_us = *parse_iso_micros_strict("2031-04-05T04:07:08.000999Z");
   harness.broker.group_reads.cursors = {cursor};
   EXPECT_EQ(
-      response_of(call(harness, handle_lagging, {})),
+      response_of(call(harness, kLagging, {})),
       R"(200 [{"consumer_group":"billing","queue_name":"meters","partition_name":"unit-9",)"
       R"("partition_id":"00000000-0000-0000-0000-000000000000","worker_id":null,"kind":"queen","offset_lag":4,)"
       R"("time_lag_seconds":7200,"lag_hours":2.0,"oldest_unconsumed_at":"2031-04-05T04:07:08.000Z",)"
       R"("last_consumed_at":null}])");
-  call(harness, handle_lagging, {}, "", "minLagSeconds=5");
-  call(harness, handle_lagging, {}, "", "minLagSeconds=9223372036854775807");
+  call(harness, kLagging, {}, "", "minLagSeconds=5");
+  call(harness, kLagging, {}, "", "minLagSeconds=9223372036854775807");
   EXPECT_EQ(harness.broker.group_reads.lagging_requests,
             (std::vector<std::int64_t>{3'600'000'000, 5'000'000, 9'223'372'036'854'000'000}));
-  const auto rejected = call(harness, handle_lagging, {}, "", "minLagSeconds=soon");
+  const auto rejected = call(harness, kLagging, {}, "", "minLagSeconds=soon");
   EXPECT_EQ(response_of(rejected), "400 invalid query: minLagSeconds must be an integer");
 }
 
@@ -281,15 +301,18 @@ TEST(Positions, RejectsInvalidRequests) {
       {R"({"consumerGroup":"g","entries":[{"queue":null}]})", "bad_request"},
       {R"({"consumerGroup":"g","entries":[{"queue":"q","partition":1}]})", "bad_request"},
   };
-  for (const auto& [body, code] : rows) {
-    const auto parsed = parse_positions(body);
-    ASSERT_FALSE(parsed) << body;
-    EXPECT_EQ(parsed.error().code, code) << body;
-  }
+  ApiHarness harness;
+  const auto fails_with = [&](const std::string& body, const std::string& code) {
+    return response_of(call(harness, kPositions, {}, body)).ends_with('"' + code + "\"}");
+  };
+  for (const auto& [body, code] : rows) EXPECT_TRUE(fails_with(body, code)) << body;
+  constexpr std::size_t kPositionsMax = 65'536;
   std::string many = R"({"consumerGroup":"g","entries":[{"queue":"q"})";
   for (std::size_t i = 1; i < kPositionsMax; ++i) many += R"(,{"queue":")" + std::to_string(i) + R"("})";
-  EXPECT_EQ(parse_positions(many + "]}")->entries->size(), kPositionsMax);
-  EXPECT_EQ(parse_positions(many + R"(,{"queue":"q"}]})").error().code, "bad_request");
+  call(harness, kPositions, {}, many + "]}");
+  harness.broker.barriers.at(0)({});
+  EXPECT_EQ(harness.broker.group_reads.positions_requests.at(0).second->size(), kPositionsMax);
+  EXPECT_TRUE(fails_with(many + R"(,{"queue":"q"}]})", "bad_request"));
 }
 
 TEST(Positions, PreservesOrderAndOmitsMissingMetadata) {
@@ -297,7 +320,7 @@ TEST(Positions, PreservesOrderAndOmitsMissingMetadata) {
   broker::PositionResponse known{"meters", "unit-7", 42, "at noon"};
   harness.broker.group_reads.stored_positions = {known, {"meters", "Default", {}, {}}};
   const auto sent = call(
-      harness, handle_positions, {},
+      harness, kPositions, {},
       R"({"consumerGroup":"audit","entries":[{"queue":"meters","partition":"unit-7"},{"queue":"meters","partition":""}]})");
   EXPECT_TRUE(sent->responses.empty());
   harness.broker.barriers.back()({});
@@ -305,17 +328,17 @@ TEST(Positions, PreservesOrderAndOmitsMissingMetadata) {
   EXPECT_EQ(response_of(sent),
             R"(200 {"consumerGroup":"audit","entries":[{"queue":"meters","partition":"unit-7","offset":42,)"
             R"("metadata":"at noon"},{"queue":"meters","partition":"Default","offset":null}]})");
-  call(harness, handle_positions, {}, R"({"consumerGroup":"audit","entries":null})");
+  call(harness, kPositions, {}, R"({"consumerGroup":"audit","entries":null})");
   harness.broker.barriers.back()({});
   EXPECT_FALSE(harness.broker.group_reads.positions_requests.at(1).second);
 }
 
 TEST(Positions, ReportsBarrierErrorsAndTimeouts) {
   ApiHarness harness;
-  const auto rejected = call(harness, handle_positions, {}, R"({"consumerGroup":"audit"})");
-  harness.broker.barriers.back()(tl::unexpected(broker::RequestError{"no_leader", "no leader is known"}));
+  const auto rejected = call(harness, kPositions, {}, R"({"consumerGroup":"audit"})");
+  harness.broker.barriers.back()(tl::unexpected(RequestError{ErrorCode::no_leader, "no leader is known"}));
   EXPECT_TRUE(response_of(rejected).starts_with("503 ")) << response_of(rejected);
-  const auto late = call(harness, handle_positions, {}, R"({"consumerGroup":"audit"})");
+  const auto late = call(harness, kPositions, {}, R"({"consumerGroup":"audit"})");
   harness.timers.run_for(60'000'000);
   EXPECT_TRUE(response_of(late).starts_with("503 ")) << response_of(late);
 }

@@ -1,4 +1,5 @@
-#include "api/common/ignored_input.h"
+
+#include "api/ignored_input.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,6 @@
-// Tests the KV console routes.
-#include <gmock/gmock.h>
+// Tests the KV console routes. tests/e2e/recorded has the validation.
 #include <gtest/gtest.h>
 
-#include "api/kv/console.h"
 #include "api/tests/fake_broker.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
@@ -36,49 +34,38 @@ TEST_F(KvConsole, ListsRowsBehindABarrier) {
   put("n", "a", std::nullopt);
   put("n", "b", 4'000'000'000'000'000);
   EXPECT_EQ(
-      response_after_barrier(harness_.post(handle_kv_list, R"({"namespace":"n"})")),
+      response_after_barrier(harness_.post("/api/v1/resources/kv/list", R"({"namespace":"n"})")),
       R"(200 {"rows":[{"key":"a","value":{"a": 1},"version":1,"expiresAt":null,"updatedAt":"2001-09-09T01:46:40.000500Z"},)"
       R"({"key":"b","value":{"a": 1},"version":2,"expiresAt":"2096-10-02T07:06:40.000000Z","updatedAt":"2001-09-09T01:46:40.000500Z"}],)"
       R"("truncated":false,"nextAfter":null,"bytes":18})");
   EXPECT_EQ(
-      response_after_barrier(harness_.post(
-          handle_kv_list, R"({"namespace":"n","limit":1,"keysOnly":true,"includeExpired":true})")),
+      response_after_barrier(
+          harness_.post("/api/v1/resources/kv/list",
+                        R"({"namespace":"n","limit":1,"keysOnly":true,"includeExpired":true})")),
       R"(200 {"rows":[{"key":"a","version":1,"expiresAt":null,"updatedAt":"2001-09-09T01:46:40.000500Z","expired":false}],)"
       R"("truncated":true,"nextAfter":"a","bytes":1})");
+}
+
+TEST_F(KvConsole, ClampsTheLimitAndTakesANumberAsThePrefix) {
+  put("n", "6", std::nullopt);
+  for (int key = 70'000; key <= 71'000; ++key) put("n", std::to_string(key), std::nullopt);
+  const auto sent =
+      harness_.post("/api/v1/resources/kv/list", R"({"namespace":"n","prefix":7,"limit":5000})");
+  EXPECT_NE(response_after_barrier(sent).find(R"("nextAfter":"70999")"), std::string::npos);
 }
 
 TEST_F(KvConsole, CountsNamespaces) {
   put("b", "k", std::nullopt);
   put("a", "k", std::nullopt);
   put("a", "l", 1);
-  EXPECT_EQ(response_after_barrier(harness_.call(handle_kv_namespaces, {})),
+  EXPECT_EQ(response_after_barrier(harness_.get("/api/v1/resources/kv/namespaces")),
             R"(200 {"namespaces":[{"namespace":"a","keys":2},{"namespace":"b","keys":1}]})");
 }
 
 TEST_F(KvConsole, ForwardsBarrierErrors) {
-  const auto sent = harness_.call(handle_kv_namespaces, {});
-  harness_.broker.barriers.back()(tl::unexpected(broker::RequestError{"retry", "x"}));
+  const auto sent = harness_.get("/api/v1/resources/kv/namespaces");
+  harness_.broker.barriers.back()(RequestError{ErrorCode::retry, "x"});
   EXPECT_EQ(response_of(sent), R"(503 {"error":"kv_unavailable","reason":"kv_retry","detail":"x"})");
-}
-
-TEST_F(KvConsole, ReadsItsQuery) {
-  const auto query =
-      parse_kv_list(R"({"namespace":"n","prefix":7,"after":null,"limit":5000,"keysOnly":null,"other":1})");
-  ASSERT_TRUE(query);
-  EXPECT_EQ(query->prefix, "7");
-  EXPECT_EQ(query->after, "");
-  EXPECT_EQ(query->limit, 1000U);
-  EXPECT_TRUE(query->values);
-  EXPECT_FALSE(query->include_expired);
-}
-
-TEST_F(KvConsole, RejectsQueryStrings) {
-  http::Request request;
-  request.query = "a";
-  request.body = R"({"namespace":"n"})";
-  for (const RouteHandler handler : {handle_kv_list, handle_kv_namespaces})
-    EXPECT_THAT(response_of(harness_.call(handler, request)), ::testing::HasSubstr("kv_no_query_string"));
-  EXPECT_TRUE(harness_.broker.barriers.empty());
 }
 
 }  // namespace

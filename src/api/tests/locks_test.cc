@@ -1,6 +1,4 @@
-// Tests lock validation, the KV operations that each lock operation issues, and the responses.
-#include "api/locks/locks.h"
-
+// Tests the KV operations and the result of each lock operation. tests/e2e/recorded has the validation.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -14,11 +12,6 @@ using machine::KvKind;
 using machine::KvOp;
 using machine::KvOpOutcome;
 
-std::string validate(const std::string& body) {
-  const auto parsed = parse_locks(body);
-  if (parsed) return "accepted";
-  return std::to_string(parsed.error().status) + " " + parsed.error().error + " " + parsed.error().reason;
-}
 std::string op(const std::string& fields) {
   return "[{" + fields + "}]";
 }
@@ -30,68 +23,6 @@ std::string renew(const std::string& fields) {
 }
 std::string named(const std::string& name) {
   return op(R"("op":"get","name":")" + name + '"');
-}
-
-TEST(LocksValidation, ReportsTheReasonForEachInvalidInput) {
-  const std::vector<std::pair<std::string, std::string>> rows = {
-      {"", "locks_bad_body"},
-      {"7", "locks_bad_body"},
-      {"{}", "locks_bad_body"},
-      {R"({"operations":7})", "locks_bad_body"},
-      {"[7]", "locks_bad_request"},
-      {op(R"("name":"n")"), "locks_unknown_op"},
-      {op(R"("op":"lock","name":"n")"), "locks_unknown_op"},
-      {op(R"("op":"get","name":"n","tenant":"t")"), "locks_tenant_not_an_input"},
-      {op(R"("op":"get")"), "locks_bad_name"},
-      {op(R"("op":"get","name":7)"), "locks_bad_name"},
-      {named(""), "locks_bad_name"},
-      {named("a#b"), "locks_bad_name"},
-      {named("a\\nb"), "locks_bad_name"},
-      {named("a\\u007f"), "locks_bad_name"},
-      {named("a\\u0085"), "locks_bad_name"},
-      {named(std::string(257, 'n')), "locks_bad_name"},
-      {op(R"("op":"acquire","name":"n")"), "locks_ttl_required"},
-      {acquire(R"("forever":true)"), "locks_ttl_required"},
-      {acquire(R"("forever":false)"), "locks_ttl_required"},
-      {op(R"("op":"acquire","name":"n","forever":null)"), "locks_ttl_required"},
-      {op(R"("op":"acquire","name":"n","ttlSeconds":0)"), "locks_bad_ttl"},
-      {op(R"("op":"acquire","name":"n","ttlSeconds":1.5)"), "locks_bad_ttl"},
-      {op(R"("op":"acquire","name":"n","ttlSeconds":"5")"), "locks_bad_ttl"},
-      {op(R"("op":"renew","name":"n","token":1,"ttlSeconds":null)"), "locks_bad_ttl"},
-      {acquire(R"("owner":"")"), "locks_bad_owner"},
-      {acquire(R"("owner":7)"), "locks_bad_owner"},
-      {acquire(R"("owner":"a\tb")"), "locks_bad_owner"},
-      {acquire(R"("owner":")" + std::string(257, 'o') + '"'), "locks_bad_owner"},
-      {op(R"("op":"renew","name":"n","ttlSeconds":5)"), "locks_token_required"},
-      {op(R"("op":"release","name":"n")"), "locks_token_required"},
-      {renew(R"("token":0)"), "locks_bad_token"},
-      {renew(R"("token":"1")"), "locks_bad_token"},
-      {renew(R"("token":null)"), "locks_bad_token"},
-      {renew(R"("token":1,"slot":-1)"), "locks_bad_slot"},
-      {renew(R"("token":1,"slot":1024)"), "locks_bad_slot"},
-      {renew(R"("token":1,"slot":"0")"), "locks_bad_slot"},
-      {acquire(R"("limit":0)"), "locks_bad_limit"},
-      {acquire(R"("limit":1025)"), "locks_bad_limit"},
-      {acquire(R"("limit":null)"), "locks_bad_limit"},
-      {R"([{"op":"get","name":"n"},{"op":"release","name":"n","token":1}])", "locks_duplicate_in_call"}};
-  for (const auto& [body, reason] : rows)
-    EXPECT_EQ(validate(body), "400 locks_bad_request " + reason) << body;
-}
-
-TEST(LocksValidation, CountsOperationsAndRows) {
-  const auto many = [](int count, const std::string& fields) {
-    std::string body = "[";
-    for (int i = 0; i < count; ++i)
-      body += (i == 0 ? "" : ",") + std::string(R"({"name":"n)") + std::to_string(i) + R"(",)" + fields + "}";
-    return body + "]";
-  };
-  EXPECT_EQ(validate(many(64, R"("op":"release","token":1)")), "accepted");
-  EXPECT_EQ(validate(many(65, R"("op":"release","token":1)")), "400 locks_bad_request locks_too_many_ops");
-  EXPECT_EQ(validate(many(4, R"("op":"get")")), "accepted");
-  EXPECT_EQ(validate(many(5, R"("op":"get")")), "400 locks_bad_request locks_too_many_keys");
-  EXPECT_EQ(validate(many(4, R"("op":"acquire","ttlSeconds":1,"limit":1024)")), "accepted");
-  EXPECT_EQ(validate(many(5, R"("op":"acquire","ttlSeconds":1,"limit":1024)")),
-            "400 locks_bad_request locks_too_many_keys");
 }
 
 KvFound row(const std::string& key, const std::string& value, std::uint64_t version) {
@@ -118,7 +49,7 @@ KvOpOutcome found(std::optional<KvFound> existing) {
 // Calls the lock route and lets the test complete its KV commands one at a time.
 class Locks : public ::testing::Test {
  protected:
-  void call(const std::string& body) { sent_ = harness_.post(handle_locks, body); }
+  void call(const std::string& body) { sent_ = harness_.post("/api/v1/locks", body); }
   // Returns the operations of the pending KV command as `kind key`.
   std::vector<std::string> pending_ops() {
     constexpr std::array kNames = {"get",         "getMany", "getPrefix", "put",
@@ -342,7 +273,7 @@ TEST_F(Locks, EmptyBatchSubmitsNothing) {
 
 TEST_F(Locks, BrokerErrorsUseTheKvFormat) {
   call(named("n"));
-  harness_.broker.outcomes.front()(tl::unexpected(broker::RequestError{"retry", "x"}));
+  harness_.broker.outcomes.front()(RequestError{ErrorCode::retry, "x"});
   EXPECT_EQ(response_of(sent_), R"(503 {"error":"kv_unavailable","reason":"kv_retry","detail":"x"})");
   EXPECT_EQ(header_of(sent_->responses[0], "Retry-After"), "1");
 }

@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "api/openapi/document.h"
+#include "api/route.h"
 
 namespace queen::api::openapi_test {
 namespace {
@@ -27,27 +27,19 @@ std::string path_of(std::string_view pattern) {
 TEST(OpenApi, HasEveryRouteOfTheTable) {
   Document document;
   for (const Route& route : api_routes()) {
-    const RouteDoc* doc = find_doc(route);
-    ASSERT_NE(doc, nullptr) << route.pattern;
     element path;
     ASSERT_EQ(document.root["paths"].at_key(path_of(route.pattern)).get(path), simdjson::SUCCESS)
         << route.pattern;
     bool found = false;
     for (const auto [method, operation] : simdjson::dom::object(path))
-      found = found || std::string_view(operation["operationId"]) == doc->id;
-    EXPECT_TRUE(found) << doc->id;
+      found = found || std::string_view(operation["operationId"]) == route.doc.id;
+    EXPECT_TRUE(found) << route.doc.id;
   }
-}
-
-TEST(OpenApi, DescribesNoRouteThatIsNotServed) {
-  std::set<std::pair<http::Method, std::string_view>> served;
-  for (const Route& route : api_routes()) served.insert({route.method, route.pattern});
-  for (const RouteDoc* doc : all_docs()) EXPECT_TRUE(served.contains({doc->method, doc->pattern})) << doc->id;
 }
 
 TEST(OpenApi, NamesEachOperationOnce) {
   std::set<std::string_view> ids;
-  for (const RouteDoc* doc : all_docs()) EXPECT_TRUE(ids.insert(doc->id).second) << doc->id;
+  for (const Route& route : api_routes()) EXPECT_TRUE(ids.insert(route.doc.id).second) << route.doc.id;
 }
 
 TEST(OpenApi, ResolvesEveryReferenceAndUsesEverySchema) {
@@ -64,6 +56,13 @@ TEST(OpenApi, ResolvesEveryReferenceAndUsesEverySchema) {
   }
   for (const auto [name, schema] : simdjson::dom::object(document.root["components"]["schemas"]))
     EXPECT_TRUE(used.contains(std::string(name))) << name;
+}
+
+// A number would depend on the order of the routes.
+TEST(OpenApi, NumbersNoSchema) {
+  Document document;
+  for (const auto [name, schema] : simdjson::dom::object(document.root["components"]["schemas"]))
+    EXPECT_FALSE(is_digit(name.back())) << name << ": two structs have this name";
 }
 
 TEST(OpenApi, ReportsTheAccessLevelAndTheVersion) {

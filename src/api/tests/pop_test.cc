@@ -1,5 +1,4 @@
 // Tests pop parameters, responses, and lease release for undelivered responses.
-#include "api/messages/pop.h"
 
 #include <gtest/gtest.h>
 
@@ -14,12 +13,25 @@ namespace {
 using Params = std::map<std::string, std::string, std::less<>>;
 using Mode = machine::Subscription::Mode;
 
+struct Submitted {
+  machine::PopCommand command;
+  bool wait;
+  std::int64_t timeout_ms;
+};
+using PopParse = tl::expected<Submitted, http::Response>;
+
+PopParse send(std::string target, const Params& params) {
+  target += '?';
+  for (const auto& [name, value] : params) target += name + '=' + percent_encode_name(value) + '&';
+  ApiHarness harness;
+  const auto sent = harness.get(target);
+  const FakeBroker& broker = harness.broker;
+  if (broker.pops.empty()) return tl::unexpected(sent->responses.at(0));
+  return Submitted{std::get<machine::PopCommand>(broker.commands[0].body), broker.pop_waits[0],
+                   broker.pop_deadlines[0] / 1000};
+}
 PopParse parse(Params params, std::optional<std::string> partition = std::nullopt, std::string queue = "q") {
-  Query query([params = std::move(params)](std::string_view name) -> std::optional<std::string> {
-    const auto found = params.find(name);
-    return found == params.end() ? std::nullopt : std::optional(found->second);
-  });
-  return parse_pop(std::move(query), std::move(queue), std::move(partition), kDefaultTenant, ApiSettings{});
+  return send("/api/v1/pop/queue/" + queue + (partition ? "/partition/" + *partition : ""), params);
 }
 machine::PopCommand command(Params params, std::optional<std::string> partition = std::nullopt) {
   const auto parsed = parse(std::move(params), std::move(partition));
@@ -132,12 +144,8 @@ TEST(PopErrors, CoverNames) {
   EXPECT_EQ(parse({}, std::nullopt, "").error().status, 400);
 }
 
-PopParse parse_labels(Params params) {
-  Query query([params = std::move(params)](std::string_view name) -> std::optional<std::string> {
-    const auto found = params.find(name);
-    return found == params.end() ? std::nullopt : std::optional(found->second);
-  });
-  return parse_discovery(std::move(query), kDefaultTenant, ApiSettings{});
+PopParse parse_labels(const Params& params) {
+  return send("/api/v1/pop", params);
 }
 
 TEST(PopDiscovery, NeedsALabelThatIsNotEmpty) {
@@ -173,12 +181,16 @@ TEST(PopDiscovery, AppliesCommonPopValidation) {
   EXPECT_EQ(parse_labels({{"task", "b"}, {"consumerGroup", "\xFF"}}).error().status, 400);
 }
 
-PopEcho echo() {
-  PopEcho out;
-  out.queue = "meters";
-  out.group = "billing";
-  out.lease_id = *Uuid::parse("01b7c0df-1111-7222-8333-444455556666");
-  return out;
+// Returns the response to a pop that the broker completes with `result`, with a fixed lease id.
+http::Response render_pop(const broker::PopResponse& result, const std::string& query = {}) {
+  ApiHarness harness;
+  const auto sent = harness.get("/api/v1/pop/queue/meters?consumerGroup=billing&" + query);
+  harness.broker.pops.at(0)(result);
+  http::Response response = sent->responses.at(0);
+  const std::string lease = std::get<machine::PopCommand>(harness.broker.commands[0].body).lease_id.str();
+  for (std::size_t at = 0; (at = response.body.find(lease)) != std::string::npos;)
+    response.body.replace(at, lease.size(), "01b7c0df-1111-7222-8333-444455556666");
+  return response;
 }
 
 broker::PopResponse one_message() {
@@ -201,28 +213,23 @@ broker::PopResponse one_message() {
 
 TEST(PopResponse, HasTheDocumentedShape) {
   EXPECT_EQ(
-      render_pop(echo(), one_message()).body,
+      render_pop(one_message()).body,
       R"({"success":true,"queue":"meters","partition":"unit-7","partitionId":"318","leaseId":"01b7c0df-1111-7222-8333-444455556666","consumerGroup":"billing","messages":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","transactionId":"read-7-0412","traceId":null,"data":{"kwh": 12.50},"producerSub":null,"createdAt":"2031-04-05T06:07:08.000123Z","partitionId":"318","partition":"unit-7","leaseId":"01b7c0df-1111-7222-8333-444455556666","consumerGroup":"billing","deliveryAttempt":1,"offset":41}],"partitionsClaimed":1})");
 }
 
 TEST(PopResponse, AppendsFlagsOnlyWhenTheyHold) {
   auto response = one_message();
   response.conflation = true;
-  auto request = echo();
-  request.autopilot = true;
   EXPECT_TRUE(
-      render_pop(request, response)
+      render_pop(response, "autopilot=true")
           .body.ends_with(
               R"("partitionsClaimed":1,"conflation":true,"autopilot":{"partitions":4,"batch":100}})"));
   response.conflation_conflict = true;
-  EXPECT_TRUE(
-      render_pop(echo(), response).body.ends_with(R"(,"conflation":true,"conflationConflict":true})"));
+  EXPECT_TRUE(render_pop(response).body.ends_with(R"(,"conflation":true,"conflationConflict":true})"));
 }
 
 TEST(PopResponse, ShowsNoLeaseWhenCommittedAtDelivery) {
-  auto request = echo();
-  request.commit_on_delivery = true;
-  const std::string body = render_pop(request, one_message()).body;
+  const std::string body = render_pop(one_message(), "autoAck=true").body;
   EXPECT_EQ(body.find("01b7c0df"), std::string::npos);
   EXPECT_NE(body.find(R"("leaseId":"","consumerGroup")"), std::string::npos);
 }
@@ -230,15 +237,15 @@ TEST(PopResponse, ShowsNoLeaseWhenCommittedAtDelivery) {
 TEST(PopResponse, RendersNullPayloads) {
   auto response = one_message();
   response.parts[0].messages.messages[0].null_payload = true;
-  EXPECT_NE(render_pop(echo(), response).body.find(R"("data":null,)"), std::string::npos);
+  EXPECT_NE(render_pop(response).body.find(R"("data":null,)"), std::string::npos);
 }
 
 TEST(PopResponse, Is204WhenEmptyUnlessConflating) {
   broker::PopResponse empty;
-  EXPECT_EQ(render_pop(echo(), empty).status, 204);
-  EXPECT_TRUE(render_pop(echo(), empty).body.empty());
+  EXPECT_EQ(render_pop(empty).status, 204);
+  EXPECT_TRUE(render_pop(empty).body.empty());
   empty.conflation = true;
-  const auto response = render_pop(echo(), empty);
+  const auto response = render_pop(empty);
   EXPECT_EQ(response.status, 200);
   EXPECT_NE(response.body.find(R"("messages":[],"partitionsClaimed":0,"conflation":true})"),
             std::string::npos)
@@ -247,9 +254,7 @@ TEST(PopResponse, Is204WhenEmptyUnlessConflating) {
 
 // Starts a pop with default parameters.
 std::shared_ptr<RecordedReply> pop(ApiHarness& harness) {
-  http::Request request;
-  request.params = {"meters"};
-  return harness.call(handle_pop_queue, std::move(request));
+  return harness.get("/api/v1/pop/queue/meters");
 }
 
 TEST(PopRoute, ReturnsClaimedMessages) {
@@ -277,9 +282,8 @@ TEST(PopRoute, ReleasesTheLeaseOfAnUndeliveredResponse) {
 TEST(PopRoute, CancelsWhenTheClientGoesAway) {
   ApiHarness harness;
   const auto sent = pop(harness);
-  sent->client_gone = true;
-  sent->gone();
-  EXPECT_EQ(harness.broker.cancelled_pops, (std::vector<broker::WriteService::PopId>{1}));
+  sent->disconnect();
+  EXPECT_EQ(harness.broker.cancelled_pops, (std::vector<std::uint64_t>{1}));
   harness.broker.pops[0](one_message());
   EXPECT_EQ(harness.broker.released_groups.size(), 1U);
 }
@@ -299,7 +303,7 @@ TEST(PopRoute, ReleasesClaimsThatArriveAfterTheDeadline) {
 TEST(PopRoute, ForwardsBrokerErrors) {
   ApiHarness harness;
   const auto sent = pop(harness);
-  harness.broker.pops[0](tl::unexpected(broker::RequestError{"retry", "later"}));
+  harness.broker.pops[0](tl::unexpected(RequestError{ErrorCode::retry, "later"}));
   EXPECT_EQ(response_of(sent), R"(503 {"error":"later","code":"retry"})");
 }
 

@@ -1,9 +1,8 @@
 // Tests push validation, frame encoding, responses and deadlines.
-#include "api/messages/push.h"
 
 #include <gtest/gtest.h>
 
-#include "api/common/names.h"
+#include "api/routes/messages.h"
 #include "api/tests/fake_broker.h"
 #include "base/hash.h"
 #include "qlog/format/record.h"
@@ -11,9 +10,9 @@
 namespace queen::api::push_test {
 namespace {
 
-std::string code_of(std::string_view body) {
+std::string_view code_of(std::string_view body) {
   const auto parsed = parse_push(body);
-  return parsed ? "accepted" : parsed.error().code;
+  return parsed ? "accepted" : name_of(parsed.error().code);
 }
 std::string item(const std::string& fields) {
   return R"({"items":[{)" + fields + "}]}";
@@ -197,7 +196,7 @@ TEST(PushResponse, HasOneObjectPerItemInRequestOrder) {
   using Status = broker::PushItemResponse::Status;
   ApiHarness harness;
   const auto sent = harness.post(
-      handle_push,
+      "/api/v1/push",
       R"({"items":[{"queue":"a","partition":"x","payload":1,"transactionId":"t\"0"},{"queue":"b","payload":2},
           {"queue":"a","partition":"x","payload":3,"transactionId":"t1"},{"queue":"a","partition":"x","payload":3,"transactionId":"t2"}]})");
   ASSERT_EQ(harness.broker.pushes.size(), 1U);
@@ -229,14 +228,14 @@ TEST(PushResponse, HasOneObjectPerItemInRequestOrder) {
 
 TEST(PushRoute, ReturnsAnEmptyListAtOnce) {
   ApiHarness harness;
-  EXPECT_EQ(response_of(harness.post(handle_push, R"({"items":[]})")), "201 []");
+  EXPECT_EQ(response_of(harness.post("/api/v1/push", R"({"items":[]})")), "201 []");
   EXPECT_TRUE(harness.broker.commands.empty());
 }
 
 TEST(PushRoute, RejectsNamesOverBudgetWhole) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_push, R"({"items":[{"queue":"a","payload":1},{"queue":")" +
-                                                  std::string(412, 'q') + R"(","payload":1}]})");
+  const auto sent = harness.post("/api/v1/push", R"({"items":[{"queue":"a","payload":1},{"queue":")" +
+                                                     std::string(412, 'q') + R"(","payload":1}]})");
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 413);
   EXPECT_NE(sent->responses[0].body.find(R"("code":"name_too_long")"), std::string::npos);
@@ -245,15 +244,15 @@ TEST(PushRoute, RejectsNamesOverBudgetWhole) {
 
 TEST(PushRoute, ForwardsBrokerErrors) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_push, item(R"("queue":"a","payload":1)"));
-  harness.broker.pushes[0](tl::unexpected(broker::RequestError{"storage_full", "disk"}));
+  const auto sent = harness.post("/api/v1/push", item(R"("queue":"a","payload":1)"));
+  harness.broker.pushes[0](tl::unexpected(RequestError{ErrorCode::storage_full, "disk"}));
   EXPECT_EQ(response_of(sent), R"(507 {"error":"disk","code":"storage_full"})");
   EXPECT_EQ(harness.context->deadlines.waiting(), 0U);
 }
 
 TEST(PushRoute, ReturnsTimeoutAtItsDeadlineAndNothingAfter) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_push, item(R"("queue":"a","payload":1)"));
+  const auto sent = harness.post("/api/v1/push", item(R"("queue":"a","payload":1)"));
   harness.timers.run_for(29'999'000);
   EXPECT_TRUE(sent->responses.empty());
   harness.timers.run_for(1'000);

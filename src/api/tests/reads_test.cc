@@ -1,10 +1,6 @@
 // Tests the fetch, offsets, changed-partitions and queue listing routes.
 #include <gtest/gtest.h>
 
-#include "api/messages/changed.h"
-#include "api/messages/fetch.h"
-#include "api/messages/offsets.h"
-#include "api/queues/queues.h"
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
@@ -15,6 +11,23 @@ std::string many_entries(std::size_t count, const std::string& entry) {
   std::string body = R"({"entries":[)";
   for (std::size_t i = 0; i < count; ++i) body += (i == 0 ? "" : ",") + entry;
   return body + "]}";
+}
+
+// Returns what a request passes to the broker, or nullopt if it is rejected.
+template <class Entries>
+std::optional<Entries> passed_on(std::string_view path, std::string body, Entries FakeBroker::* recorded) {
+  ApiHarness harness;
+  if (harness.post(path, std::move(body))->responses.at(0).status != 200) return std::nullopt;
+  return harness.broker.*recorded;
+}
+auto parse_fetch(std::string body) {
+  return passed_on("/api/v1/fetch", std::move(body), &FakeBroker::fetched);
+}
+auto parse_offsets(std::string body) {
+  return passed_on("/api/v1/fetch/offsets", std::move(body), &FakeBroker::offsets_requests);
+}
+auto parse_changed(std::string body) {
+  return passed_on("/api/v1/partitions/changed", std::move(body), &FakeBroker::changed_requests);
 }
 
 TEST(FetchParse, RejectsInvalidFields) {
@@ -33,12 +46,10 @@ TEST(FetchParse, RejectsInvalidFields) {
       {R"({"entries":[],"maxWaitMs":"1"})", "maxWaitMs must be an integer"},
       {R"({"entries":[],"minBytes":"1"})", "minBytes must be an integer"},
       {many_entries(1025, R"({"queue":"q","offset":0})"), "too many entries"}};
-  for (const auto& [body, text] : cases) {
-    const auto parsed = parse_fetch(body);
-    ASSERT_FALSE(parsed) << text;
-    EXPECT_EQ(parsed.error().error, text);
-    EXPECT_EQ(request_error_response(parsed.error()).status, 400);
-  }
+  ApiHarness harness;
+  for (const auto& [body, text] : cases)
+    EXPECT_EQ(response_of(harness.post("/api/v1/fetch", body)),
+              R"(400 {"error":")" + text + R"(","code":"bad_body"})");
   EXPECT_TRUE(parse_fetch(many_entries(1024, R"({"queue":"q","offset":0})")));
 }
 
@@ -47,14 +58,12 @@ TEST(FetchParse, FillsDefaultsAndClamps) {
       R"({"entries":[{"queue":"q","offset":7},{"queue":"q","partition":42.0,"offset":0,"maxBytes":0},
           {"queue":"q","partition":null,"offset":0,"maxBytes":99999999}],"maxWaitMs":99999,"minBytes":-5})");
   ASSERT_TRUE(parsed);
-  EXPECT_EQ(parsed->wait_ms, 30'000);
-  EXPECT_EQ(parsed->bytes_min, 0);
-  EXPECT_EQ(parsed->entries[0].partition, "Default");
-  EXPECT_EQ(parsed->entries[0].offset, 7U);
-  EXPECT_EQ(parsed->entries[0].bytes_max, 1'048'576U);
-  EXPECT_EQ(parsed->entries[1].partition, "42.0");
-  EXPECT_EQ(parsed->entries[1].bytes_max, 1U);
-  EXPECT_EQ(parsed->entries[2].bytes_max, 8'388'608U);
+  EXPECT_EQ(parsed->at(0)[0].partition, "Default");
+  EXPECT_EQ(parsed->at(0)[0].offset, 7U);
+  EXPECT_EQ(parsed->at(0)[0].bytes_max, 1'048'576U);
+  EXPECT_EQ(parsed->at(0)[1].partition, "42.0");
+  EXPECT_EQ(parsed->at(0)[1].bytes_max, 1U);
+  EXPECT_EQ(parsed->at(0)[2].bytes_max, 8'388'608U);
 }
 
 broker::FetchEntryResponse one_record() {
@@ -73,8 +82,8 @@ TEST(FetchRoute, ReturnsPayloadsVerbatim) {
   ApiHarness harness;
   harness.broker.fetch_response = one_record();
   EXPECT_EQ(
-      response_of(
-          harness.post(handle_fetch, R"({"entries":[{"queue":"meters","partition":"unit-7","offset":40}]})")),
+      response_of(harness.post("/api/v1/fetch",
+                               R"({"entries":[{"queue":"meters","partition":"unit-7","offset":40}]})")),
       R"(200 {"entries":[{"queue":"meters","partition":"unit-7","records":[{"offset":40,"transactionId":"read-7-0411","payload":{"kwh": 12.50},"ts":"2031-04-05T06:07:07.900001Z"}],"highWatermark":42,"logStartOffset":0}]})");
 }
 
@@ -83,10 +92,11 @@ TEST(FetchRoute, ReportsErrorsPerEntryAndAcceptsEmptyRequests) {
   harness.broker.fetch_response.error = "OFFSET_OUT_OF_RANGE";
   harness.broker.fetch_response.high_watermark = 9;
   EXPECT_EQ(
-      response_of(harness.post(handle_fetch, R"({"entries":[{"queue":"q","offset":10}],"maxWaitMs":1000})")),
+      response_of(
+          harness.post("/api/v1/fetch", R"({"entries":[{"queue":"q","offset":10}],"maxWaitMs":1000})")),
       R"(200 {"entries":[{"queue":"q","partition":"Default","error":"OFFSET_OUT_OF_RANGE","records":[],"highWatermark":9,"logStartOffset":0}]})");
   for (const std::string body : {"{}", R"({"entries":[]})", R"({"entries":null,"maxWaitMs":1000})"})
-    EXPECT_EQ(response_of(harness.post(handle_fetch, body)), R"(200 {"entries":[]})");
+    EXPECT_EQ(response_of(harness.post("/api/v1/fetch", body)), R"(200 {"entries":[]})");
 }
 
 constexpr const char* kWaiting =
@@ -94,7 +104,7 @@ constexpr const char* kWaiting =
 
 TEST(FetchRoute, WaitsForAnAppendToAnyOfItsQueues) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_fetch, kWaiting);
+  const auto sent = harness.post("/api/v1/fetch", kWaiting);
   EXPECT_TRUE(sent->responses.empty());
   EXPECT_EQ(harness.broker.waited_queues.at(0), (std::vector<std::string>{"a", "b"}));
   harness.broker.wakes.at(0)();  // an append to another partition, so the fetch waits again
@@ -110,30 +120,38 @@ TEST(FetchRoute, WaitsForAnAppendToAnyOfItsQueues) {
 // Shutdown must not wait for long polls.
 TEST(FetchRoute, StopsWaitingAtShutdown) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_fetch, kWaiting);
+  const auto sent = harness.post("/api/v1/fetch", kWaiting);
   harness.broker.drain();
   harness.broker.wakes.at(0)();
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 200);
-  EXPECT_EQ(harness.post(handle_fetch, kWaiting)->responses.size(), 1U);
+  EXPECT_EQ(harness.post("/api/v1/fetch", kWaiting)->responses.size(), 1U);
   EXPECT_EQ(harness.context->deadlines.waiting(), 0U);
 }
 
 TEST(FetchRoute, ReturnsEmptyWhenTheWaitEnds) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_fetch, kWaiting);
+  const auto sent = harness.post("/api/v1/fetch", kWaiting);
   harness.timers.run_for(1'999'000);
   EXPECT_TRUE(sent->responses.empty());
   harness.timers.run_for(1'000);
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_NE(sent->responses[0].body.find(R"("records":[])"), std::string::npos);
-  EXPECT_EQ(harness.broker.cancelled_waits.size(), 1U);
+  EXPECT_EQ(harness.broker.cancelled_waits.size(), harness.broker.wakes.size());
+}
+
+TEST(FetchRoute, WaitsThirtySecondsAtMost) {
+  ApiHarness harness;
+  const auto sent =
+      harness.post("/api/v1/fetch", R"({"entries":[{"queue":"q","offset":0}],"maxWaitMs":99999})");
+  harness.timers.run_for(30'000'000);
+  EXPECT_EQ(sent->responses.size(), 1U);
 }
 
 TEST(FetchRoute, StopsWaitingWhenTheClientGoesAway) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_fetch, kWaiting);
-  sent->gone();
+  const auto sent = harness.post("/api/v1/fetch", kWaiting);
+  sent->disconnect();
   EXPECT_EQ(harness.broker.cancelled_waits.size(), 1U);
   EXPECT_EQ(harness.context->deadlines.waiting(), 0U);
   const std::size_t reads = harness.broker.fetched.size();
@@ -143,8 +161,8 @@ TEST(FetchRoute, StopsWaitingWhenTheClientGoesAway) {
 
 TEST(FetchRoute, DoesNotWaitWhenMinBytesIsZero) {
   ApiHarness harness;
-  const auto sent =
-      harness.post(handle_fetch, R"({"entries":[{"queue":"q","offset":0}],"maxWaitMs":2000,"minBytes":0})");
+  const auto sent = harness.post("/api/v1/fetch",
+                                 R"({"entries":[{"queue":"q","offset":0}],"maxWaitMs":2000,"minBytes":0})");
   EXPECT_EQ(sent->responses.size(), 1U);
   EXPECT_TRUE(harness.broker.wakes.empty());
 }
@@ -152,18 +170,15 @@ TEST(FetchRoute, DoesNotWaitWhenMinBytesIsZero) {
 TEST(FetchRoute, CorruptRecordIs500) {
   ApiHarness harness;
   harness.broker.reads_fail = true;
-  EXPECT_EQ(response_of(harness.post(handle_fetch, kWaiting)),
+  EXPECT_EQ(response_of(harness.post("/api/v1/fetch", kWaiting)),
             R"(500 {"error":"damaged","code":"internal"})");
 }
 
 TEST(FetchReads, ShareOneBudgetWhenEntriesAskForMore) {
   ApiHarness harness;
   harness.broker.fetch_response = one_record();
-  const auto request = parse_fetch(many_entries(3, R"({"queue":"q","offset":0,"maxBytes":20})"));
-  ASSERT_TRUE(request);
-  const auto results = read_entries(harness.broker, std::string(kDefaultTenant), *request, 30);
-  ASSERT_TRUE(results);
-  EXPECT_EQ(results->size(), 3U);
+  harness.context->settings.fetch_bytes_max = 30;
+  harness.post("/api/v1/fetch", many_entries(3, R"({"queue":"q","offset":0,"maxBytes":20})"));
   std::vector<std::uint64_t> limits;
   for (const auto& entries : harness.broker.fetched)
     if (!entries.at(0).bounds_only) limits.push_back(entries.at(0).bytes_max);
@@ -173,10 +188,14 @@ TEST(FetchReads, ShareOneBudgetWhenEntriesAskForMore) {
 TEST(FetchReads, StopAtTheResponseLimitEvenIfEachEntryAsksForOneByte) {
   ApiHarness harness;
   harness.broker.fetch_response = one_record();
-  auto request = parse_fetch(many_entries(1000, R"({"queue":"q","offset":0,"maxBytes":1})"));
-  ASSERT_TRUE(request);
-  request->response_bytes_max = 500;
-  ASSERT_TRUE(read_entries(harness.broker, std::string(kDefaultTenant), *request, 1 << 20));
+  struct SmallResponses final : RequestPolicy {
+    SmallResponses() { decompressed_bytes_max = 500; }
+    std::optional<http::Response> check(const RequestSummary&) const override { return std::nullopt; }
+  };
+  http::Request request;
+  request.principal = std::make_shared<SmallResponses>();
+  harness.call(Method::post, "/api/v1/fetch", many_entries(1000, R"({"queue":"q","offset":0,"maxBytes":1})"),
+               request);
   EXPECT_EQ(harness.broker.fetched.size(), 1U + 2U);  // the end offsets, then two records
 }
 
@@ -198,12 +217,10 @@ TEST(OffsetsParse, RejectsInvalidFields) {
       {R"({"entries":[{"queue":"q","timestamp":""}]})", time},
       {R"({"entries":[{"queue":"q","timestamp":true}]})", time},
       {many_entries(1025, R"({"queue":"q","timestamp":0})"), "too many entries"}};
-  for (const auto& [body, text] : cases) {
-    const auto parsed = parse_offsets(body);
-    ASSERT_FALSE(parsed) << body;
-    EXPECT_EQ(parsed.error().error, text);
-    EXPECT_EQ(request_error_response(parsed.error()).status, 400);
-  }
+  ApiHarness harness;
+  for (const auto& [body, text] : cases)
+    EXPECT_EQ(response_of(harness.post("/api/v1/fetch/offsets", body)),
+              R"(400 {"error":")" + text + R"(","code":"bad_body"})");
   EXPECT_TRUE(parse_offsets(many_entries(1024, R"({"queue":"q","timestamp":0})")));
 }
 
@@ -234,16 +251,17 @@ TEST(OffsetsRoute, HasTheDocumentedShape) {
   harness.broker.offsets_response = {found, late, unknown};
   EXPECT_EQ(
       response_of(harness.post(
-          handle_fetch_offsets,
+          "/api/v1/fetch/offsets",
           R"({"entries":[{"queue":"meters","partition":"unit-7","timestamp":"2031-04-05T06:00:00Z"},{"queue":"meters","timestamp":1},{"queue":"x","timestamp":0}]})")),
       R"(200 {"entries":[{"queue":"meters","partition":"unit-7","offset":38,"ts":"2031-04-05T06:00:00.250000Z","highWatermark":42,"logStartOffset":0},)"
       R"({"queue":"meters","partition":"Default","offset":null,"ts":null,"highWatermark":42,"logStartOffset":3},)"
       R"({"queue":"x","partition":"Default","error":"UNKNOWN_TOPIC_OR_PARTITION","offset":null,"ts":null,"highWatermark":0,"logStartOffset":0}]})");
   harness.broker.offsets_response.clear();
-  EXPECT_EQ(response_of(harness.post(handle_fetch_offsets, "{}")), R"(200 {"entries":[]})");
+  EXPECT_EQ(response_of(harness.post("/api/v1/fetch/offsets", "{}")), R"(200 {"entries":[]})");
   harness.broker.reads_fail = true;
-  EXPECT_TRUE(response_of(harness.post(handle_fetch_offsets, R"({"entries":[{"queue":"q","timestamp":0}]})"))
-                  .starts_with("500 "));
+  EXPECT_TRUE(
+      response_of(harness.post("/api/v1/fetch/offsets", R"({"entries":[{"queue":"q","timestamp":0}]})"))
+          .starts_with("500 "));
 }
 
 TEST(ChangedParse, RejectsInvalidFields) {
@@ -272,7 +290,7 @@ TEST(ChangedRoute, HasTheDocumentedShape) {
   ApiHarness harness;
   const std::int64_t timestamp = *parse_iso_micros_strict("2031-04-05T06:07:08.000123Z");
   harness.broker.changed_response.safe_time_us = timestamp;
-  EXPECT_EQ(response_of(harness.post(handle_changed, R"({"entries":[]})")),
+  EXPECT_EQ(response_of(harness.post("/api/v1/partitions/changed", R"({"entries":[]})")),
             R"(200 {"safeTime":"2031-04-05T06:07:08.000123Z","safeTimeDegraded":false,"entries":[]})");
   broker::ChangedEntryResponse page;
   page.partitions.push_back(
@@ -281,12 +299,14 @@ TEST(ChangedRoute, HasTheDocumentedShape) {
   unknown.error = "UNKNOWN_TOPIC_OR_PARTITION";
   harness.broker.changed_response.entries = {page, unknown};
   EXPECT_EQ(
-      response_of(harness.post(handle_changed, R"({"entries":[{"queue":"meters"},{"queue":"none"}]})")),
+      response_of(
+          harness.post("/api/v1/partitions/changed", R"({"entries":[{"queue":"meters"},{"queue":"none"}]})")),
       R"(200 {"safeTime":"2031-04-05T06:07:08.000123Z","safeTimeDegraded":false,"entries":[{"queue":"meters","partitions":[{"name":"unit-7","id":"01b7c0de-0001-7aaa-8bbb-000000000001","lastOffset":-1,"logStart":0,"lastWriteAt":"2031-04-05T06:07:08.000123Z"}],"next":null},{"queue":"none","error":"UNKNOWN_TOPIC_OR_PARTITION"}]})");
 }
 
 TEST(QueuesResponse, HasBothShapes) {
-  broker::QueuesResponse response;
+  ApiHarness harness;
+  broker::QueuesResponse& response = harness.broker.queues_response;
   broker::QueueSummary queue;
   queue.name = "meters";
   queue.row.uuid = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
@@ -302,7 +322,7 @@ TEST(QueuesResponse, HasBothShapes) {
   response.queues.push_back(queue);
   response.kv_rows = 5;
   response.kv_bytes = 6;
-  const std::string full = render_queues(response, broker::QueueDetail::counts);
+  const std::string full = harness.get("/api/v1/resources/queues")->responses.at(0).body;
   EXPECT_TRUE(full.starts_with(
       R"({"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"meters","queue":"meters","namespace":"meters","task":null,"storage":"segments","partitions":2,"segments":{"segments":3,"messages":9},"messages":{"total":9,"pending":4,"processing":1,"completed":3,"deadLetter":1},"retainedBytes":77,"options":{"priority":0,)"))
       << full;
@@ -310,7 +330,7 @@ TEST(QueuesResponse, HasBothShapes) {
       R"("createdAt":"1970-01-01T00:00:00.000000Z"}],"kvRows":5,"kvBytes":6,"timerRows":0,"timerBytes":0})"))
       << full;
   EXPECT_EQ(
-      render_queues(response, broker::QueueDetail::partitions),
+      harness.get("/api/v1/resources/queues?stats=lanes")->responses.at(0).body,
       R"({"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"meters","queue":"meters","partitions":2,"createdAt":"1970-01-01T00:00:00.000000Z"}],"stats":"lanes"})");
 }
 

@@ -1,10 +1,6 @@
 // Tests parameters, responses and errors of the queue statistics and message browsing routes.
-#include "api/queues/resources.h"
-
 #include <gtest/gtest.h>
 
-#include "api/messages/browse.h"
-#include "api/queues/queues.h"
 #include "api/tests/fake_broker.h"
 
 namespace queen::api::resources_test {
@@ -12,17 +8,6 @@ namespace {
 
 const Uuid kId = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
 constexpr std::int64_t kTimestampUs = 1'932'876'428'000'123;  // 2031-04-02T00:00:28.000123Z
-
-http::Request get(std::vector<std::string> params, std::string query = "") {
-  http::Request request;
-  request.params = std::move(params);
-  request.query = std::move(query);
-  return request;
-}
-std::string get_response(ApiHarness& harness, RouteHandler handler, std::vector<std::string> params,
-                         std::string query = "") {
-  return response_of(harness.call(handler, get(std::move(params), std::move(query))));
-}
 
 broker::PartitionView a_partition() {
   broker::PartitionView out;
@@ -37,7 +22,7 @@ broker::PartitionView a_partition() {
 
 TEST(QueueDetailRoute, HasTheDocumentedShape) {
   ApiHarness harness;
-  EXPECT_EQ(get_response(harness, handle_queue, {"none"}), R"(404 {"error":"Queue not found"})");
+  EXPECT_EQ(response_of(harness.get("/api/v1/resources/queues/none")), R"(404 {"error":"Queue not found"})");
   broker::QueueView view;
   view.row.uuid = kId;
   view.row.namespace_name = "acme";
@@ -46,7 +31,7 @@ TEST(QueueDetailRoute, HasTheDocumentedShape) {
   view.segments = 3;
   view.totals = {9, 4, 1, 2, 77};
   harness.broker.fake_resources.queue_view = view;
-  std::string text = get_response(harness, handle_queue, {"meters"});
+  std::string text = response_of(harness.get("/api/v1/resources/queues/meters"));
   EXPECT_EQ(harness.broker.fake_resources.last_request, "meters");
   EXPECT_TRUE(text.starts_with(
       R"(200 {"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"meters","namespace":"acme","task":null,"createdAt":")"))
@@ -63,7 +48,7 @@ TEST(QueueDetailRoute, HasTheDocumentedShape) {
       R"(,"retainedBytes":77})"))
       << text;
   harness.broker.fake_resources.queue_view->truncated = true;
-  text = get_response(harness, handle_queue, {"meters"});
+  text = response_of(harness.get("/api/v1/resources/queues/meters"));
   EXPECT_NE(text.find(R"(}],"partitionsTruncated":true,"segments")"), std::string::npos);
 }
 
@@ -72,7 +57,7 @@ TEST(DepthRoute, WaitsForTheBarrierAndCountsPartitionsWhenConflating) {
   broker::DepthView view;
   view.partitions = {{"a", 5, 2}, {"b", 3, 3}, {"c", 0, 0}};
   harness.broker.fake_resources.depth_view = view;
-  const auto sent = harness.call(handle_depth, get({"q"}, "group=g"));
+  const auto sent = harness.get("/api/v1/resources/queues/q/depth?group=g");
   EXPECT_TRUE(sent->responses.empty());
   harness.broker.barriers.front()({});
   EXPECT_EQ(
@@ -80,7 +65,7 @@ TEST(DepthRoute, WaitsForTheBarrierAndCountsPartitionsWhenConflating) {
       R"(200 {"queue":"q","group":"g","pending":8,"processing":5,"ready":3,"partitionsPending":2,"partitionsReady":1,"conflation":false,"effectivePending":8,"effectiveReady":3,"partitions":[{"partition":"a","pending":5,"processing":2,"ready":3},{"partition":"b","pending":3,"processing":3,"ready":0},{"partition":"c","pending":0,"processing":0,"ready":0}]})");
   EXPECT_EQ(harness.broker.fake_resources.last_request, "q/g");
   harness.broker.fake_resources.depth_view->conflation = true;
-  const auto conflating = harness.call(handle_depth, get({"q"}, "group="));
+  const auto conflating = harness.get("/api/v1/resources/queues/q/depth?group=");
   harness.broker.barriers.back()({});
   const std::string text = response_of(conflating);
   EXPECT_EQ(harness.broker.fake_resources.last_request, "q/-");
@@ -91,36 +76,39 @@ TEST(DepthRoute, WaitsForTheBarrierAndCountsPartitionsWhenConflating) {
 
 TEST(DepthRoute, ReportsBarrierErrorsUnknownQueuesAndTimeouts) {
   ApiHarness harness;
-  const auto rejected = harness.call(handle_depth, get({"q"}));
-  harness.broker.barriers.back()(tl::unexpected(broker::RequestError{"no_leader", "no leader is known"}));
+  const auto rejected = harness.get("/api/v1/resources/queues/q/depth");
+  harness.broker.barriers.back()(RequestError{ErrorCode::no_leader, "no leader is known"});
   EXPECT_TRUE(response_of(rejected).starts_with("503 ")) << response_of(rejected);
-  const auto unknown = harness.call(handle_depth, get({"q"}));
+  const auto unknown = harness.get("/api/v1/resources/queues/q/depth");
   harness.broker.barriers.back()({});
   EXPECT_EQ(response_of(unknown), R"(404 {"error":"Queue not found"})");
   harness.broker.fake_resources.fail_reads = true;
-  const auto damaged = harness.call(handle_depth, get({"q"}));
+  const auto damaged = harness.get("/api/v1/resources/queues/q/depth");
   harness.broker.barriers.back()({});
   EXPECT_EQ(response_of(damaged), R"(500 {"error":"damaged","code":"internal"})");
-  EXPECT_TRUE(
-      get_response(harness, handle_depth, {"q"}, "group=%ff").starts_with("400 invalid query: group"));
-  const auto late = harness.call(handle_depth, get({"q"}));
+  EXPECT_TRUE(response_of(harness.get("/api/v1/resources/queues/q/depth?group=%ff"))
+                  .starts_with("400 invalid query: group"));
+  const auto late = harness.get("/api/v1/resources/queues/q/depth");
   harness.timers.run_for(60'000'000);
   EXPECT_TRUE(response_of(late).starts_with("503 ")) << response_of(late);
 }
 
 TEST(SizesRoute, NamesEveryPartition) {
   ApiHarness harness;
-  EXPECT_EQ(get_response(harness, handle_sizes, {"q"}), R"(404 {"error":"Queue not found"})");
+  EXPECT_EQ(response_of(harness.get("/api/v1/resources/queues/q/sizes")),
+            R"(404 {"error":"Queue not found"})");
   harness.broker.fake_resources.sizes_view = broker::SizesView{{{"unit-7", 20480}, {"a\"b", 0}}, false};
-  EXPECT_EQ(get_response(harness, handle_sizes, {"q"}),
+  EXPECT_EQ(response_of(harness.get("/api/v1/resources/queues/q/sizes")),
             R"(200 {"queue":"q","partitions":{"unit-7":20480,"a\"b":0}})");
   harness.broker.fake_resources.sizes_view->truncated = true;
-  EXPECT_TRUE(get_response(harness, handle_sizes, {"q"}).ends_with(R"(},"truncated":true})"));
+  EXPECT_TRUE(
+      response_of(harness.get("/api/v1/resources/queues/q/sizes")).ends_with(R"(},"truncated":true})"));
 }
 
 TEST(PartitionsRoute, ClampsItsLimitAndShowsLag) {
   ApiHarness harness;
-  EXPECT_EQ(get_response(harness, handle_partitions, {}, "queue=q"), R"(404 {"error":"Queue not found"})");
+  EXPECT_EQ(response_of(harness.get("/api/v1/resources/partitions?queue=q")),
+            R"(404 {"error":"Queue not found"})");
   EXPECT_EQ(harness.broker.fake_resources.last_request, "q 610");
   broker::BusyView view;
   view.now_us = kTimestampUs;
@@ -128,13 +116,13 @@ TEST(PartitionsRoute, ClampsItsLimitAndShowsLag) {
   view.truncated = true;
   harness.broker.fake_resources.busy_view = view;
   EXPECT_EQ(
-      get_response(harness, handle_partitions, {}, "queue=&limit=0"),
+      response_of(harness.get("/api/v1/resources/partitions?queue=&limit=0")),
       R"(200 {"partitions":[{"queue":"q","partition":"a","id":"01b7c0de-0001-7aaa-8bbb-000000000001","pending":4,"processing":1,"lagSeconds":7},{"queue":"q","partition":"b","id":"01b7c0de-0001-7aaa-8bbb-000000000001","pending":0,"processing":0,"lagSeconds":null}],"truncated":true})");
   EXPECT_EQ(harness.broker.fake_resources.last_request, "- 1");
-  get_response(harness, handle_partitions, {}, "limit=9999");
+  response_of(harness.get("/api/v1/resources/partitions?limit=9999"));
   EXPECT_EQ(harness.broker.fake_resources.last_request, "- 5000");
-  EXPECT_TRUE(
-      get_response(harness, handle_partitions, {}, "limit=x").starts_with("400 invalid query: limit"));
+  EXPECT_TRUE(response_of(harness.get("/api/v1/resources/partitions?limit=x"))
+                  .starts_with("400 invalid query: limit"));
 }
 
 TEST(LabelRoutes, SumUpQueuesAndLeaveEmptyLabelsOut) {
@@ -152,10 +140,10 @@ TEST(LabelRoutes, SumUpQueuesAndLeaveEmptyLabelsOut) {
   harness.broker.queues_response.queues = {queue("b", "t", 5), queue("a", std::nullopt, 6),
                                            queue("b", "", 7)};
   EXPECT_EQ(
-      get_response(harness, handle_namespaces, {}),
+      response_of(harness.get("/api/v1/resources/namespaces")),
       R"(200 {"namespaces":[{"namespace":"a","queues":1,"partitions":2,"messages":{"total":6,"pending":1}},{"namespace":"b","queues":2,"partitions":4,"messages":{"total":12,"pending":2}}]})");
   EXPECT_EQ(harness.broker.queues_detail, broker::QueueDetail::stats);
-  EXPECT_EQ(get_response(harness, handle_tasks, {}),
+  EXPECT_EQ(response_of(harness.get("/api/v1/resources/tasks")),
             R"(200 {"tasks":[{"task":"t","queues":1,"partitions":2,"messages":{"total":5,"pending":1}}]})");
 }
 
@@ -171,17 +159,18 @@ TEST(OverviewRoute, HasTheDocumentedShape) {
   view.offsets = {7, 5};
   view.now_us = kTimestampUs;
   EXPECT_EQ(
-      get_response(harness, handle_overview, {}),
+      response_of(harness.get("/api/v1/resources/overview")),
       R"(200 {"queues":2,"partitions":14,"namespaces":1,"tasks":1,"messages":{"total":90,"pending":4,"processing":3,"completed":82,"failed":0,"deadLetter":1},"lag":{"time":{"avg":4,"median":0,"min":0,"max":8},"offset":{"avg":3,"median":0,"min":0,"max":5}},"timestamp":")" +
           iso_micros(kTimestampUs) + R"(","statsAge":0})");
   view.lagging = 0;
   view.time_us = view.offsets = {};
-  EXPECT_NE(get_response(harness, handle_overview, {}).find(R"("avg":0,"median":0,"min":0,"max":0)"),
-            std::string::npos);
+  EXPECT_NE(
+      response_of(harness.get("/api/v1/resources/overview")).find(R"("avg":0,"median":0,"min":0,"max":0)"),
+      std::string::npos);
 }
 
-broker::MessageQuery browsed(ApiHarness& harness, std::string query) {
-  EXPECT_TRUE(get_response(harness, handle_messages, {}, std::move(query)).starts_with("200 "));
+broker::MessageQuery browsed(ApiHarness& harness, const std::string& query) {
+  EXPECT_TRUE(response_of(harness.get("/api/v1/messages?" + query)).starts_with("200 "));
   return *harness.broker.fake_resources.browsed;
 }
 
@@ -209,14 +198,15 @@ TEST(MessagesRoute, HasItsDefaultsAndClamps) {
 
 TEST(MessagesRoute, ReportsInvalidQueriesAndReadErrors) {
   ApiHarness harness;
-  for (const char* query : {"limit=x", "offset=1.5", "from=soon", "to=yesterday", "status=done", "from=5"})
-    EXPECT_TRUE(get_response(harness, handle_messages, {}, query).starts_with("400 invalid query: "))
+  for (const std::string query :
+       {"limit=x", "offset=1.5", "from=soon", "to=yesterday", "status=done", "from=5"})
+    EXPECT_TRUE(response_of(harness.get("/api/v1/messages?" + query)).starts_with("400 invalid query: "))
         << query;
-  EXPECT_EQ(get_response(harness, handle_messages, {}, "offset=1000001"),
+  EXPECT_EQ(response_of(harness.get("/api/v1/messages?offset=1000001")),
             R"(400 {"error":"offset must be at most 1000000","code":"bad_request"})");
   EXPECT_FALSE(harness.broker.fake_resources.browsed);
   harness.broker.fake_resources.fail_reads = true;
-  EXPECT_TRUE(get_response(harness, handle_messages, {}).starts_with("500 "));
+  EXPECT_TRUE(response_of(harness.get("/api/v1/messages")).starts_with("500 "));
 }
 
 broker::MessageView a_message() {
@@ -246,7 +236,7 @@ TEST(MessagesRoute, RowsHaveTheDocumentedShapeAndExactPayloads) {
   const std::string id = R"("01b7c0de-0001-7aaa-8bbb-000000000001")";
   const std::string millis = iso_micros(kTimestampUs).substr(0, 23) + "Z";
   EXPECT_EQ(
-      get_response(harness, handle_messages, {}),
+      response_of(harness.get("/api/v1/messages")),
       R"(200 {"messages":[{"id":)" + id + R"(,"transactionId":"read-7-0412","txnHash":")" +
           hex_lower(xxh3_128("read-7-0412").view()) +
           R"(","data":{"kwh":12.50},"payload":{"kwh":12.50},"traceId":null,"producerSub":null,"createdAt":")" +
@@ -269,7 +259,7 @@ TEST(MessagesRoute, RendersMissingFieldsAsNull) {
   empty.status = broker::MessageStatus::processing;
   empty.lease_expires_at = kTimestampUs;
   harness.broker.fake_resources.messages_view = {{damaged, empty}, {false, 0}};
-  const std::string text = get_response(harness, handle_messages, {});
+  const std::string text = response_of(harness.get("/api/v1/messages"));
   EXPECT_NE(text.find(R"([{"id":null,"transactionId":null,"txnHash":null,"data":null,"payload":null,)"),
             std::string::npos);
   EXPECT_NE(text.find(R"("queueStatus":null)"), std::string::npos);
@@ -277,14 +267,15 @@ TEST(MessagesRoute, RendersMissingFieldsAsNull) {
   EXPECT_NE(text.find(R"("payloadAvailable":true,"leaseExpiresAt":"2031-)"), std::string::npos) << text;
   EXPECT_TRUE(text.ends_with(R"("mode":{"hasQueueMode":false,"busGroupsCount":0,"type":"none"}})"));
   harness.broker.fake_resources.messages_view.mode = {false, 2};
-  EXPECT_TRUE(get_response(harness, handle_messages, {}).ends_with(R"("busGroupsCount":2,"type":"bus"}})"));
+  EXPECT_TRUE(response_of(harness.get("/api/v1/messages")).ends_with(R"("busGroupsCount":2,"type":"bus"}})"));
   harness.broker.fake_resources.messages_view.mode = {true, 0};
-  EXPECT_TRUE(get_response(harness, handle_messages, {}).ends_with(R"("busGroupsCount":0,"type":"queue"}})"));
+  EXPECT_TRUE(
+      response_of(harness.get("/api/v1/messages")).ends_with(R"("busGroupsCount":0,"type":"queue"}})"));
 }
 
 TEST(MessageRoute, HasTheDocumentedShape) {
   ApiHarness harness;
-  EXPECT_EQ(get_response(harness, handle_message, {"318", "read-7-0412"}),
+  EXPECT_EQ(response_of(harness.get("/api/v1/messages/318/read-7-0412")),
             R"(404 {"error":"Message not found"})");
   EXPECT_EQ(harness.broker.fake_resources.last_request, "318 read-7-0412");
   broker::MessageDetail detail;
@@ -295,7 +286,7 @@ TEST(MessageRoute, HasTheDocumentedShape) {
   detail.groups = {{"billing", 40, false, kTimestampUs}, {"audit", 41, true, {}}};
   detail.mode = {false, 2};
   harness.broker.fake_resources.message_view = detail;
-  const std::string text = get_response(harness, handle_message, {"318", "read-7-0412"});
+  const std::string text = response_of(harness.get("/api/v1/messages/318/read-7-0412"));
   const std::string id = R"("01b7c0de-0001-7aaa-8bbb-000000000001")";
   const std::string timestamp = '"' + iso_micros(kTimestampUs) + '"';
   EXPECT_TRUE(text.starts_with(
@@ -309,7 +300,7 @@ TEST(MessageRoute, HasTheDocumentedShape) {
       timestamp + R"(},{"name":"audit","committed":41,"consumed":true,"leaseExpiresAt":null}]})"))
       << text;
   harness.broker.fake_resources.fail_reads = true;
-  EXPECT_TRUE(get_response(harness, handle_message, {"318", "x"}).starts_with("500 "));
+  EXPECT_TRUE(response_of(harness.get("/api/v1/messages/318/x")).starts_with("500 "));
 }
 
 }  // namespace

@@ -7,21 +7,19 @@
 #include <algorithm>
 #include <tuple>
 
-#include "api/common/names.h"
-#include "api/messages/push.h"
 #include "api/tests/fake_broker.h"
 #include "support/manual_executor.h"
 
 namespace queen::api::routes_test {
 namespace {
 
+constexpr const char* kPush = R"({"items":[{"queue":"q","payload":1}]})";
 constexpr std::string_view kTenant = "01b7c0de-0001-7aaa-8bbb-00000000000a";
 
 std::shared_ptr<RecordedReply> push_as(ApiHarness& harness, std::string header) {
   http::Request request;
-  request.body = R"({"items":[{"queue":"q","payload":1}]})";
   request.tenant_header = std::move(header);
-  return harness.call(handle_push, std::move(request));
+  return harness.call(Method::post, "/api/v1/push", kPush, std::move(request));
 }
 
 TEST(Tenancy, IgnoresTheHeaderWhenOff) {
@@ -49,7 +47,6 @@ http::Request request_of(std::string subject, std::string_view tenant) {
   principal->subject = std::move(subject);
   principal->tenant = tenant;
   http::Request request;
-  request.body = R"({"items":[{"queue":"q","payload":1}]})";
   request.tenant_header = kDefaultTenant;
   request.principal = std::move(principal);
   return request;
@@ -58,29 +55,38 @@ http::Request request_of(std::string subject, std::string_view tenant) {
 TEST(Tenancy, ThePrincipalOverridesTheHeaderButNotTheReservation) {
   ApiHarness harness;
   harness.context->settings.tenancy_header = true;
-  harness.call(handle_push, request_of("", kTenant));
+  harness.call(Method::post, "/api/v1/push", kPush, request_of("", kTenant));
   EXPECT_EQ(harness.broker.commands.at(0).tenant, kTenant);
-  const auto reserved = harness.call(handle_push, request_of("", "00000000-0000-0000-0000-00000000fffe"));
+  const auto reserved = harness.call(Method::post, "/api/v1/push", kPush,
+                                     request_of("", "00000000-0000-0000-0000-00000000fffe"));
   EXPECT_EQ(reserved->responses.at(0).status, 403);
 }
 
 TEST(Producer, IsBoundedUtf8) {
+  const auto producer_of = [](http::Request sent) {
+    return Request(api_routes().front(), nullptr, std::move(sent), http::Responder(nullptr)).producer();
+  };
   EXPECT_EQ(producer_of(request_of("a\xff", "")), "a\uFFFD");
   EXPECT_EQ(producer_of(request_of(std::string(254, 'a') + "\u00e9", "")), std::string(254, 'a'));
 }
 
 TEST(Errors, HaveTheStatusAndHeaderOfTheirRow) {
-  const std::vector<std::tuple<std::string, int, std::string>> rows = {
-      {"bad_body", 400, ""},       {"bad_request", 400, ""},
-      {"something_else", 400, ""}, {"reserved_tenant", 403, ""},
-      {"no_such_route", 404, ""},  {"name_too_long", 413, ""},
-      {"overloaded", 429, "2"},    {"internal", 500, ""},
-      {"retry", 503, "1"},         {"no_leader", 503, "1"},
-      {"timeout", 503, "1"},       {"outcome_unknown", 503, "1"},
-      {"standby", 503, "1"},       {"raft_phase1_unsupported", 503, "1"},
-      {"storage_full", 507, ""}};
+  const std::vector<std::tuple<std::string, int, std::string>> rows = {{"bad_body", 400, ""},
+                                                                       {"bad_request", 400, ""},
+                                                                       {"reserved_tenant", 403, ""},
+                                                                       {"no_such_route", 404, ""},
+                                                                       {"name_too_long", 413, ""},
+                                                                       {"overloaded", 429, "2"},
+                                                                       {"internal", 500, ""},
+                                                                       {"retry", 503, "1"},
+                                                                       {"no_leader", 503, "1"},
+                                                                       {"timeout", 503, "1"},
+                                                                       {"outcome_unknown", 503, "1"},
+                                                                       {"standby", 503, "1"},
+                                                                       {"raft_phase1_unsupported", 503, "1"},
+                                                                       {"storage_full", 507, ""}};
   for (const auto& [code, status, retry_after] : rows) {
-    const auto response = error_response(code, "te\"xt");
+    const auto response = error_response({error_code_named(code), "te\"xt"});
     EXPECT_EQ(response.status, status) << code;
     EXPECT_EQ(header_of(response, "Retry-After"), retry_after) << code;
     EXPECT_EQ(response.body, R"({"error":"te\"xt","code":")" + code + R"("})");
@@ -99,11 +105,10 @@ TEST(DeadlinesTest, RunInOrderUnlessCancelled) {
   ManualExecutor executor(clock);
   Deadlines deadlines(executor);
   std::string order;
-  deadlines.add(3000, [&] { order += 'c'; });
-  const auto cancelled = deadlines.add(2000, [&] { order += 'b'; });
-  deadlines.add(1000, [&] { order += 'a'; });
-  EXPECT_TRUE(deadlines.cancel(cancelled));
-  EXPECT_FALSE(deadlines.cancel(cancelled));
+  const auto last = deadlines.add(3000, [&] { order += 'c'; });
+  auto cancelled = deadlines.add(2000, [&] { order += 'b'; });
+  const auto first = deadlines.add(1000, [&] { order += 'a'; });
+  cancelled.reset();
   executor.run_for(2500);
   EXPECT_EQ(order, "a");
   executor.run_for(500);
@@ -139,9 +144,10 @@ TEST(RouteTable, ServesEveryRouteAndReturns404Elsewhere) {
   ManualExecutor timers(still);
   SeededRandom random(1);
   FakeBroker broker;
-  auto routes = std::make_shared<http::Routes>();
+  auto routes = std::make_shared<auth::RouteTable>();
   ThreadPool parsers("parse", 1);
-  add_routes(*routes, RaftGroups{{&broker}}, clock, random, timers, parsers, {}, Logger(null_log(), "api"));
+  add_routes(*routes, api_routes(), RaftGroups{{&broker}}, clock, random, timers, parsers, {},
+             Logger(null_log(), "api"));
   http::ServerSettings settings;
   settings.bind_address = "127.0.0.1";
   settings.port = 0;

@@ -1,69 +1,49 @@
-#include "api/common/scan_queue.h"
-
 #include <gtest/gtest.h>
 
-#include <vector>
+#include "api/tests/fake_broker.h"
 
 namespace queen::api::scan_queue_test {
 namespace {
 
-struct Client {
-  bool gone = false;
-  int status = 0;
-  std::unique_ptr<Reply> running;  // set when its scan has started
+struct Scans : testing::Test, ApiHarness {
+  Scans() {
+    context->settings.tenancy_header = true;
+    broker.holds_work = true;
+  }
+  std::shared_ptr<RecordedReply> scan(char tenant) {
+    http::Request request;
+    request.tenant_header = std::string("00000000-0000-0000-0000-00000000000") + tenant;
+    return call(Method::get, "/api/v1/consumer-groups/lagging", {}, request);
+  }
+  // Runs the work that has been posted so far.
+  void run_round() {
+    for (auto& work : std::exchange(broker.held_work, {})) work();
+  }
 };
 
-class ClientReply final : public Reply {
- public:
-  explicit ClientReply(Client& client) : client_(client) {}
-  void send(http::Response response) override { client_.status = response.status; }
-  void on_disconnect(UniqueFunction<void()>) override {}
-  bool client_gone() const override { return client_.gone; }
-
- private:
-  Client& client_;
-};
-
-void request(ScanQueue& queue, const std::string& tenant, Client& client) {
-  queue.add(tenant, std::make_unique<ClientReply>(client),
-            [&client](std::unique_ptr<Reply> reply) { client.running = std::move(reply); });
+TEST_F(Scans, OfOneTenantTakeTurnsAndDoNotDelayAnother) {
+  const auto first = scan('a'), second = scan('a'), other = scan('b');
+  run_round();
+  EXPECT_EQ(response_of(first), "200 []");
+  EXPECT_EQ(response_of(other), "200 []");
+  EXPECT_TRUE(second->responses.empty());
+  run_round();
+  EXPECT_EQ(response_of(second), "200 []");
 }
 
-TEST(ScanQueue, RunsOneScanOfATenantAndDoesNotDelayAnother) {
-  const auto queue = std::make_shared<ScanQueue>();
-  Client first, second, other;
-  request(*queue, "a", first);
-  request(*queue, "a", second);
-  request(*queue, "b", other);
-  ASSERT_TRUE(first.running && other.running);
-  EXPECT_FALSE(second.running);
-  first.running->send({});
-  EXPECT_EQ(first.status, 200);
-  EXPECT_TRUE(second.running);
+TEST_F(Scans, AreSkippedIfTheClientHasGone) {
+  scan('a')->disconnect();
+  const auto later = scan('a');
+  while (!broker.held_work.empty()) run_round();
+  EXPECT_EQ(broker.group_reads.lagging_requests.size(), 1U);
+  EXPECT_EQ(response_of(later), "200 []");
 }
 
-TEST(ScanQueue, SkipsClientsThatHaveGone) {
-  const auto queue = std::make_shared<ScanQueue>();
-  Client first, abandoned, later;
-  request(*queue, "a", first);
-  request(*queue, "a", abandoned);
-  abandoned.gone = true;
-  first.running->send({});
-  EXPECT_FALSE(abandoned.running);
-  request(*queue, "a", later);
-  EXPECT_TRUE(later.running);
-}
-
-TEST(ScanQueue, RejectsARequestOnlyWhileTheLimitOfConnectedClientsWaits) {
-  const auto queue = std::make_shared<ScanQueue>();
-  std::vector<Client> clients(1 + ScanQueue::kWaitingMax);
-  for (Client& client : clients) request(*queue, "a", client);
-  Client rejected, admitted;
-  request(*queue, "a", rejected);
-  EXPECT_EQ(rejected.status, 429);
-  clients[5].gone = true;
-  request(*queue, "a", admitted);
-  EXPECT_EQ(admitted.status, 0);
+TEST_F(Scans, AreRejectedOnlyWhileTheLimitOfConnectedClientsWaits) {
+  for (std::size_t i = 0; i < ScanQueue::kWaitingMax; ++i) scan('a');
+  EXPECT_EQ(scan('a')->responses.at(0).status, 429);
+  replies[5]->disconnect();
+  EXPECT_TRUE(scan('a')->responses.empty());
 }
 
 }  // namespace

@@ -1,6 +1,4 @@
-// Tests validation, commands and responses of the streams routes.
-#include "api/streams/streams.h"
-
+// Tests the commands and responses of the streams routes. tests/e2e/recorded has the validation.
 #include <gtest/gtest.h>
 
 #include "api/tests/fake_broker.h"
@@ -20,39 +18,10 @@ const machine::StreamsCycleCommand& cycle_of(const ApiHarness& harness) {
   return std::get<machine::StreamsCycleCommand>(harness.broker.commands.back().body);
 }
 
-TEST(StreamsQuery, NamesTheMissingField) {
-  for (const char* missing : {"name", "source_queue", "config_hash"}) {
-    for (const char* instead : {"", ":null", ":\"\""}) {
-      std::string text = "{";
-      for (const char* field : {"name", "source_queue", "config_hash"}) {
-        const bool is_missing = std::string_view(field) == missing;
-        if (is_missing && *instead == 0) continue;
-        text +=
-            std::string(text.size() > 1 ? "," : "") + '"' + field + '"' + (is_missing ? instead : ":\"x\"");
-      }
-      ApiHarness harness;
-      EXPECT_EQ(response_of(harness.post(handle_streams_query, text + "}")),
-                "400 {\"error\":\"" + std::string(missing) + R"( is required","code":"bad_request"})");
-      EXPECT_TRUE(harness.broker.commands.empty());
-    }
-  }
-  const auto code = [](std::string_view text) {
-    const auto parsed = parse_streams_query(text);
-    return parsed ? "accepted" : parsed.error().code;
-  };
-  EXPECT_EQ(code("[]"), "bad_body");
-  EXPECT_EQ(code("{"), "bad_body");
-  EXPECT_EQ(code(R"({"name":7,"source_queue":"s","config_hash":"h"})"), "bad_request");
-  EXPECT_EQ(code(R"({"name":"n","source_queue":"s","config_hash":"h","reset":"yes"})"), "bad_request");
-  EXPECT_EQ(code(R"({"name":"n","source_queue":"s","config_hash":"h","sink_queue":[]})"), "bad_request");
-  EXPECT_EQ(code(R"({"name":"n","source_queue":"s","config_hash":"h","sink_queue":null,"reset":null})"),
-            "accepted");
-}
-
-TEST(StreamsQuery, RendersEachOutcome) {
+TEST(StreamsQuery, BecomesOneCommand) {
   ApiHarness harness;
-  const auto sent =
-      harness.post(handle_streams_query, R"({"name":"n","source_queue":"s","config_hash":"h","reset":true})");
+  const auto sent = harness.post("/streams/v1/queries",
+                                 R"({"name":"n","source_queue":"s","config_hash":"h","reset":true})");
   const auto& command = std::get<machine::StreamsRegisterCommand>(harness.broker.commands.at(0).body);
   EXPECT_TRUE(command.reset);
   EXPECT_FALSE(command.queries_max.has_value());  // the default tenant is unlimited
@@ -63,18 +32,6 @@ TEST(StreamsQuery, RendersEachOutcome) {
   EXPECT_EQ(
       response_of(sent),
       R"(200 {"success":true,"query_id":"01b7c0df-1111-7222-8333-444455556666","name":"n","config_hash":"h","fresh":true,"reset":false})");
-  outcome.fresh = false;
-  outcome.mismatch = true;
-  const auto rejected = render_streams_query({"n", "h"}, outcome);
-  EXPECT_EQ(rejected.status, 409);
-  EXPECT_EQ(
-      rejected.body,
-      R"({"success":false,"query_id":"01b7c0df-1111-7222-8333-444455556666","name":"n","error":"config_hash mismatch; retry with reset:true"})");
-  outcome = {};
-  outcome.denied = true;
-  const auto denied = render_streams_query({"n", "h"}, outcome);
-  EXPECT_EQ(denied.status, 403);
-  EXPECT_TRUE(denied.body.starts_with(R"({"success":false,"denied":true,"error":")"));
 }
 
 TEST(StreamsQuery, OtherTenantsNeedAGrant) {
@@ -86,34 +43,26 @@ TEST(StreamsQuery, OtherTenantsNeedAGrant) {
                                     machine::QuotaSet{store::QuotaKind::streams, tenant, row}, EntryIndex{1},
                                     0, 1));
   };
-  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, kDefaultTenant), std::nullopt);
-  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), 0U);
+  harness.context->settings.tenancy_header = true;
+  const auto queries_max = [&](std::string_view of) {
+    http::Request request;
+    request.tenant_header = of;
+    harness.call(Method::post, "/streams/v1/queries", R"({"name":"n","source_queue":"s","config_hash":"h"})",
+                 request);
+    return std::get<machine::StreamsRegisterCommand>(harness.broker.commands.back().body).queries_max;
+  };
+  EXPECT_EQ(queries_max(kDefaultTenant), std::nullopt);
+  EXPECT_EQ(queries_max(tenant), 0U);
   store::QuotaRow row;
   row.max_queries = 3;
   grant(row);
-  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), 0U);  // not enabled
+  EXPECT_EQ(queries_max(tenant), 0U);  // not enabled
   row.enabled = true;
   grant(row);
-  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), 3U);
+  EXPECT_EQ(queries_max(tenant), 3U);
   row.max_queries = 0;
   grant(row);
-  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), std::nullopt);
-}
-
-TEST(StreamsState, RejectsMalformedBodies) {
-  const auto code = [](const std::string& text) {
-    const auto parsed = parse_streams_state(text);
-    return parsed ? "accepted" : parsed.error().code;
-  };
-  EXPECT_EQ(code("7"), "bad_body");
-  EXPECT_EQ(code("{}"), "bad_request");
-  EXPECT_EQ(code(R"({"query_id":"x","partition_id":"1"})"), "bad_request");
-  EXPECT_EQ(code(R"({"query_id":"01b7c0df-1111-7222-8333-444455556666"})"), "bad_request");
-  EXPECT_EQ(code(R"({"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":42})"), "bad_request");
-  for (const char* fields : {R"("keys":{})", R"("keys":[7])", R"("key_prefix":7)",
-                             R"("ripe_at_or_before":"1")", R"("ripe_at_or_before":1.5)"})
-    EXPECT_EQ(code(body(fields)), "bad_request") << fields;
-  EXPECT_EQ(code(body(R"("keys":null,"key_prefix":null,"ripe_at_or_before":null)")), "accepted");
+  EXPECT_EQ(queries_max(tenant), std::nullopt);
 }
 
 TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
@@ -136,7 +85,7 @@ TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
                                                         {"", "1"}})
     run(machine::StreamsStatePut{query, Pid{42}, key, {value, 1'000'001}});
   const auto keys = [&](const std::string& fields) {
-    const auto sent = harness.post(handle_streams_state, body(fields));
+    const auto sent = harness.post("/streams/v1/state/get", body(fields));
     EXPECT_TRUE(sent->responses.empty());
     harness.broker.barriers.back()({});
     harness.broker.barriers.pop_back();
@@ -155,7 +104,7 @@ TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
   EXPECT_EQ(keys(R"("ripe_at_or_before":10)"), "a1 b1 ");
   EXPECT_EQ(keys(R"("ripe_at_or_before":20,"key_prefix":"a")"), "a1 a2 ");
 
-  const auto sent = harness.post(handle_streams_state, body(R"("keys":["a1"])"));
+  const auto sent = harness.post("/streams/v1/state/get", body(R"("keys":["a1"])"));
   harness.broker.barriers.back()({});
   EXPECT_EQ(
       response_of(sent),
@@ -163,41 +112,15 @@ TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
   for (const char* nowhere : {R"({"query_id":"01b7c0df-1111-7222-8333-444455556667","partition_id":"42"})",
                               R"({"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"43"})",
                               R"({"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"-1"})"}) {
-    const auto missing = harness.post(handle_streams_state, nowhere);
+    const auto missing = harness.post("/streams/v1/state/get", nowhere);
     harness.broker.barriers.back()({});
     EXPECT_EQ(response_of(missing), R"(404 {"error":"not found"})");
   }
 }
 
-TEST(StreamsCycle, RejectsMalformedBodies) {
-  const auto code = [](const std::string& text) {
-    const auto parsed = parse_streams_cycle(text, kDefaultTenant);
-    return parsed ? "accepted" : parsed.error().code;
-  };
-  EXPECT_EQ(code("[]"), "bad_body");
-  EXPECT_EQ(code("{}"), "bad_request");
-  for (const char* fields :
-       {R"("state_ops":{})", R"("state_ops":[7])", R"("state_ops":[{"type":"put","key":"k"}])",
-        R"("push_items":"x")", R"("push_items":[[]])", R"("push_items":[{"queue":"q","messageId":"x"}])",
-        R"("push_items":[{"queue":"q","partition":7}])", R"("push_items":[{"queue":"q","transactionId":7}])",
-        R"("ack":[])", R"("ack":{"leaseId":7})", R"("ack":{"status":true})", R"("ack":{"count":"3"})",
-        R"("ack":{"count":1.5})", R"("release_lease":"no")", R"("consumer_group":7)"})
-    EXPECT_EQ(code(body(fields)), "bad_request") << fields;
-  const std::string long_name(500, 'x');
-  EXPECT_EQ(code(body(R"("state_ops":[{"key":")" + long_name + R"("}])")), "name_too_long");
-  EXPECT_EQ(code(body(R"("state_ops":[{"key":")" + std::string(485, 'x') + R"("}])")), "accepted");
-  EXPECT_EQ(code(body(R"("state_ops":[{"key":")" + std::string(486, 'x') + R"("}])")), "name_too_long");
-  EXPECT_EQ(code(body(R"("push_items":[{"queue":")" + long_name + R"("}])")), "name_too_long");
-  EXPECT_EQ(code(body(R"("consumer_group":")" + long_name + '"')), "name_too_long");
-  EXPECT_EQ(
-      code(body(
-          R"("state_ops":null,"push_items":null,"ack":null,"release_lease":null,"consumer_group":null)")),
-      "accepted");
-}
-
 TEST(StreamsCycle, BecomesOneCommand) {
   ApiHarness harness;
-  harness.post(handle_streams_cycle, body(R"("consumer_group":"g","release_lease":false,
+  harness.post("/streams/v1/cycle", body(R"("consumer_group":"g","release_lease":false,
     "state_ops":[{"key":"a","value":{ "n" : 1.50 }},{"type":"delete","key":"b","value":1},{"type":"upsert","key":"c"}],
     "push_items":[{"queue":"s","payload":{"x":1},"data":2},{"queue":"s","partition":"p","data":[2]},
                   {"queue":"s","messageId":"01b7c0df-1111-7222-8333-444455556667"},
@@ -225,7 +148,7 @@ TEST(StreamsCycle, BecomesOneCommand) {
   EXPECT_EQ(frames[2].transaction_id, "t");
   EXPECT_EQ(cycle.push.batches[1].partition, "p");
   EXPECT_EQ(qlog::decode_frames(cycle.push.batches[1].frames, 1)->front().payload, "[2]");
-  harness.post(handle_streams_cycle, body(R"("consumer_group":"","ack":{})"));
+  harness.post("/streams/v1/cycle", body(R"("consumer_group":"","ack":{})"));
   EXPECT_EQ(cycle_of(harness).group, machine::kQueueMode);
   EXPECT_TRUE(cycle_of(harness).ack->completed && cycle_of(harness).release_lease);
   for (const auto& [status, ok] : std::vector<std::pair<std::string, bool>>{{"completed", true},
@@ -234,16 +157,16 @@ TEST(StreamsCycle, BecomesOneCommand) {
                                                                             {"", true},
                                                                             {"failed", false},
                                                                             {"Completed", true}}) {
-    harness.post(handle_streams_cycle, body(R"("ack":{"status":")" + status + R"("})"));
+    harness.post("/streams/v1/cycle", body(R"("ack":{"status":")" + status + R"("})"));
     EXPECT_EQ(cycle_of(harness).ack->completed, ok) << status;
   }
-  harness.post(handle_streams_cycle, body());
+  harness.post("/streams/v1/cycle", body());
   EXPECT_FALSE(cycle_of(harness).ack.has_value());
 }
 
-TEST(StreamsCycle, RendersEachOutcome) {
+TEST(StreamsCycle, RendersItsOutcome) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_streams_cycle, body(R"("push_items":[{"queue":"s","transactionId":"t",
+  const auto sent = harness.post("/streams/v1/cycle", body(R"("push_items":[{"queue":"s","transactionId":"t",
       "messageId":"01b7c0df-1111-7222-8333-444455556667"},{"queue":"s","transactionId":"t"}])"));
   machine::StreamsCycleOutcome outcome;
   outcome.found = true;
@@ -257,23 +180,15 @@ TEST(StreamsCycle, RendersEachOutcome) {
   EXPECT_EQ(
       response_of(sent),
       R"(200 {"success":true,"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"42","queueName":"sales","state_ops_applied":2,"push_results":[{"queueName":"s","messageId":"01b7c0df-1111-7222-8333-444455556667","transactionId":"t","status":"created"},{"queueName":"s","messageId":"01b7c0df-1111-7222-8333-444455556667","transactionId":"t","status":"duplicate"}],"ack_result":{"success":true,"count":17,"lease_released":true,"dlq":false}})");
-  machine::StreamsCycleOutcome rejected;
-  rejected.found = true;
-  rejected.reason = "bad_lease";
-  rejected.error = "invalid or expired lease";
-  EXPECT_EQ(render_streams_cycle({}, rejected).body,
-            R"({"success":false,"error":"invalid or expired lease","reason":"bad_lease"})");
-  EXPECT_EQ(render_streams_cycle({}, {}).status, 404);
-  EXPECT_EQ(render_streams_cycle({}, {}).body, R"({"success":false,"error":"query or partition not found"})");
   const auto nowhere = harness.post(
-      handle_streams_cycle,
+      "/streams/v1/cycle",
       R"({"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"01b7c0df-1111-7222-8333-444455556699"})");
   EXPECT_EQ(response_of(nowhere), R"(404 {"success":false,"error":"query or partition not found"})");
 }
 
 TEST(StreamsCycle, ReportsEncryptionRequiredWithoutAKey) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_streams_cycle, body(R"("push_items":[{"queue":"s"}])"));
+  const auto sent = harness.post("/streams/v1/cycle", body(R"("push_items":[{"queue":"s"}])"));
   machine::StreamsCycleOutcome rejected;
   rejected.found = true;
   rejected.reason = "encryption_required";

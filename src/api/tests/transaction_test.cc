@@ -1,6 +1,4 @@
-// Tests transaction parsing and responses. tests/e2e covers the validation errors over HTTP.
-#include "api/messages/transaction.h"
-
+// Tests the commands and responses of transactions. tests/e2e/recorded has the validation.
 #include <gtest/gtest.h>
 
 #include "api/tests/fake_broker.h"
@@ -21,7 +19,7 @@ std::string ack(const std::string& more) {
   return kAck + more + "}";
 }
 void commit(ApiHarness& harness, const std::string& body) {
-  const auto sent = harness.post(handle_transaction, body);
+  const auto sent = harness.post("/api/v1/transaction", body);
   ASSERT_EQ(sent->responses.size(), 0U) << response_of(sent);
 }
 // Returns the lease ids of the submitted acks, in order.
@@ -85,14 +83,14 @@ TEST(TransactionParse, ReadsPositions) {
 // A malformed operation takes precedence over an earlier invalid value.
 TEST(TransactionParse, MalformedOperationsTakePrecedence) {
   ApiHarness harness;
-  const auto sent = harness.post(handle_transaction, R"({"operations":[{"type":"push"},{"type":"pop"}]})");
+  const auto sent = harness.post("/api/v1/transaction", R"({"operations":[{"type":"push"},{"type":"pop"}]})");
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 400);
   EXPECT_TRUE(harness.broker.commands.empty());
 }
 
 std::string response_to(ApiHarness& harness, const std::string& body, TransactionOutcome outcome) {
-  const auto sent = harness.post(handle_transaction, body);
+  const auto sent = harness.post("/api/v1/transaction", body);
   harness.broker.outcomes.back()(machine::Outcome{{}, {}, std::move(outcome)});
   std::string text = response_of(sent);
   const std::size_t id = text.find("transactionId") + 16;
@@ -131,11 +129,11 @@ TEST(TransactionRender, ReportsWhyItWasRolledBack) {
 
 TEST(TransactionRoute, ForwardsBrokerErrors) {
   ApiHarness harness;
-  const auto rejected = harness.post(handle_transaction, R"({"operations":[)" + kPush + "]}");
-  harness.broker.outcomes.back()(tl::unexpected(broker::RequestError{"overloaded", "full"}));
+  const auto rejected = harness.post("/api/v1/transaction", R"({"operations":[)" + kPush + "]}");
+  harness.broker.outcomes.back()(RequestError{ErrorCode::overloaded, "full"});
   EXPECT_EQ(rejected->responses.at(0).status, 429);
   EXPECT_EQ(header_of(rejected->responses[0], "Retry-After"), "2");
-  const auto late = harness.post(handle_transaction, R"({"operations":[)" + kPush + "]}");
+  const auto late = harness.post("/api/v1/transaction", R"({"operations":[)" + kPush + "]}");
   harness.clock.advance(31'000'000);
   harness.timers.run_ready();
   EXPECT_EQ(late->responses.at(0).status, 503);

@@ -1,9 +1,6 @@
-#include "app/group_settings.h"
-
 #include <gmock/gmock.h>
 
-#include <map>
-
+#include "app/settings.h"
 #include "support/ram_disk.h"
 
 namespace queen::app::group_settings_test {
@@ -11,40 +8,32 @@ namespace {
 
 using broker::TenantGroups;
 using ::testing::HasSubstr;
-using Environment = std::map<std::string, std::string>;
+using Environment = config::Variables;
 
 const std::string kTenant = "00000000-0000-0000-0000-0000000000aa";
 
-struct NodeOfThreeGroups {
-  explicit NodeOfThreeGroups(Environment environment) {
-    environment.insert({{"QUEEN_RAFT_REPLICATOR", "raft"},
-                        {"QUEEN_RAFT_GROUPS", "3"},
-                        {"QUEEN_RAFT_PEERS", "1=[::1]:7400/a:1,2=b:7400/b:1"}});
-    const auto values = config::Values::read(config::engine_rows(), [&environment](std::string_view name) {
-      const auto found = environment.find(std::string(name));
-      return found == environment.end() ? std::nullopt : std::optional(found->second);
-    });
-    cluster = read_cluster_settings(values.value(), "").value();
-    groups = read_group_settings(*values, cluster);
-  }
-  ClusterSettings cluster;
-  Result<GroupSettings> groups = Error{Errc::invalid, "not read"};
-};
+Result<NodeSettings> node_of_three_groups(Environment environment) {
+  environment.insert({{"QUEEN_RAFT_REPLICATOR", "raft"},
+                      {"QUEEN_RAFT_GROUPS", "3"},
+                      {"QUEEN_RAFT_PEERS", "1=[::1]:7400/a:1,2=b:7400/b:1"}});
+  config::Reader in({.environment = environment});
+  return read_settings(in, {});
+}
 
 TEST(GroupSettings, GivesEachGroupItsDirectoryPortsAndSkips) {
-  const NodeOfThreeGroups node(Environment{{"QUEEN_RAFT_APPLY_SKIP", "5, g2/7:0123456789ABCDEF"}});
-  ASSERT_TRUE(node.groups) << node.groups.error().what;
+  const auto node = node_of_three_groups({{"QUEEN_RAFT_APPLY_SKIP", "5, g2/7:0123456789ABCDEF"}});
+  ASSERT_TRUE(node) << node.error().what;
   broker::Settings settings;
   settings.directory = "/data";
-  settings.raft = node.cluster.raft;
-  EXPECT_EQ(broker_of_group(settings, *node.groups, 0).directory, "/data");
-  const broker::Settings last = broker_of_group(settings, *node.groups, 2);
+  settings.raft = node->broker.raft;
+  EXPECT_EQ(broker_of_group(settings, node->groups, 0).directory, "/data");
+  const broker::Settings last = broker_of_group(settings, node->groups, 2);
   EXPECT_EQ(last.directory, "/data/groups/g2");
   EXPECT_EQ(last.raft->peers[0].raft_address, "[::1]:7402");
   ASSERT_EQ(last.raft->apply_skip.size(), 1U);
   EXPECT_EQ(last.raft->apply_skip[0].index, EntryIndex{7});
   EXPECT_EQ(last.raft->apply_skip[0].digest, "0123456789abcdef");
-  EXPECT_EQ(transport_of_group(*node.cluster.transport, *node.groups, 2).listen, "[::]:7402");
+  EXPECT_EQ(transport_of_group(*node->transport, node->groups, 2).listen, "[::]:7402");
 }
 
 TEST(GroupSettings, RejectsInvalidValues) {
@@ -63,9 +52,9 @@ TEST(GroupSettings, RejectsInvalidValues) {
       {"QUEEN_RAFT_PEERS", "1=a:7400/a:1,2=a:7402/a:2"},
       {"QUEEN_RAFT_PEERS", "1=a:7400/a:1,2=b:65534/b:1"}};
   for (const auto& [name, value] : invalid) {
-    const NodeOfThreeGroups node(Environment{{name, value}});
-    ASSERT_FALSE(node.groups) << name << "=" << value;
-    EXPECT_THAT(node.groups.error().what, HasSubstr(name == "QUEEN_RAFT_PEERS" ? "QUEEN_RAFT_GROUPS" : name));
+    const auto node = node_of_three_groups({{name, value}});
+    ASSERT_FALSE(node) << name << "=" << value;
+    EXPECT_THAT(node.error().what, HasSubstr(name == "QUEEN_RAFT_PEERS" ? "QUEEN_RAFT_GROUPS" : name));
   }
 }
 

@@ -13,7 +13,7 @@ struct WarningCounter final : LogSink {
   int count = 0;
 };
 
-int warnings_for(const SecuritySettings& settings, const char* address) {
+int warnings_for(const auth::Settings& settings, const char* address) {
   ManualClock clock;
   WarningCounter log;
   http::ServerSettings listener;
@@ -23,12 +23,12 @@ int warnings_for(const SecuritySettings& settings, const char* address) {
 }
 
 TEST(Security, WarnsOnceWhenListeningBeyondLoopbackWithoutTokens) {
-  SecuritySettings settings;
+  auth::Settings settings;
   for (const char* address : {"0.0.0.0", "::", "10.0.0.7", "queen.example"})
     EXPECT_EQ(warnings_for(settings, address), 1) << address;
   for (const char* address : {"127.0.0.1", "::1", "localhost"})
     EXPECT_EQ(warnings_for(settings, address), 0) << address;
-  settings.jwt = JwtSettings{};
+  settings.jwt = auth::JwtSettings{};
   EXPECT_EQ(warnings_for(settings, "0.0.0.0"), 0);
 }
 

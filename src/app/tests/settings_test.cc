@@ -6,22 +6,34 @@
 #include <map>
 #include <sstream>
 
+#include "config/report.h"
 #include "support/source_dir.h"
 
 namespace queen::app::settings_test {
 namespace {
 
-Result<NodeSettings> read(const std::map<std::string, std::string>& environment) {
-  std::vector<std::string> names;
-  for (const auto& [name, value] : environment) names.push_back(name);
-  const auto lookup = [&environment](std::string_view name) -> std::optional<std::string> {
-    const auto found = environment.find(std::string(name));
-    return found == environment.end() ? std::nullopt : std::optional(found->second);
-  };
-  return read_settings(lookup, names, 2, "host-4", 7);
+using Environment = config::Variables;
+
+struct Parsed : NodeSettings {
+  std::vector<config::Warning> warnings;
+  std::string summary;
+};
+
+Result<Parsed> read(const Environment& environment, std::uint64_t memory_mb = 65'536) {
+  config::Reader in({.environment = environment});
+  auto settings = read_settings(in, {"host-4", 2, memory_mb << 20});
+  if (!settings) return settings.error();
+  return Parsed{*std::move(settings), in.warnings(), config::as_effective_values(config::sections_of(in))};
 }
 
-std::string error_of(const std::map<std::string, std::string>& environment) {
+std::vector<config::Section> declared() {
+  config::Reader in;
+  EXPECT_TRUE(read_settings(in, {}));
+  EXPECT_TRUE(in.warnings().empty());
+  return config::sections_of(in);
+}
+
+std::string error_of(const Environment& environment) {
   const auto settings = read(environment);
   return settings ? "" : settings.error().what;
 }
@@ -30,17 +42,37 @@ TEST(NodeSettings, GeneratedDocumentationIsCurrent) {
   std::ifstream file(source_dir() + "/docs/reference/configuration.md");
   std::stringstream text;
   text << file.rdbuf();
-  EXPECT_EQ(text.str(), config::as_markdown(all_rows()))
+  EXPECT_EQ(text.str(), config::as_markdown(declared()))
       << "run `queen --settings-markdown > docs/reference/configuration.md`";
 }
 
-TEST(NodeSettings, NamesAreDistinct) {
-  std::map<std::string, int> seen;
-  for (const auto& row : all_rows()) EXPECT_EQ(++seen[row.name], 1) << row.name;
+TEST(NodeSettings, EachHasADistinctNameAndAHelpSentence) {
+  std::map<std::string_view, int> seen;
+  for (const auto& section : declared()) {
+    EXPECT_FALSE(section.heading.empty());
+    for (const auto& setting : section.settings) {
+      EXPECT_EQ(++seen[setting.name], 1) << setting.name;
+      EXPECT_TRUE(setting.help.ends_with('.')) << setting.name;
+    }
+  }
+}
+
+TEST(NodeSettings, AnErrorInAnySettingDoesNotStopTheOthersFromBeingDeclared) {
+  config::Reader all;
+  ASSERT_TRUE(read_settings(all, {}));
+  for (const auto& setting : all.settings()) {
+    config::Reader in({.environment = {{std::string(setting.name), "?"}},
+                       .file = {{"JWT_ENABLED", "1"},
+                                {"QUEEN_PROXY_EMBEDDED", "1"},
+                                {"QUEEN_S3_EMBEDDED", "1"},
+                                {"QUEEN_S3_QUEUES", "q"}}});
+    EXPECT_FALSE(read_settings(in, {}));
+    EXPECT_EQ(in.settings().size(), all.settings().size()) << setting.name;
+  }
 }
 
 TEST(NodeSettings, ErrorsNameVariableAndValue) {
-  const std::vector<std::pair<std::map<std::string, std::string>, std::string>> cases = {
+  const std::vector<std::pair<Environment, std::string>> cases = {
       {{{"QUEEN_BIND_ADDR", "0.0.0.0:7000"}}, "QUEEN_BIND_ADDR=0.0.0.0:7000"},
       {{{"QUEEN_BIND_ADDR", ""}}, "QUEEN_BIND_ADDR="},
       {{{"QUEEN_TENANCY_HEADER", "1"}}, "QUEEN_KV_TRUSTED_PROXY"},
@@ -56,12 +88,8 @@ TEST(NodeSettings, ErrorsNameVariableAndValue) {
   }
 }
 
-TEST(NodeSettings, SubsecondMetricsIntervalUsesDefault) {
-  const auto small = read({{"METRICS_FLUSH_MS", "500"}});
-  ASSERT_TRUE(small);
-  EXPECT_EQ(small->broker.metrics.flush_us, 60'000'000);
-  ASSERT_EQ(small->warnings.size(), 1U);
-  EXPECT_EQ(small->warnings[0].name, "METRICS_FLUSH_MS");
+TEST(NodeSettings, MetricsIntervalIsAtLeastASecond) {
+  EXPECT_FALSE(read({{"METRICS_FLUSH_MS", "500"}}));
   const auto taken = read({{"METRICS_FLUSH_MS", "1000"}, {"HOSTNAME", "node-7"}});
   ASSERT_TRUE(taken);
   EXPECT_EQ(taken->broker.metrics.flush_us, 1'000'000);
@@ -77,13 +105,13 @@ TEST(NodeSettings, EncryptionKeyIsReadOnceAndNeverQuoted) {
   EXPECT_NE(set->cipher, nullptr);
   EXPECT_EQ(set->api.cipher, set->cipher.get());
   EXPECT_EQ(set->broker.cipher, set->cipher.get());
-  EXPECT_EQ(set->masked_encryption_key, "<set:64 chars>");
-  for (const auto& [heading, line] : set->summary) EXPECT_EQ(line.find(key), std::string::npos) << heading;
+  EXPECT_NE(set->summary.find("QUEEN_ENCRYPTION_KEY=<set:64 chars>"), std::string::npos);
+  EXPECT_EQ(set->summary.find(key), std::string::npos);
   for (const char* blank : {"", "  "}) {
     const auto unset = read({{"QUEEN_ENCRYPTION_KEY", blank}});
     ASSERT_TRUE(unset.has_value());
     EXPECT_EQ(unset->cipher, nullptr);
-    EXPECT_EQ(unset->masked_encryption_key, "<unset>");
+    EXPECT_NE(unset->summary.find("QUEEN_ENCRYPTION_KEY=<unset>"), std::string::npos);
   }
   const std::string why = error_of({{"QUEEN_ENCRYPTION_KEY", key + "5"}});
   EXPECT_NE(why.find("QUEEN_ENCRYPTION_KEY"), std::string::npos);
@@ -93,18 +121,17 @@ TEST(NodeSettings, EncryptionKeyIsReadOnceAndNeverQuoted) {
 TEST(NodeSettings, SummaryMasksTheClusterToken) {
   const auto settings = read({{"QUEEN_RAFT_TOKEN", "do-not-show"}});
   ASSERT_TRUE(settings);
-  std::string summary;
-  for (const auto& [heading, line] : settings->summary) summary += line;
+  const std::string& summary = settings->summary;
   EXPECT_NE(summary.find("QUEEN_RAFT_TOKEN=<set:11 chars>"), std::string::npos);
   EXPECT_EQ(summary.find("do-not-show"), std::string::npos);
 }
 
 TEST(NodeSettings, ValidatesSinkSettingsOnlyWhenEnabled) {
   EXPECT_TRUE(read({{"QUEEN_S3_EMBEDDED", "false"}, {"QUEEN_S3_MAX_WINDOW_MS", "50"}}));
-  const std::map<std::string, std::string> on = {
-      {"QUEEN_S3_EMBEDDED", "true"}, {"QUEEN_S3_QUEUES", "orders"}, {"QUEEN_S3_ENDPOINT", "http://h"},
-      {"QUEEN_S3_REGION", "r"},      {"QUEEN_S3_BUCKET", "lake"},   {"QUEEN_S3_ACCESS_KEY", "k"},
-      {"QUEEN_S3_SECRET_KEY", "s"}};
+  const Environment on = {{"QUEEN_S3_EMBEDDED", "true"},     {"QUEEN_S3_QUEUES", "orders"},
+                          {"QUEEN_S3_ENDPOINT", "http://h"}, {"QUEEN_S3_REGION", "r"},
+                          {"QUEEN_S3_BUCKET", "lake"},       {"QUEEN_S3_ACCESS_KEY", "k"},
+                          {"QUEEN_S3_SECRET_KEY", "s"}};
   EXPECT_TRUE(read(on)) << error_of(on);
   auto bad = on;
   bad["QUEEN_S3_MAX_WINDOW_MS"] = "50";
@@ -122,7 +149,7 @@ TEST(NodeSettings, SubscriptionModeAcceptsAliases) {
   using Mode = machine::Subscription::Mode;
   EXPECT_EQ(read({})->api.default_subscription, Mode::fresh);
   EXPECT_EQ(read({{"DEFAULT_SUBSCRIPTION_MODE", " New-Only "}})->api.default_subscription, Mode::fresh);
-  EXPECT_EQ(read({{"DEFAULT_SUBSCRIPTION_MODE", "latest"}})->api.default_subscription, Mode::all);
+  EXPECT_EQ(read({{"DEFAULT_SUBSCRIPTION_MODE", "all"}})->api.default_subscription, Mode::all);
 }
 
 TEST(NodeSettings, OrdinalNodeIdComesFromTheHostName) {
@@ -136,6 +163,95 @@ TEST(NodeSettings, WarnsAboutUnknownVariables) {
   ASSERT_TRUE(settings);
   ASSERT_EQ(settings->warnings.size(), 1U);
   EXPECT_EQ(settings->warnings[0].name, "QUEEN_RAFT_DIRECTORY");
+}
+
+TEST(NodeSettings, DedupBudgetFollowsTheMemoryLimitUnlessItIsSet) {
+  EXPECT_EQ(read({}, 8192)->broker.dedup.bytes_max >> 20, 384U);
+  EXPECT_EQ(read({{"QUEEN_DEDUP_MEMORY_MB", "0"}}, 512)->broker.dedup.bytes_max >> 20, 128U);
+  EXPECT_EQ(read({{"QUEEN_MEMORY_LIMIT_MB", "256"}}, 8192)->broker.dedup.bytes_max >> 20, 64U);
+  EXPECT_EQ(read({{"QUEEN_DEDUP_MEMORY_MB", "1000"}}, 512)->broker.dedup.bytes_max >> 20, 1000U);
+}
+
+TEST(NodeSettings, ScalesOnlyTheBuffersThatAreNotSet) {
+  const auto settings =
+      read({{"QUEEN_S3_EMBEDDED", "true"}, {"QUEEN_HTTP_BODY_BUDGET_MB", "256"}}, 512).value();
+  EXPECT_EQ(settings.sink->node.memory_bytes >> 20, 128U);
+  EXPECT_EQ(settings.api.ephemeral.node_bytes_max >> 20, 64);
+  EXPECT_EQ(settings.http.body_budget_bytes >> 20, 256U);
+  EXPECT_EQ(settings.broker.responses->bytes_max() >> 20, 32U);
+  EXPECT_EQ(settings.broker.responses, settings.api.responses);
+}
+
+// The settings of node 2 of 2, with `changes`.
+Environment node_two(Environment changes = {}) {
+  changes.insert({{"QUEEN_RAFT_REPLICATOR", "raft"},
+                  {"QUEEN_RAFT_NODE_ID", "ordinal"},
+                  {"HOSTNAME", "queen-1"},
+                  {"QUEEN_RAFT_PEERS", " 2=b:7402/b:6632 , 1=[::1]:7401/a:6632"}});
+  return changes;
+}
+
+TEST(ClusterSettings, ReadsThePeerListAndDerivesTheListenAddress) {
+  const auto settings = read(node_two({{"QUEEN_RAFT_TOKEN", "a secret"}, {"QUEEN_RAFT_LOG_CACHE_MB", "3"}}));
+  ASSERT_TRUE(settings) << settings.error().what;
+  EXPECT_EQ(settings->broker.raft->self, NodeId{2});
+  ASSERT_EQ(settings->broker.raft->peers.size(), 2U);
+  EXPECT_EQ(settings->broker.raft->peers[0].raft_address, "[::1]:7401");
+  EXPECT_EQ(settings->broker.raft->peers[1].http_address, "b:6632");
+  EXPECT_EQ(settings->broker.raft->cache_bytes_max, 3U << 20);
+  EXPECT_EQ(settings->transport->listen, "0.0.0.0:7402");
+  EXPECT_EQ(settings->transport->token, "a secret");
+  EXPECT_GT(settings->transport->message_bytes_max, (256U + 96U) << 20);
+  EXPECT_TRUE(settings->warnings.empty());
+}
+
+TEST(ClusterSettings, ASingleVoterHasNoPeerPort) {
+  const auto settings = read({{"QUEEN_RAFT_REPLICATOR", " OpenRaft "}});
+  ASSERT_TRUE(settings);
+  EXPECT_TRUE(settings->broker.raft);
+  EXPECT_FALSE(settings->transport);
+}
+
+TEST(ClusterSettings, ErrorsNameVariableAndReason) {
+  const std::vector<std::tuple<std::string, std::string, std::string>> cases = {
+      {"QUEEN_RAFT_PEERS", "2=b:1", "the item '2=b:1'"},
+      {"QUEEN_RAFT_PEERS", "b:1/b:2", "the item"},
+      {"QUEEN_RAFT_PEERS", "0=a:1/a:2,2=b:1/b:2", "the item '0="},
+      {"QUEEN_RAFT_PEERS", "2=b/b:2", "the item"},
+      {"QUEEN_RAFT_PEERS", "2=b:65536/b:2", "the item"},
+      {"QUEEN_RAFT_PEERS", "2=b:1/", "the item"},
+      {"QUEEN_RAFT_PEERS", "2=a:1/a:2,2=b:1/b:2", "node 2 twice"},
+      {"QUEEN_RAFT_PEERS", "1=a:1/a:2,2=a:1/b:2", "a:1 to two nodes"},
+      {"QUEEN_RAFT_PEERS", "1=a:1/a:2", "does not list this node"},
+      {"QUEEN_RAFT_LISTEN", "7400", "host:port"},
+      {"QUEEN_RAFT_FORCE_RECOVER", "1", "this node's id, 2"},
+      {"QUEEN_RAFT_FORCE_RECOVER", "true", "this node's id, 2"},
+      {"QUEEN_RAFT_ELECTION_MS", "199", "twice"},
+      {"QUEEN_RAFT_TLS_CERT", "node.pem", "QUEEN_RAFT_TLS_KEY is not set"}};
+  for (const auto& [name, value, reason] : cases) {
+    const auto settings = read(node_two({{name, value}}));
+    ASSERT_FALSE(settings) << name << '=' << value;
+    EXPECT_NE(settings.error().what.find(name), std::string::npos) << settings.error().what;
+    EXPECT_NE(settings.error().what.find(reason), std::string::npos) << settings.error().what;
+  }
+  EXPECT_FALSE(read({{"QUEEN_RAFT_REPLICATOR", "raft"}, {"QUEEN_RAFT_JOIN", "on"}}));
+}
+
+TEST(ClusterSettings, WarnsAboutAnUnprotectedPortBeyondLoopback) {
+  EXPECT_EQ(read(node_two())->warnings.size(), 1U);
+  EXPECT_EQ(read(node_two({{"QUEEN_RAFT_LISTEN", "127.example.com:7402"}}))->warnings.size(), 1U);
+  EXPECT_TRUE(read(node_two({{"QUEEN_RAFT_LISTEN", "127.0.0.1:7402"}}))->warnings.empty());
+}
+
+TEST(ClusterSettings, LocalReplicatorIgnoresNothingSilently) {
+  EXPECT_FALSE(read({{"QUEEN_RAFT_JOIN", "true"}}));
+  EXPECT_FALSE(read({{"QUEEN_RAFT_FORCE_RECOVER", "1"}}));
+  const auto settings = read({{"QUEEN_RAFT_TOKEN", "a secret"}, {"QUEEN_RAFT_LOG_KEEP", "5"}});
+  ASSERT_TRUE(settings);
+  EXPECT_FALSE(settings->broker.raft);
+  ASSERT_EQ(settings->warnings.size(), 2U);
+  EXPECT_EQ(settings->warnings[0].value, "");
+  EXPECT_EQ(settings->warnings[1].name, "QUEEN_RAFT_LOG_KEEP");
 }
 
 }  // namespace

@@ -33,7 +33,8 @@ class BrokerGuardTest : public testing::Test {
 
   ManualClock clock_;
   TokenVerifier verifier_{token_settings(), nullptr, clock_};
-  BrokerGuardParts parts_{{{Method::get, "/read", Access::read_only, Reach::tenant}}, {}, &verifier_};
+  BrokerGuardParts parts_{
+      {{Method::get, "/read", {Access::read_only, Scope::read, Operation::read}}}, {}, &verifier_};
 };
 
 constexpr std::string_view kWriter = R"({"role":"read-write","tenant":"*"})";

@@ -59,4 +59,9 @@ class ThreadPool final : public Pool {
   bool stopping_ = false;
 };
 
+// Scheduling priority for background threads.
+// Lowers the priority of the calling thread and of threads that it starts. They get a third of a normal
+// thread's CPU share and, since Linux 6.12, are preempted when one wakes up. Failures are ignored.
+void run_in_background();
+
 }  // namespace queen

@@ -8,10 +8,20 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/ids.h"
+#include "base/request_error.h"
 #include "support/manual_executor.h"
 
 namespace queen::base_test {
 namespace {
+
+TEST(ErrorCode, IsFoundByItsName) {
+  for (std::size_t i = 0; i < kErrorCodes.size(); ++i)
+    EXPECT_EQ(error_code_named(kErrorCodes[i].name), static_cast<ErrorCode>(i));
+}
+
+TEST(ErrorCode, OfANewerBuildIsNeverSuccess) {
+  EXPECT_EQ(error_code_named("from_a_newer_build"), ErrorCode::internal);
+}
 
 TEST(ByteReader, StopsAtTheFirstFieldThatDoesNotFit) {
   Bytes bytes;

@@ -13,7 +13,7 @@
 
 namespace queen::broker {
 
-// Thread-safe; no method but stop() blocks. Callbacks run on the executor. The next start of the node removes
+// Thread-safe; no method but stop() blocks. Tasks end on the executor. The next start of the node removes
 // the files of the backups that were not released.
 class Backups {
  public:
@@ -37,12 +37,12 @@ class Backups {
     BackupManifest manifest;
   };
   // Errors: `overloaded` (kOpenMax are open), and as SnapshotSource::create().
-  void create(Callback<Created> done);
+  Task<RequestResult<Created>> create();
   // Returns an encoded replica::SnapshotMessage with a Chunk. The chunks of all groups are numbered together,
   // from 0. Errors: `no_such_backup`, `bad_request` (no such chunk), `retry`.
-  void read(std::string id, std::uint64_t chunk_number, Callback<Bytes> done);
+  Task<RequestResult<Bytes>> read(std::string id, std::uint64_t chunk_number);
   // Removes the files of the backup. Errors: `no_such_backup`.
-  void release(std::string id, Callback<void> done);
+  Task<RequestResult<void>> release(std::string id);
 
   // Drops the calls that have not completed. Idempotent.
   void stop() { parts_.executor->stop(); }
@@ -51,24 +51,17 @@ class Backups {
   struct Backup {
     std::uint64_t number = 0;  // random; names the directories
     std::string id;
-    BackupManifest manifest;
     std::vector<replica::ChunkedFiles> groups;  // those whose creation has begun
-    Callback<Created> created;
-    bool readable = false;  // false while it is created or removed
+    bool readable = false;                      // false while it is created or removed
     std::int64_t last_read_us = 0;
   };
   // Shared with the tasks that create, expire and remove it.
   using BackupPtr = std::shared_ptr<Backup>;
 
-  void begin(Callback<Created> done);
-  void snapshot_next_group(const BackupPtr& backup);
-  void list_files(const BackupPtr& backup, GroupSnapshot snapshot);
-  void publish(const BackupPtr& backup);
-  void fail(const BackupPtr& backup, RequestError error);
+  Task<RequestResult<GroupSnapshot>> snapshot_group(Backup& backup, std::size_t group);
   RequestResult<BackupPtr> find(const std::string& id) const;
-  RequestResult<Bytes> read_chunk(const std::string& id, std::uint64_t chunk_number);
-  void expire_if_idle(const BackupPtr& backup);
-  void remove(const BackupPtr& backup, UniqueFunction<void()> done);
+  Task<void> expire_when_idle(BackupPtr backup);
+  Task<void> remove(BackupPtr backup);
 
   Parts parts_;
   std::map<std::string, BackupPtr> open_;

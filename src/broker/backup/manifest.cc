@@ -3,9 +3,8 @@
 #include <fmt/format.h>
 
 #include "broker/health.h"
-#include "json/field_reader.h"
-#include "json/writer.h"
 #include "qlog/recovery/link_logs.h"
+#include "wire/json.h"
 
 namespace queen::broker {
 namespace {
@@ -26,33 +25,65 @@ bool is_backup_path(std::string_view path) {
          (path.starts_with(kLogs) && qlog::is_linked_file(path.substr(kLogs.size())));
 }
 
-GroupSnapshot read_group_snapshot(FieldReader& fields, std::uint64_t& total_bytes) {
-  GroupSnapshot group{
-      EntryIndex{fields.count("index")}, fields.count("term"), fields.count("dataVersion"), {}};
-  if (group.data_version > kClusterVersion) return group;  // its files may have other names
-  fields.each("files", [&](FieldReader& file) {
-    std::string path = file.text("path");
-    const std::uint64_t bytes = file.count("bytes");
-    if (!is_backup_path(path))
-      return file.fail(fmt::format("has {:.200}, which is not a file of a snapshot", path));
-    if (!group.files.empty() && path <= group.files.back().path)
-      return file.fail(fmt::format("has {} twice or out of order", path));
-    if (bytes > kBackupBytesMax - total_bytes) return file.fail("has too many bytes");
-    total_bytes += bytes;
-    group.files.push_back({std::move(path), bytes});
-  });
-  if (group.files.empty() || group.files.back().path != kSnapshotStoreFile)
-    fields.fail(fmt::format("has no {}", kSnapshotStoreFile));
-  return group;
+struct ListedFile {
+  static constexpr bool kAllRequired = true;
+  std::string path;
+  std::uint64_t bytes = 0;
+};
+BOOST_DESCRIBE_STRUCT(ListedFile, (), (path, bytes))
+
+struct ListedGroup {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t index = 0, term = 0, data_version = 0;
+  std::vector<ListedFile> files{};
+};
+BOOST_DESCRIBE_STRUCT(ListedGroup, (), (index, term, data_version, files))
+
+struct ListedPin {
+  static constexpr bool kAllRequired = true;
+  std::string tenant;
+  std::uint64_t group = 0;
+};
+BOOST_DESCRIBE_STRUCT(ListedPin, (), (tenant, group))
+
+// The part that every format has.
+struct BackupFormat {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t format = 0;
+};
+BOOST_DESCRIBE_STRUCT(BackupFormat, (), (format))
+
+struct BackupDocument : BackupFormat {
+  std::string started_at;
+  std::vector<ListedPin> pins{};
+  std::vector<ListedGroup> groups{};
+};
+BOOST_DESCRIBE_STRUCT(BackupDocument, (BackupFormat), (started_at, pins, groups))
+
+Error corrupt_backup(std::string_view why) {
+  return {Errc::corrupt, fmt::format("the manifest {}", why)};
 }
 
-void read_backup_pins(FieldReader& fields, TenantGroups& tenants) {
-  fields.each("pins", [&tenants](FieldReader& pin) {
-    const auto tenant = Uuid::parse(pin.text("tenant"));
-    const std::uint64_t group = pin.count("group");
-    if (!tenant || group >= tenants.count()) return pin.fail("has a pin without a valid tenant and group");
-    tenants.pin(tenant->str(), group);
-  });
+Status read_group_snapshot(const ListedGroup& in, std::uint64_t& total_bytes, GroupSnapshot& out) {
+  if (in.data_version > machine::kDataVersion)  // its files may have other names
+    return newer_backup("data version", in.data_version, machine::kDataVersion);
+  if (in.data_version < machine::kDataVersionMin)
+    return corrupt_backup(
+        fmt::format("has data version {} and this build reads none below {}: use the build that wrote it",
+                    in.data_version, machine::kDataVersionMin));
+  out = {EntryIndex{in.index}, in.term, in.data_version, {}};
+  for (const auto& [path, bytes] : in.files) {
+    if (!is_backup_path(path))
+      return corrupt_backup(fmt::format("has {:.200}, which is not a file of a snapshot", path));
+    if (!out.files.empty() && path <= out.files.back().path)
+      return corrupt_backup(fmt::format("has {} twice or out of order", path));
+    if (bytes > kBackupBytesMax - total_bytes) return corrupt_backup("has too many bytes");
+    total_bytes += bytes;
+    out.files.push_back({path, bytes});
+  }
+  if (out.files.empty() || out.files.back().path != kSnapshotStoreFile)
+    return corrupt_backup(fmt::format("has no {}", kSnapshotStoreFile));
+  return {};
 }
 
 }  // namespace
@@ -71,50 +102,37 @@ std::uint64_t BackupManifest::bytes() const {
 }
 
 std::string encode_backup_manifest(const BackupManifest& manifest) {
-  std::string text;
-  JsonWriter out(text);
-  out.open('{').name("format").number(kBackupFormat).name("startedAt").instant(manifest.started_us);
-  out.name("pins").open('[');
-  for (const auto& [tenant, group] : manifest.tenants.pins())
-    out.open('{').name("tenant").text(tenant).name("group").number(group).close('}');
-  out.close(']').name("groups").open('[');
+  BackupDocument out{{kBackupFormat}, iso_micros(manifest.started_us)};
+  for (const auto& [tenant, group] : manifest.tenants.pins()) out.pins.push_back({tenant, group});
   for (const GroupSnapshot& group : manifest.groups) {
-    out.open('{').name("index").number(group.index.value).name("term").number(group.term);
-    out.name("dataVersion").number(group.data_version).name("files").open('[');
-    for (const auto& [path, bytes] : group.files)
-      out.open('{').name("path").text(path).name("bytes").number(bytes).close('}');
-    out.close(']').close('}');
+    out.groups.push_back({group.index.value, group.term, group.data_version});
+    for (const auto& [path, bytes] : group.files) out.groups.back().files.push_back({path, bytes});
   }
-  out.close(']').close('}');
-  return text;
+  return wire::to_json(out);
 }
 
 Result<BackupManifest> decode_backup_manifest(std::string_view text) {
-  simdjson::dom::parser parser;
-  const auto document = parse_json(parser, text, "the manifest");
-  if (!document) return document.error();
-  FieldReader fields("the manifest", *document);
-  const std::uint64_t format = fields.count("format");
-  if (format > kBackupFormat) return newer_backup("format", format, kBackupFormat);
-  const auto started = parse_iso_micros_strict(fields.text("startedAt"));
-  if (format == 0 || !started) fields.fail("has an invalid format or startedAt");
-
-  std::vector<GroupSnapshot> groups;
+  if (const auto head = wire::from_json<BackupFormat>(text, "the manifest");
+      head && head->format > kBackupFormat)
+    return newer_backup("format", head->format, kBackupFormat);
+  const auto in = wire::from_json<BackupDocument>(text, "the manifest");
+  if (!in) return in.error();
+  const auto started = parse_iso_micros_strict(in->started_at);
+  if (in->format == 0 || !started) return corrupt_backup("has an invalid format or startedAt");
+  if (in->groups.empty() || in->groups.size() > TenantGroups::kGroupsMax)
+    return corrupt_backup("has no groups or too many");
+  BackupManifest out{*started, TenantGroups(in->groups.size()), {}};
   std::uint64_t total_bytes = 0;
-  fields.each("groups", [&](FieldReader& group) {
-    if (groups.size() == TenantGroups::kGroupsMax) return group.fail("has too many elements");
-    groups.push_back(read_group_snapshot(group, total_bytes));
-  });
-  for (const GroupSnapshot& group : groups)
-    if (group.data_version > kClusterVersion)
-      return newer_backup("data version", group.data_version, kClusterVersion);
-  if (groups.empty()) fields.fail("has no groups");
-  if (!fields.ok()) return fields.status().error();
-
-  BackupManifest manifest{started.value_or(0), TenantGroups(groups.size()), std::move(groups)};
-  read_backup_pins(fields, manifest.tenants);
-  if (!fields.ok()) return fields.status().error();
-  return manifest;
+  for (const ListedGroup& group : in->groups)
+    if (auto read = read_group_snapshot(group, total_bytes, out.groups.emplace_back()); !read)
+      return read.error();
+  for (const ListedPin& pin : in->pins) {
+    const auto tenant = Uuid::parse(pin.tenant);
+    if (!tenant || pin.group >= out.tenants.count())
+      return corrupt_backup("has a pin without a valid tenant and group");
+    out.tenants.pin(tenant->str(), pin.group);
+  }
+  return out;
 }
 
 }  // namespace queen::broker

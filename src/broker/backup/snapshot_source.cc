@@ -6,45 +6,33 @@
 
 namespace queen::broker {
 
-SnapshotSource::SnapshotSource(const NodeContext& node, Pipeline& pipeline, QueryService& queries)
-    : node_(node),
-      pipeline_(pipeline),
-      queries_(queries),
-      storage_(make_snapshot_storage(node, pipeline.checkpointer())) {}
+SnapshotSource::SnapshotSource(const NodeContext& node, Pipeline& pipeline)
+    : node_(node), pipeline_(pipeline), storage_(make_snapshot_storage(node, pipeline.checkpointer())) {}
 
 SnapshotSource::~SnapshotSource() = default;
 
-void SnapshotSource::create(std::string directory, Callback<GroupSnapshot> done) {
-  queries_.barrier(
-      [this, into = std::move(directory), then = std::move(done)](const RequestResult<void>& passed) mutable {
-        if (!passed) return then(tl::unexpected(passed.error()));
-        node_.threads.apply->post(
-            [this, into, reply = std::move(then)]() mutable { create_at_applied(into, std::move(reply)); });
-      });
-}
-
-// Runs on the apply thread. It starts a checkpoint, because the next periodic one may be far away.
-void SnapshotSource::create_at_applied(const std::string& directory, Callback<GroupSnapshot> done) {
-  if (auto cause = pipeline_.core().stopped_cause(); !cause.empty())
-    return done(tl::unexpected(RequestError{"retry", std::move(cause)}));
-  pipeline_.checkpointer().begin();
-  storage_->create(
-      directory, pipeline_.core().applied(),
-      [this, then = std::move(done)](const Result<replica::SnapshotStorage::Position>& position) mutable {
-        if (!position) return then(tl::unexpected(snapshot_error(position.error())));
-        then(GroupSnapshot{position->index, position->term, data_version(), {}});
-      });
+Task<RequestResult<GroupSnapshot>> SnapshotSource::create(std::string directory) {
+  const auto passed = co_await pipeline_.submitter().barrier();
+  if (!passed) co_return passed.error();
+  co_await resume_on(*node_.threads.apply);
+  if (auto cause = pipeline_.sequencer().stopped_cause(); !cause.empty())
+    co_return RequestError{ErrorCode::retry, std::move(cause)};
+  pipeline_.checkpointer().begin();  // the next periodic one may be far away
+  const auto position = co_await completion<Result<replica::SnapshotStorage::Position>>(
+      [&](auto done) { storage_->create(directory, pipeline_.sequencer().applied(), std::move(done)); });
+  if (!position) co_return snapshot_error(position.error());
+  co_return GroupSnapshot{position->index, position->term, data_version(), {}};
 }
 
 std::uint64_t SnapshotSource::data_version() const {
   const auto store_lock = node_.store.read_lock();
   const auto row = node_.store.get(store::Keyspace::meta, store::kMetaClusterVersion);
-  return store::decode_meta_u64(row.value_or("")).value_or(kClusterVersion);
+  return store::decode_meta_u64(row.value_or("")).value_or(machine::kDataVersion);
 }
 
 RequestError snapshot_error(const Error& error) {
-  if (error.code == Errc::full) return {"storage_full", error.what};
-  return {error.code == Errc::corrupt ? "internal" : "retry", error.what};
+  if (error.code == Errc::full) return {ErrorCode::storage_full, error.what};
+  return {error.code == Errc::corrupt ? ErrorCode::internal : ErrorCode::retry, error.what};
 }
 
 }  // namespace queen::broker

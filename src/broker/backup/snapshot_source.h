@@ -14,28 +14,25 @@ class SnapshotStorage;
 namespace queen::broker {
 
 class Pipeline;
-class QueryService;
 struct NodeContext;
 
 // Thread-safe.
 class SnapshotSource {
  public:
   // The references outlive it.
-  SnapshotSource(const NodeContext& node, Pipeline& pipeline, QueryService& queries);
+  SnapshotSource(const NodeContext& node, Pipeline& pipeline);
   ~SnapshotSource();
 
   // Fills the empty `directory`, which is inside the data directory, with a snapshot that includes every
   // write that any node acknowledged before this call. The result does not list the files. Errors: as
   // QueryService::barrier(), and those of snapshot_error().
-  void create(std::string directory, Callback<GroupSnapshot> done);
+  Task<RequestResult<GroupSnapshot>> create(std::string directory);
 
  private:
-  void create_at_applied(const std::string& directory, Callback<GroupSnapshot> done);
   std::uint64_t data_version() const;
 
   const NodeContext& node_;
   Pipeline& pipeline_;
-  QueryService& queries_;
   const std::unique_ptr<replica::SnapshotStorage> storage_;
 };
 

@@ -6,6 +6,7 @@
 
 #include "broker/cluster_service.h"
 #include "machine/model/commands.h"
+#include "wire/fields.h"
 
 namespace queen::broker {
 
@@ -16,11 +17,13 @@ struct ForwardedCommand {
   std::int64_t timeout_us = 0;
   BytesView command;  // from encode_command()
 };
+BOOST_DESCRIBE_STRUCT(ForwardedCommand, (), (origin, oldest, timeout_us, command))
 // To the leader: these commands have had no response for a while.
 struct ForwardQuery {
   std::uint64_t session = 0, term = 0;
   std::vector<std::uint64_t> sequences;
 };
+BOOST_DESCRIBE_STRUCT(ForwardQuery, (), (session, term, sequences))
 // To the origin: the command had no effect. The outcome holds once the entry `index` is applied.
 struct ForwardOutcome {
   std::uint64_t session = 0, sequence = 0;
@@ -28,11 +31,13 @@ struct ForwardOutcome {
   std::int64_t log_time_us = 0;
   BytesView outcome;  // from encode_outcome()
 };
+BOOST_DESCRIBE_STRUCT(ForwardOutcome, (), (session, sequence, index, log_time_us, outcome))
 // To the origin: this attempt had no effect and never will.
 struct ForwardError {
   std::uint64_t session = 0, sequence = 0;
   RequestError error;
 };
+BOOST_DESCRIBE_STRUCT(ForwardError, (), (session, sequence, error))
 
 // See ClusterService::call().
 struct CallRequest {
@@ -40,11 +45,13 @@ struct CallRequest {
   PeerService service = PeerService::node_status;
   BytesView body;
 };
+BOOST_DESCRIBE_STRUCT(CallRequest, (), (id, service, body))
 struct CallResponse {
   std::uint64_t id = 0;
   bool served = false;
   BytesView body;
 };
+BOOST_DESCRIBE_STRUCT(CallResponse, (), (id, served, body))
 
 // The index of the alternative is sent, so add new ones at the end. The views are borrowed.
 using BrokerMessage =

@@ -5,17 +5,17 @@
 
 namespace queen::broker {
 
-ClusterNode::ClusterNode(const NodeContext& node, Core& core, Checkpointer& checkpointer,
+ClusterNode::ClusterNode(const NodeContext& node, Sequencer& sequencer, Checkpointer& checkpointer,
                          const DiskWatermark& watermark, std::function<void(Pending)> admit_here)
     : node_(node),
-      core_(core),
+      sequencer_(sequencer),
       checkpointer_(checkpointer),
       watermark_(watermark),
       snapshot_storage_(make_snapshot_storage(node_, checkpointer)),
-      router_(node, core),
-      intake_(node, core, std::move(admit_here)),
+      router_(node, sequencer),
+      intake_(node, sequencer, std::move(admit_here)),
       calls_(*node.threads.apply, node.random,
-             [&core](NodeId to, BytesView message) { return core.cluster()->send(to, message); }) {}
+             [&sequencer](NodeId to, BytesView message) { return sequencer.cluster()->send(to, message); }) {}
 
 replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& recovered,
                                                  Executors& executors) {
@@ -27,13 +27,13 @@ replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& r
       return replica::applied_term_at(node_.store, index);
     };
     const auto trouble = [this] {
-      return replica::Trouble{core_.stall_us() >= Core::kLongStallUs, watermark_.closed()};
+      return replica::Trouble{sequencer_.applier().stall_us() >= Applier::kLongStallUs, watermark_.closed()};
     };
     return replica::make_raft_replicator(
         std::move(host),
         {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors, node_.random,
-         *snapshot_storage_, core_.applied(), [this] { return checkpointer_.durable(); }, term_at, trouble,
-         node_.settings.crash_points});
+         *snapshot_storage_, sequencer_.applied(), [this] { return checkpointer_.durable(); }, term_at,
+         trouble, node_.settings.crash_points});
   };
 }
 
@@ -52,7 +52,7 @@ Status ClusterNode::on_message(NodeId from, BytesView bytes) {
 
 // A short election does not make a node unready: its clients only wait a little longer.
 void ClusterNode::describe(Health& health) const {
-  replica::ClusterStatus& status = health.cluster.emplace(core_.cluster()->status());
+  replica::ClusterStatus& status = health.cluster.emplace(sequencer_.cluster()->status());
   const Settings& settings = node_.settings;
   const std::uint64_t commit = std::max(status.committed, status.leader_committed).value;
   const std::uint64_t behind = commit - std::min(commit, health.applied);

@@ -11,25 +11,29 @@
 
 namespace queen::broker {
 
-// Thread-safe once the core has been started with replicator_factory().
+// Thread-safe once the sequencer has been started with replicator_factory().
 class ClusterNode final : public ClusterService {
  public:
-  // `admit_here` submits to `core` under admission control. The references outlive it.
-  ClusterNode(const NodeContext& node, Core& core, Checkpointer& checkpointer, const DiskWatermark& watermark,
-              std::function<void(Pending)> admit_here);
+  // `admit_here` submits to `sequencer` under admission control. The references outlive it.
+  ClusterNode(const NodeContext& node, Sequencer& sequencer, Checkpointer& checkpointer,
+              const DiskWatermark& watermark, std::function<void(Pending)> admit_here);
 
   // The arguments must stay valid until the factory has been called.
   replica::Factory replicator_factory(const replica::RecoveredRaft& recovered, Executors& executors);
   CommandRouter& router() { return router_; }
   // Adds the cluster's status to `health`, and clears `ready` unless this node can serve its clients.
   void describe(Health& health) const;
-  // Completes or fails everything that waits for another node. Blocks briefly. Call it before the core stops.
+  // Completes or fails everything that waits for another node. Blocks briefly. Call it before the sequencer
+  // stops.
   void stop();
 
-  replica::Cluster& replication() override { return *core_.cluster(); }
-  void call(NodeId to, PeerService service, BytesView request, std::int64_t deadline_mono_us,
-            Callback<Bytes> done) override {
-    calls_.call(to, {0, service, request}, deadline_mono_us, std::move(done));
+  replica::Cluster& replication() override { return *sequencer_.cluster(); }
+  Task<RequestResult<Bytes>> call(NodeId to, PeerService service, Bytes request,
+                                  std::int64_t deadline_mono_us) override {
+    co_return co_await completion<RequestResult<Bytes>>([&](auto done) {
+      const Bytes body = std::move(request);  // not kept while the call waits
+      calls_.call(to, {0, service, body}, deadline_mono_us, std::move(done));
+    });
   }
   void serve(PeerService service, Handler handler) override { calls_.serve(service, std::move(handler)); }
 
@@ -37,7 +41,7 @@ class ClusterNode final : public ClusterService {
   Status on_message(NodeId from, BytesView bytes);
 
   const NodeContext node_;
-  Core& core_;
+  Sequencer& sequencer_;
   Checkpointer& checkpointer_;
   const DiskWatermark& watermark_;
   const std::unique_ptr<replica::SnapshotStorage> snapshot_storage_;

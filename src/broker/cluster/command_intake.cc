@@ -6,7 +6,7 @@ namespace queen::broker {
 
 // Requires mutex_. Returns null unless this node leads in `term`.
 CommandIntake::Session* CommandIntake::session_of(std::uint64_t session, std::uint64_t term) {
-  const auto leader = core_.cluster()->leader();
+  const auto leader = sequencer_.cluster()->leader();
   if (leader.id != node_.settings.raft->self || leader.term != term) return nullptr;
   if (std::exchange(term_, term) != term) sessions_.clear();
   return &sessions_[session];
@@ -28,8 +28,8 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
   if (!command) {
     // The origin would otherwise repeat it until its deadline.
     respond(from, message.origin,
-            tl::unexpected(
-                RequestError{"internal", "the leader cannot decode the command: " + command.error().what}));
+            tl::unexpected(RequestError{ErrorCode::internal,
+                                        "the leader cannot decode the command: " + command.error().what}));
     return std::move(command).error();
   }
   command->origin = message.origin;
@@ -43,17 +43,17 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
 
 void CommandIntake::respond(NodeId to, const machine::Origin& origin,
                             const RequestResult<machine::Outcome>& result) {
-  if (result ? result->recorded : result.error().code == "outcome_unknown") return;
+  if (result ? result->recorded : result.error().code == ErrorCode::outcome_unknown) return;
   Bytes message;
   if (result) {
-    const std::int64_t log_time_us = node_.clock.wall_us() + core_.clock_lead_us();
+    const std::int64_t log_time_us = node_.clock.wall_us() + sequencer_.clock_lead_us();
     message = encode_broker_message(
-        ForwardOutcome{origin.session, origin.sequence, core_.applied(), log_time_us, {}});
+        ForwardOutcome{origin.session, origin.sequence, sequencer_.applied(), log_time_us, {}});
     machine::encode_outcome(message, *result);
   } else {
     message = encode_broker_message(ForwardError{origin.session, origin.sequence, result.error()});
   }
-  core_.cluster()->send(to, message);
+  sequencer_.cluster()->send(to, message);
   const std::lock_guard lock(mutex_);
   Session* session = session_of(origin.session, origin.term);
   if (session != nullptr && origin.sequence >= session->oldest)
@@ -72,9 +72,9 @@ void CommandIntake::on_query(NodeId from, const ForwardQuery& query) {
         without_effect.push_back(sequence);
   }
   for (const std::uint64_t sequence : without_effect)
-    core_.cluster()->send(
-        from, encode_broker_message(
-                  ForwardError{query.session, sequence, {"retry", "the command or its response was lost"}}));
+    sequencer_.cluster()->send(
+        from, encode_broker_message(ForwardError{
+                  query.session, sequence, {ErrorCode::retry, "the command or its response was lost"}}));
 }
 
 }  // namespace queen::broker

@@ -6,7 +6,7 @@
 #include <mutex>
 
 #include "broker/cluster/broker_message.h"
-#include "broker/pipeline/core.h"
+#include "broker/pipeline/sequencer.h"
 
 namespace queen::broker {
 
@@ -14,9 +14,9 @@ namespace queen::broker {
 // the attempt was planned, and the origin learns that from the log.
 class CommandIntake {
  public:
-  // `admit` submits to this node's core. The references outlive it.
-  CommandIntake(const NodeContext& node, Core& core, std::function<void(Pending)> admit)
-      : node_(node), core_(core), admit_(std::move(admit)) {}
+  // `admit` submits to this node's sequencer. The references outlive it.
+  CommandIntake(const NodeContext& node, Sequencer& sequencer, std::function<void(Pending)> admit)
+      : node_(node), sequencer_(sequencer), admit_(std::move(admit)) {}
 
   // Errors: invalid (the command is malformed).
   Status on_command(NodeId from, const ForwardedCommand& message);
@@ -36,7 +36,7 @@ class CommandIntake {
   void respond(NodeId to, const machine::Origin& origin, const RequestResult<machine::Outcome>& result);
 
   const NodeContext node_;
-  Core& core_;
+  Sequencer& sequencer_;
   const std::function<void(Pending)> admit_;
   std::mutex mutex_;  // guards everything below
   std::uint64_t term_ = 0;

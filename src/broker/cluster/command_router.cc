@@ -15,8 +15,8 @@ constexpr std::int64_t kRouterStopUs = 1'000'000;
 
 }  // namespace
 
-CommandRouter::CommandRouter(const NodeContext& node, Core& core)
-    : node_(node), core_(core), session_(node.random.next()) {
+CommandRouter::CommandRouter(const NodeContext& node, Sequencer& sequencer)
+    : node_(node), sequencer_(sequencer), session_(node.random.next()) {
   applied_.index = machine::applied_index(node.store);
 }
 
@@ -24,16 +24,16 @@ void CommandRouter::submit(Pending pending) {
   const std::int64_t deadline_us = pending.command.deadline_mono_us;
   auto call = std::make_shared<Call>();
   call->command = std::make_shared<machine::Command>(std::move(pending.command));
-  call->keep = std::move(pending.keep);
+  call->keep = pending.keep;
   call->done = std::move(pending.done);
   call->permit = std::move(pending.permit);
   call->deadline_us = deadline_us != 0 ? deadline_us : node_.clock.mono_us() + kInternalDeadlineUs;
   std::unique_lock lock(mutex_);
   const std::size_t waiting = calls_.size();
   if (stopped_ || (deadline_us != 0 && waiting >= 2 * node_.settings.command_queue_depth)) {
-    RequestError error{"overloaded",
+    RequestError error{ErrorCode::overloaded,
                        fmt::format("the command queue is full ({} commands); retry later", waiting)};
-    if (stopped_) error = {"retry", "this node is stopping"};
+    if (stopped_) error = {ErrorCode::retry, "this node is stopping"};
     lock.unlock();
     return call->done(tl::unexpected(std::move(error)));
   }
@@ -46,7 +46,7 @@ void CommandRouter::submit(Pending pending) {
 
 // Every attempt has a sequence of its own, so that a late response to an earlier one is ignored.
 void CommandRouter::attempt(Sequence previous) {
-  const auto leader = core_.cluster()->leader();
+  const auto leader = sequencer_.cluster()->leader();
   const bool here = leader.id == node_.settings.raft->self;
   if (leader.id.value == 0 || (here && !leading_)) return;
   std::unique_lock lock(mutex_);
@@ -76,17 +76,20 @@ bool CommandRouter::superseded(const Call& call) const {
 }
 
 void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit permit) {
-  auto done = [this, sequence](RequestResult<machine::Outcome> result) {
-    if (!result && result.error().code == kNotLeader) return on_failed_attempt(sequence, result.error());
+  // The call may time out before the command is moved back into `kept`.
+  auto done = [this, sequence, kept = call.command](RequestResult<machine::Outcome> result) {
+    if (!result && result.error().code == ErrorCode::not_leader)
+      return on_failed_attempt(sequence, result.error());
     finish(sequence, std::move(result));
   };
-  core_.submit({std::move(*call.command), std::move(done), call.command, false, std::move(permit)});
+  sequencer_.submit(
+      {std::move(*call.command), std::move(done), call.command.get(), false, std::move(permit)});
 }
 
 void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId leader) {
   Bytes message = encode_broker_message(header);
   machine::encode_command(message, *call.command);
-  const bool sent = core_.cluster()->send(leader, message);
+  const bool sent = sequencer_.cluster()->send(leader, message);
   const std::lock_guard lock(mutex_);
   if (!calls_.contains(header.origin.sequence) || call.state != Call::State::sending) return;
   call.state = sent ? Call::State::forwarded : Call::State::waiting;
@@ -95,7 +98,8 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
 
 // The next attempt waits for a tick or a new leader, because the same node would fail it again.
 void CommandRouter::on_failed_attempt(Sequence sequence, const RequestError& error) {
-  if (error.code != kNotLeader && error.code != "retry") return finish(sequence, tl::unexpected(error));
+  if (error.code != ErrorCode::not_leader && error.code != ErrorCode::retry)
+    return finish(sequence, tl::unexpected(error));
   const std::lock_guard lock(mutex_);
   const auto found = calls_.find(sequence);
   if (found != calls_.end() && found->second->state != Call::State::decided)
@@ -134,7 +138,7 @@ void CommandRouter::on_applied(const replica::LogEntry& entry, const machine::En
       finish(command.recorded->sequence, std::move(*outcome));
     } else {
       finish(command.recorded->sequence,
-             tl::unexpected(RequestError{"outcome_unknown", outcome.error().what}));
+             tl::unexpected(RequestError{ErrorCode::outcome_unknown, outcome.error().what}));
     }
   }
   std::vector<std::pair<Sequence, machine::Outcome>> ready;
@@ -201,19 +205,20 @@ void CommandRouter::tick() {
 }
 
 std::optional<RequestError> CommandRouter::reason_to_give_up() const {
-  if (std::string cause = core_.stopped_cause(); !cause.empty())
-    return RequestError{"retry", "this node is not accepting writes: " + cause};
-  if (core_.cluster()->leader().id.value != 0) return std::nullopt;
-  const auto status = core_.cluster()->status();
+  if (std::string cause = sequencer_.stopped_cause(); !cause.empty())
+    return RequestError{ErrorCode::retry, "this node is not accepting writes: " + cause};
+  if (sequencer_.cluster()->leader().id.value != 0) return std::nullopt;
+  const auto status = sequencer_.cluster()->status();
   using enum replica::Problem;
   // The other problems can end at any moment, such as when a node starts.
   if (status.problem == joining || status.problem == other_directory || status.problem == removed ||
       status.problem == other_cluster || status.problem == disk_full)
-    return RequestError{"no_leader", status.problem_text};
-  if (status.role == replica::Role::stopped) return RequestError{"no_leader", "this node is restarting"};
+    return RequestError{ErrorCode::no_leader, status.problem_text};
+  if (status.role == replica::Role::stopped)
+    return RequestError{ErrorCode::no_leader, "this node is restarting"};
   const std::lock_guard lock(mutex_);
   if (node_.clock.mono_us() < give_up_us_) return std::nullopt;
-  return RequestError{"no_leader", "this node is stopping and knows no leader"};
+  return RequestError{ErrorCode::no_leader, "this node is stopping and knows no leader"};
 }
 
 // Fails every call if `all` is set, and otherwise those whose deadline has passed.
@@ -224,11 +229,13 @@ void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
   std::erase_if(calls_, [&](const auto& item) {
     const CallPtr& call = item.second;
     if (!all && now < call->deadline_us) return false;
-    RequestError error = all.value_or(RequestError{"no_leader", "no leader accepted the command in time"});
+    RequestError error =
+        all.value_or(RequestError{ErrorCode::no_leader, "no leader accepted the command in time"});
     if (call->state != Call::State::waiting)
-      error = all ? RequestError{"outcome_unknown", all->error + "; the command may have taken effect"}
-                  : RequestError{"timeout",
-                                 "the cluster did not respond in time; the command may have taken effect"};
+      error =
+          all ? RequestError{ErrorCode::outcome_unknown, all->error + "; the command may have taken effect"}
+              : RequestError{ErrorCode::timeout,
+                             "the cluster did not respond in time; the command may have taken effect"};
     failed.emplace_back(call, std::move(error));
     return true;
   });
@@ -238,7 +245,7 @@ void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
 
 // The command or its response may have been lost with a connection. Only the leader can tell.
 void CommandRouter::query_leader() {
-  const auto leader = core_.cluster()->leader();
+  const auto leader = sequencer_.cluster()->leader();
   const std::int64_t now = node_.clock.mono_us();
   ForwardQuery query{session_, leader.term, {}};
   {
@@ -252,7 +259,7 @@ void CommandRouter::query_leader() {
     }
   }
   if (leader.id.value != 0 && !query.sequences.empty())
-    core_.cluster()->send(leader.id, encode_broker_message(query));
+    sequencer_.cluster()->send(leader.id, encode_broker_message(query));
 }
 
 void CommandRouter::drain() {
@@ -268,7 +275,7 @@ void CommandRouter::stop() {
     stopped_ = stopped_ || calls_.empty() || node_.clock.mono_us() >= until;
     return stopped_;
   });
-  fail_calls(RequestError{"retry", "this node is stopping"});
+  fail_calls(RequestError{ErrorCode::retry, "this node is stopping"});
 }
 
 }  // namespace queen::broker

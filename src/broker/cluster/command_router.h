@@ -13,7 +13,7 @@
 #include <optional>
 
 #include "broker/cluster/broker_message.h"
-#include "broker/pipeline/core.h"
+#include "broker/pipeline/sequencer.h"
 
 namespace queen::broker {
 
@@ -21,13 +21,13 @@ namespace queen::broker {
 class CommandRouter {
  public:
   // The references outlive it.
-  CommandRouter(const NodeContext& node, Core& core);
+  CommandRouter(const NodeContext& node, Sequencer& sequencer);
 
-  // Like Core::submit(), on any node. On success the command has been applied here. Further errors: no_leader
-  // (it had no effect), timeout and outcome_unknown (it may have).
+  // Like Sequencer::submit(), on any node. On success the command has been applied here. Further errors:
+  // no_leader (it had no effect), timeout and outcome_unknown (it may have).
   void submit(Pending pending);
 
-  // On the apply thread; see Core::Hooks.
+  // On the apply thread; see Sequencer::Hooks.
   void on_applied(const replica::LogEntry& entry, const machine::Entry& decoded);
   void on_leadership(bool leading);
   // The leader has changed.
@@ -48,14 +48,14 @@ class CommandRouter {
   struct Call {
     enum class State : std::uint8_t {
       waiting,    // no attempt can take effect
-      local,      // submitted to this node's core
+      local,      // submitted to this node's sequencer
       sending,    // being encoded and sent, without the lock
       forwarded,  // sent to `leader`
       decided,    // `outcome` is known, and waits for apply
     };
     State state = State::waiting;
     std::shared_ptr<machine::Command> command;
-    std::shared_ptr<machine::Command> keep;
+    machine::Command* keep = nullptr;
     Callback<machine::Outcome> done;
     Admission::Permit permit;
     std::int64_t deadline_us = 0;
@@ -81,7 +81,7 @@ class CommandRouter {
   void fail_calls(const std::optional<RequestError>& all);
 
   const NodeContext node_;
-  Core& core_;
+  Sequencer& sequencer_;
   const std::uint64_t session_;
   std::atomic<std::int64_t> leader_clock_offset_us_{0};
   std::atomic<bool> leading_{false};

@@ -1,7 +1,7 @@
 #include "broker/cluster/directory_repair.h"
 
 #include "broker/boot.h"
-#include "replica/raft/repair/boot_repair.h"
+#include "replica/raft/repair/log_repair.h"
 
 namespace queen::broker {
 namespace {

@@ -18,8 +18,8 @@ void PeerCalls::call(NodeId to, CallRequest request, std::int64_t deadline_mono_
   std::unique_lock lock(mutex_);
   if (stopped_ || calls_.size() == kPeerCallsMax) {
     lock.unlock();
-    return done(
-        tl::unexpected(RequestError{"retry", "this node is stopping or has too many calls to other nodes"}));
+    return done(tl::unexpected(
+        RequestError{ErrorCode::retry, "this node is stopping or has too many calls to other nodes"}));
   }
   request.id = ++last_id_;
   calls_.emplace(request.id, Waiting{deadline_mono_us, std::move(done)});
@@ -27,7 +27,7 @@ void PeerCalls::call(NodeId to, CallRequest request, std::int64_t deadline_mono_
   lock.unlock();
   if (!send_(to, encode_broker_message(request)))
     finish(request.id,
-           tl::unexpected(RequestError{"retry", fmt::format("node {} is unreachable", to.value)}));
+           tl::unexpected(RequestError{ErrorCode::retry, fmt::format("node {} is unreachable", to.value)}));
 }
 
 void PeerCalls::serve(PeerService service, ClusterService::Handler handler) {
@@ -90,8 +90,8 @@ void PeerCalls::resend() {
 
 void PeerCalls::on_response(const CallResponse& response) {
   if (response.served) return finish(response.id, Bytes(response.body));
-  finish(response.id,
-         tl::unexpected(RequestError{"retry", "the other node is starting, stopping or overloaded"}));
+  finish(response.id, tl::unexpected(RequestError{ErrorCode::retry,
+                                                  "the other node is starting, stopping or overloaded"}));
 }
 
 void PeerCalls::finish(std::uint64_t id, RequestResult<Bytes> result) {
@@ -116,7 +116,7 @@ void PeerCalls::fail_before(std::int64_t deadline_us) {
       if (call.deadline_us <= deadline_us) late.push_back(id);
   }
   for (const std::uint64_t id : late)
-    finish(id, tl::unexpected(RequestError{"timeout", "the other node did not respond in time"}));
+    finish(id, tl::unexpected(RequestError{ErrorCode::timeout, "the other node did not respond in time"}));
 }
 
 void PeerCalls::stop() {

@@ -14,8 +14,8 @@
 #include "qlog/recovery/link_logs.h"
 #include "qlog/recovery/truncation_marker.h"
 #include "store/schema/keys.h"
-#include "store/schema/row_versions.h"
 #include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {

@@ -3,38 +3,18 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <span>
+#include <vector>
 
-#include "broker/consume/dead_lettering.h"
+#include "broker/query/dead_letter_payload.h"
+#include "machine/model/lease_group.h"
 #include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 namespace {
 
 using machine::AckCommand;
-using machine::AckOutcome;
-using machine::TransactionCommand;
-using machine::TransactionOutcome;
-
-// More rows may be evicted while the log is read, so the planner may need several lookups.
-constexpr int kRoundsMax = 8;
-
-std::span<AckCommand> acks_of(machine::Command& command) {
-  if (auto* transaction = std::get_if<TransactionCommand>(&command.body)) return transaction->acks;
-  return {&std::get<AckCommand>(command.body), 1};
-}
-
-// Returns the ack outcomes in the command's order, or none if the command was rejected.
-std::span<const AckOutcome> acks_of(const machine::Outcome& outcome) {
-  if (const auto* transaction = std::get_if<TransactionOutcome>(&outcome.body)) return transaction->acks;
-  if (const auto* ack = std::get_if<AckOutcome>(&outcome.body)) return {ack, 1};
-  return {};
-}
-
-bool needs_lookup(const machine::Outcome& outcome) {
-  const auto acks = acks_of(outcome);
-  return std::any_of(acks.begin(), acks.end(), [](const AckOutcome& ack) { return !ack.cold_reads.empty(); });
-}
 
 bool may_dead_letter(const AckCommand& ack) {
   return std::any_of(ack.items.begin(), ack.items.end(), [](const machine::AckItem& item) {
@@ -50,137 +30,178 @@ std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
     return error ? error->size() : 0;
   }
   std::uint64_t bytes = 0;
-  for (const AckCommand& ack : acks) bytes += machine::estimated_bytes(ack);
+  for (const AckCommand& ack : acks) bytes += ack.estimated_bytes();
   return bytes;
+}
+
+// The size of a dead letter in an entry, excluding its payload.
+constexpr std::uint64_t kDeadLetterOverheadBytes = 256;
+// The most hash bytes that one request may load for evicted rows.
+constexpr std::uint64_t kColdBytesMax = 16ULL * ColdLog::kMessagesMax;
+
+// Tracks one request's size limits.
+struct Budget {
+  std::uint64_t payload_bytes_max = 0;
+  std::uint64_t payload_bytes = 0;
+  std::uint64_t cold_bytes_left = kColdBytesMax;
+};
+
+Error unreadable_message() {
+  return Error{Errc::unavailable, "a message to be dead-lettered cannot be read from the log"};
+}
+
+Error dead_letters_too_large(const Budget& budget) {
+  return Error{
+      Errc::full,
+      fmt::format("dead-letter payloads (at least {} bytes) exceed the limit of {}, which is "
+                  "QUEEN_RAFT_ENTRY_MAX_BYTES or QUEEN_RAFT_ADMIT_MAX_MB; acknowledge fewer at a time",
+                  budget.payload_bytes, budget.payload_bytes_max)};
+}
+
+bool may_dead_letter(const machine::AckItem& item, bool keeps_failed) {
+  if (item.status == machine::AckStatus::dlq) return true;
+  return item.status == machine::AckStatus::failed && keeps_failed;
+}
+
+// `items` are the indexes in `ack.items` that refer to one partition.
+Status fill_partition(Reads& reads, const Reads::ResolvedAcks& resolved, machine::AckCommand& ack,
+                      const std::vector<std::size_t>& items, Budget& budget) {
+  std::multimap<std::uint64_t, std::size_t> wanted;
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    if (resolved.offsets[i] && may_dead_letter(ack.items[items[i]], resolved.keeps_failed))
+      wanted.emplace(*resolved.offsets[i], items[i]);
+  }
+  auto next = wanted.begin();
+  while (next != wanted.end()) {
+    const Messages read =
+        reads.read_batch(resolved.pid, resolved.queue_id, next->first, wanted.rbegin()->first);
+    if (read.messages.empty()) return unreadable_message();
+    for (const Message& message : read.messages) {
+      for (; next != wanted.end() && next->first == message.offset; ++next) {
+        machine::AckItem& item = ack.items[next->second];
+        item.message_id = message.id;
+        item.payload =
+            DeadLetterPayload{message.null_payload ? "null" : message.payload, message.encrypted}.encode();
+        const bool first = budget.payload_bytes == 0;
+        budget.payload_bytes += item.payload->size() + kDeadLetterOverheadBytes;
+        if (!first && budget.payload_bytes > budget.payload_bytes_max) return dead_letters_too_large(budget);
+      }
+      if (next != wanted.end() && next->first < message.offset)
+        return unreadable_message();  // gap in the log
+    }
+  }
+  return {};
+}
+
+// Returns the group that the planner will use.
+std::string acking_group(const store::Store& store, const machine::AckCommand& ack, Pid pid,
+                         std::string_view lease_id) {
+  if (ack.group != machine::kQueueMode) return ack.group;
+  const auto store_lock = store.read_lock();
+  return machine::group_with_lease(store, pid, lease_id).value_or(ack.group);
+}
+
+Status fill_group(Reads& reads, const std::string& tenant, machine::AckCommand& ack, Budget& budget) {
+  // Group all items as the planner does: the k-th occurrence of an id refers to the k-th message with it.
+  std::map<std::pair<std::uint64_t, std::string_view>, std::vector<std::size_t>> by_target;
+  for (std::size_t i = 0; i < ack.items.size(); ++i) {
+    if (const auto pid = parse_pid(ack.items[i].partition_id))
+      by_target[{pid->value, ack.items[i].lease_id}].push_back(i);
+  }
+  for (const auto& [target, items] : by_target) {
+    const bool needs_payloads = std::any_of(
+        items.begin(), items.end(), [&](std::size_t i) { return may_dead_letter(ack.items[i], true); });
+    if (!needs_payloads) continue;
+    std::vector<Hash128> hashes;
+    hashes.reserve(items.size());
+    for (const std::size_t item : items) hashes.push_back(ack.items[item].hash);
+    const Pid pid{target.first};
+    auto resolved =
+        reads.resolve_acks(tenant, pid, acking_group(reads.store(), ack, pid, target.second), hashes);
+    if (!resolved) return resolved.error().code == Errc::full ? ColdLog::limit_error() : unreadable_message();
+    if (!*resolved) continue;
+    if (Status status = fill_partition(reads, **resolved, ack, items, budget); !status) return status;
+    machine::ColdData& cold = (*resolved)->cold;
+    for (const auto& [key, append] : cold.appends) {
+      if (append.hashes.size() > budget.cold_bytes_left) return ColdLog::limit_error();
+      budget.cold_bytes_left -= append.hashes.size();
+    }
+    ack.cold.appends.merge(cold.appends);
+    ack.cold.covered.insert(ack.cold.covered.end(), cold.covered.begin(), cold.covered.end());
+  }
+  return {};
+}
+
+// Sets message_id and payload of each item that may be dead-lettered, and adds evicted append rows to `cold`.
+// Blocks on the disk. `bytes_max` limits the total size of the dead letters, if there are several.
+// Errors: full (a size limit was exceeded), unavailable (a message cannot be read from the log).
+Status fill_payloads(Reads& reads, const std::string& tenant, std::span<machine::AckCommand> acks,
+                     std::uint64_t bytes_max) {
+  Budget budget{bytes_max};
+  for (machine::AckCommand& ack : acks) {
+    if (Status status = fill_group(reads, tenant, ack, budget); !status) return status;
+  }
+  return {};
+}
+
+bool needs_payloads(const store::Store& store, std::span<const AckCommand> acks) {
+  if (std::ranges::none_of(acks, [](const AckCommand& ack) { return may_dead_letter(ack); })) return false;
+  const auto store_lock = store.read_lock();
+  return machine::detail::data_version(store) < machine::kDeadLetterInLogVersion;
+}
+
+std::uint64_t payload_bytes_max(const Settings& settings) {
+  if (settings.admit_bytes_max == 0) return settings.entry_bytes_max;
+  return std::min(settings.entry_bytes_max, settings.admit_bytes_max);
 }
 
 }  // namespace
 
-AckFlow::AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers,
-                 std::uint64_t entry_bytes_max, std::uint64_t payload_bytes_max)
-    : admit_(std::move(admit)),
-      reads_(reads),
-      readers_(readers),
-      entry_bytes_max_(entry_bytes_max),
-      payload_bytes_max_(payload_bytes_max) {}
-
-struct AckFlow::Call {
-  machine::Command command;
-  Done done;
-  std::shared_ptr<machine::Command> kept = std::make_shared<machine::Command>();
-  bool transaction = false;
-  int rounds = 0;
-
-  // An ack reports `code`; a transaction is rolled back with `reason`.
-  struct Failure {
-    std::string code, reason, error;
-  };
-  void fail(Failure failure) {
-    if (!transaction)
-      return done(tl::unexpected(RequestError{std::move(failure.code), std::move(failure.error)}));
-    TransactionOutcome rolled_back;
-    rolled_back.reason = std::move(failure.reason);
-    rolled_back.error = std::move(failure.error);
-    done(machine::Outcome{{}, {}, std::move(rolled_back)});
+OutcomeTask AckFlow::ack(machine::Command& command) {
+  const NodeContext& node = submitter_.node();
+  if (needs_payloads(node.store, acks_of(command))) {
+    // The message may have been popped through another node, and this one must know the lease to find it.
+    if (node.settings.raft) {
+      const auto caught_up = co_await submitter_.barrier(command.deadline_mono_us);
+      if (!caught_up) co_return caught_up.error();
+    }
+    const Status filled = co_await fill_in_turn(command);
+    if (!filled) co_return read_failure_of(command, filled.error());
   }
-  void fail_read(const Error& error) {
-    const bool full = error.code == Errc::full;
-    fail({full ? "bad_request" : "internal", full ? "too_large" : "unavailable", error.what});
+  // The other parts of a transaction have their own limits.
+  if (const std::uint64_t bytes = limited_bytes(acks_of(command)); bytes > node.settings.entry_bytes_max)
+    co_return refusal_of(
+        command, {ErrorCode::bad_request,
+                  fmt::format("the acknowledgments and their dead letters ({} bytes) exceed "
+                              "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); send fewer at a time, or a shorter error",
+                              bytes, node.settings.entry_bytes_max)});
+  auto result = co_await submitter_.run(command);
+  auto* acked = result && result->ok() ? std::get_if<machine::AckOutcome>(&result->body) : nullptr;
+  if (acked != nullptr && !acked->look_back.empty()) {
+    co_await resume_on(*node.threads.readers);
+    ignore(reads_.cold().look_back(acks_of(command).front(), *acked), "the items keep the planner's results");
   }
-};
-
-bool AckFlow::reads_payloads(machine::Command& command) const {
-  if (!std::ranges::any_of(acks_of(command), may_dead_letter)) return false;
-  const auto store_lock = reads_.store().read_lock();
-  return machine::detail::data_version(reads_.store()) < machine::kDeadLetterInLogVersion;
-}
-
-void AckFlow::ack(machine::Command command, Done done) {
-  auto call = std::make_shared<Call>();
-  call->transaction = std::holds_alternative<TransactionCommand>(command.body);
-  call->command = std::move(command);
-  call->done = std::move(done);
-  if (!reads_payloads(call->command)) return submit(call);
-  fill_in_turn(std::move(call));
+  co_return result;
 }
 
 // The size of the payloads is not known beforehand, so one request at a time loads them.
-void AckFlow::fill_in_turn(CallPtr call) {
-  {
+Task<Status> AckFlow::fill_in_turn(machine::Command& command) {
+  const NodeContext& node = submitter_.node();
+  co_await completion<void>([this](Completer<void> turn) {
     const std::lock_guard lock(mutex_);
-    filling_.push_back(std::move(call));
-    if (filling_.size() > 1) return;
-  }
-  readers_.post([this] { fill_next(); });
-}
-
-void AckFlow::fill_next() {
+    if (std::exchange(filling_, true)) return waiting_.push_back(std::move(turn));
+    turn();
+  });
+  co_await resume_on(*node.threads.readers);
+  Status filled = fill_payloads(reads_, command.tenant, acks_of(command), payload_bytes_max(node.settings));
   std::unique_lock lock(mutex_);
-  const CallPtr call = filling_.front();
+  filling_ = !waiting_.empty();
+  if (!filling_) co_return filled;
+  Completer<void> next = std::move(waiting_.front());
+  waiting_.pop_front();
   lock.unlock();
-  fill_and_submit(call);
-  lock.lock();
-  filling_.pop_front();
-  const bool more = !filling_.empty();
-  lock.unlock();
-  if (more) readers_.post([this] { fill_next(); });
-}
-
-void AckFlow::fill_and_submit(const CallPtr& call) {
-  const Status status =
-      fill_payloads(reads_, call->command.tenant, acks_of(call->command), payload_bytes_max_);
-  if (!status) return call->fail_read(status.error());
-  submit(call);
-}
-
-void AckFlow::submit(const CallPtr& call) {
-  // The other parts of a transaction have their own limits.
-  const std::uint64_t bytes = limited_bytes(acks_of(call->command));
-  if (bytes > entry_bytes_max_)
-    return call->fail(
-        {"bad_request", "too_large",
-         fmt::format("the acknowledgments and their dead letters ({} bytes) exceed "
-                     "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); send fewer at a time, or a shorter error",
-                     bytes, entry_bytes_max_)});
-  admit_({std::move(call->command),
-          [this, call](RequestResult<machine::Outcome> outcome) { on_outcome(call, std::move(outcome)); },
-          call->kept});
-}
-
-void AckFlow::on_outcome(const CallPtr& call, RequestResult<machine::Outcome> outcome) {
-  if (!outcome || !outcome->code.empty()) return call->done(std::move(outcome));
-  if (needs_lookup(*outcome)) {
-    call->command = std::move(*call->kept);
-    return load_evicted_rows(call, *outcome);
-  }
-  const auto* acked = std::get_if<AckOutcome>(&outcome->body);
-  if (acked == nullptr || acked->look_back.empty()) return call->done(std::move(outcome));
-  call->command = std::move(*call->kept);
-  look_back(call, std::move(outcome));
-}
-
-// Loads the evicted append rows that the planner requested, then resubmits the command.
-void AckFlow::load_evicted_rows(const CallPtr& call, const machine::Outcome& outcome) {
-  if (++call->rounds > kRoundsMax)
-    return call->fail({"retry", "unavailable", "partition changed during the read; retry"});
-  std::vector<std::vector<machine::ColdRead>> lookups;
-  for (const AckOutcome& ack : acks_of(outcome)) lookups.push_back(ack.cold_reads);
-  readers_.post([this, call, lookups = std::move(lookups)] {
-    const auto acks = acks_of(call->command);
-    for (std::size_t i = 0; i < lookups.size(); ++i) {
-      const Status status = reads_.cold().read(lookups[i], acks[i].cold);
-      if (!status) return call->fail_read(status.error());
-    }
-    submit(call);
-  });
-}
-
-void AckFlow::look_back(const CallPtr& call, RequestResult<machine::Outcome> outcome) {
-  readers_.post([this, call, outcome = std::move(outcome)]() mutable {
-    ignore(reads_.cold().look_back(acks_of(call->command).front(), std::get<AckOutcome>(outcome->body)),
-           "the items keep the planner's results");
-    call->done(std::move(outcome));
-  });
+  next();
+  co_return filled;
 }
 
 }  // namespace queen::broker

@@ -3,68 +3,53 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 
-#include "broker/query/ready_partitions.h"
+#include "machine/apply/apply.h"
 #include "store/schema/keys.h"
+#include "store/schema/rows.h"
 
 namespace queen::broker {
+namespace {
 
 using machine::PopCommand;
 using machine::PopOutcome;
-
-namespace {
 constexpr std::int64_t kWakeStepUs = 100'000;
 // The most pops of a group that are woken at a time. Each one that claims messages wakes another.
 constexpr std::size_t kWokenMax = 8;
-// During a log lookup, more rows may be evicted and other pops may claim, which requires another lookup.
-constexpr int kColdRoundsMax = 16;
 // What a response has for each message besides its payload, transaction id, partition and group.
 constexpr std::uint64_t kMessageMetadataBytes = 300;
 
-// Submits each command, of at least one, after the previous one. Reports the first error or the last outcome.
-void ack_in_turn(AckFlow& acks, std::vector<machine::Command> commands, Callback<machine::Outcome> done) {
-  machine::Command first = std::move(commands.front());
-  commands.erase(commands.begin());
-  acks.ack(std::move(first), [&acks, rest = std::move(commands),
-                              done = std::move(done)](RequestResult<machine::Outcome> acked) mutable {
-    if (acked && !acked->code.empty()) return done(tl::unexpected(RequestError{acked->code, acked->error}));
-    if (!acked || rest.empty()) return done(std::move(acked));
-    ack_in_turn(acks, std::move(rest), std::move(done));
+struct ReadyPartitions {
+  std::size_t count = 0;                // an upper bound, up to the limit that was asked for
+  std::optional<std::int64_t> next_us;  // when the first of the others is ready, if there is one
+};
+
+// Counts the partitions that are ready for the group by log time `by_us`. Returns `limit` if the group is not
+// registered, or has too many pending rows to tell quickly. Takes the store's read lock.
+ReadyPartitions ready_partitions(const store::Store& store, BytesView group_key, std::int64_t by_us,
+                                 std::size_t limit) {
+  constexpr std::size_t kScannedMax = 64;
+  const auto store_lock = store.read_lock();
+  if (!store.find(store::Keyspace::groups, group_key)) return {limit, std::nullopt};
+  // The caller estimates log time from its own clock, which may be behind the leader's.
+  by_us = std::max(by_us, machine::safe_time_us(store));
+  ReadyPartitions out;
+  std::size_t scanned = 0;
+  store.scan(store::Keyspace::pending, group_key, {}, [&](BytesView, BytesView value) {
+    const auto ready_at = store::decode_i64_row(value);
+    if (!ready_at || ++scanned > kScannedMax)
+      out.count = limit;
+    else if (*ready_at <= by_us)
+      ++out.count;
+    else
+      out.next_us = std::min(*ready_at, out.next_us.value_or(*ready_at));
+    return out.count < limit;
   });
+  return out;
 }
 
-}  // namespace
-
-std::uint64_t PopFlow::pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
-                           Callback<PopResponse> done) {
-  auto call = std::make_shared<PopCall>();
-  call->id = next_id_++;
-  const auto& body = std::get<PopCommand>(command.body);
-  call->name = {command.tenant, body.queue};
-  call->group = body.group;
-  call->pinned = body.partition.has_value();
-  call->wait = wait;
-  // Stop claiming early enough for the response to be delivered before the deadline.
-  const std::int64_t left = deadline_mono_us - clock_.mono_us();
-  call->stop_claiming_at =
-      deadline_mono_us - std::min<std::int64_t>(250'000, std::max<std::int64_t>(left, 0) / 4);
-  call->command = std::move(command);
-  call->command.deadline_mono_us = deadline_mono_us;
-  call->done = std::move(done);
-  const std::uint64_t id = call->id;
-  waiters_.enter(call);
-  attempt(call);
-  return id;
-}
-
-void PopFlow::attempt(const PopPtr& pop) {
-  const std::uint64_t wakes = waiters_.wakes(pop->name);
-  submit_(pop->command, [this, pop, wakes](RequestResult<machine::Outcome> outcome) {
-    on_outcome(pop, wakes, std::move(outcome));
-  });
-}
-
-PopResponse PopFlow::empty_response(const PopOutcome& outcome) {
+PopResponse empty_response(const PopOutcome& outcome) {
   PopResponse response;
   response.conflation = outcome.conflation;
   response.conflation_conflict = outcome.conflation_conflict;
@@ -73,181 +58,14 @@ PopResponse PopFlow::empty_response(const PopOutcome& outcome) {
   return response;
 }
 
-void PopFlow::on_outcome(const PopPtr& pop, std::uint64_t wakes_before,
-                         RequestResult<machine::Outcome> outcome) {
-  if (!outcome) return give_up(pop, tl::unexpected(outcome.error()));
-  if (!outcome->code.empty())
-    return give_up(pop, tl::unexpected(RequestError{outcome->code, outcome->error}));
-  auto& body = std::get<PopOutcome>(outcome->body);
-  if (!body.cold_reads.empty()) return load_evicted_rows(pop, std::move(body));
-  if (body.claims.empty()) return park_or_end(pop, wakes_before, body);
-  count_claims(*pop, body);
-  // More may be ready than this pop took.
-  if (waiters_.has_parked(pop->name)) wake_ready(pop->name, pop->group, 1);
-  readers_.defer([this, pop, body = std::move(body)]() mutable { deliver(pop, std::move(body)); });
-}
-
-// Loads the evicted append rows that the planner requested, then retries the pop.
-void PopFlow::load_evicted_rows(const PopPtr& pop, PopOutcome outcome) {
-  if (clock_.mono_us() >= pop->stop_claiming_at || waiters_.cancelled(pop))
-    return give_up(pop, empty_response(outcome));
-  if (++pop->cold_rounds > kColdRoundsMax)
-    return give_up(pop, tl::unexpected(RequestError{"retry", "partitions changed during the read; retry"}));
-  readers_.post([this, pop, lookups = std::move(outcome.cold_reads)] {
-    auto& body = std::get<PopCommand>(pop->command.body);
-    if (const Status status = reads_.cold().read(lookups, body.cold); !status)
-      return give_up(pop, tl::unexpected(RequestError{"internal", status.error().what}));
-    attempt(pop);
-  });
-}
-
-void PopFlow::park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const PopOutcome& outcome) {
-  const std::int64_t now = clock_.mono_us();
-  if (!pop->wait || now >= pop->stop_claiming_at) return finish(pop, empty_response(outcome));
-  pop->cold_rounds = 0;
-  std::get<PopCommand>(pop->command.body).cold = {};
-  std::int64_t retry_at = pop->stop_claiming_at;
-  if (outcome.recheck_at) retry_at = std::min(retry_at, mono_at(*outcome.recheck_at));
-  std::uint64_t generation = 0;
-  switch (waiters_.park(pop, wakes_before, generation)) {
-    case PopWaiters::Park::try_again:
-      return attempt(pop);
-    case PopWaiters::Park::ended:
-      return finish(pop, empty_response(outcome));
-    case PopWaiters::Park::parked:
-      break;
-  }
-  // The pointer is weak so that the timer does not keep a completed pop alive.
-  timers_.post_at(retry_at,
-                  [this, weak = std::weak_ptr<PopCall>(pop), generation, empty = empty_response(outcome)] {
-                    const PopPtr parked = weak.lock();
-                    if (!parked || !waiters_.unpark(parked, generation)) return;
-                    if (clock_.mono_us() < parked->stop_claiming_at) return attempt(parked);
-                    finish(parked, empty);
-                    wake_next(parked->name, parked->group);
-                  });
-}
-
-void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
-  for (const auto& claim : outcome.claims) {
-    cold_claims_ += claim.cold ? 1 : 0;
-    if (claim.after_expiry)
-      expiries_.record(pop.name.tenant, claim.queue.empty() ? pop.name.queue : claim.queue, pop.group, claim);
-  }
-}
-
-// Converts log time to monotonic time, plus 1 ms to be sure that it has passed.
-std::int64_t PopFlow::mono_at(std::int64_t timestamp_us) const {
-  const std::int64_t log_time = clock_.wall_us() + log_time_offset_us_();
-  return clock_.mono_us() + std::max<std::int64_t>(timestamp_us - log_time, 0) + 1000;
-}
-
-// Parked pops have no timer for leases and delays that began after they were parked.
-void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
-  if (!waiters_.has_parked(name)) return;
-  // Round up, so that a busy queue has a few timers instead of one per claim.
-  const std::int64_t at = (mono_at(timestamp_us) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
-  if (!waiters_.arm_wake(name, at)) return;
-  timers_.post_at(at, [this, name, at] {
-    waiters_.disarm_wake(name, at);
-    for (const std::string& group : waiters_.count_wake(name)) wake_oldest(name, group, kWokenMax);
-    wake_pinned(name);
-  });
-}
-
-// What is claimed but not read is released by trim_claims(). Reading starts at a random claim, because the
-// planner returns the same ones in the same order, and a busy partition would starve those behind it.
-PopResponse PopFlow::read_claims(const PopCall& pop, PopOutcome outcome) {
-  PopResponse response = empty_response(outcome);
-  for (auto& claim : outcome.claims) response.parts.push_back({std::move(claim), {}});
-  const std::uint64_t allowance = responses_.allowance();
-  const std::uint64_t start = xxh3_64(std::get<PopCommand>(pop.command.body).lease_id.view());
-  std::uint64_t bytes = 0;
-  for (std::size_t i = 0; i < response.parts.size(); ++i) {
-    auto& [claim, read, over_budget] =
-        response.parts[(start % response.parts.size() + i) % response.parts.size()];
-    // An exhausted claim has one message, which is dead-lettered instead of sent.
-    over_budget = bytes >= allowance && !claim.exhausted;
-    if (over_budget) continue;
-    const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
-    const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
-    read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from,
-                        std::min(claim.last, claim.deliver_from + left / metadata), left);
-    over_budget = !claim.exhausted && !responses_.admits(read.bytes());
-    if (over_budget) read = {};
-    if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
-    reads_.decryptor().decrypt(pop.command.tenant, read);
-  }
-  response.charge = responses_.charge(bytes);
-  return response;
-}
-
-void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
-  PopResponse response = read_claims(*pop, std::move(outcome));
-  machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), response);
-  if (exhausted.items.empty()) return complete(pop, std::move(response));
-  // One ack per message, because several dead letters together may exceed the entry limit.
-  std::vector<machine::Command> commands;
-  for (machine::AckItem& item : exhausted.items) {
-    machine::AckCommand ack;
-    ack.group = exhausted.group;
-    ack.items.push_back(std::move(item));
-    commands.push_back({pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(ack)});
-  }
-  // If an ack fails, the lease expires and the next pop tries again.
-  ack_in_turn(
-      acks_, std::move(commands),
-      [this, pop, response = std::move(response)](const RequestResult<machine::Outcome>& acked) mutable {
-        if (!response.parts.empty()) return complete(pop, std::move(response));
-        if (!acked) return finish(pop, tl::unexpected(acked.error()));
-        if (clock_.mono_us() >= pop->stop_claiming_at) return finish(pop, std::move(response));
-        attempt(pop);
-      });
-}
-
-// Removes the messages that reached maxDeliveries from `response`; returns the ack that dead-letters them.
-machine::AckCommand PopFlow::take_exhausted(const PopCommand& pop, PopResponse& response) {
-  const auto is_exhausted = [](const PopPart& part) {
-    return part.claim.exhausted && !part.messages.messages.empty();
-  };
-  machine::AckCommand ack;
-  ack.group = pop.group;
-  for (const PopPart& part : response.parts) {
-    if (!is_exhausted(part)) continue;
-    machine::AckItem& item = ack.items.emplace_back();
-    item.partition_id = std::to_string(part.claim.pid.value);
-    item.lease_id = pop.lease_id.str();
-    item.transaction_id = part.messages.messages.front().transaction_id;
-    item.hash = xxh3_128(item.transaction_id);
-    item.status = machine::AckStatus::dlq;
-    item.error = fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
-    item.dlq_id = make_uuid_v7(clock_.wall_us(), random_);
-  }
-  std::erase_if(response.parts, is_exhausted);
-  return ack;
-}
-
-void PopFlow::complete(const PopPtr& pop, PopResponse response) {
-  const auto& body = std::get<PopCommand>(pop->command.body);
-  if (waiters_.cancelled(pop)) {
-    release(pop->command.tenant, body.group, body.lease_id, response);
-    response.parts.clear();
-    return finish(pop, std::move(response));
-  }
-  auto trim = trim_claims(body, response);
-  if (trim.pids.empty() && trim.truncated.empty() && trim.settled.empty())
-    return finish(pop, std::move(response));
-  // Respond only after the cursors are updated, so that the next pop starts behind the delivered messages.
-  machine::Command command{pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(trim)};
-  submit_(std::move(command),
-          [this, pop, response = std::move(response)](const RequestResult<machine::Outcome>& done) mutable {
-            on_trimmed(pop, std::move(response), done);
-          });
+// Its message has reached maxDeliveries.
+bool is_exhausted(const PopPart& part) {
+  return part.claim.exhausted && !part.messages.messages.empty();
 }
 
 // Returns the command that shortens each claim to end before its first unreadable message. With
 // commitOnDelivery, it commits the messages up to that point.
-machine::ReleaseCommand PopFlow::trim_claims(const PopCommand& pop, const PopResponse& response) {
+machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& response) {
   machine::ReleaseCommand out;
   out.group = pop.group;
   out.lease_id = pop.lease_id;
@@ -266,80 +84,215 @@ machine::ReleaseCommand PopFlow::trim_claims(const PopCommand& pop, const PopRes
   return out;
 }
 
-void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
-                         const RequestResult<machine::Outcome>& outcome) {
-  if (!outcome) return finish(pop, tl::unexpected(outcome.error()));
-  if (!response.parts.empty() && std::ranges::all_of(response.parts, &PopPart::over_budget))
-    return finish(pop, tl::unexpected(RequestError{"memory_pressure", ResponseBudget::kExhausted}));
-  if (const auto* trim = std::get_if<machine::ReleaseOutcome>(&outcome->body)) {
-    // These leases expired during the read, and another consumer may hold the messages now.
-    for (const Pid lost : trim->lost)
-      std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
-  }
-  std::optional<RequestError> unreadable;
-  const std::size_t known = pop->unreadable_queues.size();
+// Removes the parts without messages. Returns the error of the last one that could not be read, if any. For a
+// pop by namespace or task, adds the ids of their queues to `queues`.
+std::optional<RequestError> remove_unread(PopResponse& response, std::set<std::uint64_t>& queues) {
+  std::optional<RequestError> error;
   for (const auto& [claim, read, over_budget] : response.parts) {
     if (!read.messages.empty() || over_budget) continue;
-    if (!claim.queue.empty() && std::ranges::count(pop->unreadable_queues, claim.queue_id) == 0)
-      pop->unreadable_queues.push_back(claim.queue_id);
-    unreadable = read.key_error.value_or(RequestError{
-        "internal",
+    if (!claim.queue.empty()) queues.insert(claim.queue_id);
+    error = read.key_error.value_or(RequestError{
+        ErrorCode::internal,
         fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",
                     claim.partition, claim.first)});
   }
   std::erase_if(response.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
-  if (!response.parts.empty() || !unreadable) return finish(pop, std::move(response));
+  return error;
+}
+
+}  // namespace
+
+Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wait,
+                                              std::stop_token cancelled) {
+  const auto& body = std::get<PopCommand>(command.body);
+  // Stop claiming early enough for the response to be delivered before the deadline.
+  const std::int64_t margin_us =
+      std::clamp<std::int64_t>((command.deadline_mono_us - node_.clock.mono_us()) / 4, 0, 250'000);
+  PopCall call{{command.tenant, body.queue},
+               body.group,
+               body.partition.has_value(),
+               command.deadline_mono_us - margin_us,
+               std::move(cancelled)};
+  waiters_.enter(call.name);
+  auto response = co_await claim_and_deliver(call, command, wait);
+  waiters_.leave(call.name);
+  co_return response;
+}
+
+Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machine::Command& command,
+                                                            bool wait) {
+  const auto give_up = [this, &pop] { return !may_claim(pop) || pop.cancelled.stop_requested(); };
+  std::set<std::uint64_t> unreadable_queues;
+  while (true) {
+    const std::uint64_t wakes_before = wait ? waiters_.wakes(pop.name) : 0;
+    auto result = co_await submitter_.run(command, give_up);
+    if (auto failure = failure_of(result)) {
+      pass_wake_on(pop);
+      co_return *std::move(failure);
+    }
+    auto& body = std::get<PopCommand>(command.body);
+    auto& outcome = std::get<PopOutcome>(result->body);
+    if (!outcome.cold_reads.empty()) {
+      pass_wake_on(pop);
+      co_return empty_response(outcome);
+    }
+    if (!outcome.claims.empty()) {
+      if (auto response = co_await deliver(pop, body, outcome, unreadable_queues))
+        co_return *std::move(response);
+      continue;
+    }
+    if (!wait || !may_claim(pop)) co_return empty_response(outcome);
+    body.cold = {};
+    if (auto response = co_await wait_for_messages(pop, wakes_before, outcome))
+      co_return *std::move(response);
+  }
+}
+
+Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, std::uint64_t wakes_before,
+                                                            const PopOutcome& outcome) {
+  std::int64_t until = pop.stop_claiming_at;
+  if (outcome.recheck_at) until = std::min(until, mono_at(*outcome.recheck_at));
+  const PopWake why = co_await waiters_.park(pop, wakes_before, *node_.threads.timers, until);
+  if (why == PopWake::retry || (why == PopWake::timer && may_claim(pop))) co_return std::nullopt;
+  // It may have held its group's only recheck timer.
+  if (why != PopWake::refused) waiters_.wake_oldest(pop.name, pop.group, 1);
+  co_return why == PopWake::interrupted ? PopResponse{} : empty_response(outcome);
+}
+
+void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
+  for (const auto& claim : outcome.claims) {
+    cold_claims_ += claim.cold ? 1 : 0;
+    if (claim.after_expiry)
+      expiries_.record(pop.name.tenant, claim.queue.empty() ? pop.name.queue : claim.queue, pop.group, claim);
+  }
+}
+
+// Converts log time to monotonic time, plus 1 ms to be sure that it has passed.
+std::int64_t PopFlow::mono_at(std::int64_t timestamp_us) const {
+  const std::int64_t log_time = node_.clock.wall_us() + log_time_offset_us_();
+  return node_.clock.mono_us() + std::max<std::int64_t>(timestamp_us - log_time, 0) + 1000;
+}
+
+// Parked pops have no timer for leases and delays that began after they were parked.
+void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
+  if (!waiters_.has_parked(name)) return;
+  // Round up, so that a busy queue has a few timers instead of one per claim.
+  const std::int64_t at = (mono_at(timestamp_us) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
+  if (!waiters_.arm_wake(name, at)) return;
+  node_.threads.timers->post_at(at, [this, name, at] {
+    waiters_.disarm_wake(name, at);
+    for (const std::string& group : waiters_.count_wake(name)) waiters_.wake_oldest(name, group, kWokenMax);
+    waiters_.wake_pinned(name);
+  });
+}
+
+// What is claimed but not read is released by trim_claims(). Reading starts at a random claim, because the
+// planner returns the same ones in the same order, and a busy partition would starve those behind it.
+PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& outcome) {
+  ResponseBudget& responses = *node_.settings.responses;
+  PopResponse response = empty_response(outcome);
+  for (auto& claim : outcome.claims) response.parts.push_back({std::move(claim), {}});
+  const std::uint64_t allowance = responses.allowance();
+  const std::uint64_t start = xxh3_64(lease_id.view());
+  std::uint64_t bytes = 0;
+  for (std::size_t i = 0; i < response.parts.size(); ++i) {
+    auto& [claim, read, over_budget] =
+        response.parts[(start % response.parts.size() + i) % response.parts.size()];
+    // An exhausted claim has one message, which is dead-lettered instead of sent.
+    over_budget = bytes >= allowance && !claim.exhausted;
+    if (over_budget) continue;
+    const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
+    const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
+    read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from,
+                        std::min(claim.last, claim.deliver_from + left / metadata), left);
+    over_budget = !claim.exhausted && !responses.admits(read.bytes());
+    if (over_budget) read = {};
+    if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
+    reads_.decryptor().decrypt(pop.name.tenant, read);
+  }
+  response.charge = responses.charge(bytes);
+  return response;
+}
+
+Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& pop, const PopCommand& body,
+                                                                 PopOutcome& outcome,
+                                                                 std::set<std::uint64_t>& unreadable_queues) {
+  count_claims(pop, outcome);
+  // More may be ready than this pop took.
+  if (waiters_.has_parked(pop.name)) wake_ready(pop.name, pop.group, 1);
+  co_await defer_to(*node_.threads.readers);
+  PopResponse response = read_claims(pop, body.lease_id, outcome);
+  if (std::ranges::any_of(response.parts, is_exhausted)) {
+    const auto acked = co_await dead_letter_exhausted(pop, body.lease_id, response);
+    std::erase_if(response.parts, is_exhausted);
+    if (response.parts.empty() && !acked) co_return acked.error();
+    if (response.parts.empty() && may_claim(pop)) co_return std::nullopt;
+  }
+  if (pop.cancelled.stop_requested()) {
+    release(pop.name.tenant, pop.group, body.lease_id, response);
+    response.parts.clear();
+  }
+  machine::ReleaseCommand trim = trim_claims(body, response);
+  if (trim.pids.empty() && trim.truncated.empty() && trim.settled.empty()) co_return response;
+
+  // Respond only after the cursors are updated, so that the next pop starts behind the delivered messages.
+  machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(trim)};
+  const auto trimmed = co_await submitter_.run_once(std::move(command));
+  if (!trimmed) co_return trimmed.error();
+  if (std::ranges::all_of(response.parts, &PopPart::over_budget))
+    co_return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
+  if (const auto* released = std::get_if<machine::ReleaseOutcome>(&trimmed->body)) {
+    // These leases expired during the read, and another consumer may hold the messages now.
+    for (const Pid lost : released->lost)
+      std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
+  }
+  const std::size_t known = unreadable_queues.size();
+  auto unreadable = remove_unread(response, unreadable_queues);
+  if (!response.parts.empty() || !unreadable) co_return response;
   // A pop by namespace or task starts after the queue of the last claim, so another attempt reaches the
   // others.
-  if (pop->unreadable_queues.size() > known && clock_.mono_us() < pop->stop_claiming_at) return attempt(pop);
-  finish(pop, tl::unexpected(*std::move(unreadable)));
+  if (unreadable_queues.size() > known && may_claim(pop)) co_return std::nullopt;
+  co_return *std::move(unreadable);
 }
 
-void PopFlow::finish(const PopPtr& pop, RequestResult<PopResponse> response) {
-  waiters_.leave(pop);
-  auto done = std::move(pop->done);
-  done(std::move(response));
+// One ack per message, because several dead letters together may exceed the entry limit. If an ack fails, the
+// lease expires and the next pop tries again.
+Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, Uuid lease_id,
+                                                         const PopResponse& response) {
+  for (const PopPart& part : response.parts) {
+    if (!is_exhausted(part)) continue;
+    machine::AckCommand ack;
+    ack.group = pop.group;
+    machine::AckItem& item = ack.items.emplace_back();
+    item.partition_id = std::to_string(part.claim.pid.value);
+    item.lease_id = lease_id.str();
+    item.transaction_id = part.messages.messages.front().transaction_id;
+    item.hash = xxh3_128(item.transaction_id);
+    item.status = machine::AckStatus::dlq;
+    item.error = fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
+    item.dlq_id = make_uuid_v7(node_.clock.wall_us(), node_.random);
+    machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(ack)};
+    if (auto failure = failure_of(co_await acks_.ack(command))) co_return *std::move(failure);
+  }
+  co_return {};
 }
 
-// Ends a pop that could not claim. If it was woken, the messages may still be there, so the next pop of its
-// group is woken. The pause keeps a brief fault from failing them all. `generation` changes only while
-// parked.
-void PopFlow::give_up(const PopPtr& pop, RequestResult<PopResponse> response) {
-  if (pop->generation > 0 && !pop->pinned)
-    timers_.post_after(kWakeStepUs, [this, name = pop->name, group = pop->group] { wake_next(name, group); });
-  finish(pop, std::move(response));
-}
-
-// Also for a pop that ends empty: it may have held its group's only recheck timer.
-void PopFlow::wake_next(const QueueName& name, const std::string& group) {
-  wake_oldest(name, group, 1);
-}
-
-bool PopFlow::wake_oldest(const QueueName& name, const std::string& group, std::size_t count) {
-  const std::vector<PopPtr> woken = waiters_.unpark_oldest(name, group, count);
-  for (const auto& pop : woken) attempt(pop);
-  return !woken.empty();
-}
-
-void PopFlow::wake_pinned(const QueueName& name) {
-  for (const auto& pop : waiters_.unpark_pinned(name)) attempt(pop);
+// For a pop that could not claim. If it was woken, the messages may still be there, so the next pop of its
+// group is woken. The pause keeps a brief fault from failing them all.
+void PopFlow::pass_wake_on(const PopCall& pop) {
+  if (pop.ticket == 0 || pop.pinned) return;
+  node_.threads.timers->post_after(
+      kWakeStepUs, [this, name = pop.name, group = pop.group] { waiters_.wake_oldest(name, group, 1); });
 }
 
 // Wakes a pop for each partition that is ready or soon will be; a pop that is too early sets an exact timer.
 // Entries that are not applied yet wake pops themselves.
 void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
-  const std::int64_t soon = clock_.wall_us() + log_time_offset_us_() + 2 * kWakeStepUs;
+  const std::int64_t soon = node_.clock.wall_us() + log_time_offset_us_() + 2 * kWakeStepUs;
   const ReadyPartitions ready =
       ready_partitions(reads_.store(), store::group_key(name.tenant, name.queue, group), soon, count_max);
-  wake_oldest(name, group, ready.count);
+  waiters_.wake_oldest(name, group, ready.count);
   if (ready.next_us) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
-}
-
-void PopFlow::cancel(std::uint64_t id) {
-  const PopPtr pop = waiters_.cancel(id);
-  if (!pop) return;
-  finish(pop, PopResponse{});
-  wake_next(pop->name, pop->group);
 }
 
 void PopFlow::release(const std::string& tenant, const std::string& group, Uuid lease_id,
@@ -349,17 +302,12 @@ void PopFlow::release(const std::string& tenant, const std::string& group, Uuid 
   body.lease_id = lease_id;
   for (const auto& part : response.parts) body.pids.push_back(part.claim.pid);
   if (body.pids.empty()) return;
-  machine::Command command{tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
-  submit_(std::move(command), [](const RequestResult<machine::Outcome>&) {});
-}
-
-void PopFlow::release_parked() {
-  for (const auto& pop : waiters_.release_all()) finish(pop, PopResponse{});
+  start(submitter_.run_step({tenant, {}, std::move(body)}));
 }
 
 void PopFlow::wake(const QueueName& name) {
   for (const std::string& group : waiters_.count_wake(name)) wake_ready(name, group, kWokenMax);
-  wake_pinned(name);
+  waiters_.wake_pinned(name);
 }
 
 bool PopFlow::wake_for(std::span<const Pending> batch) {
@@ -373,9 +321,40 @@ bool PopFlow::wake_for(std::span<const Pending> batch) {
   for (const auto& [queue, count] : partitions) {
     const QueueName name{std::string(queue.first), std::string(queue.second)};
     for (const std::string& group : waiters_.count_wake(name))
-      submitted |= wake_oldest(name, group, std::min(count, kWokenMax));
+      submitted |= waiters_.wake_oldest(name, group, std::min(count, kWokenMax));
   }
   return submitted;
+}
+
+void ExpiryStats::record(const std::string& tenant, const std::string& queue, const std::string& group,
+                         const machine::PopClaim& claim) {
+  constexpr std::size_t kGroupsMax = 65'536;  // further groups are not counted
+  const std::tuple key{tenant, queue, group};
+  const std::lock_guard lock(mutex_);
+  if (counts_.size() >= kGroupsMax && !counts_.contains(key)) return;
+  Counts& counts = counts_[key];
+  ++counts.all;
+  if (claim.expiries < 2) return;
+  ++counts.repeated;
+  // Only at powers of two: a group may be stuck on millions of partitions.
+  if (!std::has_single_bit(counts.repeated)) return;
+  log_.warn("lease_expired_repeatedly", {{"tenant", tenant},
+                                         {"queue", queue},
+                                         {"group", group},
+                                         {"partition", claim.partition},
+                                         {"offset", claim.deliver_from},
+                                         {"expiries", claim.expiries},
+                                         {"group_total", counts.repeated}});
+}
+
+std::vector<Health::ExpiredLeases> ExpiryStats::list() const {
+  std::vector<Health::ExpiredLeases> out;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [key, counts] : counts_) {
+    const auto& [tenant, queue, group] = key;
+    out.push_back({tenant, queue, group, counts.all, counts.repeated});
+  }
+  return out;
 }
 
 }  // namespace queen::broker

@@ -3,54 +3,60 @@
 
 #include <atomic>
 #include <functional>
-#include <memory>
+#include <map>
+#include <mutex>
 #include <span>
+#include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
-#include "base/async/pool.h"
+#include "base/log.h"
+#include "broker/broker.h"
 #include "broker/consume/ack_flow.h"
-#include "broker/consume/lease_expiry_stats.h"
 #include "broker/consume/pop_waiters.h"
-#include "broker/pipeline/command_queue.h"
-#include "broker/pipeline/submit.h"
-#include "broker/query/reads.h"
 
 namespace queen::broker {
+
+// Counts expired leases by consumer group, and logs messages whose lease expires repeatedly.
+// Thread-safe.
+class ExpiryStats {
+ public:
+  explicit ExpiryStats(Logger log) : log_(std::move(log)) {}
+
+  // `claim` replaced an expired lease.
+  void record(const std::string& tenant, const std::string& queue, const std::string& group,
+              const machine::PopClaim& claim);
+  std::vector<Health::ExpiredLeases> list() const;
+
+ private:
+  struct Counts {
+    std::uint64_t all = 0, repeated = 0;
+  };
+
+  Logger log_;
+  mutable std::mutex mutex_;                                                    // guards counts_
+  std::map<std::tuple<std::string, std::string, std::string>, Counts> counts_;  // by tenant, queue and group
+};
 
 // Thread-safe.
 class PopFlow {
  public:
-  // The references outlive the flow.
-  struct Parts {
-    Submit submit;                                     // without admission control
-    std::function<std::int64_t()> log_time_offset_us;  // log time minus wall time
-    AckFlow& acks;
-    Reads& reads;
-    ResponseBudget& responses;
-    Pool& readers;
-    Executor& timers;
-    Clock& clock;
-    Random& random;
-  };
-  PopFlow(const Parts& parts, Logger log)
-      : submit_(parts.submit),
-        log_time_offset_us_(parts.log_time_offset_us),
-        acks_(parts.acks),
-        reads_(parts.reads),
-        responses_(parts.responses),
-        readers_(parts.readers),
-        timers_(parts.timers),
-        clock_(parts.clock),
-        random_(parts.random),
-        expiries_(std::move(log)) {}
+  // The references outlive it. `log_time_offset_us` returns log time minus wall time.
+  PopFlow(const Submitter& submitter, AckFlow& acks, Reads& reads,
+          std::function<std::int64_t()> log_time_offset_us)
+      : submitter_(submitter),
+        node_(submitter.node()),
+        acks_(acks),
+        reads_(reads),
+        log_time_offset_us_(std::move(log_time_offset_us)) {}
+  ~PopFlow() { release_parked(); }
 
-  std::uint64_t pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
-                    Callback<PopResponse> done);
-  void cancel(std::uint64_t id);
+  // See WriteService. `command` has the deadline, and is borrowed until the task ends.
+  Task<RequestResult<PopResponse>> pop(machine::Command& command, bool wait, std::stop_token cancelled);
   void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                const PopResponse& response);
-  void release_parked();
+  void release_parked() { waiters_.release_all(); }
   // Retries parked pops of the queues that `batch` pushes to, so that the entry that stores a message can
   // also lease it. Returns true if it submitted a pop.
   bool wake_for(std::span<const Pending> batch);
@@ -66,39 +72,30 @@ class PopFlow {
   std::vector<Health::ExpiredLeases> expired_leases() const { return expiries_.list(); }
 
  private:
-  void attempt(const PopPtr& pop);
-  void on_outcome(const PopPtr& pop, std::uint64_t wakes_before, RequestResult<machine::Outcome> outcome);
-  void park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const machine::PopOutcome& outcome);
-  void load_evicted_rows(const PopPtr& pop, machine::PopOutcome outcome);
-  PopResponse read_claims(const PopCall& pop, machine::PopOutcome outcome);
-  void deliver(const PopPtr& pop, machine::PopOutcome outcome);
-  machine::AckCommand take_exhausted(const machine::PopCommand& pop, PopResponse& response);
-  void complete(const PopPtr& pop, PopResponse response);
-  static machine::ReleaseCommand trim_claims(const machine::PopCommand& pop, const PopResponse& response);
-  void on_trimmed(const PopPtr& pop, PopResponse response, const RequestResult<machine::Outcome>& outcome);
+  Task<RequestResult<PopResponse>> claim_and_deliver(PopCall& pop, machine::Command& command, bool wait);
+  // These two return nullopt if the pop should claim again.
+  Task<std::optional<PopResponse>> wait_for_messages(PopCall& pop, std::uint64_t wakes_before,
+                                                     const machine::PopOutcome& outcome);
+  Task<std::optional<RequestResult<PopResponse>>> deliver(const PopCall& pop, const machine::PopCommand& body,
+                                                          machine::PopOutcome& outcome,
+                                                          std::set<std::uint64_t>& unreadable_queues);
+  PopResponse read_claims(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);
+  Task<RequestResult<void>> dead_letter_exhausted(const PopCall& pop, Uuid lease_id,
+                                                  const PopResponse& response);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
+  bool may_claim(const PopCall& pop) const { return node_.clock.mono_us() < pop.stop_claiming_at; }
   std::int64_t mono_at(std::int64_t timestamp_us) const;
-  void finish(const PopPtr& pop, RequestResult<PopResponse> response);
-  void give_up(const PopPtr& pop, RequestResult<PopResponse> response);
+  void pass_wake_on(const PopCall& pop);
   void wake_ready(const QueueName& name, const std::string& group, std::size_t count_max);
-  bool wake_oldest(const QueueName& name, const std::string& group, std::size_t count);
-  void wake_next(const QueueName& name, const std::string& group);
-  void wake_pinned(const QueueName& name);
-  static PopResponse empty_response(const machine::PopOutcome& outcome);
 
-  const Submit submit_;
-  const std::function<std::int64_t()> log_time_offset_us_;
+  const Submitter& submitter_;
+  const NodeContext& node_;
   AckFlow& acks_;
   Reads& reads_;
-  ResponseBudget& responses_;
-  Pool& readers_;
-  Executor& timers_;
-  Clock& clock_;
-  Random& random_;
+  const std::function<std::int64_t()> log_time_offset_us_;
   PopWaiters waiters_;
-  std::atomic<std::uint64_t> next_id_{1};
   std::atomic<std::uint64_t> cold_claims_{0};
-  ExpiryStats expiries_;
+  ExpiryStats expiries_{node_.log};
 };
 
 }  // namespace queen::broker

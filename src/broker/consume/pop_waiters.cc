@@ -4,17 +4,17 @@
 
 namespace queen::broker {
 
-void PopWaiters::enter(const PopPtr& pop) {
+void PopWaiters::enter(const QueueName& name) {
   std::lock_guard lock(mutex_);
-  ++queues_[pop->name].pops;
-  by_id_[pop->id] = pop;
+  ++pops_;
+  ++queues_[name].pops;
 }
 
-void PopWaiters::leave(const PopPtr& pop) {
+void PopWaiters::leave(const QueueName& name) {
   std::lock_guard lock(mutex_);
-  by_id_.erase(pop->id);
-  const auto found = queues_.find(pop->name);
-  if (found != queues_.end() && --found->second.pops == 0) queues_.erase(found);
+  --pops_;
+  const auto found = queues_.find(name);
+  if (--found->second.pops == 0) queues_.erase(found);
 }
 
 std::uint64_t PopWaiters::wakes(const QueueName& name) const {
@@ -23,42 +23,47 @@ std::uint64_t PopWaiters::wakes(const QueueName& name) const {
   return found == queues_.end() ? 0 : found->second.wakes;
 }
 
-PopWaiters::Park PopWaiters::park(const PopPtr& pop, std::uint64_t wakes_before, std::uint64_t& generation) {
-  std::lock_guard lock(mutex_);
-  if (released_ || pop->cancelled) return Park::ended;
-  Queue& queue = queues_[pop->name];
-  if (queue.wakes != wakes_before) return Park::try_again;
-  pop->parked = true;
-  generation = pop->generation;
-  (pop->pinned ? queue.pinned : queue.groups[pop->group]).push_back(pop);
-  return Park::parked;
+Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, Executor& timers,
+                               std::int64_t until_mono_us) {
+  const std::stop_callback on_cancel(pop.cancelled, [this, &pop] {
+    std::unique_lock lock(mutex_);
+    const std::uint64_t ticket = pop.ticket;
+    wake(std::move(lock), {ticket}, PopWake::interrupted);
+  });
+  co_return co_await completion<PopWake>([&](Completer<PopWake> resume) {
+    std::unique_lock lock(mutex_);
+    if (released_ || pop.cancelled.stop_requested()) return resume(PopWake::refused);
+    Queue& queue = queues_[pop.name];
+    if (queue.wakes != wakes_before) return resume(PopWake::retry);
+    pop.resume = std::move(resume);
+    pop.ticket = ++last_ticket_;
+    parked_.emplace(pop.ticket, &pop);
+    (pop.pinned ? queue.pinned : queue.groups[pop.group]).insert(pop.ticket);
+    lock.unlock();
+    timers.post_at(until_mono_us,
+                   [this, ticket = pop.ticket] { wake(std::unique_lock(mutex_), {ticket}, PopWake::timer); });
+  });
 }
 
-bool PopWaiters::unpark(const PopPtr& pop, std::uint64_t generation) {
-  std::lock_guard lock(mutex_);
-  if (!pop->parked || pop->generation != generation) return false;
-  remove(pop);
-  return true;
+// Requires the mutex. The result is empty if the pop has been woken already.
+Completer<PopWake> PopWaiters::unpark(std::uint64_t ticket) {
+  const auto parked = parked_.extract(ticket);
+  if (parked.empty()) return {};
+  PopCall& pop = *parked.mapped();
+  Queue& queue = queues_[pop.name];
+  Tickets& tickets = pop.pinned ? queue.pinned : queue.groups[pop.group];
+  tickets.erase(ticket);
+  if (!pop.pinned && tickets.empty()) queue.groups.erase(pop.group);
+  return std::move(pop.resume);
 }
 
-// Requires the mutex.
-void PopWaiters::remove(const PopPtr& pop) {
-  pop->parked = false;
-  ++pop->generation;
-  const auto found = queues_.find(pop->name);
-  if (found == queues_.end()) return;
-  auto& list = pop->pinned ? found->second.pinned : found->second.groups[pop->group];
-  std::erase(list, pop);
-  if (!pop->pinned && list.empty()) found->second.groups.erase(pop->group);
-}
-
-void PopWaiters::take(std::deque<PopPtr>& from, std::size_t count, std::vector<PopPtr>& to) {
-  for (; count > 0 && !from.empty(); --count) {
-    from.front()->parked = false;
-    ++from.front()->generation;
-    to.push_back(std::move(from.front()));
-    from.pop_front();
-  }
+void PopWaiters::wake(std::unique_lock<std::mutex> lock, const std::vector<std::uint64_t>& tickets,
+                      PopWake why) {
+  std::vector<Completer<PopWake>> woken;
+  for (const std::uint64_t ticket : tickets)
+    if (auto resume = unpark(ticket)) woken.push_back(std::move(resume));
+  lock.unlock();
+  for (auto& resume : woken) resume(why);
 }
 
 std::vector<std::string> PopWaiters::count_wake(const QueueName& name) {
@@ -71,25 +76,23 @@ std::vector<std::string> PopWaiters::count_wake(const QueueName& name) {
   return groups;
 }
 
-std::vector<PopPtr> PopWaiters::unpark_pinned(const QueueName& name) {
-  std::vector<PopPtr> woken;
-  std::lock_guard lock(mutex_);
+void PopWaiters::wake_pinned(const QueueName& name) {
+  std::unique_lock lock(mutex_);
   const auto queue = queues_.find(name);
-  if (queue != queues_.end()) take(queue->second.pinned, queue->second.pinned.size(), woken);
-  return woken;
+  if (queue == queues_.end()) return;
+  wake(std::move(lock), {queue->second.pinned.begin(), queue->second.pinned.end()}, PopWake::retry);
 }
 
-std::vector<PopPtr> PopWaiters::unpark_oldest(const QueueName& name, const std::string& group,
-                                              std::size_t count) {
-  std::vector<PopPtr> woken;
-  std::lock_guard lock(mutex_);
+bool PopWaiters::wake_oldest(const QueueName& name, const std::string& group, std::size_t count) {
+  std::unique_lock lock(mutex_);
   const auto queue = queues_.find(name);
-  if (queue == queues_.end()) return woken;
+  if (queue == queues_.end() || count == 0) return false;
   const auto found = queue->second.groups.find(group);
-  if (found == queue->second.groups.end()) return woken;
-  take(found->second, count, woken);
-  if (found->second.empty()) queue->second.groups.erase(found);
-  return woken;
+  if (found == queue->second.groups.end()) return false;
+  std::vector<std::uint64_t> oldest(std::min(count, found->second.size()));
+  std::copy_n(found->second.begin(), oldest.size(), oldest.begin());
+  wake(std::move(lock), oldest, PopWake::retry);
+  return true;
 }
 
 bool PopWaiters::has_parked(const QueueName& name) const {
@@ -111,7 +114,7 @@ std::vector<ParkedPops> PopWaiters::parked() const {
 
 std::size_t PopWaiters::waiting() const {
   std::lock_guard lock(mutex_);
-  return by_id_.size();
+  return pops_;
 }
 
 bool PopWaiters::arm_wake(const QueueName& name, std::int64_t mono_us) {
@@ -126,32 +129,13 @@ void PopWaiters::disarm_wake(const QueueName& name, std::int64_t mono_us) {
   if (queue != queues_.end()) queue->second.armed.erase(mono_us);
 }
 
-PopPtr PopWaiters::cancel(std::uint64_t id) {
-  std::lock_guard lock(mutex_);
-  const auto found = by_id_.find(id);
-  if (found == by_id_.end()) return nullptr;
-  PopPtr pop = found->second;
-  pop->cancelled = true;
-  if (!pop->parked) return nullptr;
-  remove(pop);
-  return pop;
-}
-
-bool PopWaiters::cancelled(const PopPtr& pop) const {
-  std::lock_guard lock(mutex_);
-  return pop->cancelled;
-}
-
-std::vector<PopPtr> PopWaiters::release_all() {
-  std::vector<PopPtr> out;
-  std::lock_guard lock(mutex_);
+void PopWaiters::release_all() {
+  std::unique_lock lock(mutex_);
   released_ = true;
-  for (auto& [name, queue] : queues_) {
-    for (auto& [group, pops] : queue.groups) take(pops, pops.size(), out);
-    queue.groups.clear();
-    take(queue.pinned, queue.pinned.size(), out);
-  }
-  return out;
+  std::vector<std::uint64_t> tickets;
+  tickets.reserve(parked_.size());
+  for (const auto& [ticket, pop] : parked_) tickets.push_back(ticket);
+  wake(std::move(lock), tickets, PopWake::interrupted);
 }
 
 }  // namespace queen::broker

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <span>
 
-#include "broker/dedup/id_filter.h"
+#include "broker/dedup/id_run.h"
 #include "broker/dedup/run_chain.h"
 #include "machine/model/evicted_ids.h"
 

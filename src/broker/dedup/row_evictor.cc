@@ -46,7 +46,7 @@ void RowEvictor::check() {
     return check_later(kIndexRetryUs);
   }
   if (!*over_budget || !host_.leading()) return check_later(node_.settings.dedup.check_us);
-  evict({older_half_us_, 0, 0}, false);
+  queen::start(evict({older_half_us_, 0, 0}));
 }
 
 // Only checkpointed appends are indexed, so that a restart never finds runs from beyond its applied state.
@@ -67,7 +67,7 @@ Result<bool> RowEvictor::update_index() {
     return machine::evicted_before_us(node_.store);
   }();
   // Followers start before the budget is reached, so that they read rows and not the logs.
-  const bool due = counted_bytes() > budget() - budget() / 8 && may_evict();
+  const bool due = counted_bytes() > budget() - budget() / 8 && node_.settings.retention.rows_window;
   // This is how a follower notices an eviction.
   if (std::exchange(was_due_, due) && !due) older_half_us_ = 0;
   const std::int64_t needed_us = due ? std::max(evicted_before, older_half_us_) : evicted_before;
@@ -80,14 +80,6 @@ Result<bool> RowEvictor::update_index() {
     if (Status status = index_.maintain(); !status) return status.error();
   }
   return due && counted_bytes() > budget() && index_.until_us() >= older_half_us_;
-}
-
-bool RowEvictor::may_evict() const {
-  using namespace machine::detail;
-  const auto store_lock = node_.store.read_lock();
-  return node_.settings.retention.rows_window &&
-         must(meta_number(node_.store, store::kMetaClusterVersion, machine::kKindsVersion)) >=
-             machine::kEvictionDataVersion;
 }
 
 std::uint64_t RowEvictor::budget() const {
@@ -103,18 +95,18 @@ std::uint64_t RowEvictor::counted_bytes() {
 
 // Small steps keep the latency of other commands low. Large ones are for when those do not keep up with
 // pushes, but each can take tens of megabytes.
-void RowEvictor::evict(machine::EvictRowsCommand step, bool held) {
-  const bool behind = !host_.memory_pressure() && counted_bytes() > budget() + budget() / 8;
-  step.rows_max = behind ? machine::EvictRowsCommand::kRowsMax : kEvictedRowsPerStep;
-  host_.submit(internal_command(step, node_.clock, node_.random),
-               [this, step, held](RequestResult<machine::Outcome> result) {
-                 node_.threads.dedup->post([this, step, held, result = std::move(result)] {
-                   const auto* out = result ? std::get_if<machine::EvictRowsOutcome>(&result->body) : nullptr;
-                   if (out == nullptr || !host_.leading()) return check_later(kIndexRetryUs);
-                   if (!out->resume_from) return end_eviction(held || out->held);
-                   evict({step.before_us, 0, *out->resume_from}, held || out->held);
-                 });
-               });
+Task<void> RowEvictor::evict(machine::EvictRowsCommand step) {
+  for (bool held = false;;) {
+    const bool behind = !host_.memory_pressure() && counted_bytes() > budget() + budget() / 8;
+    step.rows_max = behind ? machine::EvictRowsCommand::kRowsMax : kEvictedRowsPerStep;
+    const auto result = co_await host_.submit(internal_command(step, node_.clock, node_.random));
+    co_await resume_on(*node_.threads.dedup);
+    const auto* out = result ? std::get_if<machine::EvictRowsOutcome>(&result->body) : nullptr;
+    if (out == nullptr || !host_.leading()) co_return check_later(kIndexRetryUs);
+    held |= out->held;
+    if (!out->resume_from) co_return end_eviction(held);
+    step = {step.before_us, 0, *out->resume_from};
+  }
 }
 
 void RowEvictor::end_eviction(bool held) {

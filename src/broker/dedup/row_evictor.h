@@ -38,10 +38,9 @@ class RowEvictor {
   void check();
   Result<bool> update_index();
   void advance_marks();
-  bool may_evict() const;
   std::uint64_t budget() const;
   std::uint64_t counted_bytes();
-  void evict(machine::EvictRowsCommand step, bool held);
+  Task<void> evict(machine::EvictRowsCommand step);
   void end_eviction(bool held);
   void check_later(std::int64_t delay_us);
 

@@ -1,11 +1,15 @@
 #include "broker/leader/leader_tasks.h"
 
+#include <algorithm>
 #include <atomic>
 
+#include "base/invariant.h"
 #include "broker/encryption_keys.h"
 #include "broker/leader/retention_scanner.h"
-#include "broker/leader/sweeps.h"
 #include "broker/leader/timer_firing.h"
+#include "broker/query/store_scan.h"
+#include "machine/apply/apply.h"
+#include "store/schema/keys.h"
 
 namespace queen::broker {
 namespace {
@@ -21,6 +25,11 @@ class TaskScope : public std::enable_shared_from_this<TaskScope> {
     return [weak = weak_from_this(), work = std::move(work)](Args... args) mutable {
       if (const auto scope = weak.lock(); scope && !scope->cancelled_) work(std::move(args)...);
     };
+  }
+  // The same for the coroutine that awaits `task`.
+  OutcomeTask guard(OutcomeTask task) {
+    co_return co_await completion<RequestResult<machine::Outcome>>(
+        [&](Callback<machine::Outcome> done) { start(std::move(task), guard(std::move(done))); });
   }
 
  private:
@@ -45,11 +54,32 @@ class ScopedExecutor final : public Executor {
 
 RetentionScanner::Submit retention_submit(const Submit& submit, const NodeContext& node) {
   return [&submit, &node](machine::RetentionCommand body, UniqueFunction<void(bool)> done) {
-    submit(internal_command(std::move(body), node.clock, node.random),
-           [done = std::move(done)](const RequestResult<machine::Outcome>& outcome) mutable {
-             done(outcome && outcome->code.empty());
-           });
+    start(submit(internal_command(std::move(body), node.clock, node.random)),
+          [done = std::move(done)](const RequestResult<machine::Outcome>& outcome) mutable {
+            done(outcome && outcome->ok());
+          });
   };
+}
+
+constexpr std::int64_t kSweepIntervalUs = 1'000'000;
+constexpr std::int64_t kSweepPauseUs = 5'000;  // leaves most of the pipeline to clients
+
+template <class Outcome>
+bool reports_more(const machine::Outcome& outcome) {
+  const auto* body = std::get_if<Outcome>(&outcome.body);
+  return body != nullptr && body->more;
+}
+
+bool has_expired_kv_row(const store::Store& store) {
+  bool found = false;
+  const auto store_lock = store.read_lock();
+  const std::int64_t now = machine::safe_time_us(store);
+  store.scan(store::Keyspace::kv_expiry, {}, {}, [&](BytesView key, BytesView) {
+    const auto first = intact(store::parse_kv_expiry_key(key));
+    found = first.expires_at <= now;
+    return false;
+  });
+  return found;
 }
 
 }  // namespace
@@ -58,10 +88,9 @@ struct LeaderTasks::Term : TaskScope {
   Term(const NodeContext& node, const Host& host)
       : timer_thread(*node.threads.timers, *this),
         retention_thread(*node.threads.retention, *this),
-        submit([this, &host](machine::Command command, Callback<machine::Outcome> done) {
-          host.submit(std::move(command), guard(std::move(done)));
-        }),
+        submit([this, &host](machine::Command command) { return guard(host.submit(std::move(command))); }),
         state(node.store),
+        keys(node.settings.cipher, state),
         retention(node.store, node.logs, retention_thread, node.settings.retention,
                   retention_submit(submit, node), host.failed, host.clock_lead_us, node.log),
         sweeps(submit, node.store, node.settings, timer_thread, node.random),
@@ -72,15 +101,14 @@ struct LeaderTasks::Term : TaskScope {
   // first. If this fails, the first request that needs the key tries again and reports the error.
   void record_key(const NodeContext& node) {
     timer_thread.post([this, &node] {
-      EncryptionKeys(node.settings.cipher, state)
-          .activate(submit, make_uuid_v7(node.clock.wall_us(), node.random),
-                    [](const RequestResult<void>&) {});
+      queen::start(keys.activate(submit, make_uuid_v7(node.clock.wall_us(), node.random)));
     });
   }
 
   ScopedExecutor timer_thread, retention_thread;
   const Submit submit;
   const StateReads state;
+  const EncryptionKeys keys;
   RetentionScanner retention;
   Sweeps sweeps;
   TimerFiring timers;
@@ -123,6 +151,22 @@ std::optional<std::string> LeaderTasks::retention_warning() const {
 std::uint64_t LeaderTasks::retention_rounds() const {
   const auto term = current();
   return term ? term->retention.settled_rounds() : 0;
+}
+
+Task<void> Sweeps::sweep(decltype(machine::Command::body) body, HasMore has_more, std::int64_t interval_us) {
+  for (bool more = false;;) {
+    co_await sleep_for(executor_, more ? std::min(kSweepPauseUs, interval_us) : interval_us);
+    const auto outcome = co_await submit_(internal_command(body, executor_.clock(), random_));
+    more = outcome && has_more(*outcome);
+  }
+}
+
+void Sweeps::start() {
+  const auto more_kv = [this](const machine::Outcome&) { return has_expired_kv_row(store_); };
+  queen::start(sweep(machine::KvSweepCommand{settings_.kv_sweep_limit}, more_kv, settings_.kv_sweep_us));
+  queen::start(sweep(machine::GarbageCommand{}, reports_more<machine::GarbageOutcome>, kSweepIntervalUs));
+  queen::start(sweep(machine::TraceExpireCommand{settings_.traces.retention_us, settings_.traces.trim_limit},
+                     reports_more<machine::TraceExpireOutcome>, kSweepIntervalUs));
 }
 
 }  // namespace queen::broker

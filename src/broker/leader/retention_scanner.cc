@@ -1,10 +1,16 @@
 #include "broker/leader/retention_scanner.h"
 
+#include <fmt/format.h>
+#include <simdjson.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "base/invariant.h"
-#include "broker/leader/sink_pointer.h"
+#include "base/text.h"
+#include "broker/query/stats/partition_stats.h"
+#include "broker/query/store_scan.h"
+#include "machine/model/sink_keys.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -15,12 +21,6 @@ using machine::Completion;
 using machine::Cutoffs;
 using store::Keyspace;
 
-template <class T>
-T must(Result<T> result) {
-  INVARIANT(result.has_value(), "a row in RAM does not decode: {}", result.error().what);
-  return std::move(*result);
-}
-
 // Limits how long the scan holds the store lock, which delays apply and the planner.
 constexpr std::size_t kPartitionsPerLock = 256;
 static_assert(RetentionScanner::kPartitionsPerStep % kPartitionsPerLock == 0);
@@ -29,17 +29,14 @@ static_assert(RetentionScanner::kPartitionsPerStep % kPartitionsPerLock == 0);
 std::optional<std::int64_t> first_row_timestamp(const store::Store& store, Pid pid) {
   std::optional<std::int64_t> timestamp;
   store.scan(Keyspace::txns, store::txns_prefix(pid), {}, [&](BytesView, BytesView value) {
-    timestamp = must(store::AppendRowView::decode(value)).created_at;
+    timestamp = decode_row<store::AppendRowView>(value).created_at;
     return false;
   });
   return timestamp;
 }
 
 std::int64_t retained_bytes(const store::Store& store, Pid pid) {
-  const auto retained =
-      store.get(Keyspace::counters, store::counter_key(store::CounterScope::partition, store::counter_id(pid),
-                                                       store::Counter::retained_bytes));
-  return retained ? std::max<std::int64_t>(must(store::decode_i64_row(*retained)), 0) : 0;
+  return std::max<std::int64_t>(retained_bytes_of(store, pid), 0);
 }
 
 }  // namespace
@@ -115,14 +112,13 @@ void RetentionScanner::step() {
                   more = seen == end;
                   if (more) return false;
                   ++seen;
-                  const auto pid = store::parse_partition_key(key);
-                  INVARIANT(pid.has_value(), "a partition row has a malformed key");
-                  next_pid_ = pid->value + 1;
-                  if (proposed_.contains(pid->value)) return true;
-                  const auto row = must(store::PartitionRow::decode(value));
-                  auto found = examine(*pid, row, cache);
+                  const auto pid = intact(store::parse_partition_key(key));
+                  next_pid_ = pid.value + 1;
+                  if (proposed_.contains(pid.value)) return true;
+                  const auto row = decode_row<store::PartitionRow>(value);
+                  auto found = examine(pid, row, cache);
                   if (found) candidates.push_back(std::move(*found));
-                  if (auto kept = examine_hold(*pid, row, cache)) held.push_back(std::move(*kept));
+                  if (auto kept = examine_hold(pid, row, cache)) held.push_back(std::move(*kept));
                   return true;
                 });
   }
@@ -151,7 +147,7 @@ void RetentionScanner::catch_up() {
     for (std::size_t i = at; i < std::min(count, at + kPartitionsPerLock); ++i) {
       const auto bytes = store_.get(Keyspace::partitions, store::partition_key(backlog_[i]));
       if (!bytes || proposed_.contains(backlog_[i].value)) continue;
-      auto found = examine(backlog_[i], must(store::PartitionRow::decode(*bytes)), cache);
+      auto found = examine(backlog_[i], decode_row<store::PartitionRow>(*bytes), cache);
       if (found) candidates.push_back(std::move(*found));
     }
   }
@@ -172,7 +168,7 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::Partiti
   if (found != cache.end()) return &found->second;
   const auto bytes = store_.get(Keyspace::queues, key);
   if (!bytes) return nullptr;
-  const auto row = must(store::QueueRow::decode(*bytes));
+  const auto row = decode_row<store::QueueRow>(*bytes);
   const std::int64_t now = log_time_us();
   const auto end = sink_end_us(store_, partition.tenant, partition.queue, row, now);
   Policy policy{
@@ -184,7 +180,7 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::Partiti
     policy.without_hold = machine::cutoffs_of(free, now, std::nullopt, settings_.txn_window_min_us);
   }
   if (policy.cutoffs.completed != Cutoffs::kNever)
-    policy.groups = must(machine::registered_groups(store_, partition.tenant, partition.queue));
+    policy.groups = intact(machine::registered_groups(store_, partition.tenant, partition.queue));
   return &cache.emplace(std::move(key), std::move(policy)).first->second;
 }
 
@@ -203,11 +199,11 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   out.last_offset = partition.last_offset;
   out.cutoffs = cutoffs;
   if (settings_.cleanup_us > 0)
-    out.remove = must(machine::partition_dead(store_, pid, partition, log_time_us(), settings_.cleanup_us));
+    out.remove = intact(machine::partition_dead(store_, pid, partition, log_time_us(), settings_.cleanup_us));
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
       *partition.oldest_live_at < cutoffs.furthest()) {
     if (cutoffs.completed != Cutoffs::kNever)
-      out.completion = must(machine::completion_of(store_, pid, partition.log_start, policy->groups));
+      out.completion = intact(machine::completion_of(store_, pid, partition.log_start, policy->groups));
     out.log = machine::message_due(cutoffs, out.completion, partition.log_start, *partition.oldest_live_at);
   }
   std::optional<std::int64_t> row_timestamp;
@@ -242,7 +238,7 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(Pid pid,
   at.last_offset = partition.last_offset;
   at.cutoffs = policy->without_hold;
   if (at.cutoffs.completed != Cutoffs::kNever)
-    at.completion = must(machine::completion_of(store_, pid, partition.log_start, policy->groups));
+    at.completion = intact(machine::completion_of(store_, pid, partition.log_start, policy->groups));
   at.retained_bytes = retained_bytes(store_, pid);
   return out;
 }
@@ -348,7 +344,7 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   const auto store_lock = store_.read_lock();
   const Bytes first = store::txns_key(at.pid, std::max(from, at.rows_start));
   store_.scan(Keyspace::txns, store::txns_prefix(at.pid), first, [&](BytesView key, BytesView value) {
-    const auto row = must(store::AppendRowView::decode(value));
+    const auto row = decode_row<store::AppendRowView>(value);
     const std::int64_t base = store::parse_txns_key(key)->base_offset;
     out.push_back({base, row.end, row.created_at, row.retained_bytes.value_or(0)});
     return out.size() < max_count;
@@ -409,6 +405,61 @@ void RetentionScanner::on_sent(bool applied) {
   if (!applied && stopped_()) return;
   schedule_catch_up();
   send();
+}
+
+void RetentionHolds::add(const std::string& tenant, const std::string& queue, const std::string& sink,
+                         std::uint64_t bytes) {
+  if (bytes == 0) return;
+  const std::lock_guard lock(mutex_);
+  RetentionHold& hold = counting_[{tenant, queue}];
+  hold.tenant = tenant;
+  hold.queue = queue;
+  hold.sink = sink;
+  hold.bytes += bytes;
+}
+
+void RetentionHolds::end_round() {
+  const std::lock_guard lock(mutex_);
+  published_.swap(counting_);
+  counting_.clear();
+}
+
+std::vector<RetentionHold> RetentionHolds::list() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<RetentionHold> out;
+  for (const auto& [name, hold] : published_) out.push_back(hold);
+  return out;
+}
+
+std::optional<std::string> RetentionHolds::warning(std::uint64_t log_bytes) const {
+  const std::vector<RetentionHold> holds = list();
+  std::uint64_t total = 0;
+  for (const RetentionHold& hold : holds) total += hold.bytes;
+  if (total == 0 || total < log_bytes / 2) return std::nullopt;
+  const auto largest = std::max_element(holds.begin(), holds.end(), [](const auto& left, const auto& right) {
+    return left.bytes < right.bytes;
+  });
+  return fmt::format(
+      "the retention hold of sinks keeps {} of the {} bytes of the logs, most of it for queue {} (sink {}, "
+      "{} bytes)",
+      total, log_bytes, largest->queue, largest->sink, largest->bytes);
+}
+
+std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_view tenant,
+                                        std::string_view queue, const store::QueueRow& row,
+                                        std::int64_t now_us) {
+  if (row.retention_sink_hold.empty()) return std::nullopt;
+  const std::string name = machine::sink_document_key(row.retention_sink_hold, queue, "committed");
+  const auto bytes = view.get(store::Keyspace::kv, store::kv_key(tenant, machine::kSinkNamespace, name));
+  if (!bytes) return std::nullopt;
+  const auto pointer = store::KvRow::decode(*bytes);
+  if (!pointer || !pointer->live_at(now_us)) return std::nullopt;
+  simdjson::dom::parser parser;
+  std::string_view text;
+  if (parser.parse(pointer->value)["tEnd"].get(text) != simdjson::SUCCESS) return std::nullopt;
+  const auto us = parse_iso_micros(text);
+  if (!us) return std::nullopt;
+  return *us / 1000 * 1000;
 }
 
 }  // namespace queen::broker

@@ -6,22 +6,55 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
+#include <mutex>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <unordered_map>
 #include <unordered_set>
+#include <utility>
 #include <vector>
 
 #include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/broker.h"
-#include "broker/leader/retention_holds.h"
 #include "broker/settings.h"
 #include "machine/model/commands.h"
 #include "machine/model/retention_policy.h"
 #include "qlog/queue_logs.h"
+#include "store/schema/rows.h"
 #include "store/store.h"
+#include "store/view.h"
 
 namespace queen::broker {
+
+// Returns tEnd of the commit pointer of the queue's sink, in µs, rounded down to the millisecond. Returns
+// nullopt if the queue has no hold, or if the KV row is absent, expired or invalid.
+std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_view tenant,
+                                        std::string_view queue, const store::QueueRow& row,
+                                        std::int64_t now_us);
+
+// Tracks, per queue, the bytes that are past retention but held for a sink.
+// Updated by the retention scanner. Thread-safe.
+class RetentionHolds {
+ public:
+  // Adds one partition's bytes to the current round.
+  void add(const std::string& tenant, const std::string& queue, const std::string& sink, std::uint64_t bytes);
+  // Publishes the current round's totals and starts a new round.
+  void end_round();
+
+  // Returns the totals of the last complete round, ordered by tenant and queue.
+  std::vector<RetentionHold> list() const;
+  // Returns a warning that names the largest hold if holds make up at least half of `log_bytes`.
+  std::optional<std::string> warning(std::uint64_t log_bytes) const;
+
+ private:
+  using ByQueue = std::map<std::pair<std::string, std::string>, RetentionHold>;
+  mutable std::mutex mutex_;  // guards everything below
+  ByQueue counting_;          // bounded by the queues that have a hold
+  ByQueue published_;
+};
 
 // Runs on one executor, which must be stopped before this is destroyed. Steps read the log index from disk
 // (without the store lock), so the executor should not be shared with latency-sensitive work.

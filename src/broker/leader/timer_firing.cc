@@ -1,6 +1,14 @@
 #include "broker/leader/timer_firing.h"
 
-#include "broker/leader/due_timers.h"
+#include <algorithm>
+#include <map>
+#include <tuple>
+
+#include "base/hash.h"
+#include "base/text.h"
+#include "broker/query/dead_letter_payload.h"
+#include "broker/query/store_scan.h"
+#include "qlog/format/record.h"
 
 namespace queen::broker {
 
@@ -19,57 +27,159 @@ void TimerFiring::scheduled(std::int64_t due_us) {
   if (!enabled() || due_us > now_us() || woken_.exchange(true)) return;
   deps_.timers.post([this] {
     woken_ = false;
-    poll();
+    queen::start(fire_due());
   });
 }
 
 void TimerFiring::tick() {
-  poll();
+  queen::start(fire_due());
   deps_.timers.post_after(settings_.tick_us, [this] { tick(); });
 }
 
-void TimerFiring::poll() {
-  if (in_flight_ > 0 || deps_.clock.mono_us() < retry_at_ || !deps_.state.on(kTimersFireSwitch)) return;
-  submit_step();
-}
-
-void TimerFiring::submit_step() {
-  DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_);
-  in_flight_ = due.tenants.size();
-  progressed_ = false;
-  for (auto& [tenant, fire] : due.tenants) {
-    machine::Command command{std::move(tenant), make_uuid_v7(deps_.clock.wall_us(), deps_.random),
-                             std::move(fire)};
-    submit_(std::move(command), [this](const RequestResult<machine::Outcome>& response) {
-      deps_.timers.post([this, result = classify(response)] { on_result(result); });
-    });
+Task<void> TimerFiring::fire_due() {
+  while (!in_flight_ && deps_.clock.mono_us() >= retry_at_ && deps_.state.on(kTimersFireSwitch)) {
+    DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_);
+    if (due.tenants.empty()) co_return;
+    std::vector<OutcomeTask> step;
+    step.reserve(due.tenants.size());
+    for (auto& [tenant, fire] : due.tenants)
+      step.push_back(
+          submit_({std::move(tenant), make_uuid_v7(deps_.clock.wall_us(), deps_.random), std::move(fire)}));
+    in_flight_ = true;
+    const auto responses = co_await return_to(deps_.timers, when_all(std::move(step)));
+    in_flight_ = false;
+    bool progressed = false;
+    for (const auto& response : responses) progressed |= record(response);
+    // A step without progress read timers that have since been rescheduled; wait for the next tick.
+    if (!progressed) co_return;
   }
 }
 
-// The failure of a whole command is caused by the node, so it does not count against the timers' attempts.
-// The planner handles the failures of individual timers.
-TimerFiring::StepResult TimerFiring::classify(const RequestResult<machine::Outcome>& response) {
+// Returns true if a timer was removed or rescheduled. The failure of a whole command is caused by the node,
+// so it does not count against the timers' attempts. The planner handles the failures of individual timers.
+bool TimerFiring::record(const RequestResult<machine::Outcome>& response) {
   const auto* outcome = response ? std::get_if<machine::TimerFireOutcome>(&response->body) : nullptr;
   if (outcome == nullptr) {
-    const std::string& code = response ? response->code : response.error().code;
-    deps_.timers.post([this, code] {
-      if (last_error_ != code) deps_.log.warn("timer_firing_delayed", {{"code", code}});
-      last_error_ = code;
-    });
-    return {true, false};
+    const ErrorCode code = response ? response->code : response.error().code;
+    if (std::exchange(last_error_, code) != code)
+      deps_.log.warn("timer_firing_delayed", {{"code", name_of(code)}});
+    retry_at_ = deps_.clock.mono_us() + settings_.transient_backoff_us;
+    return false;
   }
+  last_error_ = ErrorCode::none;
   if (outcome->dead_lettered > 0) deps_.log.warn("timers_dead_lettered", {{"count", outcome->dead_lettered}});
-  return {false, outcome->fired + outcome->duplicates + outcome->failed + outcome->dead_lettered > 0};
+  return outcome->fired + outcome->duplicates + outcome->failed + outcome->dead_lettered > 0;
 }
 
-void TimerFiring::on_result(StepResult result) {
-  if (result.failed)
-    retry_at_ = deps_.clock.mono_us() + settings_.transient_backoff_us;
-  else
-    last_error_.clear();
-  progressed_ = progressed_ || result.progressed;
-  // A step without progress read timers that have since been rescheduled; wait for the next tick.
-  if (--in_flight_ == 0 && progressed_) poll();
+namespace {
+
+using store::Keyspace;
+
+// The size of a timer in a command, excluding its transactionId, subject and payload.
+constexpr std::uint64_t kTimerWeight = 32 + sizeof(Hash128) + machine::PushBatch::kItemWeight;
+
+// Groups timers into one command per tenant and one batch per partition.
+class Step {
+ public:
+  Step(const TimerSettings& settings, std::uint64_t entry_bytes_max)
+      : settings_(settings), entry_bytes_max_(entry_bytes_max) {}
+
+  // Returns false if the timer does not fit in this step.
+  bool add(store::TimerKey name, const store::TimerRow& row) {
+    const std::string message = timer_message(row);
+    const std::uint64_t weight = kTimerWeight + message.size() + row.transaction_id.size() +
+                                 row.producer_sub.value_or(std::string()).size();
+    const std::uint64_t bytes_max = std::min(settings_.fire_bytes_max, entry_bytes_max_);
+    if (count_ > 0 && weight_ + weight > bytes_max) return false;
+    weight_ += weight;
+    ++count_;
+    machine::TimerFireCommand& fire = command_of(name.tenant);
+    const std::size_t batch = batch_of(fire, name, row.partition);
+    const auto item = static_cast<std::uint32_t>(fire.push.batches[batch].items());
+    append(fire.push.batches[batch], row, message);
+    auto& timer = fire.timers.emplace_back();
+    timer.queue = std::move(name.queue);
+    timer.key = std::move(name.timer);
+    timer.message_id = row.message_id;
+    timer.batch = batch;
+    timer.item = item;
+    if (row.attempts + 1 >= settings_.attempts_max)
+      timer.dead_letter_payload = DeadLetterPayload{message, row.encrypted}.encode();
+    return true;
+  }
+  bool full() const { return count_ >= settings_.fire_batch; }
+  DueTimers take() { return std::move(out_); }
+
+ private:
+  machine::TimerFireCommand& command_of(const std::string& tenant) {
+    const auto [at, fresh] = tenants_.try_emplace(tenant, out_.tenants.size());
+    if (!fresh) return out_.tenants[at->second].fire;
+    machine::TimerFireCommand& fire = out_.tenants.emplace_back(tenant, machine::TimerFireCommand{}).fire;
+    fire.push.batch_bytes_max = entry_bytes_max_;
+    fire.backoff_min_us = settings_.backoff_min_us;
+    fire.backoff_max_us = settings_.backoff_max_us;
+    fire.attempts_max = settings_.attempts_max;
+    return fire;
+  }
+
+  std::size_t batch_of(machine::TimerFireCommand& fire, const store::TimerKey& name,
+                       const std::string& partition) {
+    auto& batches = fire.push.batches;
+    const auto [at, fresh] = batches_.try_emplace({name.tenant, name.queue, partition}, batches.size());
+    if (fresh) {
+      machine::PushBatch& batch = batches.emplace_back();
+      batch.queue = name.queue;
+      batch.partition = partition;
+      batch.encrypted = true;  // encryption was decided when the timer was scheduled
+    }
+    return at->second;
+  }
+
+  static void append(machine::PushBatch& batch, const store::TimerRow& row, std::string_view message) {
+    qlog::MessageFrame frame;
+    frame.encrypted = row.encrypted;
+    frame.null_payload = !row.raw && message == "null";
+    frame.message_id = row.message_id;
+    frame.transaction_id = row.transaction_id;
+    if (row.producer_sub) frame.producer_sub = *row.producer_sub;
+    if (!frame.null_payload) frame.payload = message;
+    qlog::append_frame(batch.frames, frame);
+    batch.hashes += xxh3_128(row.transaction_id).view();
+    batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+  }
+
+  const TimerSettings& settings_;
+  const std::uint64_t entry_bytes_max_;
+  DueTimers out_;
+  std::map<std::string, std::size_t> tenants_;
+  std::map<std::tuple<std::string, std::string, std::string>, std::size_t> batches_;
+  std::uint64_t weight_ = machine::PushBatch::kWeight;
+  std::size_t count_ = 0;
+};
+
+}  // namespace
+
+std::string timer_message(const store::TimerRow& row) {
+  return row.raw ? raw_message(row.payload) : std::string(row.payload);
+}
+
+std::string raw_message(BytesView payload) {
+  return R"({"_raw_b64":")" + base64(payload) + "\"}";
+}
+
+DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
+                     std::uint64_t entry_bytes_max) {
+  Step step(settings, entry_bytes_max);
+  const auto store_lock = store.read_lock();
+  store.scan(Keyspace::timers_due, {}, {}, [&](BytesView key, BytesView) {
+    auto due = intact(store::parse_timer_due_key(key));
+    if (due.due > now_us || step.full()) return false;
+    store::TimerKey name{std::move(due.tenant), std::move(due.queue), std::move(due.timer)};
+    const auto row = store.get(Keyspace::timers, store::timer_key(name.tenant, name.queue, name.timer));
+    INVARIANT(row.has_value(), "a timers_due row has no timer");
+    return step.add(std::move(name), decode_row<store::TimerRow>(*row));
+  });
+  return step.take();
 }
 
 }  // namespace queen::broker

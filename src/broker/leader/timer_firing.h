@@ -6,14 +6,34 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "base/async/executor.h"
 #include "base/clock.h"
+#include "broker/broker.h"
 #include "broker/pipeline/submit.h"
 #include "broker/query/state/state_reads.h"
 #include "broker/settings.h"
+#include "store/store.h"
 
 namespace queen::broker {
+
+struct DueTimers {
+  struct TenantTimers {
+    std::string tenant;
+    machine::TimerFireCommand fire;
+  };
+  std::vector<TenantTimers> tenants;  // one command per tenant, ordered by earliest timer
+};
+
+// Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
+// `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock once.
+DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
+                     std::uint64_t entry_bytes_max);
+
+// Returns a timer's payload as JSON. A raw payload is wrapped as `{"_raw_b64":"…"}`.
+std::string timer_message(const store::TimerRow& row);
+std::string raw_message(BytesView payload);
 
 // Only one step is in flight, so no timer is submitted twice and the timers of a partition stay in order.
 // start() and scheduled() are thread-safe. Everything else runs on `timers`, which must be stopped before
@@ -34,18 +54,11 @@ class TimerFiring {
   void scheduled(std::int64_t due_us);
 
  private:
-  struct StepResult {
-    bool failed = false;      // the whole command failed; retry later
-    bool progressed = false;  // a timer was removed or rescheduled
-  };
-
   bool enabled() const { return settings_.tick_us > 0; }
   std::int64_t now_us() const { return deps_.clock.wall_us() + deps_.lead_us(); }
   void tick();
-  void poll();
-  void submit_step();
-  StepResult classify(const RequestResult<machine::Outcome>& response);
-  void on_result(StepResult result);
+  Task<void> fire_due();
+  bool record(const RequestResult<machine::Outcome>& response);
 
   Submit submit_;
   Dependencies deps_;
@@ -53,10 +66,9 @@ class TimerFiring {
   const std::uint64_t entry_bytes_max_;
   std::atomic<bool> woken_{false};
   // Accessed only on the `timers` executor.
-  std::size_t in_flight_ = 0;  // commands of the current step
-  bool progressed_ = false;    // one of them made progress
+  bool in_flight_ = false;
   std::int64_t retry_at_ = 0;
-  std::string last_error_;  // the error code last logged; cleared on success
+  ErrorCode last_error_ = ErrorCode::none;  // the error code last logged; cleared on success
 };
 
 }  // namespace queen::broker

@@ -76,157 +76,154 @@ std::string owner_value(const std::optional<std::string>& owner) {
   return text;
 }
 
+KvOp slot_op(KvKind kind, const LockOp& lock, std::uint32_t slot) {
+  KvOp op;
+  op.kind = kind;
+  op.ns = kLocksNamespace;
+  op.key = lock_key(lock.name, slot);
+  return op;
+}
+
+Task<KvOpOutcome> run_in_batch(LockBatch::Request& request, KvOp op) {
+  const bool writes = op.kind == KvKind::put || op.kind == KvKind::put_if_absent || op.kind == KvKind::del;
+  co_return co_await completion<KvOpOutcome>(
+      [&](auto done) { request = {std::move(op), writes, std::move(done)}; });
+}
+
+bool has_same_owner(const LockOp& lock, const LockPermit& permit) {
+  return lock.owner && permit.owner == lock.owner;
+}
+
+LockResult granted(std::uint32_t slot, const KvOpOutcome& write) {
+  return {.success = true, .slot = slot, .token = write.row ? write.row->version : 0};
+}
+
+LockResult already_held(const LockPermit& permit) {
+  return {.success = true, .already = true, .slot = permit.slot, .token = permit.token};
+}
+
+LockResult refused(std::string reason, std::uint32_t slot, const std::optional<KvFound>& holder) {
+  LockResult result{.slot = slot, .reason = std::move(reason)};
+  if (holder) result.holders.push_back(permit_of(slot, *holder));
+  return result;
+}
+
+Task<LockResult> acquire_slot(LockBatch::Request& kv, const LockOp& lock, std::uint32_t slot) {
+  KvOp put = slot_op(KvKind::put_if_absent, lock, slot);
+  put.value = owner_value(lock.owner);
+  put.ttl_seconds = lock.ttl_seconds;
+  const KvOpOutcome written = co_await run_in_batch(kv, std::move(put));
+  if (written.applied) co_return granted(slot, written);
+  const LockPermit winner = permit_of(slot, *written.row);
+  co_return has_same_owner(lock, winner) ? already_held(winner) : refused("held", slot, written.row);
+}
+
+Task<LockResult> acquire_any_slot(LockBatch::Request& kv, const LockOp& lock, Random& random) {
+  KvOp get_slots = slot_op(KvKind::get_many, lock, 0);
+  for (std::uint32_t slot = 0; slot < lock.limit; ++slot) get_slots.keys.push_back(lock_key(lock.name, slot));
+  for (std::uint32_t tries = 1;; ++tries) {
+    const KvOpOutcome read = co_await run_in_batch(kv, get_slots);
+    // A slot that a truncated read leaves out counts as held.
+    std::vector<std::optional<LockPermit>> slots;
+    for (std::uint32_t slot = 0; slot < lock.limit; ++slot) slots.emplace_back(std::in_place)->slot = slot;
+    for (const std::string& missing : read.missing) slots.at(*slot_of(missing)).reset();
+    for (const KvFound& row : read.rows) slots.at(*slot_of(row.key)) = permit_of(*slot_of(row.key), row);
+    LockResult refusal{.reason = read.missing.empty() ? "held" : "contended"};
+    for (const auto& permit : slots) {
+      if (permit && has_same_owner(lock, *permit)) co_return already_held(*permit);
+      if (permit) refusal.holders.push_back(*permit);
+    }
+    if (read.missing.empty()) co_return refusal;
+    const std::uint32_t free_slot = *slot_of(read.missing[random.next() % read.missing.size()]);
+    LockResult result = co_await acquire_slot(kv, lock, free_slot);
+    if (result.success) co_return result;
+    if (tries == kAcquireTries) co_return refusal;
+  }
+}
+
+Task<LockResult> renew_lock(LockBatch::Request& kv, const LockOp& lock) {
+  for (std::uint32_t tries = 1;; ++tries) {
+    const KvOpOutcome read = co_await run_in_batch(kv, slot_op(KvKind::get, lock, lock.slot));
+    const bool owned = read.row && (read.row->version == lock.token ||
+                                    has_same_owner(lock, permit_of(lock.slot, *read.row)));
+    if (!owned) co_return refused("lost", lock.slot, read.row);
+    KvOp put = slot_op(KvKind::put, lock, lock.slot);
+    put.value = renewed_value(*read.row);
+    put.expect = read.row->version;
+    put.ttl_seconds = lock.ttl_seconds;
+    const KvOpOutcome written = co_await run_in_batch(kv, std::move(put));
+    if (written.applied) co_return granted(lock.slot, written);
+    if (tries == kRenewTries) co_return refused("lost", lock.slot, written.row);
+  }
+}
+
+Task<LockResult> release_lock(LockBatch::Request& kv, const LockOp& lock) {
+  KvOp remove = slot_op(KvKind::del, lock, lock.slot);
+  remove.expect = lock.token;
+  const KvOpOutcome written = co_await run_in_batch(kv, std::move(remove));
+  co_return written.applied ? granted(lock.slot, written) : refused("lost", lock.slot, written.row);
+}
+
+Task<LockResult> list_holders(LockBatch::Request& kv, const LockOp& lock) {
+  LockResult result;
+  KvOp get_page = slot_op(KvKind::get_prefix, lock, 0);
+  get_page.prefix = lock.name + '#';
+  get_page.limit = kPageRows;
+  for (bool more = true; more;) {
+    const KvOpOutcome page = co_await run_in_batch(kv, get_page);
+    for (const KvFound& row : page.rows)
+      if (const auto slot = slot_of(row.key)) result.holders.push_back(permit_of(*slot, row));
+    get_page.after = page.next_after.value_or("");
+    more = page.truncated;
+  }
+  std::ranges::sort(result.holders, {}, &LockPermit::slot);
+  co_return result;
+}
+
+Task<LockResult> run_lock_op(LockBatch::Request& kv, const LockOp& lock, Random& random) {
+  if (lock.kind == LockKind::get) return list_holders(kv, lock);
+  if (lock.kind == LockKind::renew) return renew_lock(kv, lock);
+  if (lock.kind == LockKind::release) return release_lock(kv, lock);
+  // With one slot no read is needed: the conditional write decides.
+  return lock.limit == 1 ? acquire_slot(kv, lock, 0) : acquire_any_slot(kv, lock, random);
+}
+
 }  // namespace
 
-LockStep::LockStep(LockOp op) : op_(std::move(op)) {
-  result_.slot = op_.slot;
-  // A release and a single-slot acquire need no read: the conditional write decides them.
-  const bool writes = op_.kind == LockKind::release || (op_.kind == LockKind::acquire && op_.limit == 1);
-  phase_ = writes ? Phase::write : Phase::read;
-  if (writes) free_ = {0};
+std::string lock_key(std::string_view name, std::uint32_t slot) {
+  return std::string(name) + '#' + std::to_string(slot);
 }
 
-std::string LockStep::key(std::uint32_t slot) const {
-  return op_.name + '#' + std::to_string(slot);
+LockBatch::LockBatch(std::vector<LockOp> ops, Random& random)
+    : ops_(std::move(ops)), results_(ops_.size()), requests_(ops_.size()) {
+  for (std::size_t i = 0; i < ops_.size(); ++i)
+    start(run_lock_op(requests_[i], ops_[i], random),
+          [this, i](LockResult result) { results_[i] = std::move(result); });
 }
 
-KvOp LockStep::next_op(Random& random) {
-  KvOp out;
-  out.ns = kLocksNamespace;
-  if (phase_ == Phase::write && op_.kind == LockKind::acquire)
-    result_.slot = free_.at(random.next() % free_.size());
-  out.key = key(result_.slot);
-  switch (op_.kind) {
-    case LockKind::acquire:
-      out.kind = phase_ == Phase::read ? KvKind::get_many : KvKind::put_if_absent;
-      out.value = owner_value(op_.owner);
-      out.ttl_seconds = op_.ttl_seconds;
-      if (phase_ == Phase::read)
-        for (std::uint32_t slot = 0; slot < op_.limit; ++slot) out.keys.push_back(key(slot));
-      break;
-    case LockKind::renew:
-      out.kind = phase_ == Phase::read ? KvKind::get : KvKind::put;
-      if (phase_ == Phase::read) break;
-      out.value = renewed_value(*read_);
-      out.expect = read_->version;
-      out.ttl_seconds = op_.ttl_seconds;
-      break;
-    case LockKind::release:
-      out.kind = KvKind::del;
-      out.expect = op_.token;
-      break;
-    case LockKind::get:
-      out.kind = KvKind::get_prefix;
-      out.prefix = op_.name + '#';
-      out.after = after_;
-      out.limit = kPageRows;
-      break;
+// Reads go first, so that the writes share a command.
+std::optional<machine::KvCommand> LockBatch::next_command() {
+  const bool writes =
+      std::ranges::none_of(requests_, [](const Request& one) { return one.done && !one.writes; });
+  machine::KvCommand command;
+  sent_.clear();
+  for (std::size_t i = 0; i < requests_.size(); ++i) {
+    if (!requests_[i].done || requests_[i].writes != writes) continue;
+    sent_.push_back(i);
+    command.ops.push_back(std::move(requests_[i].op));
   }
-  return out;
+  if (sent_.empty()) return std::nullopt;
+  return command;
 }
 
-void LockStep::on_outcome(const KvOpOutcome& outcome) {
-  switch (op_.kind) {
-    case LockKind::acquire:
-      return phase_ == Phase::read ? on_acquire_read(outcome) : on_acquire_write(outcome);
-    case LockKind::renew:
-      return phase_ == Phase::read ? on_renew_read(outcome) : on_write(outcome);
-    case LockKind::release:
-      return on_write(outcome);
-    case LockKind::get:
-      return on_page(outcome);
-  }
+void LockBatch::on_outcome(const machine::KvOutcome& outcome) {
+  for (std::size_t i = 0; i < sent_.size(); ++i) requests_[sent_[i]].done(outcome.ops[i]);
 }
 
-bool LockStep::has_same_owner(const LockPermit& permit) const {
-  return op_.owner && permit.owner == op_.owner;
-}
-
-void LockStep::grant(std::uint32_t slot, std::uint64_t token) {
-  result_.slot = slot;
-  result_.token = token;
-  result_.success = true;
-  phase_ = Phase::done;
-}
-
-void LockStep::fail(std::string_view reason) {
-  result_.reason = reason;
-  phase_ = Phase::done;
-}
-
-void LockStep::set_holder(const std::optional<KvFound>& row) {
-  result_.holders.clear();
-  if (row) result_.holders.push_back(permit_of(result_.slot, *row));
-}
-
-void LockStep::on_acquire_read(const KvOpOutcome& outcome) {
-  std::vector<std::optional<LockPermit>> slots(op_.limit);
-  for (std::uint32_t slot = 0; slot < op_.limit; ++slot) slots[slot] = LockPermit{slot, {}, 0, 0, 0, {}};
-  for (const std::string& missing : outcome.missing) slots.at(*slot_of(missing)).reset();
-  for (const KvFound& row : outcome.rows) {
-    const std::uint32_t slot = *slot_of(row.key);
-    slots.at(slot) = permit_of(slot, row);
-  }
-  result_.holders.clear();
-  free_.clear();
-  for (std::uint32_t slot = 0; slot < op_.limit; ++slot) {
-    if (!slots[slot]) {
-      free_.push_back(slot);
-      continue;
-    }
-    if (!result_.success && has_same_owner(*slots[slot])) {
-      result_.already = true;
-      grant(slot, slots[slot]->token);
-    }
-    result_.holders.push_back(*std::move(slots[slot]));
-  }
-  if (result_.success) return;
-  if (free_.empty()) return fail("held");
-  phase_ = Phase::write;
-}
-
-void LockStep::on_acquire_write(const KvOpOutcome& outcome) {
-  if (outcome.applied) return grant(result_.slot, outcome.row->version);
-  const LockPermit winner = permit_of(result_.slot, *outcome.row);
-  if (has_same_owner(winner)) {
-    result_.already = true;
-    return grant(winner.slot, winner.token);
-  }
-  if (op_.limit == 1) {
-    set_holder(outcome.row);
-    return fail("held");
-  }
-  if (++tries_ == kAcquireTries) return fail("contended");
-  phase_ = Phase::read;
-}
-
-void LockStep::on_renew_read(const KvOpOutcome& outcome) {
-  read_ = outcome.row;
-  set_holder(read_);
-  const bool owned = read_ && (read_->version == op_.token || has_same_owner(result_.holders[0]));
-  if (!owned) return fail("lost");
-  phase_ = Phase::write;
-}
-
-// Handles the write of a renew or a release.
-void LockStep::on_write(const KvOpOutcome& outcome) {
-  if (outcome.applied) return grant(result_.slot, outcome.row ? outcome.row->version : 0);
-  if (op_.kind == LockKind::renew && ++tries_ < kRenewTries) {
-    phase_ = Phase::read;
-    return;
-  }
-  set_holder(outcome.row);
-  fail("lost");
-}
-
-void LockStep::on_page(const KvOpOutcome& outcome) {
-  for (const KvFound& row : outcome.rows)
-    if (const auto slot = slot_of(row.key)) result_.holders.push_back(permit_of(*slot, row));
-  after_ = outcome.next_after.value_or("");
-  if (outcome.truncated) return;
-  std::sort(result_.holders.begin(), result_.holders.end(),
-            [](const LockPermit& a, const LockPermit& b) { return a.slot < b.slot; });
-  phase_ = Phase::done;
+bool LockBatch::added_row() const {
+  for (std::size_t i = 0; i < ops_.size(); ++i)
+    if (ops_[i].kind == LockKind::acquire && results_[i].success && !results_[i].already) return true;
+  return false;
 }
 
 }  // namespace queen::broker

@@ -5,8 +5,9 @@
 #include <string>
 #include <vector>
 
+#include "base/async/task.h"
 #include "base/ids.h"
-#include "machine/model/state_commands.h"
+#include "machine/commands/kv.h"
 
 namespace queen::broker {
 
@@ -38,47 +39,42 @@ struct LockResult {
   bool already = false;  // the owner held the lock before this acquire
   std::uint32_t slot = 0;
   std::uint64_t token = 0;  // the fencing token
-  std::string reason;       // on failure: held, contended or lost
-  std::vector<LockPermit> holders;
+  std::string reason{};     // on failure: held, contended or lost
+  std::vector<LockPermit> holders{};
 };
 
-// The state machine of one lock operation. Until phase() is `done`, the caller runs next_op() against the KV
-// store and passes the outcome to on_outcome().
-class LockStep {
- public:
-  enum class Phase : std::uint8_t { read, write, done };
+// The KV key of a slot, in kLocksNamespace.
+std::string lock_key(std::string_view name, std::uint32_t slot);
 
-  explicit LockStep(LockOp op);
-  Phase phase() const { return phase_; }
-  // `random` picks among the free slots of a semaphore.
-  machine::KvOp next_op(Random& random);
-  void on_outcome(const machine::KvOpOutcome& outcome);
-  // Returns true if the completed operation created a KV row.
-  bool added_row() const { return op_.kind == LockKind::acquire && result_.success && !result_.already; }
-  // The request, and its result once phase() is `done`.
-  const LockOp& op() const { return op_; }
-  const LockResult& result() const { return result_; }
-  // The KV key of a slot of this lock, in kLocksNamespace.
-  std::string key(std::uint32_t slot) const;
+// Runs lock operations side by side, so that their KV operations share commands. The caller runs each
+// next_command() and passes its outcome to on_outcome(). Not thread-safe. May be destroyed at any point.
+class LockBatch {
+ public:
+  // `random` picks among the free slots of a semaphore, and outlives the batch.
+  LockBatch(std::vector<LockOp> ops, Random& random);
+  LockBatch(LockBatch&&) = delete;
+
+  // Returns nullopt once every operation has its result.
+  std::optional<machine::KvCommand> next_command();
+  void on_outcome(const machine::KvOutcome& outcome);
+
+  const std::vector<LockOp>& ops() const { return ops_; }
+  const std::vector<LockResult>& results() const { return results_; }  // aligned with ops()
+  // Returns true if a completed operation created a KV row.
+  bool added_row() const;
+
+  // The KV operation that a lock operation waits for.
+  struct Request {
+    machine::KvOp op;
+    bool writes = false;
+    Completer<machine::KvOpOutcome> done;
+  };
 
  private:
-  void on_acquire_read(const machine::KvOpOutcome& outcome);
-  void on_acquire_write(const machine::KvOpOutcome& outcome);
-  void on_renew_read(const machine::KvOpOutcome& outcome);
-  void on_page(const machine::KvOpOutcome& outcome);
-  void on_write(const machine::KvOpOutcome& outcome);
-  void grant(std::uint32_t slot, std::uint64_t token);
-  void fail(std::string_view reason);
-  void set_holder(const std::optional<machine::KvFound>& row);
-  bool has_same_owner(const LockPermit& permit) const;
-
-  LockOp op_;
-  Phase phase_ = Phase::done;
-  std::uint32_t tries_ = 0;               // failed conditional writes
-  std::vector<std::uint32_t> free_;       // acquire: the free slots at the last read
-  std::optional<machine::KvFound> read_;  // renew: the row at the last read
-  std::string after_;                     // get: where the next page begins
-  LockResult result_;
+  const std::vector<LockOp> ops_;
+  std::vector<LockResult> results_;
+  std::vector<Request> requests_;  // aligned with ops_
+  std::vector<std::size_t> sent_;  // the indexes of the requests in the last command
 };
 
 }  // namespace queen::broker

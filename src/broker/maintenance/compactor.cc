@@ -52,15 +52,14 @@ bool Compactor::should_continue() {
 std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) const {
   const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(pid));
   if (!bytes) return std::nullopt;
-  const auto row = store::PartitionRow::decode(*bytes);
-  INVARIANT(row.has_value(), "partition row {} does not decode", pid.value);
-  INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
-  const LogId queue = qlog::Layout::queue_id(row->tenant, row->queue);
+  const auto row = intact(store::PartitionRow::decode(*bytes));
+  INVARIANT(row.txns_start >= 0, "partition {}: txns_start {}", pid.value, row.txns_start);
+  const LogId queue = qlog::Layout::queue_id(row.tenant, row.queue);
   return Partition{
       .log = logs_.layout().of_partition(queue, pid),
-      .txns_start = static_cast<std::uint64_t>(row->txns_start),
-      .has_pins = row->txns_start > 0 && machine::detail::count_rows(store_, store::Keyspace::dlq_by_pos,
-                                                                     store::dlq_by_pos_prefix(pid), 1) > 0};
+      .txns_start = static_cast<std::uint64_t>(row.txns_start),
+      .has_pins = row.txns_start > 0 && machine::detail::count_rows(store_, store::Keyspace::dlq_by_pos,
+                                                                    store::dlq_by_pos_prefix(pid), 1) > 0};
 }
 
 // The positions are ordered by group, so this visits the range in each group.
@@ -71,11 +70,10 @@ std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from
     RowScan scan(store_, store::Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), kRowsPerStep);
     scan.start_at(*std::exchange(next, std::nullopt));
     const auto visit = [&](BytesView key, BytesView) {
-      const auto at = store::parse_dlq_by_pos_key(key);
-      INVARIANT(at.has_value(), "a dlq_by_pos key of partition {} does not parse", pid.value);
-      if (at->offset < first) next = store::dlq_by_pos_key(pid, at->group, first);
-      if (at->offset > last) next = after_name(store::dlq_by_pos_prefix(pid, at->group));
-      if (!next) offsets.push_back(static_cast<std::uint64_t>(at->offset));
+      const auto at = intact(store::parse_dlq_by_pos_key(key));
+      if (at.offset < first) next = store::dlq_by_pos_key(pid, at.group, first);
+      if (at.offset > last) next = after_name(store::dlq_by_pos_prefix(pid, at.group));
+      if (!next) offsets.push_back(static_cast<std::uint64_t>(at.offset));
       return !next;
     };
     while (scan.step(visit)) {

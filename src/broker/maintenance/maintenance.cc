@@ -11,8 +11,8 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
       disk_hint_(std::move(disk_hint)),
       compaction_(node.logs, node.store, pipeline.checkpointer(), *node.threads.compaction,
                   node.settings.compaction,
-                  {[&pipeline] { return pipeline.core().stopped_cause().empty(); },
-                   [&pipeline](const Error& cause) { pipeline.core().poison(cause); }},
+                  {[&pipeline] { return pipeline.sequencer().stopped_cause().empty(); },
+                   [&pipeline](const Error& cause) { pipeline.sequencer().poison(cause); }},
                   node.log),
       log_scrub_(node.logs, *node.threads.log_scrub, node.settings.scrub_bytes_per_second, node.log),
       store_scrub_(
@@ -20,8 +20,10 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
           {node.settings.scrub_every_us, node.settings.scrub_rows_per_s},
           [&node](const Error& damage) { abort_on_corruption(node.store, damage); }, node.log),
       evictor_(node, ids_,
-               {pipeline.direct(),
-                [&pipeline] { return pipeline.core().replicator().role() == replica::Role::leader; },
+               {[&pipeline](machine::Command command) {
+                  return pipeline.submitter().run_step(std::move(command));
+                },
+                [&pipeline] { return pipeline.sequencer().replicator().role() == replica::Role::leader; },
                 [&pipeline] { return pipeline.checkpointer().durable(); },
                 [&pipeline] { return pipeline.memory().closed(); },
                 [&pipeline] { return pipeline.watermark().closed(); }}) {

@@ -5,7 +5,11 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/hash.h"
+#include "base/ids.h"
 #include "base/time_units.h"
+#include "base/varint.h"
+#include "wire/binary.h"
 
 namespace queen::broker {
 namespace {
@@ -23,6 +27,57 @@ bool number(std::string_view text, auto& out) {
   const char* end = text.data() + text.size();
   const auto parsed = std::from_chars(text.data(), end, out);
   return parsed.ec == std::errc{} && parsed.ptr == end && !text.empty();
+}
+
+constexpr BytesView kMagic = "QNFIGURE";
+constexpr std::uint32_t kVersion = 1;
+constexpr std::uint8_t kNode = 1, kQueue = 2;
+constexpr std::size_t kTenantBytes = 36;
+
+struct HistoryFormat {
+  static void write(auto& out, std::uint64_t count) { append_varint(out.bytes(), count); }
+  static void read(auto& in, std::uint64_t& count) { count = take_varint(in.bytes()); }
+
+  // Another build may have more or fewer counters.
+  static void counters(auto& io, auto& known) {
+    auto count = static_cast<std::uint8_t>(known.size());
+    auto unknown = known[0];
+    io(count);
+    for (std::size_t i = 0; i < count; ++i) io(i < known.size() ? known[i] : unknown);
+  }
+  static void layout(auto& io, wire::Is<LagSum> auto& lag) { io(lag.count, lag.sum_us, lag.max_us); }
+  static void layout(auto& io, wire::Is<GaugeRange> auto& range) {
+    io(range.sum, range.min, range.max, range.last);
+  }
+  static void layout(auto& io, wire::Is<NodeRow> auto& row) {
+    io.constant(kNode);
+    io(row.from_us, row.until_us);
+    counters(io, row.ops.counts);
+    io(row.ops.lag, row.loop, row.gauges.samples);
+    counters(io, row.gauges.gauges);
+  }
+  static void layout(auto& io, wire::Is<QueueOpsRow> auto& row) {
+    io.constant(kQueue);
+    io(row.from_us);
+    io.raw(row.tenant, kTenantBytes);
+    io.template sized<std::uint16_t>(row.queue);
+    counters(io, row.ops.counts);
+    io(row.ops.lag, row.parked);
+  }
+};
+
+void append_record(Bytes& to, BytesView body) {
+  append_le(to, static_cast<std::uint32_t>(body.size()));
+  append_le(to, static_cast<std::uint32_t>(xxh3_64(body)));
+  to.append(body);
+}
+
+template <class Row>
+bool visit_history_row(BytesView body, const auto& visit) {
+  Row row;
+  if (!wire::read_binary<HistoryFormat>(body, row)) return false;
+  if (visit) visit(std::move(row));
+  return true;
 }
 
 }  // namespace
@@ -164,6 +219,38 @@ void HistoryFiles::read(Kind kind, std::int64_t from_us, std::int64_t to_us,
     if (part.kind != kind || part.hour_us > to_us || part.hour_us + kHourUs <= from_us) continue;
     if (const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax)) read_history(*bytes, visitor);
   }
+}
+
+Bytes history_file_header() {
+  Bytes out(kMagic);
+  append_le(out, kVersion);
+  append_le(out, std::uint32_t{0});
+  return out;
+}
+
+void append_history_row(Bytes& to, const NodeRow& row) {
+  append_record(to, wire::to_binary<HistoryFormat>(row));
+}
+
+void append_history_row(Bytes& to, QueueOpsRow row) {
+  row.tenant.resize(kTenantBytes);
+  append_record(to, wire::to_binary<HistoryFormat>(row));
+}
+
+bool read_history(BytesView bytes, const HistoryVisitor& visitor) {
+  ByteReader in(bytes);
+  if (in.take(kHistoryHeaderBytes) != history_file_header()) return false;
+  while (in.left() > 0) {
+    const auto size = in.le<std::uint32_t>();
+    const auto check = in.le<std::uint32_t>();
+    if (size > kHistoryRecordBytesMax) return false;
+    const BytesView body = in.take(size);
+    if (!in.ok() || static_cast<std::uint32_t>(xxh3_64(body)) != check) return false;
+    if (!visit_history_row<NodeRow>(body, visitor.node) &&
+        !visit_history_row<QueueOpsRow>(body, visitor.queue))
+      return false;
+  }
+  return true;
 }
 
 }  // namespace queen::broker

@@ -8,11 +8,27 @@
 #include <string>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/log.h"
-#include "broker/metrics/history_codec.h"
+#include "broker/metrics/metrics.h"
 #include "disk/disk.h"
 
 namespace queen::broker {
+
+inline constexpr std::size_t kHistoryHeaderBytes = 16;
+inline constexpr std::size_t kHistoryRecordBytesMax = 4096;
+
+Bytes history_file_header();
+void append_history_row(Bytes& to, const NodeRow& row);
+void append_history_row(Bytes& to, QueueOpsRow row);
+
+// read_history() visits the rows of a file in order. It stops and returns false at a truncated or invalid
+// header or record. Unknown counters are skipped, and counters that an older build did not write are 0.
+struct HistoryVisitor {
+  std::function<void(const NodeRow&)> node;
+  std::function<void(QueueOpsRow)> queue;
+};
+bool read_history(BytesView bytes, const HistoryVisitor& visitor);
 
 // Const methods may run concurrently. The others require external synchronisation.
 class HistoryFiles {

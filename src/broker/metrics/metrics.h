@@ -3,9 +3,9 @@
 // 1. Counter: append it to Op, increase kOps, and count it in request_metrics.cc.
 // 2. Gauge: add a field to NodeGauges and set it in Pipeline::gauges() or Node::gauges(). To keep its
 // history, also append it to Gauge, increase kGauges, and add it to NodeMetrics::sample_gauges().
-// 3. A value that needs a scan of the store: add it to StateSample and collect it in state_scans.cc.
+// 3. A value that needs a scan of the store: add it to StateSample and collect it in state_sampler.cc.
 // 4. Export it in ops/prometheus.cc, and describe it in docs/operations/monitoring.md.
-// 5. If Op or Gauge changed, update docs/formats/metrics.md and tests/golden/figures/file.hex.
+// 5. If Op or Gauge changed, update docs/formats/metrics.md and tests/golden/metrics/file.hex.
 #pragma once
 
 #include <array>

@@ -15,10 +15,10 @@ namespace {
 using machine::AckStatus;
 
 // The codes of server errors. All other codes mean an invalid request.
-constexpr std::array<std::string_view, 8> kNodeErrors = {"internal",        "retry",           "no_leader",
-                                                         "timeout",         "outcome_unknown", "storage_full",
-                                                         "memory_pressure", "overloaded"};
-bool is_node_error(std::string_view code) {
+constexpr std::array kNodeErrors = {
+    ErrorCode::internal,        ErrorCode::retry,        ErrorCode::no_leader,       ErrorCode::timeout,
+    ErrorCode::outcome_unknown, ErrorCode::storage_full, ErrorCode::memory_pressure, ErrorCode::overloaded};
+bool is_node_error(ErrorCode code) {
   return std::ranges::find(kNodeErrors, code) != kNodeErrors.end();
 }
 
@@ -50,10 +50,9 @@ class QueueIndex {
     const auto parsed = std::from_chars(id.data(), id.data() + id.size(), pid);
     if (parsed.ec != std::errc{} || parsed.ptr != id.data() + id.size()) return {};
     const auto store_lock = store_.read_lock();
-    const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(Pid{pid}));
-    if (!bytes) return {};
-    auto row = decode_row<store::PartitionRow>(*bytes);
-    return row.tenant == tenant_ ? std::move(row.queue) : std::string();
+    auto row = row_of_partition(store_, Pid{pid});
+    if (!row) return {};
+    return row->tenant == tenant_ ? std::move(row->queue) : std::string();
   }
 
   NodeMetrics& metrics_;
@@ -85,7 +84,7 @@ struct AckContext {
 
 void AckContext::count(const RequestResult<machine::Outcome>& response) const {
   const Op call = transaction ? Op::transactions : Op::ack_requests;
-  if (!response || !response->code.empty()) {
+  if (!response || !response->ok()) {
     node->add(Op::errors, is_node_error(response ? response->code : response.error().code) ? 1 : 0);
     if (!transaction) node->add(call, 1);
     return;
@@ -152,11 +151,10 @@ LagSum lag_of(const PopPart& part, std::int64_t now_us) {
 // Returns the retention rule that removes the oldest message of a partition. Requires the store's read lock.
 Op removal_cause(const store::Store& store, Pid pid, const store::PartitionRow& partition,
                  std::int64_t now_us) {
-  const auto queue = store.get(store::Keyspace::queues, store::queue_key(partition.tenant, partition.queue));
-  if (!queue) return Op::removed_by_age;
-  auto row = decode_row<store::QueueRow>(*queue);
-  row.retention_sink_hold.clear();  // a hold only delays the removal
-  const machine::Cutoffs cutoffs = machine::cutoffs_of(row, now_us, std::nullopt, 0);
+  auto row = row_of_queue(store, partition.tenant, partition.queue);
+  if (!row) return Op::removed_by_age;
+  row->retention_sink_hold.clear();  // a hold only delays the removal
+  const machine::Cutoffs cutoffs = machine::cutoffs_of(*row, now_us, std::nullopt, 0);
   const std::int64_t timestamp = partition.oldest_live_at.value_or(0);
   if (timestamp < cutoffs.all) return Op::removed_by_age;
   if (timestamp >= cutoffs.wait) return Op::removed_completed;
@@ -168,13 +166,13 @@ Op removal_cause(const store::Store& store, Pid pid, const store::PartitionRow& 
 
 }  // namespace
 
-Callback<PushResponse> RequestMetrics::push(const machine::Command& command, Callback<PushResponse> done) {
+RequestMetrics::Count<PushResponse> RequestMetrics::push(const machine::Command& command) {
   QueueIndex queues(metrics_, store_, command.tenant);
   std::vector<std::uint32_t> of_batch;
   for (const auto& batch : std::get<machine::PushCommand>(command.body).batches)
     of_batch.push_back(queues.of_queue(batch.queue));
-  return [&node = metrics_.node(), handles = queues.take(), of_batch = std::move(of_batch),
-          done = std::move(done)](RequestResult<PushResponse> response) mutable {
+  return [&node = metrics_.node(), handles = queues.take(),
+          of_batch = std::move(of_batch)](const RequestResult<PushResponse>& response) {
     node.add(Op::push_requests, 1);
     for (const CounterHandle& handle : handles)
       if (handle.queue) handle.queue->add(Op::push_requests, 1);
@@ -187,19 +185,15 @@ Callback<PushResponse> RequestMetrics::push(const machine::Command& command, Cal
         handles[of_batch[i]].add(Op::push_messages, static_cast<std::uint64_t>(stored));
       }
     }
-    done(std::move(response));
   };
 }
 
-Callback<PopResponse> RequestMetrics::pop(const machine::Command& command, Callback<PopResponse> done) {
+RequestMetrics::Count<PopResponse> RequestMetrics::pop(const machine::Command& command) {
   const auto& body = std::get<machine::PopCommand>(command.body);
   CounterHandle queue{&metrics_.node(), nullptr};
   if (!body.labels) queue = metrics_.of(command.tenant, body.queue);
-  return [this, tenant = body.labels ? command.tenant : std::string(), queue = std::move(queue),
-          done = std::move(done)](RequestResult<PopResponse> response) mutable {
-    count_pop(tenant, queue, response);
-    done(std::move(response));
-  };
+  return [this, tenant = body.labels ? command.tenant : std::string(), queue = std::move(queue)](
+             const RequestResult<PopResponse>& response) { count_pop(tenant, queue, response); };
 }
 
 // `tenant` is set only for a pop by namespace or task, where each claim names its own queue.
@@ -223,7 +217,7 @@ void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& q
   queue.add(Op::pop_empty, messages == 0 ? 1 : 0);
 }
 
-RequestMetrics::OutcomeDone RequestMetrics::ack(const machine::Command& command, OutcomeDone done) {
+RequestMetrics::Count<machine::Outcome> RequestMetrics::ack(const machine::Command& command) {
   QueueIndex queues(metrics_, store_, command.tenant);
   AckContext plan;
   plan.node = &metrics_.node();
@@ -236,45 +230,28 @@ RequestMetrics::OutcomeDone RequestMetrics::ack(const machine::Command& command,
     for (const auto& batch : whole->push.batches) plan.pushes.push_back(queues.of_queue(batch.queue));
   }
   plan.queues = queues.take();
-  return [plan = std::move(plan), done = std::move(done)](RequestResult<machine::Outcome> response) mutable {
-    plan.count(response);
-    done(std::move(response));
-  };
+  return [plan = std::move(plan)](const RequestResult<machine::Outcome>& response) { plan.count(response); };
 }
 
-RequestMetrics::OutcomeDone RequestMetrics::other(const machine::Command& command, OutcomeDone done) {
-  if (!std::holds_alternative<machine::TimerFireCommand>(command.body) &&
-      !std::holds_alternative<machine::StreamsCycleCommand>(command.body))
-    return done;
-  return [&node = metrics_.node(), done = std::move(done)](RequestResult<machine::Outcome> response) mutable {
-    const auto* body = response ? &response->body : nullptr;
-    if (const auto* timers = std::get_if<machine::TimerFireOutcome>(body)) {
-      node.add(Op::timers_fired, timers->fired);
-      node.add(Op::timers_dead_lettered, timers->dead_lettered);
-    } else if (const auto* cycle = std::get_if<machine::StreamsCycleOutcome>(body)) {
-      node.add(cycle->found && cycle->reason.empty() ? Op::stream_cycles : Op::stream_cycles_rejected, 1);
-    }
-    done(std::move(response));
-  };
-}
-
-Submit RequestMetrics::counting(Submit submit) {
-  return [this, submit = std::move(submit)](machine::Command command, OutcomeDone done) {
-    auto counted = other(command, std::move(done));
-    submit(std::move(command), std::move(counted));
-  };
+void RequestMetrics::other(const machine::Outcome& outcome) {
+  OpCounters& node = metrics_.node();
+  if (const auto* timers = std::get_if<machine::TimerFireOutcome>(&outcome.body)) {
+    node.add(Op::timers_fired, timers->fired);
+    node.add(Op::timers_dead_lettered, timers->dead_lettered);
+  } else if (const auto* cycle = std::get_if<machine::StreamsCycleOutcome>(&outcome.body)) {
+    node.add(cycle->found && cycle->reason.empty() ? Op::stream_cycles : Op::stream_cycles_rejected, 1);
+  }
 }
 
 // All messages of a step are attributed to the rule that removes the first.
 void RequestMetrics::count_removal(const machine::Watermark& watermark, std::int64_t now_us) {
   const auto store_lock = store_.read_lock();
-  const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(watermark.pid));
-  if (!bytes) return;
-  const auto row = decode_row<store::PartitionRow>(*bytes);
-  if (watermark.log_start <= row.log_start) return;
-  const CounterHandle queue = metrics_.of(row.tenant, row.queue);
-  queue.add(removal_cause(store_, watermark.pid, row, now_us),
-            static_cast<std::uint64_t>(watermark.log_start - row.log_start));
+  const auto row = row_of_partition(store_, watermark.pid);
+  if (!row) return;
+  if (watermark.log_start <= row->log_start) return;
+  const CounterHandle queue = metrics_.of(row->tenant, row->queue);
+  queue.add(removal_cause(store_, watermark.pid, *row, now_us),
+            static_cast<std::uint64_t>(watermark.log_start - row->log_start));
   queue.add(Op::retention_steps, 1);
 }
 
@@ -284,10 +261,9 @@ void RequestMetrics::entry(const machine::Entry& entry) {
       metrics_.of(created->tenant, created->queue).add(Op::partitions_created, 1);
     } else if (const auto* deleted = std::get_if<machine::PartitionDelete>(&effect)) {
       const auto store_lock = store_.read_lock();
-      const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(deleted->pid));
-      if (!bytes) continue;
-      const auto row = decode_row<store::PartitionRow>(*bytes);
-      metrics_.of(row.tenant, row.queue).add(Op::partitions_deleted, 1);
+      const auto row = row_of_partition(store_, deleted->pid);
+      if (!row) continue;
+      metrics_.of(row->tenant, row->queue).add(Op::partitions_deleted, 1);
     } else if (const auto* watermark = std::get_if<machine::Watermark>(&effect)) {
       count_removal(*watermark, entry.now_us);
     } else if (const auto* purge = std::get_if<machine::TenantPurge>(&effect)) {

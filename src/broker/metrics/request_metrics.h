@@ -1,28 +1,27 @@
-// Counts pushes, pops, acks and transactions by wrapping their callbacks.
+// Counts pushes, pops, acks and transactions.
 #pragma once
 
 #include "broker/broker.h"
 #include "broker/metrics/node_metrics.h"
-#include "broker/pipeline/submit.h"
 #include "store/store.h"
 
 namespace queen::broker {
 
-// Thread-safe. Call it before submitting a command, and submit with the returned callback.
+// Thread-safe. Call it before submitting a command, and pass the result to the returned function.
 class RequestMetrics {
  public:
-  using OutcomeDone = Callback<machine::Outcome>;
+  template <class T>
+  using Count = UniqueFunction<void(const RequestResult<T>&)>;
+
   RequestMetrics(NodeMetrics& metrics, const store::Store& store, Clock& clock)
       : metrics_(metrics), store_(store), clock_(clock) {}
 
-  Callback<PushResponse> push(const machine::Command& command, Callback<PushResponse> done);
-  Callback<PopResponse> pop(const machine::Command& command, Callback<PopResponse> done);
+  Count<PushResponse> push(const machine::Command& command);
+  Count<PopResponse> pop(const machine::Command& command);
   // `command` must hold an AckCommand or a TransactionCommand.
-  OutcomeDone ack(const machine::Command& command, OutcomeDone done);
-  // Counts timer firings and stream cycles. For other commands it returns `done` as it is.
-  OutcomeDone other(const machine::Command& command, OutcomeDone done);
-  // Returns a `submit` that passes every command through other().
-  Submit counting(Submit submit);
+  Count<machine::Outcome> ack(const machine::Command& command);
+  // Counts a timer firing or a stream cycle, and ignores other outcomes.
+  void other(const machine::Outcome& outcome);
   // Counts the partitions that an entry creates and deletes and the messages that retention removes, and
   // drops the metrics of a tenant that it purges. Call it before the entry is applied.
   void entry(const machine::Entry& entry);

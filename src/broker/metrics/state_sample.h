@@ -2,10 +2,44 @@
 #pragma once
 
 #include <cstdint>
-
-#include "broker/metrics/top_series.h"
+#include <optional>
+#include <set>
+#include <string>
 
 namespace queen::broker {
+
+// The values of one queue, consumer group or stream.
+struct Series {
+  std::string tenant{}, name{}, group{};
+  std::int64_t count = 0, bytes = 0;
+  std::int64_t age_us = 0;
+};
+
+// Limits the number of Prometheus series that names chosen by clients can create.
+// Keeps the `series_max` series with the highest counts, and combines the others. Not thread-safe.
+class TopSeries {
+ public:
+  // Ties are broken by name, so that the selection does not change while the values do not.
+  struct Larger {
+    bool operator()(const Series& a, const Series& b) const;
+  };
+  explicit TopSeries(std::size_t series_max) : series_max_(series_max) {}
+
+  // No two series may have the same names.
+  void add(Series series);
+  void merge(const TopSeries& other);
+
+  const std::set<Series, Larger>& largest() const { return largest_; }
+  // The sums of the counts and bytes of the other series, and their highest age. It has no names.
+  const std::optional<Series>& overflow() const { return overflow_; }
+
+ private:
+  void add_to_overflow(const Series& series);
+
+  std::size_t series_max_;
+  std::set<Series, Larger> largest_;
+  std::optional<Series> overflow_;
+};
 
 // The result of one pass over all tenants. The store changes during a pass, so it is not a snapshot.
 struct StateSample {

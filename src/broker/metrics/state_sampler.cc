@@ -1,8 +1,165 @@
 #include "broker/metrics/state_sampler.h"
 
 #include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "broker/query/stats/partition_stats.h"
+#include "broker/query/stats/queue_counter.h"
+#include "broker/query/store_scan.h"
 
 namespace queen::broker {
+namespace {
+
+using store::Keyspace;
+
+// Smaller than kRowsPerStep, because a timer or a row of stream state may be large.
+constexpr std::size_t kLargeRowsPerStep = 64;
+
+// Counts one queue and the lag of its consumer groups.
+class QueueLagScan {
+ public:
+  QueueLagScan(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, store::QueueKey name)
+      : store_(store),
+        clock_(clock),
+        name_(std::move(name)),
+        appends_(store, logs),
+        counter_(store, appends_, name_.tenant, name_.queue) {}
+
+  bool step(StateSample& sample) {
+    const auto counts = counter_.step(clock_);
+    if (counts) add(*counts, sample);
+    return !counts;
+  }
+
+ private:
+  void add(const QueueCounts& counts, StateSample& sample) const {
+    const auto& [tenant, queue] = name_;
+    ++sample.queue_count;
+    sample.partitions += counts.partitions;
+    sample.queues.add({tenant, queue, {}, counts.retained, stored(store::Counter::retained_bytes)});
+    if (const std::int64_t count = stored(store::Counter::dlq_count); count > 0)
+      sample.dead_letters.add({tenant, queue, {}, count});
+    for (const auto& [group, backlog] : counts.groups) {
+      const std::int64_t age_us = counts.counted_at - backlog.oldest_at.value_or(counts.counted_at);
+      sample.groups.add({tenant, queue, group, backlog.messages, 0, std::max<std::int64_t>(0, age_us)});
+    }
+  }
+
+  std::int64_t stored(store::Counter counter) const {
+    const auto store_lock = store_.read_lock();
+    return queue_counter_of(store_, name_.tenant, name_.queue, counter);
+  }
+
+  const store::Store& store_;
+  Clock& clock_;
+  const store::QueueKey name_;
+  AppendIndex appends_;
+  QueueCounter counter_;
+};
+
+// Sums the state rows of one stream query.
+class StreamStateScan {
+ public:
+  StreamStateScan(const store::Store& store, const store::StreamsQueryKey& key, std::string name)
+      : rows_(store, Keyspace::streams_state, store::streams_state_prefix(key.query_id), kLargeRowsPerStep),
+        stream_{.tenant = key.tenant, .name = std::move(name)} {}
+
+  bool step(StateSample& sample) {
+    const bool more = rows_.step([this](BytesView key, BytesView value) {
+      ++stream_.count;
+      stream_.bytes += std::ssize(key) + std::ssize(value);
+      return true;
+    });
+    if (!more) sample.streams.add(stream_);
+    return more;
+  }
+
+ private:
+  RowScan rows_;
+  Series stream_;
+};
+
+// For each row of a keyspace, runs the scan that `make(key, value)` returns. `make` runs without the lock.
+template <class Make>
+class NestedScan final : public StateScan {
+ public:
+  NestedScan(const store::Store& store, Keyspace keyspace, Make make)
+      : outer_(store, keyspace, {}, 1), make_(std::move(make)) {}
+
+  bool step(StateSample& sample) override {
+    if (!inner_) {
+      std::optional<std::pair<Bytes, Bytes>> row;
+      more_ = outer_.step([&row](BytesView key, BytesView value) {
+        row.emplace(key, value);
+        return true;
+      });
+      if (!row) return false;
+      inner_ = make_(row->first, row->second);
+    }
+    if (!inner_->step(sample)) inner_.reset();
+    return inner_ != nullptr || more_;
+  }
+
+ private:
+  RowScan outer_;
+  Make make_;
+  std::invoke_result_t<Make, BytesView, BytesView> inner_;
+  bool more_ = true;
+};
+
+class PendingTimerScan final : public StateScan {
+ public:
+  explicit PendingTimerScan(const store::Store& store)
+      : rows_(store, Keyspace::timers, {}, kLargeRowsPerStep) {}
+
+  bool step(StateSample& sample) override {
+    const bool more = rows_.step([&](BytesView key, BytesView) {
+      const auto name = intact(store::parse_timer_key(key));
+      if (name.tenant != queue_.tenant || name.queue != queue_.name) {
+        end_queue(sample);
+        queue_ = {.tenant = name.tenant, .name = name.queue};
+      }
+      ++queue_.count;
+      return true;
+    });
+    if (!more) end_queue(sample);
+    return more;
+  }
+
+ private:
+  void end_queue(StateSample& sample) const {
+    if (queue_.count > 0) sample.timers.add(queue_);
+  }
+
+  RowScan rows_;
+  Series queue_;
+};
+
+class DueTimerScan final : public StateScan {
+ public:
+  DueTimerScan(const store::Store& store, Clock& clock)
+      : store_(store), clock_(clock), rows_(store, Keyspace::timers_due, {}, kRowsPerStep) {}
+
+  bool step(StateSample& sample) override {
+    return rows_.step([&](BytesView key, BytesView) {
+      if (!now_us_) now_us_ = lease_now_us(store_, clock_);
+      const std::int64_t late_us = *now_us_ - store::KeyReader(key).i64();
+      if (late_us < 0) return false;
+      ++sample.timers_due;
+      sample.timers_late_us = std::max(sample.timers_late_us, late_us);
+      return true;
+    });
+  }
+
+ private:
+  const store::Store& store_;
+  Clock& clock_;
+  RowScan rows_;
+  std::optional<std::int64_t> now_us_;  // when the scan began
+};
+
+}  // namespace
 
 void StateSampler::start() {
   parts_.executor.post_after(interval_us_, [this] { run_slice(); });
@@ -43,6 +200,24 @@ void StateSampler::run_slice() {
     pause_us = std::max(pause_us, interval_us_);
   }
   parts_.executor.post_after(pause_us, [this] { run_slice(); });
+}
+
+std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::Store& store, qlog::QueueLogs& logs,
+                                                         Clock& clock) {
+  const auto of_queue = [&store, &logs, &clock](BytesView key, BytesView) {
+    const auto name = intact(store::parse_queue_key(key));
+    return std::make_unique<QueueLagScan>(store, logs, clock, name);
+  };
+  const auto of_stream = [&store](BytesView key, BytesView value) {
+    const auto query = intact(store::parse_streams_query_key(key));
+    return std::make_unique<StreamStateScan>(store, query, decode_row<store::StreamsQueryRow>(value).name);
+  };
+  std::vector<std::unique_ptr<StateScan>> scans;
+  scans.emplace_back(new NestedScan(store, Keyspace::queues, of_queue));
+  scans.emplace_back(new NestedScan(store, Keyspace::streams_queries, of_stream));
+  scans.push_back(std::make_unique<PendingTimerScan>(store));
+  scans.push_back(std::make_unique<DueTimerScan>(store, clock));
+  return scans;
 }
 
 }  // namespace queen::broker

@@ -7,9 +7,24 @@
 #include <vector>
 
 #include "base/async/executor.h"
-#include "broker/metrics/state_scans.h"
+#include "base/clock.h"
+#include "broker/metrics/state_sample.h"
+#include "qlog/queue_logs.h"
+#include "store/store.h"
 
 namespace queen::broker {
+
+class StateScan {
+ public:
+  virtual ~StateScan() = default;
+  // Reads one batch of rows under the store's read lock, and may then block on the log index. Returns false
+  // when the scan has ended.
+  virtual bool step(StateSample& sample) = 0;
+};
+
+// Returns the scans of one pass. The arguments must outlive them.
+std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::Store& store, qlog::QueueLogs& logs,
+                                                         Clock& clock);
 
 // Works in short slices and pauses between them, so that it uses about 2% of one core at most, whatever the
 // size of the store. A large store makes a pass longer instead.

@@ -45,6 +45,25 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   return decoded;
 }
 
+void Applier::checkpoint_if_due() {
+  if (checkpointer_.bytes_since() >= node_.settings.durable_every_bytes || checkpointer_.over_budget())
+    checkpointer_.begin();
+  const bool stalls = checkpointer_.running() && checkpointer_.over_budget();
+  if (stalls != stalled()) stalled_since_us_ = stalls ? node_.threads.apply->clock().mono_us() : kNotStalled;
+}
+
+void Applier::checkpoint_periodically() {
+  const bool long_stall = stall_us() >= kLongStallUs;
+  if (std::exchange(long_stall_logged_, long_stall) != long_stall)
+    Logger(node_.log).warn("write_stall", {{"stalled", long_stall}});
+  checkpointer_.begin_periodic(node_.settings.durable_every_us);
+}
+
+std::int64_t Applier::stall_us() const {
+  const std::int64_t since_us = stalled_since_us_;
+  return since_us == kNotStalled ? 0 : node_.threads.apply->clock().mono_us() - since_us;
+}
+
 std::optional<Health::ApplyFailure> Applier::failure() const {
   const std::lock_guard lock(mutex_);
   return failure_;

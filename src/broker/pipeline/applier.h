@@ -1,6 +1,8 @@
-// Applies committed entries to the store.
+// Applies committed entries to the store, and starts the checkpoints that keep its changes within the memory
+// limit.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -14,7 +16,7 @@
 
 namespace queen::broker {
 
-// Use it on the apply thread. failure() and skipped() are thread-safe.
+// Use it on the apply thread. The const methods are thread-safe.
 class Applier {
  public:
   // Run for each entry, before its responses are sent.
@@ -30,16 +32,31 @@ class Applier {
   Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry,
                                                       const store::WriteSet* planned);
 
+  // Begins a checkpoint if enough has changed. Call it after each entry and each checkpoint.
+  void checkpoint_if_due();
+  // Call it once per checkpoint interval.
+  void checkpoint_periodically();
+  // True while the changes are over their budget and cannot be given to a checkpoint, because the previous
+  // one is running. This is a write stall, as in LevelDB.
+  bool stalled() const { return stalled_since_us_ != kNotStalled; }
+  // How long the running checkpoint has kept this node from planning or, on a follower, from applying.
+  std::int64_t stall_us() const;
+  static constexpr std::int64_t kLongStallUs = 5'000'000;  // is reported to the operator
+
   // The entry that could not be applied, if any.
   std::optional<Health::ApplyFailure> failure() const;
   std::vector<Health::SkippedEntry> skipped() const;
 
  private:
+  static constexpr std::int64_t kNotStalled = INT64_MAX;
+
   Error record_failure(Health::ApplyFailure failure);
 
   const NodeContext node_;
   Checkpointer& checkpointer_;
   const Hooks hooks_;
+  std::atomic<std::int64_t> stalled_since_us_{kNotStalled};
+  bool long_stall_logged_ = false;
   mutable std::mutex mutex_;  // guards the next two
   std::optional<Health::ApplyFailure> failure_;
   std::vector<Health::SkippedEntry> skipped_;

@@ -14,7 +14,7 @@ bool is_late(const Pending& pending, std::int64_t now_mono_us) {
 }  // namespace
 
 void reject(Pending pending, RequestError error) {
-  if (pending.keep && error.code == kNotLeader) *pending.keep = std::move(pending.command);
+  if (pending.keep && error.code == ErrorCode::not_leader) *pending.keep = std::move(pending.command);
   pending.done(tl::unexpected(std::move(error)));
 }
 

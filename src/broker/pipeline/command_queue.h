@@ -14,15 +14,12 @@
 
 namespace queen::broker {
 
-// The error of a command that had no effect because this node does not lead. Clients never see it.
-inline constexpr std::string_view kNotLeader = "not_leader";
-
 struct Pending {
   machine::Command command;
   Callback<machine::Outcome> done;
-  // If set, the command is moved here after planning or kNotLeader, so that the caller can resubmit it. The
-  // caller may use it once `done` runs.
-  std::shared_ptr<machine::Command> keep = nullptr;
+  // If set, the command is moved here after planning or not_leader, so that the caller can resubmit it. The
+  // caller keeps it valid, and does not use it, until `done` is called or destroyed.
+  machine::Command* keep = nullptr;
   bool retried = false;  // already retried once after a full volume
   Admission::Permit permit{};
 };

@@ -8,7 +8,7 @@ namespace {
 
 // The sink frees its buffers only after it has written its own rows. A lock is renewed by replacing its row.
 bool is_needed_under_pressure(const machine::KvOp& op) {
-  return !grows(op) || op.ns == machine::kSinkNamespace ||
+  return !op.grows() || op.ns == machine::kSinkNamespace ||
          (op.ns == kLocksNamespace && op.kind == machine::KvKind::put && op.expect.value_or(0) != 0);
 }
 

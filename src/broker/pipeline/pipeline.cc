@@ -18,14 +18,14 @@ Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
       checkpointer_(
           node.store, node.checkpoint, node.logs, *node.threads.apply, *node.threads.checkpoint,
           [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
-      core_(node, checkpointer_, watermark_, memory_, ids_, core_hooks(std::move(hooks))) {
+      sequencer_(node, checkpointer_, watermark_, memory_, ids_, sequencer_hooks(std::move(hooks))) {
   if (!node.settings.raft) return;
-  cluster_ = std::make_unique<ClusterNode>(node, core_, checkpointer_, watermark_, [this](Pending pending) {
-    admit_to(std::move(pending), &Pipeline::submit_here);
-  });
+  cluster_ = std::make_unique<ClusterNode>(
+      node, sequencer_, checkpointer_, watermark_,
+      [this](Pending pending) { admit_to(std::move(pending), &Pipeline::submit_here); });
 }
 
-Core::Hooks Pipeline::core_hooks(Hooks hooks) {
+Sequencer::Hooks Pipeline::sequencer_hooks(Hooks hooks) {
   if (!node_.settings.raft) return {std::move(hooks.planning), std::move(hooks.apply), nullptr, nullptr};
   return {std::move(hooks.planning), std::move(hooks.apply),
           [this](const replica::LogEntry& entry, const machine::Entry& decoded) {
@@ -43,17 +43,17 @@ void Pipeline::start(const OpenedStorage& recovered, Executors& executors) {
   checkpointer_.limit_memory([this] { return memory_.checkpoint_budget_bytes(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
   const EntryIndex next{recovered.last.value + 1};
-  if (cluster_) return core_.start(next, cluster_->replicator_factory(*recovered.raft, executors));
+  if (cluster_) return sequencer_.start(next, cluster_->replicator_factory(*recovered.raft, executors));
   for (const auto& [log, tail] : node_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
   // The tails are ordered by log, so the last of them need not be the last entry.
   checkpointer_.applied(recovered.last, {}, 0);
-  core_.start(next, node_.settings.make_replicator);
+  sequencer_.start(next, node_.settings.make_replicator);
 }
 
-void Pipeline::submit(Pending pending) {
+void Pipeline::submit_to_leader(Pending pending) {
   if (cluster_) return cluster_->router().submit(std::move(pending));
-  core_.submit(std::move(pending));
+  sequencer_.submit(std::move(pending));
 }
 
 void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
@@ -61,10 +61,10 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
   // In a cluster the leader decides, because every member stores what it accepts.
   if (growing && !cluster_ && watermark_.closed())
     return pending.done(tl::unexpected(
-        RequestError{"storage_full",
+        RequestError{ErrorCode::storage_full,
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
   if (memory_.closed() && grows_memory(pending.command))
-    return pending.done(tl::unexpected(RequestError{"memory_pressure", memory_.error_text()}));
+    return pending.done(tl::unexpected(RequestError{ErrorCode::memory_pressure, memory_.error_text()}));
   if (!growing) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
@@ -73,21 +73,10 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
       return (this->*next)(std::move(pending));
     }
     pending.done(tl::unexpected(
-        stopping_ ? RequestError{"retry", "this node is stopping"}
-                  : RequestError{"overloaded", "too many writes are waiting for the disk; retry later"}));
+        stopping_
+            ? RequestError{ErrorCode::retry, "this node is stopping"}
+            : RequestError{ErrorCode::overloaded, "too many writes are waiting for the disk; retry later"}));
   });
-}
-
-Submit Pipeline::admitted() {
-  return [this](machine::Command command, Callback<machine::Outcome> done) {
-    admit({std::move(command), std::move(done)});
-  };
-}
-
-Submit Pipeline::direct() {
-  return [this](machine::Command command, Callback<machine::Outcome> done) {
-    submit({std::move(command), std::move(done)});
-  };
 }
 
 void Pipeline::close_admission() {
@@ -98,17 +87,17 @@ void Pipeline::close_admission() {
 void Pipeline::stop() {
   const NodeThreads& threads = node_.threads;
   if (cluster_) cluster_->stop();
-  core_.stop();
+  sequencer_.stop();
   threads.writer->stop();
   threads.syncer->stop();
   threads.admin_readers->stop();
-  threads.readers->stop();  // after the core, whose last responses may read messages
+  threads.readers->stop();  // after the sequencer, whose last responses may read messages
   threads.apply->stop();
   threads.checkpoint->stop();
 }
 
 void Pipeline::close() {
-  if (core_.stopped_cause().empty()) {
+  if (sequencer_.stopped_cause().empty()) {
     if (auto written = checkpointer_.finish(); !written)
       node_.log.error("last_checkpoint_failed", {{"reason", written.error().what}});
   }
@@ -118,7 +107,7 @@ void Pipeline::close() {
 
 std::int64_t Pipeline::log_time_offset_us() const {
   const auto leaders = cluster_ ? cluster_->router().leader_clock_offset_us() : std::nullopt;
-  return leaders.value_or(core_.clock_lead_us());
+  return leaders.value_or(sequencer_.clock_lead_us());
 }
 
 NodeGauges Pipeline::gauges() const {
@@ -127,11 +116,11 @@ NodeGauges Pipeline::gauges() const {
   const auto map = node_.checkpoint.usage();
   // Read from the last stage to the first, so that no stage appears to be ahead of the one before it.
   out.durable = checkpointer_.durable().value;
-  out.applied = core_.applied().value;
-  out.committed = core_.replicator().committed().value;
+  out.applied = sequencer_.applied().value;
+  out.committed = sequencer_.replicator().committed().value;
   out.log_index =
-      cluster_ ? cluster_->replication().status().last.value : core_.replicator().next_index().value - 1;
-  out.inflight = core_.in_flight();
+      cluster_ ? cluster_->replication().status().last.value : sequencer_.replicator().next_index().value - 1;
+  out.inflight = sequencer_.in_flight();
   out.log_files = logs.files;
   out.log_bytes = logs.bytes;
   out.map_used_pct = map.map_bytes == 0 ? 0 : map.used_bytes * 100 / map.map_bytes;
@@ -141,7 +130,7 @@ NodeGauges Pipeline::gauges() const {
   out.disk_free_bytes = watermark_.free_bytes();
   out.syncs = logs.syncs;
   out.sync_us = logs.sync_us;
-  out.stall_us = core_.stall_us();
+  out.stall_us = sequencer_.applier().stall_us();
   out.memory_pressure = memory_.closed();
   out.memory_used_bytes = memory_.used_bytes();
   out.memory_limit_bytes = node_.settings.memory.limit_bytes;
@@ -156,7 +145,7 @@ NodeGauges Pipeline::gauges() const {
 
 void Pipeline::on_checkpoint_error(const Error& cause) {
   if (cause.code == Errc::corrupt) abort_on_corruption(node_.store, cause);
-  core_.poison(Error{cause.code, "store checkpoint failed: " + cause.what});
+  sequencer_.poison(Error{cause.code, "store checkpoint failed: " + cause.what});
 }
 
 }  // namespace queen::broker

@@ -1,20 +1,20 @@
-// The write pipeline: the disk and memory watermarks and admission control in front of the core, and
+// The write pipeline: the disk and memory watermarks and admission control in front of the sequencer, and
 // checkpoints behind it.
 #pragma once
 
 #include "broker/boot.h"
 #include "broker/cluster/cluster_node.h"
 #include "broker/node_context.h"
-#include "broker/pipeline/core.h"
 #include "broker/pipeline/memory_watermark.h"
-#include "broker/pipeline/submit.h"
+#include "broker/pipeline/sequencer.h"
+#include "broker/pipeline/submitter.h"
 
 namespace queen::broker {
 
 // Thread-safe, except for start(), stop() and close().
 class Pipeline {
  public:
-  // See Core::Hooks.
+  // See Sequencer::Hooks.
   struct Hooks {
     std::function<bool(std::span<const Pending>)> planning;
     Applier::Hooks apply;
@@ -27,13 +27,10 @@ class Pipeline {
 
   // Submits a command. One that grows the data must pass the watermarks (else `storage_full` or
   // `memory_pressure`) and wait for admission (else `overloaded`).
-  void admit(Pending pending) { admit_to(std::move(pending), &Pipeline::submit); }
-  // Submits a command without admission. In a cluster it goes to the leader.
-  void submit(Pending pending);
-  // admit() as a function.
-  Submit admitted();
-  // submit() as a function, for commands that do not grow the data.
-  Submit direct();
+  // In a cluster it goes to the leader.
+  void submit(Pending pending) { admit_to(std::move(pending), &Pipeline::submit_to_leader); }
+  // submit() for coroutines.
+  const Submitter& submitter() const { return submitter_; }
 
   // Fails the commands that wait for admission, and all later ones.
   void close_admission();
@@ -48,28 +45,30 @@ class Pipeline {
   std::int64_t log_time_offset_us() const;
   // Returns the highest index that neither recovery nor another node needs from the logs.
   EntryIndex compaction_floor() const {
-    return std::min(checkpointer_.durable(), core_.replicator().purged());
+    return std::min(checkpointer_.durable(), sequencer_.replicator().purged());
   }
   ClusterNode* cluster() { return cluster_.get(); }  // null unless the node uses Raft
-  Core& core() { return core_; }
+  Sequencer& sequencer() { return sequencer_; }
   DiskWatermark& watermark() { return watermark_; }
   MemoryWatermark& memory() { return memory_; }
   IdIndex& ids() { return ids_; }
   Checkpointer& checkpointer() { return checkpointer_; }
 
  private:
-  Core::Hooks core_hooks(Hooks hooks);
+  Sequencer::Hooks sequencer_hooks(Hooks hooks);
   void admit_to(Pending pending, void (Pipeline::*next)(Pending));
-  void submit_here(Pending pending) { core_.submit(std::move(pending)); }
+  void submit_to_leader(Pending pending);
+  void submit_here(Pending pending) { sequencer_.submit(std::move(pending)); }
   void on_checkpoint_error(const Error& cause);
 
   NodeContext node_;
+  const Submitter submitter_{node_, [this](Pending pending) { submit(std::move(pending)); }};
   DiskWatermark watermark_;
   MemoryWatermark memory_;
   IdIndex ids_;
   Admission admission_;
   Checkpointer checkpointer_;
-  Core core_;
+  Sequencer sequencer_;
   std::unique_ptr<ClusterNode> cluster_;
   std::atomic<bool> stopping_{false};
 };

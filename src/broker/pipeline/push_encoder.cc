@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/table_hash.h"
+#include "crypto/payload_cipher.h"
 #include "qlog/format/record.h"
 
 namespace queen::broker {
@@ -162,6 +163,14 @@ EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& op
   }
   for (machine::PushBatch& batch : out.command.batches) store_batch(batch, options);
   return out;
+}
+
+bool PayloadEncryptor::should_encrypt(std::string_view queue) const {
+  return keys_.cipher() != nullptr && (all_queues_ || (state_.encrypts(tenant_, queue) && keys_.active()));
+}
+
+Bytes PayloadEncryptor::encrypt(std::string_view payload) const {
+  return keys_.cipher()->encrypt({crypto::Purpose::payload, tenant_}, payload);
 }
 
 }  // namespace queen::broker

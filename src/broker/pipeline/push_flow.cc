@@ -14,7 +14,7 @@ namespace {
 using PlannedStatus = machine::PushItemOutcome::Status;
 
 std::span<machine::PushBatch> first_slice(std::span<machine::PushBatch> batches) {
-  constexpr machine::PushWidth kMax = PushFlow::kSliceMax;
+  constexpr machine::PushWidth kMax{.partitions = 2'048, .queues = 128};
   if (batches.size() <= kMax.queues) return batches;
   std::set<std::string_view> queues;
   std::size_t count = 0;
@@ -50,54 +50,11 @@ bool has_duplicate(const machine::PushBatchOutcome& batch) {
                              [](const auto& item) { return item.status == PlannedStatus::duplicate; });
 }
 
-}  // namespace
-
-void PushFlow::push(machine::Command command, Callback<PushResponse> done) {
-  if (auto error = machine::check_width(std::get<machine::PushCommand>(command.body), kRequestMax))
-    return done(tl::unexpected(RequestError{"too_large", std::move(*error)}));
-  submit_slice(std::make_unique<Request>(Request{std::move(command), std::move(done), {}}));
-}
-
-void PushFlow::submit_slice(std::unique_ptr<Request> request) {
-  const machine::Command& whole = request->command;
-  auto& push = std::get<machine::PushCommand>(request->command.body);
-  const std::size_t committed = request->outcome.batches.size();
-  const auto batches =
-      limit_fan_out(reads_.store(), whole.tenant, first_slice(std::span(push.batches).subspan(committed)));
-  machine::PushCommand slice{
-      {std::make_move_iterator(batches.begin()), std::make_move_iterator(batches.end())},
-      push.batch_bytes_max};
-  machine::Command command{whole.tenant,
-                           committed == 0 ? whole.request_id : make_uuid_v7(clock_.wall_us(), random_),
-                           std::move(slice), whole.deadline_mono_us};
-  submit_(std::move(command),
-          [this, request = std::move(request)](RequestResult<machine::Outcome> result) mutable {
-            on_slice(std::move(request), std::move(result));
-          });
-}
-
-void PushFlow::on_slice(std::unique_ptr<Request> request, RequestResult<machine::Outcome> result) {
-  const std::size_t total = std::get<machine::PushCommand>(request->command.body).batches.size();
-  auto& committed = request->outcome.batches;
-  if (!result || !result->code.empty()) {
-    RequestError error = result ? RequestError{result->code, result->error} : result.error();
-    if (!committed.empty())
-      error = {"outcome_unknown", fmt::format("the push was stored for {} of {} partitions, then failed with "
-                                              "{} ({}); retry with the same transactionIds",
-                                              committed.size(), total, error.code, error.error)};
-    return request->done(tl::unexpected(std::move(error)));
-  }
-  std::ranges::move(std::get<machine::PushOutcome>(result->body).batches, std::back_inserter(committed));
-  if (committed.size() < total) return submit_slice(std::move(request));
-  if (!std::ranges::any_of(committed, has_duplicate)) return request->done(make_response(request->outcome));
-  readers_.post([this, request = std::move(request)] { request->done(make_response(request->outcome)); });
-}
-
 // Reads the log for each duplicate, to report the id of its original.
-RequestResult<PushResponse> PushFlow::make_response(const machine::PushOutcome& outcome) {
+RequestResult<PushResponse> push_response(Reads& reads, std::span<const machine::PushBatchOutcome> batches) {
   using enum PushItemResponse::Status;
   PushResponse response;
-  for (const auto& batch : outcome.batches) {
+  for (const auto& batch : batches) {
     auto& items = response.batches.emplace_back();
     items.reserve(batch.items.size());
     for (const auto& item : batch.items) {
@@ -105,16 +62,47 @@ RequestResult<PushResponse> PushFlow::make_response(const machine::PushOutcome& 
         items.push_back({item.status == PlannedStatus::queued ? queued : error, std::nullopt, item.offset});
         continue;
       }
-      const auto original = reads_.id_of(batch.pid, batch.queue_id, item.offset);
+      const auto original = reads.id_of(batch.pid, batch.queue_id, item.offset);
       // Damage must not look like a message that retention removed.
       if (!original)
-        return tl::unexpected(RequestError{
-            "internal",
-            fmt::format("the original of a duplicate, offset {}, cannot be read from the log", item.offset)});
+        return RequestError{
+            ErrorCode::internal,
+            fmt::format("the original of a duplicate, offset {}, cannot be read from the log", item.offset)};
       items.push_back({duplicate, *original, item.offset});
     }
   }
   return response;
+}
+
+}  // namespace
+
+Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, Reads& reads,
+                                                 machine::Command& command) {
+  auto& push = std::get<machine::PushCommand>(command.body);
+  if (auto error = machine::check_width(push, kPushWidthMax))
+    co_return RequestError{ErrorCode::too_large, std::move(*error)};
+  std::vector<machine::PushBatchOutcome> committed;
+  do {
+    const auto batches = limit_fan_out(reads.store(), command.tenant,
+                                       first_slice(std::span(push.batches).subspan(committed.size())));
+    machine::PushCommand body{{std::move_iterator(batches.begin()), std::move_iterator(batches.end())},
+                              push.batch_bytes_max};
+    machine::Command slice{command.tenant,
+                           committed.empty() ? command.request_id : submitter.new_request_id(),
+                           std::move(body), command.deadline_mono_us};
+    auto result = co_await submitter.run_once(std::move(slice));
+    if (auto failure = failure_of(result)) {
+      if (committed.empty()) co_return *std::move(failure);
+      co_return RequestError{
+          ErrorCode::outcome_unknown,
+          fmt::format("the push was stored for {} of {} partitions, then failed with "
+                      "{} ({}); retry with the same transactionIds",
+                      committed.size(), push.batches.size(), failure->code, failure->error)};
+    }
+    std::ranges::move(std::get<machine::PushOutcome>(result->body).batches, std::back_inserter(committed));
+  } while (committed.size() < push.batches.size());
+  if (std::ranges::any_of(committed, has_duplicate)) co_await resume_on(*submitter.node().threads.readers);
+  co_return push_response(reads, committed);
 }
 
 }  // namespace queen::broker

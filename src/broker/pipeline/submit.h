@@ -10,8 +10,17 @@
 
 namespace queen::broker {
 
+using OutcomeTask = Task<RequestResult<machine::Outcome>>;
+
 // Thread-safe.
-using Submit = std::function<void(machine::Command, Callback<machine::Outcome>)>;
+using Submit = std::function<OutcomeTask(machine::Command)>;
+
+// Returns why the pipeline failed a command or the planner rejected it, or nullopt if neither did.
+inline std::optional<RequestError> failure_of(const RequestResult<machine::Outcome>& result) {
+  if (!result) return result.error();
+  if (!result->ok()) return RequestError{result->code, result->error};
+  return std::nullopt;
+}
 
 // A command that the node issues itself. It has no deadline.
 template <class Body>

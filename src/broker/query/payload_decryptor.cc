@@ -10,11 +10,13 @@ RequestResult<Bytes> PayloadDecryptor::decrypt(std::string_view tenant, BytesVie
   if (const crypto::PayloadCipher* cipher = keys_.cipher()) {
     if (auto text = cipher->decrypt({crypto::Purpose::payload, tenant}, stored)) return *std::move(text);
   }
-  const auto key_id = crypto::key_id_of(stored);
-  // Before data version 8 a client could set the flag of a timer whose payload was any JSON text.
-  if (!key_id) return Bytes(stored);
-  if (keys_.state_of(*key_id) == KeyState::lost) return json_string(stored);
-  return tl::unexpected(key_missing_error(*key_id));
+  const auto envelope = crypto::read_envelope(stored);
+  if (keys_.state_of(envelope ? envelope->key_id : crypto::kLegacyKeyId) == KeyState::lost)
+    return json_string(stored);
+  if (envelope) return key_missing_error(envelope->key_id);
+  return RequestError{ErrorCode::encryption_key_missing,
+                      "this build cannot read what was encrypted before data version 8; to receive it "
+                      "undecrypted, record the key legacy as lost with POST /api/v1/system/encryption-keys"};
 }
 
 void PayloadDecryptor::decrypt(std::string_view tenant, Messages& messages) const {

@@ -18,7 +18,7 @@ class PayloadDecryptor {
       : keys_(cipher, StateReads(store)) {}
 
   // Returns the JSON text of a flagged payload or, if its key is recorded as lost, `stored` as a JSON string.
-  // Errors: kKeyMissing.
+  // Errors: encryption_key_missing.
   RequestResult<Bytes> decrypt(std::string_view tenant, BytesView stored) const;
   // Decrypts the flagged messages; call it once. If a key is missing, removes the messages from that one on
   // and sets `key_error`.

@@ -1,14 +1,12 @@
 #include "broker/query/reads.h"
 
 #include <algorithm>
-#include <charconv>
-#include <deque>
 #include <map>
 
 #include "base/invariant.h"
 #include "broker/pipeline/placement.h"
+#include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
-#include "machine/apply/apply.h"
 #include "machine/model/retry_policy.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
@@ -16,10 +14,8 @@
 namespace queen::broker {
 namespace {
 
+using store::Counter;
 using store::Keyspace;
-
-constexpr std::uint32_t kFetchRecordsMax = 10'000;
-constexpr std::size_t kRowsPerLock = 1024;  // limits how long apply can be blocked
 
 // A record is decoded whole, so a few messages of a large push would keep all of it in memory. If they need
 // less than half of their buffers, they are copied into one of their own.
@@ -45,7 +41,8 @@ void shrink_buffers(qlog::ReadBatch& batch) {
   batch.buffers = {std::move(own)};
 }
 
-// Appends `batch` to `to`, decompressing payloads as needed.
+}  // namespace
+
 void append_messages(Messages& to, qlog::ReadBatch batch) {
   shrink_buffers(batch);
   to.messages.reserve(to.messages.size() + batch.messages.size());
@@ -65,8 +62,6 @@ void append_messages(Messages& to, qlog::ReadBatch batch) {
   }
   to.buffers.insert(to.buffers.end(), batch.buffers.begin(), batch.buffers.end());
 }
-
-}  // namespace
 
 Messages Reads::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last,
                       std::uint64_t bytes_max) {
@@ -185,19 +180,18 @@ Reads::Span Reads::ack_span(const std::string& tenant, const store::PartitionRow
                             const std::string& group, ResolvedAcks& resolved) const {
   // Dead-lettering requires a lease, but one may be in flight, so search a bounded range anyway.
   constexpr std::int64_t kSearchMessages = 65'536;
-  const auto bytes = store_.get(Keyspace::cursors, store::cursor_key(resolved.pid, group));
-  if (!bytes) return {0, kSearchMessages};
-  const auto cursor = decode_row<store::CursorRow>(*bytes);
+  const auto cursor = row_of_cursor(store_, resolved.pid, group);
+  if (!cursor) return {0, kSearchMessages};
   const auto queue = store_.get(Keyspace::queues, store::queue_key(tenant, partition.queue));
   if (queue) {
     const auto options = decode_row<store::QueueRow>(*queue);
     // An ack in flight may use the last retry.
     resolved.keeps_failed =
-        machine::keeps_dead_letters(options) && machine::retries_left(options, cursor) <= 1;
+        machine::keeps_dead_letters(options) && machine::retries_left(options, *cursor) <= 1;
   }
-  Span span{cursor.committed + 1, 0};
-  span.to = cursor.batch_end.value_or(span.from + kSearchMessages);
-  if (cursor.lease_conflated && cursor.batch_end) span.from = *cursor.batch_end;
+  Span span{cursor->committed + 1, 0};
+  span.to = cursor->batch_end.value_or(span.from + kSearchMessages);
+  if (cursor->lease_conflated && cursor->batch_end) span.from = *cursor->batch_end;
   return span;
 }
 
@@ -210,16 +204,15 @@ Result<std::optional<Reads::ResolvedAcks>> Reads::resolve_acks(const std::string
     machine::ColdRead lookup;
     {
       const auto store_lock = store_.read_lock();
-      const auto bytes = store_.get(Keyspace::partitions, store::partition_key(pid));
-      if (!bytes) return std::optional<ResolvedAcks>();
-      const auto partition = decode_row<store::PartitionRow>(*bytes);
-      if (partition.tenant != tenant) return std::optional<ResolvedAcks>();
-      out.queue_id = qlog::Layout::queue_id(tenant, partition.queue).value;
-      const Span span = ack_span(tenant, partition, group, out);
+      const auto partition = row_of_partition(store_, pid);
+      if (!partition) return std::optional<ResolvedAcks>();
+      if (partition->tenant != tenant) return std::optional<ResolvedAcks>();
+      out.queue_id = qlog::Layout::queue_id(tenant, partition->queue).value;
+      const Span span = ack_span(tenant, *partition, group, out);
       lookup.pid = pid;
       lookup.queue_id = out.queue_id;
-      lookup.from = std::max(span.from, partition.txns_start);
-      lookup.to = std::min(span.to, partition.rows_start - 1);
+      lookup.from = std::max(span.from, partition->txns_start);
+      lookup.to = std::min(span.to, partition->rows_start - 1);
       if (out.cold.covers(pid, lookup.from, lookup.to)) {
         out.offsets = offsets_of(pid, span, out.cold, hashes);
         return std::optional<ResolvedAcks>(std::move(out));
@@ -231,165 +224,70 @@ Result<std::optional<Reads::ResolvedAcks>> Reads::resolve_acks(const std::string
   }
 }
 
-bool Reads::queue_exists(const std::string& tenant, const std::string& queue) const {
-  return store_.get(Keyspace::queues, store::queue_key(tenant, queue)).has_value();
-}
-
-// Requires the store's read lock.
-std::optional<Reads::PartitionBounds> Reads::bounds_of(const std::string& tenant, const std::string& queue,
-                                                       const std::string& partition) const {
-  const auto pid_row =
-      store_.get(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, partition));
-  if (!pid_row) return std::nullopt;
-  const auto pid = store::decode_pid_row(*pid_row);
-  INVARIANT(pid.has_value(), "a pid row does not decode");
-  const auto bytes = store_.get(Keyspace::partitions, store::partition_key(*pid));
-  if (!bytes) return std::nullopt;
-  const auto row = decode_row<store::PartitionRow>(*bytes);
-  return PartitionBounds{*pid, qlog::Layout::queue_id(tenant, queue).value,
-                         static_cast<std::uint64_t>(row.log_start),
-                         static_cast<std::uint64_t>(row.last_offset + 1), row.uuid};
-}
-
-RequestResult<void> Reads::fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
-                                     FetchEntryResponse& response) {
-  if (at) {
-    response.high_watermark = at->end;
-    response.log_start = at->log_start;
-    response.partition_id = at->id;
-  }
-  if (entry.offset < response.log_start || entry.offset > response.high_watermark) {
-    response.error = "OFFSET_OUT_OF_RANGE";
-    return {};
-  }
-  if (entry.bounds_only || entry.offset == response.high_watermark) return {};
-  const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
-  auto batch = logs_.read(log, at->pid, entry.offset,
-                          {at->end, kFetchRecordsMax, entry.bytes_max, entry.whole_appends});
-  if (!batch) return tl::unexpected(RequestError{"internal", batch.error().what});
-  append_messages(response.messages, std::move(*batch));
-  return {};
-}
-
-RequestResult<std::vector<FetchEntryResponse>> Reads::fetch(const std::string& tenant,
-                                                            std::span<const FetchEntry> entries) {
-  std::vector<FetchEntryResponse> out(entries.size());
-  std::vector<std::optional<PartitionBounds>> bounds(entries.size());
-  {
-    // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
-    const auto store_lock = store_.read_lock();
-    for (std::size_t i = 0; i < entries.size(); ++i) {
-      if (queue_exists(tenant, entries[i].queue)) {
-        bounds[i] = bounds_of(tenant, entries[i].queue, entries[i].partition);
-      } else {
-        out[i].error = "UNKNOWN_TOPIC_OR_PARTITION";
-      }
-    }
-  }
-  for (std::size_t i = 0; i < entries.size(); ++i) {
-    if (!out[i].error.empty()) continue;
-    if (auto read = fetch_one(entries[i], bounds[i], out[i]); !read) return tl::unexpected(read.error());
-    decryptor_.decrypt(tenant, out[i].messages);
-    if (out[i].messages.key_error) return tl::unexpected(*out[i].messages.key_error);
-  }
-  return out;
-}
-
-// Uses the log index, which has the timestamps of all retained appends, including evicted ones.
-RequestResult<OffsetEntryResponse> Reads::offset_of(const std::string& tenant, const OffsetEntry& entry) {
-  OffsetEntryResponse out;
-  std::optional<PartitionBounds> at;
-  {
-    const auto store_lock = store_.read_lock();
-    if (!queue_exists(tenant, entry.queue)) {
-      out.error = "UNKNOWN_TOPIC_OR_PARTITION";
-      return out;
-    }
-    at = bounds_of(tenant, entry.queue, entry.partition);
-  }
-  if (!at) return out;
-  out.high_watermark = at->end;
-  out.log_start = at->log_start;
-  if (at->log_start >= at->end) return out;
-  const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
-  const auto found = logs_.offset_for_timestamp(log, at->pid, at->log_start, at->end, entry.since_us);
-  if (!found) return tl::unexpected(RequestError{"internal", found.error().what});
-  if (*found >= at->end) return out;
-  const auto append = logs_.locate(log, at->pid, *found, 1);
-  if (!append) return tl::unexpected(RequestError{"internal", append.error().what});
-  if (append->empty()) return out;  // removed meanwhile
-  out.offset = *found;
-  out.ts_us = append->front().created_at;
-  return out;
-}
-
-RequestResult<std::vector<OffsetEntryResponse>> Reads::offsets(const std::string& tenant,
-                                                               std::span<const OffsetEntry> entries) {
-  std::vector<OffsetEntryResponse> out;
-  out.reserve(entries.size());
-  for (const OffsetEntry& entry : entries) {
-    auto response = offset_of(tenant, entry);
-    if (!response) return tl::unexpected(response.error());
-    out.push_back(std::move(*response));
-  }
-  return out;
-}
-
-ChangedEntryResponse Reads::changed_one(const std::string& tenant, const ChangedEntry& entry) {
-  ChangedEntryResponse out;
-  {
-    const auto store_lock = store_.read_lock();
-    if (!queue_exists(tenant, entry.queue)) {
-      out.error = "UNKNOWN_TOPIC_OR_PARTITION";
-      return out;
-    }
-  }
-  std::uint64_t after = 0;  // pids start at 1
-  if (!entry.after.empty()) {
-    const std::string_view digits = std::string_view(entry.after).substr(1);
-    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), after);
-    if (entry.after[0] != 'p' || error != std::errc{} || end != digits.data() + digits.size() || after == 0) {
-      out.error = "BAD_CURSOR";
-      return out;
-    }
-  }
-  const auto prefix = store::queue_partitions_prefix(tenant, entry.queue);
+void Reads::count(const std::string& tenant, QueueSummary& summary) {
+  const LogId queue_id = qlog::Layout::queue_id(tenant, summary.name);
+  QueueSegments segments(logs_);
+  MessageStats sum;
+  PartitionScan scan(store_, tenant, summary.name);
   bool more = true;
-  while (more && out.partitions.size() < entry.limit) {
-    std::size_t scanned = 0;
-    more = false;
-    const auto store_lock = store_.read_lock();
-    const auto from = store::queue_partition_key(tenant, entry.queue, Pid{after + 1});
-    store_.scan(Keyspace::queue_partitions, prefix, from, [&](BytesView key, BytesView) {
-      if (scanned++ >= kRowsPerLock || out.partitions.size() >= entry.limit) {
-        more = true;
-        return false;
-      }
-      const auto pid = store::parse_queue_partition_key(key);
-      INVARIANT(pid.has_value(), "a queue_partitions key does not parse");
-      after = pid->value;
-      const auto bytes = store_.get(Keyspace::partitions, store::partition_key(*pid));
-      if (!bytes) return true;
-      const auto row = decode_row<store::PartitionRow>(*bytes);
-      if (entry.since_us && row.last_write_at < *entry.since_us) return true;
-      out.partitions.push_back({row.partition, row.uuid, row.last_offset,
-                                static_cast<std::uint64_t>(row.log_start), row.last_write_at,
-                                row.created_at});
+  while (more) {
+    std::optional<std::int64_t> now;
+    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
+      if (!now) now = lease_now_us(store_, clock_);
+      sum += message_stats(row, cursors_of(store_, pid, *now));
+      ++summary.partitions;
+      segments.add(queue_id, pid);
       return true;
     });
   }
-  if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
-  return out;
+  const auto store_lock = store_.read_lock();
+  sum.dead_letter = queue_counter_of(store_, tenant, summary.name, Counter::dlq_count);
+  summary.retained_bytes = queue_counter_of(store_, tenant, summary.name, Counter::retained_bytes);
+  summary.segments = segments.count();
+  summary.total = sum.total;
+  summary.pending = sum.waiting();
+  summary.processing = sum.processing;
+  summary.dead_letter = sum.dead_letter;
+  summary.completed = sum.completed();
 }
 
-ChangedResponse Reads::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
-  ChangedResponse out;
-  {
-    // Read the safe time first: anything applied during the scan gets a later timestamp.
-    const auto store_lock = store_.read_lock();
-    out.safe_time_us = machine::safe_time_us(store_);
+QueuesResponse Reads::queues(const std::string& tenant, QueueDetail detail) {
+  QueuesResponse out;
+  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
+    QueueSummary summary;
+    summary.name = name;
+    summary.row = decode_row<store::QueueRow>(value);
+    out.queues.push_back(std::move(summary));
+    return true;
+  });
+  if (detail == QueueDetail::counts) {
+    each_row(store_, Keyspace::kv, store::kv_prefix(tenant), [&](BytesView key, BytesView value) {
+      const auto name = intact(store::parse_kv_key(key));
+      ++out.kv_rows;
+      out.kv_bytes += name.key.size() + decode_row<store::KvRow>(value).value.size();
+      return true;
+    });
+    each_row(store_, Keyspace::timers, store::timers_prefix(tenant), [&](BytesView key, BytesView value) {
+      const auto name = intact(store::parse_timer_key(key));
+      ++out.timer_rows;
+      out.timer_bytes += name.timer.size() + value.size();
+      return true;
+    });
   }
-  for (const ChangedEntry& entry : entries) out.entries.push_back(changed_one(tenant, entry));
+  std::stable_sort(out.queues.begin(), out.queues.end(), [](const QueueSummary& a, const QueueSummary& b) {
+    return a.row.created_at > b.row.created_at;
+  });
+  for (auto& queue : out.queues) {
+    if (detail == QueueDetail::counts || detail == QueueDetail::stats) {
+      count(tenant, queue);
+    } else if (detail == QueueDetail::partitions) {
+      each_row(store_, Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue.name),
+               [&](BytesView, BytesView) {
+                 ++queue.partitions;
+                 return true;
+               });
+    }
+  }
   return out;
 }
 

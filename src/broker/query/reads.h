@@ -14,6 +14,11 @@
 
 namespace queen::broker {
 
+inline constexpr std::uint32_t kFetchRecordsMax = 10'000;  // in one read of the log
+
+// Appends `batch` to `to`, decompressing payloads as needed.
+void append_messages(Messages& to, qlog::ReadBatch batch);
+
 // Thread-safe. Methods that return messages block on the disk, without holding the store lock.
 class Reads {
  public:
@@ -53,22 +58,9 @@ class Reads {
                                                    const std::string& group,
                                                    const std::vector<Hash128>& hashes);
 
-  // Decrypts the messages. Errors: internal, kKeyMissing.
-  RequestResult<std::vector<FetchEntryResponse>> fetch(const std::string& tenant,
-                                                       std::span<const FetchEntry> entries);
-  RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
-                                                          std::span<const OffsetEntry> entries);
-  ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries);
   QueuesResponse queues(const std::string& tenant, QueueDetail detail);
 
  private:
-  struct PartitionBounds {
-    Pid pid;
-    std::uint64_t queue_id = 0;
-    std::uint64_t log_start = 0, end = 0;  // end exclusive
-    Uuid id;
-  };
-  bool queue_exists(const std::string& tenant, const std::string& queue) const;
   // An inclusive range of offsets that a nack may refer to.
   struct Span {
     std::int64_t from = 0, to = 0;
@@ -79,13 +71,6 @@ class Reads {
                  const std::function<bool(std::int64_t offset, const Hash128& hash)>& visit) const;
   std::vector<std::optional<std::uint64_t>> offsets_of(Pid pid, Span span, const machine::ColdData& cold,
                                                        const std::vector<Hash128>& hashes) const;
-  std::optional<PartitionBounds> bounds_of(const std::string& tenant, const std::string& queue,
-                                           const std::string& partition) const;
-  // Fills in the bounds and messages of the partition `at`.
-  RequestResult<void> fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
-                                FetchEntryResponse& response);
-  RequestResult<OffsetEntryResponse> offset_of(const std::string& tenant, const OffsetEntry& entry);
-  ChangedEntryResponse changed_one(const std::string& tenant, const ChangedEntry& entry);
   void count(const std::string& tenant, QueueSummary& summary);
 
   const store::Store& store_;

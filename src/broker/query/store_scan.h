@@ -1,7 +1,9 @@
-// Store scans that release the read lock between batches of rows, so that apply is not blocked for long.
+// Typed row lookups, and store scans that release the read lock between batches of rows, so that apply is not
+// blocked for long.
 #pragma once
 
 #include <cstdint>
+#include <source_location>
 #include <string>
 
 #include "base/invariant.h"
@@ -19,6 +21,33 @@ Row decode_row(BytesView bytes) {
   auto row = Row::decode(bytes);
   INVARIANT(row.has_value(), "a row in RAM does not decode: {}", row.error().what);
   return std::move(*row);
+}
+
+// Unwraps a parsed key or a decoded row. The store is verified on load, so a failure means corrupt memory.
+template <class Decoded>
+auto intact(Decoded decoded, std::source_location at = std::source_location::current()) {
+  INVARIANT(decoded.has_value(), "a key or row in RAM does not decode at {}:{}", at.file_name(), at.line());
+  return *std::move(decoded);
+}
+
+// These require the store's read lock, and return nullopt if there is no such row.
+template <class Row>
+std::optional<Row> find_row(const store::Store& store, store::Keyspace keyspace, BytesView key) {
+  const auto bytes = store.find(keyspace, key);
+  return bytes ? std::optional(decode_row<Row>(*bytes)) : std::nullopt;
+}
+inline auto row_of_queue(const store::Store& store, std::string_view tenant, std::string_view queue) {
+  return find_row<store::QueueRow>(store, store::Keyspace::queues, store::queue_key(tenant, queue));
+}
+inline auto row_of_group(const store::Store& store, std::string_view tenant, std::string_view queue,
+                         std::string_view group) {
+  return find_row<store::GroupRow>(store, store::Keyspace::groups, store::group_key(tenant, queue, group));
+}
+inline auto row_of_partition(const store::Store& store, Pid pid) {
+  return find_row<store::PartitionRow>(store, store::Keyspace::partitions, store::partition_key(pid));
+}
+inline auto row_of_cursor(const store::Store& store, Pid pid, std::string_view group) {
+  return find_row<store::CursorRow>(store, store::Keyspace::cursors, store::cursor_key(pid, group));
 }
 
 // Scans a keyspace in key order. Rows that are added or removed during the scan may or may not be seen.
@@ -67,10 +96,9 @@ class PartitionScan {
   template <class Visit>
   bool step(const Visit& visit) {
     return rows_.step([&](BytesView key, BytesView) {
-      const auto pid = store::parse_queue_partition_key(key);
-      INVARIANT(pid.has_value(), "a queue_partitions key does not parse");
-      const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(*pid));
-      return !bytes || visit(*pid, decode_row<store::PartitionRow>(*bytes));
+      const auto pid = intact(store::parse_queue_partition_key(key));
+      const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(pid));
+      return !bytes || visit(pid, decode_row<store::PartitionRow>(*bytes));
     });
   }
 
@@ -98,6 +126,20 @@ void each_partition(const store::Store& store, std::string_view tenant, std::str
   PartitionScan scan(store, tenant, queue);
   while (scan.step(visit)) {
   }
+}
+// These two call `visit(name, row bytes)`.
+template <class Visit>
+void each_queue(const store::Store& store, std::string_view tenant, const Visit& visit) {
+  each_row(store, store::Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView row) {
+    return visit(intact(store::parse_queue_key(key)).queue, row);
+  });
+}
+template <class Visit>
+void each_group(const store::Store& store, std::string_view tenant, std::string_view queue,
+                const Visit& visit) {
+  each_row(
+      store, store::Keyspace::groups, store::groups_prefix(tenant, queue),
+      [&](BytesView key, BytesView row) { return visit(intact(store::parse_group_key(key)).group, row); });
 }
 
 }  // namespace queen::broker

@@ -4,6 +4,10 @@
 #include <cstddef>
 #include <cstdint>
 
+namespace queen::config {
+class Reader;
+}
+
 namespace queen::broker {
 
 struct QuotaSettings {
@@ -20,5 +24,8 @@ struct QuotaSettings {
   std::int64_t kv_quota_release_percent = 90, kv_quota_hot_percent = 80;
   bool ephemeral_require_grant = false;
 };
+
+// `out` supplies the defaults.
+void read_quota_settings(config::Reader& in, QuotaSettings& out);
 
 }  // namespace queen::broker

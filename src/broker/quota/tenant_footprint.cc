@@ -1,20 +1,10 @@
 #include "broker/quota/tenant_footprint.h"
 
+#include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/commands.h"
 
 namespace queen::broker {
-namespace {
-
-// The caller holds the store's read lock.
-std::int64_t retained_bytes_of_queue(const store::Store& store, const store::QueueKey& name) {
-  const Bytes key = store::counter_key(store::CounterScope::queue, store::counter_id(name.tenant, name.queue),
-                                       store::Counter::retained_bytes);
-  const auto row = store.get(store::Keyspace::counters, key);
-  return row ? std::max<std::int64_t>(store::decode_i64_row(*row).value_or(0), 0) : 0;
-}
-
-}  // namespace
 
 TenantFootprint measure_footprint(const StateReads& state, const std::string& tenant, NameDetail detail) {
   const store::Store& rows = state.rows();
@@ -26,17 +16,16 @@ TenantFootprint measure_footprint(const StateReads& state, const std::string& te
   }
   each_row(rows, store::Keyspace::timers, store::timers_prefix(tenant), [&](BytesView key, BytesView value) {
     if (detail == NameDetail::none) return false;
-    const auto name = store::parse_timer_key(key);
-    INVARIANT(name.has_value(), "a key of timers does not parse");
-    auto& partitions = out.names[name->queue];
+    const auto name = intact(store::parse_timer_key(key));
+    auto& partitions = out.names[name.queue];
     if (detail == NameDetail::partitions) partitions.insert(decode_row<store::TimerRow>(value).partition);
     return true;
   });
   each_row(rows, store::Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView) {
-    const auto name = store::parse_queue_key(key);
-    INVARIANT(name.has_value(), "a key of queues does not parse");
-    out.bytes += retained_bytes_of_queue(rows, *name);
-    if (detail != NameDetail::none) out.names.try_emplace(name->queue);
+    const auto name = intact(store::parse_queue_key(key));
+    out.bytes +=
+        std::max<std::int64_t>(queue_counter_of(rows, tenant, name.queue, store::Counter::retained_bytes), 0);
+    if (detail != NameDetail::none) out.names.try_emplace(name.queue);
     return true;
   });
   if (detail != NameDetail::partitions) return out;

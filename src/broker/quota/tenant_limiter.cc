@@ -6,11 +6,14 @@
 #include <mutex>
 #include <unordered_map>
 
-#include "broker/quota/quota_usage.h"
+#include "broker/query/store_scan.h"
+#include "broker/quota/tenant_limiter.h"
 #include "broker/quota/token_bucket.h"
 
 namespace queen::broker {
 namespace {
+
+using store::Keyspace;
 
 // How long switches and quotas are cached.
 constexpr std::int64_t kCacheTtlUs = 1'000'000;
@@ -360,6 +363,24 @@ void TenantLimiter::count_due() {
 void TenantLimiter::count_now(const std::string& tenant) {
   const auto row = sources_.quota(store::QuotaKind::kv, tenant);
   if (row && has_usage_limit(*row)) count(tenant, *row, true);
+}
+
+TenantUsage count_usage(const StateReads& state, const std::string& tenant, UsageKind what) {
+  TenantUsage out;
+  if (what != UsageKind::timers) {
+    each_row(state.rows(), Keyspace::kv, store::kv_prefix(tenant), [&](BytesView, BytesView value) {
+      ++out.kv_rows;
+      out.kv_bytes += static_cast<std::int64_t>(decode_row<store::KvRow>(value).value.size());
+      return true;
+    });
+  }
+  if (what != UsageKind::kv) {
+    each_row(state.rows(), Keyspace::timers, store::timers_prefix(tenant), [&](BytesView, BytesView) {
+      ++out.timers;
+      return true;
+    });
+  }
+  return out;
 }
 
 }  // namespace queen::broker

@@ -68,13 +68,13 @@ class BootTest : public ::testing::Test {
     std::optional<RequestResult<machine::Outcome>> response;
     machine::KvCommand body;
     body.ops.push_back(std::move(op));
-    broker_->writes().submit(
-        {std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), std::move(body)},
-        [&](RequestResult<machine::Outcome> value) {
-          std::lock_guard lock(mutex);
-          response = std::move(value);
-          ready.notify_all();
-        });
+    queen::start(broker_->writes().submit(
+                     {std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), std::move(body)}),
+                 [&](RequestResult<machine::Outcome> value) {
+                   std::lock_guard lock(mutex);
+                   response = std::move(value);
+                   ready.notify_all();
+                 });
     std::unique_lock lock(mutex);
     EXPECT_TRUE(ready.wait_for(lock, std::chrono::seconds(30), [&] { return response.has_value(); }));
     return std::get<machine::KvOutcome>((*response)->body);
@@ -149,20 +149,27 @@ TEST_F(BootTest, RejectsUnknownRowVersion) {
                           HasSubstr("restore a backup")));
 }
 
-TEST_F(BootTest, RejectsNewerClusterVersion) {
+TEST_F(BootTest, RejectsNewerDataVersion) {
   ASSERT_EQ(open(), "");
   put("k", "1");
   close();
-  write_meta(store::kMetaClusterVersion, kClusterVersion + 1);
-  expect_boot_error(AllOf(HasSubstr(fmt::format("cluster_version {}", kClusterVersion + 1)),
-                          HasSubstr(fmt::format("supports {}", kClusterVersion))));
+  write_meta(store::kMetaClusterVersion, machine::kDataVersion + 1);
+  expect_boot_error(AllOf(HasSubstr(fmt::format("data version {}", machine::kDataVersion + 1)),
+                          HasSubstr(fmt::format("supports {}", machine::kDataVersion))));
+}
+
+TEST_F(BootTest, RejectsADataVersionThatIsNoLongerRead) {
+  ASSERT_EQ(open(), "");
+  close();
+  write_meta(store::kMetaClusterVersion, machine::kDataVersionMin - 1);
+  expect_boot_error(HasSubstr(fmt::format("data version {}", machine::kDataVersionMin - 1)));
 }
 
 // An older build may be unable to read this build's entries.
-TEST_F(BootTest, UpgradesOlderClusterVersion) {
+TEST_F(BootTest, UpgradesOlderDataVersion) {
   ASSERT_EQ(open(), "");
   close();
-  write_meta(store::kMetaClusterVersion, 1);
+  write_meta(store::kMetaClusterVersion, machine::kDataVersionMin);
   ASSERT_EQ(open(), "");
   put("k", "1");  // the version is written with the next checkpoint
   close();
@@ -171,10 +178,10 @@ TEST_F(BootTest, UpgradesOlderClusterVersion) {
   store::Store loaded;
   ASSERT_TRUE((*file)->load(loaded));
   EXPECT_EQ(loaded.get(store::Keyspace::meta, store::kMetaClusterVersion),
-            store::encode_meta_u64(kClusterVersion));
+            store::encode_meta_u64(machine::kDataVersion));
 }
 
-TEST_F(BootTest, FirstBootWritesTheClusterVersion) {
+TEST_F(BootTest, FirstBootWritesTheDataVersion) {
   ASSERT_EQ(open(), "");
   close();
   auto file = store::open_lmdb_checkpoint(directory_ + "/store", 0, Logger(null_log(), "store"));
@@ -182,7 +189,7 @@ TEST_F(BootTest, FirstBootWritesTheClusterVersion) {
   store::Store loaded;
   ASSERT_TRUE((*file)->load(loaded));
   EXPECT_EQ(loaded.get(store::Keyspace::meta, store::kMetaClusterVersion),
-            store::encode_meta_u64(kClusterVersion));
+            store::encode_meta_u64(machine::kDataVersion));
 }
 
 TEST_F(BootTest, RejectsCorruptRowWithoutChangingFiles) {

@@ -70,9 +70,9 @@ class BrokerTest : public ::testing::Test {
   }
   PushResponse push(const std::string& partition, const std::vector<std::string>& ids) {
     ResultWaiter<RequestResult<PushResponse>> waiting;
-    broker_->writes().push(push_command(partition, ids), waiting.callback());
+    queen::start(broker_->writes().push(push_command(partition, ids)), waiting.callback());
     auto response = waiting.get();
-    EXPECT_TRUE(response) << response.error().code;
+    EXPECT_TRUE(response) << name_of(response.error().code);
     return std::move(*response);
   }
 
@@ -91,8 +91,9 @@ class BrokerTest : public ::testing::Test {
   RequestResult<PopResponse> pop(const std::string& group, bool wait = false,
                                  std::int32_t lease_seconds = 60) {
     ResultWaiter<RequestResult<PopResponse>> waiting;
-    broker_->writes().pop(command(pop_body(group, lease_seconds)), wait, clock_.mono_us() + 10'000'000,
-                          waiting.callback());
+    queen::start(broker_->writes().pop(command(pop_body(group, lease_seconds)), wait,
+                                       clock_.mono_us() + 10'000'000, {}),
+                 waiting.callback());
     return waiting.get();
   }
   static std::vector<std::string> ids_of(const PopResponse& response) {
@@ -118,7 +119,7 @@ class BrokerTest : public ::testing::Test {
       }
     }
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
-    broker_->writes().ack(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().submit(command(std::move(body))), waiting.callback());
     return waiting.get();
   }
 
@@ -128,7 +129,7 @@ class BrokerTest : public ::testing::Test {
     body.integers = std::move(options);
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
-    broker_->writes().submit(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().submit(command(std::move(body))), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
 
@@ -182,10 +183,10 @@ TEST_F(BrokerTest, ADuplicateOfADamagedMessageIsAnInternalErrorAndItsNewNeighbou
   push("a", {"2"});
   damage("1");
   ResultWaiter<RequestResult<PushResponse>> waiting;
-  broker_->writes().push(push_command("a", {"1", "3"}), waiting.callback());
+  queen::start(broker_->writes().push(push_command("a", {"1", "3"})), waiting.callback());
   const auto response = waiting.get();
   ASSERT_FALSE(response);
-  EXPECT_EQ(response.error().code, "internal");
+  EXPECT_EQ(response.error().code, ErrorCode::internal);
   const auto good = push("a", {"2", "3"});
   EXPECT_EQ(good.batches[0][0].status, Status::duplicate);
   EXPECT_TRUE(good.batches[0][0].message_id);
@@ -200,14 +201,15 @@ TEST_F(BrokerTest, CommitOnDeliverySettlesUpToADamagedMessageAndNoFurther) {
     auto body = pop_body("g");
     body.commit_on_delivery = true;
     ResultWaiter<RequestResult<PopResponse>> waiting;
-    broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 10'000'000, waiting.callback());
+    queen::start(broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 10'000'000, {}),
+                 waiting.callback());
     return waiting.get();
   };
   EXPECT_EQ(ids_of(*take()), std::vector<std::string>{"1"});
   for (int i = 0; i < 2; ++i) {
     const auto rejected = take();
     ASSERT_FALSE(rejected);
-    EXPECT_EQ(rejected.error().code, "internal");
+    EXPECT_EQ(rejected.error().code, ErrorCode::internal);
   }
 }
 
@@ -218,7 +220,8 @@ TEST_F(BrokerTest, CommitOnDeliveryLeavesNoLeaseAndWakesWaiters) {
     body.commit_on_delivery = true;
     body.batch = 1;
     ResultWaiter<RequestResult<PopResponse>> waiting;
-    broker_->writes().pop(command(std::move(body)), wait, clock_.mono_us() + 10'000'000, waiting.callback());
+    queen::start(broker_->writes().pop(command(std::move(body)), wait, clock_.mono_us() + 10'000'000, {}),
+                 waiting.callback());
     return waiting.get();
   };
   std::vector<std::string> seen;
@@ -248,7 +251,8 @@ TEST_F(BrokerTest, LeasedMessagesStayLeasedOverARestartAndAckedOnesStayAcked) {
 
 TEST_F(BrokerTest, ParkedPopIsWokenByAPush) {
   ResultWaiter<RequestResult<PopResponse>> waiting;
-  broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
+  queen::start(broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, {}),
+               waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));  // let it park; the test passes either way
   push("new", {"x"});
   const auto response = waiting.get();
@@ -271,7 +275,8 @@ TEST_F(BrokerTest, PopParkedBeforeAClaimIsWokenWhenItsLeaseEnds) {
   push("a", {"x"});
   ResultWaiter<RequestResult<PopResponse>> first, second;
   for (ResultWaiter<RequestResult<PopResponse>>* each : {&first, &second})
-    broker_->writes().pop(command(pop_body("g", 1)), true, clock_.mono_us() + 10'000'000, each->callback());
+    queen::start(broker_->writes().pop(command(pop_body("g", 1)), true, clock_.mono_us() + 10'000'000, {}),
+                 each->callback());
   EXPECT_EQ(ids_of(*first.get()).size() + ids_of(*second.get()).size(), 2U);
   const auto expired = broker_->admin().health().expired_leases;
   ASSERT_EQ(expired.size(), 1U);
@@ -284,7 +289,8 @@ TEST_F(BrokerTest, ParkedPopIsWokenWhenADelayIsLowered) {
   configure({{"delayedProcessing", 3'600}});
   push("a", {"x"});
   ResultWaiter<RequestResult<PopResponse>> waiting;
-  broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
+  queen::start(broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, {}),
+               waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));  // let it park; passes either way
   configure({{"delayedProcessing", 0}});
   EXPECT_EQ(ids_of(*waiting.get()), std::vector<std::string>{"x"});
@@ -296,7 +302,8 @@ TEST_F(BrokerTest, PopByNamespaceReturnsMessages) {
   body.queue.clear();
   body.labels = machine::PopLabels{"orders", std::nullopt};
   ResultWaiter<RequestResult<PopResponse>> waiting;
-  broker_->writes().pop(command(body), true, clock_.mono_us() + 10'000'000, waiting.callback());
+  queen::start(broker_->writes().pop(command(body), true, clock_.mono_us() + 10'000'000, {}),
+               waiting.callback());
   EXPECT_EQ(ids_of(*waiting.get()), (std::vector<std::string>{"x", "y"}));
 }
 
@@ -325,10 +332,12 @@ TEST_F(BrokerTest, FindsOffsetsByTimestamp) {
 
 TEST_F(BrokerTest, CancelledPopReturnsEmptyAndLeavesNoLease) {
   ResultWaiter<RequestResult<PopResponse>> waiting;
-  const auto id =
-      broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
+  std::stop_source client;
+  queen::start(
+      broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, client.get_token()),
+      waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
-  broker_->writes().cancel_pop(id);
+  client.request_stop();
   EXPECT_TRUE(ids_of(*waiting.get()).empty());
   push("a", {"x"});
   const auto next = pop("g");
@@ -341,7 +350,8 @@ TEST_F(BrokerTest, ReleaseRedeliversWithoutCountingAnAttempt) {
   machine::Command first = command(pop_body("g"));
   const Uuid lease = std::get<machine::PopCommand>(first.body).lease_id;
   ResultWaiter<RequestResult<PopResponse>> waiting;
-  broker_->writes().pop(std::move(first), false, clock_.mono_us() + 1'000'000, waiting.callback());
+  queen::start(broker_->writes().pop(std::move(first), false, clock_.mono_us() + 10'000'000, {}),
+               waiting.callback());
   broker_->writes().release(std::string(kDefaultTenant), "g", lease, *waiting.get());
   const auto again = pop("g", true);
   ASSERT_EQ(ids_of(*again), std::vector<std::string>{"x"});

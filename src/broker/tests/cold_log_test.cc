@@ -71,7 +71,7 @@ class TestNode {
   }
   RequestResult<machine::Outcome> submit(auto body) {
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
-    broker_->writes().submit(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().submit(command(std::move(body))), waiting.callback());
     return waiting.get();
   }
   void configure(std::map<std::string, std::optional<std::int64_t>> options) {
@@ -100,7 +100,7 @@ class TestNode {
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
     ResultWaiter<RequestResult<PushResponse>> waiting;
-    broker_->writes().push(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().push(command(std::move(body))), waiting.callback());
     const auto response = waiting.get();
     EXPECT_TRUE(response);
     return response->batches[0][0];
@@ -119,8 +119,8 @@ class TestNode {
   }
   PopResponse pop(machine::PopCommand body) {
     ResultWaiter<RequestResult<PopResponse>> waiting;
-    broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond,
-                          waiting.callback());
+    queen::start(broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond, {}),
+                 waiting.callback());
     auto response = waiting.get();
     EXPECT_TRUE(response) << response.error().error;
     return response ? std::move(*response) : PopResponse{};
@@ -142,7 +142,7 @@ class TestNode {
     item.dlq_id = make_uuid_v7(clock_.wall_us(), random_);
     body.items.push_back(std::move(item));
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
-    broker_->writes().ack(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().submit(command(std::move(body))), waiting.callback());
     const auto response = waiting.get();
     EXPECT_TRUE(response) << response.error().error;
     return std::get<machine::AckOutcome>(response->body).items.at(0);
@@ -165,9 +165,9 @@ class TestNode {
     count.value = "1";
     body.kv.ops.push_back(std::move(count));
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
-    broker_->writes().ack(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().submit(command(std::move(body))), waiting.callback());
     const auto response = waiting.get();
-    if (!response) return response.error().code;
+    if (!response) return std::string(name_of(response.error().code));
     const auto& out = std::get<machine::TransactionOutcome>(response->body);
     if (out.undecided) return "undecided";
     if (!out.reason.empty()) return out.reason;

@@ -4,7 +4,9 @@
 #include <gtest/gtest.h>
 
 #include "base/text.h"
+#include "broker/pipeline/stepped.h"
 #include "broker/query/store_scan.h"
+#include "broker/tests/node_context_fixture.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
 #include "store/schema/keys.h"
@@ -168,32 +170,32 @@ TEST_F(DeadLettersTest, LookupByMessageCoversAllGroups) {
     EXPECT_FALSE(dead_letters_.of_message(kOwner, none, "x")) << none;
 }
 
-TEST(DeleteDeadLetters, DeletesInStepsUntilDoneOrError) {
-  SystemClock clock;
-  SeededRandom random(1);
+using DeleteDeadLetters = testing::NodeContextFixture;
+
+TEST_F(DeleteDeadLetters, DeletesInStepsUntilDoneOrError) {
   std::vector<std::size_t> steps;
   std::size_t fail_from = 99;
-  const Submit submit = [&](machine::Command command, Callback<machine::Outcome> done) {
-    const auto& body = std::get<machine::DeadLetterDeleteCommand>(command.body);
+  const Submitter submitter(node_, [&](Pending step) {
+    const auto& body = std::get<machine::DeadLetterDeleteCommand>(step.command.body);
     EXPECT_EQ(body.queue, "q");
-    if (steps.size() >= fail_from) return done(tl::unexpected(RequestError{"retry", "no"}));
+    if (steps.size() >= fail_from) return step.done(tl::unexpected(RequestError{ErrorCode::retry, "no"}));
     steps.push_back(body.ids.size());
-    done(machine::Outcome{{}, {}, machine::DeadLetterDeleteOutcome{body.ids.size()}});
-  };
+    step.done(machine::Outcome{{}, {}, machine::DeadLetterDeleteOutcome{body.ids.size()}});
+  });
   const auto run = [&](std::size_t count) {
     steps.clear();
     std::optional<RequestResult<machine::Outcome>> response;
     machine::Command command{kOwner, numbered(1),
                              machine::DeadLetterDeleteCommand{"q", std::vector<Uuid>(count)}};
-    delete_dead_letters(submit, std::move(command), clock, random,
-                        [&](RequestResult<machine::Outcome> result) { response.emplace(std::move(result)); });
+    start(delete_dead_letters(submitter, std::move(command)),
+          [&](RequestResult<machine::Outcome> result) { response.emplace(std::move(result)); });
     return std::move(response).value();
   };
   const auto all = run(2'500);
   EXPECT_EQ(std::get<machine::DeadLetterDeleteOutcome>(all->body).removed, 2'500U);
   EXPECT_EQ(steps, (std::vector<std::size_t>{1'000, 1'000, 500}));
   fail_from = 1;
-  EXPECT_EQ(run(2'500).error().code, "retry");
+  EXPECT_EQ(run(2'500).error().code, ErrorCode::retry);
 }
 
 }  // namespace

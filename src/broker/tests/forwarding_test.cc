@@ -62,15 +62,16 @@ class ForwardingTest : public ::testing::Test {
     op.ns = "ns";
     op.key = "counter";
     if (kind == machine::KvKind::incr) op.delta = "1";
-    broker(node).writes().submit({std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
-                                  machine::KvCommand{{op}}, clock_.mono_us() + timeout_us},
-                                 response.callback());
+    queen::start(
+        broker(node).writes().submit({std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
+                                      machine::KvCommand{{op}}, clock_.mono_us() + timeout_us}),
+        response.callback());
   }
   // Returns the counter, or the error code.
   static std::string value_of(Response& response) {
     const auto outcome = response.get();
     return outcome ? std::get<machine::KvOutcome>(outcome->body).ops.at(0).row.value().value
-                   : outcome.error().code;
+                   : std::string(name_of(outcome.error().code));
   }
   std::string run(NodeId node, machine::KvKind kind) {
     Response response;

@@ -52,7 +52,7 @@ Bytes sample_file() {
 }
 
 Bytes golden_history(const std::string& name) {
-  std::ifstream file(source_dir() + "/tests/golden/figures/" + name);
+  std::ifstream file(source_dir() + "/tests/golden/metrics/" + name);
   Bytes bytes;
   for (std::string line; std::getline(file, line);)
     for (std::size_t at = 0; std::isxdigit(static_cast<unsigned char>(line[at])) != 0; at += 2)
@@ -117,7 +117,7 @@ TEST(HistoryCodec, DetectsEveryCorruptByte) {
 class HistoryFilesTest : public ::testing::Test {
  protected:
   HistoryFiles files(std::uint64_t rows_max = 1000) {
-    return {disk_, "/data/figures", {48, 24, rows_max}, Logger(null_log(), "rsm")};
+    return {disk_, "/data/metrics", {48, 24, rows_max}, Logger(null_log(), "rsm")};
   }
   static bool add(HistoryFiles& files, std::int64_t from, std::uint64_t value) {
     Bytes node, queue;
@@ -174,7 +174,7 @@ TEST_F(HistoryFilesTest, PrunesByAge) {
   for (std::int64_t hour = 0; hour < 60; ++hour) add(kept, kStart + hour * kHour, 1);
   kept.prune(kStart + 60 * kHour);
   EXPECT_EQ(sums(kept), Sums(48, 24));
-  EXPECT_EQ(disk_.list("/data/figures")->size(), 48U + 24U);
+  EXPECT_EQ(disk_.list("/data/metrics")->size(), 48U + 24U);
 }
 
 TEST_F(HistoryFilesTest, PrunesOldestQueueRowsAboveLimit) {
@@ -196,7 +196,7 @@ TEST_F(HistoryFilesTest, AreReadUpToDamage) {
     add(first, kStart, 1);
     add(first, kStart + 60'000'000, 2);
   }
-  auto file = disk_.open("/data/figures/node-472222-1.rows", disk::Open::read_write);
+  auto file = disk_.open("/data/metrics/node-472222-1.rows", disk::Open::read_write);
   ASSERT_TRUE(file);
   ASSERT_TRUE((*file)->truncate(*(*file)->size() - 3));
   auto second = files();
@@ -206,15 +206,15 @@ TEST_F(HistoryFilesTest, AreReadUpToDamage) {
 }
 
 TEST_F(HistoryFilesTest, IgnoresUnknownFileNames) {
-  ASSERT_TRUE(disk_.make_dirs("/data/figures"));
+  ASSERT_TRUE(disk_.make_dirs("/data/metrics"));
   for (const char* name :
        {"node-1.rows", "node-x-1.rows", "other-1-1.rows", "node-1-1.txt", "rows", "-.rows"})
-    ASSERT_TRUE(disk_.open(std::string("/data/figures/") + name, disk::Open::create));
+    ASSERT_TRUE(disk_.open(std::string("/data/metrics/") + name, disk::Open::create));
   auto found = files();
   found.open();
   EXPECT_EQ(sums(found), Sums(0, 0));
   found.prune(kStart + 100'000 * kHour);
-  EXPECT_EQ(disk_.list("/data/figures")->size(), 6U);  // unknown files are not deleted
+  EXPECT_EQ(disk_.list("/data/metrics")->size(), 6U);  // unknown files are not deleted
 }
 
 TEST_F(HistoryFilesTest, DropsRowsWhileDiskIsFull) {

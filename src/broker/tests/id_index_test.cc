@@ -55,7 +55,7 @@ class EvictedIds : public testing::NodeContextFixture {
     for (int id = first; id < first + count; ++id) ids.push_back(std::to_string(id));
     auto batch = machine::testing::batch_of(queue, "p", ids);
     machine::Outcome outcome = run(machine::PushCommand{{batch}});
-    ASSERT_EQ(outcome.code, "");
+    ASSERT_EQ(outcome.code, ErrorCode::none);
   }
   std::int64_t applied_us() { return machine::safe_time_us(store_) + 1; }
   void evict_all() { run(machine::EvictRowsCommand{applied_us(), 10'000, 0}); }
@@ -234,17 +234,6 @@ TEST_F(Evictor, WaitsForACheckpoint) {
   settle();
   EXPECT_EQ(index_->stats().ids, 0U);
   EXPECT_EQ(store_.rows(store::Keyspace::txns), 1U);
-}
-
-TEST_F(Evictor, WaitsUntilEveryMemberCanLookUpEvictedIds) {
-  const auto rows_at_version = [this](std::uint64_t version) {
-    store_.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(version));
-    settle();
-    return store_.rows(store::Keyspace::txns);
-  };
-  push(0, 1'000);
-  EXPECT_EQ(rows_at_version(machine::kEvictionDataVersion - 1), 1U);
-  EXPECT_EQ(rows_at_version(machine::kEvictionDataVersion), 0U);
 }
 
 }  // namespace

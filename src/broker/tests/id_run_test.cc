@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "base/ids.h"
 #include "base/text.h"
-#include "broker/dedup/id_filter.h"
+#include "broker/dedup/id_run.h"
 #include "support/ram_disk.h"
 
 namespace queen::broker::id_run_test {

@@ -233,7 +233,7 @@ TEST(MessageReads, DetailTimesOutAtDeadline) {
   node.run_retention(2'000);
   const auto late = node.resources().message(kTenant, "1", "old", 0);
   ASSERT_FALSE(late);
-  EXPECT_EQ(late.error().code, "timeout");
+  EXPECT_EQ(late.error().code, ErrorCode::timeout);
 }
 
 }  // namespace

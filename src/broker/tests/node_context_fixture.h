@@ -5,7 +5,7 @@
 
 #include "broker/node_context.h"
 #include "broker/pipeline/placement.h"
-#include "broker/pipeline/submit.h"
+#include "broker/pipeline/submitter.h"
 #include "support/manual_executor.h"
 #include "support/memory_checkpoint.h"
 #include "support/ram_disk.h"
@@ -32,9 +32,11 @@ class NodeContextFixture : public ::testing::Test, private Executors {
   NodeContext node_{
       settings_, store_, *checkpoint_, *logs_, threads_, disk_, clock_, random_, Logger(null_log(), "test")};
   std::deque<Submitted> submitted_;
-  Submit submit_ = [this](machine::Command command, Callback<machine::Outcome> done) {
-    submitted_.push_back({std::move(command), std::move(done)});
-  };
+  Submitter submitter_{node_, [this](Pending pending) {
+                         if (pending.keep != nullptr) *pending.keep = pending.command;
+                         submitted_.push_back({std::move(pending.command), std::move(pending.done)});
+                       }};
+  Submit submit_ = [this](machine::Command command) { return submitter_.run_step(std::move(command)); };
 
  private:
   std::unique_ptr<Executor> thread(std::string) final { return std::make_unique<ManualExecutor>(clock_); }

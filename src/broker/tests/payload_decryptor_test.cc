@@ -51,19 +51,22 @@ TEST_F(PayloadDecryptorTest, StopsBeforeAMessageWhoseKeyIsMissing) {
   decryptor.decrypt("t", messages);
   EXPECT_EQ(payloads(), std::vector<std::string>{"1"});
   ASSERT_TRUE(messages.key_error);
-  EXPECT_EQ(messages.key_error->code, kKeyMissing);
+  EXPECT_EQ(messages.key_error->code, ErrorCode::encryption_key_missing);
   EXPECT_NE(messages.key_error->error.find(other->current_key_id()), std::string::npos);
 }
 
+TEST_F(PayloadDecryptorTest, RefusesAnEnvelopeFromBeforeDataVersion8) {
+  const auto text = decryptor.decrypt(
+      "t",
+      R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})");
+  ASSERT_FALSE(text);
+  EXPECT_NE(text.error().error.find("before data version 8"), std::string::npos);
+}
+
 TEST(DeadLetterPayload, IsEncryptedOnlyIfItsMessageWas) {
-  const Bytes legacy =
-      R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})";
-  for (const Bytes& stored : {legacy, Bytes(R"({"keyId":"00000000","data":""})")}) {
-    for (const bool encrypted : {false, true})
-      EXPECT_EQ(DeadLetterPayload::decode(DeadLetterPayload{stored, encrypted}.encode()).encrypted,
-                encrypted);
-  }
-  EXPECT_TRUE(DeadLetterPayload::decode(legacy).encrypted) << "written by a build without the flag";
+  const Bytes stored = R"({"keyId":"00000000","data":""})";
+  for (const bool encrypted : {false, true})
+    EXPECT_EQ(DeadLetterPayload::decode(DeadLetterPayload{stored, encrypted}.encode()).encrypted, encrypted);
 }
 
 }  // namespace

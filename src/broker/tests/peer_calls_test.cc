@@ -5,6 +5,7 @@
 
 #include <set>
 
+#include "base/text.h"
 #include "support/manual_executor.h"
 
 namespace queen::broker::peer_calls_test {
@@ -73,6 +74,27 @@ TEST_F(PeerCallResponses, AreDroppedAfterTenSeconds) {
   timers.run_for(10'000'000);
   EXPECT_TRUE(timers.idle());
   EXPECT_EQ(sent, "");
+}
+
+TEST(BrokerMessage, KeepsItsBytes) {
+  const auto expect_bytes = [](const BrokerMessage& message, std::string_view hex) {
+    const Bytes bytes = encode_broker_message(message);
+    EXPECT_EQ(hex_lower(bytes), hex);
+    const auto decoded = decode_broker_message(bytes);
+    ASSERT_TRUE(decoded) << hex;
+    EXPECT_EQ(encode_broker_message(*decoded), bytes);
+  };
+  expect_bytes(ForwardedCommand{{1, 2, 3}, 4, 5, "x"},
+               "000100000000000000020000000000000003000000000000000400000000000000050000000000000078");
+  expect_bytes(ForwardQuery{1, 2, {3, 4}},
+               "010100000000000000020000000000000003000000000000000400000000000000");
+  expect_bytes(ForwardOutcome{1, 2, EntryIndex{3}, 4, "x"},
+               "02010000000000000002000000000000000300000000000000040000000000000078");
+  expect_bytes(ForwardError{1, 2, {ErrorCode::retry, "x"}},
+               "03010000000000000002000000000000000500000072657472790100000078");
+  expect_bytes(CallRequest{1, PeerService{0x7F}, "x"},
+               "0401000000000000007f78");  // a service of a newer build
+  expect_bytes(CallResponse{1, true, "x"}, "0501000000000000000178");
 }
 
 }  // namespace

@@ -9,12 +9,13 @@ namespace {
 
 class PopFlowTest : public testing::NodeContextFixture {
  protected:
-  void start_long_poll() {
+  void start_long_poll(std::stop_token cancelled = {}) {
     machine::PopCommand body;
     body.queue = name_.queue;
     body.group = "workers";
-    flow_.pop(internal_command(std::move(body), clock_, random_), true, clock_.mono_us() + 60'000'000,
-              [](const RequestResult<PopResponse>&) {});
+    machine::Command& command = commands_.emplace_back(internal_command(std::move(body), clock_, random_));
+    command.deadline_mono_us = clock_.mono_us() + 60'000'000;
+    start(flow_.pop(command, true, std::move(cancelled)));
   }
   // Completes the commands that have been submitted so far.
   void respond(const RequestResult<machine::Outcome>& result) {
@@ -24,11 +25,28 @@ class PopFlowTest : public testing::NodeContextFixture {
   const machine::Outcome empty_{{}, {}, machine::PopOutcome{}};
   const QueueName name_{std::string(kDefaultTenant), "orders"};
   Reads reads_{store_, *logs_, clock_};
-  AckFlow acks_{nullptr, reads_, *threads_.readers, 0, 0};
-  PopFlow flow_{{submit_, [] { return 0; }, acks_, reads_, *node_.settings.responses, *threads_.readers,
-                 timers(), clock_, random_},
-                node_.log};
+  std::deque<machine::Command> commands_;
+  AckFlow acks_{submitter_, reads_};
+  PopFlow flow_{submitter_, acks_, reads_, [] { return 0; }};
 };
+
+TEST_F(PopFlowTest, APopThatIsCancelledDuringItsClaimDoesNotWait) {
+  std::stop_source client;
+  start_long_poll(client.get_token());
+  client.request_stop();
+  respond(empty_);
+  EXPECT_EQ(flow_.waiting(), 0U);
+}
+
+TEST_F(PopFlowTest, CancellingAParkedPopEndsItAndWakesTheNext) {
+  std::stop_source client;
+  start_long_poll(client.get_token());
+  start_long_poll();
+  respond(empty_);
+  client.request_stop();
+  EXPECT_EQ(flow_.waiting(), 1U);
+  EXPECT_EQ(submitted_.size(), 1U);
+}
 
 // A follower can apply a push before it receives the outcome of a pop that the leader planned earlier.
 TEST_F(PopFlowTest, AWakeUpThatOvertakesAnEmptyOutcomeRetriesThePop) {
@@ -45,7 +63,7 @@ TEST_F(PopFlowTest, WokenPopsThatFailPassTheWakeUpOn) {
   respond(empty_);
   flow_.wake(name_);
   ASSERT_EQ(submitted_.size(), 8U);
-  respond(tl::unexpected(RequestError{"timeout", "the cluster did not respond in time"}));
+  respond(tl::unexpected(RequestError{ErrorCode::timeout, "the cluster did not respond in time"}));
   timers().run_for(1'000'000);
   EXPECT_EQ(submitted_.size(), 1U);
 }

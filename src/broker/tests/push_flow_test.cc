@@ -17,8 +17,9 @@ class PushFlowTest : public testing::NodeContextFixture {
       body.batches[i].queue = std::to_string(i % queues);
       body.batches[i].partition = std::to_string(i);
     }
-    flow_.push(internal_command(std::move(body), clock_, random_),
-               [this](RequestResult<PushResponse> result) { result_ = std::move(result); });
+    command_ = internal_command(std::move(body), clock_, random_);
+    start(push_in_slices(submitter_, reads_, command_),
+          [this](RequestResult<PushResponse> result) { result_ = std::move(result); });
   }
   // Commits the only slice in flight, with the partition's number as each offset. Returns its size.
   std::size_t commit_slice() {
@@ -31,12 +32,12 @@ class PushFlowTest : public testing::NodeContextFixture {
     return outcome.batches.size();
   }
   RequestError fail_slice() {
-    submitted_.at(0).done(tl::unexpected(RequestError{"storage_full", "no space"}));
+    submitted_.at(0).done(tl::unexpected(RequestError{ErrorCode::storage_full, "no space"}));
     return result_.value().error();
   }
 
   Reads reads_{store_, *logs_, clock_};
-  PushFlow flow_{submit_, reads_, *threads_.readers, clock_, random_};
+  machine::Command command_;
   std::optional<RequestResult<PushResponse>> result_;
 };
 
@@ -56,14 +57,14 @@ TEST_F(PushFlowTest, SlicesByQueues) {
 
 TEST_F(PushFlowTest, AnErrorInTheFirstSliceIsReportedAsItIs) {
   push(2049, 1);
-  EXPECT_EQ(fail_slice().code, "storage_full");
+  EXPECT_EQ(fail_slice().code, ErrorCode::storage_full);
 }
 
 TEST_F(PushFlowTest, AnErrorInALaterSliceSaysWhatWasStored) {
   push(2049, 1);
   commit_slice();
   const RequestError error = fail_slice();
-  EXPECT_EQ(error.code, "outcome_unknown");
+  EXPECT_EQ(error.code, ErrorCode::outcome_unknown);
   EXPECT_THAT(error.error, ::testing::HasSubstr("2048 of 2049 partitions"));
 }
 

@@ -216,14 +216,14 @@ TEST(QueueReads, NothingOfAnotherTenantIsSeen) {
 TEST(QueueReads, BarrierSucceedsUntilNodeStops) {
   TestBroker node;
   ResultWaiter<RequestResult<void>> first;
-  node.broker().queries().barrier(first.callback());
+  queen::start(node.broker().queries().barrier(), first.callback());
   EXPECT_TRUE(first.get());
   node.broker().stop();
   ResultWaiter<RequestResult<void>> second;
-  node.broker().queries().barrier(second.callback());
+  queen::start(node.broker().queries().barrier(), second.callback());
   const auto rejected = second.get();
   ASSERT_FALSE(rejected);
-  EXPECT_EQ(rejected.error().code, "retry");
+  EXPECT_EQ(rejected.error().code, ErrorCode::retry);
 }
 
 }  // namespace

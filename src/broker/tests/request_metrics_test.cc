@@ -80,7 +80,7 @@ TEST_F(RequestMetricsTest, AckOfUnknownPartitionCountsInNodeTotals) {
     body.items.push_back(item);
   }
   ResultWaiter<RequestResult<machine::Outcome>> waiting;
-  node_.broker().writes().ack({kTenant, Uuid{}, std::move(body)}, waiting.callback());
+  queen::start(node_.broker().writes().submit({kTenant, Uuid{}, std::move(body)}), waiting.callback());
   ASSERT_TRUE(waiting.get());
   EXPECT_EQ(node()[Op::ack_requests], 1U);
   EXPECT_EQ(node()[Op::ack_failed], 3U);
@@ -110,6 +110,19 @@ TEST_F(RequestMetricsTest, QueueStatusReflectsCursors) {
   ASSERT_EQ(queue_status.errors.size(), 1U);
   EXPECT_EQ(queue_status.errors[0], (std::pair<std::string, std::uint64_t>{"because", 4}));
   EXPECT_TRUE(node_.resources().queue_status(kTenant, {"none", {}, {}}).queues.empty());
+}
+
+// Each thread keeps a few frames for itself, so it takes some requests until enough are in circulation.
+TEST_F(RequestMetricsTest, SteadyRequestsAllocateNoFrames) {
+  if (!kFramesAreReused) GTEST_SKIP() << "AddressSanitizer is on";
+  int without_allocation = 0;
+  for (int i = 0; i < 2'000 && without_allocation < 50; ++i) {
+    const std::uint64_t before = frame_heap_allocations();
+    node_.push("orders", "a", {std::to_string(i)});
+    node_.ack("g", node_.pop("orders", "g"));
+    without_allocation = frame_heap_allocations() == before ? without_allocation + 1 : 0;
+  }
+  EXPECT_EQ(without_allocation, 50);
 }
 
 TEST_F(RequestMetricsTest, GaugesAreCurrent) {

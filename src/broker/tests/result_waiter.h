@@ -1,4 +1,4 @@
-// Lets a test block until an asynchronous broker call completes.
+// Lets a test block until an asynchronous broker call completes, or complete one itself.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -8,9 +8,17 @@
 #include <mutex>
 #include <optional>
 
-#include "base/unique_function.h"
+#include "broker/pipeline/submit.h"
 
 namespace queen::broker {
+
+// Returns a Submit that gives each command to `handle`, with the callback that completes it.
+inline Submit submit_to(std::function<void(machine::Command, Callback<machine::Outcome>)> handle) {
+  return [handle = std::move(handle)](machine::Command command) -> OutcomeTask {
+    co_return co_await completion<RequestResult<machine::Outcome>>(
+        [&](auto done) { handle(std::move(command), std::move(done)); });
+  };
+}
 
 // Receives one result. Must outlive the callback.
 template <class T>

@@ -1,7 +1,6 @@
-#include "broker/leader/sink_pointer.h"
-
 #include <gtest/gtest.h>
 
+#include "broker/leader/retention_scanner.h"
 #include "machine/model/sink_keys.h"
 #include "store/schema/keys.h"
 #include "store/store.h"

@@ -142,9 +142,10 @@ class SnapshotStorageTest : public ::testing::Test {
   void submit(auto body) {
     machine::Command command{std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
                              std::move(body)};
-    pipeline_.direct()(std::move(command), [](const RequestResult<machine::Outcome>& outcome) {
-      EXPECT_TRUE(outcome) << outcome.error().error;
-    });
+    queen::start(pipeline_.submitter().run_step(std::move(command)),
+                 [](const RequestResult<machine::Outcome>& outcome) {
+                   EXPECT_TRUE(outcome) << outcome.error().error;
+                 });
     executors_.others.run_ready();
   }
   void configure(const std::string& queue, std::int64_t retention_s) {
@@ -195,7 +196,7 @@ class SnapshotStorageTest : public ::testing::Test {
     fs::copy(outgoing_, received_, fs::copy_options::recursive);
   }
   Position create_and_receive() {
-    const Position position = create(pipeline_.core().applied()).value();
+    const Position position = create(pipeline_.sequencer().applied()).value();
     receive();
     return position;
   }
@@ -255,7 +256,10 @@ class SnapshotStorageTest : public ::testing::Test {
                          digests_[machine::applied_index(node_.store)] = node_.store.digest();
                        }},
                       nullptr}};
-  LeaderTasks leader_{node_, {pipeline_.direct(), [] { return false; }, [] { return 0; }}};
+  LeaderTasks leader_{
+      node_,
+      {[this](machine::Command command) { return pipeline_.submitter().run_step(std::move(command)); },
+       [] { return false; }, [] { return 0; }}};
   Maintenance maintenance_{node_, pipeline_, [] { return std::optional<std::string>(); }};
   std::unique_ptr<replica::SnapshotStorage> storage_ = make_snapshot_storage(node_, pipeline_.checkpointer());
 };
@@ -264,7 +268,7 @@ TEST_F(SnapshotStorageTest, BootsWithTheStateOfItsIndexWhileTheSenderRuns) {
   for (std::int64_t round = 0; round < 8; ++round) {
     SCOPED_TRACE(round);
     checkpoint_.after_scan = [&] { run_load(2 * round, Checkpoints::blocked); };
-    const EntryIndex index_min = pipeline_.core().applied();
+    const EntryIndex index_min = pipeline_.sequencer().applied();
     const Position position = create(index_min).value();
     EXPECT_GE(position.index, index_min);
     run_load(round + 1);
@@ -377,8 +381,8 @@ TEST_F(SnapshotStorageTest, RejectsMissingFiles) {
 TEST_F(SnapshotStorageTest, RejectsTheDataOfANewerBuild) {
   const Position position = create_and_receive();
   put_received_row(store::Keyspace::meta, store::kMetaClusterVersion,
-                   store::encode_meta_u64(kClusterVersion + 1));
-  expect_rejected(position, "cluster_version");
+                   store::encode_meta_u64(machine::kDataVersion + 1));
+  expect_rejected(position, "data version");
   receive();
   put_received_row(store::Keyspace::partitions, store::partition_key(Pid{999}), "\x7f");
   expect_rejected(position, "version 127");

@@ -5,7 +5,7 @@
 
 #include <map>
 
-#include "broker/quota/quota_usage.h"
+#include "broker/quota/tenant_limiter.h"
 #include "support/manual_clock.h"
 
 namespace queen::broker::tenant_limiter_test {

@@ -97,7 +97,7 @@ class TestBroker {
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
     ResultWaiter<RequestResult<PushResponse>> waiting;
-    broker_->writes().push(command(std::move(body), tenant), waiting.callback());
+    queen::start(broker_->writes().push(command(std::move(body), tenant)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
   PopResponse pop(const std::string& queue, const std::string& group, std::uint32_t batch = 200,
@@ -113,8 +113,8 @@ class TestBroker {
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
     body.group_uuid = make_uuid_v7(clock_.wall_us(), random_);
     ResultWaiter<RequestResult<PopResponse>> waiting;
-    broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond,
-                          waiting.callback());
+    queen::start(broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond, {}),
+                 waiting.callback());
     auto response = waiting.get();
     EXPECT_TRUE(response) << response.error().error;
     return response ? std::move(*response) : PopResponse{};
@@ -140,7 +140,7 @@ class TestBroker {
       }
     }
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
-    broker_->writes().ack(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().submit(command(std::move(body))), waiting.callback());
     return waiting.get();
   }
 
@@ -177,7 +177,7 @@ class TestBroker {
   }
   void submit(auto body) {
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
-    broker_->writes().submit(command(std::move(body)), waiting.callback());
+    queen::start(broker_->writes().submit(command(std::move(body))), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
 

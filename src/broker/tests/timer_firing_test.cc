@@ -5,9 +5,10 @@
 
 #include <deque>
 
-#include "broker/leader/due_timers.h"
+#include "broker/leader/timer_firing.h"
 #include "broker/query/state/timer_reads.h"
 #include "broker/settings.h"
+#include "broker/tests/result_waiter.h"
 #include "machine/plan/planner.h"
 #include "qlog/format/record.h"
 #include "support/manual_executor.h"
@@ -166,15 +167,14 @@ class TimerFiringTest : public ::testing::Test {
  protected:
   TimerFiringTest() { clock_.advance(1'000'000); }
   void start() {
-    fire_.emplace(
-        [this](machine::Command command, Callback<machine::Outcome> done) {
-          steps_.push_back(keys_of(std::get<machine::TimerFireCommand>(command.body)));
-          commands_.push_back(std::move(command));
-          dones_.push_back(std::move(done));
-        },
-        TimerFiring::Dependencies{state_, timers_, clock_, random_, [this] { return lead_; },
-                                  Logger(null_log(), "rsm")},
-        settings_, 96ULL << 20);
+    fire_.emplace(submit_to([this](machine::Command command, Callback<machine::Outcome> done) {
+                    steps_.push_back(keys_of(std::get<machine::TimerFireCommand>(command.body)));
+                    commands_.push_back(std::move(command));
+                    dones_.push_back(std::move(done));
+                  }),
+                  TimerFiring::Dependencies{state_, timers_, clock_, random_, [this] { return lead_; },
+                                            Logger(null_log(), "rsm")},
+                  settings_, 96ULL << 20);
     fire_->start();
     timers_.run_ready();
   }
@@ -188,7 +188,7 @@ class TimerFiringTest : public ::testing::Test {
     outcome.fired = static_cast<std::uint32_t>(fire.timers.size());
     reply(machine::Outcome{{}, {}, outcome});
   }
-  void fail_step(const std::string& code) { reply(tl::unexpected(RequestError{code, "not now"})); }
+  void fail_step(ErrorCode code) { reply(tl::unexpected(RequestError{code, "not now"})); }
   void reply(RequestResult<machine::Outcome> response) {
     auto done = std::move(dones_.front());
     dones_.pop_front();
@@ -270,7 +270,7 @@ TEST_F(TimerFiringTest, OverdueTimerFiresBeforeNextTick) {
 TEST_F(TimerFiringTest, RetriesFailedStepAfterBackoff) {
   put(store_, {.key = "k", .due = 1});
   start();
-  fail_step("storage_full");
+  fail_step(ErrorCode::storage_full);
   timers_.run_for(999'000);
   fire_->scheduled(1);
   timers_.run_ready();

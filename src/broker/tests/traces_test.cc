@@ -3,8 +3,9 @@
 
 #include <gtest/gtest.h>
 
-#include "broker/leader/sweeps.h"
+#include "broker/leader/leader_tasks.h"
 #include "broker/query/store_scan.h"
+#include "broker/tests/result_waiter.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
 #include "support/manual_executor.h"
@@ -128,15 +129,15 @@ TEST(TraceSweepTest, RepeatsWhileMoreTracesAreExpired) {
   SeededRandom random(1);
   std::vector<std::int64_t> at;
   int more = 2;
-  const Submit submit = [&](machine::Command command, Callback<machine::Outcome> done) {
+  const Submit submit = submit_to([&](machine::Command command, Callback<machine::Outcome> done) {
     if (!std::holds_alternative<machine::TraceExpireCommand>(command.body)) return;
     const auto& step = std::get<machine::TraceExpireCommand>(command.body);
     EXPECT_EQ(step.retention_us, 5);
     EXPECT_EQ(step.limit, 3U);
     at.push_back(clock.mono_us());
-    if (at.size() == 4) return done(tl::unexpected(RequestError{"retry", "no"}));
+    if (at.size() == 4) return done(tl::unexpected(RequestError{ErrorCode::retry, "no"}));
     done(machine::Outcome{{}, {}, machine::TraceExpireOutcome{more-- > 0}});
-  };
+  });
   const store::Store store;
   Settings settings;
   settings.traces = {5, 3};

@@ -92,10 +92,10 @@ class WriteStallTest : public ::testing::Test {
       op.ns = "ns";
       op.key = std::to_string(i);
       op.value = '"' + std::string(kValueBytes, 'x') + '"';
-      brokers_[leader_]->writes().submit(
-          {std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), machine::KvCommand{{op}},
-           clock_.mono_us() + 60'000'000},
-          [this](const RequestResult<machine::Outcome>& outcome) { stored_ += outcome ? 1 : 0; });
+      queen::start(brokers_[leader_]->writes().submit(
+                       {std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
+                        machine::KvCommand{{op}}, clock_.mono_us() + 60'000'000}),
+                   [this](const RequestResult<machine::Outcome>& outcome) { stored_ += outcome ? 1 : 0; });
     }
   }
   NodeGauges gauges(std::size_t node) { return brokers_[node]->admin().metrics().gauges(); }

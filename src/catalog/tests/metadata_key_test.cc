@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "catalog/rest/rest.h"
+#include "catalog/lake.h"
 
 namespace queen::catalog::metadata_key_test {
 namespace {
@@ -24,10 +24,9 @@ TEST(MetadataKey, AcceptsOnlyMetadataFilesOfTheTenantsQueue) {
     EXPECT_FALSE(is_metadata_key(path, key)) << key;
 }
 
-TEST(MetadataKey, AcceptsBothSpellingsOfALongName) {
+TEST(MetadataKey, AcceptsAShortenedName) {
   const sink::LakePath path{"lake", "a", std::string(300, 'q')};
-  for (const sink::LakePath& spelling : {path, sink::unshortened(path).value()})
-    EXPECT_TRUE(is_metadata_key(path, sink::table_key(spelling) + "/metadata/1.metadata.json"));
+  EXPECT_TRUE(is_metadata_key(path, sink::table_key(path) + "/metadata/1.metadata.json"));
 }
 
 }  // namespace

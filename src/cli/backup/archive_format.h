@@ -1,9 +1,14 @@
-// The names of the members of a backup archive. Bytes: docs/formats/backup.md.
+// The members of a backup archive. Bytes: docs/formats/backup.md.
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <string>
 #include <string_view>
+
+#include "base/bytes.h"
+
+struct evp_md_ctx_st;
 
 namespace queen::cli {
 
@@ -14,5 +19,27 @@ inline constexpr std::string_view kChecksumsMember = "SHA256SUMS";
 inline std::string member_name(std::size_t group, const std::string& path) {
   return "group" + std::to_string(group) + "/" + path;
 }
+
+// Builds the SHA256SUMS file of an archive, in the format of `sha256sum`.
+class Checksums {
+ public:
+  Checksums();
+
+  // Adds the next bytes of the current file.
+  void update(BytesView bytes);
+  // Adds the line of the current file, and begins the next file.
+  void end_file(std::string_view name);
+
+  const std::string& text() const { return text_; }
+  // Returns the name on the first line of text() that `other` does not have at the same place, or an empty
+  // string.
+  std::string first_mismatch(std::string_view other) const;
+
+ private:
+  void begin_file();
+
+  std::unique_ptr<evp_md_ctx_st, void (*)(evp_md_ctx_st*)> context_;
+  std::string text_;
+};
 
 }  // namespace queen::cli

@@ -10,7 +10,6 @@
 
 #include "base/text.h"
 #include "cli/backup/archive_format.h"
-#include "cli/backup/checksums.h"
 
 namespace queen::cli {
 namespace {

@@ -1,26 +1,403 @@
-#include "cli/backup/commands.h"
-
+#include <archive.h>
+#include <archive_entry.h>
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <system_error>
 
+#include "base/bytes.h"
+#include "base/result.h"
 #include "base/text.h"
+#include "base/time_units.h"
+#include "broker/backup/manifest.h"
 #include "broker/backup/restore.h"
-#include "cli/backup/archive_file.h"
+#include "cli/backup/archive_format.h"
 #include "cli/backup/archive_reader.h"
-#include "cli/backup/download.h"
-#include "cli/backup/restore_target.h"
+#include "cli/commands/groups.h"
+#include "cli/framework/http_client.h"
 #include "cli/framework/interrupt.h"
 #include "cli/framework/invocation.h"
+#include "cli/framework/json_view.h"
+#include "cli/framework/progress.h"
 #include "config/address.h"
+#include "disk/disk.h"
 #include "json/writer.h"
-#include "replica/raft/snapshot/staging_writer.h"
+#include "replica/raft/snapshot/chunked_files.h"
+#include "replica/raft/snapshot/file_tree.h"
 
 namespace queen::cli {
 namespace {
+
+// The file or pipe that holds an archive. The name `-` means stdin or stdout.
+// All methods block. read() and write() fail once interrupted() is true. Errors: invalid (the name cannot be
+// used), unavailable.
+class ArchiveFile {
+ public:
+  explicit ArchiveFile(std::string name) : name_(std::move(name)) {}
+  // Removes a created file that was not committed.
+  ~ArchiveFile();
+  ArchiveFile(const ArchiveFile&) = delete;
+  ArchiveFile& operator=(const ArchiveFile&) = delete;
+
+  Status open();
+  // Returns 0 only at the end.
+  Result<std::size_t> read(std::span<char> into);
+
+  // Creates `<name>.partial-XXXXXX`, which only its owner can read.
+  Status create();
+  Status write(BytesView bytes);
+  // Gives the file its name, replacing an earlier one. Durable on return.
+  Status commit();
+
+  bool is_standard_stream() const { return name_ == "-"; }
+
+ private:
+  Error system_error(Errc code, std::string_view action) const;
+
+  const std::string name_;
+  std::string temporary_name_;  // set from create() until commit()
+  int fd_ = -1;
+};
+
+ArchiveFile::~ArchiveFile() {
+  if (fd_ >= 0 && !is_standard_stream()) ::close(fd_);
+  if (!temporary_name_.empty()) ::unlink(temporary_name_.c_str());
+}
+
+Status ArchiveFile::open() {
+  fd_ = is_standard_stream() ? STDIN_FILENO : ::open(name_.c_str(), O_RDONLY | O_CLOEXEC);
+  return fd_ >= 0 ? Status() : system_error(Errc::unavailable, "open");
+}
+
+Result<std::size_t> ArchiveFile::read(std::span<char> into) {
+  while (!interrupted()) {
+    const ssize_t got = ::read(fd_, into.data(), into.size());
+    if (got >= 0) return static_cast<std::size_t>(got);
+    if (errno != EINTR) return system_error(Errc::unavailable, "read");
+  }
+  return Error{Errc::unavailable, "interrupted"};
+}
+
+Status ArchiveFile::create() {
+  if (is_standard_stream()) {
+    fd_ = STDOUT_FILENO;
+    if (::isatty(fd_) == 0) return {};
+    return Error{Errc::invalid, "stdout is a terminal: redirect it, or name a file"};
+  }
+  // The rename would replace a device, a pipe or a link instead of writing to it.
+  if (struct stat found{}; ::lstat(name_.c_str(), &found) == 0 && !S_ISREG(found.st_mode))
+    return Error{Errc::invalid, fmt::format("{} is not a regular file: use - and redirect stdout", name_)};
+  std::string temporary = name_ + ".partial-XXXXXX";
+  fd_ = ::mkostemp(temporary.data(), O_CLOEXEC);
+  if (fd_ < 0) return system_error(Errc::invalid, "create");
+  temporary_name_ = std::move(temporary);
+  return {};
+}
+
+Status ArchiveFile::write(BytesView bytes) {
+  while (!bytes.empty()) {
+    if (interrupted()) return Error{Errc::unavailable, "interrupted"};
+    const ssize_t written = ::write(fd_, bytes.data(), bytes.size());
+    if (written < 0 && errno != EINTR) return system_error(Errc::unavailable, "write");
+    if (written > 0) bytes.remove_prefix(static_cast<std::size_t>(written));
+  }
+  return {};
+}
+
+Status ArchiveFile::commit() {
+  // A pipe cannot be synced.
+  if (::fsync(fd_) != 0 && !(is_standard_stream() && errno == EINVAL))
+    return system_error(Errc::unavailable, "sync");
+  if (is_standard_stream()) return {};
+  if (::rename(temporary_name_.c_str(), name_.c_str()) != 0)
+    return system_error(Errc::unavailable, "replace");
+  temporary_name_.clear();
+  return disk::make_posix_disk()->sync_dir(std::filesystem::path(name_).parent_path() / ".");
+}
+
+Error ArchiveFile::system_error(Errc code, std::string_view action) const {
+  const int cause = errno;
+  return {code,
+          fmt::format("cannot {} {}: {}", action, is_standard_stream() ? "the archive" : name_,
+                      std::generic_category().message(cause)),
+          cause};
+}
+
+// Writes all of the bytes.
+using ByteSink = std::function<Status(BytesView bytes)>;
+
+// Writes a backup as a tar archive, with libarchive. Bytes: docs/formats/backup.md.
+// Not thread-safe, and unusable after an error. Errors: those of the sink.
+class ArchiveWriter {
+ public:
+  // `manifest` is the result of decode_backup_manifest(), and outlives the writer.
+  ArchiveWriter(const broker::BackupManifest& manifest, ByteSink sink);
+  ~ArchiveWriter();
+  ArchiveWriter(const ArchiveWriter&) = delete;
+  ArchiveWriter& operator=(const ArchiveWriter&) = delete;
+
+  // Writes the manifest.
+  Status begin();
+  // Takes the pieces of the files in the order of the manifest. The last one ends the archive. Errors:
+  // corrupt (it is not the next piece).
+  Status write(const replica::FilePiece& piece);
+  bool complete() const { return group_ == manifest_.groups.size(); }
+
+ private:
+  Status begin_member(const std::string& name, std::uint64_t bytes);
+  Status write_data(BytesView bytes);
+  Status end_file(const std::string& name);
+  Error failure() const;
+
+  const broker::BackupManifest& manifest_;
+  const ByteSink sink_;
+  std::optional<Error> sink_error_;
+  archive* const archive_;
+  Checksums checksums_;
+  std::size_t group_ = 0, file_ = 0;  // of the next piece
+  std::uint64_t offset_ = 0;
+};
+
+ArchiveWriter::ArchiveWriter(const broker::BackupManifest& manifest, ByteSink sink)
+    : manifest_(manifest), sink_(std::move(sink)), archive_(archive_write_new()) {}
+
+// Otherwise libarchive would pad and end an incomplete archive.
+ArchiveWriter::~ArchiveWriter() {
+  sink_error_ = Error{Errc::unavailable, "the archive was abandoned"};
+  archive_write_free(archive_);
+}
+
+Status ArchiveWriter::begin() {
+  const auto to_sink = [](archive*, void* data, const void* bytes, std::size_t size) -> la_ssize_t {
+    auto& self = *static_cast<ArchiveWriter*>(data);
+    if (self.sink_error_) return -1;
+    auto written = self.sink_({static_cast<const char*>(bytes), size});
+    if (written) return static_cast<la_ssize_t>(size);
+    self.sink_error_ = std::move(written).error();
+    return -1;
+  };
+  if (archive_write_set_format_pax_restricted(archive_) != ARCHIVE_OK ||
+      archive_write_set_bytes_per_block(archive_, 0) != ARCHIVE_OK ||
+      archive_write_open(archive_, this, nullptr, to_sink, nullptr) != ARCHIVE_OK)
+    return failure();
+  const std::string text = broker::encode_backup_manifest(manifest_);
+  Status done = begin_member(std::string(kManifestMember), text.size());
+  if (done) done = write_data(text);
+  checksums_.end_file(kManifestMember);
+  return done;
+}
+
+Status ArchiveWriter::write(const replica::FilePiece& piece) {
+  const replica::SnapshotFile* file = complete() ? nullptr : &manifest_.groups[group_].files[file_];
+  if (file == nullptr || piece.path != file->path || piece.offset != offset_ ||
+      piece.bytes.size() > file->bytes - offset_ || (piece.bytes.empty() && file->bytes > 0))
+    return Error{Errc::corrupt, fmt::format("{} bytes of {} at offset {} do not follow the manifest",
+                                            piece.bytes.size(), piece.path, piece.offset)};
+  const std::string name = member_name(group_, file->path);
+  if (offset_ == 0) {
+    if (auto begun = begin_member(name, file->bytes); !begun) return begun;
+  }
+  if (auto written = write_data(piece.bytes); !written) return written;
+  offset_ += piece.bytes.size();
+  return offset_ < file->bytes ? Status() : end_file(name);
+}
+
+Status ArchiveWriter::end_file(const std::string& name) {
+  checksums_.end_file(name);
+  offset_ = 0;
+  if (++file_ < manifest_.groups[group_].files.size()) return {};
+  file_ = 0;
+  ++group_;
+  if (!complete()) return {};
+  Status done = begin_member(std::string(kChecksumsMember), checksums_.text().size());
+  if (done) done = write_data(checksums_.text());
+  if (done && (archive_write_close(archive_) != ARCHIVE_OK || sink_error_)) return failure();
+  return done;
+}
+
+Status ArchiveWriter::begin_member(const std::string& name, std::uint64_t bytes) {
+  const std::unique_ptr<archive_entry, void (*)(archive_entry*)> entry(archive_entry_new(),
+                                                                       archive_entry_free);
+  archive_entry_set_pathname(entry.get(), name.c_str());
+  archive_entry_set_filetype(entry.get(), AE_IFREG);
+  archive_entry_set_perm(entry.get(), 0600);
+  archive_entry_set_size(entry.get(), static_cast<la_int64_t>(bytes));
+  archive_entry_set_mtime(entry.get(), manifest_.started_us / kSecondUs, 0);
+  return archive_write_header(archive_, entry.get()) == ARCHIVE_OK ? Status() : failure();
+}
+
+Status ArchiveWriter::write_data(BytesView bytes) {
+  checksums_.update(bytes);
+  const la_ssize_t written = archive_write_data(archive_, bytes.data(), bytes.size());
+  return written == static_cast<la_ssize_t>(bytes.size()) ? Status() : failure();
+}
+
+Error ArchiveWriter::failure() const {
+  if (sink_error_) return *sink_error_;
+  const char* text = archive_error_string(archive_);
+  return {Errc::unavailable,
+          fmt::format("writing the archive: {}", text != nullptr ? text : "unknown error")};
+}
+
+// The directory that a restore fills. The work is done in a subdirectory, and no node starts while that
+// exists.
+// All methods block.
+class RestoreTarget {
+ public:
+  RestoreTarget(disk::Disk& disk, std::string directory);
+  // Unless commit() was called, leaves the directory as claim() found it.
+  ~RestoreTarget();
+  RestoreTarget(const RestoreTarget&) = delete;
+  RestoreTarget& operator=(const RestoreTarget&) = delete;
+
+  // Creates staging(). The directory must be empty, apart from lost+found, or else not exist while its parent
+  // does. Durable on return. Errors: invalid, unavailable.
+  Status claim();
+  const std::string& staging() const { return staging_; }
+  // Moves the synced contents of staging() into the directory. Durable on return. After an error no node
+  // starts on the directory. Errors: full, unavailable.
+  Status commit();
+
+ private:
+  Status check_empty() const;
+
+  disk::Disk& disk_;
+  const std::string directory_, staging_;
+  bool remove_directory_ = false, remove_staging_ = false;
+};
+
+// Unlike Disk::make_dirs(), it tells whether this call created the directory, and creates no parent.
+Result<bool> create_one_directory(const std::string& path) {
+  if (::mkdir(path.c_str(), 0750) == 0) return true;
+  const int cause = errno;
+  if (cause == EEXIST) return false;
+  return Error{Errc::invalid,
+               fmt::format("cannot create {}: {}", path, std::generic_category().message(cause))};
+}
+
+RestoreTarget::RestoreTarget(disk::Disk& disk, std::string directory)
+    : disk_(disk),
+      directory_(std::move(directory)),
+      staging_(fmt::format("{}/{}", directory_, broker::kRestoreStagingName)) {}
+
+RestoreTarget::~RestoreTarget() {
+  constexpr const char* kWhy = "no node starts on what remains";
+  if (remove_staging_ && replica::clear_tree(disk_, staging_)) ignore(disk_.remove_dir(staging_), kWhy);
+  if (remove_directory_) ignore(disk_.remove_dir(directory_), kWhy);
+}
+
+// A node creates store/ and then looks for staging(). This creates staging() and then looks for anything
+// else, so at least one of the two refuses.
+Status RestoreTarget::claim() {
+  const auto created = create_one_directory(directory_);
+  if (!created) return created.error();
+  remove_directory_ = *created;
+  if (auto empty = check_empty(); !empty) return empty;
+  const auto claimed = create_one_directory(staging_);
+  if (!claimed) return claimed.error();
+  remove_staging_ = *claimed;
+  Status done = check_empty();
+  if (done) done = disk_.sync_dir(directory_);
+  return done && *created ? disk_.sync_dir(directory_ + "/..") : done;
+}
+
+Status RestoreTarget::check_empty() const {
+  const auto entries = disk_.list(directory_);
+  if (!entries) return Error{Errc::invalid, entries.error().what};
+  if (!remove_staging_) {
+    if (auto finished = broker::check_no_unfinished_restore(disk_, directory_); !finished)
+      return Error{Errc::invalid, finished.error().what};
+  }
+  for (const auto& [name, is_directory] : *entries) {
+    if (is_directory && (name == "lost+found" || name == broker::kRestoreStagingName)) continue;
+    return Error{
+        Errc::invalid,
+        fmt::format("{} is not empty (it has {}): restore into a new or empty directory", directory_, name)};
+  }
+  return {};
+}
+
+Status RestoreTarget::commit() {
+  remove_directory_ = remove_staging_ = false;
+  const auto entries = disk_.list(staging_);
+  if (!entries) return entries.error();
+  for (const disk::DirEntry& entry : *entries)
+    if (auto moved = disk_.rename(staging_ + "/" + entry.name, directory_ + "/" + entry.name); !moved)
+      return moved;
+  Status done = disk_.sync_dir(directory_);
+  if (done) done = disk_.remove_dir(staging_);
+  return done ? disk_.sync_dir(directory_) : done;
+}
+
+constexpr std::string_view kBackupsRoute = "/api/v1/system/backups";
+constexpr std::int64_t kCreateBackupTimeoutMs = 3'600'000;  // the node copies its store before it responds
+constexpr std::int64_t kReleaseBackupTimeoutMs = 10'000;
+
+Expected<replica::Chunk> fetch_chunk(HttpClient& client, const std::string& route, std::uint64_t number) {
+  const auto body = client.call({.path = fmt::format("{}/chunks/{}", route, number)});
+  if (!body) return body.error();
+  auto message = replica::decode_snapshot_message(*body);
+  auto* chunk =
+      message && message->chunk_number == number ? std::get_if<replica::Chunk>(&message->body) : nullptr;
+  if (chunk == nullptr) return Outcome(Exit::server, fmt::format("chunk {} was damaged in transit", number));
+  return std::move(*chunk);
+}
+
+Outcome copy_chunks(HttpClient& client, const std::string& route, const broker::BackupManifest& manifest,
+                    const ByteSink& sink, Progress& progress) {
+  ArchiveWriter archive(manifest, sink);
+  if (auto begun = archive.begin(); !begun) return begun.error();
+  const std::uint64_t total_bytes = manifest.bytes();
+  for (std::uint64_t number = 0, bytes = 0; !archive.complete(); ++number) {
+    const auto chunk = fetch_chunk(client, route, number);
+    if (!chunk) return chunk.error();
+    for (const replica::FilePiece& piece : chunk->pieces) {
+      if (auto written = archive.write(piece); !written) return written.error();
+      bytes += piece.bytes.size();
+    }
+    progress.update(bytes, total_bytes);
+  }
+  return Exit::ok;
+}
+
+// Takes a backup of a running node (docs/formats/backup.md).
+// Writes the archive to `sink`, holding one chunk at a time. Blocks. Whether or not it succeeds, it asks the
+// node to release the backup.
+Expected<broker::BackupManifest> download_backup(HttpClient& client, const ByteSink& sink,
+                                                 Progress& progress) {
+  const auto created = client.call({.method = "POST",
+                                    .path = std::string(kBackupsRoute),
+                                    .retry = Retry::brief,
+                                    .timeout_ms = kCreateBackupTimeoutMs});
+  if (!created) return created.error();
+  const JsonView response(*created);
+  const std::string route = fmt::format("{}/{}", kBackupsRoute, percent_encode_name(response["id"].text()));
+  auto manifest = broker::decode_backup_manifest(response["manifest"].json());
+  const Outcome copied =
+      manifest ? copy_chunks(client, route, *manifest, sink, progress) : Outcome(manifest.error());
+  // If this fails, the node releases the backup when it has been idle for long enough.
+  static_cast<void>(client.send({.method = "DELETE",
+                                 .path = route,
+                                 .retry = Retry::never,
+                                 .timeout_ms = kReleaseBackupTimeoutMs,
+                                 .interruptible = false}));
+  if (!copied.ok()) return copied;
+  return std::move(*manifest);
+}
 
 // Only shows the progress.
 class ArchiveProgress : public ArchiveVisitor {

@@ -1,5 +1,3 @@
-#include "cli/commands/completion.h"
-
 #include <algorithm>
 
 #include "cli/command_tree.h"

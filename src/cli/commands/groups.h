@@ -1,4 +1,4 @@
-// The command groups that call a server. Each is defined in the file of its name.
+// The command groups. Each is defined in the file or folder of its name.
 #pragma once
 
 #include <vector>
@@ -20,6 +20,9 @@ Group messages_commands();
 Group dlq_commands();  // in messages.cc
 Group kv_commands();
 Group s3_commands();
+Group lake_commands();
+Group data_commands();
+Group backup_commands();  // backup, verify-backup, restore
 Group tenant_commands();
 Group cluster_commands();
 Group status_commands();  // status, ping, version

@@ -1,5 +1,5 @@
 // `queenctl tenant`: the control plane of the embedded proxy (docs/reference/control-plane.md).
-#include "auth/api_keys.h"
+#include "auth/bearer.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"

@@ -1,5 +1,3 @@
-#include "cli/data/commands.h"
-
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -7,6 +5,7 @@
 #include <charconv>
 #include <csignal>
 
+#include "cli/commands/groups.h"
 #include "cli/data/directory.h"
 #include "cli/data/dump.h"
 #include "cli/data/verify.h"

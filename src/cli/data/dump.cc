@@ -1,19 +1,130 @@
 #include "cli/data/dump.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 
 #include "base/text.h"
+#include "broker/query/dead_letter_payload.h"
 #include "cli/data/directory.h"
 #include "json/writer.h"
 #include "machine/model/effects.h"
-#include "qlog/verify/walk.h"
+#include "qlog/verify/verify.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/checkpoint/verify.h"
+#include "store/schema/tables.h"
 
 namespace queen::cli {
 namespace {
+
+// Members with these names hold user data, in every row that has one.
+constexpr std::array<std::string_view, 4> kPayloadMembers{"value", "payload", "data", "outcome"};
+
+// Returns the member's name in camel case, without the suffix of `namespace_name`.
+std::string printed_name(std::string_view member) {
+  std::string name(member.substr(0, member.find("_name")));
+  for (std::size_t at = name.find('_'); at != std::string::npos; at = name.find('_'))
+    name.replace(at, 2, 1, static_cast<char>(name[at + 1] - 'a' + 'A'));
+  return name;
+}
+
+class RowPrinter {
+ public:
+  explicit RowPrinter(Payloads payloads) : payloads_(payloads) {}
+
+  template <class T>
+  JsonObject object(const T& described) const {
+    JsonObject out;
+    boost::mp11::mp_for_each<wire::detail::FieldList<T>>(
+        [&](auto member) { add(out, member.name, described.*member.pointer); });
+    return out;
+  }
+  JsonObject object(store::DeadLetterRow row) const {
+    if (row.in_log) return object<store::DeadLetterRow>(row);
+    const auto [stored, encrypted] = broker::DeadLetterPayload::decode(row.payload);
+    row.payload = Bytes(stored);
+    return object<store::DeadLetterRow>(row).add("encrypted", encrypted);
+  }
+  JsonObject object(store::CounterKey key) const {
+    key.id = hex_lower(key.id);
+    return object<store::CounterKey>(key);
+  }
+  JsonObject object(std::int64_t number) const { return JsonObject().add("value", number); }
+  JsonObject object(Pid pid) const { return JsonObject().add("pid", pid.value); }
+  JsonObject object(const std::vector<Uuid>& ids) const { return JsonObject().raw("ids", json(ids)); }
+  JsonObject object(const Bytes& bytes) const {
+    JsonObject out;
+    add(out, "value", bytes);
+    return out;
+  }
+
+ private:
+  void add(JsonObject& out, std::string_view member, const auto& value) const {
+    out.raw(printed_name(member), json(value));
+  }
+  void add(JsonObject& out, std::string_view member, const Bytes& bytes) const {
+    const bool payload = std::ranges::count(kPayloadMembers, member) > 0;
+    if (payload) out.add(printed_name(member) + "Bytes", bytes.size());
+    if (!payload || payloads_ == Payloads::shown) out.add(printed_name(member), bytes);
+  }
+
+  template <class T>
+  std::string json(const T& value) const {
+    if constexpr (std::is_enum_v<T>)
+      return json(static_cast<unsigned>(value));
+    else if constexpr (std::is_integral_v<T>)
+      return fmt::to_string(value);
+    else
+      return object(value).str();
+  }
+  std::string json(const Bytes& bytes) const { return json_bytes(bytes); }
+  std::string json(Pid pid) const { return json(pid.value); }
+  std::string json(const Uuid& id) const { return json(id.str()); }
+  std::string json(const Hash128& hash) const { return json(hex_lower(hash.view())); }
+  template <class T>
+  std::string json(const std::optional<T>& value) const {
+    return value ? json(*value) : "null";
+  }
+  template <class T>
+  std::string json(const std::vector<T>& values) const {
+    std::string list;
+    for (const T& value : values) list += (list.empty() ? "" : ",") + json(value);
+    return "[" + list + "]";
+  }
+
+  Payloads payloads_;
+};
+
+std::string hex_of(BytesView value) {
+  return JsonObject().add("hex", hex_lower(value)).str();
+}
+
+std::string term_starts(BytesView value) {
+  const auto numbers = store::decode_meta_u64_list(value);
+  if (!numbers || numbers->size() % 2 != 0) return hex_of(value);
+  std::vector<std::string> terms;
+  for (std::size_t i = 0; i < numbers->size(); i += 2)
+    terms.push_back(JsonObject().add("firstIndex", (*numbers)[i]).add("term", (*numbers)[i + 1]).str());
+  return JsonObject().raw("terms", fmt::format("[{}]", fmt::join(terms, ","))).str();
+}
+
+std::string meta(BytesView key, BytesView value) {
+  if (key == store::kMetaMembership) return hex_of(value);
+  if (key == store::kMetaTermStarts) return term_starts(value);
+  if (const auto one = store::decode_meta_u64(value)) return JsonObject().add("value", *one).str();
+  const auto list = store::decode_meta_u32_list(value);
+  if (!list) return hex_of(value);
+  return JsonObject().raw("files", fmt::format("[{}]", fmt::join(*list, ","))).str();
+}
+
+std::string undecoded(BytesView value, Payloads payloads) {
+  if (value.empty()) return "{}";
+  JsonObject out;
+  out.add("bytes", value.size());
+  if (payloads == Payloads::shown) out.add("hex", hex_lower(value));
+  return out.str();
+}
 
 // Writes a line as `<type> {...}` or, in JSON mode, as `{"line":"<type>",...}`.
 class Lines {
@@ -157,10 +268,9 @@ Status dump_store(const std::string& directory, const DumpOptions& options, cons
   DumpDamage damage(lines);
   const auto facts = store::verify_store_file(directory, damage, [&](const store::StoredRow& row) {
     if (options.keyspace && row.keyspace != *options.keyspace) return;
+    const RowJson json = row_json(row.keyspace, row.key, row.value, options.payloads);
     JsonObject out;
-    out.add("keyspace", store::name_of(row.keyspace))
-        .raw("key", key_json(row.keyspace, row.key))
-        .raw("row", row_json(row.keyspace, row.key, row.value, options.payloads));
+    out.add("keyspace", store::name_of(row.keyspace)).raw("key", json.key).raw("row", json.row);
     lines.write("row", out);
   });
   if (!facts) return facts.error();
@@ -168,6 +278,19 @@ Status dump_store(const std::string& directory, const DumpOptions& options, cons
 }
 
 }  // namespace
+
+RowJson row_json(store::Keyspace keyspace, BytesView key, BytesView value, Payloads payloads) {
+  const RowPrinter printer(payloads);
+  const auto typed = [&](const auto& parsed, const auto& row) {
+    return RowJson{parsed ? printer.object(*parsed).str() : hex_of(key),
+                   row ? printer.object(*row).str() : undecoded(value, payloads)};
+  };
+  return store::visit_row(keyspace, key, value, typed, [&] {
+    if (keyspace == store::Keyspace::meta)
+      return RowJson{JsonObject().add("name", key).str(), meta(key, value)};
+    return RowJson{hex_of(key), undecoded(value, payloads)};
+  });
+}
 
 Status dump_directory(disk::Disk& disk, const std::string& directory, const DumpOptions& options,
                       const DumpLine& line) {

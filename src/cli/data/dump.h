@@ -7,13 +7,22 @@
 #include <string>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/ids.h"
 #include "base/result.h"
-#include "cli/data/row_text.h"
 #include "disk/disk.h"
 #include "store/schema/keyspace.h"
 
 namespace queen::cli {
+
+// With `hidden`, only the length of user data (KV values, dead letters, timers, stream state) is printed.
+enum class Payloads : bool { hidden, shown };
+
+// Two JSON objects, with the fields of the key and of the row. What cannot be decoded is {"hex":"…"}.
+struct RowJson {
+  std::string key, row;
+};
+RowJson row_json(store::Keyspace keyspace, BytesView key, BytesView value, Payloads payloads);
 
 struct DumpOptions {
   bool logs = true, store = true;

@@ -14,7 +14,7 @@ std::uint64_t total_rows(const store::StoreFileInfo& facts) {
 
 std::string text_of(const Finding& finding) {
   std::string line = finding.severity == Severity::damage ? "damage" : "note  ";
-  line += fmt::format(" {:<5} ", finding.rule);
+  line += fmt::format(" {} ", name_of(finding.kind));
   std::string where = finding.path;
   if (finding.position) where += fmt::format("{}byte {}", where.empty() ? "" : " ", *finding.position);
   if (!finding.keyspace.empty())
@@ -42,7 +42,7 @@ std::string text_of(const VerifyReport& report) {
 std::string json_of(const Finding& finding) {
   JsonObject out;
   out.add("severity", finding.severity == Severity::damage ? "damage" : "note");
-  out.add("rule", finding.rule);
+  out.add("kind", name_of(finding.kind));
   out.add("refusesBoot", finding.boot == Boot::refused);
   out.add("what", finding.what);
   out.raw("path", finding.path.empty() ? "null" : json_bytes(finding.path));

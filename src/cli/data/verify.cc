@@ -4,31 +4,189 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
+#include <string>
+#include <unordered_map>
 
+#include "base/finding.h"
 #include "broker/backup/restore.h"
 #include "broker/boot.h"
 #include "broker/pipeline/placement.h"
 #include "broker/tenant_groups.h"
-#include "cli/data/coverage.h"
 #include "cli/data/directory.h"
+#include "machine/model/effects.h"
 #include "machine/verify/check_state.h"
+#include "qlog/verify/verify.h"
 #include "replica/raft/apply_skip.h"
-#include "replica/raft/snapshot/pending.h"
+#include "replica/raft/snapshot/snapshots.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/store.h"
 
 namespace queen::cli {
 namespace {
 
 using store::Keyspace;
 
+struct CoverageInput {
+  const store::Store& store;  // must not change during the check
+  const qlog::DurableState& durable;
+  std::string directory;       // .../qlog
+  bool store_known = true;     // false: the durable index is unknown, so nothing is compared
+  bool store_complete = true;  // false: rows may be missing, which is reported elsewhere
+};
+
+// Cross-checks the logs and the store: each retained message must be in exactly one record, each append row
+// must match its record, and the message of each dead letter must exist.
+class Coverage final : public qlog::RecordReader {
+ public:
+  Coverage(CoverageInput input, Findings& findings);
+
+  void message(const qlog::RecordLocation& place, const qlog::Record& record) override;
+  Status entry(const qlog::RecordLocation& place, const qlog::Record& record) override;
+  // Reports partitions whose last offsets are missing. Call after reading all logs.
+  void finish();
+
+ private:
+  struct Partition {
+    LogId log;
+    std::int64_t log_start = 0, rows_start = 0, last_offset = -1;
+    std::int64_t next = 0;  // next expected offset
+    bool known = false;
+  };
+  Partition& partition_of(Pid pid);
+  void gap(Pid pid, const Partition& partition, std::int64_t from, std::int64_t to);
+  void compare_row(const qlog::RecordLocation& place, const qlog::Record& record, const Partition& partition);
+  void add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what);
+
+  const CoverageInput input_;
+  Findings& findings_;
+  std::unordered_map<Pid, Partition> partitions_;
+  std::set<std::pair<Pid, std::int64_t>> pinned_;  // the offsets of dead letters, until their record is seen
+};
+
+Coverage::Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {
+  input_.store.scan(Keyspace::dlq, {}, {}, [this](BytesView, BytesView value) {
+    const auto head = store::DeadLetterHead::decode(value);
+    if (head && head->in_log) pinned_.emplace(head->pid, head->offset);
+    return true;
+  });
+}
+
+Status Coverage::entry(const qlog::RecordLocation&, const qlog::Record& record) {
+  const auto entry = machine::decode_entry(record.body);
+  if (!entry) return entry.error();
+  return machine::validate_entry(*entry);
+}
+
+Coverage::Partition& Coverage::partition_of(Pid pid) {
+  const auto [found, made] = partitions_.try_emplace(pid);
+  Partition& partition = found->second;
+  if (!made) return partition;
+  const auto bytes = input_.store.get(Keyspace::partitions, store::partition_key(pid));
+  const auto row = bytes ? store::PartitionRow::decode(*bytes)
+                         : Result<store::PartitionRow>(Error{Errc::not_found, "deleted"});
+  if (!row) return partition;
+  partition.known = true;
+  partition.log_start = row->log_start;
+  partition.rows_start = row->rows_start;
+  partition.last_offset = row->last_offset;
+  partition.next = row->log_start;
+  return partition;
+}
+
+void Coverage::add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what) {
+  Finding finding;
+  finding.kind = kind;
+  finding.path = qlog::record_path(input_.directory, place);
+  finding.position = place.position;
+  finding.what = std::move(what);
+  findings_.add(std::move(finding));
+}
+
+void Coverage::gap(Pid pid, const Partition& partition, std::int64_t from, std::int64_t to) {
+  Finding finding;
+  finding.kind = FindingKind::message_coverage;
+  finding.path = fmt::format("{}/q{}", input_.directory, partition.log.value);
+  finding.keyspace = "partitions";
+  finding.key = store::partition_key(pid);
+  finding.what =
+      fmt::format("offsets {} to {} of partition {} are missing from the logs", from, to, pid.value);
+  findings_.add(std::move(finding));
+}
+
+void Coverage::message(const qlog::RecordLocation& place, const qlog::Record& record) {
+  // Records past the checkpoint have no rows yet. Recovery validates them against their entries.
+  if (!input_.store_known || record.seq > input_.durable.durable_index) return;
+  const Pid pid{record.pid};
+  Partition& partition = partition_of(pid);
+  const auto base = static_cast<std::int64_t>(record.base_offset);
+  const std::int64_t end = base + record.count;  // exclusive
+  pinned_.erase(pinned_.lower_bound({pid, base}), pinned_.lower_bound({pid, end}));
+  if (!partition.known || end <= partition.log_start) return;
+  partition.log = place.log;
+  if (end - 1 > partition.last_offset)
+    return add_finding(FindingKind::message_coverage, place,
+                       fmt::format("the record of partition {} ends at offset {}, the partition at {}",
+                                   pid.value, end - 1, partition.last_offset));
+  // The first record may begin below the first offset that is retained.
+  const bool first = partition.next == partition.log_start;
+  if (base < partition.next && !first)
+    add_finding(FindingKind::message_coverage, place,
+                fmt::format("offset {} of partition {} also appears in an earlier record", base, pid.value));
+  if (base > partition.next) gap(pid, partition, partition.next, base - 1);
+  partition.next = std::max(partition.next, end);
+  compare_row(place, record, partition);
+}
+
+void Coverage::compare_row(const qlog::RecordLocation& place, const qlog::Record& record,
+                           const Partition& partition) {
+  const auto base = static_cast<std::int64_t>(record.base_offset);
+  const std::int64_t last = base + record.count - 1;
+  const auto bytes = input_.store.get(Keyspace::txns, store::txns_key(Pid{record.pid}, base));
+  if (!bytes && (last < partition.rows_start || !input_.store_complete)) return;
+  const auto name = fmt::format("the append row of partition {} at offset {}", record.pid, base);
+  if (!bytes) return add_finding(FindingKind::consistency, place, name + " is missing from the store");
+  const auto row = store::AppendRowView::decode(*bytes);
+  if (!row) return;
+  if (row->end == last && row->created_at == record.created_at && row->hashes == record.hashes()) return;
+  add_finding(FindingKind::consistency, place,
+              name + " differs from this record in end offset, timestamp or hashes");
+}
+
+void Coverage::finish() {
+  if (!input_.store_known) return;
+  input_.store.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView) {
+    const auto pid = store::parse_partition_key(key);
+    if (!pid) return true;
+    const Partition& partition = partition_of(*pid);
+    if (partition.known && partition.next <= partition.last_offset)
+      gap(*pid, partition, partition.next, partition.last_offset);
+    return true;
+  });
+  // The retained ones have been reported as gaps.
+  for (const auto& [pid, offset] : pinned_) {
+    const Partition& partition = partition_of(pid);
+    if (offset >= partition.log_start) continue;
+    Finding finding;
+    finding.kind = FindingKind::message_coverage;
+    finding.path = input_.directory;
+    finding.keyspace = "partitions";
+    finding.key = store::partition_key(pid);
+    finding.what =
+        fmt::format("offset {} of partition {} is missing from the logs, and a dead letter refers to it",
+                    offset, pid.value);
+    findings_.add(std::move(finding));
+  }
+}
+
 // Replaces the durable index if the checkpoint is unreadable. It exceeds every real sequence number but is
 // small enough to reject random bytes.
 constexpr std::uint64_t kUnknownDurable = 1ULL << 40;
 
 constexpr auto kRootNames = std::to_array<std::string_view>(
-    {"LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db", "reserve.bin", "groups", "figures",
-     "groups.json", "snapshot.pending", "dedup", "cut"});
+    {"LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db", "reserve.bin", "groups", "metrics",
+     "figures", "groups.json", "snapshot.pending", "dedup", "cut"});
 
 class ReportFindings final : public Findings {
  public:
@@ -76,7 +234,7 @@ class DataVerification {
     if (report_.store.complete) {
       machine::check_state(store_, directory_ + "/store/data.mdb", findings_);
     } else if (report_.store.exists) {
-      note("consistency", directory_ + "/store/data.mdb",
+      note(FindingKind::consistency, directory_ + "/store/data.mdb",
            "rows are damaged or missing, so the tables were not compared with each other");
     }
     if (auto done = check_raft(); !done) return std::move(done).error();
@@ -87,24 +245,24 @@ class DataVerification {
   Result<std::size_t> count_groups() {
     const auto groups = broker::load_tenant_groups(disk_, root_);
     if (groups) return groups->value_or(broker::TenantGroups()).count();
-    if (auto added = add_if_corrupt("BR-19", root_ + "/groups.json", groups.error()); !added)
+    if (auto added = add_if_corrupt(FindingKind::raft_groups, root_ + "/groups.json", groups.error()); !added)
       return added.error();
     return std::size_t{1};
   }
 
  private:
-  void note(const char* rule, const std::string& path, std::string what) {
-    findings_.add(finding(Severity::note, Boot::starts, rule, path, std::move(what)));
+  void note(FindingKind kind, const std::string& path, std::string what) {
+    findings_.add(finding(Severity::note, Boot::starts, kind, path, std::move(what)));
   }
-  void add_fatal(const char* rule, const std::string& path, std::string what) {
-    findings_.add(finding(Severity::damage, Boot::refused, rule, path, std::move(what)));
+  void add_fatal(FindingKind kind, const std::string& path, std::string what) {
+    findings_.add(finding(Severity::damage, Boot::refused, kind, path, std::move(what)));
   }
-  static Finding finding(Severity severity, Boot boot, const char* rule, const std::string& path,
+  static Finding finding(Severity severity, Boot boot, FindingKind kind, const std::string& path,
                          std::string what) {
     Finding out;
     out.severity = severity;
     out.boot = boot;
-    out.rule = rule;
+    out.kind = kind;
     out.path = path;
     out.what = std::move(what);
     return out;
@@ -112,22 +270,22 @@ class DataVerification {
 
   Status check_root() {
     if (const auto restored = broker::check_no_unfinished_restore(disk_, root_); !restored)
-      return add_if_corrupt("restore", root_, restored.error());
+      return add_if_corrupt(FindingKind::restore, root_, restored.error());
     const auto names = disk_.list(directory_);
     if (!names) return names.error();
     for (const auto& [name, unused] : *names) {
       if (std::ranges::find(kRootNames, name) != kRootNames.end()) continue;
       const bool temporary = name.ends_with(".tmp");
-      note(temporary ? "DIR-1" : "DIR-8", directory_ + "/" + name,
+      note(temporary ? FindingKind::leftover_file : FindingKind::unknown_file, directory_ + "/" + name,
            temporary ? "incomplete temporary file; ignored" : "unrecognized file; ignored");
     }
     return {};
   }
 
   // Returns any other error.
-  Status add_if_corrupt(const char* rule, const std::string& path, const Error& error) {
+  Status add_if_corrupt(FindingKind kind, const std::string& path, const Error& error) {
     if (error.code != Errc::corrupt) return error;
-    add_fatal(rule, path, error.what);
+    add_fatal(kind, path, error.what);
     return {};
   }
 
@@ -135,10 +293,10 @@ class DataVerification {
   Status check_pending_snapshot() {
     const std::string path = root_ + "/snapshot.pending";
     const auto snapshot = replica::find_pending_snapshot(disk_, root_);
-    if (!snapshot) return add_if_corrupt("snapshot", path, snapshot.error());
+    if (!snapshot) return add_if_corrupt(FindingKind::snapshot, path, snapshot.error());
     if (!*snapshot) return {};
     directory_ = **snapshot;
-    note("snapshot", path,
+    note(FindingKind::snapshot, path,
          fmt::format("the next boot replaces store/ and qlog/ with those in {}, which are checked instead",
                      directory_));
     return {};
@@ -147,12 +305,12 @@ class DataVerification {
   Status check_raft() {
     const std::string path = root_ + "/raft/state.json";
     const auto state = replica::load_state(disk_, root_);
-    if (!state) return add_if_corrupt("raft", path, state.error());
+    if (!state) return add_if_corrupt(FindingKind::raft, path, state.error());
     if (const auto purged = replica::load_purged(disk_, root_); !purged)
-      return add_if_corrupt("raft", root_ + "/raft/purged.json", purged.error());
+      return add_if_corrupt(FindingKind::raft, root_ + "/raft/purged.json", purged.error());
     if (*state) return check_raft_log((*state)->hard, path);
     if (applied_term() > 0)
-      add_fatal("raft", path, "the file is missing, but the data is that of a cluster node");
+      add_fatal(FindingKind::raft, path, "the file is missing, but the data is that of a cluster node");
     return {};
   }
 
@@ -162,17 +320,18 @@ class DataVerification {
     const auto rewriting = disk_.exists(journal);
     if (!rewriting) return rewriting.error();
     if (*rewriting)
-      note("raft", journal, "unfinished QUEEN_RAFT_APPLY_SKIP: the next boot rewrites the end of the log");
+      note(FindingKind::raft, journal,
+           "unfinished QUEEN_RAFT_APPLY_SKIP: the next boot rewrites the end of the log");
     if (applied_term() > state.term)
       add_fatal(
-          "raft", path,
+          FindingKind::raft, path,
           fmt::format("it has term {}, but an entry of term {} was applied", state.term, applied_term()));
     if (!*rewriting && !report_.damaged && state.membership_commit.value > report_.logs.last_index)
-      add_fatal("raft", path,
+      add_fatal(FindingKind::raft, path,
                 fmt::format("the log ends at entry {}, but entry {} was committed", report_.logs.last_index,
                             state.membership_commit.value));
     if (report_.logs.entries_to_replay > 0)
-      note("raft", directory_ + "/qlog",
+      note(FindingKind::raft, directory_ + "/qlog",
            fmt::format("{} entries follow the checkpoint: the node applies those that are committed, and the "
                        "leader may replace the others",
                        report_.logs.entries_to_replay));
@@ -194,10 +353,10 @@ class DataVerification {
     if (!facts) return std::move(facts).error();
     report_.store = *facts;
     if (!facts->exists)
-      note("HD-29", directory_ + "/store/data.mdb",
+      note(FindingKind::no_checkpoint, directory_ + "/store/data.mdb",
            "there is no checkpoint: the logs alone must be complete");
     if (const auto known = broker::check_version(store_); !known)
-      add_fatal("BR-7", directory_ + "/store/data.mdb", known.error().what);
+      add_fatal(FindingKind::unsupported_version, directory_ + "/store/data.mdb", known.error().what);
     return {};
   }
 
@@ -208,14 +367,14 @@ class DataVerification {
       durable->store_missing = !report_.store.exists || !report_.store.written;
       return std::move(*durable);
     }
-    if (!durable) add_fatal("BR-5", directory_ + "/store/data.mdb", durable.error().what);
+    if (!durable) add_fatal(FindingKind::damaged_row, directory_ + "/store/data.mdb", durable.error().what);
     if (!report_.store.exists) {
       store_known_ = true;
       qlog::DurableState none;
       none.store_missing = true;
       return none;
     }
-    note("consistency", directory_ + "/store/data.mdb",
+    note(FindingKind::consistency, directory_ + "/store/data.mdb",
          "the checkpoint's log metadata is unreadable; the logs are checked without it");
     qlog::DurableState unknown;
     unknown.durable_index = kUnknownDurable;

@@ -11,7 +11,7 @@
 #include "cli/framework/contexts.h"
 #include "cli/framework/json_view.h"
 #include "cli/framework/values.h"
-#include "config/secret_files.h"
+#include "config/reader.h"
 
 namespace queen::cli {
 namespace {
@@ -28,18 +28,14 @@ Output::Settings output_settings(const Invocation& in) {
 }
 
 Status override_from_environment(ContextValues& values) {
+  config::Reader environment({.environment = config::process_environment()});
   for (const ContextField& field : kContextFields) {
     if (field.variable.empty()) continue;
-    const std::array row = {config::Row{.name = field.variable.data(),
-                                        .kind = config::Kind::text,
-                                        .default_value = "",
-                                        .secret = field.secret}};
-    const auto lookup = config::with_secret_files(row, environment_variable);
-    if (!lookup) return lookup.error();
-    const std::string value = trim((*lookup)(field.variable).value_or(""));
+    const char* name = field.variable.data();
+    const std::string value = field.secret ? trim(environment.secret(name, "")) : environment.other(name);
     if (!value.empty()) values[std::string(field.key)] = value;
   }
-  return {};
+  return environment.status();
 }
 
 bool name_different_servers(const ContextValues& first, const ContextValues& second) {

@@ -22,14 +22,6 @@ Error unavailable(const s3::S3Error& error) {
 
 }  // namespace
 
-LakeBucket::LakeBucket(s3::ObjectStore& store, sink::LakePath path) : store_(store), path_(std::move(path)) {
-  const auto full = sink::unshortened(path_);
-  if (!full) return;
-  if (const auto first = window_above(0); !first || *first) return;
-  sink::LakePath shortened = std::exchange(path_, *full);
-  if (const auto first = window_above(0); !first || !*first) path_ = std::move(shortened);
-}
-
 sink::LakePath LakeBucket::path_of(std::uint64_t k) const {
   sink::LakePath path = path_;
   if (const auto after = prefixes_.upper_bound(k); after != prefixes_.begin())

@@ -23,9 +23,8 @@ inline constexpr std::uint64_t kObjectBytesMax = 6ULL << 30;
 // Every call blocks, and fails with `unavailable` if the bucket cannot be read.
 class LakeBucket {
  public:
-  // `store` must outlive this object and must run its callbacks on another thread. If the queue name is
-  // shortened in keys, lists the bucket to see whether an earlier version wrote it in full.
-  LakeBucket(s3::ObjectStore& store, sink::LakePath path);
+  // `store` must outlive this object and must run its callbacks on another thread.
+  LakeBucket(s3::ObjectStore& store, sink::LakePath path) : store_(store), path_(std::move(path)) {}
 
   const sink::LakePath& path() const { return path_; }
   // Where window `k` is: path(), unless set_prefixes() says otherwise.

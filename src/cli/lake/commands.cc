@@ -1,10 +1,9 @@
-#include "cli/lake/commands.h"
-
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "base/text.h"
+#include "cli/commands/groups.h"
 #include "cli/framework/progress.h"
 #include "cli/lake/broker_log.h"
 #include "cli/lake/connection.h"
@@ -12,6 +11,7 @@
 #include "cli/lake/show.h"
 #include "cli/lake/table/gc.h"
 #include "cli/lake/verify.h"
+#include "config/reader.h"
 #include "json/writer.h"
 
 namespace queen::cli {
@@ -31,10 +31,11 @@ constexpr std::string_view kLakeRestoreDetails =
 Result<std::unique_ptr<BrokerLog>> broker_to_compare(const Invocation& in, const LakeSettings& settings) {
   const std::string url = in.text("url").value_or("");
   if (url.empty()) return nullptr;
-  const auto environment = read_lake_environment();
-  if (!environment) return environment.error();
+  config::Reader environment({.environment = config::process_environment()});
+  const std::string token = trim(environment.secret("QUEEN_TOKEN", ""));
+  if (!environment.status()) return environment.status().error();
   return connect_broker({.url = url,
-                         .token = in.text("token").value_or(trim((*environment)("QUEEN_TOKEN").value_or(""))),
+                         .token = in.text("token").value_or(token),
                          .tenant = settings.path.tenant == kDefaultTenant ? "" : settings.path.tenant,
                          .ca_file = in.text("ca-file").value_or(settings.client.ca_file),
                          .insecure = in.flag("insecure")},

@@ -1,8 +1,8 @@
 #include "cli/lake/connection.h"
 
-#include <array>
-
-#include "config/secret_files.h"
+#include "base/ids.h"
+#include "config/reader.h"
+#include "sink/config/settings.h"
 
 namespace queen::cli {
 
@@ -16,30 +16,31 @@ std::vector<Option> bucket_options() {
       {"--path-style", Type::flag, "The bucket is in the path, not in the host name (QUEEN_S3_PATH_STYLE)"}};
 }
 
-Result<LakeEnvironment> read_lake_environment() {
-  constexpr auto kSecret = [](const char* name) {
-    return config::Row{.name = name, .kind = config::Kind::text, .default_value = "", .secret = true};
-  };
-  constexpr std::array kSecrets = {kSecret("QUEEN_S3_SECRET_KEY"), kSecret("QUEEN_S3_SESSION_TOKEN"),
-                                   kSecret("QUEEN_TOKEN")};
-  return config::with_secret_files(kSecrets, environment_variable);
+Result<LakeSettings> lake_settings(config::Sources sources, std::string tenant, std::string queue) {
+  config::Reader in(std::move(sources));
+  const sink::UnitSettings unit = sink::read_lake_location(in);
+  if (!in.status()) return in.status().error();
+  LakeSettings out{
+      sink::client_settings(unit, {}), {unit.prefix, std::move(tenant), std::move(queue)}, unit.sink, {}};
+  out.client.ca_file = in.other("SSL_CERT_FILE");
+  out.client.user_agent = "queenctl";
+  if (in["QUEEN_S3_ALIGN"].is_set()) out.align = unit.align;
+  return out;
 }
 
+// The secret key has no option, to keep it out of the process list.
 Result<LakeSettings> read_lake_settings(const Invocation& in) {
-  const auto environment = read_lake_environment();
-  if (!environment) return environment.error();
   const auto text = [&in](std::string_view key) { return in.text(key).value_or(""); };
-  return lake_settings({.queue = text("QUEUE"),
-                        .tenant = in.text("tenant").value_or(std::string(kDefaultTenant)),
-                        .endpoint = text("endpoint"),
-                        .region = text("region"),
-                        .bucket = text("bucket"),
-                        .prefix = text("prefix"),
-                        .access_key = text("access-key"),
-                        .sink = text("sink"),
-                        .align = text("align"),
-                        .path_style = in.flag("path-style")},
-                       *environment);
+  config::Variables flags{{"QUEEN_S3_ENDPOINT", text("endpoint")},
+                          {"QUEEN_S3_REGION", text("region")},
+                          {"QUEEN_S3_BUCKET", text("bucket")},
+                          {"QUEEN_S3_PREFIX", text("prefix")},
+                          {"QUEEN_S3_ACCESS_KEY", text("access-key")},
+                          {"QUEEN_S3_SINK", text("sink")},
+                          {"QUEEN_S3_ALIGN", text("align")}};
+  if (in.flag("path-style")) flags["QUEEN_S3_PATH_STYLE"] = "true";
+  return lake_settings({std::move(flags), config::process_environment()},
+                       in.text("tenant").value_or(std::string(kDefaultTenant)), text("QUEUE"));
 }
 
 Outcome lake_failure(const Error& error) {

@@ -6,16 +6,24 @@
 #include <vector>
 
 #include "cli/framework/invocation.h"
-#include "cli/lake/settings.h"
+#include "config/sources.h"
+#include "s3/object_store.h"
+#include "sink/format/layout.h"
 
 namespace queen::cli {
 
 // --endpoint, --region, --bucket, --prefix, --access-key and --path-style.
 std::vector<Option> bucket_options();
 
-// Returns the environment, in which each secret may be given as a file. Errors: invalid.
-Result<LakeEnvironment> read_lake_environment();
+struct LakeSettings {
+  s3::ClientSettings client;
+  sink::LakePath path;
+  std::string sink;
+  std::optional<sink::Align> align;  // unset if not configured
+};
 
+// Reads the sink's settings that locate the lake. Errors: invalid, naming the variable.
+Result<LakeSettings> lake_settings(config::Sources sources, std::string tenant, std::string queue);
 // Reads bucket_options(), QUEUE, --tenant, --sink, --align and the environment. Errors: invalid.
 Result<LakeSettings> read_lake_settings(const Invocation& in);
 

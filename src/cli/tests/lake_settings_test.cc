@@ -3,8 +3,9 @@
 
 #include <map>
 
+#include "base/ids.h"
 #include "cli/lake/broker_log.h"
-#include "cli/lake/settings.h"
+#include "cli/lake/connection.h"
 
 namespace queen::cli::lake_settings_test {
 namespace {
@@ -22,12 +23,8 @@ Variables all() {
           {"QUEEN_S3_SECRET_KEY", "sesame"}};
 }
 
-Result<LakeSettings> read(const Variables& variables, LakeOptions options = {}) {
-  options.queue = "a,b *";
-  return lake_settings(options, [&](std::string_view name) -> std::optional<std::string> {
-    const auto found = variables.find(name);
-    return found == variables.end() ? std::nullopt : std::optional(found->second);
-  });
+Result<LakeSettings> read(const Variables& variables, const Variables& flags = {}) {
+  return lake_settings({flags, variables}, std::string(kDefaultTenant), "a,b *");
 }
 
 TEST(LakeSettings, ComeFromTheVariablesOfTheSink) {
@@ -51,16 +48,14 @@ TEST(LakeSettings, ComeFromTheVariablesOfTheSink) {
 }
 
 TEST(LakeSettings, OptionsOverrideVariables) {
-  LakeOptions options;
-  options.endpoint = "https://other";
-  options.bucket = "pond";
-  options.region = "us-2";
-  options.prefix = "p";
-  options.access_key = "BK";
-  options.sink = "s";
-  options.align = "day";
-  options.path_style = true;
-  options.tenant = "t";
+  const Variables options{{"QUEEN_S3_ENDPOINT", "https://other"},
+                          {"QUEEN_S3_BUCKET", "pond"},
+                          {"QUEEN_S3_REGION", "us-2"},
+                          {"QUEEN_S3_PREFIX", "p"},
+                          {"QUEEN_S3_ACCESS_KEY", "BK"},
+                          {"QUEEN_S3_SINK", "s"},
+                          {"QUEEN_S3_ALIGN", "day"},
+                          {"QUEEN_S3_PATH_STYLE", "true"}};
   auto variables = all();
   variables["QUEEN_S3_ALIGN"] = "none";
   const auto settings = read(variables, options);
@@ -71,7 +66,6 @@ TEST(LakeSettings, OptionsOverrideVariables) {
   EXPECT_EQ(settings->client.access_key, "BK");
   EXPECT_TRUE(settings->client.path_style);
   EXPECT_EQ(settings->path.prefix, "p");
-  EXPECT_EQ(settings->path.tenant, "t");
   EXPECT_EQ(settings->sink, "s");
   EXPECT_EQ(settings->align, sink::Align::day);
 }

@@ -1,10 +1,10 @@
-#include "config/secret_files.h"
-
 #include <gtest/gtest.h>
 #include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
+
+#include "config/reader.h"
 
 namespace queen::config::secret_files_test {
 namespace {
@@ -13,18 +13,16 @@ class SecretFiles : public testing::Test {
  protected:
   ~SecretFiles() override { std::filesystem::remove(path_); }
 
-  // Returns the value of `name`, or the error.
-  std::string resolve(const std::string& contents, const char* name = "JWT_SECRET") {
+  // Returns the secret, or the error.
+  std::string resolve(const std::string& contents) {
     std::ofstream(path_, std::ios::binary) << contents;
-    const auto lookup = with_secret_files(engine_rows(), [this](std::string_view wanted) {
-      const auto found = environment_.find(std::string(wanted));
-      return found == environment_.end() ? std::nullopt : std::optional(found->second);
-    });
-    return lookup ? (*lookup)(name).value_or("unset") : lookup.error().what;
+    Reader in({.environment = environment_, .file = file_});
+    const std::string secret(in.secret("JWT_SECRET", ""));
+    return in.status() ? secret : in.status().error().what;
   }
 
   const std::string path_ = testing::TempDir() + "queen-secret-" + std::to_string(getpid());
-  std::map<std::string, std::string> environment_{{"JWT_SECRET_FILE", path_}};
+  Variables file_, environment_{{"JWT_SECRET_FILE", path_}};
 };
 
 TEST_F(SecretFiles, LoseOnlyTheFinalNewline) {
@@ -51,8 +49,15 @@ TEST_F(SecretFiles, MustBeReadableAndOfABoundedSize) {
 }
 
 TEST_F(SecretFiles, ExistOnlyForSecrets) {
-  environment_ = {{"LOG_LEVEL_FILE", path_}};
-  EXPECT_EQ(resolve("debug", "LOG_LEVEL"), "unset");
+  Reader in({.environment = {{"LOG_LEVEL_FILE", path_}}});
+  EXPECT_FALSE(in.text("LOG_LEVEL", "").is_set());
+}
+
+TEST_F(SecretFiles, EitherFormOverridesTheOtherInALaterSource) {
+  file_ = {{"JWT_SECRET", "direct"}};
+  EXPECT_EQ(resolve("abc"), "abc");
+  std::swap(file_, environment_);
+  EXPECT_EQ(resolve("abc"), "direct");
 }
 
 }  // namespace

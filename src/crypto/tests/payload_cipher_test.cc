@@ -14,11 +14,9 @@ namespace {
 
 constexpr const char* kKey = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 constexpr Binding kPayload{Purpose::payload, kDefaultTenant}, kSecret{Purpose::sink_secret, kDefaultTenant};
-// Both come from Python's `cryptography`, with kKey and the nonce a0 a1 and so on.
+// From Python's `cryptography`, with kKey and the nonce a0 a1 and so on.
 constexpr std::string_view kEnvelope =
     R"({"keyId":"ddc59116","data":"oKGio6SlpqeoqaqrrK2ur7CxsrO0tba3tCtMrw8KU56Zh+9WeQLHLw/CxvNsTwf5sYY8RQ=="})";
-constexpr std::string_view kLegacyEnvelope =
-    R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})";
 
 std::unique_ptr<PayloadCipher> cipher_of(std::string_view hex) {
   auto cipher = PayloadCipher::from_hex(hex);
@@ -51,7 +49,6 @@ TEST(PayloadCipher, RejectsAnotherTenantOrPurpose) {
   EXPECT_FALSE(cipher->decrypt({Purpose::payload, "another"}, kEnvelope));
   EXPECT_FALSE(cipher->decrypt(kSecret, kEnvelope));
   EXPECT_FALSE(cipher->decrypt(kPayload, cipher->encrypt(kSecret, "1")));
-  EXPECT_FALSE(cipher->decrypt(kSecret, kLegacyEnvelope));
 }
 
 TEST(PayloadCipher, RejectsEveryChangedOrTruncatedByte) {
@@ -68,10 +65,8 @@ TEST(PayloadCipher, RejectsEveryChangedOrTruncatedByte) {
 TEST(PayloadCipher, OldKeysOnlyDecrypt) {
   const auto cipher = cipher_of(std::string(64, '7'));
   EXPECT_FALSE(cipher->decrypt(kPayload, kEnvelope));
-  EXPECT_FALSE(cipher->decrypt(kPayload, kLegacyEnvelope));
   ASSERT_TRUE(cipher->add_key(kKey));
   EXPECT_EQ(cipher->decrypt(kPayload, kEnvelope), R"({"order":42})");
-  EXPECT_EQ(cipher->decrypt(kPayload, kLegacyEnvelope), "null");
   EXPECT_FALSE(cipher_of(kKey)->decrypt(kPayload, cipher->encrypt(kPayload, "1")));
 }
 
@@ -105,11 +100,8 @@ TEST(PayloadCipher, WipesText) {
 
 TEST(Envelope, NamesItsKeyAndRejectsEveryTruncation) {
   EXPECT_EQ(key_id_of(kEnvelope), cipher_of(kKey)->current_key_id());
-  EXPECT_EQ(key_id_of(kLegacyEnvelope), kLegacyKeyId);
-  for (const std::string_view whole : {kEnvelope, kLegacyEnvelope}) {
-    for (std::size_t n = 0; n < whole.size(); ++n) EXPECT_FALSE(key_id_of(whole.substr(0, n))) << n;
-    EXPECT_FALSE(key_id_of(std::string(whole) + " "));
-  }
+  for (std::size_t n = 0; n < kEnvelope.size(); ++n) EXPECT_FALSE(key_id_of(kEnvelope.substr(0, n))) << n;
+  EXPECT_FALSE(key_id_of(std::string(kEnvelope) + " "));
 }
 
 }  // namespace

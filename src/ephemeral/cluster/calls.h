@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "ephemeral/engine.h"
+#include "wire/fields.h"
 
 namespace queen::ephemeral {
 
@@ -19,23 +20,28 @@ struct Presence {
   bool serving = false;           // it may own partitions: it is a member and is not stopping
   bool handing_over = false;      // it holds partitions that it no longer owns
 };
+BOOST_DESCRIBE_STRUCT(Presence, (), (incarnation, sequence, serving, handing_over))
 
 struct PingCall {};
+BOOST_DESCRIBE_STRUCT(PingCall, (), ())
 struct PushCall {
   QueueName name;
   std::string partition;
   std::vector<std::string> payloads;
   TenantQuota max;
 };
+BOOST_DESCRIBE_STRUCT(PushCall, (), (name, partition, payloads, max))
 struct PopCall {
   std::uint64_t id = 0;  // chosen by the caller, for CancelCall
   // Its times are relative to the call's arrival. Without a partition, it reads those of the called node.
   PopRequest request;
   TenantQuota max;
 };
+BOOST_DESCRIBE_STRUCT(PopCall, (), (id, request, max))
 struct CancelCall {
   std::uint64_t pop_id = 0;
 };
+BOOST_DESCRIBE_STRUCT(CancelCall, (), (pop_id))
 struct AckCall {
   struct Item {
     std::string id;
@@ -45,6 +51,8 @@ struct AckCall {
   std::string group;
   std::vector<Item> acks;
 };
+BOOST_DESCRIBE_STRUCT(AckCall::Item, (), (id, status))
+BOOST_DESCRIBE_STRUCT(AckCall, (), (name, group, acks))
 // A change to a queue as a whole, which every node must make.
 struct QueueCall {
   // The last two cover all queues of `name.tenant`.
@@ -52,9 +60,12 @@ struct QueueCall {
   QueueName name;
   Action action = Action::reset;
 };
+BOOST_DESCRIBE_ENUM(QueueCall::Action, reset, remove, reload_declaration, remove_tenant, count_tenant)
+BOOST_DESCRIBE_STRUCT(QueueCall, (), (name, action))
 struct AdoptCall {
   std::vector<PartitionData> partitions;
 };
+BOOST_DESCRIBE_STRUCT(AdoptCall, (), (partitions))
 using Call = std::variant<PingCall, PushCall, PopCall, CancelCall, AckCall, QueueCall, AdoptCall>;
 
 enum class Delivery : std::uint8_t {
@@ -64,6 +75,7 @@ enum class Delivery : std::uint8_t {
   timeout,      // may have been done
   no_owner,     // not done: no node is serving
 };
+BOOST_DESCRIBE_ENUM(Delivery, done, moved, undelivered, timeout, no_owner)
 struct CallResult {
   Delivery delivery = Delivery::done;
   std::optional<CapacityError> error{};
@@ -71,6 +83,7 @@ struct CallResult {
   Batch batch{};                       // of a pop
   std::vector<AckOutcome> outcomes{};  // one per ack
 };
+BOOST_DESCRIBE_STRUCT(CallResult, (), (delivery, error, count, batch, outcomes))
 using CallDone = UniqueFunction<void(CallResult)>;
 
 // The results of Engine::push(), Engine::pop() and Engine::ack().

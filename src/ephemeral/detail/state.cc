@@ -1,6 +1,114 @@
 #include "ephemeral/detail/state.h"
 
+#include <algorithm>
+
 namespace queen::ephemeral {
+namespace detail {
+
+void Ring::append(StoredMessage message) {
+  bytes_ += static_cast<std::int64_t>(message.payload->size());
+  messages_.push_back(std::move(message));
+}
+
+void Ring::end_lease(Cursor& cursor, std::uint64_t seq, InFlight& delivery) {
+  if (delivery.lease_until == 0) return;
+  leases_.erase({delivery.lease_until, this, &cursor, seq});
+  delivery.lease_until = 0;
+}
+
+void Ring::take(Cursor& cursor, std::uint64_t count, std::int64_t lease_until,
+                std::vector<Delivered>& delivered) {
+  for (; count > 0 && available(cursor) > 0; --count) {
+    std::uint64_t seq = cursor.next;
+    if (cursor.to_redeliver.empty()) {
+      ++cursor.next;
+    } else {
+      seq = *cursor.to_redeliver.begin();
+      cursor.to_redeliver.erase(cursor.to_redeliver.begin());
+    }
+    InFlight& delivery = cursor.in_flight[seq];
+    delivery.expired = false;
+    delivered.push_back({seq, ++delivery.deliveries, at(seq).payload});
+    if (lease_until == 0) {
+      cursor.in_flight.erase(seq);
+      continue;
+    }
+    delivery.lease_until = lease_until;
+    leases_.emplace(lease_until, this, &cursor, seq);
+  }
+}
+
+SettleResult Ring::settle(Cursor& cursor, std::uint64_t seq, AckAction action, std::uint32_t failures_max) {
+  const auto found = cursor.in_flight.find(seq);
+  if (found == cursor.in_flight.end()) return SettleResult::unknown;
+  InFlight& delivery = found->second;
+  if (delivery.lease_until == 0 && !delivery.expired) return SettleResult::unknown;
+  end_lease(cursor, seq, delivery);
+  // An expired lease has already been counted as a failure.
+  if (action == AckAction::failed && !delivery.expired) ++delivery.failures;
+  const bool exhausted = action == AckAction::failed && delivery.failures >= failures_max;
+  if (action == AckAction::done || exhausted) {
+    cursor.to_redeliver.erase(seq);
+    cursor.in_flight.erase(found);
+    return exhausted ? SettleResult::exhausted : SettleResult::acked;
+  }
+  delivery.expired = false;
+  cursor.to_redeliver.insert(seq);
+  return SettleResult::redelivered;
+}
+
+bool Ring::expire(Cursor& cursor, std::uint64_t seq, std::uint32_t failures_max) {
+  const auto found = cursor.in_flight.find(seq);
+  InFlight& delivery = found->second;
+  end_lease(cursor, seq, delivery);
+  if (++delivery.failures >= failures_max) {
+    cursor.in_flight.erase(found);
+    return false;
+  }
+  delivery.expired = true;
+  cursor.to_redeliver.insert(seq);
+  return true;
+}
+
+StoredMessage Ring::drop_front(bool skip) {
+  const std::uint64_t seq = head_;
+  for (auto& [group, cursor] : cursors_) {
+    if (cursor.next == seq) {
+      ++cursor.next;
+      if (skip) ++cursor.skipped;
+    }
+    const auto found = cursor.in_flight.find(seq);
+    if (found == cursor.in_flight.end()) continue;
+    end_lease(cursor, seq, found->second);
+    cursor.to_redeliver.erase(seq);
+    cursor.in_flight.erase(found);
+  }
+  StoredMessage removed = std::move(messages_.front());
+  messages_.pop_front();
+  ++head_;
+  bytes_ -= static_cast<std::int64_t>(removed.payload->size());
+  return removed;
+}
+
+bool Ring::front_settled() const {
+  if (cursors_.empty() || messages_.empty()) return false;
+  return std::all_of(cursors_.begin(), cursors_.end(),
+                     [this](const auto& one) { return one.second.settled_below() > head_; });
+}
+
+void Ring::clear() {
+  for (auto& [group, cursor] : cursors_) {
+    for (auto& [seq, delivery] : cursor.in_flight) end_lease(cursor, seq, delivery);
+    cursor.in_flight.clear();
+    cursor.to_redeliver.clear();
+    cursor.next = tail();
+  }
+  head_ = tail();
+  messages_.clear();
+  bytes_ = 0;
+}
+
+}  // namespace detail
 
 using detail::Cursor;
 using detail::LeaseSet;
@@ -268,6 +376,86 @@ void Engine::State::run_due() {
     reschedule(queue);
   }
   arm();
+}
+
+// Moves partitions out of and into the engine.
+
+namespace {
+
+using detail::Ring;
+
+PartitionData::Group group_data(const std::string& name, const detail::Cursor& cursor, std::uint64_t head) {
+  PartitionData::Group out{name, cursor.next - head, {}, cursor.skipped};
+  for (const auto& [seq, delivery] : cursor.in_flight)
+    out.unsettled.push_back({seq - head, delivery.deliveries, delivery.failures});
+  return out;
+}
+
+PartitionData take_ring(Engine::State& state, detail::Queue& queue, Ring& ring) {
+  PartitionData out{queue.name, ring.name(), {}, {}};
+  for (const auto& [group, cursor] : ring.cursors())
+    out.groups.push_back(group_data(group, cursor, ring.head()));
+  const std::int64_t now_us = state.now();
+  while (!ring.empty()) {
+    out.messages.push_back({ring.front().payload, now_us - ring.front().at_us});
+    state.drop(queue, ring, false);
+  }
+  state.erase_empty_ring(queue, ring);
+  return out;
+}
+
+// The ring is new, so positions are sequence numbers.
+Ring& install_ring(Engine::State& state, detail::Queue& queue, const PartitionData& data) {
+  Ring& ring = state.ring_of(queue, data.partition);
+  const std::int64_t now_us = state.now();
+  for (const auto& message : data.messages)
+    state.append(queue, ring, message.payload, now_us - message.age_us);
+  for (const PartitionData::Group& group : data.groups) {
+    if (queue.groups.size() < Engine::State::kGroupsMax) queue.groups.emplace(group.name, false);
+    detail::Cursor& cursor = state.cursor_of(queue, ring, group.name);
+    cursor = {group.next, {}, {}, group.skipped};
+    for (const auto& one : group.unsettled) {
+      cursor.in_flight[one.position] = {one.deliveries, one.failures, 0, false};
+      cursor.to_redeliver.insert(one.position);
+    }
+  }
+  return ring;
+}
+
+}  // namespace
+
+std::vector<PartitionData> Engine::extract(const PartitionFilter& selected, std::int64_t bytes) {
+  std::vector<PartitionData> out;
+  const detail::EngineLock guard(*state_);
+  const std::int64_t stop_at_bytes = state_->memory_bytes - bytes;
+  for (auto& [key, queue] : state_->queues) {
+    for (auto at = queue->rings.begin(); at != queue->rings.end() && state_->memory_bytes > stop_at_bytes;) {
+      Ring& ring = *(at++)->second;
+      if (selected(queue->name, ring.name())) out.push_back(take_ring(*state_, *queue, ring));
+    }
+    state_->reschedule(*queue);
+    if (state_->memory_bytes <= stop_at_bytes) break;
+  }
+  return out;
+}
+
+void Engine::adopt(PartitionData data) {
+  detail::EngineLock guard(*state_);
+  State& state = *state_;
+  const auto found = state.find_or_create(guard.lock(), data.name, {});
+  if (!found || state.memory_bytes >= state.settings.node_bytes_max) {
+    if (found) (*found)->drops.bounds += data.messages.size();
+    state.drops.bounds += data.messages.size();
+    return;
+  }
+  State::Queue& queue = **found;
+  if (const auto at = queue.rings.find(data.partition); at != queue.rings.end())
+    concatenate(data, take_ring(state, queue, *at->second));
+  Ring& ring = install_ring(state, queue, data);
+  queue.used_at = state.now();
+  state.expire_overdue(queue, queue.used_at);
+  state.serve(queue, &ring, queue.used_at);
+  state.reschedule(queue);
 }
 
 }  // namespace queen::ephemeral

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "http/detail/error_responses.h"
+#include "http/detail/response_head.h"
 
 namespace queen::http::detail {
 
@@ -40,7 +41,7 @@ void Connection::start(Handle handle) {
 // Waits without holding a buffer, at the cost of an extra system call. Used for idle connections.
 void Connection::wait_readable() {
   reading_ = Reading::waiting;
-  stream_.async_wait_readable([self = shared_from_this()](const ErrorCode& error) {
+  stream_.async_wait_readable([self = shared_from_this()](const IoError& error) {
     self->reading_ = Reading::none;
     if (self->state_ == State::closed) return;
     if (error) return self->on_read_error(error);
@@ -50,7 +51,7 @@ void Connection::wait_readable() {
 
 void Connection::start_read() {
   if (reading_ != Reading::none || peer_closed_) return;
-  auto handler = [self = shared_from_this()](const ErrorCode& error, std::size_t bytes) {
+  auto handler = [self = shared_from_this()](const IoError& error, std::size_t bytes) {
     self->on_read(error, bytes);
   };
   const std::span<char> space = state_ == State::receiving ? parser_.body_buffer() : std::span<char>{};
@@ -63,7 +64,7 @@ void Connection::start_read() {
   stream_.async_read_some(buffer_.prepare(kReadBytesMin, kReadBytes), std::move(handler));
 }
 
-void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
+void Connection::on_read(const IoError& error, std::size_t bytes) {
   const Reading was = std::exchange(reading_, Reading::none);
   if (state_ == State::closed) return;
   if (error == asio::error::operation_aborted) {
@@ -99,7 +100,7 @@ void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
 
 // A half-closed client still gets its response, unless the handler registered on_disconnect(). In that case
 // the request is abandoned so that a long poll does not leave a lease behind.
-void Connection::on_read_error(const ErrorCode& error) {
+void Connection::on_read_error(const IoError& error) {
   peer_closed_ = true;
   const bool end = error == asio::error::eof;
   if (end && (state_ == State::writing || state_ == State::deferred)) return;
@@ -191,7 +192,7 @@ void Connection::retry_body_later(std::int64_t give_up_us) {
   state_ = State::throttled;
   deadline_us_ = kNever;
   const auto timer = std::make_shared<asio::steady_timer>(worker_.context(), kBudgetPollInterval);
-  timer->async_wait([this, self = shared_from_this(), timer, give_up_us](const ErrorCode&) {
+  timer->async_wait([this, self = shared_from_this(), timer, give_up_us](const IoError&) {
     if (state_ != State::throttled) return;
     if (reserve_body()) {
       state_ = State::receiving;
@@ -257,6 +258,203 @@ void Connection::close() {
     notify_disconnect(*impl);
   }
   worker_.remove(handle_);
+}
+
+// The table is chosen once, here, so the handler always belongs to the guard that saw the request.
+void Connection::match_route() {
+  Request& head = parser_.head();
+  head.peer_address = stream_.peer_address();
+  head.over_tls = stream_.encrypted();
+  route_.table = worker_.routes();
+  route_.handler = route_.table ? route_.table->match(head) : nullptr;
+}
+
+// Returns true if the request is admitted. Otherwise it is waiting, or its rejection is being sent.
+bool Connection::ask_guard(Retried retried) {
+  if (!route_.table || !route_.table->guard()) return true;
+  Verdict verdict = route_.table->guard()(parser_.head(), retried == Retried::yes);
+  if (verdict.wait && !verdict.rejection) {
+    if (retried == Retried::no) return wait_for_guard(std::move(verdict)), false;
+    verdict.rejection = dropped_response();
+  }
+  route_.filter = std::move(verdict.filter);
+  if (verdict.rejection) return reject_head(std::move(*verdict.rejection)), false;
+  if (verdict.body_bytes_max) parser_.lower_body_limit(*verdict.body_bytes_max);
+  return true;
+}
+
+void Connection::wait_for_guard(Verdict verdict) {
+  state_ = State::deferred;
+  deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
+  // The callback may outlive the connection and the server.
+  verdict.wait([worker = worker_.shared_from_this(), weak = weak_from_this()] {
+    asio::post(worker->context(), [weak] {
+      if (const auto self = weak.lock()) self->retry_guard();
+    });
+  });
+}
+
+void Connection::retry_guard() {
+  if (state_ != State::deferred) return;
+  state_ = State::receiving;
+  if (ask_guard(Retried::yes)) restart_body_deadlines();
+  process();
+}
+
+// The connection stays open only if the whole body has already arrived.
+void Connection::reject_head(Response response) {
+  buffer_.consume(parser_.skip_body(buffer_.view()));
+  if (parser_.state() != ParseState::done) return reject_body(std::move(response));
+  take_request();
+  write_own(std::move(response));
+}
+
+Request Connection::take_request() {
+  keep_alive_ = parser_.keep_alive() && !worker_.shared().draining.load(std::memory_order_relaxed);
+  path_.assign(parser_.head().path, 0, kLoggedPathBytesMax);
+  return parser_.take();
+}
+
+// Responds to a request that was not read to its end. What follows on the connection is not a request.
+void Connection::reject_body(Response response) {
+  keep_alive_ = false;
+  body_charge_.reset();
+  path_.assign(parser_.head().path, 0, kLoggedPathBytesMax);
+  write_own(std::move(response));
+}
+
+// Like write(), for a response that does not come from a handler.
+bool Connection::write_own(Response response) {
+  MatchedRoute route = std::exchange(route_, {});
+  if (route.filter) route.filter(response);
+  return write(std::move(response));
+}
+
+// Runs the handler. Returns true if the response was fully written and the connection can be reused.
+bool Connection::dispatch() {
+  Request request = take_request();
+  std::unique_ptr<BodyCharge> charge = std::move(body_charge_);
+  if (!route_.table) return write_own(not_ready_response());
+  if (route_.handler == nullptr) return write_own(not_found_response(request.path));
+
+  auto impl = std::make_shared<Responder::Impl>();
+  impl->worker = worker_.shared_from_this();
+  impl->routes = std::move(route_.table);
+  if (route_.filter) impl->filters.push_back(std::exchange(route_.filter, nullptr));
+  impl->body_charge = std::move(charge);
+  impl->connection = this;
+  impl->dispatching = true;
+  responder_ = impl;
+  state_ = State::parked;
+  deadline_us_ = kNever;
+  (*route_.handler)(std::move(request), Responder(impl));
+  impl->dispatching = false;
+  if (impl->inline_response) return write(std::move(*impl->inline_response));
+  if (peer_closed_) {
+    impl->disconnected.store(true);
+    if (notify_disconnect(*impl)) close();
+    return false;
+  }
+  if (buffer_.size() < kReadBytes) start_read();
+  return false;
+}
+
+void Connection::send_deferred(Response response) {
+  const auto self = shared_from_this();
+  if (write(std::move(response))) process();
+}
+
+namespace {
+
+// How long to wait for more input after the final response. Closing a socket with unread data sends a RST,
+// which can make the client lose the response.
+constexpr std::int64_t kLingerUs = 3'000'000;
+
+void mark_delivered(const std::shared_ptr<Undelivered>& guard) {
+  if (guard) guard->run = nullptr;
+}
+
+}  // namespace
+
+WriteBuffers Connection::PendingWrite::buffers() const {
+  const std::size_t head_sent = std::min(sent, head.size());
+  return {asio::buffer(head) + head_sent, asio::buffer(body) + (sent - head_sent)};
+}
+
+bool Connection::send_continue() {
+  if (!parser_.take_expects_continue()) return true;
+  // Earlier responses have been written, so this line normally fits. If not, the connection is closed.
+  constexpr std::string_view kLine = "HTTP/1.1 100 Continue\r\n\r\n";
+  return stream_.write_some({asio::buffer(kLine), {}}) == kLine.size();
+}
+
+// Tries a synchronous write first. Returns true if it completed and the connection can be reused.
+bool Connection::write(Response response) {
+  detach_responder();
+  if (worker_.shared().draining.load(std::memory_order_relaxed)) keep_alive_ = false;
+  std::string& head = worker_.scratch();
+  head.clear();
+  append_response_head(head, response, {worker_.date(), keep_alive_, parser_.is_http_10()});
+  if (status_has_no_body(response.status) || parser_.is_head_method()) response.body.clear();
+
+  const auto sent = stream_.write_some({asio::buffer(head), asio::buffer(response.body)});
+  if (!sent) return close(), false;
+  if (*sent == head.size() + response.body.size()) {
+    mark_delivered(response.undelivered);
+    return finish_response();
+  }
+  pending_write_ = std::make_unique<PendingWrite>(
+      PendingWrite{head, std::move(response.body), *sent, std::move(response.undelivered)});
+  state_ = State::writing;
+  continue_write();
+  return false;
+}
+
+// Each partial write extends the deadline.
+void Connection::continue_write() {
+  deadline_us_ = worker_.now_us() + worker_.shared().settings.write_timeout_us;
+  stream_.async_wait_writable([this, self = shared_from_this()](const IoError& error) {
+    if (state_ == State::closed) return;
+    const auto sent = error ? std::nullopt : stream_.write_some(pending_write_->buffers());
+    if (!sent) return close();
+    pending_write_->sent += *sent;
+    if (pending_write_->left() > 0) return continue_write();
+    mark_delivered(pending_write_->undelivered);
+    pending_write_.reset();
+    if (finish_response()) process();
+  });
+}
+
+bool Connection::finish_response() {
+  if (!keep_alive_) {
+    linger();
+    return false;
+  }
+  state_ = State::idle;
+  deadline_us_ = worker_.now_us() + worker_.shared().settings.idle_timeout_us;
+  return true;
+}
+
+void Connection::linger() {
+  const bool whole = parser_.state() == ParseState::done && buffer_.size() == 0;
+  if (whole || peer_closed_) return close();
+  state_ = State::lingering;
+  deadline_us_ = worker_.now_us() + kLingerUs;
+  if (!stream_.shutdown_send()) return close();
+  discard_input();
+}
+
+// Many clients read the response only after they have sent the whole body, so keep discarding a body that
+// arrives at the usual minimum rate, up to the usual maximum size.
+void Connection::discard_input() {
+  const ServerSettings& settings = worker_.shared().settings;
+  discarded_bytes_ += buffer_.size();
+  if (discarded_bytes_ <= settings.body_bytes_max) {
+    const MinimumRate rate{settings.body_bytes_per_s_min, kLingerUs};
+    deadline_us_ = rate.postpone(deadline_us_, worker_.now_us(), buffer_.size());
+  }
+  buffer_.consume(buffer_.size());
+  start_read();
 }
 
 }  // namespace queen::http::detail

@@ -56,8 +56,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void wait_readable();
   void start_read();
-  void on_read(const ErrorCode& error, std::size_t bytes);
-  void on_read_error(const ErrorCode& error);
+  void on_read(const IoError& error, std::size_t bytes);
+  void on_read_error(const IoError& error);
   void process();
   bool step();
   bool receive_head();
@@ -68,7 +68,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool body_too_slow(std::int64_t now_us) const;
   void detach_responder();
 
-  // In connection_dispatch.cc.
+  // Routing, the guard and the handler.
   void match_route();
   bool ask_guard(Retried retried);
   void wait_for_guard(Verdict verdict);
@@ -79,7 +79,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool write_own(Response response);
   bool dispatch();
 
-  // In connection_write.cc.
+  // Writing the response.
   bool send_continue();
   bool write(Response response);
   void continue_write();

@@ -34,11 +34,12 @@ struct Responder::Impl {
 
   // Only the worker's thread uses the next three. `connection` is null after the response or a close.
   detail::Connection* connection = nullptr;
-  // True while the handler runs. A response is then stored in `inline_response`, bypassing the mailbox.
+  // True while the handler or posted work runs. A response is then stored in `inline_response`, bypassing the
+  // mailbox.
   bool dispatching = false;
   std::optional<Response> inline_response;
 
-  std::atomic<bool> disconnected = false;
+  std::atomic<bool> sent = false, disconnected = false;
   std::mutex mutex;  // guards the next two
   UniqueFunction<void()> disconnect_callback;
   std::unique_ptr<detail::BodyCharge> body_charge;  // null for a small body

@@ -40,7 +40,7 @@ Stream::Stream(Socket socket, const TlsCertificate* certificate)
       handshaking_(certificate != nullptr) {}
 
 bool Stream::open() {
-  ErrorCode error;
+  IoError error;
   const tcp::endpoint peer = socket_.remote_endpoint(error);
   if (!error) socket_.set_option(tcp::no_delay(true), error);
   if (!error) socket_.non_blocking(true, error);
@@ -50,11 +50,11 @@ bool Stream::open() {
 }
 
 bool Stream::has_input() const {
-  ErrorCode error;
+  IoError error;
   return socket_.available(error) > 0 || (session_ && SSL_pending(session_.get()) > 0);
 }
 
-void Stream::detect_tls(ErrorCode& error) {
+void Stream::detect_tls(IoError& error) {
   char first = 0;
   socket_.receive(asio::buffer(&first, 1), Socket::message_peek, error);
   if (error) return;
@@ -69,7 +69,7 @@ void Stream::detect_tls(ErrorCode& error) {
   }
 }
 
-std::size_t Stream::read_tls(std::span<char> space, ErrorCode& error) {
+std::size_t Stream::read_tls(std::span<char> space, IoError& error) {
   ERR_clear_error();
   std::size_t bytes = 0;
   const int result = SSL_read_ex(session_.get(), space.data(), space.size(), &bytes);
@@ -93,7 +93,7 @@ std::size_t Stream::read_tls(std::span<char> space, ErrorCode& error) {
 
 std::optional<std::size_t> Stream::write_some(WriteBuffers buffers) {
   if (session_) return write_tls(buffers);
-  ErrorCode error;
+  IoError error;
   const std::size_t sent = socket_.write_some(buffers, error);
   if (error && error != asio::error::would_block) return std::nullopt;
   return sent;
@@ -121,7 +121,7 @@ std::optional<std::size_t> Stream::write_tls(WriteBuffers buffers) {
 }
 
 void Stream::cancel() {
-  ErrorCode error;
+  IoError error;
   socket_.cancel(error);
 }
 
@@ -133,14 +133,14 @@ void Stream::end_session() {
 
 bool Stream::shutdown_send() {
   end_session();
-  ErrorCode error;
+  IoError error;
   socket_.shutdown(Socket::shutdown_send, error);
   return !error;
 }
 
 void Stream::close() {
   end_session();
-  ErrorCode error;
+  IoError error;
   socket_.close(error);
 }
 

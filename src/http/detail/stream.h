@@ -16,7 +16,7 @@
 
 namespace queen::http::detail {
 
-using ErrorCode = boost::system::error_code;
+using IoError = boost::system::error_code;
 using WriteBuffers = std::array<asio::const_buffer, 2>;
 
 // A handler must keep the stream alive. It never runs inside the call that takes it.
@@ -60,8 +60,8 @@ class Stream {
   void close();
 
  private:
-  void detect_tls(ErrorCode& error);
-  std::size_t read_tls(std::span<char> space, ErrorCode& error);
+  void detect_tls(IoError& error);
+  std::size_t read_tls(std::span<char> space, IoError& error);
   std::optional<std::size_t> write_tls(WriteBuffers buffers);
   void end_session();
 
@@ -76,14 +76,14 @@ class Stream {
 
 template <class Handler>
 void Stream::async_read_some(std::span<char> space, Handler handler) {
-  ErrorCode error;
+  IoError error;
   if (certificate_ != nullptr) detect_tls(error);
   if (!error && !session_)
     return socket_.async_read_some(asio::buffer(space.data(), space.size()), std::move(handler));
   const std::size_t bytes = error ? 0 : read_tls(space, error);
   if (error != asio::error::would_block)
     return asio::post(socket_.get_executor(), asio::append(std::move(handler), error, bytes));
-  async_wait_readable([this, space, handler = std::move(handler)](const ErrorCode& wait_error) mutable {
+  async_wait_readable([this, space, handler = std::move(handler)](const IoError& wait_error) mutable {
     if (wait_error) return handler(wait_error, 0);
     async_read_some(space, std::move(handler));
   });

@@ -68,8 +68,17 @@ void Worker::Message::run_filters() {
   if (response) impl->run_filters(*response);
 }
 
+void Worker::Message::abandon() {
+  if (work) work();
+  run_filters();
+}
+
 void Worker::post_response(std::shared_ptr<Responder::Impl> impl, Response response) {
   post({std::move(impl), std::move(response)});
+}
+
+void Worker::post_work(std::shared_ptr<Responder::Impl> impl, UniqueFunction<void()> work) {
+  post({std::move(impl), std::nullopt, std::move(work)});
 }
 
 void Worker::post_disconnect(std::shared_ptr<Responder::Impl> impl) {
@@ -82,7 +91,7 @@ void Worker::post(Message message) {
   std::unique_lock lock(mailbox_.mutex);
   if (mailbox_.closed) {
     lock.unlock();
-    return message.run_filters();
+    return message.abandon();
   }
   const bool first = mailbox_.messages.empty();
   mailbox_.messages.push_back(std::move(message));
@@ -98,6 +107,13 @@ void Worker::drain_mailbox() {
   }
   for (Message& message : messages) {
     message.run_filters();
+    if (message.work) {
+      message.impl->dispatching = true;
+      message.work();
+      message.impl->dispatching = false;
+      message.response = std::exchange(message.impl->inline_response, std::nullopt);
+      if (!message.response) continue;
+    }
     if (!message.response) {
       if (Connection::notify_disconnect(*message.impl) && message.impl->connection != nullptr)
         message.impl->connection->close();
@@ -149,7 +165,7 @@ void Worker::close_all() {
     mailbox_.closed = true;
     unread.swap(mailbox_.messages);
   }
-  for (Message& message : unread) message.run_filters();
+  for (Message& message : unread) message.abandon();
   while (!connections_.empty()) {
     const std::shared_ptr<Connection> connection = connections_.front();
     connection->close();

@@ -67,6 +67,7 @@ class Worker : public std::enable_shared_from_this<Worker> {
   Shared& shared() { return *shared_; }
   void start(int number);
   void post_response(std::shared_ptr<Responder::Impl> impl, Response response);
+  void post_work(std::shared_ptr<Responder::Impl> impl, UniqueFunction<void()> work);
   void post_disconnect(std::shared_ptr<Responder::Impl> impl);
   // Takes ownership of a socket that uses context() and is already counted in Shared::connections.
   void post_connection(Socket socket);
@@ -87,8 +88,10 @@ class Worker : public std::enable_shared_from_this<Worker> {
  private:
   struct Message {
     std::shared_ptr<Responder::Impl> impl;
-    std::optional<Response> response;  // nullopt runs the disconnect callback
+    std::optional<Response> response;
+    UniqueFunction<void()> work{};  // without either of these, the disconnect callback runs
     void run_filters();
+    void abandon();  // once the mailbox is closed: lets the handler and the filters finish
   };
   void post(Message message);
   void drain_mailbox();

@@ -96,10 +96,12 @@ TEST_F(HttpLifecycle, DrainSendsPendingResponsesAndCloses) {
 TEST_F(HttpLifecycle, DrainEndsAfterGracePeriod) {
   ServerSettings settings;
   settings.idle_timeout_us = 400'000;
+  clock_.pause();
   start(settings);
   Client busy = client();
   ASSERT_TRUE(busy.send(get("/park")));
   const Responder parked = parked_.take();
+  clock_.resume();
   Latch drained;
   server_->drain(10'000, [&] { drained.set(); });
   EXPECT_TRUE(drained.wait());

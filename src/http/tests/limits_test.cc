@@ -132,9 +132,11 @@ TEST_F(HttpLimits, IdleConnectionTimesOutBeforeAndAfterARequest) {
   start(settings);
   Client fresh = client();
   EXPECT_TRUE(fresh.closed_by_peer());
+  clock_.pause();
   Client used = client();
   ASSERT_TRUE(used.send(post("/echo", "x")));
   EXPECT_EQ(used.receive().status, 200);
+  clock_.resume();
   EXPECT_TRUE(used.closed_by_peer());
 }
 
@@ -142,10 +144,12 @@ TEST_F(HttpLimits, ParkedRequestHasNoTimeOut) {
   ServerSettings settings = long_timeouts();
   settings.header_timeout_us = settings.body_progress_timeout_us = 50'000;
   settings.write_timeout_us = settings.idle_timeout_us = 50'000;
+  clock_.pause();
   start(settings);
   Client parked_client = client();
   ASSERT_TRUE(parked_client.send(get("/park")));
   Responder parked = parked_.take();
+  clock_.resume();
   // Once a newer connection times out, the parked request has also exceeded every timeout.
   EXPECT_TRUE(client().closed_by_peer());
   parked.send(text(200, "late"));
@@ -171,7 +175,7 @@ TEST_F(HttpLimits, StalledReaderIsDisconnectedAndLogged) {
   server_->stop();
 }
 
-TEST_F(HttpLimits, SlowReaderStaysConnected) {
+TEST_F(HttpLimits, SerialSlowReaderStaysConnected) {
   ServerSettings settings = long_timeouts();
   settings.write_timeout_us = 400'000;
   start(settings);

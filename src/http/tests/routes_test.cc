@@ -43,14 +43,6 @@ class RoutesTest : public ::testing::Test {
   std::vector<std::string> params_;
 };
 
-TEST_F(RoutesTest, ListsEveryPattern) {
-  const std::vector<std::pair<Method, std::string_view>> added{
-      {Method::get, "/"}, {Method::get, "/q/:name"}, {Method::put, "/q/:id"}, {Method::del, "/q/:name/*key"}};
-  for (const auto& [method, pattern] : added) add(method, pattern);
-  const auto listed = routes_.patterns();
-  EXPECT_TRUE(std::is_permutation(listed.begin(), listed.end(), added.begin(), added.end()));
-}
-
 TEST_F(RoutesTest, MostLiteralPatternWins) {
   add(Method::get, "/q/:name");
   add(Method::get, "/q/list");

@@ -9,6 +9,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <charconv>
 #include <condition_variable>
 #include <mutex>
@@ -190,6 +191,23 @@ inline Response text(int status, std::string body) {
   return response;
 }
 
+// The system's clock, whose monotonic time a test can stop so that nothing times out. Thread-safe.
+class PausableClock final : public Clock {
+ public:
+  std::int64_t wall_us() override { return system_.wall_us(); }
+  std::int64_t mono_us() override {
+    const std::int64_t paused_at = paused_at_us_;
+    return paused_at != 0 ? paused_at : system_.mono_us();
+  }
+  void pause() { paused_at_us_ = system_.mono_us(); }
+  // Jumps to the system's time.
+  void resume() { paused_at_us_ = 0; }
+
+ private:
+  SystemClock system_;
+  std::atomic<std::int64_t> paused_at_us_{0};
+};
+
 // Routes: POST /echo, GET /empty (204), GET /park (the test responds), GET /drop (drops the responder), GET
 // /show/:a/:b, GET /big/:bytes.
 class ServerTest : public ::testing::Test {
@@ -225,7 +243,7 @@ class ServerTest : public ::testing::Test {
     return table;
   }
 
-  SystemClock clock_;
+  PausableClock clock_;
   Parked parked_;
   std::unique_ptr<Server> server_;
 };

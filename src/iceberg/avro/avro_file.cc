@@ -8,7 +8,6 @@
 
 #include "base/text.h"
 #include "iceberg/avro/bridge/bridge.h"
-#include "json/field_reader.h"
 
 namespace queen::iceberg {
 namespace {
@@ -56,17 +55,12 @@ Result<Bytes> encode_avro(std::string_view header, std::string_view records) {
   return Bytes(result.bytes());
 }
 
-Status decode_avro(BytesView file, std::string_view what, const std::function<void(FieldReader&)>& read) {
+Status decode_avro(BytesView file, const std::function<Status(std::string_view record)>& read) {
   const BridgeResult result(queen_avro_decode(input_of(file), kDecodedBytesMax));
   if (!result.ok()) return Error{Errc::corrupt, "cannot decode Avro: " + to_valid_utf8(result.message())};
-  simdjson::dom::parser parser;
   for (BytesView rest = result.bytes(); !rest.empty();) {
     const std::size_t line_bytes = std::min(rest.find('\n'), rest.size() - 1) + 1;
-    auto record = parse_json(parser, rest.substr(0, line_bytes), what);
-    if (!record) return std::move(record).error();
-    FieldReader fields(std::string(what), *record);
-    read(fields);
-    if (!fields.ok()) return fields.status();
+    if (Status status = read(rest.substr(0, line_bytes)); !status) return status;
     rest.remove_prefix(line_bytes);
   }
   return {};

@@ -10,10 +10,6 @@
 #include "base/bytes.h"
 #include "base/result.h"
 
-namespace queen {
-class FieldReader;
-}
-
 namespace queen::iceberg {
 
 // Parts of a schema. `type` is JSON, and `id` is Iceberg's field id.
@@ -25,8 +21,7 @@ std::string avro_record(std::string_view name, std::initializer_list<std::string
 // is compressed with deflate, and depends only on the arguments. Errors: invalid.
 Result<Bytes> encode_avro(std::string_view header, std::string_view records);
 
-// Calls `read` for each record of an untrusted file, until it fails the reader, which is named `what`. Memory
-// is bounded. Errors: corrupt.
-Status decode_avro(BytesView file, std::string_view what, const std::function<void(FieldReader&)>& read);
+// Calls `read` for each record of an untrusted file, until it fails. Memory is bounded. Errors: corrupt.
+Status decode_avro(BytesView file, const std::function<Status(std::string_view record)>& read);
 
 }  // namespace queen::iceberg

@@ -173,7 +173,7 @@ TEST(IcebergAvro, RecordThatExpandsBeyondTheLimitIsRejected) {
     const std::string header = R"({"avro.schema": "{\"type\":\"array\",\"items\":\"null\"}"})";
     return encode_avro(header, fmt::format("[{}]", fmt::join(std::vector<int>(count), ","))).value();
   };
-  EXPECT_THAT(decode_manifest(encode_nulls(10)).error().what, HasSubstr("not a JSON object"));
+  EXPECT_THAT(decode_manifest(encode_nulls(10)).error().what, HasSubstr("must be an object"));
   EXPECT_THAT(decode_manifest(encode_nulls(200'000)).error().what, HasSubstr("cannot decode Avro"));
 }
 

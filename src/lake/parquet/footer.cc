@@ -27,10 +27,6 @@ Result<Columns> typed_columns_of(const parquet::FileMetaData& metadata) {
   return columns;
 }
 
-bool has_schema(const parquet::FileMetaData& metadata, const Columns& columns, FieldIds ids) {
-  return metadata.schema()->group_node()->Equals(make_schema(columns, ids).get());
-}
-
 bool is_valid(const parquet::ColumnChunkMetaData& chunk, const parquet::ColumnDescriptor& column,
               std::int64_t rows) {
   constexpr std::int64_t kChunkBytesMax = 4LL << 30;
@@ -72,12 +68,11 @@ Result<Footer> decode_footer(BytesView thrift) {
   if (size != thrift.size()) return bad_footer("trailing bytes");
   auto columns = typed_columns_of(*metadata);
   if (!columns) return std::move(columns).error();
-  const bool has_field_ids = has_schema(*metadata, *columns, FieldIds::yes);
-  if (!has_field_ids && !(columns->empty() && has_schema(*metadata, {}, FieldIds::no)))
+  if (!metadata->schema()->group_node()->Equals(make_schema(*columns).get()))
     return bad_footer("the schema is not that of a Queen object");
   const auto pages_end = check_row_groups(*metadata);
   if (!pages_end) return pages_end.error();
-  return Footer{std::move(metadata), *std::move(columns), has_field_ids, *pages_end};
+  return Footer{std::move(metadata), *std::move(columns), *pages_end};
 }
 
 }  // namespace

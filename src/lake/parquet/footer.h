@@ -16,7 +16,6 @@ namespace queen::lake {
 struct Footer {
   std::shared_ptr<parquet::FileMetaData> metadata;  // as libparquet returns it
   Columns typed_columns;
-  bool has_field_ids = false;
   std::int64_t pages_end = 0;
 };
 

@@ -37,7 +37,7 @@ ParquetType parquet_type_of(const Column& column) {
 
 }  // namespace
 
-std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns, FieldIds ids) {
+std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns) {
   using parquet::Repetition;
   Columns all;
   for (const ColumnType type :
@@ -51,7 +51,7 @@ std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns, 
     const ParquetType type = parquet_type_of(column);
     fields.push_back(parquet::schema::PrimitiveNode::Make(
         column.name, id < kPayloadFieldId ? Repetition::REQUIRED : Repetition::OPTIONAL, type.logical,
-        type.physical, type.length, ids == FieldIds::yes ? id : -1));
+        type.physical, type.length, id));
   }
   return std::static_pointer_cast<parquet::schema::GroupNode>(
       parquet::schema::GroupNode::Make("queen_record", Repetition::REQUIRED, fields));

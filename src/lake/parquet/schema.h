@@ -13,9 +13,7 @@ namespace queen::lake {
 inline constexpr BytesView kMagic = "PAR1";  // at both ends of a file
 inline constexpr char kColumnsKey[] = "queen.columns";
 
-enum class FieldIds : bool { no, yes };  // generations 1 and 2 have none
-
 // Requires validate_columns(columns).
-std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns, FieldIds ids);
+std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns);
 
 }  // namespace queen::lake

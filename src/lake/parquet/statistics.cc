@@ -90,7 +90,7 @@ Result<ColumnStatistics> column_statistics(const parquet::FileMetaData& metadata
 
 Result<ObjectStatistics> object_statistics(const Footer& footer) {
   const parquet::FileMetaData& metadata = *footer.metadata;
-  ObjectStatistics out{metadata.num_rows(), {}, {}, footer.typed_columns, footer.has_field_ids};
+  ObjectStatistics out{metadata.num_rows(), {}, {}, footer.typed_columns};
   for (int i = 0; i < metadata.num_columns(); ++i) {
     auto column = column_statistics(metadata, i);
     if (!column) return std::move(column).error();

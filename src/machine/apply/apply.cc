@@ -6,14 +6,13 @@
 #include <span>
 
 #include "base/hash.h"
-#include "machine/apply/digesting_view.h"
 #include "machine/apply/run_effect.h"
 #include "machine/model/coalescing_view.h"
 #include "machine/model/control_entry.h"
-#include "machine/model/effect_codec.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/planner.h"
-#include "store/write_set.h"
+#include "store/integrity.h"
+#include "store/overlay.h"
 
 namespace queen::machine {
 namespace {
@@ -46,6 +45,40 @@ void advance(LogState& state, const Entry& entry) {
       state.max_created_at_us = std::max(state.max_created_at_us, append->created_at);
   }
 }
+
+// A view that accumulates a checksum of all writes for digest_chain(). The checksum is independent of the
+// order of the writes.
+class DigestingView final : public store::View {
+ public:
+  explicit DigestingView(store::Store& under) : under_(under) {}
+
+  std::optional<BytesView> find(store::Keyspace keyspace, BytesView key) const override {
+    return under_.find(keyspace, key);
+  }
+  void put(store::Keyspace keyspace, BytesView key, BytesView value) override {
+    const std::uint64_t checksum = store::row_checksum(keyspace, key, value);
+    sum_ += checksum;
+    under_.put(keyspace, key, value, checksum);
+  }
+  bool erase(store::Keyspace keyspace, BytesView key) override {
+    const bool was = under_.erase(keyspace, key);
+    if (was) sum_ -= store::row_checksum(keyspace, key, {}) | 1;
+    return was;
+  }
+  void scan(store::Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override {
+    under_.scan(keyspace, prefix, from, visit);
+  }
+  std::optional<Row> last_at_or_below(store::Keyspace keyspace, BytesView prefix,
+                                      BytesView to) const override {
+    return under_.last_at_or_below(keyspace, prefix, to);
+  }
+
+  std::uint64_t sum() const { return sum_; }
+
+ private:
+  store::Store& under_;
+  std::uint64_t sum_ = 0;
+};
 
 // Collects the queues whose waiting readers must be woken, now or later.
 class WakeUpCollector final : public PendingWatch {
@@ -133,22 +166,11 @@ Error at_effect(const Error& error, const Entry& entry, std::uint32_t effect) {
       error.sys_errno};
 }
 
-// Builds before data version 5 logged these with oversized keys and aborted on them, so none was
-// acknowledged. Skipping them lets such a directory boot again. The planner no longer logs them.
-bool has_oversized_key(const Effect& effect) {
-  if (const auto* put = std::get_if<KvPut>(&effect))
-    return store::kv_key(put->tenant, put->ns, put->key).size() > store::kKeyBytesMax;
-  const auto* config = std::get_if<EphemeralConfigSet>(&effect);
-  return config != nullptr &&
-         store::eph_config_key(config->tenant, config->queue).size() > store::kKeyBytesMax;
-}
-
 Status run_effects(View& rows, PendingWatch& watch, EntryIndex index, const Entry& entry, LogState state,
                    CrashPoints* crash_points) {
   CoalescingView view(rows, &watch);
   for (std::uint32_t i = 0; i < entry.effects.size(); ++i) {
     if (i > 0) reach_point(crash_points, CrashPoint::apply_mid_entry);
-    if (has_oversized_key(entry.effects[i])) continue;
     if (Status status = detail::run_effect(view, entry.effects[i], index, i, entry.now_us); !status)
       return at_effect(status.error(), entry, i);
     if (const auto key = view.take_invalid_key())

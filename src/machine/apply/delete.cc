@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "machine/apply/run_effect.h"
-#include "machine/model/streams_rows.h"
+#include "machine/model/row_lookup.h"
 #include "machine/model/tenant_rows.h"
 
 namespace queen::machine::detail {

@@ -133,7 +133,7 @@ struct NewMessages {
 // Creates the group's pending row for new messages, or moves its ready time earlier.
 Status mark_group_pending(const EffectContext& context, const store::PartitionRow& partition,
                           const QueueState::Group& group, const NewMessages& messages) {
-  const Bytes key = store::pending_key(group.pending_prefix, messages.pid);
+  const Bytes key = store::pending_key_under(group.pending_prefix, messages.pid);
   const auto present = number_row(context.view, Keyspace::pending, key);
   if (!present) return present.error();
   if (*present && **present <= messages.ready_at) return {};
@@ -208,7 +208,7 @@ Status set_pending(const EffectContext& context, const store::PartitionRow& part
                    const CursorSet& effect) {
   const Bytes group = store::group_key(partition.tenant, partition.queue, effect.group);
   if (!context.view.find(Keyspace::groups, group)) return {};
-  const Bytes key = store::pending_key(group, effect.pid);
+  const Bytes key = store::pending_key_under(group, effect.pid);
   if (effect.row.committed >= partition.last_offset)
     context.view.erase(Keyspace::pending, key);
   else

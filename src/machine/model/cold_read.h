@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/ids.h"
+#include "wire/fields.h"
 
 namespace queen::machine {
 
@@ -27,6 +28,8 @@ struct ColdRead {
   // For `appends`: stop after this many frame bytes and omit hashes. 0 loads the whole range with hashes.
   std::uint64_t bytes_max = 0;
 };
+BOOST_DESCRIBE_ENUM(ColdRead::Kind, start, due, appends)
+BOOST_DESCRIBE_STRUCT(ColdRead, (), (kind, pid, queue_id, from, to, since_us, bytes_max))
 
 // The result of a `start` or `due` read.
 struct ColdStart {
@@ -34,6 +37,7 @@ struct ColdStart {
   std::int64_t offset = 0;     // one past the searched range if every message is older
   std::int64_t timestamp = 0;  // created_at of the message at `offset`, if any
 };
+BOOST_DESCRIBE_STRUCT(ColdStart, (), (cold_read, offset, timestamp))
 
 struct ColdAppend {
   std::int64_t end = 0;  // last offset, inclusive
@@ -41,6 +45,7 @@ struct ColdAppend {
   std::uint64_t raw_bytes = 0;  // uncompressed size of the frames
   Bytes hashes;                 // 16 bytes per message; empty if omitted or the record is corrupt
 };
+BOOST_DESCRIBE_STRUCT(ColdAppend, (), (end, created_at, raw_bytes, hashes))
 
 // The results of one command's cold reads. Appends are immutable, so the results stay valid.
 struct ColdData {
@@ -73,5 +78,8 @@ struct ColdData {
     return holds ? before : next;
   }
 };
+BOOST_DESCRIBE_STRUCT(ColdData::Key, (), (pid, base))
+BOOST_DESCRIBE_STRUCT(ColdData::Range, (), (pid, from, to))
+BOOST_DESCRIBE_STRUCT(ColdData, (), (starts, appends, covered))
 
 }  // namespace queen::machine

@@ -2,11 +2,10 @@
 
 #include <algorithm>
 
-#include "machine/model/effect_codec.h"
 #include "machine/model/effects.h"
 #include "store/schema/keys.h"
-#include "store/schema/row_check.h"
 #include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::machine {
 
@@ -21,7 +20,7 @@ Bytes encode_membership_entry(BytesView membership, std::uint32_t data_version) 
 }
 
 std::optional<Bytes> membership_in(BytesView entry) {
-  if (detail::declares_commands(entry)) return std::nullopt;
+  if (declares_commands(entry)) return std::nullopt;
   auto decoded = decode_entry(entry);
   if (!decoded || decoded->effects.empty() || !validate_entry(*decoded)) return std::nullopt;
   return std::get<MembershipSet>(std::move(decoded->effects.front())).membership;

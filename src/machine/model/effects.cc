@@ -8,12 +8,45 @@
 #include <utility>
 
 #include "base/hash.h"
-#include "machine/model/effect_codec.h"
+#include "wire/binary.h"
 
 namespace queen::machine {
-namespace {
 
-using namespace detail;
+// The encoded fields of each effect. EffectFormat has the exceptions.
+BOOST_DESCRIBE_STRUCT(Noop, (), ())
+BOOST_DESCRIBE_STRUCT(QueueUpsert, (), (tenant, queue, row))
+BOOST_DESCRIBE_STRUCT(QueueDelete, (), (tenant, queue))
+BOOST_DESCRIBE_STRUCT(GroupUpsert, (), (tenant, queue, group, row))
+BOOST_DESCRIBE_STRUCT(GroupDelete, (), (tenant, queue, group))
+BOOST_DESCRIBE_STRUCT(PartitionCreate, (), (pid, uuid, tenant, queue, partition, created_at))
+BOOST_DESCRIBE_STRUCT(PartitionDelete, (), (pid))
+BOOST_DESCRIBE_STRUCT(CursorSet, (), (pid, group, row, failed_delta))
+BOOST_DESCRIBE_STRUCT(CursorDelete, (), (pid, group))
+BOOST_DESCRIBE_STRUCT(DlqInsert, (), (dlq_id, tenant, queue, row))
+BOOST_DESCRIBE_STRUCT(DlqDelete, (), (tenant, queue, dlq_id))
+BOOST_DESCRIBE_STRUCT(Watermark, (),
+                      (pid, log_start, txns_start, rows_start, retained_bytes, oldest_live_at,
+                       dead_letters_max))
+BOOST_DESCRIBE_STRUCT(KvPut, (), (tenant, ns, key, row))
+BOOST_DESCRIBE_STRUCT(KvDelete, (), (tenant, ns, key))
+BOOST_DESCRIBE_STRUCT(GarbageAdd, (), (queue_uuid, deleted_at, pids))
+BOOST_DESCRIBE_STRUCT(DeleteChunk, (), (limit, pids))
+BOOST_DESCRIBE_STRUCT(TraceAppend, (), (tenant, pid, transaction_id, row))
+BOOST_DESCRIBE_STRUCT(TraceExpire, (), (cutoff, limit))
+BOOST_DESCRIBE_STRUCT(TimerUpsert, (), (tenant, queue, key, row))
+BOOST_DESCRIBE_STRUCT(TimerDelete, (), (tenant, queue, key))
+BOOST_DESCRIBE_STRUCT(TimerBackoff, (), (tenant, queue, key, visible_at, attempts, last_error, updated_at))
+BOOST_DESCRIBE_STRUCT(StreamsQueryUpsert, (), (tenant, id, row))
+BOOST_DESCRIBE_STRUCT(StreamsStatePut, (), (id, pid, key, row))
+BOOST_DESCRIBE_STRUCT(StreamsStateDelete, (), (id, pid, key))
+BOOST_DESCRIBE_STRUCT(FlagSet, (), (name, value))
+BOOST_DESCRIBE_STRUCT(QuotaSet, (), (kind, tenant, row))
+BOOST_DESCRIBE_STRUCT(EphemeralConfigSet, (), (tenant, queue, row))
+BOOST_DESCRIBE_STRUCT(EphemeralConfigDelete, (), (tenant, queue))
+BOOST_DESCRIBE_STRUCT(MembershipSet, (), (membership, data_version))
+BOOST_DESCRIBE_STRUCT(TenantPurge, (), (tenant, limit))
+
+namespace {
 
 constexpr std::uint16_t kFormat = 1;
 constexpr std::size_t kBodyBytesMax = 256ULL << 20;
@@ -23,18 +56,84 @@ constexpr std::size_t kEffectHeadBytes = 2 + 2 + 4;
 constexpr std::size_t kCommandCountAt = kFrameBytes + 2 + 4 + 8 + 8 + 8;
 constexpr std::uint16_t kOutcomeNone = 0, kOutcomeRecorded = 1;
 constexpr std::uint16_t kOutcomeRecordedVersion = 1;
+constexpr std::uint32_t kRecordedOutcomeDataVersion = 7;
+
+enum class PayloadLength : bool { omitted, written };
+
+template <class Row>
+concept StoreRow = requires(BytesView bytes) { Row::decode(bytes); };
+
+struct EffectFormat {
+  PayloadLength payload_length = PayloadLength::written;
+
+  void layout(auto& io, wire::Is<Append> auto& append) const {
+    io(append.pid, append.bucket, append.base_offset, append.count, append.created_at);
+    io.raw(append.hashes, append.count * kHashBytes);
+    if (payload_length == PayloadLength::written) io(append.payload_bytes);
+  }
+  template <class T>
+    requires wire::Is<T, GarbageAdd> || wire::Is<T, DeleteChunk>
+  static void layout(auto& io, T& effect) {
+    io.constant(std::uint8_t{0});  // the scope, which is always a queue
+    io.fields(effect);
+  }
+
+  // A row is nested as the store encodes it.
+  static void write(auto& out, const StoreRow auto& row) { out(row.encode()); }
+  template <StoreRow Row>
+  static void read(auto& in, Row& row) {
+    auto decoded = Row::decode(in.bytes().sized32());
+    in.require(decoded.has_value());
+    if (decoded) row = std::move(*decoded);
+  }
+  // These two rows have no length and no version byte.
+  static void layout(auto& io, wire::Is<store::KvRow> auto& row) { io.fields(row); }
+  static void layout(auto& io, wire::Is<store::DeadLetterRow> auto& row) {
+    io(row.pid, row.group, row.offset);
+    if (row.in_log)
+      io(row.transaction_id);
+    else
+      io(row.message_id, row.transaction_id, row.payload);
+    io(row.error, row.retry_count, row.failed_at);
+  }
+};
+using EntryWriter = wire::BinaryWriter<EffectFormat>;
+using EntryReader = wire::BinaryReader<EffectFormat>;
+
+template <class... Effects>
+constexpr auto kinds_of(std::type_identity<std::variant<Effects...>>) {
+  return std::array{Effects::kKind...};
+}
+constexpr auto kKinds = kinds_of(std::type_identity<Effect>());  // by index in `Effect`
+static_assert(std::ranges::all_of(kKinds,
+                                  [](const EffectKind& kind) {
+                                    return std::ranges::count(kKinds, kind.id, &EffectKind::id) == 1;
+                                  }),
+              "two effects have the same id");
+
+// Returns the lowest version of its kind that can represent the effect.
+std::uint16_t version_of(const Effect& effect) {
+  if (const auto* cursor = std::get_if<CursorSet>(&effect)) return cursor->row.version();
+  if (const auto* queue = std::get_if<QueueUpsert>(&effect)) return queue->row.version();
+  if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
+  return std::holds_alternative<Watermark>(effect) ? 2 : 1;
+}
 
 Error corrupt_entry(std::string_view what) {
   return {Errc::corrupt, fmt::format("entry: {}", what)};
 }
 
-// Returns the lowest catalogue version that includes every effect and outcome of the entry.
-std::uint32_t catalogue_of(const Entry& entry) {
-  std::uint32_t catalogue = 1;
-  for (const Effect& effect : entry.effects) catalogue = std::max(catalogue, detail::catalogue_of(effect));
+Error unsupported_entry(std::string_view what) {
+  return {Errc::invalid, fmt::format("entry: {} is not supported by this build", what)};
+}
+
+// Returns the lowest data version that includes every effect and outcome of the entry.
+std::uint32_t lowest_data_version(const Entry& entry) {
+  std::uint32_t version = 1;
+  for (const Effect& effect : entry.effects) version = std::max(version, data_version_of(effect));
   for (const EntryCommand& command : entry.commands)
-    if (command.recorded) catalogue = std::max(catalogue, kRecordedOutcomeCatalogue);
-  return catalogue;
+    if (command.recorded) version = std::max(version, kRecordedOutcomeDataVersion);
+  return version;
 }
 
 std::size_t expected_bytes(const Entry& entry) {
@@ -42,58 +141,34 @@ std::size_t expected_bytes(const Entry& entry) {
   for (const Effect& effect : entry.effects)
     if (const auto* append = std::get_if<Append>(&effect)) bytes += append->hashes.size();
   for (const EntryCommand& command : entry.commands)
-    if (command.recorded) bytes += kRecordedOutcomeHeadBytes + command.recorded->outcome.size();
+    if (command.recorded) bytes += command.recorded->bytes();
   return bytes;
 }
 
-void append_outcome(Bytes& out, const std::optional<RecordedOutcome>& recorded) {
-  if (!recorded) {
-    out.append(2 + 2 + 4, '\0');  // tag none, version 0, no bytes
-    return;
-  }
-  append_le(out, kOutcomeRecorded);
-  append_le(out, kOutcomeRecordedVersion);
-  append_le(out, static_cast<std::uint32_t>(kRecordedOutcomeHeadBytes + recorded->outcome.size()));
-  append_le(out, recorded->session);
-  append_le(out, recorded->sequence);
-  out.append(recorded->outcome);
+void write_command(EntryWriter& out, const EntryCommand& command) {
+  out(command.request_id, command.first_effect, command.effect_count);
+  if (!command.recorded) return out(kOutcomeNone, std::uint16_t{0}, BytesView());
+  const RecordedOutcome& recorded = *command.recorded;
+  out(kOutcomeRecorded, kOutcomeRecordedVersion, static_cast<std::uint32_t>(recorded.bytes()),
+      recorded.session, recorded.sequence);
+  out.rest(recorded.outcome);
 }
 
-void append_body(Bytes& out, const Entry& entry, PayloadLength length) {
-  append_le(out, kFormat);
-  append_le(out, catalogue_of(entry));
-  append_le(out, entry.now_us);
-  append_le(out, entry.pid_base);
-  append_le(out, entry.kv_version_base);
-  append_le(out, static_cast<std::uint32_t>(entry.commands.size()));
-  for (const EntryCommand& command : entry.commands) {
-    out.append(command.request_id.view());
-    append_le(out, command.first_effect);
-    append_le(out, command.effect_count);
-    append_outcome(out, command.recorded);
-  }
-  append_le(out, static_cast<std::uint32_t>(entry.effects.size()));
-  for (const Effect& effect : entry.effects) append_effect(out, effect, length);
+void write_effect(EntryWriter& out, const Effect& effect) {
+  out(kind_of(effect), version_of(effect), std::uint32_t{0});
+  Bytes& bytes = out.bytes();
+  const std::size_t body_at = bytes.size();
+  std::visit(out, effect);
+  store_le(bytes.data() + body_at - 4, static_cast<std::uint32_t>(bytes.size() - body_at));
 }
 
-struct EffectBytes {
-  std::uint16_t kind = 0, version = 0;
-  BytesView body;
-};
-
-// Reads one effect without decoding its body. Fails like decode_entry().
-Result<EffectBytes> take_effect_bytes(ByteReader& reader, std::uint32_t catalogue) {
-  EffectBytes effect;
-  effect.kind = reader.le<std::uint16_t>();
-  effect.version = reader.le<std::uint16_t>();
-  effect.body = reader.sized32();
-  if (!reader.ok()) return corrupt_entry("an effect is truncated");
-  const auto needed = detail::catalogue_of(effect.kind, effect.version);
-  if (!needed)
-    return Error{Errc::invalid, fmt::format("entry: effect kind {} version {} is not supported by this build",
-                                            effect.kind, effect.version)};
-  if (*needed > catalogue) return corrupt_entry("the catalogue version is too low for the effects");
-  return effect;
+void append_body(Bytes& bytes, const Entry& entry, PayloadLength length) {
+  EntryWriter out(bytes, {length});
+  out(kFormat, lowest_data_version(entry), entry.now_us, entry.pid_base, entry.kv_version_base);
+  out(static_cast<std::uint32_t>(entry.commands.size()));
+  for (const EntryCommand& command : entry.commands) write_command(out, command);
+  out(static_cast<std::uint32_t>(entry.effects.size()));
+  for (const Effect& effect : entry.effects) write_effect(out, effect);
 }
 
 // Verifies the length and checksum, and returns the body.
@@ -107,73 +182,123 @@ Result<BytesView> body_of(BytesView bytes) {
   return body;
 }
 
-// Reads the outcome slot of a command. Returns its bytes, which are empty if no outcome was recorded.
-Result<BytesView> take_outcome_bytes(ByteReader& reader, std::uint32_t catalogue) {
-  const auto tag = reader.le<std::uint16_t>();
-  const auto version = reader.le<std::uint16_t>();
-  const BytesView bytes = reader.sized32();
-  if (!reader.ok()) return corrupt_entry("a command is truncated");
-  if (tag == kOutcomeNone) {
-    if (version == 0 && bytes.empty()) return bytes;
-    return corrupt_entry("an empty outcome has a nonzero version or length");
-  }
-  if (tag != kOutcomeRecorded || version != kOutcomeRecordedVersion)
-    return Error{Errc::invalid, fmt::format("entry: outcome tag {} version {} is not supported by this build",
-                                            tag, version)};
-  if (catalogue < kRecordedOutcomeCatalogue)
-    return corrupt_entry("the catalogue version is too low for a recorded outcome");
-  if (bytes.size() < kRecordedOutcomeHeadBytes) return corrupt_entry("a recorded outcome is truncated");
-  return bytes;
-}
-
 enum class Commands : bool { skipped, kept };
 
-Status take_commands(ByteReader& reader, std::uint32_t catalogue, Commands commands, Entry& entry) {
-  const auto count = reader.le<std::uint32_t>();
-  if (count > reader.left() / kEncodedCommandBytes)
-    return corrupt_entry("the command count exceeds the entry size");
-  if (commands == Commands::kept) entry.commands.reserve(count);
-  for (std::uint32_t i = 0; i < count; ++i) {
-    EntryCommand command{take_uuid(reader), reader.le<std::uint32_t>(), reader.le<std::uint32_t>()};
-    const auto outcome = take_outcome_bytes(reader, catalogue);
-    if (!outcome) return outcome.error();
-    if (commands == Commands::skipped) continue;
-    ByteReader fields(*outcome);
-    if (!outcome->empty())
-      command.recorded =
-          RecordedOutcome{fields.le<std::uint64_t>(), fields.le<std::uint64_t>(), Bytes(fields.rest())};
-    entry.commands.push_back(std::move(command));
+Status read_command(EntryReader& in, std::uint32_t data_version, Commands commands, Entry& entry) {
+  EntryCommand command;
+  std::uint16_t tag = 0, version = 0;
+  BytesView outcome;
+  in(command.request_id, command.first_effect, command.effect_count, tag, version, outcome);
+  if (!in.ok()) return corrupt_entry("a command is truncated");
+  if (tag == kOutcomeNone) {
+    if (version != 0 || !outcome.empty())
+      return corrupt_entry("an empty outcome has a nonzero version or length");
+  } else {
+    if (tag != kOutcomeRecorded || version != kOutcomeRecordedVersion)
+      return unsupported_entry(fmt::format("outcome tag {} version {}", tag, version));
+    if (data_version < kRecordedOutcomeDataVersion)
+      return corrupt_entry("the data version is too low for a recorded outcome");
+    RecordedOutcome& recorded = command.recorded.emplace();
+    EntryReader fields(outcome);
+    fields(recorded.session, recorded.sequence);
+    if (!fields.ok()) return corrupt_entry("a recorded outcome is truncated");
+    if (commands == Commands::kept) fields.rest(recorded.outcome);
   }
+  if (commands == Commands::kept) entry.commands.push_back(std::move(command));
   return {};
 }
 
-struct Head {
-  std::uint32_t catalogue = 0;
-  std::uint32_t effects = 0;  // number of effects that follow
+// An effect of a supported kind and version whose body is not decoded yet.
+struct EffectBytes {
+  std::uint16_t kind = 0, version = 0;
+  BytesView body;
+  std::size_t index = 0;  // of its type in `Effect`
 };
-// Reads everything before the effects; leaves the reader at the first effect.
-Result<Head> take_head(ByteReader& reader, Commands commands, Entry& entry) {
-  const auto format = reader.le<std::uint16_t>();
-  if (reader.ok() && format != kFormat)
-    return Error{Errc::invalid, fmt::format("entry: format {} is not supported by this build", format)};
-  const auto kinds = reader.le<std::uint32_t>();
-  if (reader.ok() && kinds > kKindsVersion)
-    return Error{Errc::invalid, fmt::format("entry: catalogue {} is not supported by this build (maximum {})",
-                                            kinds, kKindsVersion)};
-  if (kinds == 0) return corrupt_entry("the catalogue version is too low for the effects");
-  entry.now_us = reader.le<std::int64_t>();
-  entry.pid_base = reader.le<std::uint64_t>();
-  entry.kv_version_base = reader.le<std::uint64_t>();
-  if (Status status = take_commands(reader, kinds, commands, entry); !status) return status.error();
-  const auto effects = reader.le<std::uint32_t>();
-  if (!reader.ok() || effects > reader.left() / kEffectHeadBytes)
+
+Result<EffectBytes> read_effect_bytes(EntryReader& in, std::uint32_t data_version) {
+  EffectBytes effect;
+  in(effect.kind, effect.version, effect.body);
+  if (!in.ok()) return corrupt_entry("an effect is truncated");
+  const auto kind = std::ranges::find(kKinds, effect.kind, &EffectKind::id);
+  const bool listed = kind != kKinds.end() && effect.version >= 1 && effect.version <= kind->added_in.size();
+  const std::uint32_t needed = listed ? kind->added_in[effect.version - 1] : 0;
+  if (needed == 0)
+    return unsupported_entry(fmt::format("effect kind {} version {}", effect.kind, effect.version));
+  if (needed > data_version) return corrupt_entry("the data version is too low for the effects");
+  effect.index = static_cast<std::size_t>(kind - kKinds.begin());
+  return effect;
+}
+
+bool decode_effect(const EffectBytes& bytes, Effect& effect) {
+  boost::mp11::mp_with_index<kKinds.size()>(bytes.index, [&effect](auto index) { effect.emplace<index>(); });
+  if (auto* dead_letter = std::get_if<DlqInsert>(&effect)) dead_letter->row.in_log = bytes.version == 2;
+  EntryReader in(bytes.body);
+  std::visit(in, effect);
+  return in.done() && version_of(effect) == bytes.version;
+}
+
+// Reads everything before the effects into `entry`, and passes each effect to `decode`, which returns false
+// if it is malformed. Fails like decode_entry().
+Status read_entry(BytesView bytes, Commands commands, Entry& entry, const auto& decode) {
+  const auto body = body_of(bytes);
+  if (!body) return body.error();
+  EntryReader in(*body);
+  const auto format = in.next<std::uint16_t>();
+  if (in.ok() && format != kFormat) return unsupported_entry(fmt::format("format {}", format));
+  const auto data_version = in.next<std::uint32_t>();
+  if (data_version > kDataVersion)
+    return unsupported_entry(fmt::format("data version {}, which is above {},", data_version, kDataVersion));
+  if (data_version == 0) return corrupt_entry("the data version is too low for the effects");
+  in(entry.now_us, entry.pid_base, entry.kv_version_base);
+
+  const auto command_count = in.next<std::uint32_t>();
+  if (command_count > in.bytes().left() / kEncodedCommandBytes)
+    return corrupt_entry("the command count exceeds the entry size");
+  if (commands == Commands::kept) entry.commands.reserve(command_count);
+  for (std::uint32_t i = 0; i < command_count; ++i)
+    if (Status status = read_command(in, data_version, commands, entry); !status) return status;
+
+  const auto effect_count = in.next<std::uint32_t>();
+  if (!in.ok() || effect_count > in.bytes().left() / kEffectHeadBytes)
     return corrupt_entry("the effect count exceeds the entry size");
-  return Head{kinds, effects};
+  for (std::uint32_t i = 0; i < effect_count; ++i) {
+    const auto effect = read_effect_bytes(in, data_version);
+    if (!effect) return effect.error();
+    if (!decode(*effect))
+      return corrupt_entry(fmt::format("effect {} of kind {} does not decode", i, effect->kind));
+  }
+  if (!in.done()) return corrupt_entry("unexpected trailing bytes");
+  return {};
 }
 
 }  // namespace
 
-bool detail::declares_commands(BytesView entry) {
+std::uint16_t kind_of(const Effect& effect) {
+  return kKinds[effect.index()].id;
+}
+
+std::uint32_t data_version_of(const Effect& effect) {
+  // A lease on an empty batch has no encoding of its own.
+  constexpr std::uint32_t kEmptyLeaseDataVersion = 6;
+  const auto* cursor = std::get_if<CursorSet>(&effect);
+  const bool empty_lease = cursor != nullptr && cursor->row.batch_end == cursor->row.committed;
+  return std::max(kKinds[effect.index()].added_in.at(version_of(effect) - 1),
+                  empty_lease ? kEmptyLeaseDataVersion : 1);
+}
+
+std::size_t encoded_bytes(std::span<const Effect> effects) {
+  std::size_t bytes = 0;
+  Bytes encoded;
+  EntryWriter out(encoded);
+  for (const Effect& effect : effects) {
+    encoded.clear();
+    write_effect(out, effect);
+    bytes += encoded.size();
+  }
+  return bytes;
+}
+
+bool declares_commands(BytesView entry) {
   ByteReader reader(entry);
   reader.take(kCommandCountAt);
   return reader.le<std::uint32_t>() != 0;
@@ -191,48 +316,28 @@ Bytes encode_entry(const Entry& entry) {
 }
 
 Result<Entry> decode_entry(BytesView bytes) {
-  const auto body = body_of(bytes);
-  if (!body) return body.error();
-  ByteReader reader(*body);
   Entry entry;
-  const auto head = take_head(reader, Commands::kept, entry);
-  if (!head) return head.error();
-  // Do not reserve from the untrusted count: an effect is far larger in memory than its smallest encoding.
-  for (std::uint32_t i = 0; i < head->effects; ++i) {
-    const auto effect = take_effect_bytes(reader, head->catalogue);
-    if (!effect) return effect.error();
-    ByteReader fields(effect->body);
-    entry.effects.push_back(take_effect(fields, effect->kind, effect->version));
-    if (!fields.done())
-      return corrupt_entry(fmt::format("effect {} of kind {} does not decode", i, effect->kind));
-  }
-  if (!reader.done()) return corrupt_entry("unexpected trailing bytes");
+  // Does not reserve from the untrusted count: an effect is far larger in memory than its smallest encoding.
+  const Status status = read_entry(bytes, Commands::kept, entry, [&entry](const EffectBytes& effect) {
+    return decode_effect(effect, entry.effects.emplace_back());
+  });
+  if (!status) return status.error();
   return entry;
 }
 
 Result<std::vector<AppendRef>> appends_of(BytesView bytes) {
-  const auto body = body_of(bytes);
-  if (!body) return body.error();
-  ByteReader reader(*body);
-  Entry before;
-  const auto head = take_head(reader, Commands::skipped, before);
-  if (!head) return head.error();
-  std::vector<AppendRef> out;
-  for (std::uint32_t i = 0; i < head->effects; ++i) {
-    const auto effect = take_effect_bytes(reader, head->catalogue);
-    if (!effect) return effect.error();
-    if (effect->kind != kKindAppend) continue;
-    ByteReader fields(effect->body);
-    AppendRef ref;
-    ref.pid = take_pid(fields);
-    fields.le<std::uint16_t>();
-    ref.base_offset = fields.le<std::uint64_t>();
-    if (!fields.ok())
-      return corrupt_entry(fmt::format("effect {} of kind {} does not decode", i, effect->kind));
-    out.push_back(ref);
-  }
-  if (!reader.done()) return corrupt_entry("unexpected trailing bytes");
-  return out;
+  Entry head;
+  std::vector<AppendRef> appends;
+  const Status status = read_entry(bytes, Commands::skipped, head, [&appends](const EffectBytes& effect) {
+    if (effect.kind != Append::kKind.id) return true;
+    AppendRef& append = appends.emplace_back();
+    std::uint16_t bucket = 0;
+    EntryReader in(effect.body);
+    in(append.pid, bucket, append.base_offset);
+    return in.ok();
+  });
+  if (!status) return status.error();
+  return appends;
 }
 
 std::string entry_digest(const Entry& entry) {

@@ -3,9 +3,11 @@
 // µs since the epoch.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <variant>
 #include <vector>
@@ -18,6 +20,18 @@
 
 namespace queen::machine {
 
+// The data version says which effects, rows and messages may be in use (docs/formats/entry.md). This build
+// opens data from kDataVersionMin to kDataVersion. A cluster uses the highest version that all members read.
+inline constexpr std::uint32_t kDataVersionMin = 9, kDataVersion = 10;
+// From this data version on, a dead letter refers to its message in the log instead of holding a copy.
+inline constexpr std::uint32_t kDeadLetterInLogVersion = 10;
+
+struct EffectKind {
+  std::uint16_t id = 0;  // never changes and is never reused
+  // For each version of the effect from 1, the data version that added it; 0 if there is no such version.
+  std::array<std::uint32_t, 5> added_in = {};
+};
+
 inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
 
 // The payload of one append, in the form written to the log.
@@ -28,25 +42,32 @@ struct StoredPayload {
   std::uint32_t raw_bytes = 0;  // size before compression
 };
 
-struct Noop {};
+struct Noop {
+  static constexpr EffectKind kKind{0, {1}};
+};
 struct QueueUpsert {
+  static constexpr EffectKind kKind{1, {1, 3, 5}};
   std::string tenant, queue;
   store::QueueRow row;
 };
 // Removes a queue with its groups, partition names, pending rows, dead letters and counters. Its partitions
 // are marked as garbage, and DeleteChunk removes their remaining rows later.
 struct QueueDelete {
+  static constexpr EffectKind kKind{2, {2}};
   std::string tenant, queue;
 };
 struct GroupUpsert {
+  static constexpr EffectKind kKind{3, {1}};
   std::string tenant, queue, group;
   store::GroupRow row;
 };
 // Removes a group's registration, pending rows and counters. CursorDelete removes its cursors.
 struct GroupDelete {
+  static constexpr EffectKind kKind{4, {2}};
   std::string tenant, queue, group;
 };
 struct PartitionCreate {
+  static constexpr EffectKind kKind{5, {1}};
   Pid pid;
   Uuid uuid;
   std::string tenant, queue, partition;
@@ -54,10 +75,12 @@ struct PartitionCreate {
 };
 // Removes a partition and all of its rows.
 struct PartitionDelete {
+  static constexpr EffectKind kKind{6, {2}};
   Pid pid;
   std::uint64_t queue_id = 0;  // not encoded
 };
 struct Append {
+  static constexpr EffectKind kKind{7, {1}};
   Pid pid;
   std::uint16_t bucket = 0;
   std::uint64_t base_offset = 0;
@@ -68,7 +91,9 @@ struct Append {
   std::shared_ptr<const StoredPayload> payload;  // not encoded; null after decoding
   std::uint64_t queue_id = 0;                    // not encoded; selects the queue log; 0 = look it up
 };
+
 struct CursorSet {
+  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5}};
   Pid pid;
   std::string group;
   store::CursorRow row;
@@ -77,22 +102,26 @@ struct CursorSet {
 };
 // Removes a cursor and its lease. The group restarts in the partition according to its subscription.
 struct CursorDelete {
+  static constexpr EffectKind kKind{9, {2}};
   Pid pid;
   std::string group;
   std::uint64_t queue_id = 0;  // not encoded
 };
 struct DlqInsert {
+  static constexpr EffectKind kKind{10, {1, kDeadLetterInLogVersion}};
   Uuid dlq_id;
   std::string tenant, queue;
   store::DeadLetterRow row;
 };
 struct DlqDelete {
+  static constexpr EffectKind kKind{11, {2}};
   std::string tenant, queue;
   Uuid dlq_id;
 };
 // Advances the first retained offset of a partition's payloads (log_start), transaction id hashes
 // (txns_start) and append rows (rows_start). Lower values and missing partitions are ignored.
 struct Watermark {
+  static constexpr EffectKind kKind{12, {0, 2}};
   Pid pid;
   std::int64_t log_start = 0;   // at most last_offset + 1
   std::int64_t txns_start = 0;  // at most log_start and rows_start
@@ -103,15 +132,18 @@ struct Watermark {
   std::uint64_t queue_id = 0;                  // not encoded
 };
 struct KvPut {
+  static constexpr EffectKind kKind{13, {1}};
   std::string tenant, ns, key;
   store::KvRow row;
 };
 struct KvDelete {
+  static constexpr EffectKind kKind{14, {1}};
   std::string tenant, ns, key;
 };
 // Detaches partitions from a queue that is being deleted. Removes their names and pending rows, and marks
 // their other rows as garbage.
 struct GarbageAdd {
+  static constexpr EffectKind kKind{27, {2}};
   Uuid queue_uuid;
   std::int64_t deleted_at = 0;
   std::vector<Pid> pids;
@@ -119,12 +151,14 @@ struct GarbageAdd {
 // Removes up to `limit` rows of garbage partitions, in this order: cursors and leases, dead-letter positions,
 // append rows, streams state, counters, and the garbage row, which records the progress.
 struct DeleteChunk {
+  static constexpr EffectKind kKind{28, {2}};
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
   std::vector<Pid> pids;
 };
 inline constexpr std::uint32_t kDeleteChunkRowsMax = 1'000;
 // Appends an event to a message's trace.
 struct TraceAppend {
+  static constexpr EffectKind kKind{21, {3}};
   std::string tenant;
   std::optional<Pid> pid;
   std::string transaction_id;
@@ -132,19 +166,22 @@ struct TraceAppend {
 };
 // Drops the oldest trace events that were stored before `cutoff`, at most `limit`.
 struct TraceExpire {
+  static constexpr EffectKind kKind{22, {3}};
   std::int64_t cutoff = 0;
   std::uint32_t limit = 0;
 };
-
 struct TimerUpsert {
+  static constexpr EffectKind kKind{15, {4}};
   std::string tenant, queue, key;
   store::TimerRow row;
 };
 struct TimerDelete {
+  static constexpr EffectKind kKind{16, {4}};
   std::string tenant, queue, key;
 };
 // Postpones a timer to `visible_at` after it failed to fire. Ignored if the timer does not exist.
 struct TimerBackoff {
+  static constexpr EffectKind kKind{17, {4}};
   std::string tenant, queue, key;
   std::int64_t visible_at = 0;
   std::uint32_t attempts = 0;
@@ -153,48 +190,57 @@ struct TimerBackoff {
 };
 // Changing the config hash deletes all state of the query.
 struct StreamsQueryUpsert {
+  static constexpr EffectKind kKind{18, {4}};
   std::string tenant;
   Uuid id;
   store::StreamsQueryRow row;
 };
 struct StreamsStatePut {
+  static constexpr EffectKind kKind{19, {4}};
   Uuid id;
   Pid pid;
   std::string key;
   store::StreamsStateRow row;
 };
 struct StreamsStateDelete {
+  static constexpr EffectKind kKind{20, {4}};
   Uuid id;
   Pid pid;
   std::string key;
 };
 // Without a value the flag is unset.
 struct FlagSet {
+  static constexpr EffectKind kKind{23, {4}};
   std::string name;
   std::optional<Bytes> value;
 };
 // Without a row the tenant has no quota of that kind.
 struct QuotaSet {
+  static constexpr EffectKind kKind{24, {4}};
   store::QuotaKind kind = store::QuotaKind::kv;
   std::string tenant;
   std::optional<store::QuotaRow> row;
 };
 struct EphemeralConfigSet {
+  static constexpr EffectKind kKind{25, {4}};
   std::string tenant, queue;
   store::EphemeralRow row;
 };
 struct EphemeralConfigDelete {
+  static constexpr EffectKind kKind{26, {4}};
   std::string tenant, queue;
 };
-// Stores the cluster's membership, which is opaque here, and its data version: the highest catalogue that
+// Stores the cluster's membership, which is opaque here, and the highest data version that
 // later entries may use. It is the only effect of an entry without commands (control_entry.h).
 struct MembershipSet {
+  static constexpr EffectKind kKind{29, {7}};
   Bytes membership;
   std::uint32_t data_version = 0;
 };
 // The last stage of a tenant's purge, after its partitions. Removes up to `limit` of the rows that no other
 // effect can remove: trace events, then streams queries. A node also drops the tenant's metrics history.
 struct TenantPurge {
+  static constexpr EffectKind kKind{32, {8}};
   std::string tenant;
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
 };
@@ -206,16 +252,19 @@ using Effect =
                  StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
                  EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge>;
 
-// The highest catalogue version that this build supports. A catalogue is a set of effect kinds and versions
-// (docs/formats/entry.md). Each entry records the lowest catalogue that includes all of its contents.
-inline constexpr std::uint32_t kKindsVersion = 10;
-// From this data version on, a dead letter refers to its message in the log instead of holding a copy.
-inline constexpr std::uint32_t kDeadLetterInLogVersion = 10;
+// Returns the id of the effect's kind.
+std::uint16_t kind_of(const Effect& effect);
+// Returns the lowest data version that includes the effect.
+std::uint32_t data_version_of(const Effect& effect);
+// Returns what the effects add to an encoded entry.
+std::size_t encoded_bytes(std::span<const Effect> effects);
 
 // The outcome of a forwarded command. The forwarding node reads it when it applies the entry.
 struct RecordedOutcome {
   std::uint64_t session = 0, sequence = 0;  // see Origin
   Bytes outcome;                            // from encode_outcome()
+
+  std::size_t bytes() const { return sizeof session + sizeof sequence + outcome.size(); }  // when encoded
 };
 
 struct EntryCommand {
@@ -245,8 +294,10 @@ struct AppendRef {
   std::uint64_t base_offset = 0;
 };
 Result<std::vector<AppendRef>> appends_of(BytesView bytes);
+// Returns whether an encoded entry states that it has commands. Takes constant time and verifies nothing.
+bool declares_commands(BytesView entry);
 // Checks command spans, request ids, partition ids, KV versions and each effect's fields. The decoder checks
-// the format and catalogue versions. Errors: corrupt.
+// the format and data versions. Errors: corrupt.
 Status validate_entry(const Entry& entry);
 // The part of validate_entry() that concerns one effect.
 bool is_well_formed(const Effect& effect);

@@ -16,21 +16,6 @@
 
 namespace queen::machine {
 
-// Older builds assume that every row inside the window is in memory, and would miss duplicates.
-inline constexpr std::uint32_t kEvictionDataVersion = 9;
-
-// One step of evicting the append rows created before `before_us`, in every partition.
-struct EvictRowsCommand {
-  static constexpr std::uint32_t kRowsMax = 16'384;
-  std::int64_t before_us = 0;
-  std::uint32_t rows_max = 0;  // 1..kRowsMax; limits the rows evicted, and also the partitions examined
-  std::uint64_t from_pid = 0;  // from the previous step's outcome
-};
-struct EvictRowsOutcome {
-  bool held = false;                         // a delay or window buffer needs some of the rows, which stay
-  std::optional<std::uint64_t> resume_from;  // from_pid of the next step
-};
-
 // Asks for the partition's earliest message at or after `since_us` that has the hash.
 struct IdLookup {
   Pid pid;

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "machine/model/row_lookup.h"
-#include "machine/model/streams_rows.h"
 
 namespace queen::machine {
 

@@ -1,12 +1,16 @@
 // Typed row lookups shared by planning and apply.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "base/bytes.h"
+#include "base/ids.h"
 #include "base/invariant.h"
 #include "base/result.h"
 #include "base/time_units.h"
@@ -84,10 +88,13 @@ struct LogState {
   void save(View& view) const;
 };
 Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::uint64_t otherwise);
-// Returns the highest catalogue that a new entry may use.
+// Returns the highest data version that a new entry may use.
 std::uint64_t data_version(const View& view);
 // Returns the number of rows with `prefix`, counting no further than `count_max`.
 std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix,
                        std::size_t count_max = SIZE_MAX);
+
+// Returns up to `limit` of the partition's keys, in key order. Costs one or two seeks per query.
+std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t limit);
 
 }  // namespace queen::machine::detail

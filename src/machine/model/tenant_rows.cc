@@ -11,8 +11,7 @@ std::vector<Bytes> tenant_keys(const store::View& view, store::Keyspace keyspace
                                std::size_t limit) {
   std::vector<Bytes> keys;
   if (limit == 0) return keys;
-  Bytes prefix;
-  store::append_key_name(prefix, tenant);
+  const Bytes prefix = store::queues_prefix(tenant);
   view.scan(keyspace, prefix, {}, [&](BytesView key, BytesView) {
     keys.emplace_back(key);
     return keys.size() < limit;

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 
-#include "machine/model/effect_codec.h"
 #include "machine/model/effects.h"
 
 namespace queen::machine {
@@ -168,8 +167,7 @@ Status validate_entry(const Entry& entry) {
     if (Status status = check(entry); !status) return status;
   for (std::size_t i = 0; i < entry.effects.size(); ++i)
     if (!is_well_formed(entry.effects[i]))
-      return invalid_entry(
-          fmt::format("effect {} of kind {} is malformed", i, detail::kind_of(entry.effects[i])));
+      return invalid_entry(fmt::format("effect {} of kind {} is malformed", i, kind_of(entry.effects[i])));
   return {};
 }
 

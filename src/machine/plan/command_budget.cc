@@ -53,29 +53,30 @@ CommandBudget::CommandBudget(const Command& command, const StepLimits& limits, s
       bytes_max_(limits.tenant_bytes_max ? limits.tenant_bytes_max(command.tenant) : 0) {}
 
 // Only a transaction can register several groups on one queue, and only it can be split.
-std::optional<Rejection> CommandBudget::reserve_group(std::size_t partitions) {
+std::optional<RequestError> CommandBudget::reserve_group(std::size_t partitions) {
   const bool splittable = visited_partitions_ > 0 && is_one_of<TransactionCommand>(command_.body);
   visited_partitions_ += partitions;
   if (splittable && visited_partitions_ > kFanOutMax)
-    return Rejection{"too_large", fmt::format("the new consumer groups of the request read more than {} "
-                                              "partitions in total; split it into smaller requests",
-                                              kFanOutMax)};
+    return RequestError{ErrorCode::too_large,
+                        fmt::format("the new consumer groups of the request read more than {} "
+                                    "partitions in total; split it into smaller requests",
+                                    kFanOutMax)};
   return reserve(static_cast<std::int64_t>(partitions) * kPendingRowBytes);
 }
 
-std::optional<Rejection> CommandBudget::reserve_dead_letter(std::size_t row_bytes) {
+std::optional<RequestError> CommandBudget::reserve_dead_letter(std::size_t row_bytes) {
   dead_letters_ = true;
   return reserve(store::charged_bytes(row_bytes));
 }
 
-std::optional<Rejection> CommandBudget::reserve(std::int64_t bytes) {
+std::optional<RequestError> CommandBudget::reserve(std::int64_t bytes) {
   reserved_bytes_ += bytes;
   if (auto rejection = check_account(reserved_bytes_, bytes_max_ + bytes_max_ / 2)) return rejection;
   return check_node(reserved_bytes_);
 }
 
-std::optional<Rejection> CommandBudget::check(std::span<const Effect> effects,
-                                              const store::Overlay& overlay) {
+std::optional<RequestError> CommandBudget::check(std::span<const Effect> effects,
+                                                 const store::Overlay& overlay) {
   if (bytes_max_ == 0 && !check_node(overlay.growth_bytes_max())) return std::nullopt;
   const store::Overlay::Growth growth = overlay.growth();
   growth_bytes_ = growth.bytes;
@@ -87,10 +88,10 @@ std::optional<Rejection> CommandBudget::check(std::span<const Effect> effects,
   return check_node(growth.bytes);
 }
 
-std::optional<Rejection> CommandBudget::check_account(std::int64_t bytes, std::int64_t ceiling) const {
+std::optional<RequestError> CommandBudget::check_account(std::int64_t bytes, std::int64_t ceiling) const {
   if (bytes_max_ == 0 || bytes <= 0 || used_bytes_ + bytes <= ceiling) return std::nullopt;
-  return Rejection{
-      "memory_quota_exceeded",
+  return RequestError{
+      ErrorCode::memory_quota_exceeded,
       fmt::format("the request needs {} bytes of memory, and the tenant uses {} with a limit of {}; delete "
                   "keys, timers, dead letters, groups or queues, or ask the operator to raise "
                   "QUEEN_TENANT_MEMORY_MB",
@@ -98,11 +99,11 @@ std::optional<Rejection> CommandBudget::check_account(std::int64_t bytes, std::i
 }
 
 // Dead letters count at any size, because a failing consumer would turn its whole backlog into rows.
-std::optional<Rejection> CommandBudget::check_node(std::int64_t bytes) const {
+std::optional<RequestError> CommandBudget::check_node(std::int64_t bytes) const {
   if (bytes <= (dead_letters_ ? 0 : kSmallGrowthBytes) || bytes <= limits_.free_bytes / kCopies)
     return std::nullopt;
-  return Rejection{
-      "memory_pressure",
+  return RequestError{
+      ErrorCode::memory_pressure,
       fmt::format("the request needs {} bytes of memory, and the leader has {} to spare; retry later, delete "
                   "unused data, or raise the limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
                   kCopies * bytes, std::max<std::int64_t>(limits_.free_bytes, 0))};

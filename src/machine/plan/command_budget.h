@@ -6,7 +6,6 @@
 #include <optional>
 #include <span>
 
-#include "machine/plan/effect_check.h"
 #include "machine/plan/planner.h"
 #include "store/overlay.h"
 
@@ -24,11 +23,11 @@ class CommandBudget {
 
   // These check rows before they are written, because one small command can add very many. The calls of a
   // command add up. Codes: those of check(), and too_large.
-  std::optional<Rejection> reserve_group(std::size_t partitions);
-  std::optional<Rejection> reserve_dead_letter(std::size_t row_bytes);
+  std::optional<RequestError> reserve_group(std::size_t partitions);
+  std::optional<RequestError> reserve_dead_letter(std::size_t row_bytes);
   // Checks the planned command, whose writes follow the savepoint of `overlay`. Codes: memory_quota_exceeded,
   // memory_pressure.
-  std::optional<Rejection> check(std::span<const Effect> effects, const store::Overlay& overlay);
+  std::optional<RequestError> check(std::span<const Effect> effects, const store::Overlay& overlay);
 
   // What check() found. It is 0 for a command of a tenant without a limit that was sure to fit.
   std::int64_t growth_bytes() const { return growth_bytes_; }
@@ -41,9 +40,9 @@ class CommandBudget {
   std::uint64_t searched_ids() const { return searched_ids_; }
 
  private:
-  std::optional<Rejection> reserve(std::int64_t bytes);
-  std::optional<Rejection> check_account(std::int64_t bytes, std::int64_t ceiling) const;
-  std::optional<Rejection> check_node(std::int64_t bytes) const;
+  std::optional<RequestError> reserve(std::int64_t bytes);
+  std::optional<RequestError> check_account(std::int64_t bytes, std::int64_t ceiling) const;
+  std::optional<RequestError> check_node(std::int64_t bytes) const;
 
   const Command& command_;
   const StepLimits& limits_;

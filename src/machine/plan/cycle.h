@@ -1,4 +1,4 @@
-// The state of a planning cycle, which produces one entry, and the planning function for each command.
+// The state of a planning cycle, which produces one entry, and what the plans of several commands share.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,6 @@
 #include "machine/plan/consume/ready_runs.h"
 #include "machine/plan/dedup/dedup_index.h"
 #include "machine/plan/dedup/evicted_id_check.h"
-#include "machine/plan/effect_check.h"
 #include "machine/plan/planner.h"
 
 namespace queen::machine::detail {
@@ -92,7 +91,7 @@ struct Cycle {
   std::unordered_map<Bytes, std::size_t> pops_by_group;  // by group key; computed lazily
   CycleMode mode = CycleMode::final;
   // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
-  std::optional<Rejection> rejection = {};
+  std::optional<RequestError> rejection = {};
   // Exceeds the timestamps of all mirrored partitions that this entry removed. A sink distinguishes
   // partitions with the same name by time, so a new partition must not be dated earlier.
   std::int64_t partition_created_min = 0;
@@ -101,7 +100,7 @@ struct Cycle {
   // Runs the effect on the view and adds it to the entry.
   void emit(Effect effect);
   // Sets `rejection` unless it is set. Returns whether the command is rejected.
-  bool reject(std::optional<Rejection> why) {
+  bool reject(std::optional<RequestError> why) {
     if (!rejection) rejection = std::move(why);
     return rejection.has_value();
   }
@@ -123,56 +122,25 @@ bool register_group(Cycle& cycle, GroupUpsert group);
 // Returns the error message for `what`, whose size `bytes` exceeds the entry size limit `bytes_max`.
 std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max);
 
-Outcome plan_push(Cycle& cycle, const Command& command, const PushCommand& push);
-PopOutcome plan_pop(Cycle& cycle, const Command& command, const PopCommand& pop);
-ReleaseOutcome plan_release(Cycle& cycle, const Command& command, const ReleaseCommand& release);
-// Whether a retry of the ack that released a lease succeeds again or fails.
-enum class AckRetries : std::uint8_t { accepted, rejected };
-AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack,
-                    AckRetries retries = AckRetries::accepted);
+// Why an all-or-nothing command changed nothing.
+struct Rollback {
+ std::string reason, error;
+};
+// Plans the push of such a command. Fails if a message is too large or was pushed by an earlier command.
+std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push, PushOutcome& out);
+
 // Returns the error for dead letters whose item has none: the first error of any nack. May point into `ack`.
 std::string_view common_error(const AckCommand& ack);
-Outcome plan_configure(Cycle& cycle, const Command& command, const ConfigureCommand& configure);
-KvOutcome plan_kv(Cycle& cycle, const Command& command, const KvCommand& kv);
-void plan_kv_sweep(Cycle& cycle, const KvSweepCommand& sweep);
-RetentionOutcome plan_retention(Cycle& cycle, const RetentionCommand& command);
-EvictRowsOutcome plan_evict_rows(Cycle& cycle, const EvictRowsCommand& command);
-QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const QueueDeleteCommand& body);
 // Writes tombstones for the sinks that mirror the queue. All `partitions` must belong to the same queue.
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
-GroupDeleteOutcome plan_group_delete(Cycle& cycle, const Command& command, const GroupDeleteCommand& body);
-GarbageOutcome plan_garbage(Cycle& cycle);
-TenantPurgeOutcome plan_tenant_purge(Cycle& cycle, const Command& command, const TenantPurgeCommand& body);
-SeekOutcome plan_seek(Cycle& cycle, const Command& command, const SeekCommand& seek);
-SubscribeOutcome plan_subscribe(Cycle& cycle, const Command& command, const SubscribeCommand& subscribe);
-// Fails with `encryption_required`, emitting nothing, if a plaintext payload targets an encrypted queue.
-Outcome plan_timers(Cycle& cycle, const Command& command, const TimersCommand& timers);
-TimerFireOutcome plan_timer_fire(Cycle& cycle, const Command& command, const TimerFireCommand& fire);
-StreamsRegisterOutcome plan_streams_register(Cycle& cycle, const Command& command,
-                                             const StreamsRegisterCommand& body);
-StreamsCycleOutcome plan_streams_cycle(Cycle& cycle, const Command& command, const StreamsCycleCommand& body);
-StreamsClaimOutcome plan_streams_claim(Cycle& cycle, const Command& command, const StreamsClaimCommand& body);
-Outcome plan_flag(Cycle& cycle, const FlagCommand& body);
-void plan_quota(Cycle& cycle, const QuotaCommand& body);
-EphemeralConfigureOutcome plan_ephemeral_configure(Cycle& cycle, const Command& command,
-                                                   const EphemeralConfigureCommand& body);
-EphemeralDeleteOutcome plan_ephemeral_delete(Cycle& cycle, const Command& command,
-                                             const EphemeralDeleteCommand& body);
-RenewOutcome plan_renew(Cycle& cycle, const Command& command, const RenewCommand& renew);
 
 // Returns up to `limit` of the queue's partition ids in [from, end), in ascending order.
 std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,
                                std::uint64_t from, std::uint64_t end, std::size_t limit);
-TransactionOutcome plan_transaction(Cycle& cycle, const Command& command, const TransactionCommand& body);
 
 // Estimates the bytes that a position adds to an entry.
 std::uint64_t position_bytes(const Position& position);
 // `ordinal` is the position's index in the command. Returns false, emitting nothing, if the queue is missing.
 bool plan_position(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal);
-DeadLetterDeleteOutcome plan_dead_letter_delete(Cycle& cycle, const Command& command,
-                                                const DeadLetterDeleteCommand& body);
-TraceOutcome plan_trace(Cycle& cycle, const Command& command, const TraceCommand& body);
-TraceExpireOutcome plan_trace_expire(Cycle& cycle, const TraceExpireCommand& body);
-Outcome plan_dead_letter_replay(Cycle& cycle, const Command& command, const DeadLetterReplayCommand& body);
 
 }  // namespace queen::machine::detail

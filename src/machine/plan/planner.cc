@@ -8,9 +8,7 @@
 #include "base/response_budget.h"
 #include "machine/apply/run_effect.h"
 #include "machine/model/command_codec.h"
-#include "machine/model/effect_codec.h"
 #include "machine/plan/cycle.h"
-#include "machine/plan/result_charge.h"
 #include "store/overlay.h"
 
 namespace queen::machine {
@@ -27,88 +25,13 @@ struct UuidHash {
   std::size_t operator()(const Uuid& id) const { return load_le<std::uint64_t>(id.view().data() + 8); }
 };
 
-struct CommandDispatcher {
-  Cycle& cycle;
-  const Command& command;
-
-  Outcome operator()(const PushCommand& body) const { return plan_push(cycle, command, body); }
-  Outcome operator()(const PopCommand& body) const { return {{}, {}, plan_pop(cycle, command, body)}; }
-  Outcome operator()(const AckCommand& body) const { return {{}, {}, plan_ack(cycle, command, body)}; }
-  Outcome operator()(const ConfigureCommand& body) const { return plan_configure(cycle, command, body); }
-  Outcome operator()(const KvCommand& body) const { return {{}, {}, plan_kv(cycle, command, body)}; }
-  Outcome operator()(const ReleaseCommand& body) const {
-    return {{}, {}, plan_release(cycle, command, body)};
-  }
-  Outcome operator()(const KvSweepCommand& body) const {
-    plan_kv_sweep(cycle, body);
-    return {};
-  }
-  Outcome operator()(const RetentionCommand& body) const { return {{}, {}, plan_retention(cycle, body)}; }
-  Outcome operator()(const EvictRowsCommand& body) const { return {{}, {}, plan_evict_rows(cycle, body)}; }
-  Outcome operator()(const QueueDeleteCommand& body) const {
-    return {{}, {}, plan_queue_delete(cycle, command, body)};
-  }
-  Outcome operator()(const GroupDeleteCommand& body) const {
-    return {{}, {}, plan_group_delete(cycle, command, body)};
-  }
-  Outcome operator()(const GarbageCommand&) const { return {{}, {}, plan_garbage(cycle)}; }
-  Outcome operator()(const SeekCommand& body) const { return {{}, {}, plan_seek(cycle, command, body)}; }
-  Outcome operator()(const SubscribeCommand& body) const {
-    return {{}, {}, plan_subscribe(cycle, command, body)};
-  }
-  Outcome operator()(const RenewCommand& body) const { return {{}, {}, plan_renew(cycle, command, body)}; }
-  Outcome operator()(const TransactionCommand& body) const {
-    return {{}, {}, plan_transaction(cycle, command, body)};
-  }
-  Outcome operator()(const BarrierCommand&) const { return {}; }
-  Outcome operator()(const DeadLetterDeleteCommand& body) const {
-    return {{}, {}, plan_dead_letter_delete(cycle, command, body)};
-  }
-  Outcome operator()(const DeadLetterReplayCommand& body) const {
-    return plan_dead_letter_replay(cycle, command, body);
-  }
-  Outcome operator()(const TraceCommand& body) const { return {{}, {}, plan_trace(cycle, command, body)}; }
-  Outcome operator()(const TraceExpireCommand& body) const {
-    return {{}, {}, plan_trace_expire(cycle, body)};
-  }
-  Outcome operator()(const TimersCommand& body) const { return plan_timers(cycle, command, body); }
-  Outcome operator()(const TimerFireCommand& body) const {
-    return {{}, {}, plan_timer_fire(cycle, command, body)};
-  }
-  Outcome operator()(const StreamsRegisterCommand& body) const {
-    return {{}, {}, plan_streams_register(cycle, command, body)};
-  }
-  Outcome operator()(const StreamsCycleCommand& body) const {
-    return {{}, {}, plan_streams_cycle(cycle, command, body)};
-  }
-  Outcome operator()(const StreamsClaimCommand& body) const {
-    return {{}, {}, plan_streams_claim(cycle, command, body)};
-  }
-  Outcome operator()(const FlagCommand& body) const { return plan_flag(cycle, body); }
-  Outcome operator()(const QuotaCommand& body) const {
-    plan_quota(cycle, body);
-    return {};
-  }
-  Outcome operator()(const EphemeralConfigureCommand& body) const {
-    return {{}, {}, plan_ephemeral_configure(cycle, command, body)};
-  }
-  Outcome operator()(const EphemeralDeleteCommand& body) const {
-    return {{}, {}, plan_ephemeral_delete(cycle, command, body)};
-  }
-  Outcome operator()(const TenantPurgeCommand& body) const {
-    return {{}, {}, plan_tenant_purge(cycle, command, body)};
-  }
-};
-
-std::size_t encoded_bytes(std::span<const Effect> effects) {
-  std::size_t bytes = 0;
-  Bytes encoded;
-  for (const Effect& effect : effects) {
-    encoded.clear();
-    append_effect(encoded, effect, PayloadLength::written);
-    bytes += encoded.size();
-  }
-  return bytes;
+Outcome plan_body(Cycle& cycle, const Command& command) {
+  const auto plan_one = [&]<class Body>(const Body& body) -> Outcome {
+    RequestResult<typename Body::Outcome> planned = plan(cycle, command, body);
+    if (planned) return {{}, {}, std::move(*planned)};
+    return {planned.error().code, std::move(planned.error().error), {}};
+  };
+  return std::visit(plan_one, command.body);
 }
 
 // Limits one command, because all other clients wait while it is planned and applied.
@@ -136,10 +59,9 @@ class EntryLimits {
       : bytes_max_(bytes_max), bytes_left_(bytes_max), data_version_(data_version) {}
 
   // Charges a command's effects and recorded outcome, or returns why the entry cannot take them.
-  std::optional<Rejection> charge(std::span<const Effect> effects, const EntryCommand& command) {
-    if (auto rejection = check_version(effects, command)) return rejection;
-    std::size_t bytes = encoded_bytes(effects);
-    if (command.recorded) bytes += kRecordedOutcomeHeadBytes + command.recorded->outcome.size();
+  std::optional<RequestError> charge(std::span<const Effect> effects, const EntryCommand& command) {
+    if (auto rejection = check_version(effects)) return rejection;
+    const std::size_t bytes = encoded_bytes(effects) + (command.recorded ? command.recorded->bytes() : 0);
     if (bytes > bytes_left_) return does_not_fit(bytes);
     bytes_left_ -= bytes;
     return std::nullopt;
@@ -147,20 +69,21 @@ class EntryLimits {
 
  private:
   // A node that runs an older build would stop at an entry that it cannot decode.
-  std::optional<Rejection> check_version(std::span<const Effect> effects, const EntryCommand& command) const {
-    if (data_version_ >= kKindsVersion) return std::nullopt;
-    std::uint32_t needed = command.recorded ? kRecordedOutcomeCatalogue : 1;
-    for (const Effect& effect : effects) needed = std::max(needed, detail::catalogue_of(effect));
+  std::optional<RequestError> check_version(std::span<const Effect> effects) const {
+    if (data_version_ >= kDataVersion) return std::nullopt;
+    std::uint32_t needed = 1;
+    for (const Effect& effect : effects) needed = std::max(needed, data_version_of(effect));
     if (needed <= data_version_) return std::nullopt;
-    return Rejection{"retry", fmt::format("the request needs data version {} and the cluster has {}; every "
-                                          "node must be upgraded first; nothing was changed",
-                                          needed, data_version_)};
+    return RequestError{ErrorCode::retry,
+                        fmt::format("the request needs data version {} and the cluster has {}; every "
+                                    "node must be upgraded first; nothing was changed",
+                                    needed, data_version_)};
   }
 
-  Rejection does_not_fit(std::size_t bytes) const {
-    if (bytes <= bytes_max_) return {"retry", "the log entry is full; nothing was changed"};
+  RequestError does_not_fit(std::size_t bytes) const {
+    if (bytes <= bytes_max_) return {ErrorCode::retry, "the log entry is full; nothing was changed"};
     return {
-        "too_large",
+        ErrorCode::too_large,
         fmt::format(
             "the request needs a log entry of {} bytes and the limit is {}; split it into smaller requests",
             bytes, bytes_max_)};
@@ -170,6 +93,60 @@ class EntryLimits {
   std::size_t bytes_left_;
   const std::uint64_t data_version_;
 };
+
+// The request fields that the keys of a table are made of.
+std::string_view key_fields(store::Keyspace keyspace) {
+  using enum store::Keyspace;
+  switch (keyspace) {
+    case groups:
+    case pending:
+      return "queue and consumerGroup";
+    case cursors:
+    case leases_by_worker:
+    case dlq_by_pos:
+      return "consumerGroup";
+    case partitions_by_key:
+      return "queue and partition";
+    case kv:
+      return "ns and key";
+    case timers:
+    case timers_due:
+      return "queue and timerKey";
+    case streams_state:
+      return "key";
+    case traces:
+      return "transactionId";
+    case trace_names:
+      return "traceNames";
+    case quotas:
+      return "tenant";
+    default:
+      return "queue";
+  }
+}
+
+RequestError key_too_long(store::Keyspace keyspace, std::size_t bytes) {
+  return {ErrorCode::name_too_long,
+          fmt::format("the storage key for {} would have {} bytes and the limit is {}; shorten by {}",
+                      key_fields(keyspace), bytes, store::kKeyBytesMax, bytes - store::kKeyBytesMax)};
+}
+
+// Keeps effects that apply would reject out of the log. Such an entry would stop every node that applies it,
+// and stop it again in every replay. The effect has just been run on `view` with the result `ran`. Codes:
+// name_too_long, or internal for a bug in the planner.
+std::optional<RequestError> check_effect(const Effect& effect, const Status& ran, CoalescingView& view) {
+  const auto invalid_key = view.take_invalid_key();
+  // Later pushes write the group's pending rows. If those did not fit, no push to the queue could succeed.
+  if (const auto* group = std::get_if<GroupUpsert>(&effect)) {
+    const std::size_t bytes = store::pending_key(group->tenant, group->queue, group->group, Pid{}).size();
+    if (bytes > store::kKeyBytesMax) return key_too_long(store::Keyspace::pending, bytes);
+  }
+  if (invalid_key && invalid_key->bytes > 0) return key_too_long(invalid_key->keyspace, invalid_key->bytes);
+  if (ran && !invalid_key && is_well_formed(effect)) return std::nullopt;
+  return RequestError{ErrorCode::internal,
+                      fmt::format("planned an invalid effect of kind {} ({}); nothing was changed",
+                                  kind_of(effect), ran ? "malformed" : ran.error().what)};
+}
 
 std::optional<RecordedOutcome> record_outcome(const Command& command, const Outcome& outcome) {
   if (!command.origin) return std::nullopt;
@@ -323,9 +300,9 @@ struct Planner::State {
   }
 
   // Returns why an outcome cannot be kept in memory until its client has received it.
-  std::optional<Rejection> charge_result(const Outcome& outcome) {
+  std::optional<RequestError> charge_result(const Outcome& outcome) {
     if (left.result_bytes_max == 0 && result_bytes(outcome) > ResponseBudget::kSmallBytesMax)
-      return Rejection{"memory_pressure", ResponseBudget::kExhausted};
+      return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
     left.result_bytes_max -= std::min(result_charge(outcome), left.result_bytes_max);
     return std::nullopt;
   }
@@ -338,7 +315,8 @@ struct Planner::State {
   // Plans one command atomically and, if it has effects, adds it to the entry.
   Outcome plan_command(Cycle& cycle, const Command& command, EntryLimits& limits) {
     if (const PushCommand* pushed = client_push_of(command))
-      if (auto error = check_push(cycle, command, *pushed)) return {"too_large", std::move(*error), {}};
+      if (auto error = check_push(cycle, command, *pushed))
+        return {ErrorCode::too_large, std::move(*error), {}};
     CommandBudget budget(command, left, memory_of(command.tenant));
     cycle.budget = &budget;
     std::vector<Effect>& effects = cycle.entry.effects;
@@ -346,17 +324,18 @@ struct Planner::State {
     const LogState log_before = cycle.log;
     overlay.savepoint();
     cycle.view.savepoint();
-    Outcome outcome = std::visit(CommandDispatcher{cycle, command}, command.body);
+    Outcome outcome = plan_body(cycle, command);
     cycle.budget = nullptr;
     searched_ids += budget.searched_ids();
     auto lookups = push.evicted.take_lookups();
-    if (!lookups.empty()) cycle.rejection = Rejection{"retry", "evicted transaction ids must be looked up"};
+    if (!lookups.empty())
+      cycle.rejection = RequestError{ErrorCode::retry, "evicted transaction ids must be looked up"};
     outcome.recorded = command.origin && effects.size() > first;
     auto rejection = std::exchange(cycle.rejection, std::nullopt);
     if (!rejection) rejection = charge_result(outcome);
     if (effects.size() == first && lookups.empty()) {
       if (!rejection) return outcome;
-      return {std::move(rejection->code), std::move(rejection->error), {}};
+      return {rejection->code, std::move(rejection->error), {}};
     }
     if (!rejection) rejection = budget.check(std::span(effects).subspan(first), overlay);
     if (!rejection) {  // recording a large outcome is slow
@@ -377,7 +356,7 @@ struct Planner::State {
     cycle.view.rollback();
     overlay.rollback();
     cycle.log = log_before;
-    return {std::move(rejection->code), std::move(rejection->error), {}, false, std::move(lookups)};
+    return {rejection->code, std::move(rejection->error), {}, false, std::move(lookups)};
   }
 };
 
@@ -410,7 +389,7 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
     if (work_before - work_begin >= limits.work_max) break;
     // Request ids must be unique within an entry, so a duplicate has to retry in a later one.
     out.outcomes.push_back(logged.contains(command->request_id)
-                               ? Outcome{"retry", "the same request is being planned", {}}
+                               ? Outcome{ErrorCode::retry, "the same request is being planned", {}}
                                : state_->plan_command(cycle, *command, entry_limits));
     out.work.push_back(state_->work() - work_before);
     if (entry.commands.size() > logged.size()) logged.insert(command->request_id);
@@ -434,20 +413,6 @@ void Planner::reset() {
   state_->growth.clear();
   state_->dedup.clear();
   state_->hints.invalidate_runs();
-}
-
-std::optional<std::string> check_width(const PushCommand& push, PushWidth limit) {
-  const auto too_many = [](std::size_t count, std::string_view what, std::size_t max) {
-    return fmt::format("the request pushes to {} {} and the limit is {}; split it into smaller requests",
-                       count, what, max);
-  };
-  if (push.batches.size() > limit.partitions)
-    return too_many(push.batches.size(), "partitions", limit.partitions);
-  if (push.batches.size() <= limit.queues) return std::nullopt;
-  std::unordered_set<std::string_view, TableHash> queues;
-  for (const PushBatch& batch : push.batches) queues.insert(batch.queue);
-  if (queues.size() > limit.queues) return too_many(queues.size(), "queues", limit.queues);
-  return std::nullopt;
 }
 
 }  // namespace queen::machine

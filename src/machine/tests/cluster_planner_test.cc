@@ -58,10 +58,10 @@ TEST(RecordedOutcome, CountsAgainstTheSizeOfTheEntry) {
   const Command small = forwarded(node.command(kv_of(KvKind::put, "c", std::string(120, '1'))));
   const Command read = node.command(kv_of(KvKind::get, "c"));
   const auto planned = planner.plan(std::array{&large, &local, &small, &read}, EntryIndex{1}, node.now);
-  EXPECT_EQ(planned.outcomes[0].code, "too_large");
+  EXPECT_EQ(planned.outcomes[0].code, ErrorCode::too_large);
   EXPECT_FALSE(planned.outcomes[0].recorded);
-  EXPECT_EQ(planned.outcomes[1].code, "");
-  EXPECT_EQ(planned.outcomes[2].code, "retry");
+  EXPECT_EQ(planned.outcomes[1].code, ErrorCode::none);
+  EXPECT_EQ(planned.outcomes[2].code, ErrorCode::retry);
   EXPECT_FALSE(std::get<KvOutcome>(planned.outcomes[3].body).ops[0].row);
   EXPECT_EQ(planned.entry->commands.size(), 1U);
   node.apply(*planned.entry);
@@ -75,12 +75,12 @@ TEST(DataVersion, ACommandThatNeedsANewerOneIsRefusedUntilItIsRaised) {
   };
   const Command flag = node.command(FlagCommand{"flag", "true"});
   const Outcome refused = run(3, flag);
-  EXPECT_EQ(refused.code, "retry");
+  EXPECT_EQ(refused.code, ErrorCode::retry);
   EXPECT_THAT(refused.error, HasSubstr("every node must be upgraded first"));
-  EXPECT_EQ(run(6, forwarded(flag)).code, "retry");
+  EXPECT_EQ(run(3, forwarded(flag)).code, ErrorCode::retry);
   EXPECT_TRUE(node.entries.empty());
-  EXPECT_EQ(run(3, node.command(kv_of(KvKind::put, "a", "1"))).code, "");
-  EXPECT_EQ(run(4, flag).code, "");
+  EXPECT_EQ(run(3, node.command(kv_of(KvKind::put, "a", "1"))).code, ErrorCode::none);
+  EXPECT_EQ(run(4, flag).code, ErrorCode::none);
   EXPECT_EQ(node.store.rows(store::Keyspace::flags), 1U);
 }
 

@@ -8,10 +8,10 @@ namespace {
 
 using namespace testing;
 using ::testing::ElementsAre;
-using Codes = std::vector<std::string>;
+using Codes = std::vector<ErrorCode>;
 
 const std::string kGuest = "00000000-0000-0000-0000-0000000000aa";
-constexpr const char* kOverQuota = "memory_quota_exceeded";
+constexpr ErrorCode kOverQuota = ErrorCode::memory_quota_exceeded;
 
 class Budget : public ::testing::Test {
  protected:
@@ -19,7 +19,7 @@ class Budget : public ::testing::Test {
     node.limits.tenant_bytes_max = [this](std::string_view tenant) { return tenant == kGuest ? limit : 0; };
   }
 
-  std::string code_of(auto body, const std::string& tenant = kGuest) {
+  ErrorCode code_of(auto body, const std::string& tenant = kGuest) {
     return node.run({node.command(std::move(body), tenant)}).at(0).code;
   }
   static KvCommand kv(KvKind kind, const std::string& key, std::size_t bytes = 0) {
@@ -67,18 +67,18 @@ class Budget : public ::testing::Test {
 };
 
 TEST_F(Budget, EveryRowOfATenantIsChargedToItUntilItIsPurged) {
-  ASSERT_EQ(code_of(kv(KvKind::put, "of the operator"), kTenant), "");
+  ASSERT_EQ(code_of(kv(KvKind::put, "of the operator"), kTenant), ErrorCode::none);
   const std::int64_t others = node.store.memory_of(kTenant);
   TraceCommand trace{std::nullopt, "m", {}};
   trace.row.event_type = "info";
   trace.row.names = {"name"};
-  EXPECT_EQ(code_of(push_to(3)), "");
-  EXPECT_EQ(code_of(kv(KvKind::put, "k", 100)), "");
-  EXPECT_EQ(code_of(trace), "");
-  EXPECT_EQ(code_of(TimersCommand{{timer()}}), "");
-  EXPECT_EQ(code_of(pop("g")), "");
-  EXPECT_EQ(code_of(ack("m", AckStatus::dlq)), "");
-  EXPECT_EQ(code_of(pop("g")), "");
+  EXPECT_EQ(code_of(push_to(3)), ErrorCode::none);
+  EXPECT_EQ(code_of(kv(KvKind::put, "k", 100)), ErrorCode::none);
+  EXPECT_EQ(code_of(trace), ErrorCode::none);
+  EXPECT_EQ(code_of(TimersCommand{{timer()}}), ErrorCode::none);
+  EXPECT_EQ(code_of(pop("g")), ErrorCode::none);
+  EXPECT_EQ(code_of(ack("m", AckStatus::dlq)), ErrorCode::none);
+  EXPECT_EQ(code_of(pop("g")), ErrorCode::none);
   EXPECT_EQ(node.dead_letters(), 1U);
   EXPECT_EQ(node.store.memory_of(kTenant), others);
   EXPECT_EQ(node.store.memory_by_tenant(), node.store.count_memory());
@@ -92,46 +92,48 @@ TEST_F(Budget, EntriesInFlightCountAgainstTheLimit) {
   limit = 25'000;
   const auto put = [&](const char* key) { return node.command(kv(KvKind::put, key, 10'000), kGuest); };
   const Command a = put("a"), b = put("b"), c = put("c");
-  EXPECT_EQ(node.planner.plan(std::array{&a}, EntryIndex{1}, node.now, node.limits).outcomes.at(0).code, "");
+  EXPECT_EQ(node.planner.plan(std::array{&a}, EntryIndex{1}, node.now, node.limits).outcomes.at(0).code,
+            ErrorCode::none);
   const auto second = node.planner.plan(std::array{&b, &c}, EntryIndex{2}, node.now, node.limits);
-  EXPECT_EQ((Codes{second.outcomes.at(0).code, second.outcomes.at(1).code}), (Codes{"", kOverQuota}));
+  EXPECT_EQ((Codes{second.outcomes.at(0).code, second.outcomes.at(1).code}),
+            (Codes{ErrorCode::none, kOverQuota}));
   node.planner.reset();
-  EXPECT_EQ(node.run({c}).at(0).code, "");
+  EXPECT_EQ(node.run({c}).at(0).code, ErrorCode::none);
 }
 
 TEST_F(Budget, AtTheLimitOnlyNewDataIsRejected) {
-  ASSERT_EQ(code_of(push_to(1)), "");
-  ASSERT_EQ(code_of(kv(KvKind::put, "k", 10'000)), "");
+  ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);
+  ASSERT_EQ(code_of(kv(KvKind::put, "k", 10'000)), ErrorCode::none);
   limit = used();
   const auto digest = node.store.digest();
   EXPECT_EQ(code_of(push_to(1, "more")), kOverQuota);
   EXPECT_EQ(code_of(TimersCommand{{timer()}}), kOverQuota);
   EXPECT_EQ(node.store.digest(), digest);
-  EXPECT_EQ(code_of(kv(KvKind::put, "large", 100'000), kTenant), "");
-  EXPECT_EQ(code_of(kv(KvKind::put, "k", 10'000)), "");
-  EXPECT_EQ(code_of(pop("g")), "");
-  EXPECT_EQ(code_of(ack("m", AckStatus::dlq)), "");
-  EXPECT_EQ(code_of(kv(KvKind::del, "k")), "");
-  EXPECT_EQ(code_of(push_to(1, "more")), "");
+  EXPECT_EQ(code_of(kv(KvKind::put, "large", 100'000), kTenant), ErrorCode::none);
+  EXPECT_EQ(code_of(kv(KvKind::put, "k", 10'000)), ErrorCode::none);
+  EXPECT_EQ(code_of(pop("g")), ErrorCode::none);
+  EXPECT_EQ(code_of(ack("m", AckStatus::dlq)), ErrorCode::none);
+  EXPECT_EQ(code_of(kv(KvKind::del, "k")), ErrorCode::none);
+  EXPECT_EQ(code_of(push_to(1, "more")), ErrorCode::none);
 }
 
 TEST_F(Budget, BeyondTheReserveExistingCursorsStillMove) {
-  ASSERT_EQ(code_of(push_to(1)), "");
-  ASSERT_EQ(code_of(pop("g")), "");
-  ASSERT_EQ(code_of(ack("m", AckStatus::completed)), "");
-  ASSERT_EQ(code_of(push_to(1, "n")), "");
+  ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);
+  ASSERT_EQ(code_of(pop("g")), ErrorCode::none);
+  ASSERT_EQ(code_of(ack("m", AckStatus::completed)), ErrorCode::none);
+  ASSERT_EQ(code_of(push_to(1, "n")), ErrorCode::none);
   limit = 1;
   EXPECT_EQ(code_of(pop("new")), kOverQuota);
   EXPECT_EQ(node.one<PopOutcome>(pop("g"), kGuest).claims.size(), 1U);
   EXPECT_EQ(code_of(ack("n", AckStatus::dlq)), kOverQuota);
   EXPECT_TRUE(node.one<AckOutcome>(ack("n", AckStatus::completed), kGuest).items.at(0).success);
-  EXPECT_EQ(code_of(QueueDeleteCommand{"q", 0}), "");
+  EXPECT_EQ(code_of(QueueDeleteCommand{"q", 0}), ErrorCode::none);
 }
 
 TEST_F(Budget, BeyondTheReserveATimerThatWouldAddRowsIsPostponed) {
-  ASSERT_EQ(code_of(push_to(1)), "");
-  ASSERT_EQ(code_of(TimersCommand{{timer()}}), "");
-  ASSERT_EQ(code_of(new_groups(10)), "");
+  ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);
+  ASSERT_EQ(code_of(TimersCommand{{timer()}}), ErrorCode::none);
+  ASSERT_EQ(code_of(new_groups(10)), ErrorCode::none);
   TimerFireCommand fire;
   fire.push = push_to(1, "t");
   fire.timers.emplace_back().queue = "q";
@@ -145,41 +147,41 @@ TEST_F(Budget, BeyondTheReserveATimerThatWouldAddRowsIsPostponed) {
 }
 
 TEST_F(Budget, ALargeCommandOfAnyTenantMustFitInTheNodesMemory) {
-  ASSERT_EQ(code_of(push_to(5'000), kTenant), "");
+  ASSERT_EQ(code_of(push_to(5'000), kTenant), ErrorCode::none);
   node.limits.free_bytes = 1 << 20;
-  EXPECT_EQ(code_of(pop("g"), kTenant), "memory_pressure");
-  EXPECT_EQ(code_of(kv(KvKind::put, "k", 300'000), kTenant), "memory_pressure");
+  EXPECT_EQ(code_of(pop("g"), kTenant), ErrorCode::memory_pressure);
+  EXPECT_EQ(code_of(kv(KvKind::put, "k", 300'000), kTenant), ErrorCode::memory_pressure);
   node.limits.free_bytes = 4 << 20;
-  EXPECT_EQ(code_of(pop("g"), kTenant), "");
+  EXPECT_EQ(code_of(pop("g"), kTenant), ErrorCode::none);
   node.limits.free_bytes = 0;
-  EXPECT_EQ(code_of(pop("g"), kTenant), "");
+  EXPECT_EQ(code_of(pop("g"), kTenant), ErrorCode::none);
 }
 
 TEST_F(Budget, AQueueHasALimitedNumberOfGroups) {
   node.limits.groups_max = 3;
-  ASSERT_EQ(code_of(push_to(1)), "");
-  EXPECT_EQ(code_of(new_groups(4)), "too_many_groups");
+  ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);
+  EXPECT_EQ(code_of(new_groups(4)), ErrorCode::too_many_groups);
   EXPECT_EQ(node.store.rows(store::Keyspace::groups), 0U);
-  EXPECT_EQ(code_of(new_groups(3)), "");
-  EXPECT_EQ(code_of(pop("new")), "too_many_groups");
-  EXPECT_EQ(code_of(pop("g0")), "");
+  EXPECT_EQ(code_of(new_groups(3)), ErrorCode::none);
+  EXPECT_EQ(code_of(pop("new")), ErrorCode::too_many_groups);
+  EXPECT_EQ(code_of(pop("g0")), ErrorCode::none);
 }
 
 TEST_F(Budget, OneCommandUpdatesALimitedNumberOfPendingRows) {
-  ASSERT_EQ(code_of(push_to(101)), "");
-  EXPECT_EQ(code_of(new_groups(500)), "too_large");
-  ASSERT_EQ(code_of(new_groups(400)), "");
-  ASSERT_EQ(code_of(new_groups(500)), "");
-  EXPECT_EQ(code_of(push_to(101, "n")), "too_large");
-  EXPECT_EQ(code_of(push_to(100, "n")), "");
+  ASSERT_EQ(code_of(push_to(101)), ErrorCode::none);
+  EXPECT_EQ(code_of(new_groups(500)), ErrorCode::too_large);
+  ASSERT_EQ(code_of(new_groups(400)), ErrorCode::none);
+  ASSERT_EQ(code_of(new_groups(500)), ErrorCode::none);
+  EXPECT_EQ(code_of(push_to(101, "n")), ErrorCode::too_large);
+  EXPECT_EQ(code_of(push_to(100, "n")), ErrorCode::none);
   EXPECT_FALSE(node.one<QueueDeleteOutcome>(QueueDeleteCommand{"q", 0}, kGuest).done);
 }
 
 TEST_F(Budget, OneCommandSearchesALimitedNumberOfIds) {
   std::vector<std::string> ids;
   for (int i = 0; i < 50'000; ++i) ids.push_back(std::to_string(i));
-  ASSERT_EQ(code_of(PushCommand{{batch_of("q", "0", ids)}}), "");
-  ASSERT_EQ(code_of(new_groups(100)), "");
+  ASSERT_EQ(code_of(PushCommand{{batch_of("q", "0", ids)}}), ErrorCode::none);
+  ASSERT_EQ(code_of(new_groups(100)), ErrorCode::none);
   TransactionCommand transaction;
   for (int i = 0; i < 100; ++i)
     transaction.acks.push_back(

@@ -21,7 +21,7 @@ const std::vector<Populated<Command>>& commands() {
   return all;
 }
 const std::vector<Populated<Outcome>>& outcomes() {
-  static const auto all = with_every_body(Outcome{"code", "error", {}});
+  static const auto all = with_every_body(Outcome{ErrorCode::retry, "error", {}});
   return all;
 }
 
@@ -36,23 +36,27 @@ Bytes encoded(const Outcome& outcome) {
   return out;
 }
 
-// A golden file has two lines per value: its layout and its bytes.
-template <class Message>
-void expect_golden(const std::string& name, const std::vector<Populated<Message>>& all) {
+// A golden file has two lines per value: its layout and its bytes. Lines are never changed or removed,
+// because they stand for what older builds send and expect.
+template <class Message, class Decode>
+void expect_golden(const std::string& name, const std::vector<Populated<Message>>& all, Decode decode) {
   std::ifstream file(source_dir() + "/tests/golden/commands/" + name);
-  std::string line;
-  for (const auto& [layout, message] : all) {
-    for (const std::string& actual : {layout, hex_lower(encoded(message))}) {
-      std::getline(file, line);
-      EXPECT_TRUE(line == actual) << name << " should have the line: " << actual;
-    }
+  std::map<std::string, std::string> golden;
+  for (std::string layout, hex; std::getline(file, layout) && std::getline(file, hex);) {
+    const auto decoded = decode(*hex_decode(hex));
+    ASSERT_TRUE(decoded) << "an older build's value no longer decodes: " << layout;
+    EXPECT_EQ(hex_lower(encoded(*decoded)), hex) << layout;
+    golden[layout] = hex;
   }
-  EXPECT_FALSE(std::getline(file, line)) << "no longer exists: " << line;
+  for (const auto& [layout, message] : all) {
+    const std::string hex = hex_lower(encoded(message));
+    EXPECT_TRUE(golden[layout] == hex) << name << " should have the lines:\n" << layout << "\n" << hex;
+  }
 }
 
 TEST(CommandCodec, EncodesEveryCommandAndOutcomeAsGolden) {
-  expect_golden("commands-v1.txt", commands());
-  expect_golden("outcomes-v1.txt", outcomes());
+  expect_golden("commands-v1.txt", commands(), decode_command);
+  expect_golden("outcomes-v1.txt", outcomes(), decode_outcome);
 }
 
 template <class Enum>

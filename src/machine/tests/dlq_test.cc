@@ -140,11 +140,11 @@ TEST(DeadLetterReplay, FailsIfPushFails) {
   node.configure({{"encryptionEnabled", 1}}, "secret");
   const std::size_t entries = node.entries.size();
   auto out = node.run({node.command(replay_of(dead.id, "secret"))});
-  EXPECT_EQ(out[0].code, "encryption_required");
+  EXPECT_EQ(out[0].code, ErrorCode::encryption_required);
   DeadLetterReplayCommand large = replay_of(dead.id);
   large.copy.batch_bytes_max = 16;
   out = node.run({node.command(std::move(large))});
-  EXPECT_EQ(out[0].code, "too_large");
+  EXPECT_EQ(out[0].code, ErrorCode::too_large);
   EXPECT_EQ(node.dead_letters(), 1U);
   EXPECT_EQ(node.entries.size(), entries);
 }

@@ -39,10 +39,10 @@ Bytes body_of(const Entry& entry) {
 }
 
 TEST(EntryCodec, EncodesEveryEffectExactlyAsGolden) {
-  EXPECT_EQ(hex_lower(encode_entry(sample_entry())), golden("catalogue_4.hex"));
-  EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_catalogue_3())), golden("catalogue_3.hex"));
-  EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_catalogue_2())), golden("catalogue_2.hex"));
-  EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_catalogue_1())), golden("catalogue_1.hex"));
+  EXPECT_EQ(hex_lower(encode_entry(sample_entry())), golden("version_4.hex"));
+  EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_version_3())), golden("version_3.hex"));
+  EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_version_2())), golden("version_2.hex"));
+  EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_version_1())), golden("version_1.hex"));
   EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_rows_3())), golden("rows_3.hex"));
   EXPECT_EQ(hex_lower(encode_entry(Entry{})), golden("empty.hex"));
 }
@@ -53,25 +53,25 @@ TEST(DeadLetterInLog, IsEncodedAsItsGoldenFile) {
   entry.effects.emplace_back(DlqInsert{
       numbered_uuid(7), kTenant, "meters", {Pid{41}, "g", 3, {}, "tx", {}, "failed", 2, 2'000, true}});
   const Bytes bytes = encode_entry(entry);
-  EXPECT_EQ(hex_lower(bytes), golden("catalogue_10_dead_letter.hex"));
+  EXPECT_EQ(hex_lower(bytes), golden("version_10_dead_letter.hex"));
   EXPECT_EQ(std::get<DlqInsert>(decode_entry(bytes).value().effects.at(0)).row,
             std::get<DlqInsert>(entry.effects[0]).row);
 }
 
 Entry entry_with_recorded_outcome() {
-  Entry entry = sample_entry_of_catalogue_1();
+  Entry entry = sample_entry_of_version_1();
   entry.commands[0].recorded = RecordedOutcome{0x0102030405060708, 9, "outcome"};
   return entry;
 }
 
-TEST(EntryCodec, EncodesCatalogue7ExactlyAsGolden) {
-  EXPECT_EQ(hex_lower(encode_entry(entry_with_recorded_outcome())), golden("catalogue_7_outcome.hex"));
-  EXPECT_EQ(hex_lower(encode_membership_entry("members", 7)), golden("catalogue_7_membership.hex"));
+TEST(EntryCodec, EncodesDataVersion7ExactlyAsGolden) {
+  EXPECT_EQ(hex_lower(encode_entry(entry_with_recorded_outcome())), golden("version_7_outcome.hex"));
+  EXPECT_EQ(hex_lower(encode_membership_entry("members", 7)), golden("version_7_membership.hex"));
 }
 
 TEST(EntryCodec, EncodesATenantPurgeExactlyAsGolden) {
   const Entry entry{1'700'000'000'000'001, 1, 1, {{numbered_uuid(1), 0, 1}}, {TenantPurge{kTenant, 1000}}};
-  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("catalogue_8_purge.hex"));
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_8_purge.hex"));
 }
 
 TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {
@@ -84,16 +84,16 @@ TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {
     return decode_entry(framed(copy)).error().code;
   };
   const std::size_t outcome_at = 34 + 16 + 8;
-  EXPECT_EQ(error_with(2, 6), Errc::corrupt);                    // catalogue without recorded outcomes
+  EXPECT_EQ(error_with(2, 6), Errc::corrupt);                    // data version without recorded outcomes
   EXPECT_EQ(error_with(outcome_at + 2, 2), Errc::invalid);       // version
   EXPECT_EQ(error_with(outcome_at + 4, 15), Errc::corrupt);      // shorter than session and sequence
   EXPECT_EQ(error_with(outcome_at + 4, 0xFFFF), Errc::corrupt);  // longer than the entry
 }
 
 TEST(EntryCodec, DecodesTheGoldenToTheSameEntry) {
-  for (const char* name : {"catalogue_1.hex", "catalogue_2.hex", "catalogue_3.hex", "catalogue_4.hex",
-                           "catalogue_7_outcome.hex", "catalogue_7_membership.hex", "catalogue_8_purge.hex",
-                           "catalogue_10_dead_letter.hex", "rows_3.hex", "empty.hex"}) {
+  for (const char* name : {"version_1.hex", "version_2.hex", "version_3.hex", "version_4.hex",
+                           "version_7_outcome.hex", "version_7_membership.hex", "version_8_purge.hex",
+                           "version_10_dead_letter.hex", "rows_3.hex", "empty.hex"}) {
     const auto bytes = hex_decode(golden(name));
     ASSERT_TRUE(bytes);
     const auto entry = decode_entry(*bytes);
@@ -138,27 +138,27 @@ TEST(EntryCodec, DistinguishesUnsupportedFromCorrupt) {
   const std::size_t effect_at = 34 + 32 + 4;
   ASSERT_TRUE(decode_entry(framed(body)));
   EXPECT_EQ(changed(0, 2).error().code, Errc::invalid);               // format
-  EXPECT_EQ(changed(2, 99).error().code, Errc::invalid);              // catalogue above ours
-  EXPECT_EQ(changed(2, 0).error().code, Errc::corrupt);               // catalogue below its effects
+  EXPECT_EQ(changed(2, 99).error().code, Errc::invalid);              // data version above ours
+  EXPECT_EQ(changed(2, 0).error().code, Errc::corrupt);               // data version below its effects
   EXPECT_EQ(changed(outcome_at, 7).error().code, Errc::invalid);      // outcome tag
   EXPECT_EQ(changed(outcome_at + 2, 1).error().code, Errc::corrupt);  // version on an empty outcome
   EXPECT_EQ(changed(effect_at, 31).error().code, Errc::invalid);      // effect kind
   EXPECT_EQ(changed(effect_at + 2, 2).error().code, Errc::invalid);   // effect version
 }
 
-TEST(EntryCodec, WritesLowestSufficientCatalogueAndRejectsLower) {
-  const auto catalogue = [](const Bytes& body) { return load_le<std::uint32_t>(body.data() + 2); };
-  EXPECT_EQ(catalogue(body_of(sample_entry_of_catalogue_1())), 1U);
-  EXPECT_EQ(catalogue(body_of(sample_entry_of_rows_3())), 3U);
-  EXPECT_EQ(catalogue(body_of(sample_entry_of_catalogue_2())), 2U);
+TEST(EntryCodec, WritesLowestSufficientDataVersionAndRejectsLower) {
+  const auto version = [](const Bytes& body) { return load_le<std::uint32_t>(body.data() + 2); };
+  EXPECT_EQ(version(body_of(sample_entry_of_version_1())), 1U);
+  EXPECT_EQ(version(body_of(sample_entry_of_rows_3())), 3U);
+  EXPECT_EQ(version(body_of(sample_entry_of_version_2())), 2U);
   Bytes body = body_of(sample_entry());
-  EXPECT_EQ(catalogue(body), 4U);
-  EXPECT_EQ(catalogue(body_of(sample_entry_of_catalogue_3())), 3U);
+  EXPECT_EQ(version(body), 4U);
+  EXPECT_EQ(version(body_of(sample_entry_of_version_3())), 3U);
   store_le(body.data() + 2, std::uint32_t{3});
   EXPECT_EQ(decode_entry(framed(body)).error().code, Errc::corrupt);
   EXPECT_EQ(appends_of(framed(body)).error().code, Errc::corrupt);
-  // A catalogue higher than necessary is accepted.
-  Bytes old = body_of(sample_entry_of_catalogue_1());
+  // A data version higher than necessary is accepted.
+  Bytes old = body_of(sample_entry_of_version_1());
   store_le(old.data() + 2, std::uint32_t{2});
   EXPECT_TRUE(decode_entry(framed(old)));
 }

@@ -78,7 +78,7 @@ class Node {
     std::vector<Command> commands;
     commands.push_back(command(std::move(body), tenant));
     std::vector<Outcome> outcomes = run(commands);
-    EXPECT_EQ(outcomes.at(0).code, "");
+    EXPECT_EQ(outcomes.at(0).code, ErrorCode::none);
     return std::get<Out>(outcomes.at(0).body);
   }
 

@@ -54,10 +54,10 @@ TEST_F(Kv, ALargeResultThatIsRecordedForAnotherNodeIsChargedForItsCopies) {
     kv.ops.push_back(op(KvKind::get, std::to_string(i)));
   }
   node.limits.result_bytes_max = 4'000'000;
-  EXPECT_EQ(node.run({node.command(kv), node.command(kv)}).at(1).code, "");
+  EXPECT_EQ(node.run({node.command(kv), node.command(kv)}).at(1).code, ErrorCode::none);
   Command forwarded = node.command(kv);
   forwarded.origin = Origin{77, 1, 3};
-  EXPECT_EQ(node.run({forwarded, node.command(kv)}).at(1).code, "memory_pressure");
+  EXPECT_EQ(node.run({forwarded, node.command(kv)}).at(1).code, ErrorCode::memory_pressure);
 }
 
 TEST_F(Kv, ALargeResultBeyondTheLimitIsRejectedAndWritesNothing) {
@@ -77,10 +77,11 @@ TEST_F(Kv, ALargeResultBeyondTheLimitIsRejectedAndWritesNothing) {
   const auto outcomes = node.run({node.command(reads_and_put("first")), node.command(reads_and_put("second")),
                                   node.command(KvCommand{reads}), node.command(transaction),
                                   node.command(KvCommand{{reads[0], op(KvKind::put, "small", "1")}})});
-  std::vector<std::string> codes;
+  std::vector<ErrorCode> codes;
   for (const Outcome& outcome : outcomes) codes.push_back(outcome.code);
   EXPECT_EQ(codes,
-            (std::vector<std::string>{"", "memory_pressure", "memory_pressure", "memory_pressure", ""}));
+            (std::vector<ErrorCode>{ErrorCode::none, ErrorCode::memory_pressure, ErrorCode::memory_pressure,
+                                    ErrorCode::memory_pressure, ErrorCode::none}));
   EXPECT_TRUE(run(op(KvKind::get, "first")).row);
   EXPECT_TRUE(run(op(KvKind::get, "small")).row);
   EXPECT_EQ(node.store.rows(store::Keyspace::kv), 22U);
@@ -300,7 +301,7 @@ TEST_P(ConfigureRejects, AndCreatesNoQueue) {
   configure.texts = GetParam().texts;
   std::vector<Command> commands;
   commands.push_back(node.command(std::move(configure)));
-  EXPECT_EQ(node.run(commands)[0].code, "bad_request");
+  EXPECT_EQ(node.run(commands)[0].code, ErrorCode::bad_request);
   EXPECT_EQ(node.next_index, 1U);
 }
 INSTANTIATE_TEST_SUITE_P(

@@ -141,7 +141,7 @@ TEST(Push, PlaintextForEncryptedQueueRejectsWholePush) {
   std::vector<Command> commands;
   commands.push_back(node.command(std::move(push)));
   const auto cycle = node.plan(commands);
-  EXPECT_EQ(cycle.outcomes[0].code, "encryption_required");
+  EXPECT_EQ(cycle.outcomes[0].code, ErrorCode::encryption_required);
   EXPECT_FALSE(cycle.entry);
 }
 
@@ -197,8 +197,8 @@ TEST(Push, DuplicateRequestIdInCycleMustRetry) {
   push.batches.push_back(batch_of("q", "p", {"a"}));
   std::vector<Command> commands(2, node.command(std::move(push)));
   const auto outcomes = node.run(commands);
-  EXPECT_EQ(outcomes[0].code, "");
-  EXPECT_EQ(outcomes[1].code, "retry");
+  EXPECT_EQ(outcomes[0].code, ErrorCode::none);
+  EXPECT_EQ(outcomes[1].code, ErrorCode::retry);
 }
 
 // Compares deduplication with a linear search while time passes and the window changes.

@@ -20,7 +20,7 @@ PushCommand push_of(std::vector<PushBatch> batches) {
 TEST(Rejection, AKeyOneByteOverTheLimitIsNotLogged) {
   Node node;
   const auto outcomes = node.run({node.command(EphemeralConfigureCommand{std::string(472, 'a'), {}})});
-  EXPECT_EQ(outcomes[0].code, "name_too_long");
+  EXPECT_EQ(outcomes[0].code, ErrorCode::name_too_long);
   EXPECT_THAT(outcomes[0].error, AllOf(HasSubstr("queue"), HasSubstr("512"), HasSubstr("511")));
   EXPECT_TRUE(node.entries.empty());
   node.one<EphemeralConfigureOutcome>(EphemeralConfigureCommand{std::string(471, 'a'), {}});
@@ -32,7 +32,7 @@ TEST(Rejection, TheOtherCommandsOfTheEntryAreUnaffected) {
   const Command rejected = with.command(push_of(
       {batch_of("q", "p", {"b"}), batch_of("new", "p", {"c"}), batch_of("q", std::string(500, 'p'), {"d"})}));
   const Command after = with.command(push_of({batch_of("q", "p", {"b"}), batch_of("new", "p", {"c"})}));
-  EXPECT_EQ(with.run({before, rejected, after})[1].code, "name_too_long");
+  EXPECT_EQ(with.run({before, rejected, after})[1].code, ErrorCode::name_too_long);
   without.run({before, after});
   EXPECT_EQ(encode_entry(with.entries.at(0)), encode_entry(without.entries.at(0)));
   FindingList findings;
@@ -45,13 +45,13 @@ TEST(Rejection, AGroupIsNotRegisteredIfLaterPushesCouldNotBeApplied) {
   PopCommand pop = node.pop_command();
   pop.group = std::string(465, 'g');
   ASSERT_LE(store::group_key(kTenant, "q", pop.group).size(), store::kKeyBytesMax);
-  EXPECT_EQ(node.run({node.command(pop)})[0].code, "name_too_long");
+  EXPECT_EQ(node.run({node.command(pop)})[0].code, ErrorCode::name_too_long);
   EXPECT_EQ(node.push("p", {"a"}).items[0].status, PushItemOutcome::Status::queued);
 }
 
 TEST(Rejection, AMalformedEffectIsNotLogged) {
   Node node;
-  EXPECT_EQ(node.run({node.command(push_of({batch_of("q", "", {"a"})}))})[0].code, "internal");
+  EXPECT_EQ(node.run({node.command(push_of({batch_of("q", "", {"a"})}))})[0].code, ErrorCode::internal);
   EXPECT_TRUE(node.entries.empty());
 }
 
@@ -62,30 +62,13 @@ TEST(Rejection, AnEntryStaysWithinItsSizeLimit) {
   const Command first = node.command(FlagCommand{"b", Bytes(600, 'x')});
   const Command second = node.command(FlagCommand{"c", Bytes(600, 'x')});
   const PlannedCycle cycle = planner.plan(std::vector{&large, &first, &second}, EntryIndex{1}, node.now);
-  EXPECT_EQ(cycle.outcomes[0].code, "too_large");
-  EXPECT_EQ(cycle.outcomes[1].code, "");
-  EXPECT_EQ(cycle.outcomes[2].code, "retry");
+  EXPECT_EQ(cycle.outcomes[0].code, ErrorCode::too_large);
+  EXPECT_EQ(cycle.outcomes[1].code, ErrorCode::none);
+  EXPECT_EQ(cycle.outcomes[2].code, ErrorCode::retry);
   EXPECT_EQ(cycle.entry->effects.size(), 1U);
 }
 
-TEST(Rejection, ApplySkipsTheOversizedKeysThatOlderBuildsLogged) {
-  Node node;
-  KvOp put;
-  put.kind = KvKind::put;
-  put.ns = put.key = "k";
-  put.value = "1";
-  put.ttl_seconds = 30;
-  Entry entry =
-      *node.plan({node.command(EphemeralConfigureCommand{"q", {}}), node.command(KvCommand{{put}})}).entry;
-  std::get<EphemeralConfigSet>(entry.effects[0]).queue = std::string(472, 'a');
-  std::get<KvPut>(entry.effects[1]).key = std::string(500, 'a');
-  ASSERT_TRUE(apply_entry(node.store, EntryIndex{1}, 0, entry));
-  FindingList findings;
-  check_state(node.store, "", findings);
-  EXPECT_TRUE(findings.all.empty());
-}
-
-TEST(Rejection, ApplyReportsAnyOtherOversizedKey) {
+TEST(Rejection, ApplyReportsAnOversizedKey) {
   Node node;
   Entry entry = *node.plan({node.command(push_of({batch_of("q", "p", {"a"})}))}).entry;
   std::get<QueueUpsert>(entry.effects[0]).queue = std::string(472, 'a');

@@ -6,7 +6,7 @@
 
 namespace queen::machine::testing {
 
-inline Entry sample_entry_of_catalogue_1() {
+inline Entry sample_entry_of_version_1() {
   Entry entry;
   entry.now_us = 1'700'000'000'000'001;
   entry.pid_base = 41;
@@ -69,8 +69,8 @@ inline Entry sample_entry_of_catalogue_1() {
   return entry;
 }
 
-inline Entry sample_entry_of_catalogue_2() {
-  Entry entry = sample_entry_of_catalogue_1();
+inline Entry sample_entry_of_version_2() {
+  Entry entry = sample_entry_of_version_1();
   Watermark mark;
   mark.pid = Pid{41};
   mark.log_start = 6;
@@ -93,7 +93,7 @@ inline Entry sample_entry_of_catalogue_2() {
   return entry;
 }
 
-// The row versions that catalogue 3 added.
+// The row versions that data version 3 added.
 inline Entry sample_entry_of_rows_3() {
   Entry entry;
   entry.now_us = 1'700'000'000'000'001;
@@ -116,8 +116,8 @@ inline Entry sample_entry_of_rows_3() {
   return entry;
 }
 
-inline Entry sample_entry_of_catalogue_3() {
-  Entry entry = sample_entry_of_catalogue_2();
+inline Entry sample_entry_of_version_3() {
+  Entry entry = sample_entry_of_version_2();
   store::TraceRow trace;
   trace.id = numbered_uuid(9);
   trace.trace_id = numbered_uuid(10);
@@ -136,7 +136,7 @@ inline Entry sample_entry_of_catalogue_3() {
 }
 
 inline Entry sample_entry() {
-  Entry entry = sample_entry_of_catalogue_3();
+  Entry entry = sample_entry_of_version_3();
   store::TimerRow timer;
   timer.partition = "unit-7";
   timer.deliver_at = 1'700'000'900'000'001;

@@ -303,7 +303,7 @@ TEST(Barrier, ChangesNothing) {
   Node node;
   const auto cycle = node.plan({node.command(BarrierCommand{})});
   EXPECT_FALSE(cycle.entry);
-  EXPECT_EQ(cycle.outcomes.at(0).code, "");
+  EXPECT_EQ(cycle.outcomes.at(0).code, ErrorCode::none);
 }
 
 // The search ahead of the cursor must not overflow, which the sanitizer build would report.

@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "machine/model/retention_policy.h"
-#include "machine/model/streams_rows.h"
+#include "machine/model/row_lookup.h"
 #include "machine/tests/harness.h"
 #include "machine/verify/check_state.h"
 

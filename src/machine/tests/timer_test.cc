@@ -362,7 +362,7 @@ TEST_F(Timers, EncryptedQueueRejectsPlaintextButFiresEarlierTimers) {
   node.configure({{"encryptionEnabled", 1}});
   const std::size_t entries = node.entries.size();
   const auto failed = node.run({node.command(TimersCommand{{cancel_op("x"), schedule_op("k", 0)}})});
-  EXPECT_EQ(failed[0].code, "encryption_required");
+  EXPECT_EQ(failed[0].code, ErrorCode::encryption_required);
   EXPECT_EQ(node.entries.size(), entries);
   TimerOp encrypted = schedule_op("encrypted", 0);
   encrypted.encrypted = true;

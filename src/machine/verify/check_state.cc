@@ -9,13 +9,47 @@
 #include "machine/model/control_entry.h"
 #include "machine/model/effects.h"
 #include "machine/model/row_lookup.h"
-#include "machine/verify/counter_check.h"
 #include "store/checkpoint/checkpoint_file.h"
 
 namespace queen::machine {
 namespace {
 
 using namespace detail;
+
+using store::Counter;
+using store::CounterScope;
+
+struct Sums {
+  std::int64_t dead_letters = 0, retained_bytes = 0, last_push_us = 0;
+};
+using SumsByQueue = std::map<Bytes, Sums>;  // by counter id
+
+// Skips rows that cannot be decoded; the row check reports them.
+SumsByQueue sums_of(const View& view) {
+  SumsByQueue out;
+  view.scan(Keyspace::queues, {}, {}, [&](BytesView key, BytesView) {
+    if (const auto name = store::parse_queue_key(key)) out[store::counter_id(name->tenant, name->queue)];
+    return true;
+  });
+  view.scan(Keyspace::dlq, {}, {}, [&](BytesView key, BytesView) {
+    if (const auto name = store::parse_dlq_key(key))
+      ++out[store::counter_id(name->tenant, name->queue)].dead_letters;
+    return true;
+  });
+  view.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView value) {
+    const auto pid = store::parse_partition_key(key);
+    const auto row = store::PartitionRow::decode(value);
+    if (!pid || !row) return true;
+    Sums& sums = out[store::counter_id(row->tenant, row->queue)];
+    const Bytes retained =
+        store::counter_key(CounterScope::partition, store::counter_id(*pid), Counter::retained_bytes);
+    if (const auto bytes = number_row(view, Keyspace::counters, retained))
+      sums.retained_bytes += bytes->value_or(0);
+    sums.last_push_us = std::max(sums.last_push_us, row->last_created_at);
+    return true;
+  });
+  return out;
+}
 
 class StateCheck {
  public:
@@ -45,10 +79,7 @@ class StateCheck {
     each(Keyspace::streams_state, [&](BytesView key, BytesView) { streams_state(key); });
     each(Keyspace::request_ids, [&](BytesView key, BytesView value) { request(key, value); });
     each(Keyspace::request_expiry, [&](BytesView key, BytesView) { request_expiry(key); });
-    check_counters(view_, [&](BytesView key, std::string_view what) {
-      keyspace_ = Keyspace::counters;
-      report(key, what);
-    });
+    for (const auto& [queue, sums] : sums_of(view_)) counters(queue, sums);
   }
 
  private:
@@ -63,7 +94,7 @@ class StateCheck {
 
   void report(BytesView key, std::string_view what) {
     Finding finding;
-    finding.rule = "consistency";
+    finding.kind = FindingKind::consistency;
     finding.path = path_;
     finding.keyspace = std::string(name_of(keyspace_));
     finding.key = Bytes(key);
@@ -75,7 +106,8 @@ class StateCheck {
     if (!holds) report(key, what);
   }
 
-  bool is_garbage(Pid pid) const { return view_.get(Keyspace::garbage, store::garbage_key(pid)).has_value(); }
+  bool has(Keyspace keyspace, BytesView key) const { return view_.find(keyspace, key).has_value(); }
+  bool is_garbage(Pid pid) const { return has(Keyspace::garbage, store::garbage_key(pid)); }
   std::optional<store::PartitionRow> partition_of(Pid pid) const {
     auto row = partition_row(view_, pid);
     return row ? std::move(*row) : std::nullopt;
@@ -117,11 +149,9 @@ class StateCheck {
                        row->last_created_at, max_created_at_us_));
     const auto named = pid_of(view_, row->tenant, row->queue, row->partition);
     expect(named && *named && **named == *pid, key, "partitions_by_key does not map its name to this pid");
-    expect(view_.get(Keyspace::queue_partitions, store::queue_partition_key(row->tenant, row->queue, *pid))
-               .has_value(),
-           key, "queue_partitions has no row for it");
-    expect(view_.get(Keyspace::queues, store::queue_key(row->tenant, row->queue)).has_value(), key,
-           "its queue does not exist");
+    expect(has(Keyspace::queue_partitions, store::queue_partition_key(row->tenant, row->queue, *pid)), key,
+           "queue_partitions has no row for it");
+    expect(has(Keyspace::queues, store::queue_key(row->tenant, row->queue)), key, "its queue does not exist");
   }
 
   void by_key(BytesView key, BytesView value) {
@@ -145,7 +175,7 @@ class StateCheck {
   void group(BytesView key) {
     const auto name = store::parse_group_key(key);
     if (!name) return;
-    expect(view_.get(Keyspace::queues, store::queue_key(name->tenant, name->queue)).has_value(), key,
+    expect(has(Keyspace::queues, store::queue_key(name->tenant, name->queue)), key,
            "its queue does not exist");
   }
 
@@ -162,13 +192,10 @@ class StateCheck {
              "leases_by_worker has no row for its lease, or a different expiry");
     }
     const bool registered =
-        view_.get(Keyspace::groups, store::group_key(partition->tenant, partition->queue, name->group))
-            .has_value();
+        has(Keyspace::groups, store::group_key(partition->tenant, partition->queue, name->group));
     if (!registered || std::max(row->committed, partition->log_start - 1) >= partition->last_offset) return;
-    expect(view_
-               .get(Keyspace::pending,
-                    store::pending_key(partition->tenant, partition->queue, name->group, name->pid))
-               .has_value(),
+    expect(has(Keyspace::pending,
+               store::pending_key(partition->tenant, partition->queue, name->group, name->pid)),
            key, "the group has unconsumed messages but no pending row, so they would not be delivered");
   }
 
@@ -188,8 +215,8 @@ class StateCheck {
     const auto row = partition_of(name->pid);
     expect(row && row->tenant == name->tenant && row->queue == name->queue, key,
            "its partition does not exist or belongs to another queue");
-    expect(view_.get(Keyspace::groups, store::group_key(name->tenant, name->queue, name->group)).has_value(),
-           key, "its group is not registered");
+    expect(has(Keyspace::groups, store::group_key(name->tenant, name->queue, name->group)), key,
+           "its group is not registered");
   }
 
   // Checks that each partition's append rows are contiguous from rows_start to last_offset.
@@ -256,7 +283,7 @@ class StateCheck {
     const auto row = partition_of(name->pid);
     if (!row) return;  // a dead letter can outlive its partition
     for (const Uuid& id : *ids)
-      expect(view_.get(Keyspace::dlq, store::dlq_key(row->tenant, row->queue, id)).has_value(), key,
+      expect(has(Keyspace::dlq, store::dlq_key(row->tenant, row->queue, id)), key,
              fmt::format("dead letter {} does not exist", id.str()));
   }
 
@@ -284,21 +311,19 @@ class StateCheck {
     const auto name = store::parse_timer_key(key);
     const auto row = store::TimerRow::decode(value);
     if (!name || !row) return;
-    expect(view_
-               .get(Keyspace::timers_due,
-                    store::timer_due_key(row->due(), name->tenant, name->queue, name->timer))
-               .has_value(),
-           key, "timers_due has no row for it");
+    expect(
+        has(Keyspace::timers_due, store::timer_due_key(row->due(), name->tenant, name->queue, name->timer)),
+        key, "timers_due has no row for it");
   }
 
   void timer_due(BytesView key) {
     const auto name = store::parse_timer_due_key(key);
     if (!name) return;
-    const auto& [tenant, queue, timer] = name->timer;
+    const auto& [due, tenant, queue, timer] = *name;
     const auto row =
         read_row<store::TimerRow>(view_, Keyspace::timers, store::timer_key(tenant, queue, timer));
     if (!row) return;
-    expect(*row && (*row)->due() == name->due, key, "the timer does not exist, or has a different due time");
+    expect(*row && (*row)->due() == due, key, "the timer does not exist, or has a different due time");
   }
 
   void trace(BytesView key, BytesView value) {
@@ -361,15 +386,34 @@ class StateCheck {
     const auto id = store::parse_request_id_key(key);
     const auto row = store::RequestIdRow::decode(value);
     if (!id || !row) return;
-    expect(view_.get(Keyspace::request_expiry, store::request_expiry_key(row->now, *id)).has_value(), key,
+    expect(has(Keyspace::request_expiry, store::request_expiry_key(row->now, *id)), key,
            "request_expiry has no row for it");
   }
 
   void request_expiry(BytesView key) {
     const auto name = store::parse_request_expiry_key(key);
     if (!name) return;
-    expect(view_.get(Keyspace::request_ids, store::request_id_key(name->request_id)).has_value(), key,
+    expect(has(Keyspace::request_ids, store::request_id_key(name->request_id)), key,
            "the request id does not exist");
+  }
+
+  // Consumer statistics are computed from cursors and have no counters.
+  void counters(BytesView queue, const Sums& sums) {
+    keyspace_ = Keyspace::counters;
+    const auto counted = [&](Counter counter) {
+      const Bytes key = store::counter_key(CounterScope::queue, queue, counter);
+      const auto value = number_row(view_, Keyspace::counters, key);
+      return std::pair(key, value ? value->value_or(0) : 0);
+    };
+    if (const auto [key, value] = counted(Counter::dlq_count); value != sums.dead_letters)
+      report(key, fmt::format("the counter is {} but there are {} dead letters", value, sums.dead_letters));
+    if (const auto [key, value] = counted(Counter::retained_bytes); value != sums.retained_bytes)
+      report(key,
+             fmt::format("the counter is {} but the partitions retain {} bytes", value, sums.retained_bytes));
+    // The counter may be later if the most recently written partition was deleted.
+    if (const auto [key, value] = counted(Counter::last_push_us); value < sums.last_push_us)
+      report(key, fmt::format("the last push time is {} but a partition was written at {}", value,
+                              sums.last_push_us));
   }
 
   const View& view_;

@@ -10,7 +10,7 @@
 namespace queen::machine {
 
 // Adds each inconsistency to `findings`, attributed to the file `path`. Skips garbage partitions, and rows
-// that cannot be decoded (store/schema/row_check.h reports those). Requires the store's read lock, or a view
+// that cannot be decoded (store/schema/tables.h reports those). Requires the store's read lock, or a view
 // without concurrent writers.
 void check_state(const store::View& view, const std::string& path, Findings& findings);
 

@@ -1,6 +1,4 @@
 // The JSON summary served at /metrics.
-#include "ops/prometheus.h"
-
 #include <gtest/gtest.h>
 
 #include "ops/ops.h"

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 namespace queen::peer::detail {
-
 namespace {
 
 constexpr int kKeepAliveIdleSeconds = 2;
@@ -15,6 +14,26 @@ constexpr int kSilenceMsMax = 5000;
 constexpr std::chrono::seconds kRefusalLinger{1};
 
 }  // namespace
+
+void FailureLog::write(NodeId node, const std::string& address, const Failure& failure) {
+  const Reason reason = failure.cause.reason;
+  if (!is_due({node, address, failure.kind, reason})) return;
+  std::string text = failure.cause.text;
+  if (failure.kind == Failure::Kind::lost)
+    return log_.warn("peer_unreachable", {{"peer", node.value}, {"address", address}, {"error", text}});
+  const bool by_peer = failure.kind == Failure::Kind::refused_by_peer;
+  if (by_peer && reason == Reason::token)
+    text = fmt::format("node {} refused this node's QUEEN_RAFT_TOKEN", node.value);
+  log_.warn(by_peer ? "refused_by_peer" : "peer_refused",
+            {{"peer", node.value}, {"address", address}, {"reason", reason_name(reason)}, {"error", text}});
+}
+
+bool FailureLog::is_due(Key key) {
+  const std::lock_guard lock(mutex_);
+  const std::int64_t now_us = clock_.mono_us();
+  std::erase_if(logged_at_us_, [now_us](const auto& entry) { return now_us - entry.second >= kPeriodUs; });
+  return logged_at_us_.size() < kEntriesMax && logged_at_us_.try_emplace(std::move(key), now_us).second;
+}
 
 void set_socket_options(Socket& socket) {
   // Failures are ignored: the connection works without these options.
@@ -45,20 +64,19 @@ void Connection::start(Handlers handlers) {
 
 void Connection::expire_after(std::chrono::milliseconds timeout) {
   timer_.expires_after(timeout);
-  timer_.async_wait([self = shared_from_this()](const ErrorCode& cancelled) {
+  timer_.async_wait([self = shared_from_this()](const IoError& cancelled) {
     if (!cancelled) self->fail(Failure::lost("timed out"));
   });
 }
 
 void Connection::read() {
   if (is_closed()) return;
-  socket_.async_read_some(asio::buffer(read_buffer_),
-                          [self = shared_from_this()](const ErrorCode& error, std::size_t bytes) {
-                            self->on_read(error, bytes);
-                          });
+  socket_.async_read_some(
+      asio::buffer(read_buffer_),
+      [self = shared_from_this()](const IoError& error, std::size_t bytes) { self->on_read(error, bytes); });
 }
 
-void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
+void Connection::on_read(const IoError& error, std::size_t bytes) {
   if (error) return fail(Failure::lost(error == asio::error::eof ? "closed by the peer" : error.message()));
   if (bytes > read_bytes_left_) return fail(Failure::lost("the handshake is too long"));
   read_bytes_left_ -= bytes;
@@ -91,13 +109,13 @@ void Connection::flush() {
   }
   if (auto taken = stream_.take_output(write_buffer_); !taken) return fail(Failure::lost(taken.error().text));
   if (!write_buffer_.empty()) return write();
-  ErrorCode ignored;
+  IoError ignored;
   if (state_ == State::refusing) socket_.shutdown(Socket::shutdown_send, ignored);
 }
 
 void Connection::write() {
   socket_.async_write_some(asio::buffer(write_buffer_) + written_bytes_,
-                           [this, self = shared_from_this()](const ErrorCode& error, std::size_t bytes) {
+                           [this, self = shared_from_this()](const IoError& error, std::size_t bytes) {
                              if (error || is_closed()) return fail(Failure::lost(error.message()));
                              written_bytes_ += bytes;
                              if (written_bytes_ < write_buffer_.size()) return write();
@@ -125,7 +143,7 @@ void Connection::fail(const Failure& failure) {
 }
 
 Result<Established> Connection::release(asio::io_context& context) {
-  ErrorCode error;
+  IoError error;
   Socket moved(context);
   const tcp protocol = socket_.local_endpoint(error).protocol();
   const int descriptor = error ? -1 : socket_.release(error);
@@ -138,7 +156,7 @@ Result<Established> Connection::release(asio::io_context& context) {
 
 void Connection::close() {
   state_ = State::closed;
-  ErrorCode ignored;
+  IoError ignored;
   socket_.close(ignored);
   timer_.cancel();
 }

@@ -15,7 +15,7 @@ class Dialer::Attempt : public std::enable_shared_from_this<Attempt> {
 
   void start() {
     timer_.expires_after(kHandshakeTimeout);
-    timer_.async_wait([self = shared_from_this()](const ErrorCode& cancelled) {
+    timer_.async_wait([self = shared_from_this()](const IoError& cancelled) {
       if (!cancelled) self->fail(Failure::lost(fmt::format("timed out while {}", self->step_)));
     });
     dialer_.resolver_.resolve(request_.address, [self = shared_from_this()](const Result<Endpoints>& found) {
@@ -26,7 +26,7 @@ class Dialer::Attempt : public std::enable_shared_from_this<Attempt> {
 
   void close() {
     closed_ = true;
-    ErrorCode ignored;
+    IoError ignored;
     socket_.close(ignored);
     timer_.cancel();
     if (connection_) connection_->close();
@@ -37,7 +37,7 @@ class Dialer::Attempt : public std::enable_shared_from_this<Attempt> {
     if (closed_) return;
     step_ = "connecting";
     asio::async_connect(socket_, endpoints,
-                        [self = shared_from_this()](const ErrorCode& error, const tcp::endpoint&) {
+                        [self = shared_from_this()](const IoError& error, const tcp::endpoint&) {
                           if (error) return self->fail(Failure::lost(error.message()));
                           self->authenticate();
                         });

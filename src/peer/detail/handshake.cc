@@ -9,6 +9,7 @@
 
 #include "base/invariant.h"
 #include "config/address.h"
+#include "wire/binary.h"
 
 namespace queen::peer::detail {
 
@@ -17,6 +18,26 @@ namespace {
 // Different labels keep a node from returning the other side's proof as its own.
 constexpr BytesView kConnectorLabel = "queen connector";
 constexpr BytesView kAcceptorLabel = "queen acceptor";
+
+struct Hello {
+  static constexpr std::size_t kOriginalFields = 7;
+  Versions offered;
+  std::uint16_t group = 0;
+  NodeId from, to;
+  std::uint8_t channel = 0;  // checked after the versions, because a later version may have more
+  BytesView nonce;
+  std::string address;
+  std::uint64_t shared_settings = 0;
+};
+BOOST_DESCRIBE_STRUCT(Hello, (), (offered, group, from, to, channel, nonce, address, shared_settings))
+
+struct HelloFormat {
+  static void layout(auto& io, wire::Is<Versions> auto& versions) { io(versions.min, versions.max); }
+  static void layout(auto& io, wire::Is<BytesView> auto& nonce) { io.raw(nonce, kNonceBytes); }
+  static void layout(auto& io, wire::Is<std::string> auto& address) {
+    io.template sized<std::uint16_t>(address);
+  }
+};
 
 Bytes proof_of(BytesView label, const std::string& token, BytesView hello, BytesView challenge) {
   const Bytes text = Bytes(label).append(hello).append(challenge);
@@ -43,15 +64,11 @@ Bytes make_nonce() {
 
 ConnectorHandshake::ConnectorHandshake(const Identity& self, const Request& request, BytesView nonce)
     : self_(self) {
-  append_le(hello_, self.versions.min);
-  append_le(hello_, self.versions.max);
-  append_le(hello_, self.group);
-  append_le(hello_, self.node.value);
-  append_le(hello_, request.to.value);
-  append_le(hello_, static_cast<std::uint8_t>(request.channel));
-  hello_.append(nonce);
-  append_sized16(hello_, config::parse_address(request.announced_address) ? request.announced_address : "");
-  if (self.shared_settings != 0) append_le(hello_, self.shared_settings);
+  const std::string address =
+      config::parse_address(request.announced_address) ? request.announced_address : "";
+  hello_ = wire::to_binary<HelloFormat>(Hello{self.versions, self.group, self.node, request.to,
+                                              static_cast<std::uint8_t>(request.channel), nonce, address,
+                                              self.shared_settings});
 }
 
 OrRefusal<std::optional<Frame>> ConnectorHandshake::receive(const Frame& frame) {
@@ -77,28 +94,24 @@ OrRefusal<Frame> AcceptorHandshake::receive(const Frame& frame) {
 }
 
 OrRefusal<Frame> AcceptorHandshake::receive_hello(const Frame& frame) {
-  ByteReader reader(frame.payload);
-  const Versions offered{reader.le<std::uint16_t>(), reader.le<std::uint16_t>()};
-  group_ = reader.le<std::uint16_t>();
-  const NodeId from{reader.le<std::uint64_t>()};
-  const NodeId to{reader.le<std::uint64_t>()};
-  const auto channel = reader.le<std::uint8_t>();
-  reader.take(kNonceBytes);
-  const BytesView address = reader.sized16();
-  if (reader.left() > 0) shared_settings_ = reader.le<std::uint64_t>();
-  if (!reader.done() || from.value == 0) return refuse_unexpected(frame);
-  from_ = from;
+  Hello hello;
+  if (!wire::read_binary<HelloFormat>(frame.payload, hello) || hello.from.value == 0)
+    return refuse_unexpected(frame);
+  from_ = hello.from;
+  group_ = hello.group;
+  shared_settings_ = hello.shared_settings;
 
+  const Versions offered = hello.offered;
   const std::uint16_t version = std::min(offered.max, self_.versions.max);
   if (version < std::max(offered.min, self_.versions.min)) {
     return refuse(
         Reason::version,
-        fmt::format("node {} speaks protocol versions {} to {}, and node {} speaks {} to {}", from.value,
+        fmt::format("node {} speaks protocol versions {} to {}, and node {} speaks {} to {}", from_.value,
                     offered.min, offered.max, self_.node.value, self_.versions.min, self_.versions.max));
   }
-  if (channel >= kChannels || (!address.empty() && !config::parse_address(address)))
+  if (hello.channel >= kChannels || (!hello.address.empty() && !config::parse_address(hello.address)))
     return refuse_unexpected(frame);
-  request_ = {to, static_cast<Channel>(channel), std::string(address)};
+  request_ = {hello.to, static_cast<Channel>(hello.channel), hello.address};
   hello_ = frame.payload;
   append_le(challenge_, version);
   challenge_.append(nonce_);

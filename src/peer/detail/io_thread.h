@@ -16,7 +16,7 @@ namespace queen::peer::detail {
 
 namespace asio = boost::asio;
 using tcp = asio::ip::tcp;
-using ErrorCode = boost::system::error_code;
+using IoError = boost::system::error_code;
 // A concrete executor type avoids the virtual calls of the type-erased default.
 using Socket = asio::basic_stream_socket<tcp, asio::io_context::executor_type>;
 

@@ -29,7 +29,7 @@ Status Listener::bind(const std::string& address) {
   if (!parsed) return Error{Errc::invalid, "QUEEN_RAFT_LISTEN: expected host:port, got " + address};
   const auto endpoints = resolve_now(*parsed);
   if (!endpoints) return Error{Errc::unavailable, "QUEEN_RAFT_LISTEN: " + endpoints.error().what};
-  ErrorCode error;
+  IoError error;
   acceptor_.open(endpoints->front().protocol(), error);
   if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
   if (!error) acceptor_.bind(endpoints->front(), error);
@@ -45,7 +45,7 @@ void Listener::start(OnAuthenticated on_authenticated) {
 }
 
 void Listener::accept_next() {
-  acceptor_.async_accept([this](const ErrorCode& error, Socket socket) {
+  acceptor_.async_accept([this](const IoError& error, Socket socket) {
     if (error) return accept_later(error);
     paused_ = false;
     authenticate(std::move(socket));
@@ -54,16 +54,16 @@ void Listener::accept_next() {
 }
 
 // The usual cause is a lack of descriptors. New connections wait in the listen backlog in the meantime.
-void Listener::accept_later(const ErrorCode& cause) {
+void Listener::accept_later(const IoError& cause) {
   if (!std::exchange(paused_, true)) log_.warn("peer_accept_paused", {{"cause", cause.message()}});
   retry_timer_.expires_after(kAcceptRetry);
-  retry_timer_.async_wait([this](const ErrorCode& cancelled) {
+  retry_timer_.async_wait([this](const IoError& cancelled) {
     if (!cancelled) accept_next();
   });
 }
 
 void Listener::authenticate(Socket socket) {
-  ErrorCode disconnected;
+  IoError disconnected;
   const tcp::endpoint remote = socket.remote_endpoint(disconnected);
   if (disconnected) return;
   make_room();
@@ -107,7 +107,7 @@ void Listener::make_room() {
 }
 
 void Listener::close() {
-  ErrorCode ignored;
+  IoError ignored;
   acceptor_.close(ignored);
   retry_timer_.cancel();
   for (const Pending& pending : pending_) pending.connection->close();

@@ -46,7 +46,7 @@ class Listener {
   };
 
   void accept_next();
-  void accept_later(const ErrorCode& cause);
+  void accept_later(const IoError& cause);
   void authenticate(Socket socket);
   OrRefusal<void> on_frame(Pending& pending, const Frame& frame);
   void make_room();

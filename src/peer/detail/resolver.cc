@@ -13,7 +13,7 @@ constexpr std::size_t kCallersPerLookupMax = 32;
 
 Result<Endpoints> resolve_now(const config::Address& address) {
   asio::io_context context;
-  ErrorCode error;
+  IoError error;
   const auto found = tcp::resolver(context).resolve(address.host, std::to_string(address.port),
                                                     tcp::resolver::numeric_service, error);
   if (error || found.empty())
@@ -33,7 +33,7 @@ Resolver::~Resolver() {
 void Resolver::resolve(const std::string& address, Callback done) {
   const auto parsed = config::parse_address(address);
   if (!parsed) return done(Error{Errc::invalid, "the address is not of the form host:port"});
-  ErrorCode is_name;
+  IoError is_name;
   const auto ip = asio::ip::make_address(parsed->host, is_name);
   if (!is_name) return done(Endpoints{tcp::endpoint(ip, parsed->port)});
   if (lookups_.size() >= kLookupsMax && !lookups_.contains(address))

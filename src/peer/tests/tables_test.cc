@@ -1,5 +1,5 @@
 // Queues, reconnect delays and the log's rate limit, on a manual clock.
-#include "peer/detail/failure_log.h"
+#include "peer/detail/connection.h"
 #include "peer/detail/peer_table.h"
 #include "peer/tests/support.h"
 #include "support/manual_clock.h"

@@ -1,191 +1,209 @@
 // The routes that read and change existing clusters.
-#include <fmt/format.h>
-
-#include "api/common/names.h"
-#include "base/text.h"
+#include "api/names.h"
 #include "base/time_units.h"
-#include "proxy/control/handlers.h"
+#include "proxy/control/control.h"
 
-namespace queen::proxy::control {
+namespace queen::proxy {
 namespace {
 
-constexpr std::size_t kActivitySlugsMax = 256;
-// Low enough for arithmetic in microseconds.
-constexpr std::int64_t kOverrideRateMax = 1'000'000'000, kOverrideMax = 1'000'000'000'000'000;
+struct ClusterDetails {
+  static constexpr bool kSnakeCase = true;
+  std::string id, slug, tenant_id, tenant_slug, tenant_name, broker_tenant_uuid, plan_code;
+  AccountStatus status, tenant_status;
+  Overrides overrides;
+  Limits limits;
+  wire::Instant created_at;
+};
+BOOST_DESCRIBE_STRUCT(ClusterDetails, (),
+                      (id, slug, tenant_id, tenant_slug, tenant_name, broker_tenant_uuid, plan_code, status,
+                       tenant_status, overrides, limits, created_at))
 
-Result<Limit> parse_limit(std::string_view name, const boost::json::value& value) {
-  const bool is_rate = name.ends_with("_per_sec") || name.ends_with("_burst");
-  const std::int64_t min = is_rate ? 1 : 0, max = is_rate ? kOverrideRateMax : kOverrideMax;
-  if (value.is_null()) return Limit();
-  if (value.is_int64() && value.get_int64() >= min && value.get_int64() <= max)
-    return Limit(value.get_int64());
-  return Error{Errc::invalid, fmt::format("{} must be an integer from {} to {}, or null", name, min, max)};
+ClusterDetails details_of(const Account& account) {
+  const Cluster& cluster = *account.cluster;
+  const Tenant& tenant = *account.tenant;
+  return {cluster.id,    cluster.slug,          tenant.id,      tenant.slug,
+          tenant.name,   cluster.broker_tenant, cluster.plan,   cluster.status,
+          tenant.status, cluster.overrides,     account.limits, cluster.created_at_us};
 }
 
-boost::json::object cluster_json(const Account& account) {
-  const Cluster& cluster = *account.cluster;
-  return {{"id", cluster.id},
-          {"slug", cluster.slug},
-          {"tenant_id", cluster.tenant_id},
-          {"tenant_slug", account.tenant->slug},
-          {"tenant_name", account.tenant->name},
-          {"broker_tenant_uuid", cluster.broker_tenant},
-          {"plan_code", cluster.plan},
-          {"status", name_of(cluster.status)},
-          {"tenant_status", name_of(account.tenant->status)},
-          {"overrides", boost::json::value_from(cluster.overrides)},
-          {"limits", boost::json::value_from(account.limits)},
-          {"created_at", json_time(cluster.created_at_us)}};
+Task<http::Response> list_clusters(Services& proxy, const http::Request& request) {
+  const auto plan = request.query_value("plan");
+  std::vector<ClusterDetails> clusters;
+  for (const auto& account : proxy.context.directory().accounts())
+    if (!plan || account->cluster->plan == *plan) clusters.push_back(details_of(*account));
+  co_return field_response(200, "clusters", std::move(clusters));
+}
+
+Task<http::Response> get_cluster(Services& proxy, const http::Request& request) {
+  const auto account = proxy.context.directory().account_by_slug(request.params[0]);
+  if (!account) co_return unknown_cluster_response(request.params[0]);
+  co_return json_response(200, details_of(*account));
 }
 
 // Calls the broker for the cluster that the path names.
-Task<http::Response> pass_to_broker(Context& context, http::Request request, std::string path) {
-  if (const Status status = co_await context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
-  const auto account = context.directory().account_by_slug(request.params[0]);
-  if (!account) co_return unknown_response("cluster", request.params[0]);
-  if (auto error = check_own_tenant(context, *account->cluster)) co_return *error;
+Task<http::Response> pass_to_broker(Services& proxy, const http::Request& request, std::string path) {
+  const auto account = proxy.context.directory().account_by_slug(request.params[0]);
+  if (!account) co_return unknown_cluster_response(request.params[0]);
+  if (auto error = check_own_tenant(proxy.context, *account->cluster)) co_return *error;
   if (account->status == AccountStatus::deleting) co_return deleting_response("cluster", request.params[0]);
-  co_return co_await call_broker(context, account->cluster->broker_tenant, request.method,
-                                 path + "?" + request.query, std::move(request.body));
+  co_return co_await call_broker(proxy, account->cluster->broker_tenant, request.method,
+                                 path + "?" + request.query, request.body);
+}
+
+Task<http::Response> list_queues(Services& proxy, const http::Request& request) {
+  return pass_to_broker(proxy, request, "/api/v1/resources/queues");
+}
+
+Task<http::Response> configure_queue(Services& proxy, const http::Request& request) {
+  return pass_to_broker(proxy, request, "/api/v1/configure");
 }
 
 Task<http::Response> edit_cluster(Context& context, std::string id, std::function<void(Cluster&)> edit) {
   co_return co_await context.store->update([&](const Directory& directory, Changes& changes) {
     auto account = directory.account(lower_ascii(id));
     if (!account) account = directory.account_by_slug(id);
-    if (!account) return unknown_response("cluster", id);
+    if (!account) return unknown_cluster_response(id);
     Cluster cluster = *account->cluster;
     edit(cluster);
     changes.put.emplace_back(std::move(cluster));
-    return json_response(200, boost::json::object{{"ok", true}});
+    return field_response(200, "ok", true);
   });
 }
 
-boost::json::object activity_json(const std::string& slug, bool exists, const Activity& activity,
-                                  const QuotaStatus& quota) {
-  return {{"slug", slug},
-          {"exists", exists},
-          {"last_active_minute", json_time(activity.last_active_minute_us)},
-          {"first_push_at", json_time(activity.first_push_us)},
-          {"last_key_use_at", json_time(activity.last_key_use_us)},
-          {"retained_bytes", boost::json::value_from(quota.retained_bytes)},
-          {"memory_bytes", exists ? boost::json::value(quota.memory_bytes) : boost::json::value()}};
+Task<http::Response> set_overrides(Services& proxy, const http::Request& request) {
+  const auto body = wire::from_json<JsonValue>(request.body, "the body");
+  if (!body) co_return invalid_request("the body must be a JSON object or null");
+  const auto overrides = parse_overrides(*body);
+  if (!overrides) co_return invalid_request(overrides.error().what);
+  co_return co_await edit_cluster(proxy.context, request.params[0],
+                                  [&](Cluster& cluster) { cluster.overrides = *overrides; });
 }
 
-std::vector<std::string> read_slugs(JsonBody& body) {
-  if (const boost::json::value* value = body.find("slugs")) {
-    auto slugs = boost::json::try_value_to<std::vector<std::string>>(*value);
-    if (slugs && slugs->size() <= kActivitySlugsMax) return std::move(*slugs);
-  }
-  body.reject("slugs", fmt::format("an array of at most {} strings", kActivitySlugsMax));
-  return {};
+struct ClusterStatusChange {
+  static constexpr std::string_view kError =
+      "status must be one of active, push_blocked, suspended, deleting";
+  static constexpr std::array kFields{wire::field("status").required().error(kError)};
+  AccountStatus status;
+};
+BOOST_DESCRIBE_STRUCT(ClusterStatusChange, (), (status))
+
+Task<http::Response> set_cluster_status(Services& proxy, const http::Request& request,
+                                        ClusterStatusChange in) {
+  if (in.status == AccountStatus::grace) co_return invalid_request(ClusterStatusChange::kError);
+  co_return co_await edit_cluster(proxy.context, request.params[0],
+                                  [&](Cluster& cluster) { cluster.status = in.status; });
+}
+
+Task<http::Response> list_keys(Services& proxy, const http::Request& request) {
+  const auto account = proxy.context.directory().account_by_slug(request.params[0]);
+  if (!account) co_return unknown_cluster_response(request.params[0]);
+  co_return field_response(200, "keys", key_summaries(proxy, account->cluster->id));
+}
+
+Task<http::Response> get_usage(Services& proxy, const http::Request& request) {
+  const auto account = proxy.context.directory().account(lower_ascii(request.params[0]));
+  if (!account) co_return unknown_cluster_response(request.params[0]);
+  const std::int64_t since_us = proxy.context.clock.wall_us() - kHourUs;
+  co_return field_response(200, "minutes", proxy.meter.minutes(account->cluster->id, since_us));
+}
+
+struct ActivityQuery {
+  static constexpr std::array kFields{
+      wire::field("slugs").required().range(0, 256).expected("an array of at most 256 strings")};
+  std::vector<std::string> slugs;
+};
+BOOST_DESCRIBE_STRUCT(ActivityQuery, (), (slugs))
+
+struct ClusterActivity {
+  static constexpr bool kSnakeCase = true;
+  std::string slug;
+  bool exists = false;
+  std::optional<wire::Instant> last_active_minute{}, first_push_at{}, last_key_use_at{};
+  std::optional<std::int64_t> retained_bytes{}, memory_bytes{};
+};
+BOOST_DESCRIBE_STRUCT(ClusterActivity, (),
+                      (slug, exists, last_active_minute, first_push_at, last_key_use_at, retained_bytes,
+                       memory_bytes))
+
+ClusterActivity activity_of(const Services& proxy, const std::string& slug) {
+  const auto account = proxy.context.directory().account_by_slug(slug);
+  if (!account) return {slug};
+  const auto [last_active, first_push, last_key_use] = proxy.meter.activity(account->cluster->id);
+  const QuotaStatus quota = proxy.limiter.status(*account);
+  return {slug, true, last_active, first_push, last_key_use, quota.retained_bytes, quota.memory_bytes};
+}
+
+Task<http::Response> get_activity(Services& proxy, const http::Request&, ActivityQuery in) {
+  std::vector<ClusterActivity> clusters;
+  clusters.reserve(in.slugs.size());
+  for (const std::string& slug : in.slugs) clusters.push_back(activity_of(proxy, slug));
+  co_return field_response(200, "clusters", std::move(clusters));
 }
 
 }  // namespace
 
-Result<Overrides> parse_overrides(const boost::json::value& value) {
-  Overrides overrides;
-  if (value.is_null()) return overrides;
-  if (!value.is_object()) return Error{Errc::invalid, "overrides must be a JSON object or null"};
-  const boost::json::value known = boost::json::value_from(Limits());
-  for (const auto& field : value.get_object()) {
-    const std::string name(field.key());
-    if (!known.get_object().contains(name))
-      return Error{Errc::invalid,
-                   fmt::format("unknown limit {}; GET /api/cp/clusters/:slug lists the names under `limits`",
-                               api::quoted_excerpt(name))};
-    const auto limit = parse_limit(name, field.value());
-    if (!limit) return limit.error();
-    overrides[name] = *limit;
-  }
-  return overrides;
+std::span<const Route> cluster_routes() {
+  using enum http::Method;
+  using enum Audience;
+  static constexpr Route kRoutes[] = {
+      {get, "/api/cp/clusters", control_plane, list_clusters, {.caught_up = true}},
+      {get, "/api/cp/clusters/:slug", control_plane, get_cluster, {.caught_up = true}},
+      {get, "/api/cp/clusters/:slug/queues", control_plane, list_queues, {.caught_up = true}},
+      {get, "/api/cp/clusters/:slug/keys", control_plane, list_keys, {.caught_up = true}},
+      {post, "/api/cp/clusters/:slug/configure", control_plane, configure_queue, {.caught_up = true}},
+      {put, "/api/cp/clusters/:id/overrides", control_plane, set_overrides},
+      {put, "/api/cp/clusters/:id/status", control_plane, with_body<set_cluster_status>},
+      {get, "/api/cp/clusters/:id/usage", control_plane, get_usage, {.caught_up = true}},
+      {post,
+       "/api/cp/activity",
+       control_plane,
+       with_body<get_activity>,
+       {.caught_up = true, .only_reads = true}},
+  };
+  return kRoutes;
 }
 
-Task<http::Response> list_clusters(ControlPlane plane, http::Request request) {
-  if (const Status status = co_await plane.context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
-  const auto plan = request.query_value("plan");
-  boost::json::array clusters;
-  for (const auto& account : plane.context.directory().accounts())
-    if (!plan || account->cluster->plan == *plan) clusters.push_back(cluster_json(*account));
-  co_return json_response(200, boost::json::object{{"clusters", std::move(clusters)}});
+http::Response unknown_cluster_response(std::string_view name) {
+  http::Response response =
+      error_response(ErrorCode::cluster_unknown, "there is no cluster " + api::quoted_excerpt(name));
+  response.status = 404;
+  return response;
 }
 
-Task<http::Response> get_cluster(ControlPlane plane, http::Request request) {
-  if (const Status status = co_await plane.context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
-  const auto account = plane.context.directory().account_by_slug(request.params[0]);
-  if (!account) co_return unknown_response("cluster", request.params[0]);
-  co_return json_response(200, cluster_json(*account));
+http::Response deleting_response(std::string_view kind, std::string_view slug) {
+  return error_response(ErrorCode::deleting, fmt::format("{} {} is being deleted", kind, slug));
 }
 
-Task<http::Response> list_queues(ControlPlane plane, http::Request request) {
-  return pass_to_broker(plane.context, std::move(request), "/api/v1/resources/queues");
+std::optional<http::Response> check_own_tenant(const Context& context, const Cluster& cluster) {
+  if (context.settings.separate_tenants && cluster.broker_tenant != kDefaultTenant &&
+      cluster.broker_tenant != broker::kProxyTenant)
+    return std::nullopt;
+  return error_response(
+      ErrorCode::system_tenant,
+      fmt::format("cluster {} has no broker tenant of its own; see QUEEN_PROXY_TENANT_HEADER", cluster.slug));
 }
 
-Task<http::Response> configure_queue(ControlPlane plane, http::Request request) {
-  return pass_to_broker(plane.context, std::move(request), "/api/v1/configure");
+Task<http::Response> call_broker(Services& proxy, std::string tenant, http::Method method, std::string target,
+                                 std::string body) {
+  constexpr std::size_t kBodySpareBytes = 64;  // see http::Request::body
+  http::Request request;
+  request.method = method;
+  const std::size_t question = target.find('?');
+  request.path = target.substr(0, question);
+  if (question != std::string::npos) request.query = target.substr(question + 1);
+  request.body = std::move(body);
+  request.body.reserve(request.body.size() + kBodySpareBytes);
+  auto principal = std::make_shared<http::Principal>();
+  principal->tenant = std::move(tenant);
+  request.principal = std::move(principal);
+
+  const http::Handler* handler = proxy.broker_routes->match(request);
+  if (handler == nullptr)
+    co_return error_response(ErrorCode::not_found, "the broker has no route " + request.path);
+  co_return co_await callback_result<http::Response>(
+      proxy.context.executor, [&](UniqueFunction<void(http::Response)> done) {
+        (*handler)(std::move(request), http::Responder::to_callback(std::move(done)));
+      });
 }
 
-Task<http::Response> set_overrides(ControlPlane plane, http::Request request) {
-  boost::system::error_code error;
-  const boost::json::value body = boost::json::parse(request.body, error);
-  if (error) co_return invalid_request("the body must be a JSON object or null");
-  const auto overrides = parse_overrides(body);
-  if (!overrides) co_return invalid_request(overrides.error().what);
-  co_return co_await edit_cluster(plane.context, request.params[0],
-                                  [&](Cluster& cluster) { cluster.overrides = *overrides; });
-}
-
-Task<http::Response> set_cluster_status(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  const AccountStatus status = body.status("status", {AccountStatus::active, AccountStatus::push_blocked,
-                                                      AccountStatus::suspended, AccountStatus::deleting});
-  if (auto error = body.error()) co_return *error;
-  co_return co_await edit_cluster(plane.context, request.params[0],
-                                  [&](Cluster& cluster) { cluster.status = status; });
-}
-
-Task<http::Response> list_keys(ControlPlane plane, http::Request request) {
-  if (const Status status = co_await plane.context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
-  const Directory& directory = plane.context.directory();
-  const auto account = directory.account_by_slug(request.params[0]);
-  if (!account) co_return unknown_response("cluster", request.params[0]);
-  const boost::json::object body{{"keys", json_keys(directory, plane.meter, account->cluster->id)}};
-  co_return json_response(200, body);
-}
-
-Task<http::Response> get_usage(ControlPlane plane, http::Request request) {
-  if (const Status status = co_await plane.context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
-  const auto account = plane.context.directory().account(lower_ascii(request.params[0]));
-  if (!account) co_return unknown_response("cluster", request.params[0]);
-  const auto minutes =
-      co_await plane.meter.minutes(account->cluster->id, plane.context.clock.wall_us() - kHourUs);
-  if (!minutes) co_return unavailable_response(minutes.error());
-  co_return json_response(200, boost::json::object{{"minutes", json_usage(*minutes)}});
-}
-
-Task<http::Response> get_activity(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  const std::vector<std::string> slugs = read_slugs(body);
-  if (auto error = body.error()) co_return *error;
-  if (const Status status = co_await plane.context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
-  boost::json::array clusters;
-  for (const std::string& slug : slugs) {
-    const auto account = plane.context.directory().account_by_slug(slug);
-    if (!account) {
-      clusters.push_back(activity_json(slug, false, {}, {}));
-      continue;
-    }
-    const auto activity = co_await plane.meter.activity(account->cluster->id);
-    if (!activity) co_return unavailable_response(activity.error());
-    clusters.push_back(activity_json(slug, true, *activity, plane.quotas.status(*account)));
-  }
-  co_return json_response(200, boost::json::object{{"clusters", std::move(clusters)}});
-}
-
-}  // namespace queen::proxy::control
+}  // namespace queen::proxy

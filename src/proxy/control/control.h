@@ -1,33 +1,29 @@
-// The control plane: `/api/cp/*`, described in docs/reference/control-plane.md.
+// What the routes of the control plane share. They are described in docs/reference/control-plane.md.
 #pragma once
 
-#include <optional>
-#include <string_view>
-
-#include "proxy/context.h"
-#include "proxy/gateway/quotas.h"
-#include "proxy/usage/meter.h"
-#include "proxy/users/passwords.h"
+#include "proxy/bodies.h"
+#include "sink/control_plane.h"
 
 namespace queen::proxy {
 
-inline constexpr std::string_view kControlRoutePrefix = "/api/cp/";
+inline constexpr std::size_t kRowsPerDeletionStep = 200;
 
-// All of these outlive every request.
-struct ControlPlane {
-  Context& context;
-  Meter& meter;
-  const Quotas& quotas;
-  Passwords& passwords;
-};
+// Returns 404 `cluster_unknown`. On the data plane, where Host names the cluster, that code has status 421.
+http::Response unknown_cluster_response(std::string_view name);
+// Returns 409 `deleting`. `kind` is `tenant` or `cluster`.
+http::Response deleting_response(std::string_view kind, std::string_view slug);
+// Returns 409 `system_tenant` unless the cluster has a broker tenant of its own.
+std::optional<http::Response> check_own_tenant(const Context& context, const Cluster& cluster);
 
-// Adds every route, except those of sinks.h, and a 404 for other paths under kControlRoutePrefix.
-void add_control_routes(http::Routes& routes, ControlPlane plane);
+// Calls a route of the broker for a broker tenant. `target` is the path and the query.
+Task<http::Response> call_broker(Services& proxy, std::string tenant, http::Method method, std::string target,
+                                 std::string body = {});
 
-// Returns 404 if no token is configured, and 401 unless the request has it in `x-queen-cp-token`.
-std::optional<http::Response> check_control_token(const Context& context, const http::Request& head);
-// Decides on a request whose route starts with kControlRoutePrefix, and attaches the audit filter.
-http::Verdict guard_control_route(const Context& context, const http::Request& head);
+// Returns the operation for Changes::other that removes the cluster's sink. It succeeds if there is none.
+machine::KvOp remove_sink(std::string_view cluster_id);
+
+// Returns the status that decides whether the cluster's sink runs. Thread-safe; does not block.
+sink::ClusterStatus sink_cluster_status(const Context& context, std::string_view cluster_id);
 
 // Writes the plans at the first start and the tenant of QUEEN_PROXY_BOOTSTRAP_*, retrying until it succeeds
 // or `stop` is set. Spawn it once on the proxy's executor.

@@ -1,236 +1,339 @@
-// The routes that create tenants, clusters, users and keys.
-#include <fmt/format.h>
+// Creates tenants, clusters, users and keys, on request and at startup.
+#include "api/names.h"
+#include "auth/bearer.h"
+#include "base/time_units.h"
+#include "proxy/control/control.h"
 
-#include "auth/api_keys.h"
-#include "base/text.h"
-#include "proxy/control/draft.h"
-#include "proxy/control/handlers.h"
-
-namespace queen::proxy::control {
+namespace queen::proxy {
 namespace {
 
-using boost::json::object;
+constexpr std::int64_t kSeedRetryUs = 200 * kMsUs;
 
-// The rows that a call asks for.
-struct Wanted {
-  Tenant tenant;
-  Cluster cluster;
-  User user;
-  ApiKey key;
+template <class Row>
+struct Ensured {
+  Row row;
+  bool created = false;
 };
 
-Tenant read_tenant(JsonBody& body, std::string_view slug_field, std::string_view name_field) {
-  Tenant tenant;
-  tenant.slug = body.slug(slug_field);
-  tenant.name = body.text(name_field, tenant.slug);
-  return tenant;
+// Builds one atomic change that makes rows exist, so that repeating a provisioning call is harmless.
+// For use inside DirectoryStore::update(). Each method returns the existing row unchanged, or else adds
+// it, with a new id if it has none. A row that belongs to another tenant or cluster rejects the draft.
+class Draft {
+ public:
+  Draft(const Context& context, Changes& changes) : context_(context), changes_(changes) {}
+
+  Ensured<Tenant> tenant(const std::string& slug, const std::optional<Text>& name) {
+    const auto found = context_.directory().tenant_by_slug(slug);
+    if (!found) return add(Tenant{.id = "", .slug = slug, .name = name ? *name : slug});
+    if (found->status == AccountStatus::deleting) reject(deleting_response("tenant", found->slug));
+    return {*found};
+  }
+
+  Ensured<Cluster> cluster(const Tenant& owner, const std::string& slug, const std::string& plan,
+                           Overrides overrides = {}) {
+    if (!context_.directory().plan(plan))
+      reject(invalid_request(fmt::format("plan must be one of {}", initial_plan_codes())));
+    const auto found = context_.directory().account_by_slug(slug);
+    if (!found) return add(Cluster{"", slug, owner.id, context_.new_id(), plan, std::move(overrides)});
+    if (found->tenant->id != owner.id) conflict(fmt::format("cluster {} belongs to another tenant", slug));
+    if (found->status == AccountStatus::deleting) reject(deleting_response("cluster", slug));
+    return {*found->cluster};
+  }
+
+  // By email and, if `wanted` has one, by id. A user whom a cluster admin created is taken over, which needs
+  // a new password, because the admin knows the old one.
+  Ensured<User> user(const Tenant& owner, User wanted) {
+    const auto found = context_.directory().user_by_email(wanted.email);
+    if (!found) {
+      if (context_.directory().user(wanted.id)) conflict(fmt::format("user {} has another email", wanted.id));
+      wanted.tenant_id = owner.id;
+      return add(std::move(wanted));
+    }
+    if (found->tenant_id != owner.id) conflict(fmt::format("{} belongs to another tenant", wanted.email));
+    if (!wanted.id.empty() && found->id != wanted.id)
+      conflict(fmt::format("{} belongs to user {}", wanted.email, found->id));
+    User user = *found;
+    if (std::exchange(user.managed_by_admin, false)) {
+      if (wanted.password_hash.empty())
+        conflict(fmt::format("a cluster admin knows the password of {}; send a new password", wanted.email));
+      user.password_hash = wanted.password_hash;
+      changes_.put.emplace_back(user);
+    }
+    return {std::move(user)};
+  }
+
+  void grant(Member member) {
+    if (context_.directory().role(member.cluster_id, member.user_id) != member.role)
+      changes_.put.emplace_back(std::move(member));
+  }
+
+  // By hash.
+  Ensured<ApiKey> key(const Cluster& cluster, ApiKey wanted) {
+    const auto found = context_.directory().key_by_hash(wanted.hash);
+    wanted.cluster_id = cluster.id;
+    if (!found) return add(std::move(wanted));
+    if (found->cluster_id != cluster.id) conflict("the key belongs to another cluster; generate a new one");
+    if (found->revoked_at_us) conflict("the key has been revoked; generate a new one");
+    return {*found};
+  }
+
+  // Returns `response`, or else the first rejection after discarding the changes.
+  http::Response finish(http::Response response) {
+    if (!rejection_) return response;
+    changes_ = {};
+    return std::move(*rejection_);
+  }
+
+ private:
+  template <class Row>
+  Ensured<Row> add(Row row) {
+    if (row.id.empty()) row.id = context_.new_id();
+    row.created_at_us = context_.clock.wall_us();
+    changes_.put.emplace_back(row);
+    return {std::move(row), true};
+  }
+
+  void reject(http::Response response) {
+    if (!rejection_) rejection_ = std::move(response);
+  }
+
+  void conflict(std::string_view text) { reject(error_response(ErrorCode::conflict, text)); }
+
+  const Context& context_;
+  Changes& changes_;
+  std::optional<http::Response> rejection_;
+};
+
+ApiKey wanted_key(std::string name, std::string hash,
+                  std::vector<Scope> scopes = {Scope::read, Scope::consume, Scope::produce, Scope::admin}) {
+  return {"", "", std::move(name), std::move(hash), std::move(scopes), 0, std::nullopt};
 }
 
-ApiKey read_key(JsonBody& body, std::string_view name_field) {
-  ApiKey key;
-  key.name = body.text(name_field);
-  key.hash = body.key_hash("key_hash");
-  key.scopes = body.scopes("scopes");
-  return key;
-}
-
-// Sets `hash` unless the password is empty, or returns an error.
-Task<std::optional<http::Response>> hash_password(Passwords& passwords, std::string password,
+// Sets `hash` if there is a password, or returns an error.
+Task<std::optional<http::Response>> hash_password(Services& proxy, std::optional<Text> password,
                                                   std::string& hash) {
-  if (password.empty()) co_return std::nullopt;
-  if (const Status valid = check_new_password("password", password); !valid)
+  if (!password) co_return std::nullopt;
+  if (const Status valid = check_new_password("password", *password); !valid)
     co_return invalid_request(valid.error().what);
-  auto hashed = co_await passwords.hash(std::move(password));
+  auto hashed = co_await proxy.control_passwords.hash(*password);
   if (!hashed) co_return unavailable_response(hashed.error());
   hash = std::move(*hashed);
   co_return std::nullopt;
 }
 
-void grant_role(const Directory& directory, Changes& changes, Member member) {
-  if (directory.role(member.cluster_id, member.user_id) != member.role)
-    changes.put.emplace_back(std::move(member));
-}
+struct ProvisionedIds {
+  static constexpr bool kSnakeCase = true;
+  std::string tenant_id, cluster_id, broker_tenant_uuid, user_id, key_id;
+};
+BOOST_DESCRIBE_STRUCT(ProvisionedIds, (), (tenant_id, cluster_id, broker_tenant_uuid, user_id, key_id))
 
-http::Response decide_bootstrap(const Context& context, Changes& changes, Wanted wanted) {
-  const std::string plaintext = auth::generate_api_key();
-  wanted.key.hash = auth::hash_api_key(plaintext);
-  Draft draft(context, changes);
-  const Tenant tenant = draft.tenant(wanted.tenant).row;
-  const Cluster cluster = draft.cluster(tenant, wanted.cluster).row;
-  const User user = draft.user(tenant, wanted.user).row;
-  grant_role(context.directory(), changes, {cluster.id, user.id, Role::admin});
-  // A repeated call cannot know the hash of its key, so it recognizes the key by name.
-  for (const auto& existing : context.directory().keys_of(cluster.id))
-    if (existing->name == wanted.key.name && !existing->revoked_at_us) wanted.key = *existing;
-  const auto key = draft.key(cluster, wanted.key);
-  return draft.finish(
-      json_response(200, object{{"tenant_id", tenant.id},
-                                {"cluster_id", cluster.id},
-                                {"broker_tenant_uuid", cluster.broker_tenant},
-                                {"user_id", user.id},
-                                {"key_id", key.row.id},
-                                {"api_key", key.created ? boost::json::value(plaintext) : nullptr}}));
-}
+struct Bootstrap {
+  static constexpr bool kSnakeCase = true, kAllRequired = true;
+  Slug tenant_slug;
+  std::optional<Text> tenant_name;
+  std::optional<Slug> cluster_slug;
+  std::optional<Text> plan = Text{"free"};
+  Email admin_email;
+  std::optional<Text> key_name = Text{"bootstrap"}, password;
+};
+BOOST_DESCRIBE_STRUCT(Bootstrap, (),
+                      (tenant_slug, tenant_name, cluster_slug, plan, admin_email, key_name, password))
 
-// `overrides` is empty if the call leaves those of an existing cluster unchanged.
-http::Response decide_provision(const Context& context, Changes& changes, Wanted wanted, Role role,
-                                const std::optional<Overrides>& overrides) {
-  wanted.cluster.overrides = overrides.value_or(Overrides());
-  Draft draft(context, changes);
-  const auto tenant = draft.tenant(wanted.tenant);
-  auto cluster = draft.cluster(tenant.row, wanted.cluster);
-  if (cluster.row.plan != wanted.cluster.plan || (overrides && cluster.row.overrides != *overrides)) {
-    cluster.row.plan = wanted.cluster.plan;
-    if (overrides) cluster.row.overrides = *overrides;
-    changes.put.emplace_back(cluster.row);
-  }
-  const auto user = draft.user(tenant.row, wanted.user);
-  grant_role(context.directory(), changes, {cluster.row.id, user.row.id, role});
-  const auto key = draft.key(cluster.row, wanted.key);
-  const object created{
-      {"tenant", tenant.created}, {"cluster", cluster.created}, {"user", user.created}, {"key", key.created}};
-  return draft.finish(json_response(200, object{{"tenant_id", tenant.row.id},
-                                                {"cluster_id", cluster.row.id},
-                                                {"broker_tenant_uuid", cluster.row.broker_tenant},
-                                                {"user_id", user.row.id},
-                                                {"key_id", key.row.id},
-                                                {"plan_code", cluster.row.plan},
-                                                {"overrides", boost::json::value_from(cluster.row.overrides)},
-                                                {"created", created}}));
-}
+struct Bootstrapped : ProvisionedIds {
+  std::optional<std::string> api_key;  // only in the response that creates it
+};
+BOOST_DESCRIBE_STRUCT(Bootstrapped, (ProvisionedIds), (api_key))
 
-}  // namespace
-
-Task<http::Response> bootstrap(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  Wanted wanted;
-  wanted.tenant = read_tenant(body, "tenant_slug", "tenant_name");
-  wanted.cluster.slug = body.slug("cluster_slug", wanted.tenant.slug);
-  wanted.cluster.plan = body.text("plan", "free");
-  wanted.user.email = body.email("admin_email");
-  wanted.key.name = body.text("key_name", "bootstrap");
-  wanted.key.scopes = {Scope::read, Scope::consume, Scope::produce, Scope::admin};
-  const std::string password = body.text("password", "");
-  if (auto error = body.error()) co_return *error;
-  if (auto error = co_await hash_password(plane.passwords, password, wanted.user.password_hash))
-    co_return *error;
-  co_return co_await plane.context.store->update(
-      [&](const Directory&, Changes& changes) { return decide_bootstrap(plane.context, changes, wanted); });
-}
-
-Task<http::Response> provision(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  Wanted wanted;
-  wanted.tenant = read_tenant(body, "tenant_slug", "tenant_name");
-  wanted.cluster.slug = body.slug("cluster_slug");
-  wanted.cluster.plan = body.text("plan");
-  wanted.user.id = body.uuid("user_id");
-  wanted.user.email = body.email("email");
-  wanted.key = read_key(body, "key_name");
-  const Role role = body.role("role");
-  const std::string password = body.text("password", "");
-  const boost::json::value* overrides_json = body.find("overrides");
-  if (auto error = body.error()) co_return *error;
-  std::optional<Overrides> overrides;
-  if (overrides_json != nullptr) {
-    auto parsed = parse_overrides(*overrides_json);
-    if (!parsed) co_return invalid_request(parsed.error().what);
-    overrides = std::move(*parsed);
-  }
-  if (auto error = co_await hash_password(plane.passwords, password, wanted.user.password_hash))
-    co_return *error;
-  co_return co_await plane.context.store->update([&](const Directory&, Changes& changes) {
-    return decide_provision(plane.context, changes, wanted, role, overrides);
+Task<http::Response> bootstrap(Services& proxy, const http::Request&, Bootstrap in) {
+  User admin;
+  admin.email = in.admin_email;
+  if (auto error = co_await hash_password(proxy, in.password, admin.password_hash)) co_return *error;
+  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
+    Draft draft(proxy.context, changes);
+    const Tenant tenant = draft.tenant(in.tenant_slug, in.tenant_name).row;
+    const Cluster cluster = draft.cluster(tenant, in.cluster_slug.value_or(in.tenant_slug), *in.plan).row;
+    const User user = draft.user(tenant, admin).row;
+    draft.grant({cluster.id, user.id, Role::admin});
+    const std::string plaintext = auth::generate_api_key();
+    ApiKey wanted = wanted_key(*in.key_name, auth::hash_api_key(plaintext));
+    // A repeated call cannot know the hash of its key, so it recognizes the key by name.
+    for (const auto& existing : directory.keys_of(cluster.id))
+      if (existing->name == wanted.name && !existing->revoked_at_us) wanted = *existing;
+    const auto key = draft.key(cluster, wanted);
+    const Bootstrapped out{{tenant.id, cluster.id, cluster.broker_tenant, user.id, key.row.id},
+                           key.created ? std::optional(plaintext) : std::nullopt};
+    return draft.finish(json_response(200, out));
   });
 }
 
-Task<http::Response> create_tenant(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  const Tenant wanted = read_tenant(body, "slug", "name");
-  if (auto error = body.error()) co_return *error;
-  co_return co_await plane.context.store->update([&](const Directory& directory, Changes& changes) {
-    if (directory.tenant_by_slug(wanted.slug))
-      return error_response(409, "conflict", fmt::format("tenant {} already exists", wanted.slug));
-    return json_response(201, object{{"id", Draft(plane.context, changes).tenant(wanted).row.id}});
+struct Provision {
+  static constexpr bool kSnakeCase = true, kAllRequired = true;
+  static constexpr std::array kFields{kRoleField};
+  Slug tenant_slug;
+  std::optional<Text> tenant_name;
+  Slug cluster_slug;
+  Text plan;
+  Uuid user_id;
+  Email email;
+  Text key_name;
+  KeyHash key_hash;
+  Scopes scopes;
+  Role role;
+  std::optional<Text> password;
+  std::optional<JsonValue> overrides;  // if absent, an existing cluster keeps its own
+};
+BOOST_DESCRIBE_STRUCT(Provision, (),
+                      (tenant_slug, tenant_name, cluster_slug, plan, user_id, email, key_name, key_hash,
+                       scopes, role, password, overrides))
+
+struct CreatedRows {
+  bool tenant, cluster, user, key;
+};
+BOOST_DESCRIBE_STRUCT(CreatedRows, (), (tenant, cluster, user, key))
+
+struct Provisioned : ProvisionedIds {
+  std::string plan_code;
+  Overrides overrides;
+  CreatedRows created;
+};
+BOOST_DESCRIBE_STRUCT(Provisioned, (ProvisionedIds), (plan_code, overrides, created))
+
+Task<http::Response> provision(Services& proxy, const http::Request&, Provision in) {
+  const auto overrides = parse_overrides(in.overrides.value_or(JsonValue()));
+  if (!overrides) co_return invalid_request(overrides.error().what);
+  User wanted;
+  wanted.id = in.user_id.str();
+  wanted.email = in.email;
+  if (auto error = co_await hash_password(proxy, in.password, wanted.password_hash)) co_return *error;
+  co_return co_await proxy.context.store->update([&](const Directory&, Changes& changes) {
+    Draft draft(proxy.context, changes);
+    const auto tenant = draft.tenant(in.tenant_slug, in.tenant_name);
+    auto [cluster, cluster_created] = draft.cluster(tenant.row, in.cluster_slug, in.plan, *overrides);
+    if (cluster.plan != in.plan || (in.overrides && cluster.overrides != *overrides)) {
+      cluster.plan = in.plan;
+      if (in.overrides) cluster.overrides = *overrides;
+      changes.put.emplace_back(cluster);
+    }
+    const auto user = draft.user(tenant.row, wanted);
+    draft.grant({cluster.id, user.row.id, in.role});
+    const auto key = draft.key(cluster, wanted_key(in.key_name, in.key_hash, in.scopes));
+    const ProvisionedIds ids{tenant.row.id, cluster.id, cluster.broker_tenant, user.row.id, key.row.id};
+    const CreatedRows created{tenant.created, cluster_created, user.created, key.created};
+    return draft.finish(json_response(200, Provisioned{ids, cluster.plan, cluster.overrides, created}));
   });
 }
 
-Task<http::Response> create_cluster(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  Wanted wanted;
-  wanted.tenant = read_tenant(body, "tenant_slug", "tenant_name");
-  wanted.cluster.slug = body.slug("slug");
-  wanted.cluster.plan = body.text("plan", "free");
-  const std::string& cell_id = plane.context.settings.control.cell_id;
-  if (body.text("cell_id", cell_id) != cell_id)
-    body.reject("cell_id", cell_id.empty() ? "absent, because QUEEN_CELL_ID is not set"
-                                           : fmt::format("absent or {} (QUEEN_CELL_ID)", cell_id));
-  if (auto error = body.error()) co_return *error;
-  co_return co_await plane.context.store->update([&](const Directory&, Changes& changes) {
-    Draft draft(plane.context, changes);
-    const auto cluster = draft.cluster(draft.tenant(wanted.tenant).row, wanted.cluster);
-    return draft.finish(
-        json_response(cluster.created ? 201 : 200, object{{"id", cluster.row.id},
-                                                          {"tenant_id", cluster.row.tenant_id},
-                                                          {"broker_tenant_uuid", cluster.row.broker_tenant},
-                                                          {"slug", cluster.row.slug}}));
+struct NewTenant {
+  static constexpr bool kAllRequired = true;
+  Slug slug;
+  std::optional<Text> name;
+};
+BOOST_DESCRIBE_STRUCT(NewTenant, (), (slug, name))
+
+Task<http::Response> create_tenant(Services& proxy, const http::Request&, NewTenant in) {
+  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
+    if (directory.tenant_by_slug(in.slug))
+      return error_response(ErrorCode::conflict, "tenant " + in.slug + " already exists");
+    return field_response(201, "id", Draft(proxy.context, changes).tenant(in.slug, in.name).row.id);
   });
 }
 
-Task<http::Response> create_key(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  const std::string cluster_id = body.uuid("cluster_id");
-  const ApiKey wanted = read_key(body, "name");
-  if (auto error = body.error()) co_return *error;
-  co_return co_await plane.context.store->update([&](const Directory& directory, Changes& changes) {
-    const auto account = directory.account(cluster_id);
-    if (!account) return unknown_response("cluster", cluster_id);
+struct NewCluster {
+  static constexpr bool kSnakeCase = true, kAllRequired = true;
+  Slug tenant_slug;
+  std::optional<Text> tenant_name;
+  Slug slug;
+  std::optional<Text> plan = Text{"free"}, cell_id;
+};
+BOOST_DESCRIBE_STRUCT(NewCluster, (), (tenant_slug, tenant_name, slug, plan, cell_id))
+
+struct ClusterCreated {
+  static constexpr bool kSnakeCase = true;
+  std::string id, tenant_id, broker_tenant_uuid, slug;
+};
+BOOST_DESCRIBE_STRUCT(ClusterCreated, (), (id, tenant_id, broker_tenant_uuid, slug))
+
+Task<http::Response> create_cluster(Services& proxy, const http::Request&, NewCluster in) {
+  if (const std::string& cell = proxy.context.settings.control.cell_id; in.cell_id && *in.cell_id != cell)
+    co_return invalid_request(cell.empty()
+                                  ? "cell_id must be absent, because QUEEN_CELL_ID is not set"
+                                  : fmt::format("cell_id must be absent or {} (QUEEN_CELL_ID)", cell));
+  co_return co_await proxy.context.store->update([&](const Directory&, Changes& changes) {
+    Draft draft(proxy.context, changes);
+    const Tenant tenant = draft.tenant(in.tenant_slug, in.tenant_name).row;
+    const auto [cluster, created] = draft.cluster(tenant, in.slug, *in.plan);
+    const ClusterCreated out{cluster.id, cluster.tenant_id, cluster.broker_tenant, cluster.slug};
+    return draft.finish(json_response(created ? 201 : 200, out));
+  });
+}
+
+struct NewKey {
+  static constexpr bool kSnakeCase = true, kAllRequired = true;
+  Uuid cluster_id;
+  Text name;
+  KeyHash key_hash;
+  Scopes scopes;
+};
+BOOST_DESCRIBE_STRUCT(NewKey, (), (cluster_id, name, key_hash, scopes))
+
+Task<http::Response> create_key(Services& proxy, const http::Request&, NewKey in) {
+  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
+    const auto account = directory.account(in.cluster_id.str());
+    if (!account) return unknown_cluster_response(in.cluster_id.str());
     if (account->status == AccountStatus::deleting)
       return deleting_response("cluster", account->cluster->slug);
-    Draft draft(plane.context, changes);
-    const auto key = draft.key(*account->cluster, wanted);
-    return draft.finish(json_response(key.created ? 201 : 200, object{{"id", key.row.id}}));
+    Draft draft(proxy.context, changes);
+    const auto key = draft.key(*account->cluster, wanted_key(in.name, in.key_hash, in.scopes));
+    return draft.finish(field_response(key.created ? 201 : 200, "id", key.row.id));
   });
 }
 
-Task<http::Response> revoke_key(ControlPlane plane, http::Request request) {
-  co_return co_await plane.context.store->update([&](const Directory& directory, Changes& changes) {
+Task<http::Response> revoke_key(Services& proxy, const http::Request& request) {
+  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
     const auto found = directory.key(lower_ascii(request.params[0]));
     // The parameter is not quoted, in case it is a key and not an id.
-    if (!found) return error_response(404, "key_unknown", "there is no key with this id");
-    if (!found->revoked_at_us) {
-      ApiKey key = *found;
-      key.revoked_at_us = plane.context.clock.wall_us();
-      changes.put.emplace_back(std::move(key));
-    }
-    return json_response(200, object{{"ok", true}, {"already_revoked", found->revoked_at_us.has_value()}});
+    if (!found) return error_response(ErrorCode::key_unknown, "there is no key with this id");
+    return decide_revocation(proxy.context, changes, *found);
   });
 }
 
-Task<http::Response> set_password(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  const std::string password = body.text("password");
-  if (auto error = body.error()) co_return *error;
+struct UserChanged {
+  static constexpr bool kSnakeCase = true;
+  bool ok = true;
+  wire::Omitted<std::string> user_id{};
+  wire::Omitted<bool> existed{};
+};
+BOOST_DESCRIBE_STRUCT(UserChanged, (), (ok, user_id, existed))
+
+struct NewPassword {
+  static constexpr bool kAllRequired = true;
+  Text password;
+};
+BOOST_DESCRIBE_STRUCT(NewPassword, (), (password))
+
+Task<http::Response> set_password(Services& proxy, const http::Request& request, NewPassword in) {
   std::string hash;
-  if (auto error = co_await hash_password(plane.passwords, password, hash)) co_return *error;
-  co_return co_await plane.context.store->update([&](const Directory& directory, Changes& changes) {
+  if (auto error = co_await hash_password(proxy, in.password, hash)) co_return *error;
+  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
     const auto found = directory.user_by_email(lower_ascii(request.params[0]));
-    if (!found) return unknown_response("user", request.params[0]);
+    if (!found)
+      return error_response(ErrorCode::user_unknown,
+                            "there is no user " + api::quoted_excerpt(request.params[0]));
     User user = *found;
     user.password_hash = hash;
     user.managed_by_admin = false;
     changes.put.emplace_back(std::move(user));
-    return json_response(200, object{{"ok", true}, {"user_id", found->id}});
+    return json_response(200, UserChanged{.user_id = found->id});
   });
 }
 
 // Memberships go first, in steps, because one change holds a limited number of rows.
-Task<http::Response> delete_user(ControlPlane plane, http::Request request) {
+Task<http::Response> delete_user(Services& proxy, const http::Request& request) {
   const std::string email = lower_ascii(request.params[0]);
   bool existed = false, remains = false;
   http::Response response;
   do {
-    response = co_await plane.context.store->update([&](const Directory& directory, Changes& changes) {
+    response = co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
       const auto user = directory.user_by_email(email);
       existed = existed || user;
       if (user) {
@@ -239,10 +342,85 @@ Task<http::Response> delete_user(ControlPlane plane, http::Request request) {
       }
       remains = changes.remove.size() == kRowsPerDeletionStep;
       if (user && !remains) changes.remove.emplace_back(*user);
-      return json_response(200, object{{"ok", true}, {"existed", existed}});
+      return json_response(200, UserChanged{.existed = existed});
     });
   } while (response.status == 200 && remains);
   co_return response;
 }
 
-}  // namespace queen::proxy::control
+http::Response add_missing_plans(const Directory& directory, Changes& changes) {
+  for (Plan& plan : initial_plans())
+    if (!directory.plan(plan.code)) changes.put.emplace_back(std::move(plan));
+  return {};
+}
+
+// The admin is added only together with the tenant, and a revoked key stays revoked, so that a restart does
+// not restore access that was taken away.
+http::Response add_bootstrap_tenant(const Context& context, Changes& changes,
+                                    const std::string& password_hash) {
+  const ControlSettings& settings = context.settings.control;
+  Draft draft(context, changes);
+  const auto tenant = draft.tenant(settings.bootstrap_tenant, std::nullopt);
+  const Cluster cluster = draft.cluster(tenant.row, settings.bootstrap_tenant, settings.bootstrap_plan).row;
+  if (tenant.created) {
+    User admin;
+    admin.email = settings.bootstrap_email;
+    admin.password_hash = password_hash;
+    const std::string admin_id = draft.user(tenant.row, admin).row.id;
+    changes.put.emplace_back(Member{cluster.id, admin_id, Role::admin});
+  }
+  if (!settings.bootstrap_api_key.empty()) {
+    const ApiKey key = wanted_key("bootstrap", auth::hash_api_key(settings.bootstrap_api_key));
+    const auto existing = context.directory().key_by_hash(key.hash);
+    if (!existing || existing->cluster_id != cluster.id) draft.key(cluster, key);
+  }
+  return draft.finish({});
+}
+
+Task<http::Response> seed_once(Context& context, Passwords& passwords) {
+  const ControlSettings& settings = context.settings.control;
+  const http::Response plans = co_await context.store->update(add_missing_plans);
+  if (plans.status != 200 || settings.bootstrap_tenant.empty()) co_return plans;
+  std::string password_hash;
+  if (!settings.bootstrap_password.empty()) {
+    auto hashed = co_await passwords.hash(settings.bootstrap_password);
+    if (!hashed) co_return unavailable_response(hashed.error());
+    password_hash = std::move(*hashed);
+  }
+  co_return co_await context.store->update([&](const Directory&, Changes& changes) {
+    return add_bootstrap_tenant(context, changes, password_hash);
+  });
+}
+
+}  // namespace
+
+std::span<const Route> provisioning_routes() {
+  using enum http::Method;
+  using enum Audience;
+  static constexpr Route kRoutes[] = {
+      {post, "/api/cp/bootstrap", control_plane, with_body<bootstrap>},
+      {post, "/api/cp/provision", control_plane, with_body<provision>},
+      {post, "/api/cp/tenants", control_plane, with_body<create_tenant>},
+      {post, "/api/cp/clusters", control_plane, with_body<create_cluster>},
+      {post, "/api/cp/keys", control_plane, with_body<create_key>},
+      {del, "/api/cp/keys/:id", control_plane, revoke_key},
+      {put, "/api/cp/users/:email/password", control_plane, with_body<set_password>},
+      {del, "/api/cp/users/:email", control_plane, delete_user},
+  };
+  return kRoutes;
+}
+
+Task<void> seed_directory(Context& context, Passwords& passwords, Signal& stop) {
+  for (bool first = true; !stop.is_set(); first = false) {
+    const http::Response response = co_await seed_once(context, passwords);
+    if (response.status != 503) {
+      if (response.status != 200) context.log.error("bootstrap_refused", {{"response", response.body}});
+      context.seeded = true;
+      co_return;
+    }
+    if (first) context.log.warn("seeding_delayed", {{"response", response.body}});
+    co_await stop.wait_for(kSeedRetryUs);
+  }
+}
+
+}  // namespace queen::proxy

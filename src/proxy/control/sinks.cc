@@ -1,6 +1,6 @@
-#include "proxy/control/sinks.h"
-
-#include <fmt/format.h>
+// The control plane's routes for the S3 sink of a cluster. The sink's reconciler reads the rows that they
+// write (sink/control_plane.h).
+#include <boost/json.hpp>
 
 #include "base/text.h"
 #include "base/time_units.h"
@@ -9,20 +9,16 @@
 #include "broker/proxy_tenant.h"
 #include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"
-#include "proxy/control/handlers.h"
-#include "proxy/directory/names.h"
+#include "proxy/control/control.h"
 #include "sink/config/tenant_document.h"
 
 namespace queen::proxy {
 namespace {
 
 constexpr std::int64_t kSinkQueuesMax = 1000;
-constexpr std::string_view kSinkRoute = "/api/cp/clusters/:slug/s3";
 constexpr std::size_t kSecretKeyBytesMax = 4096;
 constexpr std::size_t kSinkConfigBytesMax = 32 << 10;
 constexpr std::int64_t kKeyActivationUs = 10 * kSecondUs;
-
-using control::OrResponse;
 
 struct SinkRequest {
   std::string config;  // one JSON object
@@ -36,11 +32,7 @@ struct SinkRowRead {
 };
 
 machine::KvOp sink_row_op(machine::KvKind kind, std::string_view cluster_id) {
-  machine::KvOp op;
-  op.kind = kind;
-  op.ns = sink::kSinkRowNamespace;
-  op.key = fmt::format("{}{}", sink::kSinkRowPrefix, cluster_id);
-  return op;
+  return kv_op(kind, sink::kSinkRowNamespace, fmt::format("{}{}", sink::kSinkRowPrefix, cluster_id));
 }
 
 // Fails unless the row still has the version that was read.
@@ -83,15 +75,29 @@ Result<SinkRequest> parse_sink_request(std::string_view body) {
   return out;
 }
 
-boost::json::object sink_json(std::string_view slug, const sink::StoredSink& row) {
+struct SinkDetails {
+  std::string_view cluster, tenant;
+  bool enabled;
+  JsonValue config;
+  bool secret_key_set;
+  std::string encryption_key_id;
+  wire::Instant updated_at;
+  wire::Omitted<JsonValue> state{};  // the response of GET /api/v1/lake
+};
+BOOST_DESCRIBE_STRUCT(SinkDetails, (),
+                      (cluster, tenant, enabled, config, secret_key_set, encryption_key_id, updated_at,
+                       state))
+
+struct SinkRemoval {
+  std::string cluster;
+  bool removed;
+};
+BOOST_DESCRIBE_STRUCT(SinkRemoval, (), (cluster, removed))
+
+// The result borrows from the arguments.
+SinkDetails details_of(std::string_view slug, const sink::StoredSink& row) {
   const std::string key_id = crypto::key_id_of(row.encrypted_secret_key).value_or("");
-  return {{"cluster", slug},
-          {"tenant", row.tenant},
-          {"enabled", row.enabled},
-          {"config", boost::json::parse(row.config)},
-          {"secretKeySet", true},
-          {"encryptionKeyId", key_id},
-          {"updatedAt", json_time(row.updated_at_us)}};
+  return {slug, row.tenant, row.enabled, wire::raw(row.config), true, key_id, row.updated_at_us};
 }
 
 // A stored secret is used only with the endpoint and the access key that it was given for. Otherwise a caller
@@ -116,171 +122,159 @@ sink::AccountStatus sink_status_of(AccountStatus status) {
   return sink::AccountStatus::deleting;
 }
 
-class SinkRoutes {
- public:
-  SinkRoutes(Context& context, SinkSupport support) : context_(context), support_(support) {}
+tl::unexpected<http::Response> refuse(ErrorCode code, std::string_view text) {
+  return tl::unexpected(error_response(code, text));
+}
 
-  Task<http::Response> get(http::Request request) const {
-    const auto cluster = co_await find_cluster(request.params.at(0));
-    if (!cluster) co_return cluster.error();
-    const auto row = co_await read_row((*cluster)->id);
-    if (!row) co_return unavailable_response(row.error());
-    if (!row->sink) co_return error_response(404, "s3_unset", "the cluster has no sink");
-    const http::Response lake =
-        co_await call_broker(context_, row->sink->tenant, http::Method::get, "/api/v1/lake");
-    boost::json::object body = sink_json((*cluster)->slug, *row->sink);
-    boost::system::error_code ignored;  // the state is then null
-    body["state"] = boost::json::parse(lake.status == 200 ? lake.body : "", ignored);
-    co_return json_response(200, body);
+Task<OrResponse<Ref<Cluster>>> find_cluster(const Services& proxy, std::string slug) {
+  if (!is_slug(slug)) co_return refuse(ErrorCode::invalid, fmt::format("the slug must be {}", kSlugRule));
+  const Status current = co_await proxy.context.store->catch_up();
+  if (!current) co_return tl::unexpected(unavailable_response(current.error()));
+  if (const auto account = proxy.context.directory().account_by_slug(slug)) co_return account->cluster;
+  co_return tl::unexpected(unknown_cluster_response(slug));
+}
+
+Task<Result<SinkRowRead>> read_sink_row(const Services& proxy, std::string cluster_id) {
+  std::vector<machine::KvOp> ops{sink_row_op(machine::KvKind::get, cluster_id)};
+  const auto outcome = co_await proxy.context.store->kv(std::move(ops));
+  if (!outcome) co_return outcome.error();
+  SinkRowRead out;
+  if (const auto& found = outcome->ops.at(0).row) {
+    out.version = found->version;
+    if (auto parsed = sink::parse_sink_row(found->value)) out.sink = *std::move(parsed);
   }
+  co_return out;
+}
 
-  Task<http::Response> put(http::Request request) const {
-    const auto wanted = parse_sink_request(request.body);
-    if (!wanted) co_return invalid_request(wanted.error().what);
-    const auto cluster = co_await find_cluster(request.params.at(0));
-    if (!cluster) co_return cluster.error();
-    const auto row = co_await read_row((*cluster)->id);
-    if (!row) co_return unavailable_response(row.error());
-    const OrResponse<void> key = co_await activate_key();
-    bool written = false;
-    // As an update of the directory, the write cannot follow the purge of a tenant that is being deleted.
-    const DirectoryStore::Decide decide = [&](const Directory& directory, Changes& changes) {
-      const auto account = directory.account((*cluster)->id);
-      if (!account) return control::unknown_response("cluster", (*cluster)->slug);
-      const auto next = next_row(*account, *wanted, row->sink, key);
-      if (!next) return next.error();
-      written = !row->sink || next->updated_at_us != row->sink->updated_at_us;
-      if (written) changes.other.push_back(put_sink_row(*next, row->version));
-      return json_response(200, sink_json((*cluster)->slug, *next));
-    };
-    http::Response response = co_await context_.store->update(decide);
-    if (written && response.status == 200)
-      context_.log.info("s3_sink_set",
-                        {{"cluster", (*cluster)->slug}, {"secret", wanted->secret_key ? "set" : "kept"}});
-    co_return response;
+// Fails unless this node may encrypt: with a wrong key it would store a secret that the others cannot read.
+Task<OrResponse<void>> activate_key(const Services& proxy) {
+  if (proxy.sinks.cipher == nullptr) {
+    auto refusal =
+        refuse(ErrorCode::encryption_required, "set QUEEN_ENCRYPTION_KEY on every node to store a secretKey");
+    refusal.value().status = 409;  // the request itself is valid
+    co_return refusal;
   }
+  const Context& context = proxy.context;
+  broker::Broker& owner = context.broker_of(broker::kProxyTenant);
+  const auto submit = [&](machine::Command command) {
+    command.deadline_mono_us = context.clock.mono_us() + kKeyActivationUs;
+    return owner.writes().submit(std::move(command));
+  };
+  const broker::EncryptionKeys keys(proxy.sinks.cipher, owner.queries().state());
+  const Uuid request_id = make_uuid_v7(context.clock.wall_us(), context.random);
+  const auto active = co_await return_to(context.executor, keys.activate(submit, request_id));
+  if (active) co_return OrResponse<void>();
+  const auto& [code, text] = active.error();
+  co_return refuse(code == ErrorCode::encryption_key_missing ? code : ErrorCode::unavailable, text);
+}
 
-  Task<http::Response> remove(http::Request request) const {
-    const auto cluster = co_await find_cluster(request.params.at(0));
-    if (!cluster) co_return cluster.error();
-    std::vector<machine::KvOp> ops{remove_sink((*cluster)->id)};
-    const auto outcome = co_await context_.store->kv(std::move(ops));
-    if (!outcome) co_return unavailable_response(outcome.error());
-    const bool removed = outcome->ops.at(0).applied;
-    if (removed) context_.log.info("s3_sink_removed", {{"cluster", (*cluster)->slug}});
-    co_return json_response(200, boost::json::object{{"cluster", (*cluster)->slug}, {"removed", removed}});
-  }
+// Returns the stored secret, encrypted again if it has one of this node's old keys.
+std::string under_current_key(const Services& proxy, const sink::StoredSink& stored) {
+  const crypto::PayloadCipher& cipher = *proxy.sinks.cipher;
+  const crypto::Binding binding{crypto::Purpose::sink_secret, stored.tenant};
+  const std::string& before = stored.encrypted_secret_key;
+  if (crypto::key_id_of(before) == cipher.current_key_id()) return before;
+  const auto secret = cipher.decrypt(binding, before);
+  return secret ? cipher.encrypt(binding, *secret) : before;
+}
 
- private:
-  static tl::unexpected<http::Response> refuse(int status, std::string_view code, std::string_view text) {
-    return tl::unexpected(error_response(status, code, text));
-  }
+// Returns `stored` itself if the request changes nothing. `key` is the result of activate_key().
+OrResponse<sink::StoredSink> next_sink_row(const Services& proxy, const Account& account,
+                                           const SinkRequest& wanted,
+                                           const std::optional<sink::StoredSink>& stored,
+                                           const OrResponse<void>& key) {
+  if (auto refusal = check_own_tenant(proxy.context, *account.cluster))
+    return tl::unexpected(*std::move(refusal));
+  if (account.status == AccountStatus::deleting)
+    return tl::unexpected(deleting_response("cluster", account.cluster->slug));
+  const std::string& tenant = account.cluster->broker_tenant;
+  const auto settings = sink::check_tenant_document(tenant, wanted.config);
+  if (!settings) return refuse(ErrorCode::invalid, settings.error().what);
+  // Each listed queue costs a lease and requests to the bucket, even if it does not exist.
+  const std::int64_t queues_max =
+      std::min(account.limits.max_queues.value_or(kSinkQueuesMax), kSinkQueuesMax);
+  if (std::ssize(settings->queues) > queues_max)
+    return refuse(ErrorCode::invalid,
+                  fmt::format("queues may name at most {} queues; use * for all", queues_max));
+  if (!key) return tl::unexpected(key.error());
+  if (!wanted.secret_key && !stored) return refuse(ErrorCode::invalid, "secretKey is required");
+  if (!wanted.secret_key && !keeps_credentials(*stored, *settings))
+    return refuse(ErrorCode::invalid, "secretKey is required when endpoint or accessKey changes");
 
-  Task<OrResponse<Ref<Cluster>>> find_cluster(std::string slug) const {
-    if (!is_slug(slug)) co_return refuse(400, "invalid", fmt::format("the slug must be {}", kSlugRule));
-    const Status current = co_await context_.store->catch_up();
-    if (!current) co_return tl::unexpected(unavailable_response(current.error()));
-    if (const auto account = context_.directory().account_by_slug(slug)) co_return account->cluster;
-    co_return tl::unexpected(control::unknown_response("cluster", slug));
-  }
+  sink::StoredSink next{account.cluster->id, tenant, wanted.enabled, wanted.config, {}, 0};
+  next.encrypted_secret_key =
+      wanted.secret_key
+          ? proxy.sinks.cipher->encrypt({crypto::Purpose::sink_secret, tenant}, *wanted.secret_key)
+          : under_current_key(proxy, *stored);
+  if (stored && next.enabled == stored->enabled &&
+      next.encrypted_secret_key == stored->encrypted_secret_key &&
+      boost::json::parse(next.config) == boost::json::parse(stored->config))
+    return *stored;
+  next.updated_at_us = std::max(proxy.context.clock.wall_us(), stored ? stored->updated_at_us + 1 : 0);
+  return next;
+}
 
-  Task<Result<SinkRowRead>> read_row(std::string cluster_id) const {
-    std::vector<machine::KvOp> ops{sink_row_op(machine::KvKind::get, cluster_id)};
-    const auto outcome = co_await context_.store->kv(std::move(ops));
-    if (!outcome) co_return outcome.error();
-    SinkRowRead out;
-    if (const auto& found = outcome->ops.at(0).row) {
-      out.version = found->version;
-      if (auto parsed = sink::parse_sink_row(found->value)) out.sink = *std::move(parsed);
-    }
-    co_return out;
-  }
+Task<http::Response> get_sink(Services& proxy, const http::Request& request) {
+  const auto cluster = co_await find_cluster(proxy, request.params.at(0));
+  if (!cluster) co_return cluster.error();
+  const auto row = co_await read_sink_row(proxy, (*cluster)->id);
+  if (!row) co_return unavailable_response(row.error());
+  if (!row->sink) co_return error_response(ErrorCode::s3_unset, "the cluster has no sink");
+  const http::Response lake =
+      co_await call_broker(proxy, row->sink->tenant, http::Method::get, "/api/v1/lake");
+  SinkDetails body = details_of((*cluster)->slug, *row->sink);
+  body.state = lake.status == 200 ? wire::raw(lake.body) : JsonValue();
+  co_return json_response(200, body);
+}
 
-  // Fails unless this node may encrypt: with a wrong key it would store a secret that the others cannot read.
-  Task<OrResponse<void>> activate_key() const {
-    if (support_.cipher == nullptr)
-      co_return refuse(409, "encryption_required",
-                       "set QUEEN_ENCRYPTION_KEY on every node to store a secretKey");
-    broker::Broker& owner = context_.broker_of(broker::kProxyTenant);
-    const auto submit = [&](machine::Command command, broker::Callback<machine::Outcome> done) {
-      command.deadline_mono_us = context_.clock.mono_us() + kKeyActivationUs;
-      owner.writes().submit(std::move(command), std::move(done));
-    };
-    const auto start = [&](broker::Callback<void> done) {
-      broker::EncryptionKeys(support_.cipher, owner.queries().state())
-          .activate(submit, make_uuid_v7(context_.clock.wall_us(), context_.random), std::move(done));
-    };
-    const auto active = co_await callback_result<broker::RequestResult<void>>(context_.executor, start);
-    if (active) co_return OrResponse<void>();
-    const broker::RequestError& error = active.error();
-    co_return refuse(503, error.code == broker::kKeyMissing ? broker::kKeyMissing : "unavailable",
-                     error.error);
-  }
+Task<http::Response> put_sink(Services& proxy, const http::Request& request) {
+  const auto wanted = parse_sink_request(request.body);
+  if (!wanted) co_return invalid_request(wanted.error().what);
+  const auto cluster = co_await find_cluster(proxy, request.params.at(0));
+  if (!cluster) co_return cluster.error();
+  const auto row = co_await read_sink_row(proxy, (*cluster)->id);
+  if (!row) co_return unavailable_response(row.error());
+  const OrResponse<void> key = co_await activate_key(proxy);
+  bool written = false;
+  // As an update of the directory, the write cannot follow the purge of a tenant that is being deleted.
+  const DirectoryStore::Decide decide = [&](const Directory& directory, Changes& changes) {
+    const auto account = directory.account((*cluster)->id);
+    if (!account) return unknown_cluster_response((*cluster)->slug);
+    const auto next = next_sink_row(proxy, *account, *wanted, row->sink, key);
+    if (!next) return next.error();
+    written = !row->sink || next->updated_at_us != row->sink->updated_at_us;
+    if (written) changes.other.push_back(put_sink_row(*next, row->version));
+    return json_response(200, details_of((*cluster)->slug, *next));
+  };
+  http::Response response = co_await proxy.context.store->update(decide);
+  if (written && response.status == 200)
+    proxy.context.log.info("s3_sink_set",
+                           {{"cluster", (*cluster)->slug}, {"secret", wanted->secret_key ? "set" : "kept"}});
+  co_return response;
+}
 
-  // Returns `stored` itself if the request changes nothing. `key` is the result of activate_key().
-  OrResponse<sink::StoredSink> next_row(const Account& account, const SinkRequest& wanted,
-                                        const std::optional<sink::StoredSink>& stored,
-                                        const OrResponse<void>& key) const {
-    if (auto refusal = control::check_own_tenant(context_, *account.cluster))
-      return tl::unexpected(*std::move(refusal));
-    if (account.status == AccountStatus::deleting)
-      return tl::unexpected(control::deleting_response("cluster", account.cluster->slug));
-    const std::string& tenant = account.cluster->broker_tenant;
-    const auto settings = sink::check_tenant_document(tenant, wanted.config);
-    if (!settings) return refuse(400, "invalid", settings.error().what);
-    // Each listed queue costs a lease and requests to the bucket, even if it does not exist.
-    const std::int64_t queues_max =
-        std::min(account.limits.max_queues.value_or(kSinkQueuesMax), kSinkQueuesMax);
-    if (std::ssize(settings->queues) > queues_max)
-      return refuse(400, "invalid",
-                    fmt::format("queues may name at most {} queues; use * for all", queues_max));
-    if (!key) return tl::unexpected(key.error());
-    if (!wanted.secret_key && !stored) return refuse(400, "invalid", "secretKey is required");
-    if (!wanted.secret_key && !keeps_credentials(*stored, *settings))
-      return refuse(400, "invalid", "secretKey is required when endpoint or accessKey changes");
-
-    sink::StoredSink next{account.cluster->id, tenant, wanted.enabled, wanted.config, {}, 0};
-    next.encrypted_secret_key =
-        wanted.secret_key
-            ? support_.cipher->encrypt({crypto::Purpose::sink_secret, tenant}, *wanted.secret_key)
-            : under_current_key(*stored);
-    if (stored && next.enabled == stored->enabled &&
-        next.encrypted_secret_key == stored->encrypted_secret_key &&
-        boost::json::parse(next.config) == boost::json::parse(stored->config))
-      return *stored;
-    next.updated_at_us = std::max(context_.clock.wall_us(), stored ? stored->updated_at_us + 1 : 0);
-    return next;
-  }
-
-  // Returns the stored secret, encrypted again if it has one of this node's old keys.
-  std::string under_current_key(const sink::StoredSink& stored) const {
-    const crypto::PayloadCipher& cipher = *support_.cipher;
-    const crypto::Binding binding{crypto::Purpose::sink_secret, stored.tenant};
-    const std::string& before = stored.encrypted_secret_key;
-    if (crypto::key_id_of(before) == cipher.current_key_id()) return before;
-    const auto secret = cipher.decrypt(binding, before);
-    return secret ? cipher.encrypt(binding, *secret) : before;
-  }
-
-  Context& context_;
-  const SinkSupport support_;
-};
+Task<http::Response> delete_sink(Services& proxy, const http::Request& request) {
+  const auto cluster = co_await find_cluster(proxy, request.params.at(0));
+  if (!cluster) co_return cluster.error();
+  std::vector<machine::KvOp> ops{remove_sink((*cluster)->id)};
+  const auto outcome = co_await proxy.context.store->kv(std::move(ops));
+  if (!outcome) co_return unavailable_response(outcome.error());
+  const bool removed = outcome->ops.at(0).applied;
+  if (removed) proxy.context.log.info("s3_sink_removed", {{"cluster", (*cluster)->slug}});
+  co_return json_response(200, SinkRemoval{(*cluster)->slug, removed});
+}
 
 }  // namespace
 
-void add_sink_routes(http::Routes& routes, Context& context, SinkSupport support) {
-  // Shared by the handlers, and by their coroutines while they run.
-  const auto sinks = std::make_shared<const SinkRoutes>(context, support);
-  const http::Handler unavailable = [](const http::Request&, http::Responder responder) {
-    responder.send(error_response(404, "s3_unavailable", "this node runs no sinks; set QUEEN_S3_EMBEDDED"));
+std::span<const Route> sink_routes() {
+  using enum http::Method;
+  using enum Audience;
+  static constexpr Route kRoutes[] = {
+      {get, "/api/cp/clusters/:slug/s3", control_plane, get_sink, {.needs_sinks = true}},
+      {put, "/api/cp/clusters/:slug/s3", control_plane, put_sink, {.needs_sinks = true}},
+      {del, "/api/cp/clusters/:slug/s3", control_plane, delete_sink, {.needs_sinks = true}},
   };
-  for (const auto& [method, handle] : {std::pair{http::Method::get, &SinkRoutes::get},
-                                       {http::Method::put, &SinkRoutes::put},
-                                       {http::Method::del, &SinkRoutes::remove}})
-    routes.add(method, kSinkRoute,
-               support.runs_sinks
-                   ? on_executor(context, Sender::control_plane, std::bind_front(handle, sinks))
-                   : unavailable);
+  return kRoutes;
 }
 
 machine::KvOp remove_sink(std::string_view cluster_id) {

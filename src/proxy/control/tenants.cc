@@ -1,40 +1,34 @@
 // The routes that suspend, purge and delete a tenant.
-#include <fmt/format.h>
+#include "api/names.h"
+#include "proxy/control/control.h"
 
-#include <algorithm>
-
-#include "api/common/names.h"
-#include "broker/broker.h"
-#include "broker/proxy_tenant.h"
-#include "proxy/control/handlers.h"
-#include "proxy/control/sinks.h"
-
-namespace queen::proxy::control {
+namespace queen::proxy {
 namespace {
 
 constexpr const char* kPurgeTarget = "/api/v1/resources/tenant";
 constexpr const char* kDryRunTarget = "/api/v1/resources/tenant?dryRun=true";
 
+// The part of the broker's response that is used.
 struct PurgePass {
+  static constexpr bool kAllRequired = true;
   bool found = false;
-  std::uint64_t partitionsDeleted = 0;  // named as in the broker's response
+  std::uint64_t partitions_deleted = 0;
 };
-BOOST_DESCRIBE_STRUCT(PurgePass, (), (found, partitionsDeleted))
+BOOST_DESCRIBE_STRUCT(PurgePass, (), (found, partitions_deleted))
 
-Task<OrResponse<PurgePass>> call_purge(Context& context, Ref<Cluster> cluster, const char* target) {
+Task<OrResponse<PurgePass>> call_purge(Services& proxy, Ref<Cluster> cluster, const char* target) {
   const http::Response response =
-      co_await call_broker(context, cluster->broker_tenant, http::Method::del, target);
-  boost::system::error_code ignored;
-  const auto pass = boost::json::try_value_to<PurgePass>(boost::json::parse(response.body, ignored));
+      co_await call_broker(proxy, cluster->broker_tenant, http::Method::del, target);
+  const auto pass = wire::from_json<PurgePass>(response.body, "the response");
   if (response.status == 200 && pass) co_return *pass;
-  co_return tl::unexpected(error_response(503, "unavailable",
-                                          fmt::format("the broker responded {} for cluster {}: {}",
-                                                      response.status, cluster->slug, response.body)));
+  co_return tl::unexpected(
+      error_response(ErrorCode::unavailable, fmt::format("the broker responded {} for cluster {}: {}",
+                                                         response.status, cluster->slug, response.body)));
 }
 
 http::Response not_deleting_response(const Tenant& tenant) {
   return error_response(
-      409, "not_deleting",
+      ErrorCode::not_deleting,
       fmt::format("tenant {} is {}; set its status to deleting first", tenant.slug, name_of(tenant.status)));
 }
 
@@ -66,13 +60,13 @@ Task<http::Response> start_removal(Context& context, std::string tenant_id, Forc
   });
 }
 
-Task<std::optional<http::Response>> check_purged(Context& context, Ref<Tenant> tenant) {
-  if (auto error = co_await prepare_purge(context, tenant)) co_return error;
-  for (const auto& account : context.directory().accounts_of(tenant->id)) {
-    const auto pass = co_await call_purge(context, account->cluster, kDryRunTarget);
+Task<std::optional<http::Response>> check_purged(Services& proxy, Ref<Tenant> tenant) {
+  if (auto error = co_await prepare_purge(proxy.context, tenant)) co_return error;
+  for (const auto& account : proxy.context.directory().accounts_of(tenant->id)) {
+    const auto pass = co_await call_purge(proxy, account->cluster, kDryRunTarget);
     if (!pass) co_return pass.error();
     if (pass->found)
-      co_return error_response(409, "not_purged",
+      co_return error_response(ErrorCode::not_purged,
                                fmt::format("cluster {} still has data; repeat the purge until it is done",
                                            account->cluster->slug));
   }
@@ -101,10 +95,10 @@ std::vector<DirectoryRow> next_rows_to_remove(const Directory& directory, const 
   return rows;
 }
 
-Task<http::Response> remove_some_rows(ControlPlane plane, std::string tenant_id) {
+Task<http::Response> remove_some_rows(Services& proxy, std::string tenant_id) {
   std::vector<std::string> cluster_ids;
   http::Response response =
-      co_await plane.context.store->update([&](const Directory& directory, Changes& changes) {
+      co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
         changes.remove = next_rows_to_remove(directory, tenant_id);
         cluster_ids.clear();
         for (const DirectoryRow& row : changes.remove)
@@ -114,101 +108,131 @@ Task<http::Response> remove_some_rows(ControlPlane plane, std::string tenant_id)
       });
   if (response.status != 200) co_return response;
   for (const std::string& id : cluster_ids) {
-    if (const Status status = co_await plane.meter.remove(id); !status)
-      plane.context.log.warn("usage_not_removed", {{"cluster_id", id}, {"error", status.error().what}});
+    if (const Status status = co_await proxy.meter.remove(id); !status)
+      proxy.context.log.warn("usage_not_removed", {{"cluster_id", id}, {"error", status.error().what}});
   }
   co_return response;
 }
 
-boost::json::array cluster_ids_json(const Directory& directory, const Tenant& tenant, const char* id_field) {
-  boost::json::array clusters;
-  for (const auto& account : directory.accounts_of(tenant.id))
-    clusters.push_back(boost::json::object{{id_field, account->cluster->id},
-                                           {"slug", account->cluster->slug},
-                                           {"broker_tenant_uuid", account->cluster->broker_tenant}});
+// Each route reports the slug, the broker tenant and some of the other fields.
+struct ClusterOfTenant {
+  static constexpr bool kSnakeCase = true;
+  wire::Omitted<std::string> id{}, cluster_id{};
+  std::string slug, broker_tenant_uuid;
+  wire::Omitted<bool> done{};
+  wire::Omitted<std::uint64_t> partitions_deleted{};
+};
+BOOST_DESCRIBE_STRUCT(ClusterOfTenant, (),
+                      (id, cluster_id, slug, broker_tenant_uuid, done, partitions_deleted))
+
+std::vector<ClusterOfTenant> clusters_of(const Directory& directory, const Tenant& tenant,
+                                         wire::Omitted<std::string> ClusterOfTenant::* id_field) {
+  std::vector<ClusterOfTenant> clusters;
+  for (const auto& account : directory.accounts_of(tenant.id)) {
+    clusters.push_back(
+        {.slug = account->cluster->slug, .broker_tenant_uuid = account->cluster->broker_tenant});
+    clusters.back().*id_field = account->cluster->id;
+  }
   return clusters;
 }
 
-http::Response purge_response(bool existed, bool done, const boost::json::array& clusters) {
-  return json_response(200,
-                       boost::json::object{{"existed", existed}, {"done", done}, {"clusters", clusters}});
-}
+struct TenantChanged {
+  static constexpr bool kSnakeCase = true;
+  bool ok;
+  std::string tenant_id;
+  std::vector<ClusterOfTenant> clusters;
+};
+BOOST_DESCRIBE_STRUCT(TenantChanged, (), (ok, tenant_id, clusters))
 
-http::Response deletion_response(bool existed, const boost::json::array& clusters) {
-  return json_response(200, boost::json::object{{"existed", existed}, {"clusters", clusters}});
-}
+struct TenantStatusChange {
+  static constexpr std::string_view kError = "status must be one of active, grace, suspended, deleting";
+  static constexpr std::array kFields{wire::field("status").required().error(kError)};
+  AccountStatus status;
+};
+BOOST_DESCRIBE_STRUCT(TenantStatusChange, (), (status))
 
-}  // namespace
-
-Task<http::Response> set_tenant_status(ControlPlane plane, http::Request request) {
-  JsonBody body(request.body);
-  const AccountStatus status = body.status("status", {AccountStatus::active, AccountStatus::grace,
-                                                      AccountStatus::suspended, AccountStatus::deleting});
-  if (auto error = body.error()) co_return *error;
-  co_return co_await plane.context.store->update([&](const Directory& directory, Changes& changes) {
+Task<http::Response> set_tenant_status(Services& proxy, const http::Request& request, TenantStatusChange in) {
+  if (in.status == AccountStatus::push_blocked) co_return invalid_request(TenantStatusChange::kError);
+  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
     const auto found = directory.tenant_by_slug(request.params[0]);
     if (!found)
-      return error_response(404, "not_found", "there is no tenant " + api::quoted_excerpt(request.params[0]));
-    if (found->status != status) {
+      return error_response(ErrorCode::not_found,
+                            "there is no tenant " + api::quoted_excerpt(request.params[0]));
+    if (found->status != in.status) {
       if (found->removal_started) return deleting_response("tenant", found->slug);
       Tenant tenant = *found;
-      tenant.status = status;
-      tenant.status_changed_at_us = plane.context.clock.wall_us();
+      tenant.status = in.status;
+      tenant.status_changed_at_us = proxy.context.clock.wall_us();
       changes.put.emplace_back(std::move(tenant));
     }
-    return json_response(200, boost::json::object{{"ok", true},
-                                                  {"tenant_id", found->id},
-                                                  {"clusters", cluster_ids_json(directory, *found, "id")}});
+    return json_response(
+        200, TenantChanged{true, found->id, clusters_of(directory, *found, &ClusterOfTenant::id)});
   });
 }
 
-Task<http::Response> purge_tenant(ControlPlane plane, http::Request request) {
-  Context& context = plane.context;
-  if (const Status status = co_await context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
+struct TenantRemoval {
+  bool existed = false;
+  wire::Omitted<bool> done{};  // of a purge
+  std::vector<ClusterOfTenant> clusters{};
+};
+BOOST_DESCRIBE_STRUCT(TenantRemoval, (), (existed, done, clusters))
+
+Task<http::Response> purge_tenant(Services& proxy, const http::Request& request) {
+  Context& context = proxy.context;
   const auto tenant = context.directory().tenant_by_slug(request.params[0]);
-  if (!tenant) co_return purge_response(false, true, {});
+  if (!tenant) co_return json_response(200, TenantRemoval{.done = true});
   if (auto error = co_await prepare_purge(context, tenant)) co_return *error;
   if (auto started = co_await start_removal(context, tenant->id, Force::no); started.status != 200)
     co_return started;
 
-  boost::json::array clusters;
+  std::vector<ClusterOfTenant> clusters;
   bool done = true;
   for (const auto& account : context.directory().accounts_of(tenant->id)) {
     std::vector<machine::KvOp> ops{remove_sink(account->cluster->id)};
     if (const auto removed = co_await context.store->kv(std::move(ops)); !removed)
       co_return unavailable_response(removed.error());
-    const auto pass = co_await call_purge(context, account->cluster, kPurgeTarget);
+    const auto pass = co_await call_purge(proxy, account->cluster, kPurgeTarget);
     if (!pass) co_return pass.error();
     done = done && !pass->found;
-    clusters.push_back(boost::json::object{{"slug", account->cluster->slug},
-                                           {"broker_tenant_uuid", account->cluster->broker_tenant},
-                                           {"done", !pass->found},
-                                           {"partitions_deleted", pass->partitionsDeleted}});
+    clusters.push_back({.slug = account->cluster->slug,
+                        .broker_tenant_uuid = account->cluster->broker_tenant,
+                        .done = !pass->found,
+                        .partitions_deleted = pass->partitions_deleted});
   }
-  co_return purge_response(true, done, clusters);
+  co_return json_response(200, TenantRemoval{true, done, clusters});
 }
 
-Task<http::Response> delete_tenant(ControlPlane plane, http::Request request) {
-  Context& context = plane.context;
+Task<http::Response> delete_tenant(Services& proxy, const http::Request& request) {
+  Context& context = proxy.context;
   const std::string force_text = request.query_value("force").value_or("false");
   if (force_text != "true" && force_text != "false") co_return invalid_request("force must be true or false");
   const Force force{force_text == "true"};
-  if (const Status status = co_await context.store->catch_up(); !status)
-    co_return unavailable_response(status.error());
   const auto tenant = context.directory().tenant_by_slug(request.params[0]);
-  if (!tenant) co_return deletion_response(false, {});
+  if (!tenant) co_return json_response(200, TenantRemoval());
   if (force == Force::no) {
-    if (auto error = co_await check_purged(context, tenant)) co_return *error;
+    if (auto error = co_await check_purged(proxy, tenant)) co_return *error;
   }
   if (auto started = co_await start_removal(context, tenant->id, force); started.status != 200)
     co_return started;
 
-  const boost::json::array clusters = cluster_ids_json(context.directory(), *tenant, "cluster_id");
+  const auto clusters = clusters_of(context.directory(), *tenant, &ClusterOfTenant::cluster_id);
   while (context.directory().tenant(tenant->id)) {
-    if (auto step = co_await remove_some_rows(plane, tenant->id); step.status != 200) co_return step;
+    if (auto step = co_await remove_some_rows(proxy, tenant->id); step.status != 200) co_return step;
   }
-  co_return deletion_response(true, clusters);
+  co_return json_response(200, TenantRemoval{.existed = true, .clusters = clusters});
 }
 
-}  // namespace queen::proxy::control
+}  // namespace
+
+std::span<const Route> tenant_routes() {
+  using enum http::Method;
+  using enum Audience;
+  static constexpr Route kRoutes[] = {
+      {put, "/api/cp/tenants/:slug/status", control_plane, with_body<set_tenant_status>},
+      {post, "/api/cp/tenants/:slug/purge", control_plane, purge_tenant, {.caught_up = true}},
+      {del, "/api/cp/tenants/:slug", control_plane, delete_tenant, {.caught_up = true}},
+  };
+  return kRoutes;
+}
+
+}  // namespace queen::proxy

@@ -14,7 +14,7 @@ namespace queen::proxy {
 template <class Row>
 using Ref = std::shared_ptr<const Row>;  // null if there is no such row
 
-// A cluster with everything that decides on its requests.
+// A cluster with everything that decides on its requests. A cluster whose tenant or plan is missing has none.
 struct Account {
   Ref<Cluster> cluster;
   Ref<Tenant> tenant;
@@ -23,11 +23,21 @@ struct Account {
   AccountStatus status;  // the worse of the cluster's and the tenant's; `grace` counts as `push_blocked`
 };
 
+// The difference between two revisions of the directory.
+struct DirectoryDelta {
+  std::uint64_t revision = 0;
+  bool replaces_all = false;
+  std::vector<DirectoryRow> put{};
+  std::vector<DirectoryRow> remove{};  // only their ids are read
+};
+
 // Thread-safe; no method does I/O. Only DirectoryStore changes it, one whole revision at a time.
 class Directory {
  public:
   virtual ~Directory() = default;
 
+  // Readers see all of the delta or none of it.
+  virtual void apply(DirectoryDelta delta) = 0;
   // Returns 0 until the directory has been loaded.
   virtual std::uint64_t revision() const = 0;
 
@@ -49,5 +59,7 @@ class Directory {
   virtual std::vector<Ref<Member>> members_of(std::string_view cluster_id) const = 0;
   virtual std::vector<Ref<Member>> memberships_of(std::string_view user_id) const = 0;
 };
+
+std::unique_ptr<Directory> make_directory();
 
 }  // namespace queen::proxy

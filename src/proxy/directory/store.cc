@@ -8,17 +8,19 @@
 #include "base/time_units.h"
 #include "broker/broker.h"
 #include "broker/proxy_tenant.h"
+#include "proxy/context.h"
 #include "proxy/directory/stored_rows.h"
 
 namespace queen::proxy {
 namespace {
 
+constexpr std::int64_t kKvCommandTimeoutUs = 5 * kSecondUs;  // enough for an election
 constexpr std::int64_t kUpdateTimeoutUs = 10 * kSecondUs;
 // Both outlast an election.
 constexpr std::int64_t kCatchUpWaitUs = 3 * kSecondUs, kStalenessMarginUs = 4 * kSecondUs;
 constexpr std::int64_t kResubmitPauseUs = 100 * kMsUs;
 
-Error store_error(const broker::RequestError& error) {
+Error store_error(const RequestError& error) {
   return {Errc::unavailable,
           fmt::format("the proxy's store is unavailable ({}): {}", error.code, error.error)};
 }
@@ -26,6 +28,45 @@ Error store_error(const broker::RequestError& error) {
 Error outcome_unknown_error() {
   return {Errc::unavailable, "the write was not confirmed and may have taken effect; repeat the call"};
 }
+
+class BrokerKv final : public ProxyKv {
+ public:
+  explicit BrokerKv(Context& context) : context_(context), broker_(context.broker_of(tenant_)) {}
+
+  Task<RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) override {
+    machine::Command command;
+    command.body = machine::KvCommand{std::move(ops)};
+    auto outcome = co_await submit(std::move(command));
+    if (!outcome) co_return std::move(outcome).error();
+    if (auto* kv = std::get_if<machine::KvOutcome>(&outcome->body)) co_return std::move(*kv);
+    co_return RequestError{outcome->code, outcome->error};
+  }
+
+  Task<RequestResult<void>> barrier() override {
+    if (broker_.cluster() == nullptr) co_return RequestResult<void>();
+    machine::Command command;
+    command.body = machine::BarrierCommand{};
+    auto outcome = co_await submit(std::move(command));
+    if (!outcome) co_return std::move(outcome).error();
+    co_return RequestResult<void>();
+  }
+
+  broker::KvListPage list(const broker::KvListQuery& query) override {
+    return broker::KvReads(broker_.queries().state()).list(tenant_, query, 0);
+  }
+
+ private:
+  Task<RequestResult<machine::Outcome>> submit(machine::Command command) {
+    command.tenant = tenant_;
+    command.request_id = make_uuid_v7(context_.clock.wall_us(), context_.random);
+    command.deadline_mono_us = context_.clock.mono_us() + kKvCommandTimeoutUs;
+    return return_to(context_.executor, broker_.writes().submit(std::move(command)));
+  }
+
+  const std::string tenant_{broker::kProxyTenant};
+  Context& context_;
+  broker::Broker& broker_;
+};
 
 class KvDirectoryStore final : public DirectoryStore {
  public:
@@ -147,12 +188,12 @@ class KvDirectoryStore final : public DirectoryStore {
       if (!written) co_return unavailable_response(written.error());
       if (*written == Written::revision_taken) continue;
       if (*written == Written::condition_failed)
-        co_return error_response(409, "conflict", "a concurrent write came first; repeat the call");
+        co_return error_response(ErrorCode::conflict, "a concurrent write came first; repeat the call");
       context_.log.with_target("audit").info(
           "directory_changed", {{"put", row_keys(changes.put)}, {"removed", row_keys(changes.remove)}});
       co_return response;
     }
-    co_return error_response(503, "unavailable",
+    co_return error_response(ErrorCode::unavailable,
                              "the directory is busy and was not changed; repeat the call");
   }
 
@@ -163,8 +204,8 @@ class KvDirectoryStore final : public DirectoryStore {
     const std::string id = context_.new_id();
     const std::vector<machine::KvOp> ops = encode_change(revision, id, changes);
     auto outcome = co_await kv_->run(ops);
-    const bool in_doubt =
-        !outcome && (outcome.error().code == "timeout" || outcome.error().code == "outcome_unknown");
+    const bool in_doubt = !outcome && (outcome.error().code == ErrorCode::timeout ||
+                                       outcome.error().code == ErrorCode::outcome_unknown);
     if (!outcome && !in_doubt) co_return store_error(outcome.error());
     while (!outcome && context_.clock.mono_us() < deadline_us) {
       co_await sleep_for(context_.executor, kResubmitPauseUs);
@@ -186,7 +227,7 @@ class KvDirectoryStore final : public DirectoryStore {
 
   Context& context_;
   const std::unique_ptr<ProxyKv> kv_;
-  const std::unique_ptr<MemoryDirectory> directory_ = make_memory_directory();
+  const std::unique_ptr<Directory> directory_ = make_directory();
   const bool replicated_ = context_.broker_of(broker::kProxyTenant).cluster() != nullptr;
   std::atomic<std::int64_t> fresh_until_us_{INT64_MIN};
   mutable std::atomic<bool> in_use_{false};  // is_fresh() has been called since the last poll
@@ -198,8 +239,17 @@ class KvDirectoryStore final : public DirectoryStore {
 
 }  // namespace
 
-std::unique_ptr<DirectoryStore> make_directory_store(Context& context) {
-  return make_directory_store(context, make_proxy_kv(context));
+machine::KvOp kv_op(machine::KvKind kind, std::string_view ns, std::string key, std::string value) {
+  machine::KvOp op;
+  op.kind = kind;
+  op.ns = ns;
+  op.key = std::move(key);
+  op.value = std::move(value);
+  return op;
+}
+
+std::unique_ptr<ProxyKv> make_proxy_kv(Context& context) {
+  return std::make_unique<BrokerKv>(context);
 }
 
 std::unique_ptr<DirectoryStore> make_directory_store(Context& context, std::unique_ptr<ProxyKv> kv) {

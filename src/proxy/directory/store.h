@@ -9,9 +9,11 @@
 #include <vector>
 
 #include "base/async/task.h"
+#include "base/request_error.h"
 #include "base/result.h"
+#include "broker/query/state/kv_reads.h"
 #include "http/server.h"
-#include "machine/model/state_commands.h"
+#include "machine/commands/kv.h"
 #include "proxy/directory/directory.h"
 
 namespace queen::proxy {
@@ -21,6 +23,22 @@ struct Changes {
   std::vector<DirectoryRow> put, remove;
   std::vector<machine::KvOp> other;  // writes to namespaces of the proxy's tenant outside the directory
 };
+
+// The KV of the proxy's own tenant. Used on the proxy's executor. Commands bypass the KV switch and the
+// tenants' quotas, and end within seconds.
+class ProxyKv {
+ public:
+  virtual ~ProxyKv() = default;
+  // Errors: as WriteService::submit().
+  virtual Task<RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) = 0;
+  // Completes once list() sees every write that was acknowledged, on any node, before the call.
+  virtual Task<RequestResult<void>> barrier() = 0;
+  // Reads this node's store. Needs no leader.
+  virtual broker::KvListPage list(const broker::KvListQuery& query) = 0;
+};
+
+// Returns an operation without conditions.
+machine::KvOp kv_op(machine::KvKind kind, std::string_view ns, std::string key, std::string value = {});
 
 // Methods that return a Task must be awaited on the proxy's executor. The others are thread-safe.
 class DirectoryStore {
@@ -53,9 +71,8 @@ class DirectoryStore {
 };
 
 struct Context;
-class ProxyKv;
-// `context` must outlive the store.
-std::unique_ptr<DirectoryStore> make_directory_store(Context& context);
+// `context` must outlive the results.
+std::unique_ptr<ProxyKv> make_proxy_kv(Context& context);
 std::unique_ptr<DirectoryStore> make_directory_store(Context& context, std::unique_ptr<ProxyKv> kv);
 
 }  // namespace queen::proxy

@@ -5,7 +5,7 @@
 #include <charconv>
 #include <map>
 
-#include "proxy/directory/row_json.h"
+#include "wire/json.h"
 
 namespace queen::proxy {
 namespace {
@@ -17,7 +17,8 @@ constexpr const char* kLayoutVersion = "1";
 // Change records hold copies of rows, which must not outlast a deleted tenant by much.
 constexpr std::int64_t kChangeTtlSeconds = 600;
 
-using RowValues = std::map<std::string, boost::json::value>;  // by key; null for a removed row
+using RowTexts = std::map<std::string, std::string>;  // JSON by key
+constexpr std::string_view kRemovedRow = "null";
 
 struct KeyOfRow {
   std::string operator()(const Plan& row) const { return "plan/" + row.code; }
@@ -53,38 +54,22 @@ std::optional<DirectoryRow> row_of_key(std::string_view key) {
   return Member{std::string(cluster_id), std::string(user_id)};
 }
 
-// Replaces `row`, which has only its id, with `value`. Returns false unless that is a row with the same id.
+// Replaces `row`, which has only its id, with `text`. Returns false unless that is a row with the same id.
 template <class Row>
-bool decode_into(Row& row, const boost::json::value& value) {
-  auto decoded = boost::json::try_value_to<Row>(value);
+bool decode_into(Row& row, std::string_view text) {
+  auto decoded = wire::from_json<Row>(text, "the row");
   if (!decoded || KeyOfRow()(*decoded) != KeyOfRow()(row)) return false;
   row = std::move(*decoded);
   return true;
 }
 
-void decode_rows(const RowValues& rows, DirectoryDelta& delta, Logger& log) {
+void decode_rows(const RowTexts& rows, DirectoryDelta& delta, Logger& log) {
   for (const auto& entry : rows) {
     auto row = row_of_key(entry.first);
     const bool decoded = row && std::visit([&](auto& one) { return decode_into(one, entry.second); }, *row);
-    if (!decoded && !entry.second.is_null()) log.warn("directory_row_unreadable", {{"key", entry.first}});
+    if (!decoded && entry.second != kRemovedRow) log.warn("directory_row_unreadable", {{"key", entry.first}});
     if (row) (decoded ? delta.put : delta.remove).push_back(std::move(*row));
   }
-}
-
-// Text that is not JSON becomes `false`, which is neither a row nor a removal.
-boost::json::value parse_stored(std::string_view text) {
-  boost::system::error_code error;
-  boost::json::value value = boost::json::parse(text, error);
-  return error ? boost::json::value(false) : std::move(value);
-}
-
-machine::KvOp write_op(machine::KvKind kind, std::string ns, std::string key, std::string value = {}) {
-  machine::KvOp op;
-  op.kind = kind;
-  op.ns = std::move(ns);
-  op.key = std::move(key);
-  op.value = std::move(value);
-  return op;
 }
 
 std::string slot_of(std::uint64_t revision) {
@@ -112,36 +97,36 @@ Result<std::uint64_t> read_revision(ProxyKv& kv) {
 }
 
 struct ChangeRecord {
+  static constexpr bool kAllRequired = true;
   std::uint64_t revision = 0;
   std::string id;
-  RowValues rows;
+  std::map<std::string, JsonValue> rows;
 };
 BOOST_DESCRIBE_STRUCT(ChangeRecord, (), (revision, id, rows))
 
-std::optional<ChangeRecord> read_change(ProxyKv& kv, std::uint64_t revision) {
-  const auto text = read_value(kv, kChangeNamespace, slot_of(revision));
-  if (!text) return std::nullopt;
-  auto change = boost::json::try_value_to<ChangeRecord>(parse_stored(*text));
+// Applies the change that produced `revision` to `rows`, and returns its id, or nullopt if it is not in the
+// log.
+std::optional<std::string> replay_change(ProxyKv& kv, std::uint64_t revision, RowTexts& rows) {
+  const std::string text = read_value(kv, kChangeNamespace, slot_of(revision)).value_or("");
+  const auto change = wire::from_json<ChangeRecord>(text, "the change");
   if (!change || change->revision != revision) return std::nullopt;
-  return std::move(*change);
+  for (const auto& [key, value] : change->rows) rows[key] = value.text;
+  return change->id;
 }
 
 // Applies the changes after `since`, up to and including `until`. Returns false if one is not in the log.
-bool replay_changes(ProxyKv& kv, std::uint64_t since, std::uint64_t until, RowValues& rows) {
-  for (std::uint64_t revision = since + 1; revision <= until; ++revision) {
-    auto change = read_change(kv, revision);
-    if (!change) return false;
-    for (auto& [key, value] : change->rows) rows[key] = std::move(value);
-  }
+bool replay_changes(ProxyKv& kv, std::uint64_t since, std::uint64_t until, RowTexts& rows) {
+  for (std::uint64_t revision = since + 1; revision <= until; ++revision)
+    if (!replay_change(kv, revision, rows)) return false;
   return true;
 }
 
-RowValues scan_rows(ProxyKv& kv) {
-  RowValues rows;
+RowTexts scan_rows(ProxyKv& kv) {
+  RowTexts rows;
   broker::KvListQuery query{.ns = kRowNamespace, .prefix = {}, .after = {}, .limit = 1000};
   while (true) {
     const broker::KvListPage page = kv.list(query);
-    for (const broker::KvListed& listed : page.rows) rows[listed.key] = parse_stored(listed.row.value);
+    for (const broker::KvListed& listed : page.rows) rows[listed.key] = listed.row.value;
     if (!page.truncated) return rows;
     query.after = page.rows.back().key;
   }
@@ -159,22 +144,23 @@ std::string row_keys(const std::vector<DirectoryRow>& rows) {
 std::vector<machine::KvOp> encode_change(std::uint64_t revision, const std::string& change_id,
                                          const Changes& changes) {
   using machine::KvKind;
+  RowTexts rows;
+  for (const DirectoryRow& row : changes.remove) rows[std::visit(KeyOfRow(), row)] = kRemovedRow;
+  for (const DirectoryRow& row : changes.put) rows[std::visit(KeyOfRow(), row)] = wire::to_json(row);
+
   ChangeRecord record{revision, change_id, {}};
-  for (const DirectoryRow& row : changes.remove) record.rows[std::visit(KeyOfRow(), row)] = nullptr;
-  for (const DirectoryRow& row : changes.put)
-    record.rows[std::visit(KeyOfRow(), row)] = boost::json::value_from(row);
-
   std::vector<machine::KvOp> ops = changes.other;
-  for (const auto& [key, value] : record.rows)
-    ops.push_back(value.is_null() ? write_op(KvKind::del, kRowNamespace, key)
-                                  : write_op(KvKind::put, kRowNamespace, key, boost::json::serialize(value)));
-  if (revision == 1) ops.push_back(write_op(KvKind::put, kMetaNamespace, "layout", kLayoutVersion));
+  for (const auto& [key, text] : rows) {
+    record.rows[key] = wire::raw(text);
+    ops.push_back(text == kRemovedRow ? kv_op(KvKind::del, kRowNamespace, key)
+                                      : kv_op(KvKind::put, kRowNamespace, key, text));
+  }
+  if (revision == 1) ops.push_back(kv_op(KvKind::put, kMetaNamespace, "layout", kLayoutVersion));
 
-  const std::string record_json = boost::json::serialize(boost::json::value_from(record));
-  ops.push_back(write_op(KvKind::put, kChangeNamespace, slot_of(revision), record_json));
+  ops.push_back(kv_op(KvKind::put, kChangeNamespace, slot_of(revision), wire::to_json(record)));
   ops.back().ttl_seconds = kChangeTtlSeconds;
 
-  machine::KvOp& increment = ops.emplace_back(write_op(KvKind::incr, kMetaNamespace, "revision"));
+  machine::KvOp& increment = ops.emplace_back(kv_op(KvKind::incr, kMetaNamespace, "revision"));
   increment.delta = "1";
   increment.min = increment.max = std::to_string(revision);
   increment.required = true;
@@ -182,15 +168,15 @@ std::vector<machine::KvOp> encode_change(std::uint64_t revision, const std::stri
 }
 
 std::optional<std::string> read_change_id(ProxyKv& kv, std::uint64_t revision) {
-  auto change = read_change(kv, revision);
-  return change ? std::optional(std::move(change->id)) : std::nullopt;
+  RowTexts unused;
+  return replay_change(kv, revision, unused);
 }
 
 Result<DirectoryDelta> read_delta(ProxyKv& kv, std::uint64_t since, Logger& log) {
   const auto revision = read_revision(kv);
   if (!revision) return revision.error();
   DirectoryDelta delta{.revision = *revision};
-  RowValues rows;
+  RowTexts rows;
   if ((since == 0 && *revision > 0) || !replay_changes(kv, since, *revision, rows)) {
     // A scan is not a snapshot. Replaying the changes that were made meanwhile turns it into one.
     rows = scan_rows(kv);

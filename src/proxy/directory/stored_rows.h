@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "proxy/directory/memory_directory.h"
-#include "proxy/directory/proxy_kv.h"
+#include "base/log.h"
+#include "proxy/directory/store.h"
 
 namespace queen::proxy {
 

@@ -2,25 +2,23 @@
 
 #include <algorithm>
 
-#include "auth/api_keys.h"
 #include "auth/bearer.h"
 #include "auth/browser_policy.h"
 #include "base/text.h"
-#include "proxy/users/cookies.h"
 
 namespace queen::proxy {
 namespace {
 
 using CallerResult = tl::expected<Caller, http::Response>;
 
-CallerResult caller_error(int status, std::string_view code, std::string_view text) {
-  http::Response response = error_response(status, code, text);
-  if (status == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
+CallerResult caller_error(ErrorCode code, std::string_view text) {
+  http::Response response = error_response(code, text);
+  if (response.status == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
   return tl::unexpected(std::move(response));
 }
 
 CallerResult no_cluster_for_host() {
-  return caller_error(421, "cluster_unknown", "the first label of Host must be the slug of a cluster");
+  return caller_error(ErrorCode::cluster_unknown, "the first label of Host must be the slug of a cluster");
 }
 
 bool is_shared_host(const Context& context, const std::string& host) {
@@ -35,11 +33,12 @@ Ref<Account> account_of_host(const Context& context, std::string_view host) {
 CallerResult caller_with_key(const Context& context, const http::Request& head, std::string_view text) {
   Ref<ApiKey> key = context.directory().key_by_hash(auth::hash_api_key(text));
   Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
-  if (!account) return caller_error(401, "unauthorized", "unknown or revoked API key");
+  if (!account) return caller_error(ErrorCode::unauthorized, "unknown or revoked API key");
   if (const std::string host = auth::host_name_of(head.headers.get("host")); !is_shared_host(context, host)) {
     const Ref<Account> named = account_of_host(context, host);
     if (!named) return no_cluster_for_host();
-    if (named->cluster->id != key->cluster_id) return caller_error(403, "forbidden", "key/cluster mismatch");
+    if (named->cluster->id != key->cluster_id)
+      return caller_error(ErrorCode::forbidden, "key/cluster mismatch");
   }
   return Caller{std::move(account), std::move(key), std::nullopt};
 }
@@ -54,14 +53,14 @@ CallerResult caller_with_session(const Context& context, const http::Request& he
   } else if (is_shared_host(context, host)) {
     const auto memberships = directory.memberships_of(session.user->id);
     if (memberships.size() != 1)
-      return caller_error(421, "cluster_unknown", "name a cluster in the x-queen-act-cluster header");
+      return caller_error(ErrorCode::cluster_unknown, "name a cluster in the x-queen-act-cluster header");
     account = directory.account(memberships.front()->cluster_id);
   } else {
     account = account_of_host(context, host);
     if (!account) return no_cluster_for_host();
   }
   const auto role = account ? role_in(directory, session, account->cluster->id) : std::nullopt;
-  if (!role) return caller_error(403, "forbidden", "you are not a member of this cluster");
+  if (!role) return caller_error(ErrorCode::forbidden, "you are not a member of this cluster");
   return Caller{std::move(account), nullptr, std::move(session), *role};
 }
 
@@ -70,7 +69,7 @@ CallerResult identify_caller(const Context& context, const Sessions& sessions, c
   const std::string_view bearer = auth::bearer_credential(head.headers);
   if (bearer.starts_with(auth::kApiKeyPrefix)) return caller_with_key(context, head, bearer);
   auto session = sessions.of_request(head);
-  if (!session) return caller_error(401, "unauthorized", "the session is invalid or has expired");
+  if (!session) return caller_error(ErrorCode::unauthorized, "the session is invalid or has expired");
   return caller_with_session(context, head, *std::move(session));
 }
 
@@ -78,20 +77,45 @@ CallerResult identify_caller(const Context& context, const Sessions& sessions, c
 
 std::optional<http::Response> check_directory_loaded(const Context& context) {
   if (context.seeded && context.directory().revision() != 0) return std::nullopt;
-  return error_response(503, "unavailable", "the proxy has not loaded its directory yet");
+  return error_response(ErrorCode::unavailable, "the proxy has not loaded its directory yet");
 }
 
 std::optional<http::Response> check_directory_fresh(const Context& context) {
   if (context.store->is_fresh()) return check_directory_loaded(context);
-  return error_response(503, "unavailable", "this node cannot reach the leader to check credentials; retry");
+  return error_response(ErrorCode::unavailable,
+                        "this node cannot reach the leader to check credentials; retry");
 }
 
 http::Response cluster_suspended() {
-  return error_response(403, "cluster_suspended", "the operator has suspended this cluster");
+  return error_response(ErrorCode::cluster_suspended, "the operator has suspended this cluster");
 }
 
 std::string Caller::actor() const {
   return key ? "key:" + key->id : "user:" + session->user->email;
+}
+
+bool Caller::may(auth::Scope scope) const {
+  const auto has = [this](Scope of_key, Role of_user) {
+    if (key) return std::ranges::count(key->scopes, of_key) > 0;
+    return role == of_user || role == Role::admin || of_user == Role::viewer;
+  };
+  switch (scope) {
+    case auth::Scope::produce:
+      return has(Scope::produce, Role::producer);
+    case auth::Scope::consume:
+      return has(Scope::consume, Role::consumer);
+    case auth::Scope::queue_admin:
+      return has(Scope::admin, Role::admin);
+    case auth::Scope::read:
+      return has(Scope::read, Role::viewer) || has(Scope::admin, Role::admin);
+    case auth::Scope::state_read:
+      return true;
+    case auth::Scope::state_write:
+      return has(Scope::produce, Role::producer) || has(Scope::consume, Role::consumer);
+    case auth::Scope::node:
+      break;
+  }
+  return session && session->is_operator;
 }
 
 tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const Sessions& sessions,
@@ -99,7 +123,7 @@ tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const
   const bool offered = !auth::bearer_credential(head.headers).empty() ||
                        !session_credential(head, context.settings.users).empty();
   auto caller = offered ? identify_caller(context, sessions, head)
-                        : caller_error(401, "unauthorized", "missing bearer credential");
+                        : caller_error(ErrorCode::unauthorized, "missing bearer credential");
   if (caller) return *std::move(caller);
   http::Verdict verdict;
   // The key, user, membership or cluster may have just been created on another node.

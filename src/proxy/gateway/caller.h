@@ -18,6 +18,8 @@ struct Caller {
 
   // Returns `key:<id>` or `user:<email>`, for the audit log.
   std::string actor() const;
+  // Returns whether the key's scopes or the user's role open the routes of `scope`.
+  bool may(auth::Scope scope) const;
 };
 
 // Authenticates the request and then resolves its cluster, so that only a valid credential learns whether a

@@ -2,14 +2,90 @@
 #pragma once
 
 #include <atomic>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
 
+#include "api/request_policy.h"
+#include "base/time_units.h"
+#include "broker/quota/tenant_footprint.h"
 #include "broker/quota/token_bucket.h"
-#include "proxy/gateway/name_registry.h"
+#include "proxy/directory/model.h"
 
 namespace queen::proxy {
+
+// The limits that a request can exceed.
+enum class LimitKind : std::uint8_t {
+  payload_bytes,
+  batch_items,
+  retention,
+  storage,
+  monthly,
+  request_rate,
+  message_rate,
+  queues,
+  partitions,
+  parked_pops,
+  node_parked_pops,
+  unsent_bytes,
+};
+
+struct LimitRule {
+  std::string_view name;
+  ErrorCode code;
+  bool always_enforced;  // also if QUEEN_PROXY_ENFORCE is off
+};
+// Indexed by LimitKind.
+inline constexpr std::array kLimitRules = {
+    LimitRule{"max_payload_bytes", ErrorCode::payload_too_large, true},
+    LimitRule{"max_batch_items", ErrorCode::payload_too_large, true},
+    LimitRule{"max_retention_seconds", ErrorCode::quota_exceeded, true},
+    LimitRule{"max_retained_bytes", ErrorCode::storage_quota_exceeded, true},
+    LimitRule{"monthly_msgs_quota", ErrorCode::quota_exceeded, true},
+    LimitRule{"max_req_per_sec", ErrorCode::rate_limited, false},
+    LimitRule{"max_msgs_per_sec", ErrorCode::rate_limited, false},
+    LimitRule{"max_queues", ErrorCode::quota_exceeded, false},
+    LimitRule{"max_partitions_per_queue", ErrorCode::quota_exceeded, false},
+    LimitRule{"max_parked_pops", ErrorCode::rate_limited, false},
+    LimitRule{"QUEEN_PROXY_CELL_MAX_PARKED", ErrorCode::rate_limited, false},
+    LimitRule{"unsent_response_bytes", ErrorCode::rate_limited, false},
+};
+
+struct Violation {
+  LimitKind kind;
+  std::int64_t limit = 0;
+  std::string_view remedy;         // a string literal
+  std::int64_t retry_after_s = 0;  // 0: the header is not sent
+};
+
+// Returns which names the limits need.
+broker::NameDetail name_detail_for(const Limits& limits);
+
+// The names of a cluster's queues and partitions: those of the last measurement and those that were admitted
+// since. Not thread-safe.
+class NameRegistry {
+ public:
+  using Destinations = std::span<const api::RequestSummary::Destination>;
+  // An admitted name that no measurement shows counts for this long, which is the longest request deadline.
+  static constexpr std::int64_t kUnconfirmedUs = kMinuteUs;
+
+  // Returns the names that count towards a limit and are not known yet.
+  broker::PartitionsByQueue missing(Destinations destinations, const Limits& limits) const;
+  // Returns the limit that creating the missing names would exceed. Existing names always pass.
+  std::optional<Violation> check(Destinations destinations, const Limits& limits) const;
+  // Records names that have passed check().
+  void add(Destinations destinations, const Limits& limits, std::int64_t now_us);
+  // Lets the next measurement free the names of a deleted queue. Until then they count, because pending
+  // timers and requests in flight may create them again.
+  void release(const std::string& queue);
+  void set_measured(broker::PartitionsByQueue measured, std::int64_t now_us);
+
+ private:
+  broker::PartitionsByQueue names_;
+  // When each (queue, partition) was admitted. The partition is empty for the queue itself.
+  std::map<std::pair<std::string, std::string>, std::int64_t> unconfirmed_;
+};
 
 // Counts a long poll in a counter, which must outlive it.
 class ParkedSlot {

@@ -1,75 +1,225 @@
 #include "proxy/gateway/gateway.h"
 
-#include <boost/json.hpp>
-
-#include "auth/audit.h"
-#include "base/invariant.h"
+#include "broker/broker.h"
 
 namespace queen::proxy {
 namespace {
+
+http::Response route_blocked() {
+  return error_response(ErrorCode::route_blocked, "this route is not available through the proxy");
+}
+
+std::string_view requirement_of(auth::Scope scope) {
+  switch (scope) {
+    case auth::Scope::produce:
+      return "this request needs the produce scope, or the producer or admin role";
+    case auth::Scope::consume:
+      return "this request needs the consume scope, or the consumer or admin role";
+    case auth::Scope::queue_admin:
+      return "this request needs the admin scope or role";
+    case auth::Scope::read:
+      return "this request needs the read or admin scope";
+    default:
+      return "this request needs the produce or consume scope, or a role other than viewer";
+  }
+}
 
 // The server rejects a large body in plain text.
 void use_json_for_413(http::Response& response, std::uint64_t bytes_max) {
   if (response.status != 413 || response.content_type == "application/json") return;
   response.content_type = "application/json";
   response.body =
-      error_response(413, "payload_too_large",
+      error_response(ErrorCode::payload_too_large,
                      fmt::format("the body may have at most {} bytes; split the request", bytes_max))
           .body;
 }
 
-bool is_audited(const RouteRule& rule) {
-  return rule.route_class == RouteClass::queue_admin || rule.operation == Operation::configure;
+bool is_suspended(const Ref<Account>& account) {
+  return !account || account->status >= AccountStatus::suspended;
+}
+
+// Counts the response's bytes until it has been written or dropped. Both destroy the callback.
+void count_until_sent(http::Response& response, const std::shared_ptr<NodeLimiter::Entry>& entry) {
+  constexpr std::int64_t kCountedBytesMin = 64 << 10;
+  const std::int64_t bytes = std::ssize(response.body);
+  if (bytes < kCountedBytesMin) return;
+  entry->unsent_bytes += bytes;
+  const std::shared_ptr<void> count(nullptr, [entry, bytes](void*) { entry->unsent_bytes -= bytes; });
+  if (!response.undelivered) response.undelivered = std::make_shared<http::Undelivered>([] {});
+  response.undelivered->run = [count, run = std::move(response.undelivered->run)]() mutable { run(); };
 }
 
 }  // namespace
 
-const http::Handler& broker_handler(const Context& context, http::Method method, std::string_view pattern) {
-  http::Request request;
-  request.method = method;
-  request.path = pattern;
-  const http::Handler* handler = context.broker_routes->match(request);
-  INVARIANT(request.route == pattern, "the broker has no route {}", pattern);
-  return *handler;
+TenantRequest::TenantRequest(const Services& services, const auth::RouteAccess& route, Caller caller)
+    : services_(services),
+      route_(route),
+      caller_(std::move(caller)),
+      entry_(services.limiter.entry_of(account())) {
+  tenant = broker_tenant_of(services.context.settings, account());
+  decompressed_bytes_max = services.context.settings.gateway.body_bytes_max;
+  list_elements_max = static_cast<std::size_t>(
+      account().limits.max_batch_items.value_or(services.context.settings.gateway.batch_items_max));
+  if (const Limit queues = account().limits.max_queues) queues_max = static_cast<std::uint64_t>(*queues);
+}
+
+std::optional<http::Response> TenantRequest::check_head() const {
+  if (is_suspended(caller_.account)) return cluster_suspended();
+  if (auto gated = permission().feature ? check_feature(*permission().feature) : std::nullopt) return gated;
+  if (auto blocked =
+          permission().always_grows ? services_.limiter.push_block(account(), *entry_) : std::nullopt)
+    return blocked;
+  if (auto forbidden = check_scope(permission().scope)) return forbidden;
+  if (auto backlog = check_unsent()) return backlog;
+  return report(entry_->limiter.take_request(account().limits, services_.context.clock.mono_us()));
+}
+
+void TenantRequest::forward(const http::Handler& handler, http::Request request,
+                            http::Responder responder) const {
+  DirectoryStore& store = *services_.context.store;
+  if (store.is_fresh()) return check_again_and_run(handler, std::move(request), std::move(responder));
+  // `request` keeps this object alive.
+  store.catch_up_then(
+      [this, &handler, request = std::move(request), responder = std::move(responder)]() mutable {
+        check_again_and_run(handler, std::move(request), std::move(responder));
+      });
+}
+
+// The body may have taken long to arrive, and nothing may be written after a purge has begun.
+void TenantRequest::check_again_and_run(const http::Handler& handler, http::Request request,
+                                        http::Responder responder) const {
+  if (auto stale = check_directory_fresh(services_.context)) return responder.send(*std::move(stale));
+  if (is_suspended(services_.context.directory().account(account().cluster->id)))
+    return responder.send(cluster_suspended());
+  body_bytes_ = std::ssize(request.body);
+  if (route_.method == http::Method::del && route_.pattern == "/api/v1/resources/queues/:queue")
+    deleted_queue_ = request.params.at(0);
+  if (entry_->limiter.is_measured(account().limits)) return handler(std::move(request), std::move(responder));
+  // `request` keeps this object alive.
+  services_.context.broker_of(tenant).admin().post(
+      [this, &handler, request = std::move(request), responder = std::move(responder)]() mutable {
+        if (!entry_->limiter.is_measured(account().limits)) services_.limiter.measure(account(), *entry_);
+        handler(std::move(request), std::move(responder));
+      });
+}
+
+std::optional<http::Response> TenantRequest::check(const api::RequestSummary& summary) const {
+  const Limits& limits = account().limits;
+  if (auto forbidden = check_permissions(summary)) return forbidden;
+  const bool blockable = summary.grows || (entry_->limiter.is_over_storage(limits) && adds_rows(summary));
+  if (auto blocked = blockable ? services_.limiter.push_block(account(), *entry_) : std::nullopt)
+    return blocked;
+  if (auto too_large =
+          report(check_sizes(summary, limits, services_.context.settings.gateway.batch_items_max)))
+    return too_large;
+  if (auto full = summary.waits ? report(park()) : std::nullopt) return full;
+  return report(entry_->limiter.admit(summary, limits, services_.context.clock.mono_us()));
+}
+
+void TenantRequest::finish(http::Response& response) const {
+  // Requests that were admitted together all passed the check in check_head().
+  const bool only_reads = permission().access == auth::Access::read_only;
+  if (auto backlog = only_reads ? check_unsent() : std::nullopt) response = *std::move(backlog);
+  count_until_sent(response, entry_);
+  cluster_slot_.reset();
+  node_slot_.reset();
+  const auto messages = static_cast<std::int64_t>(response.items);
+  if (permission().operation == Operation::delivery)
+    entry_->limiter.charge_delivered(messages, account().limits, services_.context.clock.mono_us());
+  if (deleted_queue_ && response.status < 300) entry_->limiter.queue_deleted(*deleted_queue_);
+  services_.meter.record(account().cluster->id, caller_.key ? std::string_view(caller_.key->id) : "",
+                         permission().operation, {1, messages, body_bytes_, std::ssize(response.body)});
+}
+
+std::optional<http::Response> TenantRequest::check_feature(Feature feature) const {
+  if (std::ranges::count(account().plan->features, feature) > 0) return std::nullopt;
+  return error_response(ErrorCode::feature_gated, fmt::format("the plan {} lacks the feature {}",
+                                                              account().plan->code, name_of(feature)));
+}
+
+std::optional<http::Response> TenantRequest::check_scope(auth::Scope scope) const {
+  if (caller_.may(scope)) return std::nullopt;
+  if (scope == auth::Scope::node) return route_blocked();
+  return error_response(ErrorCode::forbidden, requirement_of(scope));
+}
+
+// Each part of a request needs what its own route would need.
+std::optional<http::Response> TenantRequest::check_permissions(const api::RequestSummary& summary) const {
+  if (summary.uses_sink_state)
+    return error_response(ErrorCode::forbidden,
+                          "the namespace queen-s3 holds the state of the S3 sink; use another");
+  if (auto gated = summary.uses_kv ? check_feature(Feature::kv) : std::nullopt) return gated;
+  if (auto gated = summary.uses_timers ? check_feature(Feature::timers) : std::nullopt) return gated;
+  if (auto forbidden = summary.consumes ? check_scope(auth::Scope::consume) : std::nullopt) return forbidden;
+  // A replay moves a message that the cluster already has, which is an administrator's task.
+  const bool produces = summary.produces && permission().scope != auth::Scope::queue_admin;
+  return produces ? check_scope(auth::Scope::produce) : std::nullopt;
+}
+
+std::optional<http::Response> TenantRequest::check_unsent() const {
+  constexpr std::int64_t kBodiesMax = 8;
+  const std::int64_t bytes_max = kBodiesMax * static_cast<std::int64_t>(decompressed_bytes_max);
+  if (entry_->unsent_bytes <= bytes_max) return std::nullopt;
+  return report(Violation{LimitKind::unsent_bytes, bytes_max, "read the earlier responses first", 1});
+}
+
+bool TenantRequest::adds_rows(const api::RequestSummary& summary) const {
+  if (summary.needs_storage) return true;
+  const broker::StateReads& state = services_.context.broker_of(tenant).queries().state();
+  return summary.group && !broker::has_group(state, tenant, summary.group->queue, summary.group->name);
+}
+
+std::optional<Violation> TenantRequest::park() const {
+  constexpr std::int64_t kRetryAfterSeconds = 5;
+  constexpr std::string_view kRemedy = "run fewer long polls at once";
+  const Limit cluster_max = account().limits.max_parked_pops;
+  const std::int64_t node_max = services_.context.settings.gateway.parked_pops_max;
+  cluster_slot_.emplace(entry_->limiter.parked_pops());
+  node_slot_.emplace(services_.limiter.parked_pops());
+  if (cluster_slot_->exceeds(cluster_max))
+    return Violation{LimitKind::parked_pops, *cluster_max, kRemedy, kRetryAfterSeconds};
+  if (node_slot_->exceeds(node_max))
+    return Violation{LimitKind::node_parked_pops, node_max, kRemedy, kRetryAfterSeconds};
+  return std::nullopt;
+}
+
+std::optional<http::Response> TenantRequest::report(const std::optional<Violation>& violation) const {
+  return services_.limiter.report(account(), *entry_, violation);
 }
 
 void hide_node_details(http::Response& response) {
+  using Field = std::pair<std::string, JsonValue>;
   if (response.status < 500) return;
-  boost::system::error_code error;
-  boost::json::value body = boost::json::parse(response.body, error);
-  boost::json::object* fields = body.if_object();
-  if (fields == nullptr) return;
+  auto fields = wire::from_json<std::vector<Field>>(response.body, "the response");
+  if (!fields) return;
   // Errors of the KV and timer routes have their code in `error`.
-  if (boost::json::value* text = fields->if_contains(fields->contains("code") ? "error" : "detail"))
-    *text = "the broker could not complete the request; a write may still take effect";
-  response.body = boost::json::serialize(body);
+  const std::string_view hidden = std::ranges::count(*fields, "code", &Field::first) > 0 ? "error" : "detail";
+  for (auto& [name, value] : *fields)
+    if (name == hidden)
+      value = wire::raw(R"("the broker could not complete the request; a write may still take effect")");
+  response.body = wire::to_json(*fields);
 }
 
-void Gateway::add_routes(http::Routes& routes) const {
-  for (const RouteRule& rule : route_rules()) {
-    if (rule.route_class == RouteClass::blocked) continue;
-    const http::Handler& handler = broker_handler(services_.context, rule.method, rule.pattern);
-    routes.add(rule.method, rule.pattern, [&handler](http::Request request, http::Responder responder) {
-      const auto admitted = std::static_pointer_cast<const TenantRequest>(request.principal);
-      admitted->forward(handler, std::move(request), std::move(responder));
-    });
-  }
+http::Handler Gateway::forward_to(const http::Handler& of_broker) {
+  return [&of_broker](http::Request request, http::Responder responder) {
+    const auto admitted = std::static_pointer_cast<const TenantRequest>(request.principal);
+    admitted->forward(of_broker, std::move(request), std::move(responder));
+  };
 }
 
-http::Verdict Gateway::guard(http::Request& head, bool retried) {
-  const RouteRule* rule = find_open_rule(head.method, head.route);
-  const bool open = rule != nullptr && (rule->route_class != RouteClass::operator_only ||
-                                        services_.context.settings.users.operator_enabled);
-  http::Verdict verdict = open ? decide(*rule, head, retried) : http::Verdict{.rejection = route_blocked()};
+http::Verdict Gateway::guard(const auth::RouteAccess* route, http::Request& head, bool retried) {
+  const bool open = route != nullptr && (route->permission.scope != auth::Scope::node ||
+                                         services_.context.settings.users.operator_enabled);
+  http::Verdict verdict = open ? decide(*route, head, retried) : http::Verdict{.rejection = route_blocked()};
   if (verdict.rejection) count(*verdict.rejection);
   return verdict;
 }
 
-http::Verdict Gateway::decide(const RouteRule& rule, http::Request& head, bool retried) {
+http::Verdict Gateway::decide(const auth::RouteAccess& route, http::Request& head, bool retried) {
   const Context& context = services_.context;
   auto caller = resolve_caller(context, services_.sessions, head, retried);
   http::ResponseFilter audit;
-  if (is_audited(rule)) {
+  if (route.permission.audited() || route.permission.scope == auth::Scope::queue_admin) {
     const auth::AuditLog log =
         caller ? context.audit.with_field({"cluster", caller->account->cluster->slug}) : context.audit;
     audit = log.call(head, caller ? caller->actor() : "anonymous");
@@ -78,7 +228,7 @@ http::Verdict Gateway::decide(const RouteRule& rule, http::Request& head, bool r
     caller.error().filter = std::move(audit);
     return std::move(caller).error();
   }
-  auto request = std::make_shared<const TenantRequest>(services_, rule, *std::move(caller));
+  auto request = std::make_shared<const TenantRequest>(services_, route, *std::move(caller));
   if (auto rejection = request->check_head())
     return {.rejection = std::move(rejection), .filter = std::move(audit)};
   head.principal = request;

@@ -1,35 +1,66 @@
 // The proxy's data plane: the broker's routes, for tenants. See docs/reference/proxy.md.
 #pragma once
 
-#include <array>
-#include <atomic>
-
-#include "base/metrics_page.h"
-#include "proxy/gateway/tenant_request.h"
+#include "proxy/route.h"
 
 namespace queen::proxy {
 
-// Thread-safe. Must outlive the requests.
+// A tenant's request that the guard has admitted, from its head to its response.
+// The methods are called in the order of their declaration, on any thread but never concurrently.
+class TenantRequest final : public api::RequestPolicy {
+ public:
+  TenantRequest(const Services& services, const auth::RouteAccess& route, Caller caller);
+
+  // Checks the status, feature, push block, scope and request rate. Returns the rejection, if any.
+  std::optional<http::Response> check_head() const;
+  // Runs the broker's handler, which must outlive the request, once the cluster has been measured.
+  void forward(const http::Handler& handler, http::Request request, http::Responder responder) const;
+  std::optional<http::Response> check(const api::RequestSummary& summary) const override;
+  // Releases the parked slot and meters the request. Replaces the response to a read if too much is unsent.
+  void finish(http::Response& response) const;
+
+ private:
+  void check_again_and_run(const http::Handler& handler, http::Request request,
+                           http::Responder responder) const;
+  std::optional<http::Response> check_feature(Feature feature) const;
+  std::optional<http::Response> check_scope(auth::Scope scope) const;
+  std::optional<http::Response> check_permissions(const api::RequestSummary& summary) const;
+  std::optional<http::Response> check_unsent() const;
+  bool adds_rows(const api::RequestSummary& summary) const;
+  std::optional<Violation> park() const;
+  std::optional<http::Response> report(const std::optional<Violation>& violation) const;
+  const auth::Permission& permission() const { return route_.permission; }
+  const Account& account() const { return *caller_.account; }
+
+  const Services& services_;
+  const auth::RouteAccess route_;  // a copy, because a response may outlive the route table
+  const Caller caller_;
+  const std::shared_ptr<NodeLimiter::Entry> entry_;
+  // These are mutable because http::Request shares its principal as const.
+  mutable std::int64_t body_bytes_ = 0;
+  mutable std::optional<std::string> deleted_queue_;
+  mutable std::optional<ParkedSlot> cluster_slot_, node_slot_;
+};
+
+// Thread-safe. It and the arguments must outlive the requests.
 class Gateway {
  public:
-  explicit Gateway(GatewayServices services) : services_(services) {}
+  explicit Gateway(const Services& services) : services_(services) {}
 
-  // Adds the routes that are not blocked.
-  void add_routes(http::Routes& routes) const;
-  // Must decide on every request for those routes. Rejects a request for any other route.
-  http::Verdict guard(http::Request& head, bool retried);
+  // Makes a TenantRequest the principal of an admitted request. `route` is null if the proxy does not serve
+  // it.
+  http::Verdict guard(const auth::RouteAccess* route, http::Request& head, bool retried);
+  // Returns the handler of the requests that guard() admits.
+  static http::Handler forward_to(const http::Handler& of_broker);
   void write_metrics(MetricsPage& out) const;
 
  private:
-  http::Verdict decide(const RouteRule& rule, http::Request& head, bool retried);
+  http::Verdict decide(const auth::RouteAccess& route, http::Request& head, bool retried);
   void count(const http::Response& response);
 
-  const GatewayServices services_;
+  const Services& services_;
   std::array<std::atomic<std::uint64_t>, 6> responses_{};  // by the first digit of the status
 };
-
-// Returns the broker's handler of a route that must exist. It lives as long as the context.
-const http::Handler& broker_handler(const Context& context, http::Method method, std::string_view pattern);
 
 // Replaces the text of a 5xx response, which may name the node's files or peers. Keeps its codes.
 void hide_node_details(http::Response& response);

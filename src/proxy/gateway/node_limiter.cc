@@ -62,7 +62,7 @@ std::optional<http::Response> NodeLimiter::push_block(const Account& account, En
         account, entry,
         Violation{LimitKind::monthly, *limits.monthly_msgs_quota, "it resets with the next UTC month"});
   if (account.status == AccountStatus::active) return std::nullopt;
-  return error_response(403, "push_blocked", "the operator has blocked new data for this cluster");
+  return error_response(ErrorCode::push_blocked, "the operator has blocked new data for this cluster");
 }
 
 std::optional<http::Response> NodeLimiter::report(const Account& account, Entry& entry,
@@ -78,12 +78,8 @@ std::optional<http::Response> NodeLimiter::report(const Account& account, Entry&
                                  {"value", violation->limit},
                                  {blocked ? "blocked" : "would_block", true}});
   if (!blocked) return std::nullopt;
-  http::Response response =
-      error_response(rule.status, rule.code,
-                     fmt::format("{} ({}) is exceeded; {}", rule.name, violation->limit, violation->remedy));
-  if (violation->retry_after_s > 0)
-    response.headers.emplace_back("Retry-After", std::to_string(violation->retry_after_s));
-  return response;
+  const auto text = fmt::format("{} ({}) is exceeded; {}", rule.name, violation->limit, violation->remedy);
+  return api::with_retry_after(error_response(rule.code, text), violation->retry_after_s);
 }
 
 Task<void> NodeLimiter::run(Signal& stop) {

@@ -10,7 +10,6 @@
 #include "base/metrics_page.h"
 #include "proxy/context.h"
 #include "proxy/gateway/cluster_limiter.h"
-#include "proxy/gateway/quotas.h"
 #include "proxy/usage/meter.h"
 
 namespace queen::proxy {
@@ -20,8 +19,15 @@ inline std::string broker_tenant_of(const Settings& settings, const Account& acc
   return settings.separate_tenants ? account.cluster->broker_tenant : std::string(kDefaultTenant);
 }
 
+struct QuotaStatus {
+  std::optional<std::int64_t> retained_bytes;  // empty until it has been measured
+  bool over_storage = false, over_monthly = false;
+  std::int64_t memory_bytes = 0;                   // see QUEEN_TENANT_MEMORY_MB
+  std::optional<std::int64_t> memory_bytes_max{};  // empty = unlimited
+};
+
 // Thread-safe. Only measure() blocks. Must outlive the brokers' threads.
-class NodeLimiter final : public Quotas {
+class NodeLimiter {
  public:
   struct Entry {
     explicit Entry(ClusterLimiter::Mode mode) : limiter(mode) {}
@@ -34,7 +40,7 @@ class NodeLimiter final : public Quotas {
 
   NodeLimiter(Context& context, const Meter& meter);
 
-  QuotaStatus status(const Account& account) const override;
+  QuotaStatus status(const Account& account) const;
   // Marks the cluster as in use. The entry is shared with the requests in flight.
   std::shared_ptr<Entry> entry_of(const Account& account) const;
   // Scans the cluster's rows, so call it on an admin thread of its broker.

@@ -4,6 +4,7 @@
 #include <future>
 
 #include "broker/tests/test_broker.h"
+#include "proxy/context.h"
 #include "proxy/directory/stored_rows.h"
 
 namespace queen::proxy::directory_store_test {
@@ -14,8 +15,8 @@ class HookedKv final : public ProxyKv {
  public:
   explicit HookedKv(Context& context) : kv_(make_proxy_kv(context)) {}
 
-  Task<broker::RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) override {
-    const broker::RequestError unknown{"outcome_unknown", "the leader changed"};
+  Task<RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) override {
+    const RequestError unknown{ErrorCode::outcome_unknown, "the leader changed"};
     if (std::exchange(lose_next_command, false)) {
       if (meanwhile) meanwhile();
       co_return tl::unexpected(unknown);
@@ -25,7 +26,7 @@ class HookedKv final : public ProxyKv {
     if (meanwhile) meanwhile();
     co_return tl::unexpected(unknown);
   }
-  Task<broker::RequestResult<void>> barrier() override { return kv_->barrier(); }
+  Task<RequestResult<void>> barrier() override { return kv_->barrier(); }
   broker::KvListPage list(const broker::KvListQuery& query) override {
     broker::KvListPage page = kv_->list(query);
     if (query.ns != "px.directory") return page;
@@ -54,8 +55,7 @@ struct Node {
                 .clock = clock,
                 .random = random,
                 .log = Logger(null_log(), "proxy"),
-                .broker_of = [&broker](std::string_view) -> broker::Broker& { return broker; },
-                .broker_routes = nullptr} {
+                .broker_of = [&broker](std::string_view) -> broker::Broker& { return broker; }} {
     auto hooked = std::make_unique<HookedKv>(context);
     kv = hooked.get();
     context.store = make_directory_store(context, std::move(hooked));

@@ -1,20 +1,29 @@
 #include <gtest/gtest.h>
 
-#include <set>
-
-#include "api/route_levels.h"
+#include "api/route.h"
 #include "proxy/gateway/client_address.h"
 #include "proxy/gateway/gateway.h"
-#include "proxy/usage/stored_meter.h"
+#include "proxy/usage/meter.h"
 
 namespace queen::proxy::gateway_routes_test {
 namespace {
 
-TEST(RouteClasses, ListEveryRouteOfTheBrokerOnce) {
-  std::multiset<std::pair<http::Method, std::string_view>> of_broker, classified;
-  for (const auto& route : api::route_levels()) of_broker.emplace(route.method, route.pattern);
-  for (const RouteRule& rule : route_rules()) classified.emplace(rule.method, rule.pattern);
-  EXPECT_EQ(classified, of_broker);
+// No initial plan lacks the first three features, so the end-to-end tests cannot show this.
+TEST(RoutePermissions, TheRoutesOfAFeatureNeedIt) {
+  const std::map<std::string_view, Feature> by_prefix{{"/api/v1/kv", Feature::kv},
+                                                      {"/api/v1/resources/kv/", Feature::kv},
+                                                      {"/api/v1/locks", Feature::kv},
+                                                      {"/api/v1/timers", Feature::timers},
+                                                      {"/api/v1/ephemeral/", Feature::ephemeral},
+                                                      {"/streams/", Feature::streams}};
+  for (const api::Route& route : api::api_routes()) {
+    if (!route.permission.proxied) continue;
+    std::optional<Feature> expected;
+    if (route.pattern == "/api/v1/traces") expected = Feature::traces;
+    for (const auto& [prefix, feature] : by_prefix)
+      if (route.pattern.starts_with(prefix)) expected = feature;
+    EXPECT_EQ(route.permission.feature, expected) << route.pattern;
+  }
 }
 
 // No initial plan lacks these features, so the end-to-end tests cannot show this.
@@ -31,9 +40,12 @@ TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
   ThreadExecutor executor("test", clock);
   Context context{{}, executor, clock, random, Logger(null_log(), "proxy"), nullptr, nullptr};
   const auto store = make_usage_store(context);
-  StoredMeter meter(*store, clock, "writer", 1);
+  Meter meter(*store, clock, "writer", 1);
   NodeLimiter limiter(context, meter);
-  const GatewayServices services{context, sessions, limiter, meter};
+  const Services services{context, sessions, meter, limiter, {}};
+  const auth::RouteAccess route{http::Method::post,
+                                "/api/v1/transaction",
+                                {auth::Access::read_write, auth::Scope::produce, Operation::txn}};
   const auto check = [&](Feature feature, const api::RequestSummary& summary) {
     const Account account{std::make_shared<Cluster>(),
                           nullptr,
@@ -41,8 +53,7 @@ TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
                           {},
                           AccountStatus::active};
     const TenantRequest request(
-        services, *find_open_rule(http::Method::post, "/api/v1/transaction"),
-        {std::make_shared<Account>(account), std::make_shared<ApiKey>(), std::nullopt});
+        services, route, {std::make_shared<Account>(account), std::make_shared<ApiKey>(), std::nullopt});
     return request.check(summary).value_or(http::Response()).status;
   };
   machine::TransactionCommand with_kv, with_timer;

@@ -3,7 +3,7 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
-#include "proxy/usage/usage_writer.h"
+#include "proxy/usage/meter.h"
 #include "support/manual_executor.h"
 #include "support/ram_disk.h"
 
@@ -57,11 +57,10 @@ class MeterTest : public testing::Test {
     into.record(cluster, "key", Operation::push, {1, messages, 10, 20});
   }
   // Runs a writer from its start to its shutdown.
-  void run_writer(StoredMeter& of) {
-    UsageWriter writer(settings, of, store, disk, Logger(null_log(), "proxy"));
+  void run_writer(Meter& of) {
     Signal stop(executor);
     stop.set();
-    spawn(executor, writer.run(stop));
+    spawn(executor, of.run(settings, disk, Logger(null_log(), "proxy"), stop));
     executor.run_ready();
   }
 
@@ -70,7 +69,7 @@ class MeterTest : public testing::Test {
   MemoryUsageStore store;
   disk::RamDisk disk;
   UsageSettings settings{.spool_directory = "spool"};
-  StoredMeter meter{store, clock, "one", 2}, other{store, clock, "two", 2};
+  Meter meter{store, clock, "one", 2}, other{store, clock, "two", 2};
 };
 
 TEST_F(MeterTest, StoresTheDocumentedRows) {
@@ -95,11 +94,11 @@ TEST_F(MeterTest, SumsTheStoredRowsOfOthersAndItsOwnUnstoredCounts) {
   clock.advance(kMinuteUs);
   push(meter, 8);
   EXPECT_EQ(meter.messages_this_month("c"), 15);
-  const auto minutes = await(meter.minutes("c", first_us)).value();
+  const auto minutes = meter.minutes("c", first_us);
   ASSERT_EQ(minutes.size(), 2U);
   EXPECT_EQ(minutes[0].counts.msgs, 7);
-  EXPECT_EQ(await(meter.minutes("c", clock.wall_us()))->size(), 1U);
-  EXPECT_EQ(await(meter.activity("c"))->first_push_us, first_us);
+  EXPECT_EQ(meter.minutes("c", clock.wall_us()).size(), 1U);
+  EXPECT_EQ(meter.activity("c").first_push_us, first_us);
   EXPECT_EQ(meter.key_uses("c").at("key"), clock.wall_us());
 }
 
@@ -155,11 +154,11 @@ TEST_F(MeterTest, DoesNotOverwriteAMinuteWhenTheClockGoesBack) {
   clock.jump_wall(-kMinuteUs);
   push(meter, 1);
   ASSERT_TRUE(await(meter.flush()));
-  EXPECT_EQ(await(other.minutes("c", 0))->at(0).counts.msgs, 5);
+  EXPECT_EQ(other.minutes("c", 0).at(0).counts.msgs, 5);
 }
 
 TEST_F(MeterTest, BoundsTheMinutesInMemoryAndStillCountsTheMonth) {
-  for (std::size_t i = 0; i <= StoredMeter::kMinuteRowsMax; ++i) {
+  for (std::size_t i = 0; i <= Meter::kMinuteRowsMax; ++i) {
     clock.advance(kMinuteUs);
     push(meter, 0);
   }
@@ -171,7 +170,7 @@ TEST_F(MeterTest, BoundsTheMinutesInMemoryAndStillCountsTheMonth) {
 }
 
 TEST_F(MeterTest, RemovesOnlyTheDeletedClusterAndDoesNotStoreItAgain) {
-  for (StoredMeter* one : {&meter, &other}) {
+  for (Meter* one : {&meter, &other}) {
     push(*one, 1);
     push(*one, 1, "cc");
     ASSERT_TRUE(await(one->flush()));

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "proxy/users/cookies.h"
+#include "proxy/users/sessions.h"
 
 namespace queen::proxy {
 namespace {

@@ -3,7 +3,8 @@
 
 #include <map>
 
-#include "proxy/directory/memory_directory.h"
+#include "config/reader.h"
+#include "proxy/directory/directory.h"
 #include "proxy/users/sessions.h"
 #include "support/manual_clock.h"
 
@@ -36,7 +37,7 @@ class SessionsTest : public testing::Test {
   ManualClock clock_;
   UserSettings settings_;
   User user_;
-  const std::unique_ptr<MemoryDirectory> directory_ = make_memory_directory();
+  const std::unique_ptr<Directory> directory_ = make_directory();
 };
 
 TEST_F(SessionsTest, ASessionEndsAfterItsLifetime) {
@@ -131,11 +132,11 @@ TEST_F(SessionsTest, AnOperatorIsListedEnabledAndNotCreatedByAnAdmin) {
   }
 }
 
-Result<UserSettings> user_settings_of(const std::map<std::string_view, std::string>& variables) {
-  const auto lookup = [&](std::string_view name) {
-    return variables.contains(name) ? std::optional(variables.at(name)) : std::nullopt;
-  };
-  return read_user_settings(config::Values::read(user_setting_rows(), lookup).value());
+Result<UserSettings> user_settings_of(const config::Variables& variables) {
+  config::Reader in({.environment = variables});
+  UserSettings settings = read_user_settings(in);
+  if (!in.status()) return in.status().error();
+  return settings;
 }
 
 TEST(UserSettings, DerivesTheOriginAndTheAudienceFromThePublicUrl) {
@@ -146,10 +147,10 @@ TEST(UserSettings, DerivesTheOriginAndTheAudienceFromThePublicUrl) {
 }
 
 TEST(UserSettings, AnErrorNamesTheVariable) {
-  const std::map<std::string_view, std::string> invalid{{"QUEEN_PROXY_JWT_SECRET", "short"},
-                                                        {"QUEEN_PROXY_PUBLIC_URL", "queen.example"},
-                                                        {"QUEEN_PROXY_COOKIE_DOMAIN", "a; b"},
-                                                        {"QUEEN_PROXY_OPERATORS", "a@b.example, ann"}};
+  const config::Variables invalid{{"QUEEN_PROXY_JWT_SECRET", "short"},
+                                  {"QUEEN_PROXY_PUBLIC_URL", "queen.example"},
+                                  {"QUEEN_PROXY_COOKIE_DOMAIN", "a; b"},
+                                  {"QUEEN_PROXY_OPERATORS", "a@b.example, ann"}};
   for (const auto& variable : invalid) {
     const auto settings = user_settings_of({variable});
     ASSERT_FALSE(settings) << variable.first;

@@ -1,51 +1,115 @@
-// Counts each cluster's traffic by minute and stores the counts in the KV of the proxy's tenant.
+// Counts each cluster's traffic by minute. Each process counts in memory and stores its own rows, so nodes
+// never write the same key.
 #pragma once
 
-#include <cstdint>
-#include <map>
-#include <optional>
-#include <string>
-#include <string_view>
-#include <vector>
+#include <mutex>
 
-#include "base/async/task.h"
-#include "base/result.h"
+#include "disk/disk.h"
+#include "proxy/context.h"
+#include "proxy/usage/usage_rows.h"
+#include "wire/json.h"
 
 namespace queen::proxy {
 
-enum class Operation : std::uint8_t { push, delivery, txn, configure, read };
-
-struct Counts {
-  std::int64_t reqs = 0, msgs = 0, bytes_in = 0, bytes_out = 0;
-};
 struct MinuteUsage {
-  std::int64_t minute_us = 0;  // start of the minute, since the epoch
+  static constexpr std::array kFields{wire::field("counts").flatten()};
+  wire::Instant minute;  // its start
   Operation op = Operation::read;
   Counts counts;
 };
+BOOST_DESCRIBE_STRUCT(MinuteUsage, (), (minute, op, counts))
+
 // A field is empty if the event has not happened.
 struct Activity {
   std::optional<std::int64_t> last_active_minute_us, first_push_us, last_key_use_us;
 };
 
-using KeyUses = std::map<std::string, std::int64_t, std::less<>>;  // the time of the last use, by key id
+// Where the meter keeps its rows.
+class UsageStore {
+ public:
+  static constexpr std::size_t kPageRows = 200;
+  using Page = std::vector<std::pair<std::string, std::string>>;  // keys and values
 
-// Methods that return a Task must be awaited on the proxy's executor. They sum what all nodes have stored and
-// what this node has yet to store, and fail with Errc::unavailable. The others are thread-safe.
+  virtual ~UsageStore() = default;
+  // Applies at most kPageRows operations; durable on success. After an error they may have been applied.
+  virtual Task<Status> write(std::vector<machine::KvOp> ops) = 0;
+  // Returns the first rows with the prefix that sort after `after`, as this node has applied them. An empty
+  // page means that there are no more. Thread-safe.
+  virtual Page read(const std::string& prefix, const std::string& after) const = 0;
+  // Returns true if the cluster is known not to exist. Thread-safe.
+  virtual bool is_deleted(std::string_view cluster_id) const = 0;
+  // Returns true if the API key exists, even if it is revoked. Thread-safe.
+  virtual bool has_key(std::string_view key_id) const = 0;
+};
+
+// Uses the KV of the proxy's tenant. `context` must outlive the result.
+std::unique_ptr<UsageStore> make_usage_store(Context& context);
+
+// The references must outlive it. Tasks must be awaited on the proxy's executor; the rest is thread-safe.
 class Meter {
  public:
-  virtual ~Meter() = default;
-  // `key_id` is empty for a request that did not use an API key.
-  virtual void record(std::string_view cluster_id, std::string_view key_id, Operation op, Counts counts) = 0;
-  // Returns the messages of this UTC month, as of the last flush of the other nodes.
-  virtual std::int64_t messages_this_month(std::string_view cluster_id) const = 0;
+  // With this many rows of minutes in memory, further minutes count only towards their month.
+  static constexpr std::size_t kMinuteRowsMax = 100'000;
 
-  virtual Task<Result<std::vector<MinuteUsage>>> minutes(std::string cluster_id, std::int64_t since_us) = 0;
-  virtual Task<Result<Activity>> activity(std::string cluster_id) = 0;
-  // Covers the last year.
-  virtual KeyUses key_uses(std::string_view cluster_id) const = 0;
-  // Deletes the usage of a cluster that no longer exists.
-  virtual Task<Status> remove(std::string cluster_id) = 0;
+  // `writer` must differ from that of every other process, past or present.
+  Meter(UsageStore& store, Clock& clock, std::string writer, std::int64_t keep_days)
+      : store_(store), clock_(clock), writer_(std::move(writer)), keep_days_(keep_days) {}
+
+  // `key_id` is empty for a request that did not use an API key.
+  void record(std::string_view cluster_id, std::string_view key_id, Operation op, Counts counts);
+
+  // These sum what all nodes have stored and what this node has yet to store.
+  std::int64_t messages_this_month(std::string_view cluster_id) const;  // in UTC
+  std::vector<MinuteUsage> minutes(std::string_view cluster_id, std::int64_t since_us) const;
+  Activity activity(std::string_view cluster_id) const;
+  KeyUses key_uses(std::string_view cluster_id) const;  // covers the last year
+
+  // Deletes the usage of a cluster that no longer exists. Errors: unavailable.
+  Task<Status> remove(std::string cluster_id);
+  // Stores the rows that have changed, and frees those of past periods. After an error, the rest is kept for
+  // the next call. Calls must not overlap.
+  Task<Status> flush();
+  // Flushes at intervals and after `stop` has been set. What cannot be stored then is spooled to a file,
+  // which the next process stores. Blocks the executor while it reads or writes such a file. Spawn it once.
+  Task<void> run(UsageSettings settings, disk::Disk& disk, Logger log, Signal& stop);
+  // Returns the puts that flush() would make.
+  std::vector<machine::KvOp> unstored() const;
+  std::size_t unstored_rows() const;
+
+ private:
+  struct OwnRow {
+    UsageRow row;
+    std::uint64_t version = 0, stored_version = 0;
+  };
+  using RowId = std::pair<Period, std::int64_t>;  // with the start of the period
+  struct ClusterUsage {
+    std::map<RowId, OwnRow> rows;
+    // The start of a month and the messages that other processes had stored for it. Reset by flush().
+    std::optional<std::pair<std::int64_t, std::int64_t>> others;
+  };
+  struct Change {
+    machine::KvOp put;
+    RowId id;
+    std::uint64_t version;
+  };
+
+  ClusterUsage& usage_of(std::string_view cluster_id) const;
+  std::string key_of(std::string_view cluster_id, RowId id) const;
+  std::vector<Change> changes() const;
+  void mark_stored(std::span<const Change> stored);
+  void free_unused_rows();
+  void drop_removed_keys(OwnRow& own) const;
+  std::map<std::string, UsageRow> stored_rows(const std::string& prefix, std::string after) const;
+  std::map<std::string, UsageRow> rows_since(std::string_view cluster_id, RowId first) const;
+
+  UsageStore& store_;
+  Clock& clock_;
+  const std::string writer_;
+  const std::int64_t keep_days_;
+  mutable std::mutex mutex_;  // guards what follows
+  mutable std::map<std::string, ClusterUsage, std::less<>> clusters_;
+  std::size_t minute_rows_ = 0;
+  std::int64_t latest_us_ = 0;  // the latest reading of the wall clock
 };
 
 }  // namespace queen::proxy

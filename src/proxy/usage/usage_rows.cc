@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
+#include "proxy/directory/store.h"
 
 namespace queen::proxy {
 namespace {
@@ -86,14 +87,6 @@ std::optional<UsageRow> decode_usage_row(std::string_view text) {
   return row;
 }
 
-machine::KvOp usage_op(machine::KvKind kind, std::string key) {
-  machine::KvOp op;
-  op.kind = kind;
-  op.ns = kUsageNamespace;
-  op.key = std::move(key);
-  return op;
-}
-
 std::string encode_usage_spool(std::span<const machine::KvOp> puts) {
   std::vector<SpooledPut> rows;
   for (const machine::KvOp& put : puts) rows.emplace_back(put.key, put.value, put.ttl_seconds);
@@ -106,9 +99,8 @@ std::optional<std::vector<machine::KvOp>> decode_usage_spool(std::string_view te
   std::vector<machine::KvOp> puts;
   for (auto& [key, value, ttl_seconds] : *rows) {
     if (!decode_usage_row(value)) return std::nullopt;
-    machine::KvOp& put = puts.emplace_back(usage_op(machine::KvKind::put, std::move(key)));
-    put.value = std::move(value);
-    put.ttl_seconds = ttl_seconds;
+    puts.push_back(kv_op(machine::KvKind::put, kUsageNamespace, std::move(key), std::move(value)));
+    puts.back().ttl_seconds = ttl_seconds;
   }
   return puts;
 }

@@ -1,7 +1,7 @@
 // The rows in which usage is stored: docs/formats/proxy.md.
 #pragma once
 
-#include <array>
+#include <boost/describe.hpp>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -10,12 +10,22 @@
 #include <string_view>
 #include <vector>
 
-#include "machine/model/state_commands.h"
-#include "proxy/usage/meter.h"
+#include "auth/access.h"
+#include "machine/commands/kv.h"
 
 namespace queen::proxy {
 
 inline constexpr std::string_view kUsageNamespace = "px.usage";
+
+using auth::Operation;
+
+struct Counts {
+  static constexpr bool kSnakeCase = true;
+  std::int64_t reqs = 0, msgs = 0, bytes_in = 0, bytes_out = 0;
+};
+BOOST_DESCRIBE_STRUCT(Counts, (), (reqs, msgs, bytes_in, bytes_out))
+
+using KeyUses = std::map<std::string, std::int64_t, std::less<>>;  // the time of the last use, by key id
 
 enum class Period : bool { minute, month };
 std::int64_t start_of(Period period, std::int64_t us);  // in UTC
@@ -42,7 +52,6 @@ std::string_view cluster_of_usage_key(std::string_view key);
 std::string encode_usage_row(const UsageRow& row);
 std::optional<UsageRow> decode_usage_row(std::string_view text);
 
-machine::KvOp usage_op(machine::KvKind kind, std::string key);
 // A spool file holds puts that could not be stored.
 std::string encode_usage_spool(std::span<const machine::KvOp> puts);
 std::optional<std::vector<machine::KvOp>> decode_usage_spool(std::string_view text);

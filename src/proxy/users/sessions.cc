@@ -13,7 +13,6 @@
 #include "auth/bearer.h"
 #include "base/core_scrub.h"
 #include "base/time_units.h"
-#include "proxy/users/cookies.h"
 
 namespace queen::proxy {
 namespace {
@@ -173,6 +172,12 @@ class JwtSessions final : public Sessions {
   jwt::verifier<SessionClock, SessionJson> verifier_{SessionClock{clock_}};
 };
 
+// Browsers send the Sec-Fetch headers only over HTTPS and to localhost.
+bool is_navigation(const http::Headers& headers) {
+  if (const auto mode = headers.find("sec-fetch-mode")) return *mode == "navigate";
+  return headers.get("accept").starts_with("text/html");
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Sessions>> make_sessions(const UserSettings& settings, const Directory& directory,
@@ -198,6 +203,40 @@ void record_logout(User& user, const Session& session, std::int64_t now_us) {
 
 std::optional<Role> role_in(const Directory& directory, const Session& session, std::string_view cluster_id) {
   return session.is_operator ? Role::admin : directory.role(cluster_id, session.user->id);
+}
+
+std::string_view find_cookie(std::string_view header, std::string_view name) {
+  while (!header.empty()) {
+    std::string_view pair = header.substr(0, header.find(';'));
+    header.remove_prefix(std::min(pair.size() + 1, header.size()));
+    pair.remove_prefix(std::min(pair.find_first_not_of(' '), pair.size()));
+    if (pair.starts_with(name) && pair.substr(name.size()).starts_with('='))
+      return pair.substr(name.size() + 1);
+  }
+  return {};
+}
+
+bool is_cross_origin(const http::Request& head, const UserSettings& settings) {
+  if (const auto site = head.headers.find("sec-fetch-site")) return *site != "same-origin" && *site != "none";
+  const std::string_view origin = head.headers.get("origin");
+  if (origin.empty() || origin == settings.public_origin) return false;
+  return origin != fmt::format("{}://{}", head.over_tls ? "https" : "http", head.headers.get("host"));
+}
+
+std::string_view session_credential(const http::Request& head, const UserSettings& settings) {
+  if (const std::string_view bearer = auth::bearer_credential(head.headers); !bearer.empty()) return bearer;
+  if (is_cross_origin(head, settings)) return {};
+  if (is_navigation(head.headers) && !head.route.starts_with("/auth/")) return {};
+  return find_cookie(head.headers.get("cookie"), settings.cookie_name);
+}
+
+std::string session_cookie(const http::Request& request, const UserSettings& settings, std::string_view token,
+                           std::int64_t lifetime_s) {
+  std::string cookie = fmt::format("{}={}; Path=/; Max-Age={}; HttpOnly; SameSite=Lax", settings.cookie_name,
+                                   token, lifetime_s);
+  if (!settings.cookie_domain.empty()) cookie += "; Domain=" + settings.cookie_domain;
+  if (request.over_tls || settings.public_origin.starts_with("https:")) cookie += "; Secure";
+  return cookie;
 }
 
 }  // namespace queen::proxy

@@ -1,4 +1,5 @@
-// Authenticates people by their session token, a JWT (RFC 7519) that any node can verify.
+// Authenticates people by their session token, a JWT (RFC 7519) that any node can verify. Browsers send it as
+// a cookie (RFC 6265).
 #pragma once
 
 #include <cstdint>
@@ -59,5 +60,21 @@ void record_logout(User& user, const Session& session, std::int64_t now_us);
 
 // Returns the role of the session's user in a cluster, or nullopt if the user may not use the cluster.
 std::optional<Role> role_in(const Directory& directory, const Session& session, std::string_view cluster_id);
+
+// Returns the value of the first cookie with this name in a Cookie header, or an empty view.
+std::string_view find_cookie(std::string_view header, std::string_view name);
+
+// Returns true if a browser sent the request for a page of another origin.
+bool is_cross_origin(const http::Request& head, const UserSettings& settings);
+
+// Returns the bearer credential or, without one, the session cookie; empty if there is neither. A browser
+// attaches the cookie whoever caused the request, so it is ignored on a cross-origin request. It is also
+// ignored on a navigation outside /auth/, because following a link to a pop would consume messages. The view
+// borrows from `head`.
+std::string_view session_credential(const http::Request& head, const UserSettings& settings);
+
+// Returns the value of a Set-Cookie header for the response to `request`. A lifetime of 0 removes the cookie.
+std::string session_cookie(const http::Request& request, const UserSettings& settings, std::string_view token,
+                           std::int64_t lifetime_s);
 
 }  // namespace queen::proxy

@@ -4,12 +4,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <set>
-#include <span>
 #include <string>
 
-#include "base/result.h"
 #include "base/time_units.h"
-#include "config/settings.h"
+
+namespace queen::config {
+class Reader;
+}
 
 namespace queen::proxy {
 
@@ -33,8 +34,6 @@ struct UserSettings {
   ThrottleSettings throttle;
 };
 
-std::span<const config::Row> user_setting_rows();
-// Fails with Errc::invalid, naming the variable.
-Result<UserSettings> read_user_settings(const config::Values& values);
+UserSettings read_user_settings(config::Reader& in);
 
 }  // namespace queen::proxy

@@ -46,7 +46,7 @@ class CompactionHost {
 
 struct CompactionSettings {
   std::int64_t seal_age_us = 600'000'000;  // 0 = never by age (QUEEN_QLOG_SEAL_AGE_S)
-  bool reclaim = true;                     // false keeps every sealed file (QUEEN_QLOG_RECLAIM)
+  bool reclaim = true;                     // false keeps every sealed file
   // Percentage of a file's message bytes that must be dead before it is rewritten
   // (QUEEN_QLOG_COMPACT_MIN_DEAD_PCT). Defaults to 0 for per-queue logs and 50 for shared logs.
   std::optional<double> min_dead_pct;

@@ -4,9 +4,61 @@
 
 #include "base/invariant.h"
 #include "qlog/format/paths.h"
+#include "qlog/read/record_read.h"
 
 namespace queen::qlog::detail {
 namespace {
+
+constexpr std::size_t kSampleRecords = 32;
+// Lookups are batched because the host holds a lock that blocks apply while it serves them.
+constexpr std::size_t kLookupBatchSize = 256;
+
+// The copy is synced in chunks, so that the writer's syncs never queue behind a whole file of dirty pages.
+constexpr std::size_t kPieceBytes = 4ULL << 20;
+
+std::string copy_path(const SharedState& shared, LogId log, std::uint32_t file_id) {
+  return compact_path(shared.options.directory, log, file_id);
+}
+
+// Appends records to the copy and builds its index.
+class Copier {
+ public:
+  Copier(disk::File& to, IndexFile& index) : to_(to), index_(index) {}
+
+  Status put(BytesView bytes) {
+    buffer_.append(bytes);
+    return buffer_.size() < kPieceBytes ? Status{} : flush();
+  }
+  Status put_record(const IndexRecord& at, BytesView bytes) {
+    index_.records.push_back(at);
+    index_.records.back().position = written_ + buffer_.size();
+    return put(bytes);
+  }
+  Status flush() {
+    if (auto done = to_.pwrite(written_, buffer_); !done) return done;
+    written_ += buffer_.size();
+    index_.file_bytes = written_;
+    buffer_.clear();
+    return to_.sync();
+  }
+
+ private:
+  disk::File& to_;
+  IndexFile& index_;
+  Bytes buffer_;
+  std::uint64_t written_ = 0;
+};
+
+Status copy_records(SharedState& shared, const FileKey& from, const std::vector<IndexRecord>& live,
+                    const std::function<bool()>& should_continue, Copier& copier) {
+  for (const auto& at : live) {
+    if (!should_continue()) return Error{Errc::unavailable, "cancelled because the node is stopping"};
+    const auto read = read_record(shared, from, at);
+    if (!read) return report_if_corrupt(shared, from, at, read.error());
+    if (auto done = copier.put_record(at, *read->buffer); !done) return done;
+  }
+  return copier.flush();
+}
 
 constexpr std::uint32_t kFilesMax = 256;
 constexpr std::uint64_t kLookupsMax = 262'144;
@@ -29,6 +81,161 @@ const SealedFile* file_of(const SealedFiles& files, std::uint32_t id) {
 }
 
 }  // namespace
+
+LivenessScan::LivenessScan(LogId log, SealedFile file, std::shared_ptr<const SealedIndex> index,
+                           std::size_t dead_prefix)
+    : log_(log),
+      file_(file),
+      index_(std::move(index)),
+      dead_prefix_(dead_prefix),
+      at_(dead_prefix),
+      any_dead_(dead_prefix > 0) {}
+
+bool LivenessScan::expired(const IndexRecord& record,
+                           const std::optional<CompactionHost::Partition>& partition) const {
+  return !partition || partition->log != log_ || record.end <= partition->txns_start;
+}
+
+double LivenessScan::sample_dead_pct(CompactionHost& host, ReclaimBudget& budget) const {
+  const std::size_t left = index_->count() - dead_prefix_;
+  const std::size_t count = std::min({kSampleRecords, left, budget.lookups_left});
+  if (count == 0) return 100;
+  std::vector<IndexRecord> sample;
+  std::vector<Pid> pids;
+  for (std::size_t i = 0; i < count; ++i) {
+    const std::size_t at = dead_prefix_ + i * left / count;
+    sample.push_back(index_->at(at));
+    pids.push_back({sample.back().pid});
+  }
+  const auto partitions = host.look_up(pids);
+  budget.lookups_left -= count;
+  std::size_t dead_of_sample = 0;
+  // Pins are not looked up. An estimate that is too high only causes a complete scan.
+  for (std::size_t i = 0; i < count; ++i)
+    if (expired(sample[i], partitions[i])) ++dead_of_sample;
+  const double estimated = static_cast<double>(dead_of_sample * left) / static_cast<double>(count);
+  return 100.0 * (static_cast<double>(dead_prefix_) + estimated) / static_cast<double>(index_->count());
+}
+
+std::vector<LivenessScan::Run> LivenessScan::next_runs(std::size_t limit) const {
+  std::vector<Run> runs;
+  for (std::size_t at = at_; at < index_->count() && runs.size() < limit;) {
+    Run run{.pid = {index_->at(at).pid}, .from = at, .to = at, .dead_to = at};
+    run.to = index_->partition_point(at, index_->count(),
+                                     [&](const IndexRecord& record) { return record.pid == run.pid.value; });
+    at = run.to;
+    runs.push_back(run);
+  }
+  return runs;
+}
+
+bool LivenessScan::advance(CompactionHost& host, ReclaimBudget& budget) {
+  while (at_ < index_->count()) {
+    if (budget.spent()) return false;
+    const auto runs = next_runs(std::min(kLookupBatchSize, budget.lookups_left));
+    std::vector<Pid> pids;
+    pids.reserve(runs.size());
+    for (const auto& run : runs) pids.push_back(run.pid);
+    const auto partitions = host.look_up(pids);
+    budget.lookups_left -= pids.size();
+    for (std::size_t i = 0; i < runs.size(); ++i) classify(host, runs[i], partitions[i]);
+    at_ = runs.back().to;
+  }
+  return true;
+}
+
+std::vector<LivenessScan::Run> LivenessScan::pinned(CompactionHost& host, const Run& run) const {
+  std::vector<Run> records;
+  std::size_t at = run.from;
+  for (const std::uint64_t offset :
+       host.pinned_offsets(run.pid, index_->at(run.from).base_offset, index_->at(run.dead_to - 1).end)) {
+    at = index_->partition_point(at, run.dead_to,
+                                 [&](const IndexRecord& record) { return record.end <= offset; });
+    if (at == run.dead_to || index_->at(at).base_offset > offset) continue;
+    records.push_back({.pid = run.pid, .from = at, .to = at + 1, .dead_to = at});
+    ++at;
+  }
+  return records;
+}
+
+void LivenessScan::classify(CompactionHost& host, Run run,
+                            const std::optional<CompactionHost::Partition>& partition) {
+  run.dead_to = index_->partition_point(
+      run.from, run.to, [&](const IndexRecord& record) { return expired(record, partition); });
+  const bool may_be_pinned =
+      run.dead_to > run.from && partition && partition->log == log_ && partition->has_pins;
+  const std::vector<Run> pins = may_be_pinned ? pinned(host, run) : std::vector<Run>();
+  any_dead_ = any_dead_ || run.dead_to - run.from > pins.size();
+  if (dead_prefix_ == run.from) dead_prefix_ = pins.empty() ? run.dead_to : pins.front().from;
+  alive_.insert(alive_.end(), pins.begin(), pins.end());
+  if (run.dead_to < run.to) alive_.push_back(run);
+}
+
+double LivenessScan::dead_pct() const {
+  std::uint64_t total = 0, alive = 0;
+  index_->for_each(0, index_->count(), [&](const IndexRecord& record) { total += record.length; });
+  for (const auto& run : alive_)
+    index_->for_each(run.dead_to, run.to, [&](const IndexRecord& record) { alive += record.length; });
+  return total == 0 ? 0 : 100.0 * static_cast<double>(total - alive) / static_cast<double>(total);
+}
+
+std::vector<IndexRecord> LivenessScan::live() const {
+  std::vector<IndexRecord> records;
+  for (const auto& run : alive_)
+    index_->for_each(run.dead_to, run.to, [&](const IndexRecord& record) { records.push_back(record); });
+  std::ranges::sort(records, {}, &IndexRecord::position);
+  return records;
+}
+
+Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file,
+                          const std::vector<IndexRecord>& live,
+                          const std::function<bool()>& should_continue) {
+  const std::string path = copy_path(shared, log, file.id);
+  auto opened = shared.disk.open(path, disk::Open::create);
+  if (!opened) return std::move(opened).error();
+  IndexFile index{.file_id = file.id, .file_bytes = 0, .records = {}};
+  index.records.reserve(live.size());
+  Copier copier(**opened, index);
+  FileHeader header{file.id, file.first_seq, shared.file_version, kFileHeaderBytes};
+  for (const IndexRecord& record : live) header.sealed_bytes += record.length;
+  auto done = (*opened)->truncate(0);
+  if (done) done = copier.put(encode_file_header(header));
+  if (done) done = copy_records(shared, {log, file.id, file.generation}, live, should_continue, copier);
+  if (!done) {
+    ignore(shared.disk.remove_file(path), "a leftover is removed at the next open");
+    return std::move(done).error();
+  }
+  sort_records(index.records);
+  SealedFile fresh = file;
+  fresh.bytes = index.file_bytes;
+  fresh.generation = shared.next_generation();
+  return Rewrite{
+      .log = log, .old = file, .fresh = fresh, .file = std::move(*opened), .index = encode_index_file(index)};
+}
+
+bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite) {
+  const std::unique_lock log_lock(log.log_lock(), std::try_to_lock);
+  if (!log_lock) return false;
+  shared.pin(log.key_of(rewrite.fresh), rewrite.file);
+  log.replace(rewrite.fresh, rewrite.index);
+  return true;
+}
+
+Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
+  const std::string& root = shared.options.directory;
+  const std::uint32_t id = rewrite.old.id;
+  // If this fails, the old index no longer matches the file and is rebuilt on first use.
+  ignore(disk::replace_file(shared.disk, index_path(root, rewrite.log, id), rewrite.index),
+         "the index is rebuilt on demand");
+  auto done = shared.disk.rename(copy_path(shared, rewrite.log, id), record_file(root, rewrite.log, id));
+  if (!done) return done;
+  shared.files.insert({rewrite.log, id, rewrite.fresh.generation}, rewrite.file, 1);
+  shared.pin({}, nullptr);
+  // Drop the in-memory index; from now on it is loaded from disk.
+  shared.indexes.erase({rewrite.log, id, rewrite.fresh.generation});
+  // If this fails, a crash may restore the old file, which holds a superset of the records.
+  return shared.disk.sync_dir(log_directory(root, rewrite.log));
+}
 
 Reclaimer::Reclaimer(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings)
     : logs_(logs), host_(host), settings_(settings) {

@@ -3,6 +3,9 @@
 
 #include <algorithm>
 
+#include "base/hash.h"
+#include "wire/binary.h"
+
 namespace queen::qlog {
 namespace {
 
@@ -108,18 +111,12 @@ void append_padding(Bytes& to, std::uint64_t seq, std::size_t bytes) {
 }
 
 Bytes encode_stub_body(BytesView entry) {
-  Bytes body;
-  append_le(body, xxh3_64(entry));
-  append_le(body, static_cast<std::uint32_t>(entry.size()));
-  return body;
+  return wire::to_binary(StubBody{xxh3_64(entry), static_cast<std::uint32_t>(entry.size())});
 }
 
 std::optional<StubBody> decode_stub_body(BytesView body) {
-  ByteReader reader(body);
   StubBody stub;
-  stub.xxh3 = reader.le<std::uint64_t>();
-  stub.length = reader.le<std::uint32_t>();
-  if (!reader.done()) return std::nullopt;
+  if (!wire::read_binary(body, stub)) return std::nullopt;
   return stub;
 }
 

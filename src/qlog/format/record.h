@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "wire/fields.h"
 
 namespace queen::qlog {
 
@@ -67,6 +68,7 @@ struct StubBody {
   std::uint64_t xxh3 = 0;
   std::uint32_t length = 0;
 };
+BOOST_DESCRIBE_STRUCT(StubBody, (), (xxh3, length))
 Bytes encode_stub_body(BytesView entry);
 std::optional<StubBody> decode_stub_body(BytesView body);
 

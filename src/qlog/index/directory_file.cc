@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/hash.h"
+#include "wire/binary.h"
 
 namespace queen::qlog::detail {
 namespace {
@@ -15,14 +16,7 @@ Error damaged_directory(const char* field) {
 }
 
 DirectoryRow decode_row(BytesView bytes) {
-  ByteReader reader(bytes);
-  DirectoryRow row;
-  row.pid = reader.le<std::uint64_t>();
-  row.first_offset = reader.le<std::uint64_t>();
-  row.end = reader.le<std::uint64_t>();
-  row.last_created_at = reader.le<std::int64_t>();
-  row.file_id = reader.le<std::uint32_t>();
-  return row;
+  return wire::BinaryReader<>(bytes).next<DirectoryRow>();
 }
 
 // Within a partition, offsets, file ids and timestamps all ascend.
@@ -47,11 +41,7 @@ Status verify_rows(BytesView rows, const std::vector<std::uint32_t>& files) {
 }  // namespace
 
 void append_row(Bytes& to, const DirectoryRow& row) {
-  append_le(to, row.pid);
-  append_le(to, row.first_offset);
-  append_le(to, row.end);
-  append_le(to, row.last_created_at);
-  append_le(to, row.file_id);
+  wire::append_binary(to, row);
 }
 
 Bytes encode_directory_files(const std::vector<std::uint32_t>& files) {

@@ -11,6 +11,7 @@
 #include "disk/disk.h"
 #include "disk/mapped_reads.h"
 #include "qlog/index/index_file.h"
+#include "wire/fields.h"
 
 namespace queen::qlog::detail {
 
@@ -29,6 +30,7 @@ struct DirectoryRow {
   std::uint32_t file_id = 0;
   bool operator==(const DirectoryRow&) const = default;
 };
+BOOST_DESCRIBE_STRUCT(DirectoryRow, (), (pid, first_offset, end, last_created_at, file_id))
 
 struct DirectoryHeader {
   LogId log;

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "qlog/format/record.h"
+#include "wire/binary.h"
 
 namespace queen::qlog::detail {
 namespace {
@@ -30,13 +31,7 @@ bool before(const IndexRecord& a, const IndexRecord& b) {
 }  // namespace
 
 void IndexEncoder::add(const IndexRecord& record) {
-  append_le(bytes_, record.pid);
-  append_le(bytes_, record.base_offset);
-  append_le(bytes_, record.end);
-  append_le(bytes_, record.created_at);
-  append_le(bytes_, record.position);
-  append_le(bytes_, record.count);
-  append_le(bytes_, record.length);
+  wire::append_binary(bytes_, record);
 }
 
 Bytes IndexEncoder::finish(std::uint64_t file_id, std::uint64_t file_bytes) && {
@@ -59,16 +54,8 @@ Bytes encode_index_file(const IndexFile& index) {
 }
 
 IndexRecord index_record_at(BytesView bytes, std::size_t i) {
-  ByteReader reader(bytes.substr(kIndexHeaderBytes + i * kIndexRecordBytes, kIndexRecordBytes));
-  IndexRecord record;
-  record.pid = reader.le<std::uint64_t>();
-  record.base_offset = reader.le<std::uint64_t>();
-  record.end = reader.le<std::uint64_t>();
-  record.created_at = reader.le<std::int64_t>();
-  record.position = reader.le<std::uint64_t>();
-  record.count = reader.le<std::uint32_t>();
-  record.length = reader.le<std::uint32_t>();
-  return record;
+  return wire::BinaryReader<>(bytes.substr(kIndexHeaderBytes + i * kIndexRecordBytes, kIndexRecordBytes))
+      .next<IndexRecord>();
 }
 
 Result<IndexHeader> verify_index_file(BytesView bytes) {

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "wire/fields.h"
 
 namespace queen::qlog::detail {
 
@@ -24,6 +25,7 @@ struct IndexRecord {
   std::uint32_t length = 0;  // total size of the record in bytes
   bool operator==(const IndexRecord&) const = default;
 };
+BOOST_DESCRIBE_STRUCT(IndexRecord, (), (pid, base_offset, end, created_at, position, count, length))
 
 // Matches the records of `pid` that end above `offset` and were created at or after `since_us`. Both values
 // are monotonic within a partition, which allows binary search.

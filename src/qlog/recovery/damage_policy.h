@@ -1,9 +1,12 @@
 // Decides how damage is handled: recovery stops at the first problem, verification records it and continues.
 #pragma once
 
+#include <fmt/format.h>
+
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "base/finding.h"
 #include "base/ids.h"
@@ -12,11 +15,22 @@
 
 namespace queen::qlog::detail {
 
+// An error that stops a boot names the damage, followed by this remedy.
+inline constexpr std::string_view kRepair =
+    "restore a backup of the data directory, or, in a cluster, empty this node's directory and start it "
+    "again";
+
+template <class... Values>
+Error boot_error(fmt::format_string<Values...> format, Values&&... values) {
+  return {Errc::corrupt,
+          fmt::format("{}; {}", fmt::format(format, std::forward<Values>(values)...), kRepair)};
+}
+
 struct FoundFile;
 
-// The location of a problem, and the rule id that `queenctl data verify` reports for it.
+// The location of a problem, and the kind that `queenctl data verify` reports for it.
 struct DamageLocation {
-  const char* rule = "";
+  FindingKind kind{};
   std::string path;
   std::optional<std::uint64_t> position;
 };

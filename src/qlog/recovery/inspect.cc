@@ -6,7 +6,7 @@
 
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
-#include "qlog/recovery/boot_errors.h"
+#include "qlog/recovery/damage_policy.h"
 #include "qlog/recovery/truncation_marker.h"
 
 namespace queen::qlog::detail {
@@ -40,8 +40,8 @@ class Inspection {
     return context_.disk.open(path_of(file_id), disk::Open::read);
   }
 
-  DamageLocation at(const char* rule, const FoundFile& file, std::optional<std::uint64_t> position) const {
-    return {rule, path_of(file.id), position};
+  DamageLocation at(FindingKind kind, const FoundFile& file, std::optional<std::uint64_t> position) const {
+    return {kind, path_of(file.id), position};
   }
 
   Status list_files() {
@@ -71,7 +71,7 @@ class Inspection {
       const bool newest = &file == &image_.files.back();
       auto used = read_header(file, newest);
       if (!used && used.error().code == Errc::corrupt) {
-        auto done = context_.policy.damage(at("BR-11", file, 0), std::move(used).error());
+        auto done = context_.policy.damage(at(FindingKind::file_header, file, 0), std::move(used).error());
         if (!done) return done;
         file.header_damaged = true;
         file.first_seq = before;
@@ -144,7 +144,7 @@ class Inspection {
     for (const auto id : row->second) {
       if (std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) continue;
       auto done = context_.policy.damage(
-          {"BR-10", path_of(id), {}},
+          {FindingKind::missing_file, path_of(id), {}},
           boot_error("log q{}: file id {} ({}) is missing, but the last checkpoint lists it", image_.id.value,
                      id, path_of(id)));
       if (!done) return done;
@@ -155,7 +155,7 @@ class Inspection {
   Status report_seq_order(const FoundFile& file, std::uint64_t position, std::uint64_t seq,
                           std::uint64_t before_at, std::uint64_t before) const {
     return context_.policy.damage(
-        at("BR-2", file, position),
+        at(FindingKind::broken_sequence, file, position),
         boot_error("log q{} file {}: records are out of order: seq {} at byte {} follows seq {} at byte {}; "
                    "refusing to truncate acknowledged data",
                    image_.id.value, path_of(file.id), seq, position, before, before_at));
@@ -303,10 +303,13 @@ class Inspection {
         "so this is not a torn write",
         image_.id.value, path_of(file.id), position, position < file.bytes ? "damaged" : "missing");
     if (boot_scans_) {
-      if (auto done = context_.policy.damage(at("BR-1", file, position), std::move(error)); !done)
+      if (auto done =
+              context_.policy.damage(at(FindingKind::unreadable_record, file, position), std::move(error));
+          !done)
         return std::move(done).error();
     } else {
-      context_.policy.report(Severity::damage, at("CR-6", file, position), std::move(error.what));
+      context_.policy.report(Severity::damage, at(FindingKind::damaged_record, file, position),
+                             std::move(error.what));
     }
     return find_valid_record(opened, file.bytes, position + 1, std::max(seq_max, last_seq_));
   }
@@ -359,7 +362,7 @@ class Inspection {
     if (!good) return good.error();
     if (!*good) {
       context_.policy.report(
-          Severity::note, at("QL-4", file, end),
+          Severity::note, at(FindingKind::torn_tail, file, end),
           fmt::format("torn tail: the next boot will truncate {} bytes, which contain no checkpointed record",
                       file.bytes - end));
       image_.evidence.unreadable = fmt::format("{} is unreadable at byte {}", path_of(file.id), end);
@@ -368,7 +371,7 @@ class Inspection {
       return *good;
     }
     auto done = context_.policy.damage(
-        at("BR-2", file, end),
+        at(FindingKind::broken_sequence, file, end),
         boot_error("log q{} file {}: the record at byte {} is unreadable (seq unknown), but a valid record "
                    "follows at byte {} with seq {}, at or below the durable index {}; refusing to truncate "
                    "acknowledged data",

@@ -7,7 +7,7 @@
 #include <tuple>
 
 #include "qlog/format/paths.h"
-#include "qlog/recovery/boot_errors.h"
+#include "qlog/recovery/damage_policy.h"
 
 namespace queen::qlog::detail {
 namespace {
@@ -31,7 +31,7 @@ Status check_field(Parts parts, const char* name, Field field, DamagePolicy& pol
   for (const auto& part : parts.subspan(1)) {
     if (std::invoke(field, part) == std::invoke(field, first)) continue;
     return policy.damage(
-        {"BR-4", {}, {}},
+        {FindingKind::conflicting_parts, {}, {}},
         boot_error("entry {}: its parts in logs {} contradict each other: {} is {} in q{} and {} in q{} ({} "
                    "parts found, {} expected)",
                    first.seq, logs_of(parts), name, std::invoke(field, first), first.log.value,
@@ -89,7 +89,7 @@ Result<bool> complete(const Collected& all, Parts parts, const Readers& readers)
   if (!entry) return entry.error();
   const auto appends = readers.appends_of(entry->entry);
   if (appends) return all.has_messages(whole->seq, *appends);
-  auto done = readers.policy.damage({"EN-5", {}, whole->position},
+  auto done = readers.policy.damage({FindingKind::invalid_entry, {}, whole->position},
                                     boot_error("entry {} in log q{} cannot be read: {}", whole->seq,
                                                whole->log.value, appends.error().what));
   if (!done) return std::move(done).error();
@@ -125,7 +125,7 @@ Status report_synced_loss(const std::vector<LogImage>& images, const Merged& mer
                         file->highest_seq, *position);
   }
   return policy.damage(
-      {"BR-2", {}, position},
+      {FindingKind::broken_sequence, {}, position},
       boot_error("entry {0} is missing or incomplete{2}, but {1}, so this is not a torn write; "
                  "refusing to truncate acknowledged data (`queenctl data truncate --from {0}` "
                  "gives up that entry and all later ones)",
@@ -146,7 +146,7 @@ Status check_first_files(const std::vector<LogImage>& images, const DurableState
   if (durable.durable_index > 0) return {};
   if (durable.store_missing && merged.truncate_from == 1 && merged.entries_truncated > 0) {
     return policy.damage(
-        {"HD-29", {}, {}},
+        {FindingKind::no_checkpoint, {}, {}},
         boot_error(
             "store/data.mdb is missing or empty, and the {} entries in the queue logs do not begin with "
             "a complete entry 1: restore data.mdb, or empty the directory; nothing was changed",
@@ -156,7 +156,7 @@ Status check_first_files(const std::vector<LogImage>& images, const DurableState
     const auto missing = missing_file(image);
     if (!missing || image.highest_seq < merged.truncate_from) continue;
     auto done = policy.damage(
-        {"BR-3", {}, {}},
+        {FindingKind::short_log, {}, {}},
         boot_error(
             "log q{} ends at seq {}, expected {}: store/data.mdb holds no checkpoint, and its file id {} "
             "is missing, so the store cannot be rebuilt from index 1",
@@ -181,13 +181,13 @@ Status check_parts(Parts parts, DamagePolicy& policy) {
   if (auto same = check_field(parts, "xxh3 of the entry", &EntryPart::xxh3, policy); !same) return same;
   const EntryPart& first = parts.front();
   if (parts.size() > first.copies)
-    return policy.damage({"BR-4", {}, {}},
+    return policy.damage({FindingKind::conflicting_parts, {}, {}},
                          boot_error("entry {}: more parts than copies were written: {} found in logs {}, {} "
                                     "expected",
                                     first.seq, parts.size(), logs_of(parts), first.copies));
   if (parts.size() == first.copies && whole_of(parts) == nullptr)
     return policy.damage(
-        {"BR-4", {}, {}},
+        {FindingKind::conflicting_parts, {}, {}},
         boot_error("entry {}: no part is the whole record: all {} parts found in logs {} are "
                    "stubs, {} expected",
                    first.seq, parts.size(), logs_of(parts), first.copies));
@@ -203,7 +203,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
   for (const auto& [log, files] : durable.files) {
     if (files.empty() || image_of(log) != nullptr) continue;
     auto done = policy.damage(
-        {"BR-10", log_directory(directory, log), {}},
+        {FindingKind::missing_file, log_directory(directory, log), {}},
         boot_error(
             "log q{}: its directory {} is missing or has no files, but the last checkpoint lists file id {}",
             log.value, log_directory(directory, log), join_ids(files)));
@@ -214,7 +214,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
     const std::uint64_t end = image == nullptr ? 0 : image->complete_seq;
     if (end >= tail) continue;
     auto done = policy.damage(
-        {"BR-3", log_directory(directory, log), {}},
+        {FindingKind::short_log, log_directory(directory, log), {}},
         boot_error("log q{} ends at seq {}, expected {}: the last checkpoint recorded that as durable",
                    log.value, end, tail));
     if (!done) return done;
@@ -228,7 +228,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
   }
   if (highest >= durable.qlog_durable_index) return {};
   return policy.damage(
-      {"BR-3", directory, {}},
+      {FindingKind::short_log, directory, {}},
       boot_error("all logs together (the longest is q{}) end at seq {}, expected {}: the last checkpoint "
                  "recorded that as durable",
                  longest.value, highest, durable.qlog_durable_index));

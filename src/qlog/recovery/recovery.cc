@@ -7,7 +7,6 @@
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
 #include "qlog/queue_logs_impl.h"
-#include "qlog/recovery/cut_bytes.h"
 #include "qlog/recovery/truncate.h"
 #include "qlog/recovery/truncation_marker.h"
 

@@ -1,8 +1,12 @@
 // The last phase of recovery, and the only one that modifies the disk: truncates torn tails and cleans up.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "qlog/log.h"
 #include "qlog/recovery/inspect.h"
+#include "qlog/recovery/merge.h"
 
 namespace queen::qlog::detail {
 
@@ -24,5 +28,24 @@ Status remove_if_exists(disk::Disk& disk, const std::string& path);
 
 // Deletes a directory `q<id>.dead`.
 Status sweep_dead(disk::Disk& disk, const std::string& directory);
+
+// Finds the bytes that recovery is about to remove, logs them, and keeps a copy for the operator.
+// The end of one file, without trailing zeros. Never empty.
+struct CutBytes {
+  LogId log;
+  std::uint32_t file_id = 0;
+  std::uint64_t begin = 0, end = 0;
+};
+
+// Errors: unavailable.
+Result<std::vector<CutBytes>> find_cut_bytes(disk::Disk& disk, const std::string& root,
+                                             const std::vector<LogImage>& images,
+                                             std::uint64_t truncate_from);
+
+// Logs each of `cuts`, and durably copies them to a new numbered directory in Options::cut_directory, which
+// keeps the newest kCutsKept. A failure to copy is only logged, so that a node with a full volume can start.
+inline constexpr std::size_t kCutsKept = 16;
+void keep_cut_bytes(disk::Disk& disk, const Options& options, const std::vector<CutBytes>& cuts,
+                    const Merged& merged, Logger& log);
 
 }  // namespace queen::qlog::detail

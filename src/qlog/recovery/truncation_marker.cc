@@ -5,7 +5,7 @@
 
 #include "base/hash.h"
 #include "qlog/format/paths.h"
-#include "qlog/recovery/boot_errors.h"
+#include "qlog/recovery/damage_policy.h"
 
 namespace queen::qlog {
 namespace {

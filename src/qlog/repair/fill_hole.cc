@@ -1,7 +1,7 @@
 // Lays out another node's records in a hole. No intact record of the file moves or is written.
 #include <algorithm>
 
-#include "qlog/repair/record_key.h"
+#include "qlog/repair/hole.h"
 
 namespace queen::qlog {
 namespace detail {

@@ -7,7 +7,7 @@
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
 #include "qlog/queue_logs_impl.h"
-#include "qlog/repair/record_key.h"
+#include "qlog/repair/hole.h"
 #include "qlog/verify/verify.h"
 
 namespace queen::qlog {
@@ -129,8 +129,10 @@ class HoleSearch {
 class CollectSuspects final : public DamagePolicy {
  public:
   Status damage(const DamageLocation& location, Error error) override {
-    const std::string_view rule = location.rule;
-    if (rule != "BR-1" && rule != "BR-2" && rule != "BR-3") return error;
+    const FindingKind kind = location.kind;
+    if (kind != FindingKind::unreadable_record && kind != FindingKind::broken_sequence &&
+        kind != FindingKind::short_log)
+      return error;
     paths.insert(location.path);
     return {};
   }

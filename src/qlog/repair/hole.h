@@ -84,4 +84,14 @@ Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root,
 Result<bool> fill_hole(const Hole& hole, const RecordRange& range, EntryIndex committed,
                        const std::function<std::uint64_t(EntryIndex)>& term_at);
 
+namespace detail {
+
+// The key of a decoded record.
+inline RecordKey key_of(const Record& record) {
+  if (record.is_part()) return {.seq = record.seq, .part = true};
+  return {.seq = record.seq, .pid = record.pid, .base_offset = record.base_offset};
+}
+
+}  // namespace detail
+
 }  // namespace queen::qlog

@@ -1,5 +1,5 @@
 // Tests how recovery tells a torn write from damage, and what it does with the bytes that it removes.
-#include "qlog/recovery/cut_bytes.h"
+#include "qlog/recovery/truncate.h"
 #include "qlog/recovery/truncation_marker.h"
 #include "qlog/tests/compaction_support.h"
 

@@ -51,10 +51,10 @@ struct VerifiedDirectory : DirectoryNode {
     for (const auto& row : rows) detail::append_row(content, row);
     put(path, detail::encode_directory_header(header, xxh3_64(content)) + content);
   }
-  std::vector<std::string> damages() { return verify(*this).rules(Severity::damage); }
+  std::vector<std::string> damages() { return verify(*this).kinds(Severity::damage); }
 };
 
-using Rules = std::vector<std::string>;
+using Kinds = std::vector<std::string>;
 
 TEST(VerifyDirectories, AcceptsValidDirectory) {
   VerifiedDirectory node;
@@ -66,7 +66,7 @@ TEST(VerifyDirectories, FindsEveryFlippedByte) {
   for (std::size_t at = 0; at < node.good.size(); ++at) {
     node.flip(node.path, at);
     const auto result = verify(node);
-    ASSERT_EQ(result.rules(Severity::damage), Rules{"RD-10"}) << at;
+    ASSERT_EQ(result.kinds(Severity::damage), Kinds{"unusable_directory_file"}) << at;
     EXPECT_EQ(result.found.all.front().path, node.path);
     EXPECT_EQ(result.found.all.front().boot, Boot::starts);
     node.put(node.path, node.good);
@@ -98,7 +98,7 @@ TEST(VerifyDirectories, FindsRowsThatDoNotDescribeTheFiles) {
     changes[i](node);
     node.put_rows();
     const auto result = verify(node);
-    EXPECT_EQ(result.rules(Severity::damage), Rules{"RD-9"}) << i;
+    EXPECT_EQ(result.kinds(Severity::damage), Kinds{"directory_file_coverage"}) << i;
     ASSERT_FALSE(result.found.all.empty());
     EXPECT_EQ(result.found.all.front().path, node.path);
     EXPECT_TRUE(result.found.all.front().position);
@@ -109,10 +109,10 @@ TEST(VerifyDirectories, FindsWrongLogOrRange) {
   VerifiedDirectory node;
   node.header.log = {6};
   node.put_rows();
-  EXPECT_EQ(node.damages(), Rules{"RD-10"});
+  EXPECT_EQ(node.damages(), Kinds{"unusable_directory_file"});
   ASSERT_TRUE(node.disk.remove_file(node.path));
   node.put("/data/qlog/q5/dirx-00000001-00000031.qdx", node.good);
-  EXPECT_EQ(node.damages(), Rules{"RD-10"});
+  EXPECT_EQ(node.damages(), Kinds{"unusable_directory_file"});
 }
 
 // Directory files are not synced, so a power loss may truncate, zero or remove them.
@@ -124,12 +124,13 @@ TEST(VerifyDirectories, MissingOrTornFileIsANote) {
        {Bytes(), node.good.substr(0, 40), node.good.substr(0, 700), zeros, Bytes(node.good.size(), '\0')}) {
     node.put(node.path, left);
     const auto result = verify(node);
-    EXPECT_EQ(result.rules(Severity::damage), Rules{});
-    EXPECT_EQ(result.rules(Severity::note), (Rules{"RD-10", "RD-9"})) << left.size();
+    EXPECT_EQ(result.kinds(Severity::damage), Kinds{});
+    EXPECT_EQ(result.kinds(Severity::note), (Kinds{"unusable_directory_file", "directory_file_coverage"}))
+        << left.size();
   }
   ASSERT_TRUE(node.disk.remove_file(node.path));
-  EXPECT_EQ(verify(node).rules(Severity::note), Rules{"RD-9"});
-  EXPECT_EQ(node.damages(), Rules{});
+  EXPECT_EQ(verify(node).kinds(Severity::note), Kinds{"directory_file_coverage"});
+  EXPECT_EQ(node.damages(), Kinds{});
 }
 
 // Simulates a crash after the merged directory was renamed into place but before its inputs were removed.
@@ -141,8 +142,8 @@ TEST(VerifyDirectories, SupersededDirectoryIsANote) {
   node.path = "/data/qlog/q5/dirx-00000001-00000016.qdx";
   node.put_rows();
   const auto result = verify(node);
-  EXPECT_EQ(result.rules(Severity::note), Rules{"RD-10"});
-  EXPECT_EQ(result.rules(Severity::damage), Rules{});
+  EXPECT_EQ(result.kinds(Severity::note), Kinds{"unusable_directory_file"});
+  EXPECT_EQ(result.kinds(Severity::damage), Kinds{});
   EXPECT_EQ(result.found.all.front().path, node.path);
 }
 
@@ -160,8 +161,9 @@ TEST(VerifyDirectories, AcceptsDirectoriesAfterCompaction) {
     }
     node.stop();
     const auto result = verify(node);
-    EXPECT_EQ(result.rules(Severity::damage), Rules{}) << start;
-    for (const auto& finding : result.found.all) stale += finding.rule == "RD-10" ? 1 : 0;
+    EXPECT_EQ(result.kinds(Severity::damage), Kinds{}) << start;
+    for (const auto& finding : result.found.all)
+      stale += name_of(finding.kind) == "unusable_directory_file" ? 1 : 0;
   }
   EXPECT_LE(stale, 1u);
 }

@@ -3,7 +3,7 @@
 #include <rapidcheck/gtest.h>
 
 #include "qlog/index/active_index.h"
-#include "qlog/index/sealed_index.h"
+#include "qlog/index/index_cache.h"
 #include "qlog/tests/support.h"
 
 namespace queen::qlog::index_test {

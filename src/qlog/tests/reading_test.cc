@@ -215,40 +215,6 @@ TEST(Readers, KeepAFileThatIsUnlinkedOrRenamedOver) {
   EXPECT_EQ(node.texts({5}, {1}), node.expected(9));
 }
 
-TEST(DropBehind, DropsSyncedBytesOnceAndOnlyFarBehindTheTail) {
-  WatchedNode node;
-  node.options.segment_bytes = 3 << 20;
-  node.options.drop_behind_bytes = 1 << 20;
-  node.options.prealloc_bytes = 0;
-  node.must_open();
-  std::map<std::string, std::uint64_t> dropped;
-  std::uint64_t in_all = 0;
-  SeededRandom random(5);
-  for (std::uint64_t i = 0; i < 120; ++i) {
-    std::string text;
-    while (text.size() < 100'000) text.push_back(static_cast<char>(random.next() % 256));
-    node.must_write({push(i + 1, 5, 1, i, {text})});
-    for (const auto& [path, offset, bytes] : std::exchange(node.watch.dropped, {})) {
-      EXPECT_EQ(offset, dropped[path]);  // each byte once, in order
-      dropped[path] = offset + bytes;
-      in_all += bytes;
-      EXPECT_LE(dropped[path], node.watch.synced[path]);
-    }
-    const std::uint64_t written = node.logs->bytes_on_disk();
-    EXPECT_LE(in_all + (1 << 20), std::max<std::uint64_t>(written, 1 << 20));
-    EXPECT_GE(in_all + (2 << 20), written);
-  }
-  EXPECT_EQ(dropped.size(), node.logs->files().at({5}).size());
-}
-
-TEST(DropBehind, IsOffByDefault) {
-  WatchedNode node;
-  node.must_open();
-  node.must_write({push(1, 5, 1, 0, {std::string(9 << 20, 'x')})});
-  node.must_write({push(2, 5, 1, 1, {std::string(9 << 20, 'y')})});
-  EXPECT_TRUE(node.watch.dropped.empty());
-}
-
 TEST(Descriptors, OfTwoThousandLogsAreBounded) {
   WatchedNode node;
   node.options.fd_cache = 20;

@@ -24,7 +24,7 @@ void fill(EntriesNode& node) {
 void boot_and_check(EntriesNode& node, std::uint64_t last_max) {
   node.durable = node.on_disk.state;
   const Verified verified = verify(node);
-  EXPECT_EQ(verified.rules(Severity::damage), std::vector<std::string>{});
+  EXPECT_EQ(verified.kinds(Severity::damage), std::vector<std::string>{});
   ASSERT_NO_FATAL_FAILURE(node.must_start());
   EXPECT_EQ(verified.summary.last_index, node.written);
   ASSERT_TRUE(node.written == kCut - 1 || node.written == last_max) << node.written;
@@ -125,9 +125,9 @@ TEST(TruncationMarker, IsANoteForVerification) {
   fill(node);
   request(node, kCut);
   const Verified verified = verify(node);
-  const auto notes = verified.rules(Severity::note);
-  EXPECT_EQ(std::ranges::count(notes, "QL-28"), 1);
-  EXPECT_EQ(std::ranges::count(notes, "DIR-8"), 0);
+  const auto notes = verified.kinds(Severity::note);
+  EXPECT_EQ(std::ranges::count(notes, "truncation_marker"), 1);
+  EXPECT_EQ(std::ranges::count(notes, "unknown_file"), 0);
   EXPECT_EQ(verified.summary.entries_truncated, kEntries - kCut + 1);
 }
 
@@ -142,7 +142,7 @@ TEST(TruncationMarker, EveryDamagedByteIsRefused) {
   }
   node.put(node.marker(), node.bytes_of(node.marker()) + "x");
   node.expect_open_fails({"TRUNCATE", "damaged"});
-  EXPECT_EQ(verify(node).rules(Severity::damage), std::vector<std::string>{"QL-28"});
+  EXPECT_EQ(verify(node).kinds(Severity::damage), std::vector<std::string>{"truncation_marker"});
 }
 
 TEST(TruncationMarker, AtOrBelowTheCheckpointIsRefused) {

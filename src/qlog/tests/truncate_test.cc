@@ -37,7 +37,7 @@ TEST(Truncate, RemovesEntriesFromEveryIndexAndReusesTheirOffsets) {
     node.expect_model();
     node.restart();
     node.expect_model();
-    EXPECT_TRUE(verify(node).rules(Severity::damage).empty());
+    EXPECT_TRUE(verify(node).kinds(Severity::damage).empty());
   }
 }
 
@@ -320,7 +320,7 @@ RC_GTEST_PROP(TruncateProperty, EntriesAndMessagesMatchTheModel, ()) {
   follower.check();
   follower.restart();
   follower.check();
-  RC_ASSERT(verify(follower.node).rules(Severity::damage).empty());
+  RC_ASSERT(verify(follower.node).kinds(Severity::damage).empty());
 }
 
 }  // namespace

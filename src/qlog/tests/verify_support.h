@@ -21,10 +21,10 @@ struct Verified {
   FindingList found;
   CountingReader reader;
   VerifySummary summary;
-  std::vector<std::string> rules(Severity severity) const {
+  std::vector<std::string> kinds(Severity severity) const {
     std::vector<std::string> out;
     for (const auto& finding : found.all)
-      if (finding.severity == severity) out.push_back(finding.rule);
+      if (finding.severity == severity) out.emplace_back(name_of(finding.kind));
     return out;
   }
 };

@@ -58,7 +58,8 @@ TEST(VerifyLogs, FindsEveryDamagedRecordOfSealedFiles) {
   node.durable.durable_index = 6;
   for (const std::uint32_t file : {1, 2, 4}) node.flip(node.file(3, file), kFileHeaderBytes + 60);
   const auto result = verify(node);
-  EXPECT_EQ(result.rules(Severity::damage), (std::vector<std::string>{"CR-6", "CR-6", "CR-6"}));
+  EXPECT_EQ(result.kinds(Severity::damage),
+            (std::vector<std::string>{"damaged_record", "damaged_record", "damaged_record"}));
   EXPECT_EQ(result.found.all.front().path, node.file(3, 1));
   EXPECT_EQ(result.found.all.front().position, kFileHeaderBytes);
   EXPECT_EQ(result.found.all.front().boot, Boot::starts);
@@ -80,7 +81,7 @@ TEST(VerifyLogs, ComparesPartsOfEntriesThatAreCheckpointed) {
     append_record(changed, other, stub.body);
     node.put(path, changed);
     const auto result = verify(node, parts_max);
-    EXPECT_EQ(result.rules(Severity::damage), std::vector<std::string>{"BR-4"}) << parts_max;
+    EXPECT_EQ(result.kinds(Severity::damage), std::vector<std::string>{"conflicting_parts"}) << parts_max;
   }
 }
 
@@ -91,8 +92,8 @@ TEST(VerifyLogs, NamesEveryMissingFileAndEveryShortLog) {
                   .qlog_durable_index = 3,
                   .tails = {{{9}, 7}, {{12}, 8}},
                   .files = {{{3}, {1, 2, 3, 8, 9}}}};
-  EXPECT_EQ(verify(node).rules(Severity::damage),
-            (std::vector<std::string>{"BR-10", "BR-10", "BR-3", "BR-3"}));
+  EXPECT_EQ(verify(node).kinds(Severity::damage),
+            (std::vector<std::string>{"missing_file", "missing_file", "short_log", "short_log"}));
 }
 
 // None of these problems stops a boot.
@@ -104,8 +105,9 @@ TEST(VerifyLogs, LeftoversAreNotes) {
   node.flip(detail::index_path(node.options.directory, {3}, 1), 20);
   ASSERT_TRUE(node.disk.remove_file(detail::index_path(node.options.directory, {3}, 2)));
   const auto result = verify(node);
-  EXPECT_TRUE(result.rules(Severity::damage).empty());
-  EXPECT_EQ(result.rules(Severity::note), (std::vector<std::string>{"QL-21", "QL-21", "RC-6", "DIR-8"}));
+  EXPECT_TRUE(result.kinds(Severity::damage).empty());
+  EXPECT_EQ(result.kinds(Severity::note),
+            (std::vector<std::string>{"unusable_index", "unusable_index", "leftover_file", "unknown_file"}));
 }
 
 Record message_of(Bytes& body, std::uint32_t count, bool compressed) {

@@ -304,8 +304,6 @@ void Log::publish(const Written& written) {
   if (!writing_) return;  // already synced by sync_written()
   sync_.file = std::move(writing_);
   writing_.reset();
-  sync_.file_id = active_.id;
-  sync_.end = active_.length;
   unsynced_.store(true, std::memory_order_release);
 }
 
@@ -335,38 +333,21 @@ Status Log::roll_back() {
 
 Status Log::sync() {
   std::shared_ptr<disk::File> file;
-  std::uint64_t bytes = 0, end = 0;
-  std::uint32_t file_id = 0;
+  std::uint64_t bytes = 0;
   {
     const std::lock_guard guard(mutex_);
     file = std::move(sync_.file);
     sync_.file.reset();
     bytes = std::exchange(sync_.bytes, 0);
-    file_id = sync_.file_id;
-    end = sync_.end;
     unsynced_.store(false, std::memory_order_release);
   }
   if (!file) return {};
   if (auto done = file->sync(); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::qlog_record_fsynced);
-  if (shared_.options.drop_behind_bytes > 0) {
-    drop_behind_.synced(file_id, end);
-    drop_behind();
-  }
   const std::lock_guard guard(mutex_);
   sync_.average_bytes = sync_.count == 0 ? bytes : (3 * sync_.average_bytes + bytes) / 4;
   ++sync_.count;
   return {};
-}
-
-void Log::drop_behind() {
-  for (;;) {
-    const auto range = drop_behind_.take(shared_.options.drop_behind_bytes);
-    if (range.bytes == 0) return;
-    // Eviction is best effort, so skip a file that cannot be opened.
-    if (const auto file = shared_.open_file(first_key(range.file_id)); file)
-      (*file)->drop_cache(range.offset, range.bytes);
-  }
 }
 
 }  // namespace queen::qlog::detail

@@ -8,10 +8,8 @@
 #include "replica/raft/fitness.h"
 #include "replica/raft/leadership.h"
 #include "replica/raft/log/raft_log.h"
-#include "replica/raft/members/change_requests.h"
 #include "replica/raft/members/change_runner.h"
 #include "replica/raft/members/discovery.h"
-#include "replica/raft/preferred_leader.h"
 #include "replica/raft/raft_replicator.h"
 #include "replica/raft/snapshot/snapshot_offers.h"
 

@@ -94,7 +94,7 @@ class RaftReplicator final : public Replicator, private Cluster {
     const auto add = [this, change = std::move(change), deadline_mono_us](auto call) {
       node_.change_members(change, deadline_mono_us, std::move(call));
     };
-    if (!post_call(done, add)) done({"retry", "this node has stopped"});
+    if (!post_call(done, add)) done({ErrorCode::retry, "this node has stopped"});
   }
   void resign(UniqueFunction<void()> done) override {
     if (!post_call(done, [this](auto call) { node_.resign(std::move(call)); })) done();

@@ -78,7 +78,7 @@ Status check_recovered(const RaftDirectory& directory, const RecoveredLog& log) 
   if (latest.data_version > directory.settings.data_version_max)
     return Error{
         Errc::corrupt,
-        fmt::format("the cluster has cluster_version {} and this build supports {}: start a newer build",
+        fmt::format("the cluster has data version {} and this build supports {}: start a newer build",
                     latest.data_version, directory.settings.data_version_max)};
   if (latest.members.size() > 1 && directory.settings.peers.empty())
     return Error{Errc::invalid, fmt::format("{} belongs to a cluster of {} nodes: set QUEEN_RAFT_PEERS",

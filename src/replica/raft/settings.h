@@ -9,6 +9,10 @@
 #include "machine/model/effects.h"
 #include "peer/transport.h"
 
+namespace queen::config {
+class Reader;
+}
+
 namespace queen::replica {
 
 // An item of QUEEN_RAFT_PEERS.
@@ -37,7 +41,7 @@ struct RaftSettings {
   std::int64_t election_us = 1'000'000;  // the timeout is random between this and twice this
   std::int64_t clock_skew_max_us = 500'000;
   std::int64_t version_check_us = 1'000'000;  // how often the leader may raise the data version; 0 = never
-  std::uint32_t data_version_max = machine::kKindsVersion;  // the highest that this node can read
+  std::uint32_t data_version_max = machine::kDataVersion;  // the highest that this node can read
 
   std::int64_t purge_hold_us = 600'000'000;  // how long the log is kept for a member that makes no progress
   std::uint64_t log_keep = 4096;             // entries kept for it even after that
@@ -50,5 +54,9 @@ struct RaftSettings {
   // restarted to load it.
   std::function<void()> on_snapshot_staged;
 };
+
+// Reads the settings that the Raft groups of a node share. `memory_bytes` is one group's part of the memory
+// limit. The peers are sorted by id.
+RaftSettings read_raft_settings(config::Reader& in, std::string_view host_name, std::uint64_t memory_bytes);
 
 }  // namespace queen::replica

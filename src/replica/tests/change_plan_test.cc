@@ -1,7 +1,7 @@
 // Tests how membership changes are broken into steps, and when they are refused.
-#include "replica/raft/members/change_plan.h"
-
 #include <gtest/gtest.h>
+
+#include "replica/raft/members/change_runner.h"
 
 namespace queen::replica::change_plan_test {
 namespace {
@@ -32,7 +32,7 @@ std::string run(const MemberChange& wanted, ChangeFacts facts) {
   for (;;) {
     const ChangeStep step = next_step(wanted, facts);
     if (const auto* result = std::get_if<MemberChangeResult>(&step))
-      return steps + (result->code.empty() ? "ok" : result->code);
+      return steps + (result->ok() ? "ok" : std::string(name_of(result->code)));
     if (std::holds_alternative<TransferLeadership>(step)) return steps + "transfer";
     if (std::holds_alternative<ProbeCandidate>(step)) return steps + "probe";
     facts.membership = std::get<Membership>(step);

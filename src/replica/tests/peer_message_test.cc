@@ -53,7 +53,7 @@ std::vector<PeerMessage::Body> samples() {
       SnapshotOffer{0x5A, EntryIndex{9}, 3, 4096},
       SnapshotFailed{0x5A},
       ChangeRequest{0x1D, 30, {MemberChange::Kind::add_learner, {NodeId{3}}, "c:7400", "c:6632", true}},
-      ChangeResponse{0x1D, {"no_quorum", "text"}, EntryIndex{9}},
+      ChangeResponse{0x1D, {ErrorCode::no_quorum, "text"}, EntryIndex{9}},
       SnapshotData{"chunk"},
       BrokerData{"command"},
       Trouble{true, false},

@@ -1,6 +1,6 @@
-#include "replica/raft/preferred_leader.h"
-
 #include <gtest/gtest.h>
+
+#include "replica/raft/leadership.h"
 
 namespace queen::replica::preferred_leader_test {
 namespace {

@@ -9,9 +9,7 @@
 #include <string>
 #include <tl/expected.hpp>
 
-#include "s3/detail/credentials.h"
 #include "s3/detail/errors.h"
-#include "s3/detail/retry.h"
 #include "s3/detail/sdk.h"
 
 namespace queen::s3 {

@@ -199,7 +199,7 @@ TEST(ClientFaults, MissingBucketIsAnError) {
 }
 
 // The server responds after the headers and closes without reading the body, which resets the connection.
-TEST(ClientFaults, EarlyErrorResponseOverridesBrokenPipe) {
+TEST(ClientFaults, SerialEarlyErrorResponseOverridesBrokenPipe) {
   for (const Then then : {Then::keep, Then::close}) {
     RecordingServer server(etag_reply, [then](const RecordedRequest&) {
       // Lets the client fill the socket buffers and wait. If a write fails before libcurl has looked for a
@@ -219,7 +219,7 @@ TEST(ClientFaults, EarlyErrorResponseOverridesBrokenPipe) {
   }
 }
 
-TEST(ClientFaults, APeerThatNeverReadsIsDropped) {
+TEST(ClientFaults, SerialAPeerThatNeverReadsIsDropped) {
   RecordingServer server(etag_reply);
   server.stop_reading();
   ClientSettings settings = test_settings(server);
@@ -235,7 +235,7 @@ TEST(ClientFaults, APeerThatNeverReadsIsDropped) {
   EXPECT_THAT(error.message, HasSubstr("no data transferred"));
 }
 
-TEST(ClientFaults, StalledAttemptsTimeOut) {
+TEST(ClientFaults, SerialStalledAttemptsTimeOut) {
   RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, "x", Then::hang}; });
   ClientSettings settings = test_settings(server);
   settings.progress_timeout_us = 50'000;
@@ -246,7 +246,7 @@ TEST(ClientFaults, StalledAttemptsTimeOut) {
 }
 
 // Each byte arrives within the timeout, but the whole response takes longer.
-TEST(ClientFaults, SlowResponseDoesNotTimeOut) {
+TEST(ClientFaults, SerialSlowResponseDoesNotTimeOut) {
   RecordingServer server([](const RecordedRequest&) {
     ServerReply reply{200, {}, "0123456789"};
     reply.pause_ms = 60;

@@ -5,8 +5,6 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
-#include "s3/detail/retry.h"
-
 namespace queen::s3::errors_test {
 namespace {
 

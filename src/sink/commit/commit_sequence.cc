@@ -3,16 +3,138 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
+#include <map>
 #include <numeric>
+#include <set>
+#include <span>
+#include <string>
+#include <tl/expected.hpp>
 #include <utility>
+#include <vector>
 
 #include "base/invariant.h"
-#include "sink/commit/column_choice.h"
-#include "sink/commit/earlier_attempt.h"
+#include "lake/columns.h"
+#include "sink/commit/bucket_calls.h"
+#include "sink/commit/stored_window.h"
+#include "sink/format/object_builder.h"
 #include "sink/runtime/on_builder.h"
+#include "sink/runtime/sink_context.h"
+#include "sink/window/window_engine.h"
 
 namespace queen::sink {
 namespace {
+
+// Adds the key of each partition's object under layout per-partition. `offsets` are in the order of a window.
+void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange> offsets,
+                        const std::function<std::string(const PartitionRun*)>& key_of) {
+  std::map<std::string_view, PartitionRun> runs;
+  for (const OffsetRange& range : offsets)
+    runs.try_emplace(range.partition, PartitionRun{range.partition, range.from, 0})
+        .first->second.last_offset = range.to;
+  for (const auto& [partition, run] : runs) keys.insert(key_of(&run));
+}
+
+// The keys that the first attempt at a window has, as far as its intent tells, and those of this attempt.
+std::set<std::string> possible_keys(const UploadAction& action, const ObjectSpec& spec) {
+  const auto key_of = [&](const PartitionRun* run) {
+    return data_key(spec.path, spec.align, action.redo->bounds, lake::extension(spec.format.kind), run);
+  };
+  if (spec.format.layout == Layout::merged) return {key_of(nullptr)};
+  std::set<std::string> keys;
+  add_partition_keys(keys, offsets_of(*action.plan), key_of);
+  const IntentDetails& details = action.redo->details;
+  add_partition_keys(keys, std::span(details.offsets).subspan(details.lost_ranges), key_of);
+  return keys;
+}
+
+// Lists the objects of the window that `action` redoes. If the bucket cannot be listed, checks the keys that
+// the intent and the log imply.
+Task<tl::expected<std::vector<std::string>, RunStop>> find_stored_keys(QueueContext& context, Lease& lease,
+                                                                       const UploadAction& action,
+                                                                       const ObjectSpec& spec) {
+  auto listed = co_await list_keys(context, lease, window_prefix(spec.path, spec.align, action.redo->bounds));
+  if (!listed) co_return tl::unexpected(std::move(listed.error()));
+  if (*listed) co_return std::move(**listed);
+  std::vector<std::string> found;
+  const std::set<std::string> possible = possible_keys(action, spec);
+  for (const std::string& key : possible) {
+    auto bytes = co_await head_object(context, lease, key);
+    if (!bytes) co_return tl::unexpected(std::move(bytes.error()));
+    if (*bytes) found.push_back(key);
+  }
+  co_return found;
+}
+
+// Adds the objects kept from an earlier attempt, and leaves in `lost` only the records that are in no object.
+void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
+                         const std::map<std::string, StoredObject>& kept) {
+  OffsetRanges present;
+  for (const auto& [partition, object] : kept) {
+    add_object(manifest, object.entry);
+    append_ranges(present, object.offsets);
+    if (!object.min_ts) continue;
+    manifest.min_ts = std::min(manifest.min_ts.value_or(*object.min_ts), *object.min_ts);
+    manifest.max_ts = std::max(manifest.max_ts, object.max_ts);
+  }
+  manifest.lost = subtract(manifest.lost, present);
+  append_ranges(present, offsets_of(*action.plan));
+  std::set<std::string_view> partitions;
+  for (const OffsetRange& range : present) partitions.insert(range.partition);
+  manifest.partitions = partitions.size();
+  // The log alone does not show what is missing before its start, or from a deleted partition.
+  append_ranges(manifest.lost, subtract(subtract(action.redo->details.offsets, present), manifest.lost));
+}
+
+// The log only ever loses records of a closed window. So an object that lacks some of `plan` was written from
+// a later state of the data directory. Returns null if there is none.
+const StoredObject* find_shorter_object(const WindowPlan& plan,
+                                        const std::map<std::string, StoredObject>& stored) {
+  OffsetRanges present;
+  for (const auto& [partition, object] : stored) append_ranges(present, object.offsets);
+  for (const OffsetRange& missing : subtract(offsets_of(plan), present)) {
+    const auto object = stored.find(stored.contains("") ? "" : missing.partition);
+    if (object != stored.end()) return &object->second;
+  }
+  return nullptr;
+}
+
+// A missing document asks for no columns.
+Result<lake::Columns> accept_columns(const machine::KvOpOutcome& read, const lake::Columns& current) {
+  auto wanted = read.row ? parse_columns_document(read.row->value) : lake::Columns();
+  if (!wanted) return wanted;
+  if (auto status = lake::check_append_only(current, *wanted); !status) return std::move(status).error();
+  return wanted;
+}
+
+void set_columns_warning(QueueContext& context, std::string warning) {
+  if (warning != context.row.columns_warning && !warning.empty())
+    context.log.warn("columns_ignored", {{"reason", warning}});
+  context.row.columns_warning = std::move(warning);
+}
+
+// Returns the columns of the queue's columns document if it is valid and only appends to `current`. Otherwise
+// returns `current`, and says why in the queue's status. Retries transient errors.
+Task<tl::expected<lake::Columns, RunStop>> choose_columns(QueueContext& context, Lease& lease,
+                                                          lake::Columns current) {
+  const std::string key = columns_key(context.queue);
+  Backoff backoff;
+  while (!lease.lost()) {
+    std::vector<machine::KvOp> ops{kv_get(key)};
+    const auto response = co_await context.sink.calls.kv(std::move(ops));
+    if (response) {
+      auto wanted = accept_columns(response->ops.at(0), current);
+      set_columns_warning(
+          context, wanted ? "" : fmt::format("the KV row {} is ignored: {}", key, wanted.error().what));
+      co_return std::move(wanted).value_or(std::move(current));
+    }
+    const std::string message = format_error("kv columns", response.error());
+    context.record_error("kv_failed", message);
+    if (!response.error().retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
+    co_await context.interrupt.pause(backoff.next_us(context.sink.random, response.error().retry_after_us));
+  }
+  co_return tl::unexpected(lost_lease());
+}
 
 constexpr int kCheckpointAttempts = 3;
 
@@ -237,9 +359,8 @@ Task<void> CommitSequence::delay_at_boundary(const UploadAction& action) {
   co_await context_.interrupt.pause(random_delay_us(context_.sink.random, kBoundaryJitterUs));
 }
 
-Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAction& action, Align align,
-                                                                 Upload& upload) {
-  auto keys = co_await find_stored_keys(context_, lease_, action, upload.spec, align);
+Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAction& action, Upload& upload) {
+  auto keys = co_await find_stored_keys(context_, lease_, action, upload.spec);
   if (!keys) co_return std::move(keys.error());
   std::uint64_t kept_bytes = 0;
   for (const std::string& key : *keys) {
@@ -249,7 +370,6 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAct
     if (kept_bytes > decoding_bytes_max(context_.sink))
       co_return cannot_read(
           key, fmt::format("the objects of the window exceed the size limit{}", kSizeLimitRemedy));
-    upload.spec.align = align;
     StoredObject& kept = upload.kept[object->entry.run ? object->entry.run->partition : ""];
     if (object->entry.records >= kept.entry.records) kept = std::move(*object);
   }
@@ -258,7 +378,7 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAct
 
 bool CommitSequence::repeats_objects(const UploadAction& action) const {
   const Intent& intent = *action.redo;
-  return intent.details && !intent.details->other_writer && action.plan->records >= intent.details->records &&
+  return !intent.details.other_writer && action.plan->records >= intent.details.records &&
          intent.writer == lake::writer_string(format_of(intent)->kind, context_.sink.version);
 }
 
@@ -266,7 +386,7 @@ bool CommitSequence::repeats_objects(const UploadAction& action) const {
 // same objects and neither names a loss. Otherwise the bucket is not examined until such requests have ended.
 Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const UploadAction& action) {
   if (repeats_objects(action) && action.plan->lost.empty()) {
-    const OffsetRanges& first = action.redo->details->offsets;
+    const OffsetRanges& first = action.redo->details.offsets;
     const OffsetRanges now = offsets_of(*action.plan);
     if (std::ranges::mismatch(first, now).in1 == first.end()) co_return std::nullopt;
   }
@@ -288,16 +408,10 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   ObjectSpec& spec = upload.spec;
   spec.format = *format_of(intent);
   spec.path = context_.redo_path;
-  if (intent.details) {
-    spec.align = *parse_align(intent.details->align);
-    redo_records_ = intent.details->records;
-  }
-  auto stop = co_await keep_stored_objects(action, spec.align, upload);
-  // An intent of an earlier version does not say whether its keys have `hour=`.
-  const Align other = spec.align == Align::day ? Align::hour : Align::day;
-  if (!stop && !intent.details && upload.kept.empty())
-    stop = co_await keep_stored_objects(action, other, upload);
-  if (const StoredObject* object = intent.details ? find_shorter_object(*action.plan, upload.kept) : nullptr)
+  spec.align = *parse_align(intent.details.align);
+  redo_records_ = intent.details.records;
+  auto stop = co_await keep_stored_objects(action, upload);
+  if (const StoredObject* object = find_shorter_object(*action.plan, upload.kept))
     co_return bucket_ahead(spec.path, object->entry.key);
   // A complete redo does not need the stored objects, and replaces any that are unreadable.
   if (repeats_objects(action) && (!stop || stop->state == QueueState::failed)) {
@@ -306,12 +420,11 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   }
   if (stop) co_return stop;
   context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
-  if (!intent.details || intent.writer == lake::writer_string(spec.format.kind, context_.sink.version))
-    co_return std::nullopt;
+  if (intent.writer == lake::writer_string(spec.format.kind, context_.sink.version)) co_return std::nullopt;
   // Otherwise a later redo by the intent's own build would not wait for the requests of this one, which could
   // then replace a committed object with other bytes.
   Intent marked = intent;
-  marked.details->other_writer = true;
+  marked.details.other_writer = true;
   co_return co_await store_intent(marked);
 }
 

@@ -76,7 +76,7 @@ class CommitSequence {
   bool repeats_objects(const UploadAction& action) const;
   Task<std::optional<RunStop>> wait_for_earlier_attempts(const UploadAction& action);
   Task<std::optional<RunStop>> prepare_redo(const UploadAction& action, Upload& upload);
-  Task<std::optional<RunStop>> keep_stored_objects(const UploadAction& action, Align align, Upload& upload);
+  Task<std::optional<RunStop>> keep_stored_objects(const UploadAction& action, Upload& upload);
   Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
                                                         std::optional<std::uint64_t> expect,
                                                         std::optional<machine::KvOp> also = std::nullopt);

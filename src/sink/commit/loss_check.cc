@@ -24,10 +24,10 @@ void LossCheck::restored(const Restored& restored) {
   }
   mirrored_since_ = restored.mirrored_since;
   baseline_ = restored.baseline.value_or(Baseline());
-  if (!point.intent || !point.intent->details) return;
+  if (!point.intent) return;
   // The intent shows where a partition that the baseline lacks was read from.
   Baseline read_from;
-  for (const OffsetRange& range : point.intent->details->offsets) {
+  for (const OffsetRange& range : point.intent->details.offsets) {
     std::uint64_t& from = read_from.try_emplace(range.partition, range.from).first->second;
     from = std::min(from, range.from);
   }

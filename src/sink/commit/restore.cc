@@ -157,25 +157,13 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
   }
 }
 
-// A queue that an earlier version wrote under a segment of more than 255 bytes stays there.
-Task<std::optional<RunStop>> resolve_paths(QueueContext& context, Lease& lease, const RestorePoint& point) {
+void resolve_redo_path(QueueContext& context, const RestorePoint& point) {
   const Intent* intent = pending_intent(point);
-  const std::optional<LakePath> full = unshortened(context.path);
-  if (full && point.committed) {
-    if (queue_segment_of(point.committed->manifest) == queue_segment(*full)) context.path = *full;
-  } else if (full && intent != nullptr && !intent->details) {
-    const std::string data_prefix = queue_prefixes(*full).front();
-    const auto keys = co_await list_keys(context, lease, data_prefix);
-    // A store that rejects the prefix has nothing under it.
-    if (!keys && keys.error().state != QueueState::failed) co_return keys.error();
-    if (keys && *keys && !(*keys)->empty()) context.path = *full;
-  }
   context.redo_path = context.path;
-  if (intent != nullptr && intent->details && intent->details->bucket == context.sink.unit.bucket)
-    context.redo_path.prefix = intent->details->prefix;
+  if (intent != nullptr && intent->details.bucket == context.sink.unit.bucket)
+    context.redo_path.prefix = intent->details.prefix;
   context.row.key_segment = queue_segment(context.path);
   context.publish();
-  co_return std::nullopt;
 }
 
 // The window number in the key of a data object; 0 for any other key.
@@ -394,7 +382,7 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   load_coverage(context, *rows, out);
   load_loss_count(context, *rows, out);
   auto stop = co_await resolve_start(context, lease, *rows, out);
-  if (!stop) stop = co_await resolve_paths(context, lease, out.point);
+  if (!stop) resolve_redo_path(context, out.point);
   if (!stop && out.baseline && out.baseline->size() >= kBaselinePageEntries)
     stop = co_await load_baseline_pages(context, lease, *out.baseline);
   if (stop) co_return tl::unexpected(std::move(*stop));

@@ -2,10 +2,29 @@
 
 #include <algorithm>
 
-#include "json/field_reader.h"
 #include "machine/model/sink_keys.h"
+#include "wire/json.h"
 
 namespace queen::sink {
+namespace {
+
+struct DeletedPartition {
+  static constexpr bool kAllRequired = true;
+  std::string name;
+  Uuid id;
+  std::uint64_t last_offset = 0, log_start = 0;
+  std::int64_t last_write_at = 0, created_at = 0;
+};
+BOOST_DESCRIBE_STRUCT(DeletedPartition, (), (name, id, last_offset, log_start, last_write_at, created_at))
+
+struct TombstoneDocument {
+  static constexpr bool kAllRequired = true;
+  std::string queue;
+  std::vector<DeletedPartition> partitions;
+};
+BOOST_DESCRIBE_STRUCT(TombstoneDocument, (), (queue, partitions))
+
+}  // namespace
 
 std::string mirror_key(std::string_view sink, std::string_view queue) {
   return machine::mirror_prefix(queue).append(sink);
@@ -16,24 +35,17 @@ std::string mirror_all_key(std::string_view sink) {
 
 Tombstone parse_tombstone(std::string key, std::string_view json) {
   Tombstone corrupt{key, {}, {}};
-  simdjson::dom::parser parser;
-  const auto document = parse_json(parser, json, "the tombstone");
-  if (!document) return corrupt;
-  FieldReader fields("the tombstone", *document);
-  Tombstone out{std::move(key), fields.text("queue"), {}};
-  const auto partitions = fields.array("partitions");
-  if (!partitions) return corrupt;
-  for (const simdjson::dom::element element : *partitions) {
-    FieldReader item("a partition", element);
-    ChangedRow row{.name = item.text("name"),
-                   .id = Uuid::parse(item.text("id")),
-                   .last_offset = item.integer("lastOffset"),
-                   .log_start = item.count("logStart"),
-                   .last_write_at = item.integer("lastWriteAt"),
-                   .created_at = item.integer("createdAt")};
-    if (!item.ok() || !row.id || row.last_offset < 0 || row.last_offset == INT64_MAX) return corrupt;
-    if (row.log_start > static_cast<std::uint64_t>(row.last_offset) + 1) return corrupt;
-    out.partitions.push_back(std::move(row));
+  const auto in = wire::from_json<TombstoneDocument>(json, "the tombstone");
+  if (!in) return corrupt;
+  Tombstone out{std::move(key), in->queue, {}};
+  for (const DeletedPartition& row : in->partitions) {
+    if (row.last_offset >= INT64_MAX || row.log_start > row.last_offset + 1) return corrupt;
+    out.partitions.push_back({.name = row.name,
+                              .id = row.id,
+                              .last_offset = static_cast<std::int64_t>(row.last_offset),
+                              .log_start = row.log_start,
+                              .last_write_at = row.last_write_at,
+                              .created_at = row.created_at});
   }
   return out;
 }

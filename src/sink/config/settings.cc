@@ -1,137 +1,340 @@
 #include "sink/config/settings.h"
 
-#include <fmt/format.h>
+#include <fmt/ranges.h>
 
-#include <algorithm>
-#include <array>
-#include <utility>
+#include <ranges>
 
 #include "base/text.h"
-#include "sink/config/setting_reader.h"
-#include "sink/config/settings_table.h"
-#include "sink/config/unit_reader.h"
+#include "config/reader.h"
 
 namespace queen::sink {
 namespace {
 
-using detail::SettingReader;
+using config::kMiBAsBytes, config::kMsAsUs, config::Reader, config::Setting;
 
-constexpr std::string_view kErrorPrefix = "QUEEN_S3_EMBEDDED=true: ";
-
-constexpr std::array<std::pair<std::string_view, CrashPoint>, 5> kCrashPoints = {{
-    {"after_intent", CrashPoint::after_intent},
-    {"mid_upload", CrashPoint::mid_upload},
-    {"after_upload", CrashPoint::after_upload},
-    {"before_commit", CrashPoint::before_commit},
-    {"after_commit", CrashPoint::after_commit},
-}};
-
-class Environment final : public detail::SettingSource {
- public:
-  explicit Environment(const Lookup& lookup) : lookup_(lookup) {}
-  std::optional<std::string> raw(const SettingRow& row) const override { return lookup_(row.name); }
-  std::optional<std::vector<std::string>> list(const SettingRow& /*row*/) const override {
-    return std::nullopt;
-  }
-  std::string name(const SettingRow& row) const override { return row.name; }
-  // Reads a variable that is not in the settings table.
-  std::string other(std::string_view variable) const { return trim(lookup_(variable).value_or("")); }
-
- private:
-  const Lookup& lookup_;
-};
-
-void read_instance(const SettingReader& reader, const Environment& environment,
-                   const SettingsContext& context, NodeSettings& node) {
-  const std::string suffix = fmt::format("/node-{}", context.node_id);
-  if (auto given = reader.text("QUEEN_S3_INSTANCE")) {
-    node.instance = given->ends_with(suffix) ? *given : *given + suffix;
-    return;
-  }
-  std::string host = environment.other("HOSTNAME");
-  if (host.empty()) host = trim(context.os_host_name);
-  if (host.empty()) host = "localhost";
-  // Node id 0 means unassigned, so it cannot make the name unique.
-  if (context.node_id == 0) {
-    node.instance = fmt::format("s3-{:016x}", context.random_bits);
-    node.instance_generated = true;
-    return;
-  }
-  node.instance = fmt::format("node-{}@{}", context.node_id, host);
+config::Choices<CrashPoint> crash_point_words() {
+  using enum CrashPoint;
+  return {"a fault point",
+          {{"never", never},
+           {"off", never},
+           {"none", never},
+           {"after_intent", after_intent},
+           {"mid_upload", mid_upload},
+           {"after_upload", after_upload},
+           {"before_commit", before_commit},
+           {"after_commit", after_commit}}};
 }
 
-CrashPoint read_crash_point(SettingReader& reader) {
-  const auto point = reader.text("QUEEN_S3_CRASH_AT");
-  const std::string word = lower_ascii(point.value_or("never"));
-  const auto* found = std::find_if(kCrashPoints.begin(), kCrashPoints.end(),
-                                   [&](const auto& one) { return one.first == word; });
-  if (found != kCrashPoints.end()) return found->second;
-  if (word != "never" && word != "off" && word != "none")
-    reader.fail(
-        fmt::format("QUEEN_S3_CRASH_AT={} is not a fault point: use never, after_intent, mid_upload, "
-                    "after_upload, before_commit or after_commit",
-                    *point));
-  return CrashPoint::never;
-}
-
-NodeSettings read_node(SettingReader& reader, const Environment& environment,
-                       const SettingsContext& context) {
-  NodeSettings node;
-  const int cores = static_cast<int>(std::min(context.cores, 1024U));
-  node.threads = static_cast<int>(reader.plain_integer("QUEEN_S3_THREADS", std::clamp(cores / 4, 1, 2)));
-  node.shutdown_grace_us = reader.plain_integer("QUEEN_S3_SHUTDOWN_GRACE_MS", 30'000) * 1000;
-  node.memory_bytes = static_cast<std::uint64_t>(reader.number("QUEEN_S3_MEMORY_MB", 512)) * kMiB;
-  node.fetch_concurrency = static_cast<int>(reader.number("QUEEN_S3_FETCH_CONCURRENCY", 4));
-  node.discovery_interval_us = reader.number("QUEEN_S3_DISCOVERY_INTERVAL_MS", 2'000) * 1000;
-  node.safe_guard_us = reader.number("QUEEN_S3_SAFE_GUARD_MS", 5'000) * 1000;
-  node.redo_wait_us = reader.number("QUEEN_S3_REDO_WAIT_MS", 90'000) * 1000;
-  node.lease_ttl_us = reader.number("QUEEN_S3_LEASE_TTL_MS", 30'000) * 1000;
-  node.multipart_threshold_bytes =
-      static_cast<std::uint64_t>(reader.number("QUEEN_S3_MULTIPART_THRESHOLD_MB", 64)) * kMiB;
-  node.checkpoint_every = static_cast<std::uint64_t>(reader.number("QUEEN_S3_CHECKPOINT_EVERY", 20));
-  read_instance(reader, environment, context, node);
-  node.crash_at = read_crash_point(reader);
-  return node;
-}
-
-// Per-sink settings are an error unless QUEEN_S3_QUEUES enables the sink.
-void reject_settings_without_queues(SettingReader& reader) {
-  for (const SettingRow& row : kSettingRows) {
-    if (row.scope != SettingScope::queues || !reader.text(row.name)) continue;
-    reader.fail(fmt::format(
-        "{} is set but QUEEN_S3_QUEUES is not: QUEEN_S3_QUEUES turns the sink of the environment on",
-        row.name));
+void read_queues(Reader& in, const QueueList& list, UnitSettings& unit) {
+  Setting& setting = in.text(
+      "QUEEN_S3_QUEUES",
+      "The queues to copy to the bucket; the environment variable also enables the default tenant's sink.");
+  setting.accepted = "comma list, or *";
+  if (!list) in.require(setting);
+  unit.all_queues = !list && setting.value == "*";
+  if (unit.all_queues) return;
+  for (const std::string& item : list.value_or(config::list_items(setting.value))) {
+    const std::string name = trim(item);
+    if (name == "*" && list) in.fail("queues is a list that holds *, which must stand alone as a string");
+    if (name == "*") in.reject(setting, "holds a *, which must stand alone");
+    if (!name.empty() && std::ranges::count(unit.queues, name) == 0) unit.queues.push_back(name);
   }
+  if (unit.queues.empty() && list) in.fail("queues names no queue");
+  if (unit.queues.empty()) in.reject(setting, "names no queue");
+}
+
+// Splits `host[:port]`, where the host may be an IPv6 address in brackets.
+std::pair<std::string_view, std::optional<std::string_view>> split_port(std::string_view authority) {
+  const auto bracket = authority.rfind(']');
+  const auto from = bracket == std::string_view::npos ? 0 : bracket;
+  const auto colon = authority.find(':', from);
+  if (colon == std::string_view::npos) return {authority, std::nullopt};
+  return {authority.substr(0, colon), authority.substr(colon + 1)};
+}
+
+void read_endpoint(Reader& in, UnitSettings& unit) {
+  const Setting& setting = in.require(in.text("QUEEN_S3_ENDPOINT", "The URL of the object store."));
+  std::string_view authority = setting.value;
+  if (authority.find('@') != authority.npos)  // not quoted, because it may contain a password
+    return in.fail("{} contains @: write the host without a user name or password", in.label(setting.name));
+  const std::string scheme = lower_ascii(authority.substr(0, authority.find("://") + 3));
+  if (scheme != "http://" && scheme != "https://")
+    return in.reject(setting, "has no scheme: write http:// or https:// before the host");
+  authority.remove_prefix(scheme.size());
+  if (authority.ends_with('/')) authority.remove_suffix(1);
+  if (authority.find_first_of("/?#") != authority.npos)
+    in.reject(setting, "carries a path: set the path within the bucket with {}", in.label("QUEEN_S3_PREFIX"));
+  const auto [host, port] = split_port(authority);
+  if (host.empty() || host.find_first_of(" \t") != host.npos) in.reject(setting, "has no host");
+  if (port && !config::parse_number(*port, 1, 65'535))
+    in.reject(setting, "has an invalid port: use 1..=65535");
+  unit.endpoint = scheme + std::string(authority);
+}
+
+void read_credentials(Reader& in, UnitSettings& unit) {
+  using enum s3::CredentialSource;
+  in.choice(unit.credentials, "QUEEN_S3_CREDENTIALS",
+            {"a source of credentials", {{"static", keys}, {"chain", chain}}},
+            "Where the credentials come from: static uses the next three settings, and chain the AWS default "
+            "credential provider chain, which includes IAM roles.");
+  const auto ignored = in.only_if(unit.credentials == keys, [&] {
+    Setting& key = in.text(unit.access_key, "QUEEN_S3_ACCESS_KEY", "The access key that signs the requests.");
+    in.require(key).value = config::masked(unit.access_key);
+    unit.secret_key = trim(in.secret("QUEEN_S3_SECRET_KEY", "The secret key that signs the requests."));
+    in.require(in["QUEEN_S3_SECRET_KEY"]);
+    unit.session_token =
+        trim(in.secret("QUEEN_S3_SESSION_TOKEN", "The session token of a temporary access key."));
+  });
+  for (const Setting& setting : ignored)
+    in.fail("{} is set but QUEEN_S3_CREDENTIALS=chain does not use it: unset one of them", setting.name);
+}
+
+void read_prefix(Reader& in, UnitSettings& unit) {
+  const Setting& setting = in.text("QUEEN_S3_PREFIX", "The root of every key in the bucket.", unit.prefix);
+  const std::string label = in.label(setting.name);
+  std::string_view prefix = setting.value;
+  while (prefix.starts_with('/')) prefix.remove_prefix(1);
+  while (prefix.ends_with('/')) prefix.remove_suffix(1);
+  if (prefix.empty()) in.reject(setting, "is empty: name at least one path segment");
+  // The rest of a key has up to 473 of S3's 1,024 bytes. Stores that map keys to files limit each segment.
+  constexpr std::size_t kPrefixBytesMax = 512, kSegmentBytesMax = 255;
+  if (prefix.size() > kPrefixBytesMax)
+    in.fail("{} has {} bytes: use at most {}", label, prefix.size(), kPrefixBytesMax);
+  for (const auto part : std::views::split(prefix, '/')) {
+    const std::string_view segment(part.begin(), part.end());
+    if (segment.empty() || segment == "." || segment == "..")
+      in.reject(setting, "has an empty or relative segment \"{}\"", segment);
+    if (segment.size() > kSegmentBytesMax)
+      in.fail("{} has a segment of {} bytes: use at most {}", label, segment.size(), kSegmentBytesMax);
+  }
+  unit.prefix = prefix;
+}
+
+void read_destination(Reader& in, UnitSettings& unit) {
+  read_endpoint(in, unit);
+  in.require(in.text(unit.region, "QUEEN_S3_REGION", "The region that requests are signed for."));
+  const Setting& bucket = in.require(in.text(unit.bucket, "QUEEN_S3_BUCKET", "The destination bucket."));
+  if (unit.bucket.find_first_of("/ \t") != std::string::npos)
+    in.reject(bucket, "is not a bucket name: set the path within the bucket with {}",
+              in.label("QUEEN_S3_PREFIX"));
+  read_credentials(in, unit);
+  read_prefix(in, unit);
+  in.boolean(unit.path_style, "QUEEN_S3_PATH_STYLE",
+             "Puts the bucket into the path of the URL instead of the host name.");
+}
+
+void read_sse(Reader& in, UnitSettings& unit) {
+  using enum s3::Sse;
+  const std::string key_label = in.label("QUEEN_S3_SSE_KMS_KEY_ID");
+  const std::string hint = "; the key of aws:kms is " + key_label;
+  in.choice(unit.sse, "QUEEN_S3_SSE",
+            {"a mode", {{"AES256", aes256}, {"aws:kms", aws_kms}, {"kms", aws_kms}}, hint},
+            "The server-side encryption mode.");
+  Setting& key = in.text(unit.sse_kms_key_id, "QUEEN_S3_SSE_KMS_KEY_ID",
+                         "The KMS key id; requires the encryption mode aws:kms.");
+  key.value = config::masked(key.value);
+  if (key.is_set() && unit.sse != aws_kms)
+    in.fail("{} is set but {}={}: a KMS key requires aws:kms", key_label, in.label("QUEEN_S3_SSE"),
+            unit.sse == aes256 ? "AES256" : "off");
+}
+
+// Validates both codecs, so that a bad value is reported before a later change of format exposes it.
+void read_format(Reader& in, UnitSettings& unit) {
+  using enum lake::Codec;
+  using enum lake::Format;
+  using enum Layout;
+  in.choice(unit.kind.format, "QUEEN_S3_FORMAT",
+            {"a format", {{"jsonl", jsonl}, {"json", jsonl}, {"ndjson", jsonl}, {"parquet", parquet}}},
+            "The format of the data objects.");
+  lake::Codec text = zstd, columns = zstd;
+  in.choice(text, "QUEEN_S3_COMPRESSION",
+            {"a codec",
+             {{"zstd", zstd}, {"zst", zstd}, {"gzip", gzip}, {"gz", gzip}, {"none", none}, {"off", none}},
+             "; the codec of Parquet is " + in.label("QUEEN_S3_PARQUET_CODEC")},
+            "The compression of JSONL objects.");
+  in.choice(columns, "QUEEN_S3_PARQUET_CODEC",
+            {"a codec", {{"zstd", zstd}, {"zst", zstd}, {"snappy", snappy}, {"snap", snappy}}},
+            "The compression of Parquet objects.");
+  unit.kind.codec = unit.kind.format == parquet ? columns : text;
+  in.choice(unit.layout, "QUEEN_S3_LAYOUT",
+            {"a layout",
+             {{"merged", merged},
+              {"per-partition", per_partition},
+              {"per_partition", per_partition},
+              {"perpartition", per_partition}}},
+            "Whether a window is one object, or one for each partition with records in it.");
+}
+
+void read_align(Reader& in, UnitSettings& unit) {
+  using enum Align;
+  in.choice(unit.align, "QUEEN_S3_ALIGN",
+            {"an alignment",
+             {{"hour", hour}, {"hourly", hour}, {"day", day}, {"daily", day}, {"none", none}, {"off", none}}},
+            "The boundary that no window crosses.");
+}
+
+void read_table(Reader& in, UnitSettings& unit) {
+  const Setting& table =
+      in.choice(unit.table, "QUEEN_S3_TABLE",
+                {"a table format", {{"none", TableFormat::none}, {"iceberg", TableFormat::iceberg}}},
+                "Maintains an Iceberg table for each queue; requires the format parquet.");
+  if (unit.table == TableFormat::none) return;
+  if (unit.kind.format != lake::Format::parquet)
+    in.reject(table, "requires Parquet: set {}=parquet", in.label("QUEEN_S3_FORMAT"));
+  // Readers take these for a query, a fragment or a pattern.
+  if (unit.prefix.find_first_of("?#*[") != std::string::npos)
+    in.reject(table, "cannot be used with {}={}: choose a prefix without ? # * [",
+              in.label("QUEEN_S3_PREFIX"), unit.prefix);
+}
+
+void read_sink_name(Reader& in, UnitSettings& unit) {
+  const Setting& name =
+      in.text("QUEEN_S3_SINK", "The name of the sink, which scopes its KV documents.", unit.sink);
+  unit.sink = name.value;
+  if (unit.sink.size() > 64 || percent_encode_name(unit.sink) != unit.sink)
+    in.reject(name,
+              "is not a sink name: use 1..=64 characters of A-Z a-z 0-9 . _ -. It scopes the KV documents of "
+              "the sink; two sinks on one queue also use different {} values",
+              in.label("QUEEN_S3_PREFIX"));
+}
+
+std::string read_instance(Reader& in, const SettingsContext& context) {
+  Setting& instance = in.text(
+      "QUEEN_S3_INSTANCE", "The name of this node in lease and presence rows. Defaults to node-ID@HOSTNAME.");
+  const std::string node = fmt::format("node-{}", context.node_id);
+  if (!instance.is_set()) {
+    instance.value = node + '@' + (context.host_name.empty() ? "localhost" : context.host_name);
+  } else if (!instance.value.ends_with('/' + node)) {
+    instance.value += '/' + node;
+  }
+  return instance.value;
+}
+
+std::string_view start_text(StartFrom start) {
+  if (start == StartFrom::new_queues) return "new";
+  return start == StartFrom::latest ? "latest" : "earliest";
+}
+
+std::string sse_text(const UnitSettings& unit) {
+  if (unit.sse == s3::Sse::off) return "off";
+  if (unit.sse == s3::Sse::aes256) return "AES256";
+  const std::string& id = unit.sse_kms_key_id;
+  if (id.empty()) return "aws:kms";
+  return fmt::format("aws:kms(…{})",
+                     std::string_view(id).substr(id.size() - std::min<std::size_t>(4, id.size())));
 }
 
 }  // namespace
 
 std::string_view name_of(CrashPoint point) {
-  for (const auto& [word, value] : kCrashPoints) {
+  for (const auto& [word, value] : crash_point_words().words)
     if (value == point) return word;
-  }
   return "never";
 }
 
-Result<SinkSettings> read_settings(const Lookup& lookup, const SettingsContext& context) {
-  const Environment environment(lookup);
-  SettingReader reader(environment);
+UnitSettings read_unit_settings(Reader& in, const QueueList& queues) {
+  using enum StartFrom;
+  UnitSettings unit;
+  read_queues(in, queues, unit);
+  for (const auto read : {read_destination, read_sse, read_format, read_align, read_table}) read(in, unit);
+  in.choice(unit.start, "QUEEN_S3_START",
+            {"a start",
+             {{"latest", latest},
+              {"now", latest},
+              {"end", latest},
+              {"earliest", earliest},
+              {"beginning", earliest},
+              {"new", new_queues}}},
+            "Where to start a queue with no committed window; new means earliest for queues created after "
+            "the first start of the sink and latest for the others.");
+  in.integer(unit.target_bytes, "QUEEN_S3_TARGET_MB", {1, 5120, kMiBAsBytes},
+             "The uncompressed size at which a window closes, in MiB.");
+  in.integer(unit.max_window_us, "QUEEN_S3_MAX_WINDOW_MS", {100, 86'400'000, kMsAsUs},
+             "The maximum time that a window stays open, in milliseconds on the broker's clock.");
+  read_sink_name(in, unit);
+  return unit;
+}
+
+UnitSettings read_lake_location(Reader& in) {
+  UnitSettings unit;
+  for (const auto read : {read_destination, read_align, read_sink_name}) read(in, unit);
+  return unit;
+}
+
+NodeSettings read_node_settings(Reader& in, const SettingsContext& context) {
+  NodeSettings node;
+  if (context.cores >= 8) node.threads = 2;
+  in.integer(node.threads, "QUEEN_S3_THREADS", {1, 64},
+             "Threads that build objects, shared by the sinks of every tenant. With 8 or more cores, the "
+             "default is 2.");
+  in.integer(node.shutdown_grace_us, "QUEEN_S3_SHUTDOWN_GRACE_MS", {100, 3'600'000, kMsAsUs},
+             "Maximum time for the sink to drain after a shutdown signal, in milliseconds.");
+  config::fit_budget(node.memory_bytes, context.memory_bytes / 4);
+  in.integer(node.memory_bytes, "QUEEN_S3_MEMORY_MB", {1, 1'048'576, kMiBAsBytes},
+             "How many MiB of records all sinks of the node may buffer.");
+  in.integer(node.fetch_concurrency, "QUEEN_S3_FETCH_CONCURRENCY", {1, 256},
+             "Maximum concurrent log reads, per queue and per node.");
+  in.integer(node.discovery_interval_us, "QUEEN_S3_DISCOVERY_INTERVAL_MS", {10, 3'600'000, kMsAsUs},
+             "How often an idle queue is polled for changed partitions, in milliseconds.");
+  in.integer(node.safe_guard_us, "QUEEN_S3_SAFE_GUARD_MS", {0, 3'600'000, kMsAsUs},
+             "Minimum time between the end of a window and the applied log, in milliseconds.");
+  in.integer(node.lease_ttl_us, "QUEEN_S3_LEASE_TTL_MS", {1000, 3'600'000, kMsAsUs},
+             "Time until a queue's lease expires unless refreshed, in milliseconds.");
+  in.integer(node.redo_wait_us, "QUEEN_S3_REDO_WAIT_MS", {0, 3'600'000, kMsAsUs},
+             "How long an interrupted window that cannot be written again identically waits for requests of "
+             "the earlier attempt, in milliseconds.");
+  in.integer(node.multipart_threshold_bytes, "QUEEN_S3_MULTIPART_THRESHOLD_MB", {5, 5120, kMiBAsBytes},
+             "An object larger than this many MiB is uploaded in parts of 16 MiB.");
+  in.integer(node.checkpoint_every, "QUEEN_S3_CHECKPOINT_EVERY", {1, 100'000},
+             "Number of windows between checkpoints.");
+  node.instance = read_instance(in, context);
+  in.choice(node.crash_at, "QUEEN_S3_CRASH_AT", crash_point_words(),
+            "Aborts the broker at a point of the commit sequence, for crash tests.");
+  return node;
+}
+
+SinkSettings read_settings(Reader& in, const SettingsContext& context) {
+  if (const std::string partitions = in.other("QUEEN_S3_PARTITIONS"); !partitions.empty())
+    in.fail(
+        "QUEEN_S3_PARTITIONS={} is not supported: partitions are found through POST "
+        "/api/v1/partitions/changed, and a static list has no safeTime to close a window against",
+        partitions);
+  for (const char* name : {"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT"})
+    if (!in.other(name).empty())
+      in.warn({.name = name}, "has no effect: the sink uses the broker's port and log");
   SinkSettings out;
-  if (const std::string partitions = environment.other("QUEEN_S3_PARTITIONS"); !partitions.empty())
-    reader.fail(
-        fmt::format("QUEEN_S3_PARTITIONS={} is not supported: partitions are found through POST "
-                    "/api/v1/partitions/changed, and a static list has no safeTime to close a window against",
-                    partitions));
-  for (const char* name : {"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT"}) {
-    if (!environment.other(name).empty()) out.ignored.emplace_back(name);
-  }
-  out.node = read_node(reader, environment, context);
-  if (reader.text("QUEEN_S3_QUEUES")) {
-    out.environment = detail::read_unit(reader);
-  } else {
-    reject_settings_without_queues(reader);
-  }
-  if (reader.error()) return Error{Errc::invalid, std::string(kErrorPrefix) + *reader.error()};
+  const bool has_queues = !in.other("QUEEN_S3_QUEUES").empty();
+  for (const Setting& ignored : in.only_if(has_queues, [&] { out.environment = read_unit_settings(in); }))
+    in.fail("{} is set but QUEEN_S3_QUEUES is not: QUEEN_S3_QUEUES turns the sink of the environment on",
+            ignored.name);
+  if (!has_queues) out.environment.reset();
+  out.node = read_node_settings(in, context);
+  return out;
+}
+
+std::string_view endpoint_host(std::string_view endpoint) {
+  return split_port(endpoint.substr(endpoint.find("://") + 3)).first;
+}
+
+std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::string_view tenant,
+                       std::string_view version) {
+  std::string out = fmt::format(
+      "queen-s3 {} tenant={} sink={} instance={} queues={} partitions=discovery s3={} bucket={} prefix={} "
+      "region={} addressing={} sse={}",
+      version, tenant, unit.sink, node.instance,
+      unit.all_queues ? "*" : fmt::to_string(fmt::join(unit.queues, ",")), unit.endpoint, unit.bucket,
+      unit.prefix, unit.region, unit.path_style ? "path-style" : "virtual-host", sse_text(unit));
+  out += fmt::format(" format={} compression={} layout={} align={} target_mb={} max_window_ms={} start={}",
+                     lake::name_of(unit.kind.format), lake::name_of(unit.kind.codec), name_of(unit.layout),
+                     name_of(unit.align), unit.target_bytes / kMiB, unit.max_window_us / 1000,
+                     start_text(unit.start));
+  if (unit.table != TableFormat::none) out += fmt::format(" table={}", name_of(unit.table));
+  out += fmt::format(
+      " checkpoint_every={} memory_mb={} fetch_concurrency={} discovery_interval_ms={} safe_guard_ms={} "
+      "lease_ttl_ms={} multipart_threshold_mb={} crash_at={}",
+      node.checkpoint_every, node.memory_bytes / kMiB, node.fetch_concurrency,
+      node.discovery_interval_us / 1000, node.safe_guard_us / 1000, node.lease_ttl_us / 1000,
+      node.multipart_threshold_bytes / kMiB, name_of(node.crash_at));
   return out;
 }
 

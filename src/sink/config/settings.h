@@ -1,8 +1,7 @@
-// Parsed sink settings, read once at startup. settings_table.h describes each setting.
+// The settings of the sinks of a node, and of each sink.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -13,6 +12,10 @@
 #include "s3/object_store.h"
 #include "sink/format/layout.h"
 #include "sink/window/window_engine.h"
+
+namespace queen::config {
+class Reader;
+}
 
 namespace queen::sink {
 
@@ -73,31 +76,34 @@ struct NodeSettings {
   std::int64_t lease_ttl_us = 30'000'000;
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
   std::uint64_t checkpoint_every = 20;
-  std::string instance;             // never blank
-  bool instance_generated = false;  // `instance` is random because the node has no id
+  std::string instance;  // never blank
   CrashPoint crash_at = CrashPoint::never;
 };
 
 struct SinkSettings {
   std::optional<UnitSettings> environment;  // the default tenant's sink; unset without QUEEN_S3_QUEUES
   NodeSettings node;
-  std::vector<std::string> ignored;  // standalone-sink variables that are set but have no effect
 };
 
 // Host and node properties from which defaults are derived.
 struct SettingsContext {
   std::uint64_t node_id = 1;
   unsigned cores = 1;
-  std::string os_host_name;       // may be blank
-  std::uint64_t random_bits = 0;  // for a generated instance name
+  std::string host_name{};                  // may be empty
+  std::uint64_t memory_bytes = UINT64_MAX;  // the memory limit of the process
 };
 
-using Lookup = std::function<std::optional<std::string>(std::string_view)>;
+// The results of these functions are valid only if `in` has no error afterwards.
+SinkSettings read_settings(config::Reader& in, const SettingsContext& context);
+NodeSettings read_node_settings(config::Reader& in, const SettingsContext& context);
+// `queues` replaces QUEEN_S3_QUEUES, and its names may contain commas.
+using QueueList = std::optional<std::vector<std::string>>;
+UnitSettings read_unit_settings(config::Reader& in, const QueueList& queues = {});
+// Reads only what a reader of the lake needs: the bucket, its credentials, the prefix, `align` and `sink`.
+UnitSettings read_lake_location(config::Reader& in);
 
-// Reads every variable in settings_table.h except QUEEN_S3_EMBEDDED, which must be true. Values are trimmed,
-// blank means unset, and enumerated values ignore case. Errors: invalid. The message starts with
-// `QUEEN_S3_EMBEDDED=true: `, names the variable and never contains the secret key.
-Result<SinkSettings> read_settings(const Lookup& lookup, const SettingsContext& context);
+// Returns the host of UnitSettings::endpoint. An IPv6 address keeps its brackets.
+std::string_view endpoint_host(std::string_view endpoint);
 
 // Formats the settings for the startup log. Omits the credentials and all but the last four characters of a
 // KMS key id.

@@ -1,24 +1,21 @@
 #include "sink/config/tenant_document.h"
 
 #include <fmt/format.h>
+#include <simdjson.h>
 
 #include <algorithm>
-#include <array>
 #include <cctype>
-#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
 
-#include "json/field_reader.h"
+#include "base/text.h"
+#include "config/reader.h"
 #include "s3/link_local.h"
-#include "sink/config/setting_reader.h"
-#include "sink/config/unit_reader.h"
 
 namespace queen::sink {
 namespace {
 
-using detail::SettingReader;
 using simdjson::dom::element;
 using simdjson::dom::element_type;
 
@@ -57,81 +54,73 @@ bool looks_secret(std::string_view field) {
   return false;
 }
 
-const SettingRow* row_of_field(std::string_view field) {
-  if (field.empty()) return nullptr;
-  for (const SettingRow& row : kSettingRows) {
-    if (field == row.field) return &row;
-  }
-  return nullptr;
+// QUEEN_S3_MAX_WINDOW_MS is the field maxWindowMs.
+std::string field_of(std::string_view variable) {
+  if (variable == kSecretVariable) return "the secret key";
+  std::string field = lower_ascii(variable.substr(std::string_view("QUEEN_S3_").size()));
+  for (std::size_t at = field.find('_'); at != field.npos; at = field.find('_'))
+    field.replace(at, 2, 1, static_cast<char>(std::toupper(field[at + 1])));
+  return field;
 }
 
-std::string field_names() {
-  std::string out;
-  for (const SettingRow& row : kSettingRows) {
-    const bool listed = row.scope == SettingScope::queues && *row.field != '\0';
-    if (listed) out += fmt::format("{}{}", out.empty() ? "" : ", ", row.field);
-  }
-  return out;
-}
-
-// Checks the JSON types of a document's fields. SettingReader checks ranges and choices.
-class Document final : public detail::SettingSource {
+// Converts fields into variables and checks their JSON types. config::Reader checks ranges and choices.
+class Document {
  public:
-  explicit Document(std::string secret_key) : secret_key_(std::move(secret_key)) {}
-
-  std::optional<std::string> raw(const SettingRow& row) const override {
-    if (row.name == kSecretVariable) return secret_key_;
-    const auto found = texts_.find(row.field);
-    if (found == texts_.end()) return std::nullopt;
-    return found->second;
-  }
-  std::optional<std::vector<std::string>> list(const SettingRow& row) const override {
-    if (std::string_view(row.name) != "QUEEN_S3_QUEUES") return std::nullopt;
-    return queues_;
-  }
-  std::string name(const SettingRow& row) const override {
-    return row.name == kSecretVariable ? "the secret key" : row.field;
+  Document() {
+    read_unit_settings(unit_);
+    read_node_settings(node_, {});
   }
 
   // Stores one field, or returns an error message if it is not allowed.
   std::optional<std::string> add_field(std::string_view field, const element& value) {
     if (field == "secretKey")
       return "secretKey is not a field of the document: pass it as a separate field of the request";
+    // This also keeps a tenant from choosing the node's own credentials.
     if (Status status = check_not_secret(field); !status) return status.error().what;
-    const SettingRow* row = row_of_field(field);
-    if (row == nullptr)
-      return fmt::format("{} is not a field of a tenant's sink: use {}", quoted(std::string(field)),
-                         field_names());
-    if (row->scope == SettingScope::node)
-      return fmt::format("{} is node-wide: {} sets it for every sink of a node", field, row->name);
-    return add_value(*row, value);
+    std::string fields;
+    for (const config::Setting& setting : unit_.settings()) {
+      const std::string known = field_of(setting.name);
+      if (known == field) return add_value(setting, value);
+      if (!looks_secret(known)) fields += (fields.empty() ? "" : ", ") + known;
+    }
+    for (const config::Setting& setting : node_.settings())
+      if (field_of(setting.name) == field && field != "threads" && field != "shutdownGraceMs")
+        return fmt::format("{} is node-wide: {} sets it for every sink of a node", field, setting.name);
+    return fmt::format("{} is not a field of a tenant's sink: use {}", quoted(std::string(field)), fields);
+  }
+
+  Result<UnitSettings> read(std::string secret_key) && {
+    variables_.emplace(kSecretVariable, std::move(secret_key));
+    config::Reader in({.file = std::move(variables_)}, field_of);
+    UnitSettings unit = read_unit_settings(in, queues_);
+    if (!in.status()) return in.status().error();
+    return unit;
   }
 
  private:
-  std::optional<std::string> add_value(const SettingRow& row, const element& value) {
-    if (value.is_null()) {
-      texts_.erase(row.field);
+  std::optional<std::string> add_value(const config::Setting& setting, const element& value) {
+    std::string& variable = variables_[std::string(setting.name)];
+    if (std::string_view text; value.is_null() || value.get(text) == simdjson::SUCCESS) {
+      variable = text;
       return std::nullopt;
     }
-    if (std::string_view(row.field) == "queues") return add_queues(value);
-    std::string_view text;
-    const bool is_text = value.get(text) == simdjson::SUCCESS;
-    if (is_text) texts_[row.field] = std::string(text);
-    const std::string_view type = row.type;
-    if (type == "int" && !is_text && !value.is_int64() && !value.is_uint64())
-      return type_error(row, value, "a whole number");
-    if (type == "bool" && !is_text && !value.is_bool()) return type_error(row, value, "a boolean");
-    if (type != "int" && type != "bool" && !is_text) return type_error(row, value, "a string");
-    if (!is_text) texts_[row.field] = simdjson::minify(value);
-    return std::nullopt;
+    const std::string field = field_of(setting.name);
+    if (field == "queues") return add_queues(value);
+    variable = simdjson::minify(value);
+    std::string_view wanted = "a string";
+    if (setting.type == config::Setting::Type::integer) {
+      if (value.is_int64() || value.is_uint64()) return std::nullopt;
+      wanted = "a whole number";
+    } else if (setting.type == config::Setting::Type::boolean) {
+      if (value.is_bool()) return std::nullopt;
+      wanted = "a boolean";
+    }
+    if (looks_secret(setting.name))  // the value may be a credential
+      return fmt::format("{} is {}, which is not {}", field, kind_of(value), wanted);
+    return fmt::format("{}={} is not {}", field, sink::quoted(variable), wanted);
   }
 
   std::optional<std::string> add_queues(const element& value) {
-    std::string_view text;
-    if (value.get(text) == simdjson::SUCCESS) {
-      texts_["queues"] = std::string(text);
-      return std::nullopt;
-    }
     simdjson::dom::array list;
     if (value.get(list) != simdjson::SUCCESS)
       return fmt::format("queues={} is not a list of queues", quoted(simdjson::minify(value)));
@@ -145,16 +134,9 @@ class Document final : public detail::SettingSource {
     return std::nullopt;
   }
 
-  // Formats a type error. Omits the value if it may be a credential.
-  static std::string type_error(const SettingRow& row, const element& value, std::string_view wanted) {
-    if (looks_secret(row.name) || std::string_view(row.field) == "accessKey")
-      return fmt::format("{} is {}, which is not {}", row.field, kind_of(value), wanted);
-    return fmt::format("{}={} is not {}", row.field, quoted(simdjson::minify(value)), wanted);
-  }
-
-  std::string secret_key_;
-  std::map<std::string, std::string, std::less<>> texts_;
-  std::optional<std::vector<std::string>> queues_;
+  config::Reader unit_, node_;  // hold the declarations
+  config::Variables variables_;
+  QueueList queues_;
 };
 
 Error invalid_document(std::string message) {
@@ -170,7 +152,7 @@ bool is_alphanumeric_or(std::string_view text, std::string_view others) {
 // These fields become part of the host and the headers of each request, so a tenant could use them to send it
 // elsewhere or to add lines to it.
 Status check_destination(const UnitSettings& unit) {
-  std::string_view host = detail::host_of(unit.endpoint);
+  std::string_view host = endpoint_host(unit.endpoint);
   const bool ipv6 = host.starts_with('[') && host.ends_with(']');
   if (ipv6) host = host.substr(1, host.size() - 2);
   if (!is_alphanumeric_or(host, ipv6 ? ":." : "._-"))
@@ -204,20 +186,20 @@ Status check_not_secret(std::string_view field) {
 Result<UnitSettings> read_tenant_document(TenantDocument document) {
   if (trim(document.tenant).empty()) return invalid_document("the tenant is empty");
   simdjson::dom::parser parser;
-  auto root = parse_json(parser, document.config, "the document");
-  if (!root) return invalid_document(root.error().what);
+  element root;
+  if (const auto failure = parser.parse(document.config.data(), document.config.size()).get(root))
+    return invalid_document(fmt::format("the document is not JSON: {}", simdjson::error_message(failure)));
   simdjson::dom::object fields;
-  if (root->get(fields) != simdjson::SUCCESS)
-    return invalid_document(fmt::format("the document is {}, not an object", kind_of(*root)));
-  Document source(std::move(document.secret_key));
+  if (root.get(fields) != simdjson::SUCCESS)
+    return invalid_document(fmt::format("the document is {}, not an object", kind_of(root)));
+  Document source;
   for (const auto& field : fields) {
     if (auto why = source.add_field(field.key, field.value)) return invalid_document(std::move(*why));
   }
-  SettingReader reader(source);
-  UnitSettings unit = detail::read_unit(reader);
-  if (reader.error()) return invalid_document(*reader.error());
-  if (Status status = check_destination(unit); !status) return std::move(status).error();
-  unit.untrusted_endpoint = true;
+  auto unit = std::move(source).read(std::move(document.secret_key));
+  if (!unit) return unit;
+  if (Status status = check_destination(*unit); !status) return std::move(status).error();
+  unit->untrusted_endpoint = true;
   return unit;
 }
 

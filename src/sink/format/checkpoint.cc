@@ -7,9 +7,29 @@
 #include <memory>
 
 #include "base/invariant.h"
-#include "base/text.h"
-#include "json/field_reader.h"
 #include "sink/format/json_limit.h"
+#include "wire/json.h"
+
+// `[name, offset]` or `[name, offset, id]`. Further elements are ignored.
+template <>
+struct queen::wire::Scalar<queen::sink::CheckpointPosition> {
+  static constexpr std::string_view kSchema = R"("type":"array")";
+  static constexpr JsonKind kKind = JsonKind::array;
+  static constexpr std::string_view expected() { return "a name, an offset and an optional UUID"; }
+  static Fault read(const JsonValue& json, const Rule&, sink::CheckpointPosition& out) {
+    JsonScanner list(json.text);
+    JsonValue item;
+    const auto next = [&] { return list.next_element() && list.value(item); };
+    if (!list.enter_array() || !next() || wire::read(item, out.partition)) return Fault::invalid;
+    if (!next() || wire::read(item, out.offset)) return Fault::invalid;
+    return next() && wire::read(item, out.id.emplace()) ? Fault::invalid : Fault::none;
+  }
+  static void write(JsonWriter& out, const sink::CheckpointPosition& position) {
+    out.open('[').text(position.partition).number(position.offset);
+    if (position.id) out.uuid(*position.id);
+    out.close(']');
+  }
+};
 
 namespace queen::sink {
 namespace {
@@ -46,41 +66,21 @@ Result<Bytes> decompress_frame(BytesView object, std::uint64_t bytes_max) {
   return text;
 }
 
-Result<CheckpointPosition> parse_position(simdjson::dom::element element) {
-  simdjson::dom::array list;
-  if (element.get(list) != simdjson::SUCCESS) return corrupt_checkpoint("has a position that is not a list");
-  std::string_view name;
-  CheckpointPosition position;
-  if (list.at(0).get(name) != simdjson::SUCCESS || list.at(1).get(position.offset) != simdjson::SUCCESS)
-    return corrupt_checkpoint("has a position without name and offset");
-  position.partition = std::string(name);
-  const auto third = list.at(2);
-  if (third.error() == simdjson::INDEX_OUT_OF_BOUNDS) return position;
-  std::string_view id;
-  if (third.get(id) != simdjson::SUCCESS)
-    return corrupt_checkpoint("has a partition id that is not a string");
-  position.id = Uuid::parse(id);
-  if (!position.id) return corrupt_checkpoint("has a partition id that is not a UUID");
-  return position;
-}
+struct CheckpointDocument {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t k = 0;
+  std::int64_t t_end = 0;
+  std::vector<CheckpointPosition> positions;
+};
+BOOST_DESCRIBE_STRUCT(CheckpointDocument, (), (k, t_end, positions))
 
 }  // namespace
 
 Bytes encode_checkpoint(Checkpoint checkpoint) {
   std::sort(checkpoint.positions.begin(), checkpoint.positions.end(),
             [](const auto& a, const auto& b) { return a.partition < b.partition; });
-  Bytes text = fmt::format(R"({{"k":{},"tEnd":{},"positions":[)", checkpoint.k, checkpoint.t_end);
-  bool first = true;
-  for (const CheckpointPosition& position : checkpoint.positions) {
-    if (!first) text += ',';
-    first = false;
-    text += '[';
-    append_json_string(text, position.partition);
-    fmt::format_to(std::back_inserter(text), ",{}", position.offset);
-    if (position.id) fmt::format_to(std::back_inserter(text), R"(,"{}")", position.id->str());
-    text += ']';
-  }
-  text += "]}";
+  const Bytes text =
+      wire::to_json(CheckpointDocument{checkpoint.k, checkpoint.t_end, std::move(checkpoint.positions)});
   Bytes object(ZSTD_compressBound(text.size()), '\0');
   const std::size_t size = ZSTD_compress(object.data(), object.size(), text.data(), text.size(), kLevel);
   INVARIANT(ZSTD_isError(size) == 0, "zstd failed to compress a checkpoint of {} bytes: {}", text.size(),
@@ -94,21 +94,9 @@ Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max,
   auto text = decompress_frame(object, bytes_max);
   if (!text) return std::move(text).error();
   if (auto fits = check_json_limit(*text, memory_bytes_max); !fits) return std::move(fits).error();
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, *text, "the checkpoint");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the checkpoint", *document);
-  Checkpoint checkpoint;
-  checkpoint.k = fields.count("k");
-  checkpoint.t_end = fields.integer("tEnd");
-  const auto positions = fields.array("positions");
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  for (const simdjson::dom::element element : *positions) {
-    auto position = parse_position(element);
-    if (!position) return std::move(position).error();
-    checkpoint.positions.push_back(*std::move(position));
-  }
-  return checkpoint;
+  auto in = wire::from_json<CheckpointDocument>(*text, "the checkpoint");
+  if (!in) return in.error();
+  return Checkpoint{in->k, in->t_end, std::move(in->positions)};
 }
 
 }  // namespace queen::sink

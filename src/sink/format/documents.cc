@@ -1,63 +1,76 @@
 #include "sink/format/documents.h"
 
 #include <fmt/format.h>
+#include <simdjson.h>
 
 #include <algorithm>
 
 #include "base/text.h"
-#include "json/field_reader.h"
+#include "wire/json.h"
 
 namespace queen::sink {
+
+BOOST_DESCRIBE_STRUCT(LeaseRow, (), (instance, incarnation, since_ms))
+BOOST_DESCRIBE_STRUCT(UnknownLoss, (), (queue, ranges, partition, from, to))
+BOOST_DESCRIBE_STRUCT(LossCount, (), (queue, records, uncommitted, k))
+
 namespace {
 
-std::int64_t committed_end(FieldReader& fields) {
-  const auto raw = fields.raw("tEnd");
-  std::string_view text;
-  if (!raw || raw->get(text) != simdjson::SUCCESS) return fields.integer("tEnd");
-  const auto us = parse_iso_micros_strict(text);
-  if (!us) fields.fail("has a tEnd that is not a UTC timestamp");
-  return us.value_or(0);
-}
+struct IntentRange {
+  static constexpr bool kAllRequired = true;
+  std::string partition;
+  std::uint64_t from = 0, to = 0;
+  wire::Omitted<std::int64_t> created_at{};  // only of a lost range
+};
+BOOST_DESCRIBE_STRUCT(IntentRange, (), (partition, from, to, created_at))
 
-std::string encode_details(const IntentDetails& details) {
-  constexpr std::size_t kOffsetsBytesMax = 16 << 10;
-  std::string offsets;
-  for (std::size_t i = 0; i < details.offsets.size(); ++i) {
-    const OffsetRange& range = details.offsets[i];
-    const std::string item =
-        fmt::format(R"({}{{"partition": {}, "from": {}, "to": {}{}}})", i == 0 ? "" : ", ",
-                    json_string(range.partition), range.from, range.to,
-                    i < details.lost_ranges ? fmt::format(R"(, "createdAt": {})", range.ts_min) : "");
-    if (offsets.size() + item.size() > kOffsetsBytesMax) break;
-    offsets += item;
+struct IntentDocument {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t k = 0;
+  std::int64_t t_start = 0, t_end = 0;
+  std::string format, compression, layout, writer, bucket, prefix, align;
+  std::uint64_t records = 0;
+  std::vector<IntentRange> offsets{};
+  wire::Omitted<bool> other_writer{};
+  wire::Omitted<JsonValue> columns{};
+};
+BOOST_DESCRIBE_STRUCT(IntentDocument, (),
+                      (k, t_start, t_end, format, compression, layout, writer, bucket, prefix, align, records,
+                       offsets, other_writer, columns))
+
+struct PointerDocument {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t k = 0;
+  std::variant<std::string, std::int64_t> t_end;
+  std::string manifest;
+  std::uint64_t records = 0, bytes = 0;
+  std::int64_t committed_at_ms = 0;
+  wire::Omitted<std::string> table{};
+  wire::Omitted<JsonValue> columns{};
+};
+BOOST_DESCRIBE_STRUCT(PointerDocument, (),
+                      (k, t_end, manifest, records, bytes, committed_at_ms, table, columns))
+
+struct StartDocument {
+  static constexpr bool kAllRequired = true;
+  std::int64_t t_start = 0;
+};
+BOOST_DESCRIBE_STRUCT(StartDocument, (), (t_start))
+
+// Puts a space after each colon and comma outside of strings. `columns` becomes the last field, without
+// spaces.
+template <class T>
+std::string stored_form(const T& document, std::string_view columns = {}) {
+  std::string out;
+  bool in_string = false, escaped = false;
+  for (const char c : wire::to_json(document)) {
+    out += c;
+    if (c == '"' && !escaped) in_string = !in_string;
+    escaped = c == '\\' && !escaped;
+    if (!in_string && (c == ':' || c == ',')) out += ' ';
   }
-  return fmt::format(R"(, "bucket": {}, "prefix": {}, "align": {}, "records": {}, "offsets": [{}]{})",
-                     json_string(details.bucket), json_string(details.prefix), json_string(details.align),
-                     details.records, offsets, details.other_writer ? R"(, "otherWriter": true)" : "");
-}
-
-IntentDetails parse_details(FieldReader& fields) {
-  IntentDetails details{
-      fields.text("bucket"), fields.text("prefix"), fields.text("align"), fields.count("records"), {}};
-  details.other_writer = fields.has("otherWriter");
-  const auto offsets = fields.array("offsets");
-  if (!offsets) return details;
-  for (const simdjson::dom::element element : *offsets) {
-    FieldReader item("an offset range", element);
-    OffsetRange range{item.text("partition"), item.count("from"), item.count("to")};
-    if (item.has("createdAt")) {
-      range.ts_min = item.integer("createdAt");
-      details.lost_ranges = details.offsets.size() + 1;
-    }
-    if (!item.ok() || range.to < range.from) fields.fail("has an invalid offset range");
-    details.offsets.push_back(std::move(range));
-  }
-  return details;
-}
-
-// Encodes a field that is left out if `json` is empty.
-std::string optional_field(std::string_view name, std::string_view json) {
-  return json.empty() ? "" : fmt::format(R"(, "{}": {})", name, json);
+  if (!columns.empty()) out.insert(out.size() - 1, fmt::format(R"(, "columns": {})", columns));
+  return out;
 }
 
 std::string columns_or_empty(const lake::Columns& columns) {
@@ -72,7 +85,7 @@ Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::
                 std::string(lake::name_of(format.kind.codec)),
                 std::string(name_of(format.layout)),
                 std::move(writer),
-                std::nullopt,
+                {},
                 columns_or_empty(format.columns)};
 }
 
@@ -86,95 +99,86 @@ Result<WindowFormat> format_of(const Intent& intent) {
   if (!codec || !lake::can_write({*format, *codec})) return unsupported("compression", intent.compression);
   const auto layout = parse_layout(intent.layout);
   if (!layout) return unsupported("layout", intent.layout);
-  if (intent.details && !parse_align(intent.details->align))
-    return unsupported("align", intent.details->align);
+  if (!parse_align(intent.details.align)) return unsupported("align", intent.details.align);
   auto columns = intent.columns.empty() ? lake::Columns() : lake::parse_columns(intent.columns);
   if (!columns) return Error{Errc::invalid, "this build cannot write the columns: " + columns.error().what};
   return WindowFormat{{*format, *codec}, *layout, *std::move(columns)};
 }
 
 std::string encode(const LeaseRow& row) {
-  return fmt::format(R"({{"instance": {}, "incarnation": {}, "sinceMs": {}}})", json_string(row.instance),
-                     json_string(row.incarnation), row.since_ms);
-}
-
-std::string encode(const Intent& intent) {
-  return fmt::format(
-      R"({{"k": {}, "tStart": {}, "tEnd": {}, "format": {}, "compression": {}, "layout": {}, "writer": {}{}{}}})",
-      intent.bounds.k, intent.bounds.t_start, intent.bounds.t_end, json_string(intent.format),
-      json_string(intent.compression), json_string(intent.layout), json_string(intent.writer),
-      intent.details ? encode_details(*intent.details) : "", optional_field("columns", intent.columns));
-}
-
-std::string encode(const Committed& committed) {
-  return fmt::format(
-      R"({{"k": {}, "tEnd": "{}", "manifest": {}, "records": {}, "bytes": {}, "committedAtMs": {}{}{}}})",
-      committed.k, iso_micros(committed.t_end), json_string(committed.manifest), committed.records,
-      committed.bytes, committed.committed_at_ms,
-      optional_field("table", committed.table.empty() ? "" : json_string(committed.table)),
-      optional_field("columns", columns_or_empty(committed.columns)));
+  return stored_form(row);
 }
 
 Result<LeaseRow> parse_lease_row(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the lease row");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the lease row", *document);
-  LeaseRow row{fields.text("instance"), fields.text("incarnation"), fields.integer("sinceMs")};
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return row;
+  return wire::from_json<LeaseRow>(json, "the lease row");
+}
+
+std::string encode(const Intent& intent) {
+  constexpr std::size_t kOffsetsBytesMax = 16 << 10;
+  const auto& [bounds, format, compression, layout, writer, details, columns] = intent;
+  IntentDocument out{bounds.k, bounds.t_start, bounds.t_end,   format,        compression,    layout,
+                     writer,   details.bucket, details.prefix, details.align, details.records};
+  std::size_t bytes = 0;
+  for (const OffsetRange& range : details.offsets) {
+    IntentRange item{range.partition, range.from, range.to};
+    if (out.offsets.size() < details.lost_ranges) item.created_at = range.ts_min;
+    bytes += (bytes == 0 ? 0 : std::size(", ") - 1) + stored_form(item).size();
+    if (bytes > kOffsetsBytesMax) break;
+    out.offsets.push_back(std::move(item));
+  }
+  if (details.other_writer) out.other_writer = true;
+  return stored_form(out, columns);
 }
 
 Result<Intent> parse_intent(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the intent");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the intent", *document);
-  Intent intent;
-  intent.bounds = {fields.count("k"), fields.integer("tStart"), fields.integer("tEnd")};
-  intent.format = fields.text("format");
-  intent.compression = fields.text("compression");
-  intent.layout = fields.text("layout");
-  intent.writer = fields.text("writer");
-  if (fields.has("prefix")) intent.details = parse_details(fields);
-  if (const auto columns = fields.raw("columns")) intent.columns = simdjson::minify(*columns);
-  if (intent.bounds.k == 0 || intent.bounds.t_start >= intent.bounds.t_end)
-    fields.fail("has invalid bounds: k must be at least 1 and tStart less than tEnd");
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return intent;
+  const auto in = wire::from_json<IntentDocument>(json, "the intent");
+  if (!in) return in.error();
+  if (in->k == 0 || in->t_start >= in->t_end)
+    return Error{Errc::corrupt,
+                 "the intent has invalid bounds: k must be at least 1 and tStart less than tEnd"};
+  Intent out{{in->k, in->t_start, in->t_end}, in->format, in->compression, in->layout, in->writer};
+  out.details = {in->bucket, in->prefix, in->align, in->records, {}, in->other_writer.has_value()};
+  for (const auto& [partition, from, to, created_at] : in->offsets) {
+    if (to < from) return Error{Errc::corrupt, "the intent has an invalid offset range"};
+    out.details.offsets.push_back({partition, from, to, created_at.value_or(0)});
+    if (created_at) out.details.lost_ranges = out.details.offsets.size();
+  }
+  if (in->columns) out.columns = in->columns->text;
+  return out;
+}
+
+std::string encode(const Committed& committed) {
+  PointerDocument out{committed.k,     iso_micros(committed.t_end), committed.manifest, committed.records,
+                      committed.bytes, committed.committed_at_ms};
+  if (!committed.table.empty()) out.table = committed.table;
+  return stored_form(out, columns_or_empty(committed.columns));
 }
 
 Result<Committed> parse_committed(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the commit pointer");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the commit pointer", *document);
-  Committed committed;
-  committed.k = fields.count("k");
-  committed.t_end = committed_end(fields);
-  committed.manifest = fields.text("manifest");
-  committed.records = fields.count("records");
-  committed.bytes = fields.count("bytes");
-  committed.committed_at_ms = fields.integer("committedAtMs");
-  if (fields.has("table")) committed.table = fields.text("table");
-  committed.columns = read_columns(fields);
-  if (committed.k == 0) fields.fail("has k 0, but windows are numbered from 1");
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return committed;
+  const auto corrupt = [](const std::string& why) {
+    return Error{Errc::corrupt, "the commit pointer " + why};
+  };
+  const auto in = wire::from_json<PointerDocument>(json, "the commit pointer");
+  if (!in) return in.error();
+  const auto* text = std::get_if<std::string>(&in->t_end);
+  const auto t_end = text ? parse_iso_micros_strict(*text) : std::get<std::int64_t>(in->t_end);
+  if (!t_end) return corrupt("has a tEnd that is not a UTC timestamp");
+  const auto columns = in->columns ? lake::parse_columns(in->columns->text) : lake::Columns();
+  if (!columns) return corrupt("has invalid columns: " + columns.error().what);
+  if (in->k == 0) return corrupt("has k 0, but windows are numbered from 1");
+  return Committed{
+      in->k,   *t_end, in->manifest, in->records, in->bytes, in->committed_at_ms, in->table.value_or(""),
+      *columns};
 }
 
 std::string encode_start(std::int64_t t_start) {
-  return fmt::format(R"({{"tStart": {}}})", t_start);
+  return stored_form(StartDocument{t_start});
 }
 
 Result<std::int64_t> parse_start(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the start document");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the start document", *document);
-  const std::int64_t t_start = fields.integer("tStart");
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return t_start;
+  const auto start = wire::from_json<StartDocument>(json, "the start document");
+  if (!start) return start.error();
+  return start->t_start;
 }
 
 std::string encode_columns_document(const lake::Columns& columns) {
@@ -195,43 +199,20 @@ Result<lake::Columns> parse_columns_document(std::string_view json) {
   return columns;
 }
 
-lake::Columns read_columns(FieldReader& fields) {
-  const auto list = fields.raw("columns");
-  auto columns = list ? lake::parse_columns(simdjson::minify(*list)) : lake::Columns();
-  if (!columns) fields.fail("has invalid columns: " + columns.error().what);
-  return std::move(columns).value_or(lake::Columns());
-}
-
 std::string encode(const UnknownLoss& loss) {
-  return fmt::format(R"({{"queue": {}, "ranges": {}, "partition": {}, "from": {}, "to": {}}})",
-                     json_string(loss.queue), loss.ranges, json_string(loss.partition), loss.from, loss.to);
+  return stored_form(loss);
 }
 
 Result<UnknownLoss> parse_unknown_loss(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the unknown loss");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the unknown loss", *document);
-  UnknownLoss loss{fields.text("queue"), fields.count("ranges"), fields.text("partition"),
-                   fields.count("from"), fields.count("to")};
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return loss;
+  return wire::from_json<UnknownLoss>(json, "the unknown loss");
 }
 
 std::string encode(const LossCount& count) {
-  return fmt::format(R"({{"queue": {}, "records": {}, "uncommitted": {}, "k": {}}})",
-                     json_string(count.queue), count.records, count.uncommitted, count.k);
+  return stored_form(count);
 }
 
 Result<LossCount> parse_loss_count(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, "the loss count");
-  if (!document) return std::move(document).error();
-  FieldReader fields("the loss count", *document);
-  LossCount count{fields.text("queue"), fields.count("records"), fields.count("uncommitted"),
-                  fields.count("k")};
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return count;
+  return wire::from_json<LossCount>(json, "the loss count");
 }
 
 void LossCounts::add(std::string_view key, std::string_view json) {
@@ -250,23 +231,11 @@ std::map<std::string, std::uint64_t> LossCounts::unacknowledged() const {
 }
 
 std::string encode_baseline(const Baseline& baseline) {
-  std::string out = "{";
-  for (const auto& [partition, offset] : baseline)
-    out += fmt::format("{}{}: {}", out.size() == 1 ? "" : ", ", json_string(partition), offset);
-  return out + "}";
+  return stored_form(baseline);
 }
 
 Result<Baseline> parse_baseline(std::string_view json) {
-  simdjson::dom::parser parser;
-  simdjson::dom::object fields;
-  if (parser.parse(json.data(), json.size()).get(fields) != simdjson::SUCCESS)
-    return Error{Errc::corrupt, "the baseline is not a JSON object"};
-  Baseline out;
-  for (const auto [partition, offset] : fields) {
-    if (offset.get(out[std::string(partition)]) != simdjson::SUCCESS)
-      return Error{Errc::corrupt, "the baseline has an invalid offset"};
-  }
-  return out;
+  return wire::from_json<Baseline>(json, "the baseline");
 }
 
 }  // namespace queen::sink

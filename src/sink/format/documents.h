@@ -12,14 +12,11 @@
 #include "sink/format/layout.h"
 #include "sink/window/offset_range.h"
 
-namespace queen {
-class FieldReader;
-}
-
 namespace queen::sink {
 
 // Lease and presence row.
 struct LeaseRow {
+  static constexpr bool kAllRequired = true;
   std::string instance;
   std::string incarnation;    // 16 lower-case hex digits, unique to each claim
   std::int64_t since_ms = 0;  // wall-clock time of the claim
@@ -44,8 +41,8 @@ struct IntentDetails {
 struct Intent {
   WindowBounds bounds;
   std::string format, compression, layout, writer;
-  std::optional<IntentDetails> details = {};  // absent in intents of earlier versions
-  std::string columns = {};                   // the typed columns as a JSON list; empty if there are none
+  IntentDetails details = {};
+  std::string columns = {};  // the typed columns as a JSON list; empty if there are none
   bool operator==(const Intent&) const = default;
 };
 
@@ -93,11 +90,10 @@ inline constexpr std::size_t kColumnsDocumentBytesMax = 32 << 10;  // the intent
 std::string encode_columns_document(const lake::Columns& columns);
 // Validates the columns and their encoded size. Errors: invalid, with a message for the user.
 Result<lake::Columns> parse_columns_document(std::string_view json);
-// Reads the optional field `columns` of a document that the sink wrote.
-lake::Columns read_columns(FieldReader& fields);
 
 // Records that left the log and of which the sink cannot tell whether they are in the bucket.
 struct UnknownLoss {
+  static constexpr bool kAllRequired = true;
   std::string queue;
   std::uint64_t ranges = 0;        // how many offset ranges were found together
   std::string partition;           // of the first range
@@ -111,6 +107,7 @@ Result<UnknownLoss> parse_unknown_loss(std::string_view json);
 // How many records of a queue the sink has ever found lost. Only the queue's owner writes the total. An
 // acknowledgement is a copy of it under another key, so neither can overwrite the other.
 struct LossCount {
+  static constexpr bool kAllRequired = true;
   std::string queue;
   std::uint64_t records = 0;
   // Those of `records` that no manifest up to window `k` names, and that the next run therefore finds again.

@@ -33,15 +33,7 @@ std::int64_t key_time(std::int64_t us) {
 }  // namespace
 
 std::string_view name_of(Align align) {
-  switch (align) {
-    case Align::hour:
-      return "hour";
-    case Align::day:
-      return "day";
-    case Align::none:
-      return "none";
-  }
-  return "none";
+  return boost::describe::enum_to_string(align, "");
 }
 
 std::string_view name_of(Layout layout) {
@@ -81,7 +73,7 @@ std::optional<std::int64_t> next_boundary(Align align, std::int64_t us) {
 
 std::string queue_segment(const LakePath& path) {
   std::string full = "queue=" + percent_encode_name(path.queue);
-  if (full.size() <= kKeySegmentBytesMax || path.queue_name == LongNames::full) return full;
+  if (full.size() <= kKeySegmentBytesMax) return full;
   // Readers decode the segment, so it must not end inside a UTF-8 sequence.
   std::size_t kept = kReadableNameBytes;
   while (kept > 0 && (static_cast<unsigned char>(path.queue[kept]) & 0xC0) == 0x80) --kept;
@@ -96,13 +88,6 @@ std::string_view queue_segment_of(std::string_view key) {
   return key.substr(0, key.find('/'));
 }
 
-std::optional<LakePath> unshortened(const LakePath& path) {
-  LakePath full = path;
-  full.queue_name = LongNames::full;
-  if (queue_segment(full) == queue_segment(path)) return std::nullopt;
-  return full;
-}
-
 std::string window_prefix(const LakePath& path, Align align, const WindowBounds& bounds) {
   const std::string start = iso_micros(bounds.t_start);  // YYYY-MM-DDTHH:…
   std::string key = root_of(path, "");
@@ -113,7 +98,7 @@ std::string window_prefix(const LakePath& path, Align align, const WindowBounds&
 }
 
 std::string data_key(const LakePath& path, Align align, const WindowBounds& bounds,
-                     std::string_view extension, const PartitionRun* run, LongNames partition_name) {
+                     std::string_view extension, const PartitionRun* run) {
   std::string key = window_prefix(path, align, bounds);
   if (run == nullptr) return fmt::format("{}.{}", key, extension);
   const std::string end = fmt::format("-{:012}-{:012}.{}", run->first_offset, run->last_offset, extension);
@@ -121,8 +106,7 @@ std::string data_key(const LakePath& path, Align align, const WindowBounds& boun
   const std::string name = percent_encode_name(run->partition);
   const std::size_t key_bytes = key.size() + name.size() + end.size();
   const std::size_t segment_bytes = key_bytes - key.rfind('/') - 1;
-  const bool fits = key_bytes <= kObjectKeyBytesMax &&
-                    (segment_bytes <= kKeySegmentBytesMax || partition_name == LongNames::full);
+  const bool fits = key_bytes <= kObjectKeyBytesMax && segment_bytes <= kKeySegmentBytesMax;
   // No encoded name contains `~`.
   return key + (fits ? name : "~" + s3::sha256_hex(run->partition)) + end;
 }

@@ -1,6 +1,8 @@
 // Pure functions that compute bucket keys, KV keys and window alignment (docs/formats/bucket.md).
 #pragma once
 
+#include <boost/describe/enum.hpp>
+#include <boost/describe/enum_to_string.hpp>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -9,7 +11,7 @@
 
 namespace queen::sink {
 
-enum class Align : std::uint8_t { hour, day, none };
+BOOST_DEFINE_FIXED_ENUM_CLASS(Align, std::uint8_t, hour, day, none)
 enum class Layout : std::uint8_t { merged, per_partition };
 std::string_view name_of(Align align);    // `hour`, `day`, `none`
 std::string_view name_of(Layout layout);  // `merged`, `per-partition`
@@ -24,16 +26,12 @@ std::int64_t align_floor(Align align, std::int64_t us);
 // Returns the first multiple of the unit after `us`, or nullopt for Align::none.
 std::optional<std::int64_t> next_boundary(Align align, std::int64_t us);
 
-// Names that would make a key segment longer than 255 bytes are shortened. Earlier versions wrote them in
-// full, which some object stores accept.
-enum class LongNames : bool { shortened, full };
-
 // Where one queue of one tenant lives in the bucket. Names are plain here and percent-encoded in keys.
+// Those that would make a key segment longer than 255 bytes are shortened.
 struct LakePath {
   std::string prefix;  // without outer slashes, not empty
   std::string tenant;
   std::string queue;
-  LongNames queue_name = LongNames::shortened;
 };
 struct WindowBounds {
   std::uint64_t k = 0;       // window number, starting at 1
@@ -50,16 +48,13 @@ struct PartitionRun {  // the records of one object under layout per-partition
 // `<prefix>/tenant=…/queue=…/dt=…/hour=…/w-<k>-<tStart>-<tEnd>[-p-<partition>-<first>-<last>].<ext>`. `hour=`
 // is left out under align day only. `extension` without a leading dot.
 std::string data_key(const LakePath& path, Align align, const WindowBounds& bounds,
-                     std::string_view extension, const PartitionRun* run = nullptr,
-                     LongNames partition_name = LongNames::shortened);
+                     std::string_view extension, const PartitionRun* run = nullptr);
 // Returns the common key prefix of a window's data objects.
 std::string window_prefix(const LakePath& path, Align align, const WindowBounds& bounds);
 // The `queue=…` segment of the queue's keys.
 std::string queue_segment(const LakePath& path);
 // The `queue=…` segment of `key`, borrowed from it; empty if it has none.
 std::string_view queue_segment_of(std::string_view key);
-// Returns `path` with the full queue name, or nullopt if that yields the same keys.
-std::optional<LakePath> unshortened(const LakePath& path);
 std::string manifest_key(const LakePath& path, std::uint64_t k);
 std::string checkpoint_key(const LakePath& path, std::uint64_t k);
 // Returns the common prefix of the queue's checkpoint keys, ending in a slash.

@@ -1,172 +1,173 @@
 #include "sink/format/manifest.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include "base/text.h"
-#include "json/field_reader.h"
+#include "wire/hex.h"
+#include "wire/json.h"
 
 namespace queen::sink {
 namespace {
 
-constexpr std::string_view kWhat = "the manifest";
+using wire::Omitted;
+
 // Keys and bounds are copied into the Iceberg table, which would otherwise grow without limit.
 constexpr std::size_t kManifestKeyBytesMax = 1024, kManifestBoundBytesMax = 2 * lake::kBoundBytesMax;
 
-template <class T, class Append>
-void append_list(std::string& out, const std::vector<T>& items, const Append& append) {
-  out += '[';
-  bool first = true;
-  for (const T& item : items) {
-    if (!first) out += ',';
-    first = false;
-    append(out, item);
+struct ColumnEntry {
+  static constexpr bool kAllRequired = true;
+  int id = 0;
+  std::int64_t bytes = 0, nulls = 0;
+  Omitted<wire::Hex> lower{}, upper{};
+};
+BOOST_DESCRIBE_STRUCT(ColumnEntry, (), (id, bytes, nulls, lower, upper))
+
+struct ObjectEntry {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{wire::field("key").range(0, kManifestKeyBytesMax)};
+  std::string key;
+  std::uint64_t bytes = 0, records = 0;
+  std::string sha256;
+  Omitted<std::string> partition{};
+  Omitted<std::uint64_t> first_offset{}, last_offset{};
+  Omitted<std::vector<ColumnEntry>> statistics{};
+};
+BOOST_DESCRIBE_STRUCT(ObjectEntry, (),
+                      (key, bytes, records, sha256, partition, first_offset, last_offset, statistics))
+
+struct LostEntry {
+  static constexpr bool kAllRequired = true;
+  std::string partition;
+  std::uint64_t from = 0, to = 0;
+  Omitted<std::int64_t> created_at{};
+};
+BOOST_DESCRIBE_STRUCT(LostEntry, (), (partition, from, to, created_at))
+
+struct ManifestDocument {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{wire::field("previous").range(0, kManifestKeyBytesMax),
+                                      wire::field("lost").not_null()};
+  std::string sink;
+  Omitted<std::string> tenant;
+  std::string queue;
+  std::uint64_t k = 0;
+  std::int64_t t_start = 0, t_end = 0;
+  std::string format, compression, layout;
+  std::vector<ObjectEntry> objects;
+  std::uint64_t records = 0, bytes = 0, partitions = 0;
+  Omitted<std::int64_t> min_ts, max_ts;
+  Omitted<std::vector<LostEntry>> lost{};
+  Omitted<JsonValue> columns{};
+  Omitted<std::vector<std::uint64_t>> misfits{};
+  Omitted<std::string> previous{};
+  std::string writer{}, committed_at{};
+};
+BOOST_DESCRIBE_STRUCT(ManifestDocument, (),
+                      (sink, tenant, queue, k, t_start, t_end, format, compression, layout, objects, records,
+                       bytes, partitions, min_ts, max_ts, lost, columns, misfits, previous, writer,
+                       committed_at))
+
+Error corrupt_manifest(std::string_view why) {
+  return {Errc::corrupt, fmt::format("the manifest {}", why)};
+}
+
+ObjectEntry to_object_entry(const ManifestObject& object) {
+  ObjectEntry out{object.key, object.bytes, object.records, object.sha256};
+  if (object.run) {
+    out.partition = object.run->partition;
+    out.first_offset = object.run->first_offset;
+    out.last_offset = object.run->last_offset;
   }
-  out += ']';
+  if (!object.statistics.empty()) out.statistics.emplace();
+  for (const lake::ColumnStatistics& column : object.statistics)
+    out.statistics->push_back(
+        {column.field_id, column.stored_bytes, column.null_count, column.lower_bound, column.upper_bound});
+  return out;
 }
 
-void append_statistics(std::string& out, const lake::ColumnStatistics& column) {
-  out += fmt::format(R"({{"id":{},"bytes":{},"nulls":{})", column.field_id, column.stored_bytes,
-                     column.null_count);
-  if (column.lower_bound) out += fmt::format(R"(,"lower":"{}")", hex_lower(*column.lower_bound));
-  if (column.upper_bound) out += fmt::format(R"(,"upper":"{}")", hex_lower(*column.upper_bound));
-  out += '}';
-}
-
-void append_object(std::string& out, const ManifestObject& object) {
-  out += fmt::format(R"({{"key":{},"bytes":{},"records":{},"sha256":{})", json_string(object.key),
-                     object.bytes, object.records, json_string(object.sha256));
-  if (object.run)
-    out += fmt::format(R"(,"partition":{},"firstOffset":{},"lastOffset":{})",
-                       json_string(object.run->partition), object.run->first_offset, object.run->last_offset);
-  if (!object.statistics.empty()) {
-    out += R"(,"statistics":)";
-    append_list(out, object.statistics, append_statistics);
+Status from_object_entry(ObjectEntry in, ManifestObject& out) {
+  out = {std::move(in.key), in.bytes, in.records, std::move(in.sha256), {}};
+  if (in.partition && !(in.first_offset && in.last_offset))
+    return corrupt_manifest("has an object with a partition but no offsets");
+  if (in.partition) out.run = PartitionRun{*in.partition, *in.first_offset, *in.last_offset};
+  if (!in.statistics) return {};
+  for (const auto& [id, bytes, nulls, lower, upper] : *in.statistics) {
+    const int previous_id = out.statistics.empty() ? 0 : out.statistics.back().field_id;
+    if (id <= previous_id || id >= lake::typed_field_id(lake::kColumnsMax))
+      return corrupt_manifest("has statistics with an invalid id");
+    for (const auto* bound : {&lower, &upper})
+      if (*bound && (*bound)->size() > kManifestBoundBytesMax)
+        return corrupt_manifest("has a bound that is too long");
+    out.statistics.push_back({id, bytes, static_cast<std::int64_t>(in.records), nulls, lower, upper});
   }
-  out += '}';
-}
-
-void read_statistics(FieldReader& fields, ManifestObject& object) {
-  fields.each("statistics", [&](FieldReader& item) {
-    const std::int64_t id = item.integer("id");
-    const int previous_id = object.statistics.empty() ? 0 : object.statistics.back().field_id;
-    if (id <= previous_id || id >= lake::typed_field_id(lake::kColumnsMax)) item.fail("has an invalid id");
-    lake::ColumnStatistics& column = object.statistics.emplace_back();
-    column.field_id = static_cast<int>(id);
-    column.stored_bytes = item.integer("bytes");
-    column.value_count = static_cast<std::int64_t>(object.records);
-    column.null_count = item.integer("nulls");
-    if (item.has("lower")) column.lower_bound = item.hex("lower");
-    if (item.has("upper")) column.upper_bound = item.hex("upper");
-    for (const auto* bound : {&column.lower_bound, &column.upper_bound})
-      if (*bound && (*bound)->size() > kManifestBoundBytesMax) item.fail("has a bound that is too long");
-  });
-}
-
-void read_misfits(FieldReader& fields, Manifest& manifest) {
-  if (const auto counts = fields.array("misfits"))
-    for (const simdjson::dom::element count : *counts)
-      if (count.get(manifest.misfits.emplace_back()) != simdjson::SUCCESS) fields.fail("has invalid misfits");
-  if (manifest.misfits.size() != manifest.columns.size()) fields.fail("lacks the misfits of a column");
-}
-
-Result<ManifestObject> parse_object(simdjson::dom::element element) {
-  FieldReader fields("an object of the manifest", element);
-  ManifestObject object;
-  object.key = fields.text("key");
-  if (object.key.size() > kManifestKeyBytesMax) fields.fail("has a key that is too long");
-  object.bytes = fields.count("bytes");
-  object.records = fields.count("records");
-  object.sha256 = fields.text("sha256");
-  if (fields.has("partition"))
-    object.run =
-        PartitionRun{fields.text("partition"), fields.count("firstOffset"), fields.count("lastOffset")};
-  if (fields.has("statistics")) read_statistics(fields, object);
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return object;
-}
-
-Result<LostRange> parse_lost(simdjson::dom::element element) {
-  FieldReader fields("a lost range of the manifest", element);
-  LostRange range{fields.text("partition"), fields.count("from"), fields.count("to")};
-  if (fields.has("createdAt")) range.ts_min = range.ts_max = fields.integer("createdAt");
-  if (range.to < range.from) fields.fail("ends before it begins");
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return range;
-}
-
-template <class T, class Parse>
-void read_list(FieldReader& fields, std::string_view field, std::vector<T>& into, const Parse& parse) {
-  const auto list = fields.array(field);
-  if (!list) return;
-  for (const simdjson::dom::element element : *list) {
-    auto item = parse(element);
-    if (!item) return fields.fail("is invalid: " + item.error().what);
-    into.push_back(*std::move(item));
-  }
+  return {};
 }
 
 }  // namespace
 
 std::string encode(const Manifest& manifest) {
-  std::string out = fmt::format(
-      R"({{"sink":{},"tenant":{},"queue":{},"k":{},"tStart":{},"tEnd":{},"format":{},"compression":{},"layout":{})",
-      json_string(manifest.sink), json_string(manifest.tenant), json_string(manifest.queue),
-      manifest.bounds.k, manifest.bounds.t_start, manifest.bounds.t_end, json_string(manifest.format),
-      json_string(manifest.compression), json_string(manifest.layout));
-  out += R"(,"objects":)";
-  append_list(out, manifest.objects, append_object);
-  out += fmt::format(R"(,"records":{},"bytes":{},"partitions":{})", manifest.records, manifest.bytes,
-                     manifest.partitions);
-  if (manifest.min_ts) out += fmt::format(R"(,"minTs":{})", *manifest.min_ts);
-  if (manifest.max_ts) out += fmt::format(R"(,"maxTs":{})", *manifest.max_ts);
-  out += R"(,"lost":)";
-  append_list(out, manifest.lost, [](std::string& to, const LostRange& range) {
-    to += fmt::format(R"({{"partition":{},"from":{},"to":{})", json_string(range.partition), range.from,
-                      range.to);
-    if (range.ts_min != 0) to += fmt::format(R"(,"createdAt":{})", range.ts_min);
-    to += '}';
-  });
-  if (!manifest.columns.empty())
-    out += fmt::format(R"(,"columns":{},"misfits":[{}])", lake::encode_columns(manifest.columns),
-                       fmt::join(manifest.misfits, ","));
-  if (!manifest.previous.empty()) out += R"(,"previous":)" + json_string(manifest.previous);
-  const std::int64_t whole_ms = manifest.committed_at_us / 1000 * 1000;
-  out +=
-      fmt::format(R"(,"writer":{},"committedAt":"{}"}})", json_string(manifest.writer), iso_micros(whole_ms));
-  return out;
+  ManifestDocument out{manifest.sink,           manifest.tenant,
+                       manifest.queue,          manifest.bounds.k,
+                       manifest.bounds.t_start, manifest.bounds.t_end,
+                       manifest.format,         manifest.compression,
+                       manifest.layout,         {},
+                       manifest.records,        manifest.bytes,
+                       manifest.partitions,     manifest.min_ts,
+                       manifest.max_ts};
+  for (const ManifestObject& object : manifest.objects) out.objects.push_back(to_object_entry(object));
+  out.lost.emplace();
+  for (const LostRange& range : manifest.lost) {
+    out.lost->push_back({range.partition, range.from, range.to});
+    if (range.ts_min != 0) out.lost->back().created_at = range.ts_min;
+  }
+  const std::string columns = lake::encode_columns(manifest.columns);
+  if (!manifest.columns.empty()) {
+    out.columns = wire::raw(columns);
+    out.misfits = manifest.misfits;
+  }
+  if (!manifest.previous.empty()) out.previous = manifest.previous;
+  out.writer = manifest.writer;
+  out.committed_at = iso_micros(manifest.committed_at_us / 1000 * 1000);
+  return wire::to_json(out);
 }
 
 Result<Manifest> parse_manifest(std::string_view json) {
-  simdjson::dom::parser parser;
-  auto document = parse_json(parser, json, kWhat);
-  if (!document) return std::move(document).error();
-  FieldReader fields(std::string(kWhat), *document);
-  Manifest manifest;
-  manifest.sink = fields.text("sink");
-  if (fields.has("tenant")) manifest.tenant = fields.text("tenant");
-  manifest.queue = fields.text("queue");
-  manifest.bounds = {fields.count("k"), fields.integer("tStart"), fields.integer("tEnd")};
-  manifest.format = fields.text("format");
-  manifest.compression = fields.text("compression");
-  manifest.layout = fields.text("layout");
-  read_list(fields, "objects", manifest.objects, parse_object);
-  manifest.records = fields.count("records");
-  manifest.bytes = fields.count("bytes");
-  manifest.partitions = fields.count("partitions");
-  if (fields.has("minTs")) manifest.min_ts = fields.integer("minTs");
-  if (fields.has("maxTs")) manifest.max_ts = fields.integer("maxTs");
-  if (fields.has("lost")) read_list(fields, "lost", manifest.lost, parse_lost);
-  manifest.columns = read_columns(fields);
-  if (!manifest.columns.empty()) read_misfits(fields, manifest);
-  if (fields.has("previous")) manifest.previous = fields.text("previous");
-  if (manifest.previous.size() > kManifestKeyBytesMax) fields.fail("has a previous key that is too long");
-  manifest.writer = fields.text("writer");
-  const auto committed_at = parse_iso_micros_strict(fields.text("committedAt"));
-  if (!committed_at) fields.fail("has a committedAt that is not a UTC timestamp");
-  manifest.committed_at_us = committed_at.value_or(0);
-  if (auto status = fields.status(); !status) return std::move(status).error();
-  return manifest;
+  auto in = wire::from_json<ManifestDocument>(json, "the manifest");
+  if (!in) return in.error();
+  const auto committed_at = parse_iso_micros_strict(in->committed_at);
+  if (!committed_at) return corrupt_manifest("has a committedAt that is not a UTC timestamp");
+  const auto columns = in->columns ? lake::parse_columns(in->columns->text) : lake::Columns();
+  if (!columns) return corrupt_manifest("has invalid columns: " + columns.error().what);
+  Manifest out{in->sink,
+               in->tenant.value_or(""),
+               in->queue,
+               {in->k, in->t_start, in->t_end},
+               in->format,
+               in->compression,
+               in->layout,
+               {},
+               in->records,
+               in->bytes,
+               in->partitions,
+               in->min_ts,
+               in->max_ts,
+               {},
+               in->previous.value_or(""),
+               in->writer,
+               *committed_at,
+               *columns};
+  if (in->misfits && !out.columns.empty()) out.misfits = *std::move(in->misfits);
+  if (out.misfits.size() != out.columns.size()) return corrupt_manifest("lacks the misfits of a column");
+  out.objects.reserve(in->objects.size());
+  for (ObjectEntry& entry : in->objects)
+    if (auto status = from_object_entry(std::move(entry), out.objects.emplace_back()); !status)
+      return status.error();
+  if (!in->lost) return out;
+  for (const auto& [partition, from, to, created_at] : *in->lost) {
+    if (to < from) return corrupt_manifest("has a lost range that ends before it begins");
+    out.lost.push_back({partition, from, to, created_at.value_or(0), created_at.value_or(INT64_MAX)});
+  }
+  return out;
 }
 
 Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json) {

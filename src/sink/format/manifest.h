@@ -22,7 +22,7 @@ struct ManifestObject {
   std::uint64_t bytes = 0, records = 0;
   std::string sha256;               // of the object's bytes, lower-case hex
   std::optional<PartitionRun> run;  // layout per-partition only
-  // Parquet only, and absent in manifests of earlier versions. `payload` has no bounds.
+  // Only of Parquet objects with records. `payload` has no bounds.
   std::vector<lake::ColumnStatistics> statistics = {};
   bool operator==(const ManifestObject&) const = default;
 };

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <boost/describe/enum_to_string.hpp>
+
 #include "json/writer.h"
 #include "lake/record_writer.h"
 
@@ -71,35 +73,7 @@ std::string placement_json(const PlacementState& placement) {
 }  // namespace
 
 std::string_view name_of(QueueState state) {
-  switch (state) {
-    case QueueState::claiming:
-      return "claiming";
-    case QueueState::held:
-      return "held";
-    case QueueState::restoring:
-      return "restoring";
-    case QueueState::filling:
-      return "filling";
-    case QueueState::intent:
-      return "intent";
-    case QueueState::upload:
-      return "upload";
-    case QueueState::commit:
-      return "commit";
-    case QueueState::drained:
-      return "drained";
-    case QueueState::fenced:
-      return "fenced";
-    case QueueState::failed:
-      return "failed";
-    case QueueState::missing:
-      return "missing";
-    case QueueState::crashed:
-      return "crashed";
-    case QueueState::released:
-      return "released";
-  }
-  return "";
+  return boost::describe::enum_to_string(state, "");
 }
 
 void StatusBoard::set_queue(const std::string& queue, const QueueRow& row) {

@@ -1,6 +1,7 @@
 // The status of a sink. Its tasks write it, and status requests read it from any thread.
 #pragma once
 
+#include <boost/describe/enum.hpp>
 #include <cstdint>
 #include <map>
 #include <mutex>
@@ -14,21 +15,8 @@
 
 namespace queen::sink {
 
-enum class QueueState : std::uint8_t {
-  claiming,
-  held,
-  restoring,
-  filling,
-  intent,
-  upload,
-  commit,
-  drained,
-  fenced,
-  failed,
-  missing,
-  crashed,
-  released
-};
+BOOST_DEFINE_FIXED_ENUM_CLASS(QueueState, std::uint8_t, claiming, held, restoring, filling, intent, upload,
+                              commit, drained, fenced, failed, missing, crashed, released)
 std::string_view name_of(QueueState state);
 
 struct LastError {

@@ -1,7 +1,6 @@
 // Synchronisation primitives for coroutines on a single executor.
 #pragma once
 
-#include <coroutine>
 #include <deque>
 #include <exception>
 #include <utility>
@@ -35,21 +34,13 @@ class AsyncSemaphore {
     AsyncSemaphore* owner_;
   };
 
-  class Awaiter {
-   public:
-    explicit Awaiter(AsyncSemaphore& owner) : owner_(owner) {}
-    bool await_ready() noexcept {
-      if (owner_.free_ == 0) return false;
-      --owner_.free_;
-      return true;
-    }
-    void await_suspend(std::coroutine_handle<> caller) { owner_.waiting_.push_back(caller); }
-    Permit await_resume() noexcept { return Permit(&owner_); }
-
-   private:
-    AsyncSemaphore& owner_;
-  };
-  Awaiter acquire() { return Awaiter(*this); }
+  Task<Permit> acquire() {
+    if (free_ > 0)
+      --free_;
+    else
+      co_await completion<void>([this](auto done) { waiting_.push_back(std::move(done)); });
+    co_return Permit(this);
+  }
   bool available() const { return free_ > 0; }
 
  private:
@@ -59,14 +50,13 @@ class AsyncSemaphore {
       ++free_;
       return;
     }
-    const std::coroutine_handle<> next = waiting_.front();
+    executor_.post(std::move(waiting_.front()));
     waiting_.pop_front();
-    executor_.post([next] { next.resume(); });
   }
 
   Executor& executor_;
   int free_;
-  std::deque<std::coroutine_handle<>> waiting_;
+  std::deque<Completer<void>> waiting_;
 };
 
 // Runs tasks concurrently. One coroutine must await join() before the group is destroyed. join() rethrows the
@@ -83,19 +73,10 @@ class TaskGroup {
   }
   int running() const { return running_; }
 
-  class Awaiter {
-   public:
-    explicit Awaiter(TaskGroup& group) : group_(group) {}
-    bool await_ready() const noexcept { return group_.running_ == 0; }
-    void await_suspend(std::coroutine_handle<> caller) { group_.waiter_ = caller; }
-    void await_resume() const {
-      if (auto failure = std::exchange(group_.failure_, nullptr)) std::rethrow_exception(failure);
-    }
-
-   private:
-    TaskGroup& group_;
-  };
-  Awaiter join() { return Awaiter(*this); }
+  Task<void> join() {
+    if (running_ > 0) co_await completion<void>([this](auto done) { waiter_ = std::move(done); });
+    if (auto failure = std::exchange(failure_, nullptr)) std::rethrow_exception(failure);
+  }
 
  private:
   Task<void> guarded(Task<void> task) {
@@ -106,15 +87,12 @@ class TaskGroup {
     }
   }
   void ended() {
-    --running_;
-    if (running_ > 0 || !waiter_) return;
-    const auto waiter = std::exchange(waiter_, nullptr);
-    executor_.post([waiter] { waiter.resume(); });
+    if (--running_ == 0 && waiter_) executor_.post(std::move(waiter_));
   }
 
   Executor& executor_;
   int running_ = 0;
-  std::coroutine_handle<> waiter_;
+  Completer<void> waiter_;
   std::exception_ptr failure_;
 };
 

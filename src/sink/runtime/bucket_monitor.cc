@@ -27,7 +27,7 @@ Task<void> BucketMonitor::announce(std::string key) {
                      .since_ms = sink_.executor.clock().wall_us() / 1000};
   std::vector<machine::KvOp> ops{
       kv_put(std::move(key), encode(row), ttl_seconds_of(sink_.node.lease_ttl_us))};
-  co_await sink_.calls.kv(std::move(ops));
+  std::ignore = co_await sink_.calls.kv(std::move(ops));
 }
 
 void BucketMonitor::set_unreachable(bool unreachable) {

@@ -12,14 +12,10 @@ namespace queen::sink {
 // Runs `work`, which returns a Result, on a builder thread. An exception becomes the error `unavailable`.
 template <class Work>
 Task<std::invoke_result_t<Work>> on_builder(SinkContext& sink, Work work) {
-  using Value = std::invoke_result_t<Work>;
-  auto start = [&](UniqueFunction<void(Value)> done) {
-    sink.builder().post([job = std::move(work), done = std::move(done)]() mutable {
-      done(catch_exceptions(std::move(job)));
-    });
-  };
-  auto awaiter = callback_result<Value>(sink.executor, start);
-  co_return co_await awaiter;
+  co_await resume_on(sink.builder());
+  auto result = catch_exceptions(std::move(work));
+  co_await resume_on(sink.executor);
+  co_return result;
 }
 
 }  // namespace queen::sink

@@ -12,7 +12,4 @@ namespace queen::sink {
 // contradict the table's, is counted as omitted instead.
 void add_window(iceberg::SnapshotBuilder& builder, const Manifest& manifest, std::string_view bucket);
 
-// The column statistics that the table has for an object of `manifest`.
-std::vector<lake::ColumnStatistics> table_statistics(const Manifest& manifest, const ManifestObject& object);
-
 }  // namespace queen::sink

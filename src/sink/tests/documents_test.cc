@@ -33,8 +33,10 @@ LeaseRow sample_lease() {
   return {"node-2@broker-1", "7f03c1d2a94be810", 1794042000123};
 }
 Intent sample_intent() {
-  return make_intent(kWindow, {{lake::Format::jsonl, lake::Codec::zstd}, Layout::merged},
-                     "queen-s3/0.1.0 jsonl+zstd/1");
+  Intent intent = make_intent(kWindow, {{lake::Format::jsonl, lake::Codec::zstd}, Layout::merged},
+                              "queen-s3/0.1.0 jsonl+zstd/1");
+  intent.details = {"lake", "queen", "hour", 12, {{"bike-7", 900, 911}}};
+  return intent;
 }
 Committed sample_committed() {
   return {57, kWindow.t_end, manifest_key(kPath, 57), 8123, 402118, 1794042298511};
@@ -78,7 +80,7 @@ TEST(UnknownLossDocument, MatchesItsGoldenFile) {
 
 TEST(Documents, EncodeExactlyAsGolden) {
   EXPECT_EQ(encode(sample_lease()), golden("lease-v1.json"));
-  EXPECT_EQ(encode(sample_intent()), golden("intent-v1.json"));
+  EXPECT_EQ(encode(sample_intent()), golden("intent-v2.json"));
   EXPECT_EQ(encode(sample_committed()), golden("committed-v1.json"));
   EXPECT_EQ(encode(sample_manifest()), golden("manifest-v1.json"));
 }
@@ -168,13 +170,12 @@ TEST(Intent, ReportsUnsupportedFormats) {
 
 TEST(Intent, RecordsItsTargetAndAsManyOffsetsAsFit) {
   Intent intent = sample_intent();
-  intent.details = IntentDetails{"lake", "queen", "hour", 12, {{"bike-7", 900, 911}}};
   EXPECT_EQ(encode(intent), golden("intent-v2.json"));
   EXPECT_EQ(parse_intent(golden("intent-v2.json")).value(), intent);
-  intent.details->offsets.resize(10'000, {"p", 1, 2});
+  intent.details.offsets.resize(10'000, {"p", 1, 2});
   EXPECT_LT(encode(intent).size(), 17U << 10);
   EXPECT_TRUE(parse_intent(encode(intent)));
-  intent.details->align = "week";
+  intent.details.align = "week";
   EXPECT_FALSE(format_of(intent));
 }
 
@@ -182,11 +183,11 @@ TEST(Intent, KeepsTheCreationTimeOfLostRanges) {
   Intent intent = sample_intent();
   intent.details =
       IntentDetails{"lake", "queen", "hour", 2, {{"lost", 0, 9, 500, 600}, {"read", 3, 4, 700, 800}}};
-  intent.details->lost_ranges = 1;
+  intent.details.lost_ranges = 1;
   const Intent parsed = parse_intent(encode(intent)).value();
   EXPECT_EQ(parsed, intent);
-  EXPECT_EQ(parsed.details->offsets[0].ts_min, 500);
-  EXPECT_EQ(parsed.details->offsets[1].ts_min, 0);
+  EXPECT_EQ(parsed.details.offsets[0].ts_min, 500);
+  EXPECT_EQ(parsed.details.offsets[1].ts_min, 0);
   EXPECT_EQ(encode(parsed), encode(intent));  // a redo by another build writes the intent again
 }
 

@@ -7,7 +7,7 @@
 
 #include <map>
 
-#include "sink/config/settings_table.h"
+#include "config/reader.h"
 
 namespace queen::sink::settings_test {
 namespace {
@@ -25,16 +25,14 @@ Env minimal() {
 }
 
 SettingsContext context() {
-  return {.node_id = 2, .cores = 4, .os_host_name = "box", .random_bits = 0xabcULL};
+  return {.node_id = 2, .cores = 4, .host_name = "box"};
 }
 
 Result<SinkSettings> read(const Env& env, const SettingsContext& with = context()) {
-  const Lookup lookup = [&](std::string_view name) -> std::optional<std::string> {
-    const auto found = env.find(name);
-    if (found == env.end()) return std::nullopt;
-    return found->second;
-  };
-  return read_settings(lookup, with);
+  config::Reader in({.environment = env});
+  auto settings = read_settings(in, with);
+  if (!in.status()) return in.status().error();
+  return settings;
 }
 
 Env with(std::string name, std::string value) {
@@ -48,7 +46,7 @@ std::string error_for(const Env& env) {
   return got ? "no error" : got.error().what;
 }
 
-TEST(SinkSettings, DefaultsAreThoseOfTheTable) {
+TEST(SinkSettings, HasTheDocumentedDefaults) {
   const auto got = read(minimal());
   ASSERT_TRUE(got) << got.error().what;
   const UnitSettings& unit = *got->environment;
@@ -78,37 +76,24 @@ TEST(SinkSettings, DefaultsAreThoseOfTheTable) {
   EXPECT_EQ(node.crash_at, CrashPoint::never);
 }
 
-TEST(SinkSettings, DisplayedRangesMatchTheBounds) {
-  for (const SettingRow& row : kSettingRows) {
-    if (std::string_view(row.type) == "int") {
-      EXPECT_EQ(row.range, fmt::format("{}..={}", row.min, row.max)) << row.name;
-    }
-    EXPECT_THAT(row.help, Not(HasSubstr("\n")));
-    EXPECT_EQ(std::string_view(row.help).back(), '.') << row.name;
-  }
-}
-
 TEST(SinkSettings, EveryNumberIsRangeChecked) {
-  for (const SettingRow& row : kSettingRows) {
-    if (std::string_view(row.type) != "int") continue;
-    EXPECT_TRUE(read(with(row.name, std::to_string(row.min)))) << row.name;
-    EXPECT_TRUE(read(with(row.name, std::to_string(row.max)))) << row.name;
-    for (const std::string& bad :
-         {std::to_string(row.min - 1), std::to_string(row.max + 1), std::string("x1")})
-      EXPECT_THAT(error_for(with(row.name, bad)),
-                  AllOf(StartsWith("QUEEN_S3_EMBEDDED=true: "),
-                        HasSubstr(fmt::format("{}={} is ", row.name, bad)), HasSubstr(row.range)));
+  config::Reader declared;
+  read_settings(declared, {});
+  for (const config::Setting& setting : declared.settings()) {
+    if (setting.type != config::Setting::Type::integer) continue;
+    const std::string name(setting.name), range = setting.accepted;
+    const std::int64_t min = std::stoll(range), max = std::stoll(range.substr(range.find("..") + 2));
+    for (const std::int64_t good : {min, max}) EXPECT_TRUE(read(with(name, std::to_string(good)))) << name;
+    for (const std::string& bad : {std::to_string(min - 1), std::to_string(max + 1), std::string("x1")})
+      EXPECT_THAT(error_for(with(name, bad)), AllOf(StartsWith(fmt::format("{}={} is ", name, bad)),
+                                                    HasSubstr(fmt::format("{}..={}", min, max))));
   }
 }
 
 TEST(SinkSettings, OutOfRangeHasTheExactForm) {
-  EXPECT_EQ(
-      error_for(with("QUEEN_S3_MAX_WINDOW_MS", "50")),
-      "QUEEN_S3_EMBEDDED=true: QUEEN_S3_MAX_WINDOW_MS=50 is outside 100..=86400000. The maximum time that a "
-      "window "
-      "stays open, in milliseconds on the broker's clock.");
-  EXPECT_EQ(error_for(with("QUEEN_S3_THREADS", "1.5")),
-            "QUEEN_S3_EMBEDDED=true: QUEEN_S3_THREADS=1.5 is not an integer in 1..=64");
+  EXPECT_EQ(error_for(with("QUEEN_S3_MAX_WINDOW_MS", "50")),
+            "QUEEN_S3_MAX_WINDOW_MS=50 is outside 100..=86400000. The maximum time that a window stays open, "
+            "in milliseconds on the broker's clock.");
 }
 
 TEST(SinkSettings, BlankIsUnsetAndEnumsIgnoreCase) {
@@ -200,8 +185,7 @@ class BadValue : public ::testing::TestWithParam<Bad> {};
 TEST_P(BadValue, IsRejectedWithNameAndReason) {
   const Bad& bad = GetParam();
   EXPECT_THAT(error_for(with(bad.name, bad.value)),
-              AllOf(StartsWith("QUEEN_S3_EMBEDDED=true: "), HasSubstr(bad.name),
-                    HasSubstr(bad.expected_error), Not(HasSubstr("hush-hush"))));
+              AllOf(StartsWith(bad.name), HasSubstr(bad.expected_error), Not(HasSubstr("hush-hush"))));
 }
 INSTANTIATE_TEST_SUITE_P(
     All, BadValue,
@@ -266,25 +250,20 @@ TEST(SinkSettings, NodeVariablesAloneTurnNoSinkOn) {
 }
 
 TEST(SinkSettings, PerSinkVariablesRequireQueues) {
-  for (const SettingRow& row : kSettingRows) {
-    if (row.scope != SettingScope::queues || std::string_view(row.name) == "QUEEN_S3_QUEUES") continue;
-    EXPECT_THAT(
-        error_for({{row.name, "x"}}),
-        AllOf(HasSubstr(fmt::format("{} is set but QUEEN_S3_QUEUES is not", row.name)), HasSubstr("on")));
+  config::Reader declared;
+  read_unit_settings(declared);
+  for (const config::Setting& setting : declared.settings()) {
+    const std::string name(setting.name);
+    if (name == "QUEEN_S3_QUEUES") continue;
+    EXPECT_THAT(error_for({{name, "x"}}),
+                AllOf(HasSubstr(fmt::format("{} is set but QUEEN_S3_QUEUES is not", name)), HasSubstr("on")));
   }
 }
 
 TEST(SinkSettings, InstanceCarriesTheNodeOnce) {
   EXPECT_EQ(read(with("QUEEN_S3_INSTANCE", "blue"))->node.instance, "blue/node-2");
   EXPECT_EQ(read(with("QUEEN_S3_INSTANCE", "blue/node-2"))->node.instance, "blue/node-2");
-  EXPECT_EQ(read(with("HOSTNAME", "broker-1"))->node.instance, "node-2@broker-1");
-  SettingsContext nowhere = context();
-  nowhere.os_host_name = " ";
-  EXPECT_EQ(read(minimal(), nowhere)->node.instance, "node-2@localhost");
-  nowhere.node_id = 0;
-  const auto generated = read(minimal(), nowhere);
-  EXPECT_EQ(generated->node.instance, "s3-0000000000000abc");
-  EXPECT_TRUE(generated->node.instance_generated);
+  EXPECT_EQ(read(minimal(), {.node_id = 2})->node.instance, "node-2@localhost");
 }
 
 TEST(SinkSettings, PrefixLeavesRoomForTheLongestKey) {
@@ -308,7 +287,10 @@ TEST(SinkSettings, ThreadsDefaultToAQuarterOfTheCoresWithinOneAndTwo) {
 TEST(SinkSettings, StandaloneVariablesAreReportedAsIgnored) {
   Env env = with("QUEEN_S3_LISTEN", "0.0.0.0:1");
   env["QUEEN_S3_LOG_FORMAT"] = "json";
-  EXPECT_EQ(read(env)->ignored, (std::vector<std::string>{"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT"}));
+  config::Reader in({.environment = env});
+  read_settings(in, {});
+  EXPECT_TRUE(in.status());
+  EXPECT_EQ(in.warnings().size(), 2U);
 }
 
 TEST(SinkSettings, EveryCrashPointIsKnown) {

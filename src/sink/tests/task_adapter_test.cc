@@ -11,18 +11,19 @@ namespace {
 
 TEST(BrokerAdapter, ErrorsUseThePublicHttpStatus) {
   struct Case {
-    const char* code;
+    ErrorCode code;
     int status;
     bool retriable;
   };
   for (const Case& one :
-       {Case{"retry", 503, true}, Case{"timeout", 503, true}, Case{"no_leader", 503, true},
-        Case{"overloaded", 429, true}, Case{"internal", 500, true}, Case{"storage_full", 507, true},
-        Case{"kv_bad_namespace", 400, false}, Case{"name_too_long", 413, false}}) {
+       {Case{ErrorCode::retry, 503, true}, Case{ErrorCode::timeout, 503, true},
+        Case{ErrorCode::no_leader, 503, true}, Case{ErrorCode::overloaded, 429, true},
+        Case{ErrorCode::internal, 500, true}, Case{ErrorCode::storage_full, 507, true},
+        Case{ErrorCode::bad_request, 400, false}, Case{ErrorCode::name_too_long, 413, false}}) {
     const CallError error = call_error_of({.code = one.code, .error = "why"});
     EXPECT_EQ(error.cls, CallClass::status);
-    EXPECT_EQ(error.status, one.status) << one.code;
-    EXPECT_EQ(error.retriable, one.retriable) << one.code;
+    EXPECT_EQ(error.status, one.status) << name_of(one.code);
+    EXPECT_EQ(error.retriable, one.retriable) << name_of(one.code);
   }
 }
 

@@ -80,12 +80,11 @@ TEST(BucketAhead, WithOtherBoundsThanTheIntentFailsTheQueue) {
   expect_bucket_ahead(env);
 }
 
-TEST(RedoObjects, AreKeptForAnIntentWithoutAlignment) {
+TEST(RedoObjects, KeepTheAlignmentOfTheirIntent) {
   TestEnv env;
   push(env, "a", 2);
   push(env, "b", 2);
   crash_at(env, CrashPoint::mid_upload, unit_with(Layout::per_partition));
-  change_intent(env, [](Intent& intent) { intent.details.reset(); });
   UnitSettings daily = quick_unit();
   daily.align = Align::day;
   Node node(env, quick_node(), daily);
@@ -308,18 +307,6 @@ TEST(DeletedQueue, CommitsWhatWasReadAndRecordsTheRestAsLostEvenDuringAStop) {
     EXPECT_EQ(manifest_of(env, 1).lost, (OffsetRanges{{"unread", 0, 2}}));
     EXPECT_EQ(node.row().records_lost, 3U);
   }
-}
-
-TEST(LongQueueName, StaysUnderTheSegmentThatAnEarlierVersionUsed) {
-  TestEnv env;
-  const LakePath full{"queen", std::string(kDefaultTenant), std::string(300, 'q'), LongNames::full};
-  env.broker.force_put(committed_key("default", full.queue),
-                       encode(Committed{1, kEpoch, manifest_key(full, 1), 0, 0, 0}));
-  env.broker.push(full.queue, "p", "1");
-  UnitSettings unit = quick_unit();
-  unit.queues = {full.queue};
-  ManagerNode node(env, unit, "node-1@a");
-  EXPECT_TRUE(env.run_until([&] { return env.store.object(manifest_key(full, 2)).has_value(); }));
 }
 
 TEST(PlacementStatus, IsCurrentWithinASecond) {

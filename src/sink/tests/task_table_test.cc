@@ -103,7 +103,7 @@ TEST(QueueTable, RedoByAnotherBuildKeepsTheObjectsAndMakesEveryLaterRedoWait) {
   env.broker.force_put(key, encode(intent));
   env.crash_at(CrashPoint::after_upload);
   intent = parse_intent(env.broker.live(key)->value).value();
-  ASSERT_TRUE(intent.details->other_writer);
+  ASSERT_TRUE(intent.details.other_writer);
 
   // The intent's own build takes over, while the manifest of the other is still in flight.
   intent.writer = own_writer;
@@ -121,9 +121,6 @@ TEST(QueueTable, IdleQueueAdoptsItsParquetWindowsAndReportsTheOthers) {
   env.run_windows(1, table_unit(TableFormat::none));
   env.run_windows(2, quick_unit());
   env.run_windows(2, table_unit(TableFormat::none));
-  Manifest old = env.manifest(1);
-  old.objects.at(0).statistics.clear();
-  env.store.insert(manifest_key(env.path(), 1), encode(old));
   env.store.erase(env.manifest(4).objects.at(0).key);
   Committed before = env.pointer();
   EXPECT_EQ(before.table, "");

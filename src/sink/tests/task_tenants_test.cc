@@ -310,7 +310,7 @@ TEST(SinkRows, ParseOrNameTheInvalidField) {
   EXPECT_EQ(row->updated_at_us, 5);
   for (
       const auto& [text, expected_error] :
-      {std::pair{"7", "not a JSON object"},
+      {std::pair{"7", "must be an object"},
        {R"({"cluster_id":"c","broker_tenant":"t","enabled":1,"config":{},"secret_key_sealed":"s","updated_at_us":5})",
         "enabled"},
        {R"({"cluster_id":"c","broker_tenant":"t","enabled":true,"config":[],"secret_key_sealed":"s","updated_at_us":5})",

@@ -7,7 +7,8 @@
 
 #include <map>
 
-#include "sink/config/settings_table.h"
+#include "base/text.h"
+#include "config/reader.h"
 
 namespace queen::sink::tenant_document_test {
 namespace {
@@ -48,14 +49,10 @@ std::string error_for(const std::string& config) {
 }
 
 UnitSettings from_environment(const std::map<std::string, std::string, std::less<>>& variables) {
-  const Lookup lookup = [&](std::string_view name) -> std::optional<std::string> {
-    const auto found = variables.find(name);
-    if (found == variables.end()) return std::nullopt;
-    return found->second;
-  };
-  auto read = read_settings(lookup, {.node_id = 1, .cores = 1, .os_host_name = "h", .random_bits = 1});
-  EXPECT_TRUE(read) << read.error().what;
-  return *read->environment;
+  config::Reader in({.environment = variables});
+  UnitSettings unit = read_unit_settings(in);
+  EXPECT_TRUE(in.status()) << in.status().error().what;
+  return unit;
 }
 
 TEST(TenantDocument, RefusesFieldsThatRedirectOrExtendARequest) {
@@ -91,16 +88,16 @@ TEST(TenantDocument, EveryFieldMatchesItsVariable) {
       {"table", "Iceberg"}};
   std::map<std::string, std::string, std::less<>> variables = {{"QUEEN_S3_SECRET_KEY", "hush-hush"}};
   Fields fields;
-  std::size_t listed = 0;
-  for (const SettingRow& row : kSettingRows) {
-    if (row.scope != SettingScope::queues || *row.field == '\0') continue;
-    ++listed;
-    const auto found = texts.find(row.field);
-    ASSERT_NE(found, texts.end()) << row.field;
-    variables[row.name] = found->second;
-    fields[row.field] = "\"" + found->second + "\"";
+  for (const auto& [field, text] : texts) {
+    std::string name = "QUEEN_S3_";
+    for (const char c : field) name += fmt::format("{}{:c}", std::isupper(c) ? "_" : "", std::toupper(c));
+    variables[name] = text;
+    fields[field] = json_string(text);
   }
-  EXPECT_EQ(listed, 19U);
+  // Tenants can set every setting of a sink but the three of its credentials, so a new one needs a review.
+  config::Reader declared;
+  read_unit_settings(declared);
+  EXPECT_EQ(declared.settings().size(), texts.size() + 3);
   const auto got = read(text_of(fields));
   ASSERT_TRUE(got) << got.error().what;
   const UnitSettings expected = from_environment(variables);

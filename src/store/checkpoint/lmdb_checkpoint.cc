@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <lmdb.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -10,16 +11,101 @@
 #include <atomic>
 #include <cerrno>
 #include <cstring>
+#include <memory>
+#include <string>
+#include <string_view>
 #include <system_error>
 
+#include "base/bytes.h"
 #include "base/invariant.h"
-#include "store/checkpoint/lmdb.h"
+#include "base/result.h"
+#include "store/checkpoint/checkpoint_file.h"
 #include "store/checkpoint/lmdb_check.h"
-#include "store/checkpoint/stored_value.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/store.h"
 
 namespace queen::store {
+namespace detail {
+
+// RAII wrappers and error mapping for LMDB.
+
+struct EnvCloser {
+  void operator()(MDB_env* env) const { mdb_env_close(env); }
+};
+using Env = std::unique_ptr<MDB_env, EnvCloser>;
+struct TxnAborter {
+  void operator()(MDB_txn* txn) const { mdb_txn_abort(txn); }
+};
+using Txn = std::unique_ptr<MDB_txn, TxnAborter>;
+struct CursorCloser {
+  void operator()(MDB_cursor* cursor) const { mdb_cursor_close(cursor); }
+};
+using Cursor = std::unique_ptr<MDB_cursor, CursorCloser>;
+
+inline MDB_val to_val(BytesView bytes) {
+  return {bytes.size(), const_cast<char*>(bytes.data())};
+}
+inline BytesView to_view(const MDB_val& value) {
+  return {static_cast<const char*>(value.mv_data), value.mv_size};
+}
+
+namespace {
+
+constexpr std::uint64_t kMapRoundBytes = 64 << 10;
+constexpr unsigned kTablesMax = 64;
+constexpr unsigned kReadersMax = 1024;
+
+Errc code_of(int code) {
+  switch (code) {
+    case MDB_MAP_FULL:
+    case ENOSPC:
+    case EDQUOT:
+      return Errc::full;
+    case MDB_CORRUPTED:
+    case MDB_PAGE_NOTFOUND:
+    case MDB_PANIC:
+    case MDB_INVALID:
+    case MDB_VERSION_MISMATCH:
+    case MDB_INCOMPATIBLE:
+      return Errc::corrupt;
+    default:
+      return Errc::unavailable;
+  }
+}
+
+}  // namespace
+
+// Maps `code` to full (map or volume), corrupt (invalid LMDB structure) or unavailable (all others).
+Error lmdb_error(int code, std::string_view doing, const std::string& path) {
+  std::string what = fmt::format("{} {}: {}", doing, path, mdb_strerror(code));
+  if (code == MDB_MAP_FULL) what += " (the next open makes it larger)";
+  return {code_of(code), std::move(what), code > 0 ? code : 0};
+}
+
+// Opens or creates `directory`/data.mdb with synchronous commits. Errors: corrupt (names the path and cause).
+Result<Env> open_env(const std::string& directory, std::uint64_t map_bytes) {
+  const std::string path = directory + "/data.mdb";
+  MDB_env* raw = nullptr;
+  if (const int code = mdb_env_create(&raw); code != 0) return lmdb_error(code, "opening", path);
+  Env env(raw);
+  int code = mdb_env_set_mapsize(raw, map_bytes);
+  if (code == 0) code = mdb_env_set_maxdbs(raw, kTablesMax);
+  if (code == 0) code = mdb_env_set_maxreaders(raw, kReadersMax);
+  // Every commit syncs data before the meta page that names it. MDB_NOTLS: transactions move between threads.
+  if (code == 0) code = mdb_env_open(raw, directory.c_str(), MDB_NOTLS, 0640);
+  if (code == 0) return env;
+  return Error{Errc::corrupt, fmt::format("{} cannot be opened: {}", path, mdb_strerror(code)),
+               code > 0 ? code : 0};
+}
+
+// Rounds a map size up to a multiple of 64 KiB.
+std::uint64_t rounded_map(std::uint64_t bytes) {
+  return (bytes + kMapRoundBytes - 1) / kMapRoundBytes * kMapRoundBytes;
+}
+
+}  // namespace detail
+
 namespace {
 
 using detail::Cursor;
@@ -491,5 +577,34 @@ Result<std::unique_ptr<CheckpointFile>> open_lmdb_checkpoint(const std::string& 
   if (map_bytes != 0) policy.bytes = std::max(map_bytes, kMapBytesMin);
   return detail::open_lmdb(directory, policy, std::move(log));
 }
+
+namespace detail {
+
+namespace {
+constexpr std::size_t kChecksumBytes = 8;
+}
+
+Result<StoredValue> decode_stored(Keyspace keyspace, BytesView key, BytesView stored) {
+  if (stored.size() < kChecksumBytes)
+    return row_corruption(keyspace, key, "value is shorter than its checksum");
+  const BytesView value = stored.substr(0, stored.size() - kChecksumBytes);
+  const auto checksum = load_le<std::uint64_t>(stored.data() + value.size());
+  if (row_checksum(keyspace, key, value) != checksum)
+    return row_corruption(keyspace, key, "checksum does not match");
+  return StoredValue{value, checksum};
+}
+
+bool is_file_metadata(Keyspace keyspace, BytesView key) {
+  return keyspace == Keyspace::meta && (key == kMetaStoreFormat || key.starts_with(kMetaRowsPrefix));
+}
+
+Status KeyOrderChecker::next(Keyspace keyspace, BytesView key) {
+  if (key.empty() || key.size() > kKeyBytesMax) return row_corruption(keyspace, key, "key length is invalid");
+  if (key <= previous_) return row_corruption(keyspace, key, "keys are out of order");
+  previous_.assign(key);
+  return {};
+}
+
+}  // namespace detail
 
 }  // namespace queen::store

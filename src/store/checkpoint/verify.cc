@@ -9,10 +9,9 @@
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/checkpoint/lmdb_check.h"
 #include "store/checkpoint/lmdb_checkpoint.h"
-#include "store/checkpoint/stored_value.h"
 #include "store/schema/keys.h"
-#include "store/schema/row_check.h"
 #include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::store {
 namespace {
@@ -28,12 +27,12 @@ class RowChecker final : public detail::LmdbVisitor {
     auto& rows = info.rows[static_cast<std::size_t>(*keyspace)];
     if (!detail::is_file_metadata(*keyspace, key)) ++rows;
     if (const auto ordered = order_.next(*keyspace, key); !ordered)
-      return add_row("BR-5", Boot::refused, *keyspace, key, ordered.error().what);
+      return add_row(FindingKind::damaged_row, Boot::refused, *keyspace, key, ordered.error().what);
     const auto good = detail::decode_stored(*keyspace, key, stored);
-    if (!good) return add_row("BR-5", Boot::refused, *keyspace, key, good.error().what);
+    if (!good) return add_row(FindingKind::damaged_row, Boot::refused, *keyspace, key, good.error().what);
     if (*keyspace == Keyspace::meta) keep_meta(key, good->value);
     if (const auto fits = check_row(*keyspace, key, good->value); !fits)
-      return add_row("CK-3", Boot::starts, *keyspace, key,
+      return add_row(FindingKind::invalid_row, Boot::starts, *keyspace, key,
                      row_corruption(*keyspace, key, fits.error().what).what);
     good_row_({*keyspace, key, good->value, good->checksum});
   }
@@ -42,7 +41,7 @@ class RowChecker final : public detail::LmdbVisitor {
     pages_damaged_ = true;
     info.complete = false;
     findings_.add({.boot = Boot::refused,
-                   .rule = "BR-8",
+                   .kind = FindingKind::damaged_checkpoint,
                    .what = std::move(error.what),
                    .path = path_,
                    .position = position,
@@ -71,7 +70,7 @@ class RowChecker final : public detail::LmdbVisitor {
       at_ = static_cast<Keyspace>(found - kKeyspaceNames.begin());
       if (!known_)
         findings_.add({.severity = Severity::note,
-                       .rule = "CK-5",
+                       .kind = FindingKind::unknown_table,
                        .what = fmt::format("{} has a table {} that this build does not know", path_,
                                            describe_key(table)),
                        .path = path_,
@@ -82,10 +81,10 @@ class RowChecker final : public detail::LmdbVisitor {
     return known_ ? std::optional(at_) : std::nullopt;
   }
 
-  void add_row(const char* rule, Boot boot, Keyspace keyspace, BytesView key, std::string what) {
+  void add_row(FindingKind kind, Boot boot, Keyspace keyspace, BytesView key, std::string what) {
     info.complete = false;
     findings_.add({.boot = boot,
-                   .rule = rule,
+                   .kind = kind,
                    .what = std::move(what),
                    .path = path_,
                    .position = {},
@@ -103,7 +102,7 @@ class RowChecker final : public detail::LmdbVisitor {
   void check_format() {
     if (format_ == detail::kStoreFormat) return;
     if (!format_ && std::ranges::all_of(info.rows, [](auto rows) { return rows == 0; })) return;
-    add_row("BR-6", Boot::refused, Keyspace::meta, kMetaStoreFormat,
+    add_row(FindingKind::unsupported_version, Boot::refused, Keyspace::meta, kMetaStoreFormat,
             fmt::format("{} has store_format {}; this build supports {}", path_,
                         format_ ? std::to_string(*format_) : "none", detail::kStoreFormat));
   }
@@ -114,7 +113,7 @@ class RowChecker final : public detail::LmdbVisitor {
     const std::uint64_t recorded = found == counts_.end() ? 0 : found->second;
     const std::uint64_t rows = info.rows[static_cast<std::size_t>(keyspace)];
     if (recorded == rows) return;
-    add_row("BR-5", Boot::refused, Keyspace::meta, key,
+    add_row(FindingKind::damaged_row, Boot::refused, Keyspace::meta, key,
             row_corruption(
                 Keyspace::meta, key,
                 fmt::format("table {} should have {} rows and has {}", name_of(keyspace), recorded, rows))

@@ -1,52 +1,15 @@
-// Key builders and parsers for the store's tables. See docs/formats/store.md. The encoding preserves tuple
-// order: names are escaped (00 as 00 FF) and terminated by 00 00, and integers are big-endian, with the sign
-// bit flipped if signed. Only `meta` keys and the last part of a `kv` key are raw.
-// Builders never fail, so callers must reject names that would exceed kKeyBytesMax. The *_prefix functions
-// return prefixes for View::scan(). Parsers return nullopt for a malformed key. Times are microseconds since
-// the epoch.
+// The keys of the store's tables (docs/formats/store.md). Each is a described struct, from which key_codec.h
+// derives its functions: `group_key(tenant, queue, group)`, `groups_prefix(tenant)`,
+// `parse_group_key(bytes)`. Times are microseconds since the epoch.
 #pragma once
 
-#include <cstdint>
-#include <optional>
-#include <string>
-#include <string_view>
-
-#include "base/bytes.h"
 #include "base/hash.h"
-#include "base/ids.h"
+#include "store/schema/key_codec.h"
 #include "store/schema/keyspace.h"
 
 namespace queen::store {
 
-// Flipped in the signed numbers of a key, so that byte order is numeric order.
-inline constexpr std::uint64_t kSignBit = 1ULL << 63;
-
-void append_key_name(Bytes& key, std::string_view name);
-void append_key_i64(Bytes& key, std::int64_t value);
-// Appends an order-preserving varint: a length byte, then the significant bytes in big-endian order.
-void append_key_count(Bytes& key, std::uint64_t value);
-
-// Reads key components in order. As with ByteReader, check done() once at the end.
-class KeyReader {
- public:
-  explicit KeyReader(BytesView key) : reader_(key) {}
-  std::string name();
-  // Skips a name without allocating.
-  void skip_name();
-  std::uint8_t u8() { return reader_.le<std::uint8_t>(); }
-  std::uint16_t u16() { return reader_.be<std::uint16_t>(); }
-  std::uint64_t u64() { return reader_.be<std::uint64_t>(); }
-  std::int64_t i64() { return static_cast<std::int64_t>(reader_.be<std::uint64_t>() ^ (1ULL << 63)); }
-  std::uint64_t count();
-  Uuid uuid() { return {reader_.array<16>()}; }
-  // Consumes the rest of the key and returns a view of it.
-  BytesView raw() { return reader_.take(reader_.left()); }
-  bool done() const { return reader_.done(); }
-
- private:
-  ByteReader reader_;
-};
-
+// The keys of `meta` are plain text.
 inline constexpr std::string_view kMetaAppliedIndex = "applied_index";
 inline constexpr std::string_view kMetaAppliedTerm = "applied_term";
 inline constexpr std::string_view kMetaNextPid = "next_pid";
@@ -76,65 +39,75 @@ std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key);
 // qlog_tail/, qlog_files/, qlog_layout, rows/, store_format.
 bool meta_is_node_local(BytesView key);
 
-Bytes queue_key(std::string_view tenant, std::string_view queue);
-Bytes queues_prefix(std::string_view tenant);
 struct QueueKey {
-  std::string tenant;
-  std::string queue;
+  std::string tenant, queue;
 };
-std::optional<QueueKey> parse_queue_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(QueueKey, (), (tenant, queue))
+inline constexpr KeyBuilder<QueueKey> queue_key, eph_config_key;
+inline constexpr PrefixBuilder<QueueKey> queues_prefix, eph_config_prefix;
+inline constexpr KeyParser<QueueKey> parse_queue_key, parse_eph_config_key;
 
-Bytes group_key(std::string_view tenant, std::string_view queue, std::string_view group);
-Bytes groups_prefix(std::string_view tenant, std::string_view queue);
-Bytes groups_prefix(std::string_view tenant);
 struct GroupKey {
-  std::string tenant;
-  std::string queue;
-  std::string group;
+  std::string tenant, queue, group;
 };
-std::optional<GroupKey> parse_group_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(GroupKey, (), (tenant, queue, group))
+inline constexpr KeyBuilder<GroupKey> group_key;
+inline constexpr PrefixBuilder<GroupKey> groups_prefix;
+inline constexpr KeyParser<GroupKey> parse_group_key;
 
-Bytes partition_key(Pid pid);
-std::optional<Pid> parse_partition_key(BytesView key);
+struct PidKey {
+  Pid pid;
+};
+BOOST_DESCRIBE_STRUCT(PidKey, (), (pid))
+inline constexpr KeyBuilder<PidKey> partition_key, garbage_key;
+inline constexpr LastPartParser<PidKey> parse_partition_key, parse_garbage_key;
 
-Bytes partition_by_key(std::string_view tenant, std::string_view queue, std::string_view partition);
-// Returns the partition name.
-std::optional<std::string> parse_partition_by_key(BytesView key);
+struct PartitionNameKey {
+  std::string tenant, queue, partition;
+};
+BOOST_DESCRIBE_STRUCT(PartitionNameKey, (), (tenant, queue, partition))
+inline constexpr KeyBuilder<PartitionNameKey> partition_by_key;
+inline constexpr LastPartParser<PartitionNameKey> parse_partition_by_key;
 
-Bytes queue_partition_key(std::string_view tenant, std::string_view queue, Pid pid);
-Bytes queue_partitions_prefix(std::string_view tenant, std::string_view queue);
-std::optional<Pid> parse_queue_partition_key(BytesView key);
+struct QueuePartitionKey {
+  std::string tenant, queue;
+  Pid pid;
+};
+BOOST_DESCRIBE_STRUCT(QueuePartitionKey, (), (tenant, queue, pid))
+inline constexpr KeyBuilder<QueuePartitionKey> queue_partition_key;
+inline constexpr PrefixBuilder<QueuePartitionKey> queue_partitions_prefix;
+inline constexpr LastPartParser<QueuePartitionKey> parse_queue_partition_key;
 
-Bytes cursor_key(Pid pid, std::string_view group);
-Bytes cursors_prefix(Pid pid);
 struct CursorKey {
   Pid pid;
   std::string group;
 };
-std::optional<CursorKey> parse_cursor_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(CursorKey, (), (pid, group))
+inline constexpr KeyBuilder<CursorKey> cursor_key;
+inline constexpr PrefixBuilder<CursorKey> cursors_prefix;
+inline constexpr KeyParser<CursorKey> parse_cursor_key;
 
-Bytes lease_by_worker_key(std::string_view worker, Pid pid, std::string_view group);
-Bytes leases_by_worker_prefix(std::string_view worker);
 struct LeaseByWorkerKey {
   std::string worker;
   Pid pid;
   std::string group;
 };
-std::optional<LeaseByWorkerKey> parse_lease_by_worker_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(LeaseByWorkerKey, (), (worker, pid, group))
+inline constexpr KeyBuilder<LeaseByWorkerKey> lease_by_worker_key;
+inline constexpr PrefixBuilder<LeaseByWorkerKey> leases_by_worker_prefix;
+inline constexpr KeyParser<LeaseByWorkerKey> parse_lease_by_worker_key;
 
-Bytes pending_key(std::string_view tenant, std::string_view queue, std::string_view group, Pid pid);
-Bytes pending_key(BytesView group_prefix, Pid pid);
-Bytes pending_prefix(std::string_view tenant, std::string_view queue, std::string_view group);
-Bytes pending_prefix(std::string_view tenant, std::string_view queue);
 struct PendingKey {
-  std::string tenant;
-  std::string queue;
-  std::string group;
+  std::string tenant, queue, group;
   Pid pid;
 };
-std::optional<PendingKey> parse_pending_key(BytesView key);
-// Extracts the pid of a pending key without allocating.
-std::optional<Pid> pending_pid(BytesView key);
+BOOST_DESCRIBE_STRUCT(PendingKey, (), (tenant, queue, group, pid))
+inline constexpr KeyBuilder<PendingKey> pending_key;
+inline constexpr PrefixBuilder<PendingKey> pending_prefix;
+inline constexpr KeyParser<PendingKey> parse_pending_key;
+inline constexpr LastPartParser<PendingKey> pending_pid;
+// Completes pending_prefix(tenant, queue, group).
+Bytes pending_key_under(BytesView group_prefix, Pid pid);
 // A pending key split into its group key (borrowed, not validated) and pid.
 struct PendingGroup {
   BytesView group_key;
@@ -142,158 +115,175 @@ struct PendingGroup {
 };
 std::optional<PendingGroup> pending_group(BytesView key);
 
-// `base_offset` must not be negative.
-Bytes txns_key(Pid pid, std::int64_t base_offset);
-Bytes txns_prefix(Pid pid);
 struct TxnsKey {
   Pid pid;
   std::int64_t base_offset = 0;
 };
-std::optional<TxnsKey> parse_txns_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(TxnsKey, (), (pid, base_offset))
+template <>
+inline constexpr KeyEncoding kKeyEncoding<&TxnsKey::base_offset> = KeyEncoding::count;
+inline constexpr KeyBuilder<TxnsKey> txns_key;
+inline constexpr PrefixBuilder<TxnsKey> txns_prefix;
+inline constexpr KeyParser<TxnsKey> parse_txns_key;
 
-Bytes dlq_key(std::string_view tenant, std::string_view queue, const Uuid& dlq_id);
-Bytes dlq_prefix(std::string_view tenant, std::string_view queue);
-Bytes dlq_prefix(std::string_view tenant);
 struct DlqKey {
-  std::string tenant;
-  std::string queue;
+  std::string tenant, queue;
   Uuid dlq_id;
 };
-std::optional<DlqKey> parse_dlq_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(DlqKey, (), (tenant, queue, dlq_id))
+inline constexpr KeyBuilder<DlqKey> dlq_key;
+inline constexpr PrefixBuilder<DlqKey> dlq_prefix;
+inline constexpr KeyParser<DlqKey> parse_dlq_key;
 
 // `offset` is -1 for a dead-lettered timer.
-Bytes dlq_by_pos_key(Pid pid, std::string_view group, std::int64_t offset);
-Bytes dlq_by_pos_prefix(Pid pid);
-Bytes dlq_by_pos_prefix(Pid pid, std::string_view group);
 struct DlqByPosKey {
   Pid pid;
   std::string group;
   std::int64_t offset = 0;
 };
-std::optional<DlqByPosKey> parse_dlq_by_pos_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(DlqByPosKey, (), (pid, group, offset))
+inline constexpr KeyBuilder<DlqByPosKey> dlq_by_pos_key;
+inline constexpr PrefixBuilder<DlqByPosKey> dlq_by_pos_prefix;
+inline constexpr KeyParser<DlqByPosKey> parse_dlq_by_pos_key;
 
-Bytes kv_key(std::string_view tenant, std::string_view ns, BytesView key);
-Bytes kv_prefix(std::string_view tenant, std::string_view ns);
-Bytes kv_prefix(std::string_view tenant);
 struct KvKey {
-  std::string tenant;
-  std::string ns;
+  std::string tenant, ns;
   Bytes key;
 };
-std::optional<KvKey> parse_kv_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(KvKey, (), (tenant, ns, key))
+template <>
+inline constexpr KeyEncoding kKeyEncoding<&KvKey::key> = KeyEncoding::raw;
+inline constexpr KeyBuilder<KvKey> kv_key;
+inline constexpr PrefixBuilder<KvKey> kv_prefix;
+inline constexpr KeyParser<KvKey> parse_kv_key;
 
-Bytes kv_expiry_key(std::int64_t expires_at, std::uint64_t version);
 struct KvExpiryKey {
   std::int64_t expires_at = 0;
   std::uint64_t version = 0;
 };
-std::optional<KvExpiryKey> parse_kv_expiry_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(KvExpiryKey, (), (expires_at, version))
+inline constexpr KeyBuilder<KvExpiryKey> kv_expiry_key;
+inline constexpr KeyParser<KvExpiryKey> parse_kv_expiry_key;
 
-Bytes timer_key(std::string_view tenant, std::string_view queue, std::string_view timer);
-Bytes timers_prefix(std::string_view tenant, std::string_view queue);
-Bytes timers_prefix(std::string_view tenant);
 struct TimerKey {
-  std::string tenant;
-  std::string queue;
-  std::string timer;
+  std::string tenant, queue, timer;
 };
-std::optional<TimerKey> parse_timer_key(BytesView key);
-Bytes timer_due_key(std::int64_t due, std::string_view tenant, std::string_view queue,
-                    std::string_view timer);
+BOOST_DESCRIBE_STRUCT(TimerKey, (), (tenant, queue, timer))
+inline constexpr KeyBuilder<TimerKey> timer_key;
+inline constexpr PrefixBuilder<TimerKey> timers_prefix;
+inline constexpr KeyParser<TimerKey> parse_timer_key;
+
 struct TimerDueKey {
   std::int64_t due = 0;
-  TimerKey timer;
+  std::string tenant, queue, timer;
 };
-std::optional<TimerDueKey> parse_timer_due_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(TimerDueKey, (), (due, tenant, queue, timer))
+inline constexpr KeyBuilder<TimerDueKey> timer_due_key;
+inline constexpr KeyParser<TimerDueKey> parse_timer_due_key;
 
-Bytes request_id_key(const Uuid& request_id);
-std::optional<Uuid> parse_request_id_key(BytesView key);
-Bytes request_expiry_key(std::int64_t now, const Uuid& request_id);
+struct RequestIdKey {
+  Uuid request_id;
+};
+BOOST_DESCRIBE_STRUCT(RequestIdKey, (), (request_id))
+inline constexpr KeyBuilder<RequestIdKey> request_id_key;
+inline constexpr LastPartParser<RequestIdKey> parse_request_id_key;
+
 struct RequestExpiryKey {
   std::int64_t now = 0;
   Uuid request_id;
 };
-std::optional<RequestExpiryKey> parse_request_expiry_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(RequestExpiryKey, (), (now, request_id))
+inline constexpr KeyBuilder<RequestExpiryKey> request_expiry_key;
+inline constexpr KeyParser<RequestExpiryKey> parse_request_expiry_key;
 
-enum class CounterScope : std::uint8_t { partition = 0, queue = 1, tenant = 2, group = 3 };
-enum class Counter : std::uint16_t {
-  pushed = 0,
-  pending = 1,
-  completed = 2,
-  failed = 3,
-  dlq_count = 4,
-  retained_bytes = 5,
-  last_push_us = 6,
-  last_pop_us = 7,
-  consumed = 8,
-};
-// `id` comes from one of the counter_id builders of the same scope.
-Bytes counter_key(CounterScope scope, BytesView id, Counter counter);
-Bytes counter_id(Pid pid);                                                                  // partition
-Bytes counter_id(std::string_view tenant, std::string_view queue);                          // queue
-Bytes counter_id(std::string_view tenant);                                                  // tenant
-Bytes counter_id(std::string_view tenant, std::string_view queue, std::string_view group);  // group
+// The values of the enumerators in this file are stored, so add new ones at the end.
+BOOST_DEFINE_FIXED_ENUM_CLASS(CounterScope, std::uint8_t, partition, queue, tenant, group)
+BOOST_DEFINE_FIXED_ENUM_CLASS(Counter, std::uint16_t, pushed, pending, completed, failed, dlq_count,
+                              retained_bytes, last_push_us, last_pop_us, consumed)
+
+// `id` is the counter_id() of a pid, or of a tenant and as many of queue and group as the scope has.
 struct CounterKey {
   CounterScope scope = CounterScope::partition;
   Bytes id;
   Counter counter = Counter::pushed;
 };
+BOOST_DESCRIBE_STRUCT(CounterKey, (), (scope, id, counter))
+template <>
+inline constexpr KeyEncoding kKeyEncoding<&CounterKey::id> = KeyEncoding::raw;
+inline constexpr KeyBuilder<CounterKey> counter_key;
 std::optional<CounterKey> parse_counter_key(BytesView key);
+inline Bytes counter_id(Pid pid) {
+  return partition_key(pid);
+}
+Bytes counter_id(std::string_view tenant, const auto&... names) {
+  return groups_prefix(tenant, names...);
+}
 
-Bytes streams_query_key(std::string_view tenant, const Uuid& query_id);
-Bytes streams_queries_prefix(std::string_view tenant);
 struct StreamsQueryKey {
   std::string tenant;
   Uuid query_id;
 };
-std::optional<StreamsQueryKey> parse_streams_query_key(BytesView key);
-Bytes streams_state_key(const Uuid& query_id, Pid pid, std::string_view key);
-Bytes streams_state_prefix(const Uuid& query_id, Pid pid);
-Bytes streams_state_prefix(const Uuid& query_id);
+BOOST_DESCRIBE_STRUCT(StreamsQueryKey, (), (tenant, query_id))
+inline constexpr KeyBuilder<StreamsQueryKey> streams_query_key;
+inline constexpr PrefixBuilder<StreamsQueryKey> streams_queries_prefix;
+inline constexpr KeyParser<StreamsQueryKey> parse_streams_query_key;
+
 struct StreamsStateKey {
   Uuid query_id;
   Pid pid;
   std::string key;
 };
-std::optional<StreamsStateKey> parse_streams_state_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(StreamsStateKey, (), (query_id, pid, key))
+inline constexpr KeyBuilder<StreamsStateKey> streams_state_key;
+inline constexpr PrefixBuilder<StreamsStateKey> streams_state_prefix;
+inline constexpr KeyParser<StreamsStateKey> parse_streams_state_key;
 
-Bytes flag_key(std::string_view name);
-std::optional<std::string> parse_flag_key(BytesView key);
-enum class QuotaKind : std::uint8_t { kv = 0, ephemeral = 1, streams = 2 };
-Bytes quota_key(QuotaKind kind, std::string_view tenant);
-Bytes eph_config_key(std::string_view tenant, std::string_view queue);
-Bytes eph_config_prefix(std::string_view tenant);
-std::optional<QueueKey> parse_eph_config_key(BytesView key);
+struct FlagKey {
+  std::string name;
+};
+BOOST_DESCRIBE_STRUCT(FlagKey, (), (name))
+inline constexpr KeyBuilder<FlagKey> flag_key;
+inline constexpr LastPartParser<FlagKey> parse_flag_key;
+
+BOOST_DEFINE_FIXED_ENUM_CLASS(QuotaKind, std::uint8_t, kv, ephemeral, streams)
+
+struct QuotaKey {
+  QuotaKind kind = QuotaKind::kv;
+  std::string tenant;
+};
+BOOST_DESCRIBE_STRUCT(QuotaKey, (), (kind, tenant))
+inline constexpr KeyBuilder<QuotaKey> quota_key;
+inline constexpr PrefixBuilder<QuotaKey> quotas_prefix;
+inline constexpr KeyParser<QuotaKey> parse_quota_key;
 
 // An absent pid sorts before every pid.
-Bytes trace_key(std::string_view tenant, std::optional<Pid> pid, std::string_view transaction_id,
-                std::uint64_t sequence);
 struct TraceKey {
   std::string tenant;
   std::optional<Pid> pid;
   std::string transaction_id;
   std::uint64_t sequence = 0;
 };
-std::optional<TraceKey> parse_trace_key(BytesView key);
-Bytes traces_prefix(std::string_view tenant, std::optional<Pid> pid, std::string_view transaction_id);
-Bytes trace_name_key(std::string_view tenant, std::string_view name, std::int64_t created_at, const Uuid& id);
-Bytes trace_names_prefix(std::string_view tenant, std::string_view name);
-Bytes trace_names_prefix(std::string_view tenant);
+BOOST_DESCRIBE_STRUCT(TraceKey, (), (tenant, pid, transaction_id, sequence))
+inline constexpr KeyBuilder<TraceKey> trace_key;
+inline constexpr PrefixBuilder<TraceKey> traces_prefix;
+inline constexpr KeyParser<TraceKey> parse_trace_key;
+
 struct TraceNameKey {
-  std::string tenant;
-  std::string name;
+  std::string tenant, name;
   std::int64_t created_at = 0;
   Uuid id;
 };
-std::optional<TraceNameKey> parse_trace_name_key(BytesView key);
-Bytes trace_expiry_key(std::int64_t created_at, const Uuid& id);
+BOOST_DESCRIBE_STRUCT(TraceNameKey, (), (tenant, name, created_at, id))
+inline constexpr KeyBuilder<TraceNameKey> trace_name_key;
+inline constexpr PrefixBuilder<TraceNameKey> trace_names_prefix;
+inline constexpr KeyParser<TraceNameKey> parse_trace_name_key;
+
 struct TraceExpiryKey {
   std::int64_t created_at = 0;
   Uuid id;
 };
-std::optional<TraceExpiryKey> parse_trace_expiry_key(BytesView key);
-
-Bytes garbage_key(Pid pid);
-std::optional<Pid> parse_garbage_key(BytesView key);
+BOOST_DESCRIBE_STRUCT(TraceExpiryKey, (), (created_at, id))
+inline constexpr KeyBuilder<TraceExpiryKey> trace_expiry_key;
+inline constexpr KeyParser<TraceExpiryKey> parse_trace_expiry_key;
 
 }  // namespace queen::store

@@ -2,79 +2,25 @@
 #pragma once
 
 #include <array>
+#include <boost/describe/enum.hpp>
+#include <boost/describe/enumerators.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
 
 namespace queen::store {
 
-enum class Keyspace : std::uint8_t {
-  meta,
-  queues,
-  groups,
-  partitions,
-  partitions_by_key,
-  queue_partitions,
-  cursors,
-  leases_by_worker,
-  pending,
-  txns,
-  dedup,
-  dlq,
-  dlq_by_pos,
-  kv,
-  kv_expiry,
-  timers,
-  timers_due,
-  request_ids,
-  request_expiry,
-  counters,
-  streams_queries,
-  streams_state,
-  flags,
-  quotas,
-  eph_config,
-  traces,
-  trace_names,
-  trace_expiry,
-  garbage,
-  partition_files,
-  seg_loc,
-  files,
-};
+BOOST_DEFINE_FIXED_ENUM_CLASS(Keyspace, std::uint8_t, meta, queues, groups, partitions, partitions_by_key,
+                              queue_partitions, cursors, leases_by_worker, pending, txns, dedup, dlq,
+                              dlq_by_pos, kv, kv_expiry, timers, timers_due, request_ids, request_expiry,
+                              counters, streams_queries, streams_state, flags, quotas, eph_config, traces,
+                              trace_names, trace_expiry, garbage, partition_files, seg_loc, files)
 
-inline constexpr std::array<std::string_view, 32> kKeyspaceNames = {"meta",
-                                                                    "queues",
-                                                                    "groups",
-                                                                    "partitions",
-                                                                    "partitions_by_key",
-                                                                    "queue_partitions",
-                                                                    "cursors",
-                                                                    "leases_by_worker",
-                                                                    "pending",
-                                                                    "txns",
-                                                                    "dedup",
-                                                                    "dlq",
-                                                                    "dlq_by_pos",
-                                                                    "kv",
-                                                                    "kv_expiry",
-                                                                    "timers",
-                                                                    "timers_due",
-                                                                    "request_ids",
-                                                                    "request_expiry",
-                                                                    "counters",
-                                                                    "streams_queries",
-                                                                    "streams_state",
-                                                                    "flags",
-                                                                    "quotas",
-                                                                    "eph_config",
-                                                                    "traces",
-                                                                    "trace_names",
-                                                                    "trace_expiry",
-                                                                    "garbage",
-                                                                    "partition_files",
-                                                                    "seg_loc",
-                                                                    "files"};
+template <template <class...> class List, class... Enumerator>
+constexpr auto enumerator_names(List<Enumerator...>) {
+  return std::array{std::string_view(Enumerator::name)...};
+}
+inline constexpr auto kKeyspaceNames = enumerator_names(boost::describe::describe_enumerators<Keyspace>());
 inline constexpr std::size_t kKeyspaceCount = kKeyspaceNames.size();
 
 constexpr std::string_view name_of(Keyspace keyspace) {

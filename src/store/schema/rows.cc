@@ -1,103 +1,262 @@
 #include "store/schema/rows.h"
 
-#include <algorithm>
-
-#include "base/bytes.h"
 #include "base/invariant.h"
-#include "store/schema/row_codec.h"
+#include "base/varint.h"
+#include "wire/binary.h"
 
 namespace queen::store {
 namespace {
 
-using detail::RowReader;
-using detail::RowWriter;
+using RowWriter = wire::BinaryWriter<>;
+using RowReader = wire::BinaryReader<>;
+using wire::Is;
 
-// Reads a one-byte enum and checks its range before the cast.
-template <class Enum>
-void read_enum(RowReader& reader, Enum& value, Enum last) {
-  std::uint8_t raw = 0;
-  reader.fields(raw);
-  if (raw > static_cast<std::uint8_t>(last))
-    reader.fail();
-  else
-    value = static_cast<Enum>(raw);
+Error undecodable_row(std::string_view row) {
+  return {Errc::corrupt, "cannot decode store row as " + std::string(row)};
 }
 
-template <class Row, class Codec>
-void queue_fields(Row& row, Codec& codec) {
-  codec.fields(row.uuid, row.namespace_name, row.task, row.priority, row.lease_time, row.retry_limit,
-               row.retry_delay, row.ttl, row.dead_letter_queue, row.dlq_after_max_retries,
-               row.delayed_processing, row.window_buffer, row.retention_seconds,
-               row.completed_retention_seconds, row.retention_enabled, row.encryption_enabled,
-               row.max_wait_time_seconds, row.max_queue_size, row.min_pop_wait_time, row.dedup_window_seconds,
-               row.retention_sink_hold, row.retention_sink_hold_max_seconds, row.created_at);
+// The value of an optional whose presence follows from a version or a flag.
+template <class T>
+const T& present(const std::optional<T>& written) {
+  return *written;
+}
+template <class T>
+T& present(std::optional<T>& read) {
+  return read.emplace();
 }
 
-template <class Row, class Codec>
-void cursor_fields(Row& row, Codec& codec) {
-  codec.fields(row.committed, row.batch_end, row.worker, row.lease_expires, row.lease_acquired,
-               row.batch_retry_count, row.attempt_offset, row.attempt_count, row.total_consumed,
-               row.lease_conflated, row.delivered, row.created_at);
+template <class Row>
+void first_fields(auto& io, Row& row, std::size_t count) {
+  boost::mp11::mp_for_each<boost::mp11::mp_iota_c<wire::detail::kFieldCount<Row>>>([&](auto index) {
+    if (index < count) io(row.*wire::detail::kFieldAt<Row, index>);
+  });
 }
 
-template <class Row, class Codec>
-void dead_letter_fields(Row& row, Codec& codec) {
-  codec.fields(row.pid, row.group, row.offset);
+// A layout serves both a RowWriter and a RowReader. One with several versions requires the lowest that can
+// represent the row, so that a row has one encoding.
+void row_layout(auto& io, auto& row) {
+  io.constant(std::uint8_t{1});
+  io(row);
+}
+
+void row_layout(auto& io, Is<QueueRow> auto& row) {
+  constexpr std::size_t kFieldsOfVersion1 = 23;  // each later version adds one
+  std::uint8_t version = row.version();
+  io(version);
+  first_fields(io, row, kFieldsOfVersion1 + version - 1);
+  io.require(version == row.version());
+}
+
+void row_layout(auto& io, Is<CursorRow> auto& row) {
+  constexpr std::size_t kFieldsOfVersion1 = 12;
+  std::uint8_t version = row.version();
+  io(version);
+  first_fields(io, row, kFieldsOfVersion1);
+  if (version >= 2) io(row.metadata);
+  if (version == 3) io(present(row.released));
+  if (version == 4) io(row.released, present(row.batch_start));
+  if (version == 5) io(row.released, row.batch_start, row.retry_at, row.set_to_start, row.expiries);
+  io.require(version == row.version());
+}
+
+// What a DeadLetterHead skips.
+struct DeadLetterView : DeadLetterHead {
+  std::optional<Uuid> message_id;
+  BytesView payload, error;
+  std::uint32_t retry_count = 0;
+};
+
+template <class Io, class Row>
+  requires Is<Row, DeadLetterRow> || Is<Row, DeadLetterView>
+void row_layout(Io& io, Row& row) {
+  std::uint8_t version = row.in_log ? 2 : 1;
+  io(version, row.pid, row.group, row.offset);
+  io.require(version == 1 || version == 2);
+  if constexpr (!std::is_const_v<Row>) row.in_log = version == 2;
   if (row.in_log)
-    codec.fields(row.transaction_id);
+    io(row.transaction_id);
   else
-    codec.fields(row.message_id, row.transaction_id, row.payload);
-  codec.fields(row.error, row.retry_count, row.failed_at);
+    io(row.message_id, row.transaction_id, row.payload);
+  io(row.error, row.retry_count, row.failed_at);
 }
 
-template <class Row, class Codec>
-void kv_fields(Row& row, Codec& codec) {
-  codec.fields(row.value, row.version, row.expires_at, row.created, row.updated);
+// Partition, append, timer and number rows dominate memory use, so they are compact.
+constexpr std::uint8_t kCompactVersion = 2;
+
+// `value - from` as a zigzag varint: 0, -1, 1, -2 and so on. The subtraction wraps, so any pair round-trips.
+void as_delta(RowWriter& out, std::int64_t value, std::int64_t from) {
+  const std::uint64_t delta = static_cast<std::uint64_t>(value) - static_cast<std::uint64_t>(from);
+  append_varint(out.bytes(), (delta << 1) ^ -(delta >> 63));
+}
+void as_delta(RowReader& in, std::int64_t& value, std::int64_t from) {
+  const std::uint64_t zigzag = take_varint(in.bytes());
+  value = static_cast<std::int64_t>(static_cast<std::uint64_t>(from) + ((zigzag >> 1) ^ -(zigzag & 1)));
+}
+void as_varint(RowWriter& out, std::integral auto value) {
+  append_varint(out.bytes(), static_cast<std::uint64_t>(value));
+}
+template <std::integral T>
+void as_varint(RowReader& in, T& value) {
+  const std::uint64_t number = take_varint(in.bytes());
+  in.require(std::in_range<T>(number));
+  value = static_cast<T>(number);
+}
+void as_text(auto& io, auto& text) {
+  std::size_t size = text.size();
+  as_varint(io, size);
+  io.raw(text, size);
 }
 
-template <class Row, class Codec>
-void streams_query_fields(Row& row, Codec& codec) {
-  codec.fields(row.name, row.source, row.sink, row.config_hash, row.created, row.updated);
+// A UUID in canonical form is stored as 16 bytes. This is the one that this thread converted last: a push
+// codes its partition's row several times, and converting the tenant each time took 2% of the broker's CPU.
+struct ConvertedUuid {
+  Uuid uuid;
+  std::string text = uuid.str();
+};
+thread_local ConvertedUuid last_uuid;
+
+std::optional<Uuid> canonical_uuid(std::string_view text) {
+  if (text == last_uuid.text) return last_uuid.uuid;
+  const auto uuid = Uuid::parse(text);
+  if (!uuid) return std::nullopt;
+  last_uuid = {*uuid};
+  return text == last_uuid.text ? uuid : std::nullopt;
+}
+void as_uuid(RowWriter& out, const std::string& text) {
+  out(*canonical_uuid(text));
+}
+void as_uuid(RowReader& in, std::string& text) {
+  if (const auto uuid = in.next<Uuid>(); uuid != last_uuid.uuid) last_uuid = {uuid};
+  text = last_uuid.text;
 }
 
-template <class Row, class Codec>
-void trace_fields(Row& row, Codec& codec) {
-  codec.fields(row.id, row.trace_id, row.event_type, row.data, row.message_id, row.group, row.worker,
-               row.names, row.created_at);
+// Sets a field that the flags stand for.
+void implied(RowWriter&, const auto&, const auto&) {}
+void implied(RowReader&, auto& field, const auto& value) {
+  field = value;
 }
 
-template <class Row, class Codec>
-void streams_state_fields(Row& row, Codec& codec) {
-  codec.fields(row.value, row.updated);
+// With neither tenant flag, the tenant is the default one.
+constexpr int kTenantUuid = 1, kTenantText = 2, kOldestLive = 4;
+
+int flags_of(const PartitionRow& row) {
+  const int oldest = row.oldest_live_at ? kOldestLive : 0;
+  if (row.tenant == kDefaultTenant) return oldest;
+  return oldest | (canonical_uuid(row.tenant) ? kTenantUuid : kTenantText);
 }
 
-template <class Row, class Codec>
-void quota_fields(Row& row, Codec& codec) {
-  codec.fields(row.enabled, row.max_rows, row.max_bytes, row.max_timers, row.max_timer_horizon_s,
-               row.max_reads_per_s, row.max_writes_per_s, row.max_queues, row.max_msgs_per_s,
-               row.max_queries);
+void flagged_layout(auto& io, Is<PartitionRow> auto& row, int flags) {
+  io(row.uuid);
+  if (flags & kTenantUuid)
+    as_uuid(io, row.tenant);
+  else if (flags & kTenantText)
+    as_text(io, row.tenant);
+  else
+    implied(io, row.tenant, kDefaultTenant);
+  as_text(io, row.queue);
+  as_text(io, row.partition);
+  as_delta(io, row.last_offset, -1);
+  as_delta(io, row.log_start, 0);
+  as_delta(io, row.txns_start, row.log_start);
+  as_delta(io, row.rows_start, row.txns_start);
+  io(row.created_at);
+  as_delta(io, row.last_write_at, row.created_at);
+  as_delta(io, row.last_created_at, row.last_write_at);
+  if (flags & kOldestLive) as_delta(io, present(row.oldest_live_at), row.last_write_at);
 }
 
-template <class Row, class Codec>
-void request_id_fields(Row& row, Codec& codec) {
-  codec.fields(row.now, row.outcome);
+// Timer flags mark non-default fields. kTimerUuid means that the transaction id is stored as a binary UUID.
+constexpr int kTimerNamed = 1, kTimerVisible = 2, kTimerRaw = 4, kTimerEncrypted = 8;
+constexpr int kTimerFailed = 16, kTimerSubject = 32, kTimerUuid = 64;
+constexpr std::string_view kDefaultPartitionName = "Default";
+
+int flags_of(const TimerRow& row) {
+  return (row.partition != kDefaultPartitionName ? kTimerNamed : 0) | (row.visible_at ? kTimerVisible : 0) |
+         (row.raw ? kTimerRaw : 0) | (row.encrypted ? kTimerEncrypted : 0) |
+         (row.attempts != 0 || row.last_error ? kTimerFailed : 0) | (row.producer_sub ? kTimerSubject : 0) |
+         (canonical_uuid(row.transaction_id) ? kTimerUuid : 0);
 }
 
-template <class Row, class Fields>
-Bytes encode_v1(const Row& row, Fields fields) {
-  RowWriter writer(1);
-  fields(row, writer);
-  return writer.bytes();
+void flagged_layout(auto& io, Is<TimerRow> auto& row, int flags) {
+  implied(io, row.raw, (flags & kTimerRaw) != 0);
+  implied(io, row.encrypted, (flags & kTimerEncrypted) != 0);
+  io(row.deliver_at);
+  as_delta(io, row.created, row.deliver_at);
+  as_delta(io, row.updated, row.created);
+  io(row.message_id);
+  (flags & kTimerUuid) ? as_uuid(io, row.transaction_id) : as_text(io, row.transaction_id);
+  (flags & kTimerNamed) ? as_text(io, row.partition) : implied(io, row.partition, kDefaultPartitionName);
+  if (flags & kTimerVisible) as_delta(io, present(row.visible_at), row.deliver_at);
+  if (flags & kTimerFailed) {
+    as_varint(io, row.attempts);
+    std::size_t size_plus_one = row.last_error ? row.last_error->size() + 1 : 0;
+    as_varint(io, size_plus_one);
+    if (size_plus_one != 0) io.raw(present(row.last_error), size_plus_one - 1);
+  }
+  if (flags & kTimerSubject) as_text(io, present(row.producer_sub));
+  as_text(io, row.payload);
 }
 
-template <class Row, class Fields>
-Result<Row> decode_v1(BytesView bytes, Fields fields, std::string_view name) {
-  RowReader reader(bytes);
-  if (reader.version() != 1) return detail::undecodable_row(name);
-  Row row;
-  fields(row, reader);
-  if (!reader.done()) return detail::undecodable_row(name);
+// Only the flags that the writer would choose are accepted, so that a row has one encoding.
+template <class Io, class Row>
+  requires Is<Row, PartitionRow> || Is<Row, TimerRow>
+void row_layout(Io& io, Row& row) {
+  constexpr bool kWrites = std::is_const_v<Row>;
+  auto flags = static_cast<std::uint8_t>(kWrites ? flags_of(row) : 0);
+  io.constant(kCompactVersion);
+  io(flags);
+  flagged_layout(io, row, flags);
+  io.require(kWrites || flags == flags_of(row));
+}
+
+void row_layout(auto& io, Is<AppendRowView> auto& row) {
+  io.constant(kCompactVersion);
+  as_varint(io, row.end);
+  io(row.created_at);
+  auto count = static_cast<std::uint32_t>(row.count());
+  as_varint(io, count);
+  io.raw(row.hashes, count * sizeof(Hash128));
+  std::uint64_t bytes_plus_one = row.retained_bytes ? std::uint64_t{*row.retained_bytes} + 1 : 0;
+  as_varint(io, bytes_plus_one);
+  io.require(bytes_plus_one <= std::uint64_t{UINT32_MAX} + 1);
+  if (bytes_plus_one != 0) implied(io, row.retained_bytes, static_cast<std::uint32_t>(bytes_plus_one - 1));
+}
+
+void row_layout(auto& io, Is<std::int64_t> auto& number) {
+  io.constant(kCompactVersion);
+  as_delta(io, number, 0);
+}
+
+void row_layout(auto& io, Is<Pid> auto& pid) {
+  io.constant(kCompactVersion);
+  as_varint(io, pid.value);
+}
+
+constexpr std::size_t kUsualRowBytes = 190;  // fits a cursor with a lease
+
+Bytes encode_row(const auto& row, std::size_t reserved_bytes = kUsualRowBytes) {
+  Bytes bytes;
+  bytes.reserve(reserved_bytes);
+  RowWriter out(bytes);
+  row_layout(out, row);
+  return bytes;
+}
+
+template <class Row>
+Result<Row> decode_row(BytesView bytes, std::string_view name) {
+  RowReader in(bytes);
+  Row row{};
+  row_layout(in, row);
+  if (!in.done()) return undecodable_row(name);
   return row;
+}
+
+// The values of `meta` have no version.
+template <class T>
+Result<T> decode_meta(BytesView bytes, std::string_view name) {
+  T value{};
+  if (!wire::read_binary(bytes, value)) return undecodable_row(name);
+  return value;
 }
 
 }  // namespace
@@ -116,40 +275,24 @@ std::uint8_t QueueRow::version() const {
   return window_buffer_max_seconds == 0 ? 1 : 2;
 }
 Bytes QueueRow::encode() const {
-  RowWriter writer(version());
-  queue_fields(*this, writer);
-  if (version() >= 2) writer.fields(window_buffer_max_seconds);
-  if (version() >= 3) writer.fields(max_deliveries);
-  return writer.bytes();
+  return encode_row(*this);
 }
 Result<QueueRow> QueueRow::decode(BytesView bytes) {
-  RowReader reader(bytes);
-  if (reader.version() < 1 || reader.version() > 3) return detail::undecodable_row("queue config");
-  QueueRow row;
-  queue_fields(row, reader);
-  if (reader.version() >= 2) reader.fields(row.window_buffer_max_seconds);
-  if (reader.version() >= 3) reader.fields(row.max_deliveries);
-  // Only the lowest sufficient version is canonical.
-  if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("queue config");
-  return row;
+  return decode_row<QueueRow>(bytes, "queue config");
 }
 
 Bytes GroupRow::encode() const {
-  RowWriter writer(1);
-  writer.fields(uuid, partition_name, namespace_name, task, static_cast<std::uint8_t>(mode), subscription_ts,
-                conflation, seeded, registered_at, reg_index, reg_effect);
-  return writer.bytes();
+  return encode_row(*this);
 }
 Result<GroupRow> GroupRow::decode(BytesView bytes) {
-  RowReader reader(bytes);
-  GroupRow row;
-  if (reader.version() != 1) return detail::undecodable_row("group");
-  reader.fields(row.uuid, row.partition_name, row.namespace_name, row.task);
-  read_enum(reader, row.mode, GroupMode::timestamp);
-  reader.fields(row.subscription_ts, row.conflation, row.seeded, row.registered_at, row.reg_index,
-                row.reg_effect);
-  if (!reader.done()) return detail::undecodable_row("group");
-  return row;
+  return decode_row<GroupRow>(bytes, "group");
+}
+
+Bytes PartitionRow::encode() const {
+  return encode_row(*this, 64 + tenant.size() + queue.size() + partition.size());
+}
+Result<PartitionRow> PartitionRow::decode(BytesView bytes) {
+  return decode_row<PartitionRow>(bytes, "partition");
 }
 
 std::uint8_t CursorRow::version() const {
@@ -159,232 +302,166 @@ std::uint8_t CursorRow::version() const {
   return metadata.empty() ? 1 : 2;
 }
 Bytes CursorRow::encode() const {
-  RowWriter writer(version());
-  cursor_fields(*this, writer);
-  if (version() >= 2) writer.fields(metadata);
-  if (version() >= 4) writer.fields(released.has_value());
-  if (released) writer.fields(released->worker, released->first, released->last);
-  if (version() == 4) writer.fields(*batch_start);
-  if (version() == 5) writer.fields(batch_start, retry_at, set_to_start, expiries.has_value());
-  if (expiries) writer.fields(expiries->first, expiries->last, expiries->count, expiries->alone);
-  return writer.bytes();
+  return encode_row(*this);
 }
 Result<CursorRow> CursorRow::decode(BytesView bytes) {
-  RowReader reader(bytes);
-  if (reader.version() < 1 || reader.version() > 5) return detail::undecodable_row("cursor");
-  CursorRow row;
-  cursor_fields(row, reader);
-  if (reader.version() >= 2) reader.fields(row.metadata);
-  bool released = reader.version() == 3;
-  if (reader.version() >= 4) reader.fields(released);
-  if (released) {
-    ReleasedLease& lease = row.released.emplace();
-    reader.fields(lease.worker, lease.first, lease.last);
-  }
-  if (reader.version() == 4) reader.fields(row.batch_start.emplace());
-  bool expired = false;
-  if (reader.version() == 5) reader.fields(row.batch_start, row.retry_at, row.set_to_start, expired);
-  if (expired) {
-    LeaseExpiries& expiries = row.expiries.emplace();
-    reader.fields(expiries.first, expiries.last, expiries.count, expiries.alone);
-  }
-  // Only the lowest sufficient version is canonical.
-  if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("cursor");
+  return decode_row<CursorRow>(bytes, "cursor");
+}
+
+Bytes encode_append_row(std::int64_t end, std::int64_t created_at, BytesView hashes,
+                        std::optional<std::uint32_t> retained_bytes) {
+  INVARIANT(hashes.size() % 16 == 0, "hashes of {} bytes", hashes.size());
+  return encode_row(AppendRowView{end, created_at, hashes, retained_bytes}, 28 + hashes.size());
+}
+Bytes AppendRow::encode() const {
+  static_assert(sizeof(Hash128) == 16);
+  const BytesView raw(reinterpret_cast<const char*>(hashes.data()), hashes.size() * sizeof(Hash128));
+  return encode_append_row(end, created_at, raw, retained_bytes);
+}
+Result<AppendRow> AppendRow::decode(BytesView bytes) {
+  const auto view = AppendRowView::decode(bytes);
+  if (!view) return view.error();
+  AppendRow row{view->end, view->created_at, {}, view->retained_bytes};
+  row.hashes.reserve(view->count());
+  for (std::size_t i = 0; i < view->count(); ++i) row.hashes.push_back(view->hash(i));
   return row;
+}
+
+Hash128 AppendRowView::hash(std::size_t index) const {
+  INVARIANT(index < count(), "hash {} of {}", index, count());
+  Hash128 out;
+  std::memcpy(out.canonical.data(), hashes.data() + index * 16, 16);
+  return out;
+}
+std::optional<std::size_t> AppendRowView::find(const Hash128& wanted) const {
+  for (std::size_t at = 0; at < hashes.size(); at += 16)
+    if (std::memcmp(hashes.data() + at, wanted.canonical.data(), 16) == 0) return at / 16;
+  return std::nullopt;
+}
+Result<AppendRowView> AppendRowView::decode(BytesView bytes) {
+  return decode_row<AppendRowView>(bytes, "append row");
 }
 
 Bytes DeadLetterRow::encode() const {
-  RowWriter writer(version());
-  dead_letter_fields(*this, writer);
-  return writer.bytes();
+  return encode_row(*this);
 }
 Result<DeadLetterRow> DeadLetterRow::decode(BytesView bytes) {
-  RowReader reader(bytes);
-  DeadLetterRow row;
-  row.in_log = reader.version() == 2;
-  dead_letter_fields(row, reader);
-  if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("dead letter");
-  return row;
+  return decode_row<DeadLetterRow>(bytes, "dead letter");
+}
+Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
+  const auto view = decode_row<DeadLetterView>(bytes, "dead letter");
+  if (!view) return view.error();
+  return DeadLetterHead(*view);
 }
 
-Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
-  ByteReader reader(bytes);
-  const auto version = reader.le<std::uint8_t>();
-  if (version != 1 && version != 2) return detail::undecodable_row("dead letter");
-  DeadLetterHead head;
-  head.in_log = version == 2;
-  head.pid = Pid{reader.le<std::uint64_t>()};
-  head.group = reader.sized32();
-  head.offset = reader.le<std::int64_t>();
-  if (!head.in_log && reader.boolean()) reader.take(16);
-  head.transaction_id = reader.sized32();
-  if (!head.in_log) reader.sized32();  // payload
-  reader.sized32();                    // error
-  reader.le<std::uint32_t>();
-  head.failed_at = reader.le<std::int64_t>();
-  if (!reader.done()) return detail::undecodable_row("dead letter");
-  return head;
+Bytes TimerRow::encode() const {
+  return encode_row(*this, 96 + partition.size() + transaction_id.size() + payload.size());
+}
+Result<TimerRow> TimerRow::decode(BytesView bytes) {
+  return decode_row<TimerRow>(bytes, "timer");
 }
 
 Bytes KvRow::encode() const {
-  return encode_v1(*this, [](auto& row, auto& codec) { kv_fields(row, codec); });
+  return encode_row(*this);
 }
 Result<KvRow> KvRow::decode(BytesView bytes) {
-  return decode_v1<KvRow>(bytes, [](auto& row, auto& codec) { kv_fields(row, codec); }, "KV row");
+  return decode_row<KvRow>(bytes, "KV row");
 }
 
 Bytes StreamsQueryRow::encode() const {
-  return encode_v1(*this, [](auto& row, auto& codec) { streams_query_fields(row, codec); });
+  return encode_row(*this);
 }
 Result<StreamsQueryRow> StreamsQueryRow::decode(BytesView bytes) {
-  return decode_v1<StreamsQueryRow>(
-      bytes, [](auto& row, auto& codec) { streams_query_fields(row, codec); }, "streams query");
+  return decode_row<StreamsQueryRow>(bytes, "streams query");
 }
 
 Bytes StreamsStateRow::encode() const {
-  return encode_v1(*this, [](auto& row, auto& codec) { streams_state_fields(row, codec); });
+  return encode_row(*this);
 }
 Result<StreamsStateRow> StreamsStateRow::decode(BytesView bytes) {
-  return decode_v1<StreamsStateRow>(
-      bytes, [](auto& row, auto& codec) { streams_state_fields(row, codec); }, "streams state");
+  return decode_row<StreamsStateRow>(bytes, "streams state");
 }
 
 Bytes EphemeralRow::encode() const {
-  RowWriter writer(1);
-  writer.fields(max_bytes, max_length, static_cast<std::uint8_t>(policy), ttl_seconds, lease_seconds,
-                retry_limit, window_ms, window_count, created);
-  return writer.bytes();
+  return encode_row(*this);
 }
 Result<EphemeralRow> EphemeralRow::decode(BytesView bytes) {
-  RowReader reader(bytes);
-  EphemeralRow row;
-  if (reader.version() != 1) return detail::undecodable_row("ephemeral queue");
-  reader.fields(row.max_bytes, row.max_length);
-  read_enum(reader, row.policy, EphemeralPolicy::drop_oldest);
-  reader.fields(row.ttl_seconds, row.lease_seconds, row.retry_limit, row.window_ms, row.window_count,
-                row.created);
-  if (!reader.done()) return detail::undecodable_row("ephemeral queue");
-  return row;
+  return decode_row<EphemeralRow>(bytes, "ephemeral queue");
 }
 
 Bytes TraceRow::encode() const {
-  return encode_v1(*this, [](auto& row, auto& codec) { trace_fields(row, codec); });
+  return encode_row(*this);
 }
 Result<TraceRow> TraceRow::decode(BytesView bytes) {
-  return decode_v1<TraceRow>(bytes, [](auto& row, auto& codec) { trace_fields(row, codec); }, "trace");
+  return decode_row<TraceRow>(bytes, "trace");
 }
 
 Bytes QuotaRow::encode() const {
-  return encode_v1(*this, [](auto& row, auto& codec) { quota_fields(row, codec); });
+  return encode_row(*this);
 }
 Result<QuotaRow> QuotaRow::decode(BytesView bytes) {
-  return decode_v1<QuotaRow>(bytes, [](auto& row, auto& codec) { quota_fields(row, codec); }, "quota");
+  return decode_row<QuotaRow>(bytes, "quota");
 }
 
 Bytes GarbageRow::encode() const {
-  RowWriter writer(1);
-  writer.fields(deleted_at, static_cast<std::uint8_t>(scope), name, queue_uuid, resume);
-  return writer.bytes();
+  return encode_row(*this);
 }
 Result<GarbageRow> GarbageRow::decode(BytesView bytes) {
-  RowReader reader(bytes);
-  GarbageRow row;
-  if (reader.version() != 1) return detail::undecodable_row("garbage");
-  reader.fields(row.deleted_at);
-  read_enum(reader, row.scope, GarbageScope::group);
-  reader.fields(row.name, row.queue_uuid, row.resume);
-  if (!reader.done()) return detail::undecodable_row("garbage");
-  return row;
+  return decode_row<GarbageRow>(bytes, "garbage");
 }
 
 Bytes RequestIdRow::encode() const {
-  return encode_v1(*this, [](auto& row, auto& codec) { request_id_fields(row, codec); });
+  return encode_row(*this);
 }
 Result<RequestIdRow> RequestIdRow::decode(BytesView bytes) {
-  return decode_v1<RequestIdRow>(
-      bytes, [](auto& row, auto& codec) { request_id_fields(row, codec); }, "request id");
+  return decode_row<RequestIdRow>(bytes, "request id");
 }
 
-namespace {
-
-template <class T>
-Bytes encode_one(const T& value) {
-  RowWriter writer(1);
-  writer.fields(value);
-  return writer.bytes();
+Bytes encode_i64_row(std::int64_t value) {
+  return encode_row(value, 0);
 }
-
-template <class T>
-Result<T> decode_one(BytesView bytes, std::string_view name) {
-  RowReader reader(bytes);
-  T value{};
-  if (reader.version() != 1) return detail::undecodable_row(name);
-  reader.fields(value);
-  if (!reader.done()) return detail::undecodable_row(name);
-  return value;
+Result<std::int64_t> decode_i64_row(BytesView bytes) {
+  return decode_row<std::int64_t>(bytes, "a number");
 }
-
-template <class T>
-Result<T> decode_bare(BytesView bytes, std::string_view name) {
-  if (bytes.size() != sizeof(T)) return detail::undecodable_row(name);
-  return load_le<T>(bytes.data());
+Bytes encode_pid_row(Pid pid) {
+  return encode_row(pid, 0);
 }
-
-}  // namespace
-
+Result<Pid> decode_pid_row(BytesView bytes) {
+  return decode_row<Pid>(bytes, "a pid");
+}
 Bytes encode_uuids_row(const std::vector<Uuid>& ids) {
-  return encode_one(ids);
+  return encode_row(ids);
 }
 Result<std::vector<Uuid>> decode_uuids_row(BytesView bytes) {
-  return decode_one<std::vector<Uuid>>(bytes, "a list of ids");
+  return decode_row<std::vector<Uuid>>(bytes, "a list of ids");
 }
 Bytes encode_bytes_row(BytesView value) {
-  return encode_one(Bytes(value));
+  return encode_row(value);
 }
 Result<Bytes> decode_bytes_row(BytesView bytes) {
-  return decode_one<Bytes>(bytes, "bytes");
+  return decode_row<Bytes>(bytes, "bytes");
 }
 
+Bytes encode_meta_i64(std::int64_t value) {
+  return wire::to_binary(value);
+}
 Bytes encode_meta_u64(std::uint64_t value) {
-  Bytes out;
-  append_le(out, value);
-  return out;
+  return wire::to_binary(value);
 }
 Result<std::uint64_t> decode_meta_u64(BytesView bytes) {
-  return decode_bare<std::uint64_t>(bytes, "a meta number");
-}
-Bytes encode_meta_i64(std::int64_t value) {
-  return encode_meta_u64(static_cast<std::uint64_t>(value));
+  return decode_meta<std::uint64_t>(bytes, "a meta number");
 }
 Bytes encode_meta_u32_list(const std::vector<std::uint32_t>& values) {
-  Bytes out;
-  append_le(out, static_cast<std::uint32_t>(values.size()));
-  for (const std::uint32_t value : values) append_le(out, value);
-  return out;
+  return wire::to_binary(values);
 }
 Result<std::vector<std::uint32_t>> decode_meta_u32_list(BytesView bytes) {
-  ByteReader reader(bytes);
-  const std::size_t count = reader.le<std::uint32_t>();
-  if (!reader.ok() || reader.left() != count * sizeof(std::uint32_t))
-    return detail::undecodable_row("a list of file ids");
-  std::vector<std::uint32_t> out(count);
-  for (std::uint32_t& value : out) value = reader.le<std::uint32_t>();
-  return out;
+  return decode_meta<std::vector<std::uint32_t>>(bytes, "a list of file ids");
 }
 Bytes encode_meta_u64_list(const std::vector<std::uint64_t>& values) {
-  Bytes out;
-  append_le(out, static_cast<std::uint32_t>(values.size()));
-  for (const std::uint64_t value : values) append_le(out, value);
-  return out;
+  return wire::to_binary(values);
 }
 Result<std::vector<std::uint64_t>> decode_meta_u64_list(BytesView bytes) {
-  ByteReader reader(bytes);
-  const std::size_t count = reader.le<std::uint32_t>();
-  if (!reader.ok() || reader.left() != count * sizeof(std::uint64_t))
-    return detail::undecodable_row("a list of numbers");
-  std::vector<std::uint64_t> out(count);
-  for (std::uint64_t& value : out) value = reader.le<std::uint64_t>();
-  return out;
+  return decode_meta<std::vector<std::uint64_t>>(bytes, "a list of numbers");
 }
 
 }  // namespace queen::store

@@ -1,4 +1,5 @@
 // Row types of the store's tables. See docs/formats/store.md. An encoded row starts with a version byte.
+// Its described fields follow as wire/binary.h lays them out, unless rows.cc has a layout for the row.
 // decode() accepts untrusted input and fails with Errc::corrupt on an unknown version, a truncated field, an
 // invalid bool or trailing bytes.
 // Times are microseconds since the epoch. Offsets are per partition and start at 0; -1 precedes the first.
@@ -13,6 +14,7 @@
 #include "base/hash.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "wire/fields.h"
 
 namespace queen::store {
 
@@ -60,8 +62,16 @@ struct QueueRow {
   Bytes encode() const;
   static Result<QueueRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(QueueRow, (),
+                      (uuid, namespace_name, task, priority, lease_time, retry_limit, retry_delay, ttl,
+                       dead_letter_queue, dlq_after_max_retries, delayed_processing, window_buffer,
+                       retention_seconds, completed_retention_seconds, retention_enabled, encryption_enabled,
+                       max_wait_time_seconds, max_queue_size, min_pop_wait_time, dedup_window_seconds,
+                       retention_sink_hold, retention_sink_hold_max_seconds, created_at,
+                       window_buffer_max_seconds, max_deliveries))
 
 enum class GroupMode : std::uint8_t { all = 0, from_now = 1, timestamp = 2 };
+BOOST_DESCRIBE_ENUM(GroupMode, all, from_now, timestamp)
 
 struct GroupRow {
   Uuid uuid;
@@ -80,6 +90,9 @@ struct GroupRow {
   Bytes encode() const;
   static Result<GroupRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(GroupRow, (),
+                      (uuid, partition_name, namespace_name, task, mode, subscription_ts, conflation, seeded,
+                       registered_at, reg_index, reg_effect))
 
 struct PartitionRow {
   Uuid uuid;
@@ -99,6 +112,9 @@ struct PartitionRow {
   Bytes encode() const;
   static Result<PartitionRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(PartitionRow, (),
+                      (uuid, tenant, queue, partition, last_offset, log_start, txns_start, rows_start,
+                       last_write_at, oldest_live_at, created_at, last_created_at))
 
 // A lease whose whole batch was acknowledged. Kept so that a retried ack gets the same result.
 struct ReleasedLease {
@@ -107,6 +123,7 @@ struct ReleasedLease {
   std::int64_t last = 0;
   bool operator==(const ReleasedLease&) const = default;
 };
+BOOST_DESCRIBE_STRUCT(ReleasedLease, (), (worker, first, last))
 
 // Unsettled messages whose lease has expired: the one at `first` `count` times, the others at least once.
 struct LeaseExpiries {
@@ -115,6 +132,7 @@ struct LeaseExpiries {
   bool alone = false;  // the last lease that expired covered no other unsettled message
   bool operator==(const LeaseExpiries&) const = default;
 };
+BOOST_DESCRIBE_STRUCT(LeaseExpiries, (), (first, last, count, alone))
 
 struct CursorRow {
   std::int64_t committed = -1;            // last settled offset
@@ -144,6 +162,10 @@ struct CursorRow {
   Bytes encode() const;
   static Result<CursorRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(CursorRow, (),
+                      (committed, batch_end, worker, lease_expires, lease_acquired, batch_retry_count,
+                       attempt_offset, attempt_count, total_consumed, lease_conflated, delivered, created_at,
+                       metadata, released, batch_start, retry_at, expiries, set_to_start))
 
 // A row of `txns`: one append of a partition. The key has its first offset.
 struct AppendRow {
@@ -156,6 +178,7 @@ struct AppendRow {
   Bytes encode() const;
   static Result<AppendRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(AppendRow, (), (end, created_at, hashes, retained_bytes))
 
 // A zero-copy view of an AppendRow. Borrows from the bytes passed to decode().
 struct AppendRowView {
@@ -193,6 +216,9 @@ struct DeadLetterRow {
   Bytes encode() const;
   static Result<DeadLetterRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(DeadLetterRow, (),
+                      (pid, group, offset, message_id, transaction_id, payload, error, retry_count, failed_at,
+                       in_log))
 
 // The metadata of a DeadLetterRow. Borrows from the input of decode(), which does not allocate on success.
 struct DeadLetterHead {
@@ -218,6 +244,7 @@ struct KvRow {
   Bytes encode() const;
   static Result<KvRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(KvRow, (), (value, version, expires_at, created, updated))
 
 struct TimerRow {
   std::string partition;
@@ -239,6 +266,9 @@ struct TimerRow {
   Bytes encode() const;
   static Result<TimerRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(TimerRow, (),
+                      (partition, deliver_at, visible_at, payload, raw, encrypted, transaction_id, message_id,
+                       attempts, last_error, producer_sub, created, updated))
 
 struct StreamsQueryRow {
   std::string name;
@@ -252,6 +282,7 @@ struct StreamsQueryRow {
   Bytes encode() const;
   static Result<StreamsQueryRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(StreamsQueryRow, (), (name, source, sink, config_hash, created, updated))
 
 struct StreamsStateRow {
   Bytes value;  // JSON text
@@ -261,8 +292,10 @@ struct StreamsStateRow {
   Bytes encode() const;
   static Result<StreamsStateRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(StreamsStateRow, (), (value, updated))
 
 enum class EphemeralPolicy : std::uint8_t { reject = 0, drop_oldest = 1 };
+BOOST_DESCRIBE_ENUM(EphemeralPolicy, reject, drop_oldest)
 // A declared in-memory queue. 0 means the node's default for bytes, length, lease and retry limit, and off
 // for the others.
 struct EphemeralRow {
@@ -280,6 +313,9 @@ struct EphemeralRow {
   Bytes encode() const;
   static Result<EphemeralRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(EphemeralRow, (),
+                      (max_bytes, max_length, policy, ttl_seconds, lease_seconds, retry_limit, window_ms,
+                       window_count, created))
 
 // A trace event. The key identifies the message.
 struct TraceRow {
@@ -295,6 +331,8 @@ struct TraceRow {
   Bytes encode() const;
   static Result<TraceRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(TraceRow, (),
+                      (id, trace_id, event_type, data, message_id, group, worker, names, created_at))
 
 struct QuotaRow {
   bool enabled = false;
@@ -312,8 +350,12 @@ struct QuotaRow {
   Bytes encode() const;
   static Result<QuotaRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(QuotaRow, (),
+                      (enabled, max_rows, max_bytes, max_timers, max_timer_horizon_s, max_reads_per_s,
+                       max_writes_per_s, max_queues, max_msgs_per_s, max_queries))
 
 enum class GarbageScope : std::uint8_t { queue = 0, tenant = 1, group = 2 };
+BOOST_DESCRIBE_ENUM(GarbageScope, queue, tenant, group)
 
 struct GarbageRow {
   std::int64_t deleted_at = 0;
@@ -326,6 +368,7 @@ struct GarbageRow {
   Bytes encode() const;
   static Result<GarbageRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(GarbageRow, (), (deleted_at, scope, name, queue_uuid, resume))
 
 struct RequestIdRow {
   std::int64_t now = 0;  // timestamp of the entry that contained the request
@@ -335,6 +378,7 @@ struct RequestIdRow {
   Bytes encode() const;
   static Result<RequestIdRow> decode(BytesView bytes);
 };
+BOOST_DESCRIBE_STRUCT(RequestIdRow, (), (now, outcome))
 
 Bytes encode_i64_row(std::int64_t value);  // counters, pending (ready_at), leases_by_worker (expiry)
 Result<std::int64_t> decode_i64_row(BytesView bytes);

@@ -204,8 +204,7 @@ RC_GTEST_PROP(Keys, StateKeysRoundTrip, (std::uint64_t number, std::int64_t time
   const auto timer = parse_timer_key(timer_key(a, b, c));
   RC_ASSERT(timer && timer->tenant == a && timer->queue == b && timer->timer == c);
   const auto due = parse_timer_due_key(timer_due_key(time, a, b, c));
-  RC_ASSERT(due && due->due == time && due->timer.tenant == a && due->timer.queue == b &&
-            due->timer.timer == c);
+  RC_ASSERT(due && due->due == time && due->tenant == a && due->queue == b && due->timer == c);
   RC_ASSERT(parse_request_id_key(request_id_key(id)) == id);
   const auto request = parse_request_expiry_key(request_expiry_key(time, id));
   RC_ASSERT(request && request->now == time && request->request_id == id);

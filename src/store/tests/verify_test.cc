@@ -7,8 +7,8 @@
 #include <map>
 
 #include "store/schema/keys.h"
-#include "store/schema/row_check.h"
 #include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/tests/lmdb_test_util.h"
 
 namespace queen::store::verify_test {
@@ -88,7 +88,7 @@ TEST_F(VerifyStore, ReportsCorruptRowsAndVisitsTheRest) {
   const auto seen = verify(folder_);
   ASSERT_GE(seen.found.all.size(), 2u);
   for (const auto& finding : seen.found.all) {
-    EXPECT_EQ(finding.rule, "BR-5");
+    EXPECT_EQ(name_of(finding.kind), "damaged_row");
     EXPECT_EQ(finding.boot, Boot::refused);
     EXPECT_EQ(finding.keyspace, "queues");
   }
@@ -102,7 +102,7 @@ TEST_F(VerifyStore, ACorruptPageHidesOnlyItsOwnRows) {
   flip(page);  // corrupts the page number
   const auto seen = verify(folder_);
   ASSERT_FALSE(seen.found.all.empty());
-  EXPECT_EQ(seen.found.all.front().rule, "BR-8");
+  EXPECT_EQ(name_of(seen.found.all.front().kind), "damaged_checkpoint");
   EXPECT_EQ(seen.found.all.front().position, page);
   EXPECT_GT(seen.rows.at("queues"), 200u);
   EXPECT_LT(seen.rows.at("queues"), 300u);

@@ -10,13 +10,21 @@ from follower import new_broker
 
 
 @pytest.fixture(scope="module")
-def broker(request):
+def module_broker(request):
     """One broker shared by the tests of a module, configured by the module's `SETTINGS`."""
     directory = pathlib.Path(tempfile.mkdtemp(prefix="queen-acceptance-"))
     broker = new_broker(directory / "data", **getattr(request.module, "SETTINGS", {})).start()
     yield broker
     broker.close()
     shutil.rmtree(directory, ignore_errors=True)
+
+
+@pytest.fixture
+def broker(request, make_broker):
+    """The module's broker, or a new one for a test that controls the clock."""
+    if "clock" in request.fixturenames:
+        return make_broker(**getattr(request.module, "SETTINGS", {})).start()
+    return request.getfixturevalue("module_broker")
 
 
 @pytest.fixture

@@ -1,9 +1,8 @@
-"""Checks that docs/internals/contract.md lists every call of the published Python client, and covers the calls that no other test uses."""
+"""The calls of the published Python client that no other test uses."""
 
 import asyncio
 import datetime
 import inspect
-import pathlib
 import re
 
 import pytest
@@ -30,22 +29,11 @@ def public(kind) -> set[str]:
             if not name.startswith("_") and (callable(value) or isinstance(value, (property, staticmethod, classmethod)))}
 
 
-def rows_of_the_table() -> dict[str, str]:
-    page = pathlib.Path(ROOT / "docs/internals/contract.md").read_text()
-    rows = re.findall(r"^\| `([A-Z]\w+\.[\w*]+)` \|(.*)\|$", page, re.MULTILINE)
-    assert len(rows) == len(dict(rows)), "a call has two rows"
-    return dict(rows)
-
-
-def test_the_table_has_every_call_of_the_client():
-    """`Class.*` stands for a class that no test can use yet, with the reason."""
-    rows = rows_of_the_table()
-    calls = {f"{kind.__name__}.{name}" for kind in CALLED for name in public(kind)}
-    kinds = {kind.__name__ for kind in CALLED}
-    whole = {call.removesuffix(".*") for call in rows if call.endswith(".*")}
-    assert whole <= kinds and all("`" not in rows[f"{kind}.*"] for kind in whole)
-    assert sorted(call for call in calls if call not in rows and call.split(".")[0] not in whole) == []
-    assert sorted(row for row in rows if row not in calls and not row.endswith(".*")) == []
+def test_every_call_of_the_client_appears_in_a_test():
+    """Reports the calls that a new version of the client adds. It compares names only."""
+    sources = [path.read_text() for path in (ROOT / "tests/e2e").rglob("*.py")]
+    used = {name for text in sources if "with_client" in text or "Queen(" in text for name in re.findall(r"\.(\w+)", text)}
+    assert sorted(f"{kind.__name__}.{name}" for kind in CALLED for name in public(kind) - used) == []
 
 
 def test_the_list_of_classes_has_all_that_the_client_exports():

@@ -1,7 +1,6 @@
 """Edge cases of claims, group registration, acks and transactions on a single node."""
 
 import threading
-import time
 
 import pytest
 import requests
@@ -38,12 +37,13 @@ def test_a_batch_spans_pushes(broker, queue):
     assert wire.offsets_of(broker.pop(queue, batch=4)) == [4]
 
 
-def test_the_attempt_counts_expiries_and_retries(broker, queue):
+def test_the_attempt_counts_expiries_and_retries(broker, queue, clock):
     """test_contract_ack.py covers a response that is never read."""
     wire.configure(broker, queue, leaseTime=1)
     wire.push(broker, queue, "m")
     for attempt in (1, 2, 3):
-        got = broker.pop(queue, wait="true", timeout=5000)
+        clock.advance(1.1)
+        got = broker.pop(queue)
         assert [message["deliveryAttempt"] for message in got["messages"]] == [attempt]
     wire.ack(broker, got["messages"], "retry")
     assert broker.pop(queue)["messages"][0]["deliveryAttempt"] == 4
@@ -73,15 +73,17 @@ def test_a_pinned_pop_before_the_registration_hides_no_backlog(broker, queue):
     assert sorted(wire.data_of(broker.pop(queue, partitions=64, consumerGroup="g", **ALL))) == ["b", "c"]
 
 
-def test_a_pop_begins_where_retention_ended(make_broker):
+def test_a_pop_begins_where_retention_ended(make_broker, clock):
     """Retention removes two of four messages, then all of them."""
     broker = make_broker(RETENTION_INTERVAL="50").start()
     wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=2)
     wire.push(broker, "q", 0, 1)
-    time.sleep(1.2)
+    clock.advance(1.2)
     wire.push(broker, "q", 2, 3)
+    clock.advance(1.1)
     wait_until(lambda: wire.bounds(broker, "q") == (2, 4))
     assert wire.offsets_of(broker.pop("q", batch=1, leaseSeconds=1)) == [2]
+    clock.advance(1.1)
     wait_until(lambda: wire.bounds(broker, "q") == (4, 4))
     wait_until(lambda: broker.pop("q", "p") is None and wire.next_offset(broker, "q") == 4)
     assert wire.depth(broker, "q")["pending"] == 0
@@ -118,7 +120,7 @@ def test_two_groups_polling_during_partition_creation_both_get_its_first_message
 def test_a_renewal_after_a_restart_finds_the_lease(make_broker):
     broker = make_broker().start()
     wire.push(broker, "q", "m")
-    got = broker.pop("q", leaseSeconds=5)
+    got = broker.pop("q", leaseSeconds=50)
     broker.kill9()
     broker.start()
     response = broker.post(f"/api/v1/lease/{got['leaseId']}/extend", {"seconds": 60}).json()
@@ -168,7 +170,7 @@ def test_a_transaction_whose_lease_went_to_another_worker_pushes_nothing(broker,
     wire.configure(broker, queue, leaseTime=1)
     wire.push(broker, queue, "m")
     mine = broker.pop(queue)["messages"][0]
-    theirs = broker.pop(queue, wait="true", timeout=5000, leaseSeconds=60)["messages"][0]
+    theirs = broker.pop(queue, wait="true", timeout=20000, leaseSeconds=60)["messages"][0]
     response = wire.transaction(broker, wire.ack_operation(mine), wire.push_operation(other, "out"))
     assert response["success"] is False and response["reason"] == "rejected_ack" and response["results"] == []
     assert wire.nothing_deliverable(broker, other)

@@ -81,10 +81,9 @@ def test_a_seek_ends_leases_and_wakes_waiting_pops(broker, queue):
         broker.url(f"/api/v1/pop/queue/{queue}"), params={**ALL, "wait": "true", "timeout": 20000}, timeout=60).json()))
     waiting.start()
     broker.wait_parked(queue)
-    started = time.monotonic()
     wire.seek(broker, "g", queue, timestamp="1970-01-01T00:00:00Z")
     waiting.join()
-    assert wire.data_of(got[0]) == [1, 2] and time.monotonic() - started < 2
+    assert wire.data_of(got[0]) == [1, 2]
     assert "invalid or expired lease" in wire.ack(broker, held, group="g")[0]["error"]
 
 

@@ -2,7 +2,6 @@
 
 import datetime
 import threading
-import time
 import uuid
 
 import pytest
@@ -25,48 +24,48 @@ def extend(broker, lease, body=None, raw=None):
     return row
 
 
-def seconds_left(row):
-    return datetime.datetime.fromisoformat(row["expiresAt"].replace("Z", "+00:00")).timestamp() - time.time()
+def seconds_left(clock, row):
+    return datetime.datetime.fromisoformat(row["expiresAt"].replace("Z", "+00:00")).timestamp() - clock.now()
 
 
 # ---- lease renewal ----
 
 
-def test_an_extension_never_shortens(broker, queue):
+def test_an_extension_never_shortens(broker, queue, clock):
     """An extension applies to every partition of the pop."""
     broker.push([{"queue": queue, "partition": name, "payload": 1} for name in "abc"])
     lease = broker.pop(queue, partitions=3, leaseSeconds=100)["leaseId"]
     first = extend(broker, lease, {"seconds": 10})
-    assert first["success"] is True and first["renewed"] == 3 and 90 < seconds_left(first) < 101
-    assert 190 < seconds_left(extend(broker, lease, {"seconds": 200})) < 201
+    assert first["success"] is True and first["renewed"] == 3 and 90 < seconds_left(clock, first) < 101
+    assert 190 < seconds_left(clock, extend(broker, lease, {"seconds": 200})) < 201
 
 
 @pytest.mark.parametrize("body,least,most", [("", 55, 61), ("{}", 55, 61), ('{"seconds":0}', 0, 12),
                                              ('{"seconds":-5}', 0, 12)], ids=["none", "no-seconds", "zero", "negative"])
-def test_an_extension_defaults_and_clamps_its_seconds(broker, queue, body, least, most):
+def test_an_extension_defaults_and_clamps_its_seconds(broker, queue, body, least, most, clock):
     """The default is 60 seconds, and values below 1 are treated as 1."""
     wire.push(broker, queue, 1)
     lease = broker.pop(queue, leaseSeconds=10)["leaseId"]
-    assert least < seconds_left(extend(broker, lease, raw=body)) < most
+    assert least < seconds_left(clock, extend(broker, lease, raw=body)) < most
 
 
-def test_the_earliest_new_expiry_is_reported(broker, queue):
+def test_the_earliest_new_expiry_is_reported(broker, queue, clock):
     """One of the partitions of the lease was acked, so two are left."""
     broker.push([{"queue": queue, "partition": name, "payload": 1} for name in "abc"])
     got = broker.pop(queue, partitions=3, leaseSeconds=30)
     wire.ack(broker, got["messages"][:1])
     row = extend(broker, got["leaseId"], {"seconds": 60})
-    assert row["renewed"] == 2 and 55 < seconds_left(row) < 61
+    assert row["renewed"] == 2 and 55 < seconds_left(clock, row) < 61
 
 
 @pytest.mark.parametrize("how", ["unknown", "no-uuid", "expired", "released"])
-def test_a_lease_that_is_gone_is_not_renewed(broker, queue, how):
+def test_a_lease_that_is_gone_is_not_renewed(broker, queue, how, clock):
     """An expired lease cannot be renewed, even if its messages have not been claimed again."""
     wire.push(broker, queue, 1)
     got = broker.pop(queue, leaseSeconds=1)
     lease = {"unknown": NO_LEASE, "no-uuid": "some-lease"}.get(how, got["leaseId"])
     if how == "expired":
-        time.sleep(1.3)
+        clock.advance(1.3)
     if how == "released":
         wire.ack(broker, got["messages"])
     row = extend(broker, lease, {"seconds": 60})
@@ -75,7 +74,7 @@ def test_a_lease_that_is_gone_is_not_renewed(broker, queue, how):
         assert wire.ack(broker, got["messages"])[0]["success"] is False
 
 
-def test_an_extension_changes_no_cursor_counter_or_attempt(broker, queue):
+def test_an_extension_changes_no_cursor_counter_or_attempt(broker, queue, clock):
     wire.configure(broker, queue, retryLimit=1, retryDelay=0)
     wire.push(broker, queue, "a", "b")
     wire.ack(broker, broker.pop(queue)["messages"], "failed")
@@ -83,14 +82,15 @@ def test_an_extension_changes_no_cursor_counter_or_attempt(broker, queue):
     assert wire.acked(wire.ack(broker, got["messages"][:1]))
     for _ in range(3):
         assert extend(broker, got["leaseId"], {"seconds": 2})["success"] is True
-    time.sleep(1.2)
+    clock.advance(1.2)
     assert wire.next_offset(broker, queue) == 1 and wire.nothing_deliverable(broker, queue)
-    again = broker.pop(queue, wait="true", timeout=5000)
+    clock.advance(1)
+    again = broker.pop(queue)
     assert [(message["data"], message["deliveryAttempt"]) for message in again["messages"]] == [("b", 3)]
     assert wire.ack(broker, again["messages"], "failed")[0]["dlq"] is True  # the earlier failure still counts
 
 
-def test_delivery_stops_before_a_message_that_cannot_be_read(make_broker):
+def test_delivery_stops_before_a_message_that_cannot_be_read(make_broker, clock):
     """A byte of the second message is changed on the disk of a running node; what follows is never delivered."""
     broker = make_broker().start()
     marks = [f"mark-{uuid.uuid4()}" for _ in range(3)]
@@ -102,7 +102,8 @@ def test_delivery_stops_before_a_message_that_cannot_be_read(make_broker):
     got = broker.pop("q", batch=10, leaseSeconds=1)
     assert wire.data_of(got) == marks[:1]
     assert wire.acked(wire.ack(broker, got["messages"]))
-    assert broker.get("/api/v1/pop/queue/q", wait="true", timeout=3000).status_code == 500
+    clock.advance(1.1)
+    assert broker.get("/api/v1/pop/queue/q", wait="true", timeout=20000).status_code == 500
     assert wire.next_offset(broker, "q") == 1
 
 
@@ -262,11 +263,11 @@ def test_a_position_moves_a_group_and_ends_its_lease(broker, queue):
     assert wire.next_offset(broker, queue, group="g") is None
 
 
-def test_the_required_lease_fences_an_ack_without_a_lease_id(broker, queue):
+def test_the_required_lease_fences_an_ack_without_a_lease_id(broker, queue, clock):
     """The ack uses the single lease id in `requiredLeases`."""
     wire.configure(broker, queue, leaseTime=1)
     message = popped(broker, queue, "m")[0]
-    time.sleep(1.3)
+    clock.advance(1.3)
     bare = wire.ack_operation(message, leaseId=None)
     fenced = wire.transaction(broker, bare, requiredLeases=[message["leaseId"]])
     assert fenced["success"] is False and fenced["reason"] == "rejected_ack"

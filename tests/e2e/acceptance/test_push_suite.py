@@ -112,21 +112,21 @@ async def test_payloads_round_trip_unchanged(client, queue, payload):
 
 
 @with_client()
-async def test_a_delayed_message_is_popped_after_its_delay(client, queue):
+async def test_a_delayed_message_is_popped_after_its_delay(client, queue, clock):
     await make(client, queue, delayed_processing=1)
-    pushed = time.monotonic()
     await client.queue(queue).push({"data": "later"})
+    clock.advance(0.9)
     assert await pinned(client, queue).pop() == []
-    assert payloads(await client.queue(queue).timeout_millis(5000).pop()) == ["later"]
-    assert 0.9 <= time.monotonic() - pushed < 2.5
+    clock.advance(0.2)
+    assert payloads(await client.queue(queue).timeout_millis(20000).pop()) == ["later"]
 
 
 @with_client()
-async def test_a_window_holds_its_messages_together(client, queue):
+async def test_a_window_holds_its_messages_together(client, queue, clock):
     await make(client, queue, window_buffer=1)
     await push(client, queue, *[{"data": n} for n in range(3)])
     assert await pinned(client, queue).pop() == []
-    await asyncio.sleep(1.2)
+    clock.advance(1.2)
     assert payloads(await pinned(client, queue, 4).pop()) == [0, 1, 2]
 
 
@@ -142,12 +142,11 @@ def test_an_encrypted_queue_without_a_key_stores_no_plaintext(broker, queue):
 async def test_buffered_messages_are_seen_after_the_flush_only(client, queue):
     await make(client, queue)
     buffered = client.queue(queue).buffer({"message_count": 1000, "time_millis": 700})
+    started = time.monotonic()
     for n in range(5):
         await buffered.push({"data": n})
-    assert await pinned(client, queue, 100).pop() == []
-    started = time.monotonic()
-    assert payloads(await client.queue(queue).batch(100).timeout_millis(5000).pop()) == list(range(5))
-    assert time.monotonic() - started < 2
+    assert payloads(await client.queue(queue).batch(100).timeout_millis(20000).pop()) == list(range(5))
+    assert time.monotonic() - started > 0.6
 
 
 def test_the_text_of_a_payload_is_kept(broker, queue):

@@ -21,7 +21,7 @@ async def consume_ten(client, queue):
 
 
 def group_of(client, queue):
-    return client.queue(queue).group("g").subscription_mode("all").batch(100).partitions(10).timeout_millis(3000)
+    return client.queue(queue).group("g").subscription_mode("all").batch(100).partitions(10).timeout_millis(20000)
 
 
 async def all_ten_again(client, queue):

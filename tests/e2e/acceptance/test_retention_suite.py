@@ -6,8 +6,8 @@ from waiting import wait_until
 SETTINGS = {"RETENTION_INTERVAL": "50"}
 
 
-def gone_within(broker, queue, seconds):
-    wait_until(lambda: all(wire.bounds(broker, queue, f"p{n}") == (10, 10) for n in range(10)), seconds=seconds)
+def wait_gone(broker, queue):
+    wait_until(lambda: all(wire.bounds(broker, queue, f"p{n}") == (10, 10) for n in range(10)))
     assert wire.nothing_deliverable(broker, queue)
     assert wire.nothing_deliverable(broker, queue, consumerGroup="g", subscriptionMode="all")
 
@@ -17,16 +17,18 @@ def push_a_hundred(broker, queue):
         broker.push([{"queue": queue, "partition": f"p{n}", "payload": {"n": n}} for n in range(10)])
 
 
-def test_unconsumed_messages_expire_after_retention(broker, queue):
+def test_unconsumed_messages_expire_after_retention(broker, queue, clock):
     wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=2, completedRetentionSeconds=1)
     push_a_hundred(broker, queue)
     assert wire.bounds(broker, queue, "p0") == (0, 10)
-    gone_within(broker, queue, 6)
+    clock.advance(2.1)
+    wait_gone(broker, queue)
 
 
-def test_messages_expire_after_the_max_wait_time(broker, queue):
+def test_messages_expire_after_the_max_wait_time(broker, queue, clock):
     """The limit applies without `retentionEnabled`."""
     wire.configure(broker, queue, maxWaitTimeSeconds=2)
     push_a_hundred(broker, queue)
     assert wire.bounds(broker, queue, "p0") == (0, 10)
-    gone_within(broker, queue, 6)
+    clock.advance(2.1)
+    wait_gone(broker, queue)

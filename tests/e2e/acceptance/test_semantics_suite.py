@@ -16,22 +16,23 @@ def leased(broker, queue, *payloads, **params):
 
 def redelivered(broker, queue, **params):
     """Returns what is redelivered after the one-second lease expires."""
-    return wire.data_of(broker.pop(queue, batch=100, wait="true", timeout=3000, **params))
+    return wire.data_of(broker.pop(queue, batch=100, wait="true", timeout=20000, **params))
 
 
-def test_the_last_ack_finishes_the_batch(broker, queue):
+def test_the_last_ack_finishes_the_batch(broker, queue, clock):
     wire.configure(broker, queue, leaseTime=1)
     messages = leased(broker, queue, *range(5))
     assert wire.acked(wire.ack(broker, messages[4:]))
-    time.sleep(1.3)
+    clock.advance(1.3)
     assert wire.nothing_deliverable(broker, queue)
 
 
-def test_an_ack_in_the_middle_leaves_the_rest(broker, queue):
+def test_an_ack_in_the_middle_leaves_the_rest(broker, queue, clock):
     wire.configure(broker, queue, leaseTime=1)
     messages = leased(broker, queue, "a", "b", "c")
     assert wire.acked(wire.ack(broker, messages[1:2]))
     assert wire.nothing_deliverable(broker, queue)
+    clock.advance(1.1)
     assert redelivered(broker, queue) == ["c"]
 
 
@@ -55,25 +56,27 @@ def test_a_dlq_ack_dead_letters_on_the_first_delivery(broker, queue):
     assert wire.nothing_deliverable(broker, queue)
 
 
-def test_lease_expiry_does_not_use_the_retry_budget(broker, queue):
+def test_lease_expiry_does_not_use_the_retry_budget(broker, queue, clock):
     wire.configure(broker, queue, leaseTime=1, retryLimit=2, retryDelay=0)
     leased(broker, queue, "m")
     for _ in range(4):
+        clock.advance(1.1)
         assert redelivered(broker, queue) == ["m"]
     assert wire.dead_letters(broker, queue) == []
+    clock.advance(1.1)
     for failure in range(3):
-        got = broker.pop(queue, wait="true", timeout=3000, leaseSeconds=60)
+        got = broker.pop(queue, wait="true", timeout=20000, leaseSeconds=60)
         assert got is not None, f"dead-lettered before failure {failure}"
         wire.ack(broker, got["messages"], "failed")
     assert wire.nothing_deliverable(broker, queue)
     assert len(wire.dead_letters(broker, queue)) == 1
 
 
-def test_an_expired_lease_id_is_fenced_and_an_ack_without_one_is_not(broker, queue, other):
+def test_an_expired_lease_id_is_fenced_and_an_ack_without_one_is_not(broker, queue, other, clock):
     for name in (queue, other):
         wire.configure(broker, name, leaseTime=1)
     bare, fenced = leased(broker, queue, "bare"), leased(broker, other, "fenced")
-    time.sleep(1.3)
+    clock.advance(1.3)
     assert wire.acked(wire.ack(broker, bare, leaseId=None))
     assert wire.nothing_deliverable(broker, queue)
     rejected = wire.ack(broker, fenced)[0]
@@ -101,11 +104,11 @@ def test_an_expired_lease_goes_to_the_next_worker(broker, queue):
     wire.configure(broker, queue, leaseTime=1)
     wire.push(broker, queue, "m")
     params = {"consumerGroup": "workers", "subscriptionMode": "all"}
+    started = time.monotonic()
     held = broker.pop(queue, **params)["messages"][0]
-    assert broker.pop(queue, **params) is None
-    got = broker.pop(queue, wait="true", timeout=5000, **params)
+    got = broker.pop(queue, wait="true", timeout=20000, **params)
     assert [message["id"] for message in got["messages"]] == [held["id"]]
-    assert got["messages"][0]["deliveryAttempt"] == 2
+    assert got["messages"][0]["deliveryAttempt"] == 2 and time.monotonic() - started > 0.99
 
 
 @with_client()
@@ -151,8 +154,8 @@ async def test_statuses_keep_their_meaning_in_a_transaction(client, queue):
     assert await pinned(client, queue).pop() == []
 
 
-def test_the_lease_time_of_a_pop_overrides_the_queue_option(broker, queue):
+def test_the_lease_time_of_a_pop_overrides_the_queue_option(broker, queue, clock):
     wire.configure(broker, queue, leaseTime=60)
     leased(broker, queue, "m", leaseSeconds=1)
-    started = time.monotonic()
-    assert redelivered(broker, queue) == ["m"] and time.monotonic() - started < 2.5
+    clock.advance(1.1)
+    assert redelivered(broker, queue) == ["m"]

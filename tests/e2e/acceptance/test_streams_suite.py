@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import datetime
+import time
 
 import pytest
 from queen import Stream
@@ -75,10 +76,10 @@ async def test_grace_holds_a_window_open(client, broker, queue, other):
     stream = (Stream.from_(client.queue(queue)).windowTumbling(seconds=2, gracePeriod=4, idleFlushMs=300)
               .aggregate(COUNT_AND_SUM).to(client.queue(other)))
     async with running(broker, stream, queue):
+        started = time.monotonic()
         await push(client, queue, *[{"data": {"v": v}} for v in (1, 2, 3)], partition="p")
-        await asyncio.sleep(3)
-        assert await pinned(client, other).group("early").subscription_mode("all").pop() == []
         values = await wait_for_output(client, other, lambda vs: len(vs) > 0)
+        assert time.monotonic() - started > 3.9
     assert [totals(values)] == [(3, 6)]
 
 
@@ -101,12 +102,11 @@ async def test_a_quiet_partition_is_flushed_and_foreach_knows_its_window(client,
 async def test_sessions_end_with_their_gap(client, broker, queue, other):
     stream = (Stream.from_(client.queue(queue)).keyBy(lambda m: m["data"]["user"]).windowSession(gap=2, idleFlushMs=300)
               .aggregate({**COUNT_AND_SUM, "user": lambda m: m["user"]}).to(client.queue(other)))
+    values = []
     async with running(broker, stream, queue):
-        for values in ([(1, 10), (2, 20)], [(3, 30), (4, 40)]):
-            for one, two in values:
-                await push(client, queue, {"data": {"user": 1, "v": one}}, {"data": {"user": 2, "v": two}}, partition="p")
-            await asyncio.sleep(4)
-        values = await wait_for_output(client, other, lambda vs: totals(vs)[0] >= 8)
+        for pairs in ([(1, 10), (2, 20)], [(3, 30), (4, 40)]):
+            await push(client, queue, *[{"data": {"user": user, "v": v}} for pair in pairs for user, v in enumerate(pair, 1)], partition="p")
+            values += await wait_for_output(client, other, lambda vs: totals(vs)[0] >= 4)
     assert sorted((v["count"], v["sum"]) for v in values) == [(2, 3), (2, 7), (2, 30), (2, 70)]
 
 

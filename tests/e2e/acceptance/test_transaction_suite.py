@@ -122,7 +122,7 @@ async def test_an_ack_of_an_id_never_pushed_rolls_all_back(client, queue, other)
     bundle = client.transaction().ack(message).queue(other).push([{"data": "out"}]).ack({**message, "transactionId": "never"})
     with pytest.raises(Exception):
         await bundle.commit()
-    again = await client.queue(queue).batch(1).timeout_millis(5000).pop()
+    again = await client.queue(queue).batch(1).timeout_millis(20000).pop()
     assert [m["id"] for m in again] == [message["id"]]
     assert await pinned(client, other, 10).pop() == []
 

@@ -45,6 +45,7 @@ def test_every_backup_has_what_was_acknowledged_before_it_began(make_broker, wor
         check_restored(archive, acknowledged)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shards", ["0", "1"], ids=["a log per queue", "a shared log"])
 def test_compaction_and_deletion_go_on_while_a_backup_is_read(make_broker, work, shards):
     node = make_broker(**{**COMPACTING, "QUEEN_QLOG_SHARDS": shards}).start()

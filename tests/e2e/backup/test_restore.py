@@ -97,6 +97,7 @@ FORGERIES = {
     "a hard link": (lambda f: f.links.update({"group0/qlog/REMOVED": tarfile.LNKTYPE}), "not a regular file"),
     "a device": (lambda f: f.links.update({"group0/qlog/REMOVED": tarfile.CHRTYPE}), "not a regular file"),
     "a newer format": (lambda f: f.manifest.update(format=2), "newer release"),
+    "an older data version": (lambda f: f.manifest["groups"][0].update(dataVersion=8), "the build that wrote it"),
     "a newer data version": (lambda f: f.manifest["groups"][0].update(dataVersion=1000), "newer release"),
     "a pin to no group": (lambda f: f.manifest.update(pins=[{"tenant": TENANT, "group": 1}]), "a pin"),
     "no store": (lambda f: f.files.pop(), "has no store"),
@@ -113,6 +114,7 @@ def test_an_unchanged_forgery_is_accepted(archive, work):
     queenctl("restore", "-", work / "target", stdin=Forgery(archive).build())
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("name", FORGERIES)
 def test_a_hostile_archive_is_refused(archive, work, name):
     change, text = FORGERIES[name]
@@ -121,6 +123,7 @@ def test_a_hostile_archive_is_refused(archive, work, name):
     assert_refused(forgery.build(), work, text)
 
 
+@pytest.mark.full
 def test_a_changed_byte_is_refused(archive, work):
     """Tries the header and the data of each member, and the end marker. The padding between members has no meaning."""
     rng, positions = random.Random(1), [len(archive) - 1, len(archive) - 1024]
@@ -134,6 +137,7 @@ def test_a_changed_byte_is_refused(archive, work):
     assert f"checksum of {STORE}" in queenctl("verify-backup", "-", stdin=flipped(archive, store.offset_data), status=1)[1]
 
 
+@pytest.mark.full
 def test_a_truncated_or_extended_archive_is_refused(archive, work):
     members = members_of(archive)
     ends = {0, 1, len(archive) - 1024, len(archive) - 512, len(archive) - 1, *(member.offset for member in members),

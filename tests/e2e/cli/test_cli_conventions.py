@@ -64,6 +64,7 @@ def test_progress_is_shown_only_on_a_terminal(ctl, queue, work):
     assert ctl("push", queue, "-f", work / "input").stderr == ""
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("words,reason", [
     ([], "see queenctl --help"), (["queue", "lst"], "unexpected argument lst"), (["queue", "describe"], "QUEUE is required"),
     (["queue", "list", "--bogus"], "--bogus"), (["ping", "-o", "xml"], "--output"), (["pop", "q", "-n", "x"], "--limit"),

@@ -90,6 +90,7 @@ def test_the_sink_and_what_it_stored(make_broker, bucket):
     assert ctl.lines("data", "dump", broker.directory, "--queue", "q", "--json")
 
 
+@pytest.mark.full
 def test_doctor_reports_a_sink_without_its_bucket(make_broker, bucket):
     settings = bucket.settings("q", QUEEN_S3_BUCKET="missing")
     ctl = Ctl(make_broker(**settings).start().url(""), **settings)
@@ -141,6 +142,7 @@ def test_doctor_reports_clocks_versions_and_disks():
     assert "ahead of" in report["clock"]["detail"]
 
 
+@pytest.mark.full
 def test_cluster_membership_and_doctor(work):
     cluster = Cluster(work / "cluster")
     try:

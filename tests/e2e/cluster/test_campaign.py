@@ -21,6 +21,7 @@ def run_scenario(make_cluster, bucket, tmp_path):
     return run
 
 
+@pytest.mark.full
 @pytest.mark.long
 def test_all_workloads_survive_a_kill_a_partition_and_a_power_loss(run_scenario):
     run_scenario(SMOKE, 0)

@@ -135,6 +135,7 @@ NOT_LINEARIZABLE = "the kv history is not linearizable"
 PUT_1, PUT_2 = kv(0, writes={"x": "1"}), kv(1, writes={"x": "2"})
 
 
+@pytest.mark.full
 @pytest.mark.xdist_group("porcupine")
 @cases(
     ([PUT_1, kv(1, writes={"x": "2"}, outcome=UNKNOWN), kv(2, {"x": "1"}), kv(3, {"x": "2"}), kv(4, writes={"x": "3"}, expects={"x": "2"})], None),
@@ -270,6 +271,7 @@ BAD_LOCK = "the lock history is not linearizable"
 HELD = acquired(0, "a", 5)
 
 
+@pytest.mark.full
 @pytest.mark.xdist_group("porcupine")
 @cases(
     ([HELD, used("guarded", 0.1, 5, success=True), used("renew", 1, 5, renewed=True, new=6), used("release", 1.1, 6, released=True),
@@ -297,6 +299,7 @@ def test_lock_checker(case):
     assert verdict("locks", ops, {"logs": {PLACE: records}}) == broken
 
 
+@pytest.mark.full
 @pytest.mark.xdist_group("porcupine")
 @cases(
     ([HELD, acquired(0, "b", 6, slot=1)], None),

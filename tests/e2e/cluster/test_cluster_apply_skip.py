@@ -3,6 +3,8 @@
 import concurrent.futures
 import re
 
+import pytest
+
 from harness import new_session
 from ledger import Ledger, try_push
 from replicas import check_replicas_equal
@@ -38,6 +40,7 @@ def assert_refused(node, value: str, text: str) -> None:
     assert text in node.log()[logged:]
 
 
+@pytest.mark.full
 def test_the_entry_and_those_planned_on_top_of_it_are_skipped_on_every_node(make_cluster):
     cluster = make_cluster(**FAULT, QUEEN_RAFT_ELECTION_MS="4000").start()
     leader, follower, absent = cluster.roles()

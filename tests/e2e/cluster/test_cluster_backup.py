@@ -2,6 +2,8 @@
 
 import contextlib
 
+import pytest
+
 from backups import COMPACTING, Load, back_up, held_backups, queenctl, restore, spawn_queenctl
 from harness import Broker
 from test_cluster_groups import GROUPS, TENANTS, push_everywhere, stored, wait_stored
@@ -53,6 +55,7 @@ def test_one_node_becomes_three_which_survive_their_leader_and_become_one_again(
     assert names(last.add_node()) == ["in the cluster", "after the failover", "alone"]
 
 
+@pytest.mark.full
 def test_a_follower_that_is_behind_catches_up_before_its_backup(make_cluster, work):
     cluster = make_cluster(proxied=True).start()
     leader, follower, other = cluster.roles()
@@ -82,6 +85,7 @@ def test_a_member_restored_in_place_and_the_old_cluster_refuse_each_other(cluste
     assert names(node) == ["before", "new cluster"]
 
 
+@pytest.mark.full
 def test_several_groups_are_restored_with_their_pins(make_cluster, work):
     old = make_cluster(1, **GROUPS).start()
     push_everywhere(old[1], "before")

@@ -33,7 +33,7 @@ def push(pushed: PushRecorder, node, batch: str) -> None:
     wait_until(attempt, interval=0.1)
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_reader_sees_only_whole_windows_while_another_node_takes_over(make_cluster, bucket, request):
     s3 = Proxy(bucket.server_info["endpoint"]).start()
     request.addfinalizer(s3.stop)

@@ -15,7 +15,7 @@ from replicas import SHORT_HOLD, check_replicas_equal, write_entries, write_unti
 from waiting import wait_until
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_follower_catches_up_from_the_log_after_all_others_restarted(make_cluster):
     """The entries are in no cache any more, so the leader rebuilds them from its queue logs. Only the hold keeps them."""
     cluster = make_cluster(QUEEN_RAFT_LOG_KEEP="16", QUEEN_RAFT_SEGMENT_BYTES="16384").start()
@@ -69,6 +69,7 @@ def test_a_follower_away_beyond_the_hold_loads_one_snapshot_and_can_lead(make_cl
     check_replicas_equal(cluster)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("point", SNAPSHOT_CRASH_POINTS)
 def test_a_crash_while_a_snapshot_is_loaded_is_repaired_at_the_next_start(make_cluster, point):
     cluster = make_cluster(1).start()
@@ -132,6 +133,7 @@ def wait_reclaimed(node) -> None:
     wait_until(lambda: message_bytes(node), lambda size: size < EXPIRED_BYTES / 4, interval=0.2, explain=node.log_tail)
 
 
+@pytest.mark.full
 def test_retention_reclaims_files_on_every_node_once_all_have_the_entries(make_cluster):
     cluster = make_cluster(**RECLAIMING).start()
     leader, _, away = cluster.roles()

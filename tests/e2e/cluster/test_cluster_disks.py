@@ -18,6 +18,7 @@ from lake_check import check_lake
 from ledger import SHORT_DEADLINES, Ledger, elect, try_push, wait_log, wait_problem
 from mounts import mounted, require_root
 from replicas import SHORT_HOLD, check_replicas_equal, purged_index, write_entries, write_until_purged
+from requirements import require
 from sink_settings import FAST
 from test_lake_verify import ctl
 from waiting import wait_until
@@ -58,7 +59,7 @@ def health(node: Node) -> dict:
 
 # ---- damage ----
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_cluster, bucket):
     cluster = with_sink(make_cluster, bucket, proxied=True, **NO_CHECKPOINTS, **SHORT_DEADLINES).start()
     leader, damaged, behind = cluster.roles()
@@ -90,6 +91,7 @@ def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_clu
     assert damaged.snapshots_loaded == 0
 
 
+@pytest.mark.full
 def test_a_node_that_is_contradicted_on_a_committed_entry_stops(make_cluster):
     """An old copy of a directory is a valid shorter log, which no node can detect."""
     cluster = make_cluster(**SHORT_DEADLINES).start()
@@ -128,7 +130,7 @@ def test_every_tail_is_in_doubt_after_a_power_cut_that_also_destroys_a_disk(clus
     assert cluster[1].log().count("log_cut") >= 2
 
 
-@pytest.mark.long
+@pytest.mark.full
 @pytest.mark.parametrize("file", ["active", "sealed"])
 def test_each_node_repairs_another_old_record_from_its_peers(make_cluster, bucket, file):
     """A boot reads the active file. Damage in a sealed one is found later, by the scrub."""
@@ -198,6 +200,7 @@ def test_a_single_node_refuses_to_cut_synced_entries_until_the_operator_does(mak
 
 # ---- a lost directory ----
 
+@pytest.mark.full
 def test_a_wiped_member_rejoins_only_once_a_majority_without_it_agrees(make_cluster):
     cluster = make_cluster(**SHORT_DEADLINES).start()
     leader, intact, wiped = cluster.roles()
@@ -232,6 +235,7 @@ def test_a_member_rejoins_although_the_leader_has_damage_that_nothing_has_read(c
     ledger.check(cluster)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("damage", [pathlib.Path.unlink, lambda path: path.write_bytes(bytes(path.stat().st_size))], ids=["missing", "zeroed"])
 def test_a_leader_that_has_lost_a_file_hands_over_so_that_a_member_can_rejoin(make_cluster, damage):
     cluster = make_cluster(QUEEN_RAFT_SEGMENT_BYTES="4096").start()
@@ -257,6 +261,7 @@ def on_hosts(cluster: Cluster, work: pathlib.Path) -> dict[Node, Host]:
     return hosts
 
 
+@pytest.mark.full
 def test_a_leader_with_a_full_volume_hands_over_and_a_full_majority_rejects_pushes(make_cluster, work):
     cluster = make_cluster()
     hosts = on_hosts(cluster, work)
@@ -286,7 +291,7 @@ def push_random(node: Node, megabytes: int) -> None:
         node.push([{"queue": "bulk", "payload": random.randbytes(128 << 10).hex()}])
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_node_without_space_for_a_snapshot_discards_its_data_if_that_helps(make_cluster):
     cluster = make_cluster(QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", **SHORT_HOLD)
     small = cluster[3]
@@ -320,8 +325,7 @@ def test_a_node_without_space_for_a_snapshot_discards_its_data_if_that_helps(mak
 def freezable(node: Node, work: pathlib.Path):
     """Puts the node on a file system of its own, and yields a context manager in which all writes to it block."""
     require_root()
-    if not (shutil.which("mkfs.ext4") and shutil.which("fsfreeze")):
-        pytest.skip("needs mkfs.ext4 and fsfreeze")
+    require(shutil.which("mkfs.ext4") and shutil.which("fsfreeze"), "mkfs.ext4 or fsfreeze")
     image = work / "image"
     image.touch()
     os.truncate(image, 64 << 20)
@@ -340,7 +344,7 @@ def freezable(node: Node, work: pathlib.Path):
         yield frozen
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_follower_whose_disk_hangs_does_not_hold_the_log_of_the_others(make_cluster, work):
     cluster = make_cluster(**SHORT_HOLD)
     hung = cluster[3]
@@ -358,7 +362,7 @@ def test_a_follower_whose_disk_hangs_does_not_hold_the_log_of_the_others(make_cl
         hung.wait_ready()
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_leader_whose_disk_hangs_hands_over_and_reports_it(make_cluster, work):
     cluster = make_cluster()
     hung = cluster[3]

@@ -20,6 +20,7 @@ def restart(cluster, node, key, old_keys=""):
     cluster.wait_applied()
 
 
+@pytest.mark.full
 def test_a_key_is_rotated_by_rolling_restarts_and_no_node_stores_plaintext(make_cluster):
     cluster = make_cluster(QUEEN_ENCRYPTION_KEY=KEY).start()
     follower = cluster.followers()[0]
@@ -68,7 +69,7 @@ def test_a_lost_key_is_recorded_in_every_raft_group(make_cluster):
         assert {"keyId": key_id(KEY), "state": "lost"} in node.get(KEYS, group=group).json()["keys"]
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_the_sink_of_a_node_with_the_wrong_key_leaves_the_queue_to_the_others(make_cluster, bucket):
     cluster = make_cluster(QUEEN_ENCRYPTION_KEY=KEY).start()
     leader, wrong, right = cluster.roles()
@@ -82,6 +83,7 @@ def test_the_sink_of_a_node_with_the_wrong_key_leaves_the_queue_to_the_others(ma
     assert len(lines) == 2 and all(MARK in line for line in lines)
 
 
+@pytest.mark.full
 def test_only_one_of_two_keys_is_recorded_in_a_race(make_cluster):
     """The leader has no key. Both pushes wait behind a slow sync, so that the two followers learn at once that they need a key."""
     cluster = make_cluster(QUEEN_TEST_FSYNC_DELAY_MS="200").start()

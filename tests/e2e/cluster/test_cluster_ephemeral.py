@@ -69,6 +69,7 @@ def test_any_node_serves_any_partition(cluster):
     assert set(ack(cluster[3], messages)) == {"acked"}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("groups, count, size", [(40, 8, 1_000_000), (150, 1, 900_000)])
 def test_simultaneous_pops_without_leases_lose_nothing_on_the_way_from_the_owner(cluster, groups, count, size):
     """Together the responses exceed the send queue between the two nodes several times."""
@@ -95,6 +96,7 @@ def test_long_polls_on_two_nodes_are_woken_through_the_third(cluster):
         assert [payloads(one.result()) for one in waiting] == [["hello"], ["hello"]]
 
 
+@pytest.mark.full
 def test_waiting_consumers_get_each_message_once_and_the_rest_end_at_sigterm(cluster):
     partition = fill(cluster, 0)[cluster[3]][0]
     ack(cluster[3], pop(cluster[3], partition))
@@ -144,6 +146,7 @@ def test_sigterm_of_the_owner_hands_over_messages_and_positions(cluster):
     assert [(one["payload"], one["attempts"]) for one in pop(cluster[2], partition)] == [("b", 2), ("c", 1)]
 
 
+@pytest.mark.full
 def test_restarts_under_load_lose_and_reorder_nothing(cluster):
     fill(cluster, 0)
     stop = threading.Event()
@@ -188,6 +191,7 @@ def test_a_pop_without_leases_fails_if_its_owner_does_not_respond(cluster):
     assert (response.status_code, response.json().get("code")) == (503, "ephemeral_forward_failed")
 
 
+@pytest.mark.full
 def test_the_sides_of_a_network_partition_are_merged(make_cluster):
     cluster = make_cluster(proxied=True, QUEEN_EPHEMERAL_MEMBER_TTL_MS="1500").start()
     partition = fill(cluster, "before")[cluster[3]][0]

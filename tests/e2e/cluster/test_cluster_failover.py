@@ -87,6 +87,7 @@ def lose_majority(cluster, survivor) -> float:
     return seconds
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("role", [0, 1], ids=["leader", "follower"])
 def test_without_a_majority_a_node_is_not_ready_and_refuses_writes(make_cluster, role):
     cluster = make_cluster(**SHORT_DEADLINES).start()
@@ -105,6 +106,7 @@ def write_key(node, value: str) -> None:
     wait_until(lambda: node.post("/api/v1/kv", [kv_ops.put("k", value)]).status_code == 200)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("role", [0, 1], ids=["leader", "follower"])
 def test_a_node_that_is_cut_off_serves_no_linearizable_read(make_cluster, role):
     cluster = make_cluster(proxied=True, **SHORT_DEADLINES).start()
@@ -119,6 +121,7 @@ def test_a_node_that_is_cut_off_serves_no_linearizable_read(make_cluster, role):
     assert wait_until(lambda: node.get(kv_ops.path()), lambda response: response.status_code == 200).json()["value"] == "new"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("cut_off", [True, False], ids=["still-cut-off", "connected"])
 def test_a_leader_that_wakes_from_a_pause_serves_nothing_from_its_old_term(make_cluster, cut_off):
     """The requests wait in its sockets, so it reads them before or together with the news of the next term."""
@@ -272,7 +275,7 @@ def push_60_mib(cluster) -> None:
     assert [node.raft()["term"] for node in cluster] == [term] * 3
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_push_of_60_mib_through_a_follower_causes_no_election(make_cluster):
     push_60_mib(make_cluster(**PATIENT, DEFAULT_TIMEOUT="240000").start())
 
@@ -292,6 +295,8 @@ def test_a_commit_waits_for_the_sync_of_a_follower(cluster):
     assert min(seconds_of(lambda: ledger.push(leader)) for _ in range(3)) >= 0.3
 
 
+@pytest.mark.full
+@pytest.mark.serial
 def test_commits_do_not_wait_for_a_follower_with_a_slow_disk(make_cluster):
     """If they did, each push would take at least the delay."""
     cluster = make_cluster(**PATIENT).start()

@@ -84,6 +84,7 @@ def test_each_tenant_is_replicated_in_its_own_group_only(groups):
         assert [each for each in TENANTS if each in rows] == [tenant]
 
 
+@pytest.mark.full
 def test_leaders_spread_over_the_nodes_and_a_stopping_node_hands_over_its_groups(groups):
     wait_until(lambda: leaders(groups[1]), lambda found: found == [1, 2, 3], explain=groups.log_tails)
     wait_until(lambda: [node.raft()["role"] for node in groups], lambda roles: roles == ["leader", "follower+leader", "follower+leader"])
@@ -114,6 +115,7 @@ def test_switches_apply_to_every_group_and_a_quota_to_that_of_its_tenant(groups)
     assert [put(tenant) for tenant in TENANTS] == [503] * 3
 
 
+@pytest.mark.full
 def test_a_node_joins_and_leaves_every_group(groups):
     def members(field: str) -> list:
         memberships = [groups[1].get("/api/v1/system/raft/membership", group=group).json()["membership"] for group in range(3)]
@@ -160,6 +162,7 @@ def test_the_number_of_groups_cannot_change(make_broker):
 
 
 # After a kill the data is only in the log, which a cluster node has not applied when it checks.
+@pytest.mark.full
 @pytest.mark.parametrize("stop", ["terminate", "kill9"])
 def test_only_a_tenant_without_data_can_move(make_cluster, stop):
     node = make_cluster(1, **GROUPS, QUEEN_RAFT_DURABLE_EVERY_MS="600000").start()[1]

@@ -32,6 +32,7 @@ def test_a_node_is_replaced_under_load(cluster):
     check_replicas_equal(cluster)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("role", [0, 1], ids=["asked-on-the-leader", "asked-on-a-follower"])
 def test_removing_the_leader_moves_leadership_first(cluster, role):
     nodes = cluster.roles()
@@ -47,6 +48,7 @@ def test_removing_the_leader_moves_leadership_first(cluster, role):
     ledger.check(cluster)
 
 
+@pytest.mark.full
 def test_a_second_change_is_refused_while_one_is_in_flight(make_cluster):
     """The first cannot commit while the links are cut. The long election timeout keeps the leader in place meanwhile."""
     cluster = make_cluster(proxied=True, QUEEN_RAFT_ELECTION_MS="5000").start()
@@ -84,7 +86,7 @@ def test_invalid_changes_are_refused(make_cluster):
     assert (node.membership()["voters"], node.membership()["learners"]) == ([1], [])
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_after_forced_recovery_the_old_members_are_refused(make_cluster):
     cluster = make_cluster(**SHORT_DEADLINES).start()
     survivor, returning, lost = cluster.roles()

@@ -22,6 +22,7 @@ def grown(make_cluster):
     return cluster
 
 
+@pytest.mark.full
 def test_an_emptied_founder_does_not_serve_a_second_cluster(grown):
     founder = grown[1]
     cluster_id = founder.get("/api/v1/raft/status").json()["clusterId"]
@@ -30,6 +31,7 @@ def test_an_emptied_founder_does_not_serve_a_second_cluster(grown):
     assert (founder.get("/api/v1/raft/status").json()["clusterId"], founder.membership()["voters"]) == (cluster_id, [1, 2, 3])
 
 
+@pytest.mark.full
 def test_a_founder_that_was_emptied_while_the_others_were_down_stops_when_they_return(grown):
     founder, *others = grown
     for node in others:

@@ -27,6 +27,7 @@ def assert_is_shut_out(cluster, outsider, reason: str, **settings: str) -> None:
     ledger.check(cluster)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("token", ["wrong-secret", ""], ids=["wrong", "missing"])
 def test_a_node_with_another_token_is_refused(make_cluster, token):
     cluster = make_cluster(QUEEN_RAFT_TOKEN="right-secret").start()
@@ -47,6 +48,7 @@ def certificates(directory, name: str) -> dict[str, str]:
             "QUEEN_RAFT_TLS_CA": f"{directory}/{name}-ca.pem"}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("outsider", ["other-ca", "no-tls"])
 def test_mutual_tls_admits_only_certificates_of_the_ca(make_cluster, work, outsider):
     trusted = certificates(work, "trusted")

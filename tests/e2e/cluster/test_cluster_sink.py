@@ -60,7 +60,7 @@ class Sinks:
         check_lake(self.bucket, {(ledger.queue, "p"): ledger.names for ledger in self.ledgers})
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_queues_are_shared_fairly_and_move_when_a_node_dies_and_returns(make_cluster, bucket):
     sinks = Sinks(make_cluster, bucket, QUEUES)
     cluster = sinks.cluster
@@ -76,7 +76,7 @@ def test_queues_are_shared_fairly_and_move_when_a_node_dies_and_returns(make_clu
     sinks.check()
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_sigterm_releases_the_lease_on_the_leader_and_on_a_follower(make_cluster, bucket):
     """The lease would last an hour, so only a release removes it."""
     sinks = Sinks(make_cluster, bucket, ["q"], QUEEN_S3_LEASE_TTL_MS="3600000")
@@ -107,7 +107,7 @@ def test_another_node_takes_a_queue_over_after_sigterm(make_cluster, bucket):
     sinks.check()
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_an_owner_that_is_paused_during_an_upload_is_fenced(make_cluster, bucket):
     """The next owner completes the window and goes on. The old one then tries to commit the same window."""
     proxy = Proxy(bucket.server_info["endpoint"]).start()
@@ -134,7 +134,7 @@ def test_an_owner_that_is_paused_during_an_upload_is_fenced(make_cluster, bucket
         proxy.stop()
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_the_lease_leaves_an_owner_that_cannot_reach_the_bucket_once_another_node_can(make_cluster, bucket):
     cluster = make_cluster(**bucket.settings("q", **FAST))
     with contextlib.ExitStack() as stack:

@@ -51,7 +51,7 @@ def change_secret(bucket: Bucket, directory) -> None:
     bucket.client = s3_server.client("s3", info["endpoint"], info["accessKey"], info["secretKey"])
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_each_record_reaches_the_bucket_of_its_tenant_once(make_cluster, bucket, work):
     cluster = make_cluster(**NODE_SETTINGS)
     proxies = dict(zip(cluster, start_proxies(cluster)))

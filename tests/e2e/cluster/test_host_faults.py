@@ -74,9 +74,10 @@ def test_a_broker_sees_the_shifted_clock_and_the_full_disk(host, make_broker):
 def test_retention_frees_the_disk_after_the_clock_was_set_back(host, make_broker):
     broker = make_broker(**host.environment, RETENTION_INTERVAL="200", QUEEN_RAFT_TXN_WINDOW_MIN_S="1", QUEEN_QLOG_SEAL_AGE_S="1").start()
     host.control.clock_offset_us = 86400 * 1_000_000
-    options = {"retentionEnabled": True, "retentionSeconds": 2, "dedupWindowSeconds": 1}
+    options = {"retentionEnabled": True, "retentionSeconds": 3600, "dedupWindowSeconds": 1}
     assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
     host.control.clock_offset_us = 0
     assert push_one(broker, "expires").status_code == 201
     assert broker.files_with("qlog", "expires")
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionSeconds": 2}}).ok
     wait_until(lambda: not broker.files_with("qlog", "expires"))

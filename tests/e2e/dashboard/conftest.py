@@ -1,13 +1,13 @@
 import pytest
 
 from browser import CHROMIUM, NO_CHROMIUM, Dashboard, chromium
+from requirements import require
 
 
 @pytest.fixture(scope="module")
 def browser():
     """Playwright runs an event loop in this thread, so it must end before tests that use asyncio begin."""
-    if not CHROMIUM:
-        pytest.skip(NO_CHROMIUM)
+    require(CHROMIUM, f"a browser: {NO_CHROMIUM}")
     with chromium() as running:
         yield running
 

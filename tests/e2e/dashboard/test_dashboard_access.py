@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import shutil
 
 import pytest
 from playwright.sync_api import expect
@@ -10,6 +11,7 @@ import shop
 from harness import TENANT, Broker
 from login import PASSWORD, SESSION_SECRET
 from proxy import TenantClient, start_proxy
+from requirements import require
 from tokens import HMAC_SETTINGS, call, token
 
 pytestmark = pytest.mark.xdist_group("dashboard")
@@ -125,10 +127,11 @@ def test_an_operator_sees_the_nodes_and_switches_between_clusters(visit, proxy, 
         expect(tab.open("queues").main).to_contain_text(text)
 
 
+@pytest.mark.on_disk
 def test_a_full_disk_and_a_lost_connection_show_up(visit, make_broker):
     broker = make_broker(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1").start()
-    if broker.get("/api/v1/raft/status").json()["disk"]["usedPct"] < 1:
-        pytest.skip("this machine has an empty volume")
+    volume = shutil.disk_usage(broker.directory)
+    require(volume.used > 0.01 * volume.total, "a temporary directory on a volume that is 1% full")
     tab = visit(broker.url("/")).open("groups")
     expect(tab.main.get_by_role("alert")).to_contain_text("Node 1 rejects pushes: its disk is full")
     broker.kill9()

@@ -41,5 +41,6 @@ def shell(work):
     made.close()
 
 
+@pytest.mark.full
 def test_cluster_guide_examples(shell):
     assert follow(shell, "../operations/cluster.md") == 8

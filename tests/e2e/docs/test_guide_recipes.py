@@ -128,6 +128,7 @@ def history(name: str, query: str, lake: pathlib.Path, reader) -> list[tuple]:
     return [(offset, abridged(payload) if payload == payload else None) for offset, _, payload in rows_of(name, query, reader)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("corpus_name", CORPORA)
 @pytest.mark.parametrize("name,form", [reader_case(*key) for key in QUERIES])
 def test_a_query_returns_every_payload_as_pushed(corpora, reader, work, name, form, corpus_name):
@@ -135,6 +136,7 @@ def test_a_query_returns_every_payload_as_pushed(corpora, reader, work, name, fo
     assert_same_rows(history(name, QUERIES[name, form], corpus.copy(work, "rides"), reader), corpus.history(PARTITION))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name,form", [reader_case(*key) for key in QUERIES])
 def test_a_query_selects_a_partition_with_an_unusual_name(corpora, reader, work, name, form):
     corpus = corpora["names", form]
@@ -145,6 +147,7 @@ def test_a_query_selects_a_partition_with_an_unusual_name(corpora, reader, work,
         assert_same_rows(history(name, query, lake, reader), corpus.history(partition))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("corpus_name", CORPORA)
 def test_the_query_of_the_sink_guide_returns_every_record_and_marks_unparsed_payloads(corpora, work, corpus_name):
     totals = {ORDINARY: "1.5", '{"total":7}': "7", '{"total":"8.25"}': "8.25", '{"total":5,"total":6}': "5",
@@ -162,6 +165,7 @@ def lines_without_timestamps(objects: dict[str, bytes]) -> list[str]:
     return sorted(abridged(re.sub(',"ts":"[^"]+"', "", line, count=1)) for key in data_keys(objects) for line in lines_of(objects[key]))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("corpus_name", ["mixed", "hostile", "large", "names"])
 def test_the_restore_script_pushes_every_record_unchanged(corpora, make_broker, bucket, work, corpus_name):
     corpus = corpora[corpus_name, "jsonl"]

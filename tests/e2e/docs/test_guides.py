@@ -74,7 +74,7 @@ class Shell:
     def close(self) -> None:
         self.process.stdin.write("kill -9 $(jobs -p) 2>/dev/null\nexit\n")
         self.process.stdin.close()
-        self.process.wait(timeout=10)
+        self.process.wait(timeout=60)
         self.errors.close()
 
 
@@ -106,6 +106,7 @@ def test_streams_guide_examples(shell, make_broker):
     assert follow(shell, "streams.md") == 6
 
 
+@pytest.mark.full
 @pytest.mark.serial  # several commands run within a lease of one second
 def test_consuming_guide_examples(shell, make_broker):
     broker = make_broker().start()

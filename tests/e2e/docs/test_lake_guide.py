@@ -36,6 +36,7 @@ def shell(work, bucket):
     made.close()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("page", ["verify-a-lake.md", "restore-from-the-lake.md"])
 def test_the_examples_print_what_the_page_shows(shell, page):
     printed, compared = "", 0

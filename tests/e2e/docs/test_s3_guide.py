@@ -66,6 +66,7 @@ def test_every_reader_has_a_query_for_each_format():
     assert set(QUERIES) == {(reader, form) for reader in READERS for form in KIND}
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("name,form", [reader_case(*key) for key in QUERIES])
 def test_a_query_of_the_guide_returns_the_history_of_one_partition(lakes, reader, monkeypatch, tmp_path, name, form):
     os.symlink(lakes / KIND[form], tmp_path / "lake")

@@ -120,6 +120,7 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
     proxy.stop()
 
 
+@pytest.mark.full
 def test_the_minimal_policy_is_sufficient(make_broker):
     """Checks only the actions, because this server ignores a policy's resources and conditions."""
     bucket = Bucket(kind="moto", policy=json.loads(blocks("json")[0]))

@@ -69,7 +69,7 @@ async def test_an_empty_push_returns_no_results(client):
 @with_client()
 async def test_a_queue_and_partition_never_seen_are_created_by_the_push(client):
     assert statuses(await push(client, "new", {"data": 1}, partition="p")) == ["queued"]
-    messages = await client.queue("new").partition("p").timeout_millis(5000).pop()
+    messages = await client.queue("new").partition("p").timeout_millis(20000).pop()
     assert [m["data"] for m in messages] == [1]
 
 
@@ -91,20 +91,20 @@ async def test_payloads_come_back_unchanged(client, payload):
 
 
 @with_client()
-async def test_delayed_messages_wait(client):
+async def test_delayed_messages_wait(client, clock):
     await make(client, "q", delayed_processing=1)
     await push(client, "q", {"data": 1})
     assert await pinned(client, "q").pop() == []
-    await asyncio.sleep(1.5)
+    clock.advance(1.5)
     assert len(await pinned(client, "q").pop()) == 1
 
 
 @with_client()
-async def test_a_window_buffer_holds_until_it_is_quiet(client):
+async def test_a_window_buffer_holds_until_it_is_quiet(client, clock):
     await make(client, "q", window_buffer=1)
     await push(client, "q", *[{"data": n} for n in range(3)])
     assert await pinned(client, "q").pop() == []
-    await asyncio.sleep(1.5)
+    clock.advance(1.5)
     assert len(await pinned(client, "q", 4).pop()) == 3
 
 
@@ -164,13 +164,13 @@ async def test_single_and_batch_acks_succeed(client):
 
 
 @with_client()
-async def test_an_unacked_message_is_redelivered_after_its_lease(client):
+async def test_an_unacked_message_is_redelivered_after_its_lease(client, clock):
     await make(client, "q", lease_time=1)
     await push(client, "q", {"data": "again"})
     first = await pinned(client, "q").pop()
     assert await pinned(client, "q").pop() == []
-    await make(client, "q", lease_time=60)  # the second lease must last until its ack
-    second = await client.queue("q").timeout_millis(5000).pop()
+    clock.advance(1.1)
+    second = await client.queue("q").timeout_millis(20000).pop()
     assert second[0]["id"] == first[0]["id"] and second[0]["deliveryAttempt"] == 2
     assert (await client.ack(first[0]))["success"] is False
     assert (await client.ack(second[0]))["success"] is True
@@ -278,6 +278,7 @@ async def test_a_consumer_gets_messages_and_acks_them(client):
     assert await pinned(client, "q").pop() == []
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("batch,workers", [(1, 1), (100, 1), (1, 10), (10, 10)])
 @with_client(seconds=180)
 async def test_a_partition_is_consumed_in_order_over_the_whole_run(client, batch, workers):

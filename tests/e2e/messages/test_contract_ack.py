@@ -120,6 +120,7 @@ def test_body_forms_and_status_values(broker):
     assert row["dlq"] is True and row["leaseReleased"] is True
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body,code", [
     ('{"transactionId":"t"}', "bad_body"), ('{"partitionId":"1"}', "bad_body"), ('{"transactionId":"t","partitionId":1}', "bad_body"),
     ('{"transactionId":"t","partitionId":"1","leaseId":7}', "bad_body"), ('{"acknowledgments":{}}', "bad_body"),
@@ -159,17 +160,17 @@ def test_an_item_outside_the_batch_fails_alone(broker):
     assert ids_of(broker.pop("q", "p")) == ["c", "d"]
 
 
-def test_an_expired_lease_is_fenced_and_a_bare_ack_is_not(broker):
+def test_an_expired_lease_is_fenced_and_a_bare_ack_is_not(broker, clock):
     got = leased(broker, leaseSeconds=1)
-    time.sleep(1.1)
+    clock.advance(1.1)
     assert ack(broker, got, [("c", "completed")])[0]["error"] == "invalid or expired lease"
     row = ack(broker, got, [("b", "completed")], lease=NO_LEASE)[0]
     assert row["success"] is True and ids_of(broker.pop("q", "p")) == ["c"]
 
 
-def test_a_bare_nack_without_a_lease_does_nothing(broker):
+def test_a_bare_nack_without_a_lease_does_nothing(broker, clock):
     got = leased(broker, leaseSeconds=1)
-    time.sleep(1.1)
+    clock.advance(1.1)
     row = ack(broker, got, [("a", "dlq")], lease=NO_LEASE)[0]
     assert row["success"] is True and row["dlq"] is False
     assert ids_of(broker.pop("q", "p")) == list(IDS) and counts(broker)["deadLetter"] == 0
@@ -242,6 +243,7 @@ def max_push_latency_during(broker, call):
     return worst
 
 
+@pytest.mark.full
 @pytest.mark.serial
 def test_an_ack_of_many_unknown_ids_does_not_delay_pushes(broker):
     for part in range(20):
@@ -253,6 +255,7 @@ def test_an_ack_of_many_unknown_ids_does_not_delay_pushes(broker):
     assert ack(broker, got, [(got["messages"][-1]["transactionId"], "completed")])[0]["success"] is True
 
 
+@pytest.mark.full
 @pytest.mark.serial
 @pytest.mark.parametrize("status", ["failed", "dlq"])
 def test_a_large_batch_is_nacked_promptly(broker, status):
@@ -288,6 +291,7 @@ def model(items, count, limit, counter, files):
     return cursor, True, dead_lettered
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("limit,files", [(0, True), (0, False), (1, True), (3, True)])
 def test_random_acks_follow_the_rules(broker, limit, files):
     """Compares random acks with the model. The seed is printed."""
@@ -337,31 +341,35 @@ def test_lease_seconds_of_the_pop_win(broker):
     wait_until(lambda: broker.pop("q", "z"), seconds=3)
 
 
-def test_changed_options_leave_running_leases(broker):
+def test_changed_options_leave_running_leases(broker, clock):
     options(broker, leaseTime=1)
     leased(broker)
     options(broker, leaseTime=60)
-    wait_until(lambda: broker.pop("q", "p"), seconds=2.5)
+    clock.advance(1.1)
+    assert broker.pop("q", "p")
 
 
-def test_delivery_attempt(broker):
+def test_delivery_attempt(broker, clock):
     attempts = [leased(broker, leaseSeconds=1)["messages"][0]["deliveryAttempt"]]
     for _ in range(2):
-        got = broker.pop("q", "p", leaseSeconds=1, wait="true", timeout=5000)
+        clock.advance(1.1)
+        got = broker.pop("q", "p", leaseSeconds=1)
         attempts.append(got["messages"][0]["deliveryAttempt"])
     ack(broker, got, [("a", "retry")])
     got = broker.pop("q", "p", leaseSeconds=1)
     attempts.append(got["messages"][0]["deliveryAttempt"])
     assert attempts == [1, 2, 3, 4]
     ack(broker, got, [("a", "completed")])
-    assert broker.pop("q", "p", wait="true", timeout=5000)["messages"][0]["deliveryAttempt"] == 5
+    clock.advance(1.1)
+    assert broker.pop("q", "p")["messages"][0]["deliveryAttempt"] == 5
 
 
-def test_expiry_spends_no_budget(broker):
+def test_expiry_spends_no_budget(broker, clock):
     options(broker, retryDelay=0, retryLimit=2)
     leased(broker, "a", leaseSeconds=1)
-    for seconds in (1, 1, 60):  # the last lease must last until its ack
-        got = broker.pop("q", "p", leaseSeconds=seconds, wait="true", timeout=5000)
+    for _ in range(3):
+        clock.advance(1.1)
+        got = broker.pop("q", "p", leaseSeconds=1)
     dead_lettered = []
     for _ in range(3):
         dead_lettered.append(ack(broker, got, [("a", "failed")])[0]["dlq"])
@@ -391,14 +399,15 @@ def test_a_conflated_lease_settles_by_its_message(broker):
 
 
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
-def test_leases_survive_a_restart(broker, how):
+def test_leases_survive_a_restart(broker, how, clock):
     got = leased(broker, leaseSeconds=3)
-    started = time.monotonic()
     getattr(broker, how)()
     broker.start()
+    clock.advance(2.9)
     assert broker.pop("q", "p") is None
-    again = broker.pop("q", "p", wait="true", timeout=10000, leaseSeconds=60)
-    assert 2.0 < time.monotonic() - started < 4.0 and again["messages"][0]["deliveryAttempt"] == 2
+    clock.advance(0.2)
+    again = broker.pop("q", "p")
+    assert again["messages"][0]["deliveryAttempt"] == 2
     assert ack(broker, got, [("a", "completed")])[0]["error"] == "invalid or expired lease"
 
 
@@ -410,6 +419,7 @@ def test_a_live_lease_can_be_acked_after_kill9(broker):
     assert ack(broker, got, [("c", "completed")])[0]["leaseReleased"] is True and broker.pop("q", "p") is None
 
 
+@pytest.mark.serial
 def test_every_message_comes_within_lease_and_two_seconds(broker):
     """The broker is killed with active leases and waiting polls. Clients only retry their calls."""
     options(broker, leaseTime=2)
@@ -452,7 +462,7 @@ def test_an_unread_pop_response_releases_its_lease(make_broker):
     line.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     line.connect(("127.0.0.1", broker.port))
     line.sendall(b"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: x\r\n\r\n")
-    wait_until(lambda: "/api/v1/pop/queue/q" in broker.log(), seconds=5)
-    got = wait_until(lambda: broker.pop("q"), seconds=3)
+    wait_until(lambda: "/api/v1/pop/queue/q" in broker.log())
+    got = wait_until(lambda: broker.pop("q"))
     line.close()
     assert got["messages"][0]["deliveryAttempt"] == 1

@@ -22,7 +22,7 @@ def data_of(response):
     return [m["data"] for m in response["messages"]] if response else []
 
 
-def raw(broker, request: bytes, seconds: float = 5) -> bytes:
+def raw(broker, request: bytes, seconds: float = 20) -> bytes:
     """Uses a new connection and returns everything that the broker sends until it closes."""
     with socket.create_connection(("127.0.0.1", broker.port), timeout=seconds) as line:
         line.sendall(request)
@@ -59,6 +59,7 @@ def test_path_segments_are_percent_decoded(broker, segment, name):
     assert json.loads(response.split(b"\r\n\r\n", 1)[1])["queue"] == name
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("method,path", [("GET", "/api/v1/push"), ("POST", "/api/v1/pop/queue/q"), ("DELETE", "/api/v1/queues/q/clear"),
                                          ("GET", "/api/v1/system/maintenance"), ("GET", "/api/nothing")])
 def test_unknown_routes_return_their_error_code(broker, method, path):
@@ -100,6 +101,7 @@ def test_name_budget_of_a_pop_counts_the_group(broker):
     assert broker.get("/api/v1/pop/queue/" + "n" * 411).status_code == 204
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("path,code", [("/api/v1/push", "bad_body"), ("/api/v1/ack", "bad_body"), ("/api/v1/configure", "bad_body"),
                                        ("/api/v1/fetch", "bad_body"), ("/api/v1/partitions/changed", "bad_body")])
 def test_a_body_that_is_not_utf8_is_rejected(broker, path, code):
@@ -154,11 +156,12 @@ def test_the_same_id_elsewhere_is_another_message(broker):
     assert [r["status"] for r in got] == ["queued"] * 3
 
 
-def test_dedup_window_ends(broker):
+def test_dedup_window_ends(broker, clock):
     broker.post("/api/v1/configure", {"queue": "q", "options": {"dedupWindowSeconds": 1}})
     first = broker.push([item(transactionId="t")])[0]
     assert broker.push([item(transactionId="t")])[0]["status"] == "duplicate"
-    again = wait_until(lambda: [r for r in broker.push([item(transactionId="t")]) if r["status"] == "queued"], seconds=5)
+    clock.advance(1.1)
+    again = broker.push([item(transactionId="t")])
     assert again[0]["offset"] == 1 and again[0]["message_id"] != first["message_id"]
 
 
@@ -216,7 +219,7 @@ def test_a_queue_with_encryption_rejects_plaintext(broker):
 
 
 @pytest.mark.serial
-@pytest.mark.parametrize("timeout", [40, 400, 1500])
+@pytest.mark.parametrize("timeout", [pytest.param(40, marks=pytest.mark.full), 400, 1500])
 def test_the_204_comes_no_later_than_the_timeout(broker, timeout):
     broker.pop("q")
     started = time.monotonic()
@@ -259,12 +262,12 @@ def test_a_client_that_leaves_takes_no_lease(broker):
     broker.pop("q", consumerGroup="g", subscriptionMode="all")
     for _ in range(3):
         line = socket.create_connection(("127.0.0.1", broker.port))
-        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g&wait=true&timeout=20000 HTTP/1.1\r\nHost: x\r\n\r\n")
+        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g&wait=true&timeout=60000 HTTP/1.1\r\nHost: x\r\n\r\n")
         broker.wait_parked("q")
         line.close()
         broker.wait_parked("q", 0)
     broker.push([item()])
-    assert wait_until(lambda: broker.pop("q", consumerGroup="g"), seconds=2)["messages"][0]["deliveryAttempt"] == 1
+    assert wait_until(lambda: broker.pop("q", consumerGroup="g"), seconds=30)["messages"][0]["deliveryAttempt"] == 1
 
 
 # ---- choice of partitions ----
@@ -373,7 +376,7 @@ def test_a_pinned_pop_registers_nothing(broker):
 
 
 def test_default_subscription_mode(make_broker):
-    for word, old in (("New-Only", False), ("latest", True)):
+    for word, old in (("New-Only", False), ("all", True)):
         broker = make_broker(word, DEFAULT_SUBSCRIPTION_MODE=word).start()
         broker.push([item()])
         assert (broker.pop("q", consumerGroup="g") is not None) == old
@@ -422,6 +425,7 @@ def resident_mib(broker):
         return [int(line.split()[1]) // 1024 for line in status if line.startswith("VmRSS")][0]
 
 
+@pytest.mark.full
 def test_unread_pop_responses_use_bounded_memory(broker):
     """Six groups ask for 100 MB each and read nothing."""
     for i in range(25):
@@ -438,6 +442,7 @@ def test_unread_pop_responses_use_bounded_memory(broker):
     assert most < 400, f"{most} MiB"
 
 
+@pytest.mark.serial
 def test_a_parked_pop_returns_on_sigterm(broker):
     """The pop returns 204 immediately, and the broker exits with status 0."""
     got = []

@@ -1,6 +1,5 @@
 """Interactions between conflation, window buffers, delays, autopilot and deduplication."""
 
-import time
 import uuid
 
 import pytest
@@ -62,27 +61,26 @@ def test_a_conflated_claim_counts_once_towards_the_batch(broker, queue):
     assert len(data(popped)) == 2 and all(payload.endswith("2") for payload in data(popped))
 
 
-def test_an_expired_lease_inside_a_window_waits_for_the_window(broker, queue):
+def test_an_expired_lease_inside_a_window_waits_for_the_window(broker, queue, clock):
     """The window is checked before the lease, so an expired lease is not redelivered until the window ends."""
     configure(broker, queue, leaseTime=1, windowBuffer=0)
     push(broker, queue, 1)
     assert data(broker.pop(queue, "p")) == [1]
     configure(broker, queue, leaseTime=1, windowBuffer=3)
     push(broker, queue, 2)
-    time.sleep(1.5)
+    clock.advance(1.5)
     assert broker.pop(queue, "p") is None
-    began = time.monotonic()
-    assert data(broker.pop(queue, "p", wait="true", timeout=10000, batch=9)) == [1, 2]
-    assert 0.5 < time.monotonic() - began < 5
+    clock.advance(1.6)
+    assert data(broker.pop(queue, "p", batch=9)) == [1, 2]
 
 
-def test_an_active_lease_outlasts_the_delay(broker, queue):
+def test_an_active_lease_outlasts_the_delay(broker, queue, clock):
     configure(broker, queue, leaseTime=30)
     push(broker, queue, 1)
     assert data(broker.pop(queue, "p")) == [1]
     configure(broker, queue, leaseTime=30, delayedProcessing=1)
     push(broker, queue, 2)
-    time.sleep(1.3)
+    clock.advance(1.3)
     assert broker.pop(queue, "p") is None  # the delay is over, but the lease is still active
 
 
@@ -136,10 +134,10 @@ def test_duplicates_leave_no_offset_gaps(broker, queue):
     assert [(a["status"], a["offset"]) for a in responses] == [("queued", 1), ("duplicate", 0), ("queued", 2)]
 
 
-def test_a_wider_window_matches_older_ids_again(broker, queue):
+def test_a_wider_window_matches_older_ids_again(broker, queue, clock):
     configure(broker, queue, dedupWindowSeconds=1)
     push(broker, queue, 1, ids=["x"])
-    time.sleep(1.2)
+    clock.advance(1.2)
     assert push(broker, queue, 2, ids=["x"])[0]["status"] == "queued"
     configure(broker, queue, dedupWindowSeconds=3600)
     repeat = push(broker, queue, 3, ids=["x"])[0]

@@ -298,7 +298,7 @@ class Replays(threading.Thread):
         session = requests.Session()
         for dlq_id in self.ids:
             try:
-                response = session.post(f"http://127.0.0.1:{self.port}/api/v1/dlq/{dlq_id}/replay", timeout=10)
+                response = session.post(f"http://127.0.0.1:{self.port}/api/v1/dlq/{dlq_id}/replay", timeout=60)
             except requests.RequestException:
                 return
             if response.status_code == 200:
@@ -307,6 +307,7 @@ class Replays(threading.Thread):
                 self.moved[dlq_id] = body["replayedAs"]["offset"]
 
 
+@pytest.mark.full
 @pytest.mark.on_disk
 def test_a_replay_is_atomic_across_crashes(make_broker):
     """The append and the removal share one entry, so after kill -9 each message is in exactly one of the two places."""

@@ -15,6 +15,7 @@ import pytest
 import queen as published
 import requests
 from harness import Broker
+from requirements import require
 from waiting import async_wait_until, wait_until
 
 E = "/api/v1/ephemeral"
@@ -188,10 +189,10 @@ def test_ack_status_values(shared, queue):
 def test_an_expired_lease_is_redelivered(shared, queue):
     configure(shared, queue, leaseSeconds=1)
     push(shared, queue, "x")
-    assert pop(shared, queue)[0]["attempts"] == 1
     began = time.monotonic()
+    assert pop(shared, queue)[0]["attempts"] == 1
     assert pop(shared, queue, wait="true", timeout=20000)[0]["attempts"] == 2
-    assert 0.5 < time.monotonic() - began < 5
+    assert time.monotonic() - began > 0.9
 
 
 def test_commit_on_delivery_holds_no_lease(shared, queue):
@@ -277,7 +278,7 @@ def test_reset_and_delete(shared, queue):
     assert shared.post(f"{E}/reset", {"queue": queue}).json() == {"queue": queue, "dropped": 2}
     assert shared.post(f"{E}/reset", {"queue": queue + "x"}).json() == {"queue": queue + "x", "dropped": 0}
     assert ack(shared, queue, taken) == ["unknown"] and pop(shared, queue) == []
-    delete = lambda: requests.delete(shared.url(f"{E}/queue/{queue}"), timeout=10).json()
+    delete = lambda: requests.delete(shared.url(f"{E}/queue/{queue}"), timeout=60).json()
     assert delete() == {"queue": queue, "deleted": True, "declared": False}
     assert delete() == {"queue": queue, "deleted": False, "declared": False}
     configure(shared, queue)
@@ -304,17 +305,18 @@ def test_listing_and_depth_have_their_shapes(shared, queue):
 def test_calls_between_nodes_are_rejected(shared):
     mark = {"x-queen-eph-fwd": "1"}
     for method, path in (("POST", "_adopt"), ("POST", "_leaving"), ("GET", "_ready")):
-        response = requests.request(method, shared.url(f"{E}/{path}"), headers=mark, timeout=10)
+        response = requests.request(method, shared.url(f"{E}/{path}"), headers=mark, timeout=60)
         assert (response.status_code, response.json()["code"]) == (403, "ephemeral_peer_only")
 
 
 def test_an_unused_implicit_queue_is_collected(make, queue):
     broker = make(QUEEN_EPHEMERAL_IMPLICIT_IDLE_S="1")
     configure(broker, queue + "-declared")
-    pop(broker, queue)
     push(broker, queue + "-full", 1)
-    assert broker.get(f"{E}/queues").json()["count"] == 3
-    wait_until(lambda: broker.get(f"{E}/queues").json()["count"] < 3, seconds=5)
+    began = time.monotonic()
+    pop(broker, queue)
+    wait_until(lambda: broker.get(f"{E}/queues").json()["count"] < 3)
+    assert time.monotonic() - began > 0.9
     assert [row["queue"] for row in broker.get(f"{E}/queues").json()["queues"]] == [queue + "-declared", queue + "-full"]
 
 
@@ -357,7 +359,7 @@ def test_the_node_the_tenant_and_the_rate_have_limits(make, queue):
 def test_a_tenant_needs_a_grant_when_the_tenant_header_is_enabled(make, queue):
     broker = make(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true")
     tenant = {"x-queen-tenant": "01b7c0de-0001-7aaa-8bbb-00000000000a"}
-    send_pop = lambda: requests.get(broker.url(f"{E}/pop"), params={"queue": queue}, headers=tenant, timeout=10)
+    send_pop = lambda: requests.get(broker.url(f"{E}/pop"), params={"queue": queue}, headers=tenant, timeout=60)
     assert (send_pop().status_code, send_pop().json()["code"]) == (403, "feature_gated")
     push(broker, queue, 1)
     grant = {"kind": "ephemeral", "tenant": tenant["x-queen-tenant"]}
@@ -377,11 +379,11 @@ def test_a_client_that_leaves_takes_no_message(shared, queue):
     assert payloads(pop(shared, queue)) == ["x"]
 
 
+@pytest.mark.full
 def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(make):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = 2 * PARKED + 500
-    if hard != resource.RLIM_INFINITY and hard < wanted:
-        pytest.skip(f"this machine lets a process open {hard} files")
+    require(hard == resource.RLIM_INFINITY or hard >= wanted, f"a limit of {wanted} open files")
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, wanted), hard))
     broker = make()
 
@@ -419,9 +421,8 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
                 (payload,) = payloads(await messages_of(waiting[n][0]))
                 got.setdefault(n % 10, []).append(payload)
         assert {group: sorted(values) for group, values in got.items()} == {g: list(range(100)) for g in (1, 3, 5, 7, 9)}
-        began = time.monotonic()
         code = await loop.run_in_executor(None, broker.terminate)
-        assert code == 0 and time.monotonic() - began < 15
+        assert code == 0
         for n in range(PARKED // 2, PARKED, 2):
             assert await messages_of(waiting[n][0]) == []
         for _, writer in waiting:

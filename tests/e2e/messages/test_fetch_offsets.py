@@ -71,6 +71,7 @@ def test_missing_queues_and_partitions(broker):
     assert broker.post("/api/v1/fetch/offsets", {}).json() == {"entries": []}
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("entry", [{"queue": "q"}, {"timestamp": 0}, {"queue": 1, "timestamp": 0}, {"queue": "q", "timestamp": -1},
                                    {"queue": "q", "timestamp": "soon"}, {"queue": "q", "timestamp": 1.5},
                                    {"queue": "q", "timestamp": None}, {"queue": "q", "timestamp": 0, "partition": {}}, 7, None])
@@ -87,12 +88,13 @@ def test_too_many_entries(broker):
     assert response.status_code == 400 and response.json()["error"] == "too many entries"
 
 
-def test_offsets_are_never_below_the_log_start(make_broker):
+def test_offsets_are_never_below_the_log_start(make_broker, clock):
     broker = make_broker(RETENTION_INTERVAL="50").start()
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 2}})
     fill(broker, 3)
-    time.sleep(1.6)
+    clock.advance(1.6)
     broker.push([{"queue": "q", "partition": "p", "transactionId": "late", "payload": 1}])
+    clock.advance(0.5)
     got, = wait_until(lambda: offsets(broker, {"queue": "q", "partition": "p", "timestamp": 0}), lambda rows: rows[0]["logStartOffset"] > 0)
     assert got["offset"] is None or got["offset"] == got["logStartOffset"]
 

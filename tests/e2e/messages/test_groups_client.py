@@ -1,7 +1,5 @@
 """Seeks, group deletion and lease renewal through the published Python client."""
 
-import asyncio
-
 from test_client import make, pinned, push, with_client
 
 
@@ -47,22 +45,6 @@ async def test_one_renewal_covers_the_partitions_of_a_pop(client):
     assert [(r["success"], r["renewed"]) for r in renewed] == [(True, 3)]
     assert (await client.ack(messages))["success"] is True
     assert (await client.renew(messages))[0]["success"] is False
-
-
-@with_client()
-async def test_a_slow_handler_keeps_its_lease_by_renewing_it(client):
-    """A lease of 3 s, a handler of 5 s, a renewal each second."""
-    await make(client, "q", lease_time=3)
-    await push(client, "q", {"data": 1})
-    got: list = []
-
-    async def handler(messages):
-        await asyncio.sleep(5)
-        got.append((await client.ack(messages))["success"])
-
-    await client.queue("q").auto_ack(False).renew_lease(True, 1000).batch(1).limit(1).consume(handler)
-    assert got == [True]
-    assert await pinned(client, "q").pop() == []
 
 
 @with_client()

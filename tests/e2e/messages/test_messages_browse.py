@@ -107,7 +107,7 @@ def test_delay_and_window_buffer_hide_nothing(broker):
     assert broker.pop("q") is None and ids(broker, status="pending") == ["t"]
 
 
-def test_statuses(broker):
+def test_statuses(broker, clock):
     broker.push([item(transactionId=str(n), payload=n) for n in range(6)])
 
     def by(status):
@@ -128,7 +128,7 @@ def test_statuses(broker):
     rows = browse(broker, status="processing")["messages"]
     assert [row["transactionId"] for row in rows] == ["5", "4", "3", "2"] and MILLIS.match(rows[0]["leaseExpiresAt"])
     assert by("pending") == [] and ids(broker, status="processing", limit=2, offset=1) == ["4", "3"]
-    time.sleep(1.2)
+    clock.advance(1.2)
     assert by("processing") == [] and by("pending") == ["5", "4", "3", "2"]
     # A second group has consumed nothing.
     broker.pop("q", batch=1, consumerGroup="h", subscriptionMode="all")
@@ -188,7 +188,7 @@ def test_failures_show_in_the_detail(broker):
     ack = {"transactionId": "t", "partitionId": message["partitionId"], "leaseId": message["leaseId"], "status": "failed", "error": "no meter"}
     broker.post("/api/v1/ack", ack)
     assert detail(broker, message["partitionId"], "t").json()["retryCount"] == 1
-    message = broker.pop("q", wait="true", timeout=5000)["messages"][0]
+    message = broker.pop("q", wait="true", timeout=20000)["messages"][0]
     broker.post("/api/v1/ack", {**ack, "leaseId": message["leaseId"], "status": "dlq"})
     body = detail(broker, message["partitionId"], "t").json()
     assert (body["status"], body["errorMessage"]) == ("dead_letter", "no meter")
@@ -203,18 +203,18 @@ def test_an_unknown_message_is_404(broker):
         assert (response.status_code, response.json()) == (404, {"error": "Message not found"})
 
 
-def test_the_first_retained_message_of_an_id(make_broker):
+def test_the_first_retained_message_of_an_id(make_broker, clock):
     """For an id pushed twice without deduplication, returns the oldest message that is still retained."""
     broker = make_broker(RETENTION_INTERVAL="100").start()
     broker.post("/api/v1/configure", {"queue": "q", "options": {"dedupWindowSeconds": 0}})
     broker.push([item(transactionId="t", payload="first")])
     broker.push([item(transactionId="t", payload="second")])
     assert detail(broker, "1", "t").json()["data"] == "first"
-    time.sleep(1.5)
+    clock.advance(1.5)
     broker.push([item(transactionId="t", payload="third")])
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}})
     response = wait_until(lambda: detail(broker, "1", "t"), lambda response: response.status_code != 200 or response.json()["data"] == "third")
-    assert response.status_code in (200, 404)
+    assert response.status_code == 200
 
 
 def test_tenants_are_isolated(make_broker):

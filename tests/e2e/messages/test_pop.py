@@ -75,6 +75,7 @@ def test_discovery_serves_every_queue_in_turn(broker):
     assert sorted(sum((ids(discover(broker, namespace="ns")) for _ in range(3)), [])) == ["ns.a", "ns.b", "ns.c"]
 
 
+@pytest.mark.serial
 def test_discovery_creates_no_queue_and_does_not_wait(broker):
     started = time.monotonic()
     assert discover(broker, namespace="later", wait="true", timeout=5000) is None
@@ -92,6 +93,7 @@ def test_discovery_registers_the_group(broker):
     assert sorted(ids(discover(broker, namespace="ns", consumerGroup="g", partitions=2))) == ["new-ns.a", "new-ns.b"]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("params,status", [({}, 400), ({"namespace": "", "task": ""}, 400), ({"task": "t", "batch": "x"}, 400),
                                            ({"task": "t", "wait": "maybe"}, 400), ({"task": "t", "conflation": "true"}, 400),
                                            ({"task": "t", "consumerGroup": "g" * 412}, 413)])
@@ -110,37 +112,21 @@ def test_discovery_has_no_autopilot(broker):
 # ---- window buffer limit ----
 
 
+def test_a_window_releases_messages_although_pushes_continue(broker, clock):
+    configure(broker, "q", windowBuffer=2, windowBufferMaxSeconds=3)
+    for name in "abcd":
+        push(broker, "q", "p", name)
+        assert broker.pop("q") is None
+        clock.advance(0.9)
+    assert ids(broker.pop("q")) == list("abcd")
+
+
 def test_the_window_limit_is_a_queue_option(broker):
     assert configure(broker, "q", windowBuffer=5, windowBufferMaxSeconds=9)["options"]["windowBufferMaxSeconds"] == 9
     assert configure(broker, "q", windowBufferMaxSeconds=None)["options"]["windowBufferMaxSeconds"] == 0
     assert configure(broker, "q", windowBufferMaxSeconds=-3)["options"]["windowBufferMaxSeconds"] == 0
     for wrong in ("5", 1.5, 2**31, True):
         assert broker.post("/api/v1/configure", {"queue": "q", "options": {"windowBufferMaxSeconds": wrong}}).status_code == 400
-
-
-def test_a_window_releases_messages_although_pushes_continue(make_broker):
-    broker = make_broker().start()
-    configure(broker, "q", windowBuffer=2, windowBufferMaxSeconds=3)
-    stop = threading.Event()
-
-    def produce():
-        number = 0
-        while not stop.is_set():
-            push(broker, "q", "p", f"m{number}")
-            number += 1
-            stop.wait(0.3)
-
-    started = time.monotonic()
-    thread = threading.Thread(target=produce)
-    thread.start()
-    try:
-        other = type(broker)(broker.directory)
-        other.port = broker.port
-        got = other.pop("q", wait="true", timeout=15000)
-    finally:
-        stop.set()
-        thread.join()
-    assert 2.8 < time.monotonic() - started < 8 and len(ids(got)) > 3
 
 
 # ---- repeated acks ----
@@ -190,23 +176,33 @@ def test_a_batch_spans_appends(broker):
     assert [m["offset"] for m in broker.pop("q", batch=4)["messages"]] == [4]
 
 
-def test_attempts_count_expiries_and_retries_but_not_lost_responses(make_broker):
-    broker = make_broker(QUEEN_TEST_FSYNC_DELAY_MS="200").start()  # a claim takes longer than closing a connection
-    push(broker, "q", "p", "a")
+def test_attempts_count_expiries_and_retries_but_not_lost_responses(broker, clock):
+    broker.push([{"queue": "q", "payload": "x" * 16_000_000}])  # more than the buffers of a socket hold
     attempts = []
     for _ in range(3):
-        got = broker.pop("q", wait="true", timeout=5000, leaseSeconds=1)
+        clock.advance(1.1)
+        got = broker.pop("q", leaseSeconds=1)
         attempts.append(got["messages"][0]["deliveryAttempt"])
     ack(broker, got["messages"][0], "retry")
-    # The connection closes while the claim is in flight, so the response is never read.
-    with socket.create_connection(("127.0.0.1", broker.port)) as lost:
+    with socket.socket() as lost:
+        lost.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        lost.connect(("127.0.0.1", broker.port))
         lost.sendall(b"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: q\r\n\r\n")
-        lost.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
-    got = broker.pop("q", wait="true", timeout=5000)
-    if got is None:  # the response was sent before the connection closed, so its lease stays valid
-        pytest.skip("the response was delivered to the kernel")
-    attempts.append(got["messages"][0]["deliveryAttempt"])
+        assert lost.recv(12, socket.MSG_WAITALL) == b"HTTP/1.1 200"
+    attempts.append(wait_until(lambda: broker.pop("q"))["messages"][0]["deliveryAttempt"])
     assert attempts == [1, 2, 3, 4]
+
+
+@pytest.mark.serial  # the connection must close within the delay of a sync
+def test_a_claim_in_flight_is_released_when_its_connection_closes(broker):
+    push(broker, "q", "p", "a")
+    assert broker.terminate() == 0
+    broker.start(QUEEN_TEST_FSYNC_DELAY_MS="300")
+    with socket.create_connection(("127.0.0.1", broker.port)) as lost:
+        lost.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=hangs-up&subscriptionMode=all HTTP/1.1\r\nHost: q\r\n\r\n")
+        wait_until(lambda: broker.files_with("qlog", "hangs-up"))
+        lost.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
+    assert broker.pop("q", consumerGroup="hangs-up", wait="true", timeout=20000)["messages"][0]["deliveryAttempt"] == 1
 
 
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
@@ -235,22 +231,23 @@ def test_a_pinned_pop_first_leaves_the_other_partitions_their_backlog(broker):
     assert ids(got) == ["b"]
 
 
-def test_retention_moves_the_start_and_an_emptied_partition_the_cursor(make_broker):
+def test_retention_moves_the_start_and_an_emptied_partition_the_cursor(make_broker, clock):
     broker = make_broker(RETENTION_INTERVAL="50").start()
     configure(broker, "q", retentionEnabled=True, retentionSeconds=2)
     push(broker, "q", "p", "a", "b")
-    time.sleep(1.5)
+    clock.advance(1.5)
     push(broker, "q", "p", "c", "d")
 
     def start() -> int:
         return broker.post("/api/v1/fetch/offsets", {"entries": [{"queue": "q", "partition": "p", "timestamp": 0}]}
                            ).json()["entries"][0]["logStartOffset"]
 
+    clock.advance(1)
     wait_until(lambda: start() >= 2)
     got = broker.pop("q", batch=1, leaseSeconds=1)
     assert [m["offset"] for m in got["messages"]] == [2]
+    clock.advance(1.1)
     wait_until(lambda: start() >= 4)
-    time.sleep(1.1)
     assert broker.pop("q", "p") is None
     summary = next(q for q in broker.get("/api/v1/resources/queues").json()["queues"] if q["name"] == "q")
     assert summary["messages"]["pending"] == 0, summary
@@ -370,9 +367,8 @@ def test_a_client_that_never_reads_is_disconnected_and_its_leases_are_released(m
         stalled_client.connect(("127.0.0.1", broker.port))
         stalled_client.sendall(b"GET /api/v1/pop/queue/big?leaseSeconds=600 HTTP/1.1\r\nHost: q\r\n\r\n")
         stalled_client.settimeout(60)
-        stalled_client.recv(1, socket.MSG_PEEK)  # waits for the response to begin and reads none of it
-        assert broker.pop("big") is None  # leased to it
-        got = broker.pop("big", wait="true", timeout=15000, batch=1)
+        assert stalled_client.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"  # the messages are leased to it
+        got = broker.pop("big", wait="true", timeout=20000, batch=1)
         assert got is not None and got["messages"][0]["deliveryAttempt"] == 1
         line = next(line for line in broker.log().splitlines() if "http_write_timeout" in line)
         assert f"127.0.0.1:{stalled_client.getsockname()[1]}" in line and "/api/v1/pop/queue/big" in line

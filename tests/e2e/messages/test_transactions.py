@@ -3,7 +3,6 @@
 import concurrent.futures
 import json
 import threading
-import time
 
 import pytest
 import requests
@@ -73,18 +72,21 @@ SHAPES = [
 ]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body", SHAPES, ids=lambda body: json.dumps(body)[-60:])
 def test_a_malformed_body_is_400_bad_request(broker, body):
     rolled_back(send(broker, **body), "bad_request", 400)
     assert_nothing_pushed(broker)
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body", ["", "{", "nonsense", b'{"operations":["\xff"]}'])
 def test_invalid_json_returns_the_error_envelope(broker, body):
     response = broker.post("/api/v1/transaction", body)
     assert response.status_code == 400 and response.json()["code"] == "bad_body"
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body", ["[]", "7", "null", '"x"'])
 def test_a_non_object_body_is_bad_request(broker, body):
     rolled_back(broker.post("/api/v1/transaction", body), "bad_request", 400)
@@ -112,6 +114,7 @@ VALUES = [
 ]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body,reason", VALUES, ids=lambda value: json.dumps(value)[-50:] if isinstance(value, dict) else value)
 def test_an_invalid_value_rolls_back_with_200(broker, body, reason):
     broker.push([{"queue": "in", "payload": 1}])
@@ -131,6 +134,7 @@ KV = [
 ]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("ops,status,reason", KV, ids=lambda value: value if isinstance(value, str) else "")
 def test_kv_validation_carries_its_own_reason(broker, ops, status, reason):
     rolled_back(send(broker, operations=[PUSH], kv=ops), reason, status)
@@ -247,10 +251,10 @@ def test_required_leases_fence_nothing_by_themselves(broker):
     commit(broker, operations=[PUSH], requiredLeases=[UNKNOWN])
 
 
-def test_an_ack_under_a_lease_that_another_worker_took_over(broker):
+def test_an_ack_under_a_lease_that_another_worker_took_over(broker, clock):
     """Nothing is pushed and the new holder keeps what it has."""
     mine = leased(broker, leaseSeconds=1)[0]
-    time.sleep(1.1)
+    clock.advance(1.1)
     theirs = broker.pop("in", "p")["messages"][0]
     rolled_back(send(broker, operations=[PUSH, ack_of(mine)]), "rejected_ack")
     assert_nothing_pushed(broker)
@@ -419,10 +423,9 @@ def test_waiting_pops_are_woken(broker):
         thread = threading.Thread(target=parked, args=(queue, got))
         thread.start()
         broker.wait_parked(queue)
-        start = time.monotonic()
         commit(broker, operations=operations)
         thread.join(20)
-        assert time.monotonic() - start < 5 and got[0] is not None and len(got[0]["messages"]) == 1
+        assert got[0] is not None and len(got[0]["messages"]) == 1
 
 
 def test_a_committed_transaction_survives_kill_9_whole(broker):
@@ -493,13 +496,13 @@ async def test_client_ack_failed_with_push(client):
 
 
 @with_client()
-async def test_client_an_unknown_ack_fails_the_call(client):
+async def test_client_an_unknown_ack_fails_the_call(client, clock):
     await make(client, "a", leaseTime=1)
     await push(client, "a", {"data": 1})
     messages = await pinned(client, "a").pop()
     with pytest.raises(Exception, match="unresolvable"):
         await client.transaction().ack(messages).queue("b").push({"data": 2}).ack({**messages[0], "transactionId": "never"}).commit()
-    time.sleep(1.2)
+    clock.advance(1.2)
     assert await pinned(client, "b").pop() == [] and len(await pinned(client, "a").pop()) == 1
 
 

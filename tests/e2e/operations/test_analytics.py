@@ -1,6 +1,7 @@
 """The workload, retention, partition-liveness and shared-state routes."""
 
 import contextlib
+import select
 import socket
 
 import pytest
@@ -122,3 +123,18 @@ def test_waiting_scans_are_served_although_others_are_abandoned(broker):
         for abandoned in scans[::2]:
             abandoned.close()
         assert {client.recv(12) for client in scans[1::2]} == {b"HTTP/1.1 200"}
+
+
+@pytest.mark.parametrize("route", ["namespaces", "tasks"])
+def test_another_tenant_overtakes_waiting_scans(broker, route):
+    broker.push([{"queue": "wide", "partition": f"p{number}", "payload": 1} for number in range(10_000)])
+    with contextlib.ExitStack() as stack:
+        scans = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in range(300)]
+        responses = select.poll()
+        for client in scans:
+            client.sendall(f"GET /api/v1/resources/{route} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+            responses.register(client, select.POLLIN)
+        broker.wait_read(scans[-1])
+        broker.session.headers["x-queen-tenant"] = OTHER
+        assert broker.get("/api/v1/resources/queues").json()["queues"] == []
+        assert len(responses.poll(0)) < len(scans) - 30, "the other tenant was served after the scans"

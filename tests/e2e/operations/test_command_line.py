@@ -24,6 +24,11 @@ def listens(port, host="127.0.0.1"):
         return probe.connect_ex((host, port)) == 0
 
 
+@pytest.fixture(autouse=True)
+def run_uses_the_tested_programs(monkeypatch):
+    monkeypatch.setenv("PROGRAMS_DIR", str(BINARY.parent))
+
+
 @contextlib.contextmanager
 def running(*command, **environment):
     with subprocess.Popen([*map(str, command)], env={**os.environ, **environment}, stdout=subprocess.PIPE, text=True) as process:
@@ -86,6 +91,7 @@ def test_run_suggests_commands_that_work_and_keeps_data_between_runs(work):
         assert json.loads(shell(queues))["queues"][0]["name"] == "orders"
 
 
+@pytest.mark.full
 def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
     port, s3_port = free_port(), free_port()
     with running(ROOT / "scripts/run", "--no-build", "--lake", "--port", port, "--s3-port", s3_port, "--data-dir", work) as process:
@@ -96,6 +102,7 @@ def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
     assert process.returncode == 0 and not listens(port) and not listens(s3_port)
 
 
+@pytest.mark.full
 def test_run_with_three_nodes_and_a_lake_restarts_a_killed_node_and_stops_all(work):
     first, s3_port = free_port_block(), free_port()
     command = [ROOT / "scripts/run", "--no-build", "--nodes", 3, "--port", first, "--data-dir", work]
@@ -123,6 +130,6 @@ def test_run_locks_its_directory_and_the_broker_does_not_outlive_it(work):
 
 
 def test_installed_programs_run(work):
-    subprocess.run(["cmake", "--install", ROOT / "build/release", "--prefix", work], check=True, timeout=60)
+    subprocess.run(["cmake", "--install", BINARY.parent, "--prefix", work], check=True, timeout=60)
     for name in ("queen", "queenctl"):
         assert subprocess.check_output([work / "bin" / name, "--version"], env={}, text=True).startswith(f"{name} ")

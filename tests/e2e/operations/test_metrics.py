@@ -22,7 +22,7 @@ def now() -> datetime.datetime:
 @pytest.fixture
 def within_one_minute():
     """Metrics are flushed every full minute. A test that expects one unflushed row must not cross that boundary."""
-    wait_until(lambda: now().second < 55)
+    wait_until(lambda: now().second < 50)
 
 
 def items(queue: str, count: int, partition: str = "Default", start: int = 0) -> list[dict]:
@@ -226,7 +226,7 @@ def test_damaged_rows_never_stop_a_boot(make_broker):
     broker = make_broker(METRICS_FLUSH_MS="1000").start()
     generate_traffic(broker)
     assert broker.terminate() == 0
-    files = sorted((broker.directory / "figures").iterdir())
+    files = sorted((broker.directory / "metrics").iterdir())
     assert files
     for number, path in enumerate(files):
         data = path.read_bytes()
@@ -390,11 +390,11 @@ def test_long_polls_that_wait_are_counted(make_broker):
             pass
     threading.Thread(target=poll, daemon=True).start()
     requested = requests.Session()
-    wait_until(lambda: 'queen_parked_long_polls{queue="orders"} 1\n' in requested.get(broker.url("/metrics/prometheus"), timeout=10).text)
-    series = requested.get(broker.url("/api/v1/analytics/queue-parked-replicas"), timeout=10).json()
+    wait_until(lambda: 'queen_parked_long_polls{queue="orders"} 1\n' in requested.get(broker.url("/metrics/prometheus"), timeout=60).text)
+    series = requested.get(broker.url("/api/v1/analytics/queue-parked-replicas"), timeout=60).json()
     assert [row["parkedCount"] for row in series["series"] if row["queueName"] == "orders"][-1] == 1
     assert len(series["replicas"]) == 1
-    assert requested.get(broker.url("/api/v1/status/buffers"), timeout=10).json() == {
+    assert requested.get(broker.url("/api/v1/status/buffers"), timeout=60).json() == {
         "pending": 0, "failed": 0, "worker": 0, "engine": "raft", "spool": False}
 
 
@@ -456,5 +456,5 @@ def test_expired_leases_are_counted_by_group(broker):
     broker.post("/api/v1/configure", {"queue": "orders", "options": {"leaseTime": 1}})
     broker.push(items("orders", 1))
     assert broker.pop("orders", consumerGroup="g", subscriptionMode="all")
-    assert broker.pop("orders", consumerGroup="g", wait="true", timeout=10000)
+    assert broker.pop("orders", consumerGroup="g", wait="true", timeout=20000)
     assert samples(broker)['queen_expired_leases{queue="orders",group="g"}'] == 1

@@ -15,6 +15,7 @@ import test_timers as timers
 from cluster import Cluster
 from harness import ROOT, new_session
 from ports import free_port
+from requirements import require
 from sink_settings import FAST
 from test_metrics import items
 from tokens import HMAC_SETTINGS, bearer, token
@@ -27,8 +28,7 @@ NOT_IN_BASE_UNITS = {"queen_event_loop_lag_avg_milliseconds", "queen_queue_pop_l
 
 
 def promtool(*arguments: str, **options) -> subprocess.CompletedProcess:
-    if not shutil.which("promtool"):
-        pytest.skip("promtool is not on PATH; install it, or run scripts/setup test as root on Debian")
+    require(shutil.which("promtool"), "promtool; install it, or run scripts/setup test as root on Debian")
     return subprocess.run(["promtool", *arguments], cwd=FILES, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options)
 
 
@@ -126,7 +126,7 @@ def use_every_feature(node) -> None:
     assert wait_until(lambda: node.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": 1}]}).ok, interval=0.1)
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_every_query_has_data_in_a_real_prometheus(work, bucket):
     # Nothing serves the keys, so that /health has a warning.
     security = {**HMAC_SETTINGS, "JWT_SKIP_PATHS": "/health", "JWT_ALGORITHM": "auto", "JWT_JWKS_URL": f"http://127.0.0.1:{free_port()}/keys",

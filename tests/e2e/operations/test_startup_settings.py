@@ -26,12 +26,15 @@ ENGINE = [
     ("QUEEN_LOG_JSON", "maybe"), ("QUEEN_TENANCY_HEADER", "2"), ("QUEEN_KV_TRUSTED_PROXY", "ja"), ("QUEEN_S3_EMBEDDED", "perhaps"),
     ("QUEEN_BIND_ADDR", "0.0.0.0:7000"), ("QUEEN_BIND_ADDR", ""), ("QUEEN_BIND_ADDR", "[::1]:7000"), ("QUEEN_BIND_ADDR", "localhost:80"),
     ("QUEEN_RAFT_PEERS", "1=a:1,2=b:1"), ("QUEEN_RAFT_NODE_ID", "0"), ("QUEEN_RAFT_NODE_ID", "-1"), ("QUEEN_RAFT_NODE_ID", "one"),
-    ("QUEEN_RAFT_REPLICATOR", "paxos"),
+    ("QUEEN_RAFT_REPLICATOR", "paxos"), ("QUEEN_PARTITION_CLEANUP_ENABLED", "disabled"), ("DEFAULT_SUBSCRIPTION_MODE", "latest"),
+    ("QUEEN_MEMORY_LIMIT_MB", "2G"), ("QUEEN_RAFT_PIPELINE", "0"), ("QUEEN_RAFT_DISK_HIGH_PCT", "101"), ("QUEEN_QLOG_SHARDS", "5000"),
+    ("QUEEN_RAFT_SEGMENT_BYTES", "1"), ("QUEEN_QLOG_ENTRY_LAYOUT", "both"), ("QUEEN_RAFT_CLOCK", "atomic"), ("LOG_LEVEL", "loud"),
+    ("QUEEN_MEMORY_LOW_PCT", "90"),
 ]
 
 
 @pytest.mark.parametrize("name,value", ENGINE, ids=lambda value: value or "empty")
-def test_an_invalid_critical_setting_is_rejected_with_its_name_and_value(make_broker, name, value):
+def test_an_invalid_setting_is_rejected_with_its_name_and_value(make_broker, name, value):
     line = startup_error(make_broker(**{name: value}))
     assert name in line and value in line, line
 
@@ -99,17 +102,6 @@ def test_an_unknown_variable_is_one_warning_with_the_nearest_name_and_without_th
     assert SECRET not in broker.log()
 
 
-@pytest.mark.parametrize("name,value,used", [
-    ("QUEEN_RAFT_PIPELINE", "0", "8"), ("QUEEN_RAFT_PIPELINE", "x", "8"), ("QUEEN_RAFT_DISK_HIGH_PCT", "0", "85"),
-    ("QUEEN_RAFT_DISK_HIGH_PCT", "101", "85"), ("QUEEN_QLOG_SHARDS", "5000", "4096"), ("QUEEN_RAFT_SEGMENT_BYTES", "1", "33"),
-    ("QUEEN_QLOG_ENTRY_LAYOUT", "both", "stub"),
-])
-def test_an_out_of_range_number_logs_the_value_used_instead(make_broker, name, value, used):
-    broker = make_broker(**{name: value}).start()
-    lines = [line for line in warnings(broker) if name in line]
-    assert len(lines) == 1 and value in lines[0] and used in lines[0], broker.log()
-
-
 KEY = "5ec4e7" * 10 + "5ec4"  # 64 hex digits
 
 
@@ -127,7 +119,7 @@ def test_a_running_sink_logs_no_secrets(make_broker):
 def test_lanes_with_shards_stop_a_new_node_and_warn_on_an_existing_directory(make_broker):
     both = {"QUEEN_QLOG_SHARDS": "2", "QUEEN_QLOG_LANES": "4"}
     broker = make_broker().spawn(**both)
-    assert broker.wait_exit(10) == 1 and "QUEEN_QLOG_LANES=4 has no effect with QUEEN_QLOG_SHARDS=2" in broker.log()
+    assert broker.wait_exit() == 1 and "QUEEN_QLOG_LANES=4 has no effect with QUEEN_QLOG_SHARDS=2" in broker.log()
     assert not broker.directory.exists()
     (broker.directory / "qlog").mkdir(parents=True)  # as earlier builds created it
     (broker.directory / "qlog/SHARDS").write_text("2\n")

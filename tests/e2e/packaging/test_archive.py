@@ -14,6 +14,7 @@ from certificates import Authority
 from harness import ROOT, Broker
 from iceberg_readers import PyIceberg, wait_committed
 from mounts import require_root
+from requirements import require
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -90,8 +91,7 @@ class ChrootedBroker(Broker):
 @pytest.mark.on_disk
 def test_the_archive_runs_in_a_bare_debian_root(archive, bucket, work):
     require_root()
-    if not DEBIAN_ROOT.exists():
-        pytest.skip("needs the Debian root that scripts/setup full creates as root")
+    require(DEBIAN_ROOT.exists(), "the Debian root that scripts/setup full creates as root")
     root = work / "root"
     subprocess.run(["cp", "--archive", DEBIAN_ROOT, root], check=True)
     unpack(archive, root / "srv/queen")

@@ -15,6 +15,7 @@ from certificates import Authority
 from harness import BINARY, QUEENCTL, ROOT, Broker
 from iceberg_readers import PyIceberg, wait_committed
 from ports import free_port
+from requirements import require
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -161,6 +162,7 @@ def test_the_compose_file_has_no_default_secrets():
     assert done.returncode != 0 and "openssl rand" in done.stderr
 
 
+@pytest.mark.full
 def test_nodes_with_the_settings_of_the_compose_file_write_an_iceberg_table(start_nodes, bucket):
     done = compose_config(QUEEN_RAFT_TOKEN=TOKEN, MINIO_PASSWORD="a-password")
     assert done.returncode == 0, done.stderr
@@ -181,8 +183,8 @@ def test_the_files_name_the_version_of_the_programs():
         assert set(re.findall(r"queen[:-](\d+\.\d+\.\d+)", path.read_text())) == {version}, path
 
 
-@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="needs systemd-analyze")
 def test_systemd_accepts_the_unit(work):
+    require(shutil.which("systemd-analyze"), "systemd-analyze")
     unit = work / "queen.service"
     unit.write_text((DEPLOY / "systemd/queen.service").read_text().replace("/opt/queen/bin/queen", str(BINARY)))
     done = run("systemd-analyze", "verify", "--man=no", unit)

@@ -19,12 +19,12 @@ def connect(broker, receive_buffer: int | None = None) -> socket.socket:
     client = socket.socket()
     if receive_buffer is not None:
         client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
-    client.settimeout(10)
+    client.settimeout(20)
     client.connect(("127.0.0.1", broker.port))
     return client
 
 
-def read_to_end(client: socket.socket, timeout: float = 10) -> bytes:
+def read_to_end(client: socket.socket, timeout: float = 20) -> bytes:
     """Reads until the broker closes the connection."""
     client.settimeout(timeout)
     data = b""
@@ -60,7 +60,7 @@ HALVES = {
 }
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_stalled_partial_request_is_closed_and_stores_nothing(broker):
     clients = {name: connect(broker) for name in HALVES}
     for name, client in clients.items():
@@ -124,6 +124,7 @@ GARBAGE = {
 }
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("name", GARBAGE)
 def test_garbage_after_a_valid_request_is_rejected_and_stores_nothing(broker, name):
     client = connect(broker)
@@ -146,6 +147,7 @@ def test_pipelined_requests_are_served_in_order(broker):
     assert [int(n) for n in re.findall(rb'"transaction_id":"(\d+)"', response)] == list(range(50))
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("method", ["PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "NONSENSE"])
 @pytest.mark.parametrize("path", ["/api/v1/push", "/nothing", "/"])
 def test_unknown_routes_and_methods_are_rejected(broker, method, path):
@@ -154,6 +156,7 @@ def test_unknown_routes_and_methods_are_rejected(broker, method, path):
     check_nothing_stored(broker)
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("path", ["/api/v1/%zz", "/api/v1/../health", "//", "/api/v1/pop/queue/", "/%ff%fe"])
 def test_strange_paths_are_rejected(broker, path):
     client = connect(broker)
@@ -187,6 +190,7 @@ def memory_of(broker) -> int:
     return int(re.search(r"VmRSS:\s+(\d+) kB", text)[1]) * 1024
 
 
+@pytest.mark.full
 @pytest.mark.serial
 def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -216,6 +220,7 @@ def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
     assert broker.get("/health").status_code == 200
 
 
+@pytest.mark.full
 @pytest.mark.serial
 def test_a_client_that_never_reads_is_closed_and_its_messages_are_redelivered(make_broker):
     """The write timeout closes the connection, the peer and queue are logged, and the lease is released."""

@@ -63,6 +63,7 @@ def test_one_error_text_is_not_multiplied_into_an_oversized_entry(broker, route)
     assert survives_a_restart(broker)
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("route,field", [
     ("/api/v1/push", "items"), ("/api/v1/ack/batch", "acknowledgments"), ("/api/v1/transaction", "operations"),
     ("/api/v1/transaction", "requiredLeases"), ("/api/v1/transaction", "positions"), ("/api/v1/traces", "traceNames"),
@@ -85,6 +86,7 @@ def test_a_position_cannot_be_requested_over_and_over(broker):
     assert response.status_code == 400 and "1024 duplicates" in response.text
 
 
+@pytest.mark.full
 def test_a_small_body_that_expands_is_not_decoded_on_a_server_thread(broker):
     payload = b"[" + b"0," * (20 * MIB) + b"x]"
     groups = struct.pack("<IH1sH1sII", 1, 1, b"q", 1, b"p", 1, len(payload)) + payload
@@ -123,6 +125,7 @@ def test_announced_bodies_do_not_block_other_pushes(make_broker):
             assert broker.push([{"queue": "q", "payload": "x" * size}])[0]["status"] == "queued"
 
 
+@pytest.mark.full
 def test_unfinished_bodies_share_one_budget(broker):
     body = b" " * (59 * MIB)
 
@@ -139,6 +142,7 @@ def test_unfinished_bodies_share_one_budget(broker):
     assert peak_memory(broker) < 700 * MIB
 
 
+@pytest.mark.full
 def test_transaction_ids_with_similar_hashes_cost_no_more_than_others(broker):
     """These ids fall into one sixteenth of a table that is indexed by the low bits of their stored hash."""
     count, slots = 100_000, 1 << 18

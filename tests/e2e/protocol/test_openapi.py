@@ -72,6 +72,7 @@ def check(operation):
     run()
 
 
+@pytest.mark.full
 def test_every_response_matches_the_document(api_schema):
     wrong, operations = {}, 0
     for result in api_schema.get_all_operations():
@@ -88,15 +89,30 @@ def test_every_response_matches_the_document(api_schema):
 
 
 def test_the_document_is_served_and_is_openapi(server):
-    response = requests.get(server.url("/openapi.json"), timeout=10)
+    response = requests.get(server.url("/openapi.json"), timeout=60)
     assert response.status_code == 200 and response.headers["Content-Type"] == "application/json"
     document = response.json()
     assert document["openapi"] == "3.1.0" and document["info"]["title"] == "Queen"
     assert document["paths"]["/api/v1/push"]["post"]["x-queen-access"] == "write-only"
 
 
+def test_the_main_operations_have_examples_and_every_example_matches_its_schema(server):
+    import jsonschema
+
+    document = requests.get(server.url("/openapi.json"), timeout=10).json()
+    with_example = set()
+    for operation in (operation for methods in document["paths"].values() for operation in methods.values()):
+        assert operation["description"] and operation["description"] != operation["summary"], operation["operationId"]
+        for part in (operation.get("requestBody", {}), *operation["responses"].values()):
+            media = part.get("content", {}).get("application/json", {})
+            if "example" in media:
+                jsonschema.validate(media["example"], {**media["schema"], "components": document["components"]})
+                with_example.add(operation["operationId"])
+    assert with_example >= {"push", "popQueue", "ack", "transaction", "configure", "fetch"}
+
+
 def test_the_broker_still_serves_after_the_generated_requests(server):
     """Runs last in this file."""
-    response = requests.post(server.url("/api/v1/push"), json={"items": [{"queue": "after", "payload": 1}]}, timeout=10)
+    response = requests.post(server.url("/api/v1/push"), json={"items": [{"queue": "after", "payload": 1}]}, timeout=60)
     assert response.status_code == 201 and response.json()[0]["status"] == "queued"
-    assert requests.get(server.url("/health"), timeout=10).status_code == 200
+    assert requests.get(server.url("/health"), timeout=60).status_code == 200

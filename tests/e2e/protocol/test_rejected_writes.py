@@ -45,6 +45,7 @@ def test_a_cycle_does_not_push_its_output_and_drop_its_ack(broker):
     assert queues(broker) == ["in"]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("path, body, named", [
     ("push", {"items": [ITEM, {**ITEM, "partiton": "p"}]}, "use partition"),
     ("push", {"items": [{**ITEM, "transaction_id": "t"}]}, "use transactionId"),

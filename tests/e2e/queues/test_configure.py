@@ -1,7 +1,5 @@
 """The configure route and queue options."""
 
-import time
-
 import pytest
 import requests
 
@@ -37,6 +35,7 @@ def test_defaults_by_configure_and_by_push(broker):
     assert configure(broker, "ns.task.more", options={"retryLimit": 1})["options"]["leaseTime"] == 60
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("name", INTEGERS)
 def test_every_integer_is_kept_restored_and_checked(broker, name):
     """Merge keeps, null restores the default, anything but a 32-bit JSON integer is refused and changes nothing."""
@@ -80,6 +79,7 @@ def test_unknown_names_are_ignored(broker):
     assert configure(broker, leaseTime=9, options={"nonsense": {}})["options"]["leaseTime"] == 7
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body,status,code", [("{", 400, "bad_body"), ("[]", 400, "bad_body"), ("7", 400, "bad_body"), ("", 400, "bad_body"), ("{}", 400, "bad_request"),
                                               ('{"queue":7}', 400, "bad_request"), ('{"queue":""}', 400, "bad_request"), ('{"queue":null}', 400, "bad_request"),
                                               ('{"queue":"%s"}' % ("q" * 412), 413, "name_too_long"), ('{"queue":"q","mode":"merged"}', 400, "bad_request"),
@@ -102,25 +102,26 @@ def test_configure_is_idempotent(broker):
     assert row(broker)["partitions"] == []
 
 
-def test_changes_apply_to_existing_messages_but_not_active_leases(broker):
+def test_changes_apply_to_existing_messages_but_not_active_leases(broker, clock):
     configure(broker, options={"leaseTime": 2})
     broker.push([item(payload=n) for n in range(2)])
     broker.pop("q", batch=1)
     configure(broker, options={"leaseTime": 3600})
-    assert broker.pop("q", wait="true", timeout=8000)["messages"][0]["deliveryAttempt"] == 2
+    clock.advance(2.1)
+    assert broker.pop("q")["messages"][0]["deliveryAttempt"] == 2
     assert broker.pop("q") is None
 
 
-def test_numbers_below_the_minimum_are_clamped(broker):
+def test_numbers_below_the_minimum_are_clamped(broker, clock):
     """leaseTime < 1 is 1, retryLimit < 0 is 0, dedupWindowSeconds < 0 is off, minPopWaitTime is clamped."""
     options = configure(broker, options={"leaseTime": -5, "retryLimit": -1, "dedupWindowSeconds": -1, "minPopWaitTime": -1})["options"]
     assert (options["dedupWindowSeconds"], options["minPopWaitTime"]) == (0, 0)
     assert [broker.push([item(transactionId="t")])[0]["status"] for _ in range(2)] == ["queued", "queued"]
     broker.pop("q", batch=1)
     assert broker.pop("q") is None
-    began = time.monotonic()
-    popped = broker.pop("q", batch=1, wait="true", timeout=8000, leaseSeconds=60)
-    assert popped["messages"][0]["deliveryAttempt"] == 2 and time.monotonic() - began < 4
+    clock.advance(1.1)
+    popped = broker.pop("q", batch=1)
+    assert popped["messages"][0]["deliveryAttempt"] == 2
     assert broker.ack_all(popped, status="failed")[0]["dlq"] is True
 
 

@@ -45,23 +45,25 @@ def test_retry_delay_holds_a_failed_message_across_a_restart(broker):
     assert time.monotonic() - failed_at >= 3
 
 
-def test_a_window_ends_although_pushes_continue(broker):
+def test_a_window_ends_although_pushes_continue(broker, clock):
     configure(broker, windowBuffer=2)
 
     def push_and_pop():
+        clock.advance(0.5)
         broker.push([{"queue": "q", "payload": 1}])
         return broker.pop("q")
 
-    assert wait_until(push_and_pop, interval=0.5, seconds=10)["messages"][0]["offset"] == 0
+    assert next(popped for _ in range(20) if (popped := push_and_pop()))["messages"][0]["offset"] == 0
 
 
-def test_max_deliveries_dead_letters_the_message_that_kills_its_worker_and_no_other(broker):
+def test_max_deliveries_dead_letters_the_message_that_kills_its_worker_and_no_other(broker, clock):
     configure(broker, maxDeliveries=3)
     push(broker, "a", "poison", "c")
     for expected in (["a", "poison", "c"], ["a"], ["poison"], ["poison"], ["c"]):
         if expected == ["c"]:
             broker.kill9()
             broker.start()
+        clock.advance(1.1)
         popped = broker.pop("q", wait="true", timeout=30000, leaseSeconds=1 if "poison" in expected else 60)
         assert ids_of(popped) == expected
         if "poison" not in expected:
@@ -79,6 +81,7 @@ def test_repeated_expiry_is_logged_and_counted_without_max_deliveries(broker):
     wait_until(lambda: "lease_expired_repeatedly" in broker.log())
 
 
+@pytest.mark.full
 def test_the_default_tenant_has_no_rate_limit_by_default(broker):
     put = [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]
     assert {broker.post("/api/v1/kv", put).status_code for _ in range(1500)} == {200}

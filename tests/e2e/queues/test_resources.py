@@ -102,11 +102,11 @@ def test_sizes_and_their_cap(make_broker):
     assert read(broker, "partitions", queue="q")["truncated"] is True
 
 
-def test_partitions(broker):
+def test_partitions(broker, clock):
     """Rows are sorted by pending count. `lagSeconds` is null for a partition that is caught up."""
     broker.push([item("q", "few"), item("r", "most", 1), item("r", "most", 2), item("r", "none")])
     broker.ack_all(broker.pop("r", "none"))
-    time.sleep(1.1)
+    clock.advance(1.1)
     rows = read(broker, "partitions")["partitions"]
     assert [(row["queue"], row["partition"], row["pending"], row["processing"]) for row in rows] == [("r", "most", 2, 0), ("q", "few", 1, 0), ("r", "none", 0, 0)]
     assert rows[0]["lagSeconds"] >= 1 and rows[2]["lagSeconds"] is None
@@ -115,7 +115,7 @@ def test_partitions(broker):
     assert [row["partition"] for row in read(broker, "partitions", queue="q", limit=99999)["partitions"]] == ["few"]
 
 
-def test_namespaces_tasks_and_overview(broker):
+def test_namespaces_tasks_and_overview(broker, clock):
     """Counts are summed by label, and empty labels are omitted."""
     broker.push([item("ns.taskA.q", n) for n in "12"] + [item("ns.taskB", "1")])
     broker.post("/api/v1/configure", {"queue": "bare"})
@@ -123,7 +123,7 @@ def test_namespaces_tasks_and_overview(broker):
     assert read(broker, "namespaces") == {"namespaces": [{"namespace": "ns", "queues": 2, "partitions": 3, "messages": {"total": 3, "pending": 2}}]}
     assert read(broker, "tasks") == {"tasks": [{"task": "taskA", "queues": 1, "partitions": 2, "messages": {"total": 2, "pending": 2}},
                                                {"task": "taskB", "queues": 1, "partitions": 1, "messages": {"total": 1, "pending": 0}}]}
-    time.sleep(1.1)
+    clock.advance(1.1)
     body = read(broker, "overview")
     assert list(body) == ["queues", "partitions", "namespaces", "tasks", "messages", "lag", "timestamp", "statsAge"]
     assert (body["queues"], body["partitions"], body["namespaces"], body["tasks"], body["statsAge"]) == (3, 3, 1, 2, 0)
@@ -188,14 +188,14 @@ def nothing_left(broker, group):
             and totals(broker)["pending"] == 0 and lag["time"]["max"] == lag["offset"]["max"] == 0)
 
 
-def test_all_counts_are_zero_when_everything_is_acked(broker):
+def test_all_counts_are_zero_when_everything_is_acked(broker, clock):
     """Covers expiry, nack, dead-lettering and restart."""
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retryLimit": 1, "retryDelay": 0}})
     broker.push([item(partition=p, payload=n) for p in "ab" for n in range(3)])
     group = {"consumerGroup": "g", "subscriptionMode": "all", "partitions": 2, "batch": 100}
     broker.pop("q", leaseSeconds=1, **group)
     assert depth(broker, group="g") == (6, 6, 0) and not nothing_left(broker, "g")
-    time.sleep(1.2)
+    clock.advance(1.2)
     assert depth(broker, group="g") == (6, 0, 6)
     broker.ack_all(broker.pop("q", **group), group="g", status="failed")
     broker.ack_all(broker.pop("q", **{**group, "batch": 1}), group="g", status="dlq")
@@ -210,11 +210,11 @@ def test_all_counts_are_zero_when_everything_is_acked(broker):
     assert body["messages"] == {"total": 0, "pending": 0, "processing": 0, "completed": 0, "failed": 0, "deadLetter": 0} and body["partitions"] == 0
 
 
-def test_a_position_beyond_the_end_leaves_nothing(broker):
+def test_a_position_beyond_the_end_leaves_nothing(broker, clock):
     """Messages before a position that is ahead of the log count as consumed, and no count is negative."""
     broker.push([item(payload=n) for n in range(2)])
     broker.pop("q", consumerGroup="g", subscriptionMode="all", leaseSeconds=1)
-    time.sleep(1.2)
+    clock.advance(1.2)
     response = broker.post("/api/v1/transaction", {"positions": [{"consumerGroup": "g", "queue": "q", "partition": "p", "offset": 100}]})
     assert response.json()["success"] is True, response.text
     assert nothing_left(broker, "g")
@@ -243,6 +243,8 @@ def test_depth_sees_every_acknowledged_write(broker):
         assert depth(broker, group="__QUEUE_MODE__") == (0, 0, 0)
 
 
+@pytest.mark.full
+@pytest.mark.serial
 def test_stats_of_many_partitions_do_not_delay_pushes(broker):
     """A read holds the store for only a few hundred partitions at a time."""
     for start in range(0, 20_000, 2_000):

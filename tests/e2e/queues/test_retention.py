@@ -46,12 +46,12 @@ def test_completed_retention_waits_for_every_group(make_broker):
     broker = make_broker(**QUICK).start()
     configure(broker, retentionEnabled=True, completedRetentionSeconds=1)
     push(broker, "a", "b", "c")
-    time.sleep(2)
+    wait_for_retention(broker)
     assert bounds(broker)["logStartOffset"] == 0  # no group: nothing is completed
     first = broker.pop("q", subscriptionMode="all", consumerGroup="one")
     broker.pop("q", subscriptionMode="all", consumerGroup="two", batch=1)
     broker.ack_all(first, group="one")
-    time.sleep(1)
+    wait_for_retention(broker)
     assert bounds(broker)["logStartOffset"] == 0  # group two has finished nothing
     lone = make_broker("other", **QUICK).start()
     configure(lone, retentionEnabled=True, completedRetentionSeconds=1)
@@ -139,12 +139,13 @@ def position_beyond_the_end(broker):
 def wait_for_retention(broker):
     """Returns once retention has removed a message that is younger than all others, and has scanned again."""
     configure(broker, "clock", retentionEnabled=True, completedRetentionSeconds=1)
-    for count in (1, 2):
-        push(broker, str(count), queue="clock")
+    for _ in range(2):
+        count = broker.push([{"queue": "clock", "partition": "p", "payload": 1}])[0]["offset"] + 1
         take(broker, "g", "clock", subscriptionMode="all")
         wait_until(lambda: bounds(broker, queue="clock")["logStartOffset"] == count)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("pass_by", [empty_pop, empty_pinned_pop, ack_of_a_later_message, replay_of_a_later_message,
                                      seek_to_the_end, position_beyond_the_end])
 def test_completed_retention_keeps_a_message_until_a_group_has_acknowledged_it(make_broker, pass_by):

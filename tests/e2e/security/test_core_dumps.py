@@ -27,6 +27,7 @@ def test_the_session_key_is_in_no_form_in_a_core_dump(make_broker, cores):  # no
     assert [form for form in (seed[:16], seed[16:], pem.splitlines()[1][32:]) if form in core] == []
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("number", [signal.SIGABRT, signal.SIGXCPU, signal.SIGXFSZ])
 def test_long_and_unused_secret_settings_are_in_no_core_dump(make_broker, cores, number):  # noqa: F811
     settings = {"JWT_SECRET": secrets.token_hex(300), "QUEEN_S3_SECRET_KEY": secrets.token_hex(20),

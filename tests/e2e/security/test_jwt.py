@@ -36,6 +36,7 @@ def node(tmp_path_factory):
     broker.close()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("setting", [*ALGORITHMS, "auto"])
 def test_each_algorithm_setting_accepts_exactly_its_tokens(make_broker, setting):
     accepted = {"auto": ALGORITHMS, "RS256": ["RS256", "RS384", "RS512"]}.get(setting, [setting])

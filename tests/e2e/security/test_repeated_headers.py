@@ -6,6 +6,7 @@ import uuid
 import pytest
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("name", ["x-queen-tenant", "X-Queen-Act-Cluster", "X-Queen-CP-Token", "Origin", "Referer", "Sec-Fetch-Site",
                                   "Sec-Fetch-Mode", "Sec-Fetch-Dest"])
 def test_a_repeated_header_gets_400(broker, name):

@@ -24,7 +24,7 @@ PASSES = {"guest": set(), "read-only": {"read-only"}, "write-only": {"write-only
           "read-write": {"read-only", "write-only", "read-write"}, "admin": {"read-only", "write-only", "read-write", "admin"}}
 # What a token that is bound to a tenant may not call, whatever its role.
 NODE_WIDE = (r"/status|/api/v1/(system/.*|raft/.*|status|status/buffers|stats/refresh|analytics/(system|worker)-metrics|ephemeral/_.*"
-             r"|resources/(quota|tenant))")
+             r"|analytics/queue-parked-replicas|resources/(quota|tenant))")
 NOT_IN_THE_DOCUMENT = [(method, path) for method in ("GET", "HEAD") for path in ("/health", "/status", "/metrics", "/metrics/prometheus")] + [
     ("GET", "/openapi.json"), ("GET", "/auth/login"), ("POST", "/auth/logout"), ("GET", "/api/v1/no-such-route")]
 

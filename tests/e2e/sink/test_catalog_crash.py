@@ -11,6 +11,7 @@ pytestmark = pytest.mark.xdist_group("readers")
 POINTS = ["after_intent", "mid_upload", "after_upload", "before_commit", "after_commit"]
 
 
+@pytest.mark.full
 @pytest.mark.long
 def test_a_reader_sees_only_whole_windows_and_each_record_once(make_broker, bucket):
     broker, pushed = make_broker(**bucket.settings("crash", **ICEBERG)), PushRecorder("crash")

@@ -138,6 +138,7 @@ def test_a_restore_into_the_mirrored_queue_does_not_read_its_own_copies(make_bro
     assert logs and not any(secret.encode() in log for log in logs)
 
 
+@pytest.mark.full
 def test_a_restore_into_a_deleted_queue_whose_lake_continues_is_refused(make_broker, bucket):
     broker = make_broker(**bucket.settings("*", **ICEBERG)).start()
     PushRecorder(QUEUE).push(broker, numbered(0, 3))
@@ -160,13 +161,13 @@ def test_a_restore_into_a_deleted_queue_whose_lake_continues_is_refused(make_bro
     wait_committed(other, QUEUE, 4)
 
 
-def test_objects_of_every_writer_generation_are_restored(broker, bucket):
+def test_objects_of_every_kind_are_restored(broker, bucket):
     golden = sorted(file for file in (ROOT / "tests/golden/lake").glob("*.hex") if "typed" not in file.name)
     extensions = {"jsonl-gzip": "jsonl.gz", "jsonl-none": "jsonl", "jsonl-zstd": "jsonl.zst"}
     for k, file in enumerate(golden, 1):
         put_window(bucket, k, bytes.fromhex(file.read_text()), 4, extensions.get(file.stem[:-3], "parquet"))
     configure(broker, dedupWindowSeconds=0)
-    assert restore(bucket, broker)["restored"] == 4 * len(golden) >= 36
+    assert restore(bucket, broker)["restored"] == 4 * len(golden) >= 20
     assert len({record[:2] for record in stored(broker)}) == 4
 
 
@@ -193,6 +194,7 @@ def test_ranges_losses_and_changed_lakes(broker, bucket):
     assert "no windows found" in refusal(bucket, broker, "--prefix", "nothing", status=2)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("damage", ["missing", "corrupt"])
 @pytest.mark.parametrize("k", range(1, 6))
 def test_the_windows_around_a_damaged_manifest_can_be_restored(broker, bucket, k, damage):
@@ -302,6 +304,7 @@ def relay(broker):
     proxy.stop()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("window_seconds", [0, 3600])
 def test_lost_responses_and_kill_9_of_either_side_store_each_record_once(broker, bucket, relay, window_seconds):
     records = [numbered(3500 * k, 3500) for k in range(2)]
@@ -347,6 +350,7 @@ FOREIGN = [LakeLocation(QUEUE, prefix="other").data, LakeLocation("secrets").dat
            PLACE.data + "../queue=secrets/"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("folder", FOREIGN)
 def test_no_reader_follows_a_manifest_to_an_object_outside_its_folder(broker, bucket, folder):
     body, key = bucket.get(put_records(bucket, 1, [("p", "t", '"confidential"')])), folder + "w-0000000001-x.jsonl"

@@ -8,10 +8,9 @@ import shutil
 import subprocess
 
 import pytest
-from pyiceberg.table import StaticTable
 
 from harness import QUEENCTL
-from iceberg_readers import ICEBERG, TABLES, keys_of
+from iceberg_readers import ICEBERG, TABLES, keys_of, static_table
 from lake import PushRecorder, encoded
 from s3_proxy import Fault, Proxy
 from test_lake_verify import LOCATION, QUEUE, ctl, environment, reasons, verify
@@ -42,9 +41,9 @@ def put(bucket, key: str, body: bytes | str | None) -> None:
         bucket.client.put_object(Bucket=bucket.name, Key=key, Body=body)
 
 
-def table_at(bucket, key: str) -> StaticTable:
+def table_at(bucket, key: str):
     settings = bucket.settings("")
-    return StaticTable.from_metadata(f"s3://{bucket.name}/{key}",
+    return static_table(f"s3://{bucket.name}/{key}",
                                      {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"})
 
 
@@ -53,6 +52,7 @@ def file_of(bucket, k: int, extension: str) -> str:
     return key
 
 
+@pytest.mark.full
 def test_verify_finds_each_kind_of_damage_to_the_table(make_broker, bucket):
     broker = make_broker(**bucket.settings("*", **TABLE)).start()
     columns = {"columns": [{"name": "n", "pointer": "/n", "type": "long"}]}
@@ -122,6 +122,7 @@ class OldUpToSnapshot3(Fault):
         handler.respond(status, headers, re.sub(rb"(000000000[123]-[^<]*</Key><LastModified>)\d{4}", rb"\g<1>2000", body))
 
 
+@pytest.mark.full
 def test_a_restored_backup_under_a_new_prefix_needs_no_metadata_that_gc_of_the_old_one_can_delete(make_broker, bucket, work):
     broker = make_broker(**bucket.settings("*", **TABLE)).start()
     commit(broker, bucket, range(1, 3))
@@ -174,6 +175,7 @@ def test_gc_counts_from_when_a_file_was_superseded_and_deletes_only_metadata(mak
     assert reasons(verify(bucket, "--url", broker.url(""))) == set()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("windows", [10, pytest.param(105, marks=pytest.mark.full)])
 def test_gc_during_commits_keeps_every_snapshot_readable(make_broker, bucket, windows):
     broker = make_broker(**bucket.settings("*", **TABLE)).start()

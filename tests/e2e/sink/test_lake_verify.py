@@ -202,6 +202,7 @@ def damaged(shipped):
 
 # ---- verify ----
 
+@pytest.mark.sample(1)
 @on_both
 @pytest.mark.parametrize("align", ["none", "hour"])
 def test_a_lake_written_by_the_sink_verifies(make_broker, bucket, align):
@@ -217,6 +218,7 @@ def test_a_lake_written_by_the_sink_verifies(make_broker, bucket, align):
     assert (result.returncode, result.stdout.splitlines()[-1], result.stderr) == (0, "right", "")
 
 
+@pytest.mark.sample(1)
 @alternate_servers("format,layout", [("parquet", "merged"), ("parquet", "per-partition"), ("jsonl", "per-partition")])
 def test_other_formats_and_layouts_are_verified_and_printed_alike(make_broker, bucket, format, layout):
     broker = make_broker(**{**bucket.settings("*"), **FAST, "QUEEN_S3_FORMAT": format, "QUEEN_S3_LAYOUT": layout}).start()
@@ -244,6 +246,7 @@ def test_a_rewritten_unmodified_lake_verifies(shipped, damaged):
     assert reasons(report) <= {"pointer"}, report
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("reason,damage,_alone", DAMAGES, ids=[row[0] for row in DAMAGES])
 def test_each_corruption_is_reported_with_its_reason(shipped, damaged, reason, damage, _alone):
     arguments = damaged(damage)
@@ -296,6 +299,7 @@ def test_a_recreated_queue_is_not_reported(make_broker, bucket):
     assert report["findings"] == [] and (report["windows"], report["broker"]["recordsCompared"]) == (2, 2)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("change,part", [
     ({"QUEEN_S3_SECRET_KEY": "wrong"}, "SignatureDoesNotMatch"), ({"QUEEN_S3_SECRET_KEY": ""}, "QUEEN_S3_SECRET_KEY is not set"),
     ({"QUEEN_S3_BUCKET": "no-such-lake"}, "NoSuchBucket"), ({"QUEEN_S3_ENDPOINT": "localhost"}, "QUEEN_S3_ENDPOINT=localhost has no scheme"),

@@ -71,6 +71,7 @@ def digest(rows) -> str:
     return hashlib.sha256("\n".join(f"{row[0]} {row[2]} {row[3]} {row[5]}" for row in rows).encode()).hexdigest()
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("name", [reader_case(name) for name in READERS])
 def test_a_reader_reads_the_lake_exactly(lakes, reader, name, kind):
@@ -89,6 +90,7 @@ def test_a_reader_reads_the_lake_exactly(lakes, reader, name, kind):
 
 
 # Runs of equal deltas, whose miniblocks take no bits.
+@pytest.mark.full
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("name", [reader_case(name) for name in READERS])
 def test_a_reader_reads_full_pages_of_consecutive_offsets_with_one_timestamp(lakes, reader, name, kind):

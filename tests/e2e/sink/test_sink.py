@@ -39,6 +39,7 @@ def ordered(text) -> list[tuple]:
     return depth[-1]
 
 
+@pytest.mark.sample(1)
 @on_both
 def test_the_demonstration_field_by_field(make_broker, bucket):
     """Checks the status, object and manifest in one test, because the documented window takes ten seconds."""
@@ -142,6 +143,7 @@ def test_no_s3_block_without_the_sink(broker):
     assert "s3" not in broker.get("/status").json()
 
 
+@pytest.mark.sample(1)
 @on_both
 def test_latest_ships_nothing_older_than_the_first_poll(make_broker, bucket):
     broker = make_broker().start()
@@ -158,7 +160,8 @@ def test_latest_ships_nothing_older_than_the_first_poll(make_broker, bucket):
     assert_lake_valid(bucket.objects(), LakeLocation("late", align="none"), new.records, first)
 
 
-@on_both
+@pytest.mark.full
+@pytest.mark.serial
 def test_a_queue_created_after_boot_ships_within_seven_seconds(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("later"), **FAST}).start()
     broker.wait_sink("later", lambda row: row["state"] == "missing")
@@ -171,6 +174,7 @@ def test_a_queue_created_after_boot_ships_within_seven_seconds(make_broker, buck
 NAMES = ["a b/c", "q\"uote\\back", "🚲 e.ord/eu été:1%", "..", "dt=x~1"]
 
 
+@pytest.mark.sample(1)
 @on_both
 def test_star_ships_every_queue_whatever_its_name(make_broker, bucket):
     """Sorted by bytes, escaped in keys and KV, JSON-escaped in lines; one queue appears while the sink runs."""
@@ -189,6 +193,7 @@ def test_star_ships_every_queue_whatever_its_name(make_broker, bucket):
         "a%20b%2Fc", "q%22uote%5Cback", "%F0%9F%9A%B2%20e.ord%2Feu%20%C3%A9t%C3%A9%3A1%25", "..", "dt%3Dx%7E1"}
 
 
+@pytest.mark.sample(1)
 @on_both
 def test_many_partitions_pushed_in_rounds_arrive_exactly_once(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("big,mid,small"), **FAST}).start()

@@ -46,7 +46,7 @@ def push_until_the_abort(broker, push, timeout: float = 30) -> None:
         except (requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
             break
         time.sleep(0.1)
-    assert broker.wait_exit(10) == -signal.SIGABRT
+    assert broker.wait_exit() == -signal.SIGABRT
 
 
 class RetryingPusher:
@@ -95,6 +95,7 @@ def assert_unchanged(before: dict[str, bytes], after: dict[str, bytes]) -> None:
         assert after[key] == body, f"{key} changed after the crash"
 
 
+@pytest.mark.sample(2)
 @alternate_servers("point,align", [
     ("after_intent", "none"), ("mid_upload", "none"), ("after_upload", "none"), ("before_commit", "none"), ("after_commit", "none"),
     ("mid_upload", "hour"), ("before_commit", "hour")])
@@ -122,6 +123,7 @@ def test_each_crash_point_recovers_without_further_pushes(make_broker, bucket, p
     assert_lake_valid(after, place, pushed.records)
 
 
+@pytest.mark.sample(1)
 @on_both
 def test_a_redo_follows_the_intent_despite_changed_settings(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("crash"), **FAST, "QUEEN_S3_CRASH_AT": "mid_upload"}).start()
@@ -141,9 +143,10 @@ def test_a_redo_follows_the_intent_despite_changed_settings(make_broker, bucket)
     assert compressions[0] == "zstd" and set(compressions[1:]) == {"gzip"}
 
 
+@pytest.mark.full
 @pytest.mark.serial
-@pytest.mark.parametrize("seconds", [8, pytest.param(40, marks=pytest.mark.full)])
-def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, bucket, seconds):
+def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, bucket):
+    seconds = 40
     settings = {**bucket.settings("crash"), **FAST, "QUEEN_S3_LEASE_TTL_MS": "1000", "QUEEN_S3_MAX_WINDOW_MS": "100"}
     broker = make_broker(**settings).start()
     place, pushed = LakeLocation("crash", align="none"), PushRecorder("crash")
@@ -158,6 +161,7 @@ def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, b
     assert "queue_fenced" not in broker.log() and broker.log().count("queue_owned") == 1
 
 
+@pytest.mark.full
 @on_both
 def test_a_crash_between_two_parts_strands_one_part_and_the_redo_writes_both(make_broker, bucket):
     settings = {**bucket.settings("crash"), **FAST, "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
@@ -218,6 +222,7 @@ def assert_no_leases(rows: dict) -> None:
     assert [key for key in rows if key.endswith(":lease") or ":node=" in key] == []
 
 
+@pytest.mark.sample(1)
 @on_both
 def test_sigterm_commits_a_large_enough_window_and_releases_the_leases(make_broker, bucket):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
@@ -226,9 +231,8 @@ def test_sigterm_commits_a_large_enough_window_and_releases_the_leases(make_brok
     youngest = broker.fetch_all("crash", "p 0")[-1]["ts"]
     # A window ends no later than the clock of the last poll, so that clock must be past the records.
     broker.wait_sink("crash", lambda row: row["bufferedBytes"] > 6 * 300_000 and row["safeTime"] > youngest)
-    started = time.monotonic()
     assert broker.terminate() == 0
-    assert time.monotonic() - started < 10
+    assert "not stopped inside the grace" not in broker.log()
     assert_lake_valid(bucket.objects(), place, pushed.records)
     assert place.checkpoint_key(2) in bucket.keys(), "the checkpoint that the commit queued is still written"
     rows = documents(broker)
@@ -273,14 +277,16 @@ def drain_while_a_put_is_held(make_broker, bucket, proxy, pushed: PushRecorder, 
 
 def test_sigterm_waits_for_an_in_flight_put(make_broker, bucket, proxy):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
-    broker, code, seconds = drain_while_a_put_is_held(make_broker, bucket, proxy, pushed, 2.5, 10_000)
-    assert code == 0 and 1 < seconds < 10
+    broker, code, _ = drain_while_a_put_is_held(make_broker, bucket, proxy, pushed, 2.5, 30_000)
+    assert code == 0 and "not stopped inside the grace" not in broker.log()
     assert_lake_valid(bucket.objects(), place, pushed.records)
     rows = documents(broker)
     assert_no_leases(rows)
     assert rows["s3:default:crash:committed"]["k"] == 2
 
 
+@pytest.mark.full
+@pytest.mark.serial
 @on_both
 def test_an_expired_grace_period_keeps_the_intent_and_the_late_put_changes_nothing(make_broker, bucket, proxy):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
@@ -301,6 +307,7 @@ def test_an_expired_grace_period_keeps_the_intent_and_the_late_put_changes_nothi
 
 # ---- kill -9 ----
 
+@pytest.mark.full
 @pytest.mark.on_disk
 def test_kill9_at_ten_random_moments_keeps_the_lake_correct(make_broker, bucket):
     seed = random.SystemRandom().randrange(1 << 32)

@@ -79,6 +79,7 @@ def test_temporary_keys_work_with_their_session_token(make_broker, bucket, servi
     assert_stops_without_logging(broker, keys)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("provider, refreshes", [
     ("environment", False), ("profile", False), ("web_identity", True), ("container", True), ("instance", False),
     pytest.param("instance", True, marks=pytest.mark.full)])  # the SDK reads an instance role again every five minutes
@@ -130,6 +131,7 @@ def test_static_keys_ignore_the_aws_environment_and_metadata_service(make_broker
     assert not [name for name in broker.threads().values() if name.startswith("Aws")]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("provider", ["instance", "container", "process"])
 def test_a_source_that_never_responds_is_reported_and_does_not_delay_the_exit(make_broker, bucket, services, provider):
     with socket.create_server(("127.0.0.1", 0)) as silent:

@@ -46,6 +46,7 @@ def kv_rows(broker) -> list[dict]:
     return broker.post("/api/v1/kv", body).json()["results"][0]["rows"]
 
 
+@pytest.mark.full
 @pytest.mark.long
 @on_both
 def test_an_unreachable_then_slow_then_failing_bucket_loses_nothing(make_broker, bucket, proxy):
@@ -80,6 +81,7 @@ def counted_requests(broker, op: str) -> dict[str, int]:
     return {re.search(r'code="(\d+)"', labels)[1]: int(count) for labels, count in series if f'op="{op}"' in labels}
 
 
+@pytest.mark.serial
 def test_a_stop_before_the_bucket_responds_is_immediate(make_broker, bucket, proxy):
     broker = make_broker(**{**settings_through(bucket, proxy, "away"), "QUEEN_S3_SHUTDOWN_GRACE_MS": "5000"}).start()
     PushRecorder("away").push_generated(broker, 3)
@@ -88,6 +90,8 @@ def test_a_stop_before_the_bucket_responds_is_immediate(make_broker, bucket, pro
     assert time.monotonic() - started < 2
 
 
+@pytest.mark.full
+@pytest.mark.serial
 def test_a_stop_during_bucket_errors_meets_the_grace_period_and_keeps_the_window(make_broker, bucket, proxy):
     proxy.start()
     broker = make_broker(**{**settings_through(bucket, proxy, "away"), "QUEEN_S3_SHUTDOWN_GRACE_MS": "3000"}).start()
@@ -106,6 +110,7 @@ def test_a_stop_during_bucket_errors_meets_the_grace_period_and_keeps_the_window
     assert_lake_valid(bucket.objects(), LakeLocation("away", align="none"), pushed.records)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("fault", [
     lambda: CloseInBody("PUT", DATA, 2),
     lambda: DropResponse("PUT", DATA, 1),
@@ -135,7 +140,8 @@ def test_retries_of_one_key_are_a_second_apart(make_broker, bucket, proxy):
     assert second - first >= 1
 
 
-@pytest.mark.long
+@pytest.mark.full
+@pytest.mark.serial
 def test_a_bucket_that_hangs_is_dropped_after_thirty_seconds_and_clients_do_not_notice(make_broker, bucket, proxy):
     hang = DelayRequest("PUT", DATA, 1, 300)
     proxy.inject(hang)
@@ -260,7 +266,7 @@ def test_the_secret_is_in_no_status_and_no_log(make_broker, bucket):
     assert "secret" not in json.loads(status)["s3"]["sinks"][0]
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_bucket_that_fails_every_listing_but_the_probe_gets_a_warning_and_the_records(make_broker, bucket, proxy):
     proxy.start().inject(ErrorResponse("GET", r"list-type=2.*queue=", 10**6, 500, "InternalError"))
     broker = make_broker(**settings_through(bucket, proxy, "q")).start()

@@ -1,6 +1,5 @@
 """Inputs with which the sink once stopped the node, lost or duplicated records, or hid a failure."""
 
-import hashlib
 import json
 import re
 import shutil
@@ -10,7 +9,7 @@ import pytest
 
 from ctl_runner import Ctl
 from harness import data_keys
-from lake import LakeLocation, PushRecorder, assert_lake_valid, encoded
+from lake import LakeLocation, PushRecorder, assert_lake_valid
 from s3_proxy import ErrorResponse, Proxy
 from s3_servers import on_moto
 from sink_settings import FAST
@@ -82,6 +81,7 @@ def assert_verifies(bucket, queue: str, *arguments: str, **settings: str) -> Non
     assert result.returncode == 0, result.stdout + result.stderr
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("queue,sink", [("名" * 50, "default"), ("q" * 410, "s" * 64), ("q" * 249, "default")], ids=["cjk", "longest", "unshortened"])
 def test_a_queue_with_a_long_name_is_mirrored(make_sink, bucket, queue, sink):
     broker = make_sink("*", QUEEN_S3_SINK=sink).start()
@@ -109,26 +109,6 @@ def test_a_partition_with_a_long_name_is_mirrored(make_sink, bucket):
 
 
 @on_moto
-def test_queenctl_reads_a_lake_with_unshortened_names(make_sink, bucket):
-    """Earlier versions wrote long segments in full, which stores other than MinIO accept."""
-    queue, partition = "q" * 300, "я" * 30
-    broker = make_sink("*", QUEEN_S3_LAYOUT="per-partition").start()
-    PushRecorder(queue).push(broker, [(partition, None, "1")])
-    wait_row(broker, queue, records=1)
-
-    def unshortened(text: str) -> str:
-        for kept, name in ((queue[:48], queue), ("", partition)):
-            text = text.replace(f"{kept}~{hashlib.sha256(name.encode()).hexdigest()}", encoded(name))
-        assert "~" not in text
-        return text
-
-    objects = bucket.objects()
-    bucket.clear()
-    for key, body in objects.items():
-        bucket.client.put_object(Bucket=bucket.name, Key=unshortened(key), Body=unshortened(body.decode()).encode() if "/windows/" in key else body)
-    assert_verifies(bucket, queue)
-
-
 def test_a_restored_backup_writes_nothing_to_a_bucket_that_is_ahead(make_sink, bucket, work):
     broker, pushed = make_sink().start(), PushRecorder("q")
     pushed.push_generated(broker, 1, 1)
@@ -174,6 +154,7 @@ def test_a_redo_uses_the_keys_of_the_first_attempt(make_sink, bucket, name, valu
     assert_lake_valid(bucket.objects(), LakeLocation("q"), pushed.records)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("layout,format,lost", [("merged", "jsonl", []), ("per-partition", "parquet", [("p 1", 0, 1)])])
 def test_a_redo_after_retention_keeps_the_objects_of_the_first_attempt(make_sink, bucket, layout, format, lost):
     broker = make_sink(QUEEN_S3_LAYOUT=layout, QUEEN_S3_FORMAT=format, RETENTION_INTERVAL="50")
@@ -205,6 +186,7 @@ def test_a_failed_queue_keeps_a_growing_lag_and_is_unhealthy(make_sink, proxy):
     assert (healthy_before, metric(broker, "queen_s3_healthy", queue="q")) == (1, 0)
 
 
+@pytest.mark.full
 def test_throttling_shows_in_the_status_while_the_client_retries(make_sink, proxy):
     throttled = ErrorResponse("PUT", "/dt=", 4, 503, "SlowDown", retry_after=1)
     proxy.inject(throttled)
@@ -335,6 +317,7 @@ def test_a_redo_after_retention_waits_for_a_late_put(make_sink, bucket):
     assert_lake_valid(bucket.objects(), LOCATION, pushed.records)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("align", ["hour", "day"])
 def test_an_object_without_a_manifest_shows_that_the_bucket_is_ahead(make_sink, bucket, work, align):
     broker = make_sink(QUEEN_S3_ALIGN=align).start()
@@ -351,6 +334,7 @@ def test_an_object_without_a_manifest_shows_that_the_bucket_is_ahead(make_sink, 
     assert bucket.objects() == before
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("layout,crash_at", [("per-partition", "mid_upload"), ("merged", "mid_upload"), ("merged", "after_upload")])
 def test_a_backup_from_before_a_shortened_redo_writes_nothing(make_sink, bucket, work, layout, crash_at):
     broker = make_sink(QUEEN_S3_LAYOUT=layout, RETENTION_INTERVAL="50")
@@ -420,6 +404,7 @@ def test_an_operator_retires_a_sink_by_deleting_its_mirror_row(make_sink):
     assert sink_rows(broker, "deleted:") == []
 
 
+@pytest.mark.full
 def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operator_clears_it(make_sink, bucket):
     """The bucket has expired window 1, so the sink cannot tell which of the removed records it held."""
     broker = make_sink(RETENTION_INTERVAL="50", QUEEN_S3_CHECKPOINT_EVERY="2")
@@ -448,6 +433,7 @@ def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operato
     wait_until(lambda: sink_status(broker)["ok"])
 
 
+@pytest.mark.full
 def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink):
     broker = make_sink("*", RETENTION_INTERVAL="50")
     queenctl, pushed = Ctl(broker.url("")), push_without_sink(broker, 1)

@@ -15,6 +15,7 @@ import uuid
 import pytest
 
 from lake import LakeLocation, PushRecorder, assert_lake_valid
+from requirements import require
 from s3_proxy import ErrorResponse, FakeResponse, Proxy
 from sink_settings import FAST
 from test_sink_crash import RetryingPusher, push_until_the_abort, wait_pointer
@@ -51,7 +52,7 @@ def assert_allowed_requests(requests) -> None:
             assert request.method in ("PUT", "GET", "HEAD", "POST"), request.method
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_lists_only_at_a_start_and_deletes_nothing(make_broker, bucket, proxy):
     settings = {**settings_through(bucket, proxy, "checked"), "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
     broker = make_broker(**settings).start()
@@ -110,6 +111,7 @@ def p99_of_push_and_pop(broker, pushed: PushRecorder, rounds: int) -> float:
     return sorted(seconds)[int(len(seconds) * 0.99)]
 
 
+@pytest.mark.full
 @pytest.mark.serial
 def test_invalid_bucket_responses_neither_delay_clients_nor_crash_the_broker(make_broker, bucket, proxy):
     broker = make_broker(**settings_through(bucket, proxy, "lies")).start()
@@ -134,7 +136,7 @@ def test_invalid_bucket_responses_neither_delay_clients_nor_crash_the_broker(mak
     assert_lake_valid(bucket.objects(), place, pushed.records)
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_lost_fence_reaches_the_sink_and_nothing_is_written(make_broker, bucket):
     """Another owner's row makes the next batch roll back completely."""
     settings = {**bucket.settings("fence"), **FAST, "QUEEN_S3_LEASE_TTL_MS": "60000"}
@@ -167,8 +169,7 @@ def test_a_lost_fence_reaches_the_sink_and_nothing_is_written(make_broker, bucke
 def cores(work, monkeypatch):
     """Enables core dumps in a temporary directory. Provides a function that collects the newest one."""
     pattern = pathlib.Path("/proc/sys/kernel/core_pattern").read_text().strip()
-    if pattern.startswith("|") or "/" in pattern:
-        pytest.skip(f"this machine writes core files elsewhere: {pattern}")
+    require(not pattern.startswith("|") and "/" not in pattern, f"core files in the working directory; its pattern is {pattern}")
     soft, hard = resource.getrlimit(resource.RLIMIT_CORE)
     resource.setrlimit(resource.RLIMIT_CORE, (hard, hard))
     monkeypatch.chdir(work)
@@ -189,6 +190,7 @@ def all_output(broker) -> bytes:
     return b"\n".join(broker.session.get(broker.url(path)).content for path in paths)
 
 
+@pytest.mark.full
 def test_the_secret_is_in_no_log_status_metric_object_or_core_file(make_broker, bucket, proxy, cores):
     secret, access_key = bucket.server_info["secretKey"].encode(), bucket.server_info["accessKey"].encode()
     wrong = f"wrong/{uuid.uuid4().hex}/{uuid.uuid4().hex[:8]}"

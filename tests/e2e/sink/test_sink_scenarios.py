@@ -44,6 +44,7 @@ def log_start(broker, queue: str, partition: str) -> int:
     return broker.post("/api/v1/fetch", {"entries": [entry]}).json()["entries"][0]["logStartOffset"]
 
 
+@pytest.mark.full
 def test_three_queues_of_many_partitions_with_difficult_names_arrive_exactly_once(make_broker, bucket):
     """27,000 records in rounds while the sink runs, one item in five without an id."""
     broker = make_broker(**{**bucket.settings(",".join(SCALE)), **FAST, "QUEEN_S3_COMPRESSION": "gzip"}).start()
@@ -73,6 +74,7 @@ def test_three_queues_of_many_partitions_with_difficult_names_arrive_exactly_onc
                            "bytes_written_total": rows[name]["bytes"], "records_lost_total": 0, "discovery_partitions": SCALE[name]}
 
 
+@pytest.mark.full
 def test_six_consecutive_stops_release_every_lease(make_broker, bucket):
     """Leases last an hour and each run has a new instance name, so progress requires the previous run to release its lease."""
     settings = {**bucket.settings("stops"), **FAST, "QUEEN_S3_LEASE_TTL_MS": "3600000"}
@@ -115,6 +117,7 @@ def test_every_object_is_encrypted_as_configured(make_broker, bucket, settings, 
         assert {name: head.get(name) for name in expected} == expected, key
 
 
+@pytest.mark.sample(1)
 @on_both
 def test_a_deleted_queue_is_reported_missing_and_resumes_when_recreated(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("gone"), **FAST}).start()
@@ -214,6 +217,7 @@ def test_per_partition_writes_an_object_for_each_partition_and_one_manifest(make
     assert len(data_keys(objects)) == 8
 
 
+@pytest.mark.full
 @on_both
 def test_a_backlog_of_many_budgets_arrives_exactly_once_in_windows_that_fit_the_budget(make_broker, bucket):
     """One append per partition already totals six memory budgets, and name order differs from time order."""

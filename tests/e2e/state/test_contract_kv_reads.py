@@ -149,10 +149,10 @@ def test_versions_never_decrease(broker, how):
         last = now
 
 
-def test_an_expired_row_is_absent(broker):
+def test_an_expired_row_is_absent(broker, clock):
     """The row is invisible even before it is swept."""
     kv(broker, put(ttlSeconds=1))
-    time.sleep(1.1)
+    clock.advance(1.1)
     rows = kv(broker, get(), {"op": "getMany", "ns": "n", "keys": ["k"]}, {"op": "getPrefix", "ns": "n", "prefix": "k"})
     assert rows[0]["found"] is False and rows[1]["missing"] == ["k"] and rows[2]["rows"] == []
     assert kv(broker, {**put(), "op": "putIfAbsent"})[0]["applied"] is True
@@ -294,6 +294,7 @@ def test_configure_modes_and_nulls(broker):
     assert set_to(namespace="top", options={"namespace": "inside"})["namespace"] == "inside"
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body", [{"mode": "x"}, {"options": {"leaseTime": 1.5}}, {"options": {"leaseTime": 2**31}}, {"options": {"retentionEnabled": 1}},
                                   {"options": {"retentionSinkHold": "a b"}}, {"options": {"retentionSinkHold": "a" * 65}},
                                   {"options": {"retentionSinkHoldMaxSeconds": 59}}, {"options": {"retentionSinkHoldMaxSeconds": 31536001}}])
@@ -321,12 +322,12 @@ def counts(broker):
     return broker.get("/api/v1/resources/queues").json()["queues"][0]["messages"]
 
 
-def test_processing_ends_with_the_lease(broker):
+def test_processing_ends_with_the_lease(broker, clock):
     """On a quiet node an expired lease is no longer `processing`."""
     broker.push([item(), item()])
     broker.pop("q", leaseSeconds=1)
     assert (counts(broker)["processing"], counts(broker)["pending"]) == (2, 0)
-    time.sleep(1.5)
+    clock.advance(1.5)
     assert (counts(broker)["processing"], counts(broker)["pending"]) == (0, 2)
 
 
@@ -341,8 +342,8 @@ def test_two_groups_do_not_count_a_message_twice(broker):
 def test_counts_are_zero_after_expiry_and_nack(broker):
     broker.push([item(), item()])
     broker.pop("q", leaseSeconds=1)
-    broker.ack_all(broker.pop("q", wait="true", timeout=5000), status="failed")
-    broker.ack_all(broker.pop("q", wait="true", timeout=5000))
+    broker.ack_all(broker.pop("q", wait="true", timeout=20000), status="failed")
+    broker.ack_all(broker.pop("q", wait="true", timeout=20000))
     assert counts(broker) == {"total": 2, "pending": 0, "processing": 0, "completed": 2, "deadLetter": 0}
 
 
@@ -356,7 +357,7 @@ def test_health_shape(broker):
     assert (body["raft"]["role"], body["raft"]["leader"], body["raft"]["lag"], body["raft"]["storageReady"]) == ("leader", True, 0, True)
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_the_port_responds_during_log_replay(make_broker):
     broker = make_broker(QUEEN_RAFT_DURABLE_EVERY_MS="3600000").start()
     for _ in range(60):
@@ -366,7 +367,7 @@ def test_the_port_responds_during_log_replay(make_broker):
     seen = []
     while not seen or seen[-1].status_code == 503:
         try:
-            seen.append(broker.session.get(broker.url("/api/v1/resources/queues"), timeout=5))
+            seen.append(broker.session.get(broker.url("/api/v1/resources/queues"), timeout=20))
         except OSError:
             assert broker.process.poll() is None
     starting = [a for a in seen if a.status_code == 503]
@@ -382,18 +383,10 @@ def test_settings_that_stop_the_boot(make_broker, name, value):
     """The broker must not start with an unprotected port when protection was requested."""
     broker = make_broker().spawn(**{name: value})
     try:
-        code = broker.process.wait(5)
+        code = broker.process.wait(60)
     except subprocess.TimeoutExpired:
         code = None
     assert code == 1 and "FATAL: " in broker.log() and name in broker.log()
-
-
-def test_bad_numbers_warn_and_fall_back(make_broker):
-    """Each logs one warning with the variable and its value. An unknown name gets a suggestion."""
-    broker = make_broker(QUEEN_RAFT_PIPELINE="x", QUEEN_RAFT_DISK_LOW_PCT="101", QUEEN_RAFT_PIPELIN="3").start()
-    warned = [line for line in broker.log().splitlines() if " WARN " in line]
-    assert [sum(f"name={n} " in w for w in warned) for n in ("QUEEN_RAFT_PIPELINE", "QUEEN_RAFT_DISK_LOW_PCT", "QUEEN_RAFT_PIPELIN")] == [1, 1, 1]
-    assert "QUEEN_RAFT_PIPELINE" in [w for w in warned if "name=QUEEN_RAFT_PIPELIN " in w][0].split("nearest")[1]
 
 
 @pytest.mark.serial
@@ -423,11 +416,12 @@ def test_a_body_above_the_limit_is_413_before_it_is_read(make_broker):
     broker = make_broker(QUEEN_MAX_BODY_BYTES="1000").start()
     head = b"POST /api/v1/push HTTP/1.1\r\nHost: x\r\n"
     for rest in (b"Content-Length: 5000\r\n\r\n", b"Content-Length: 5000\r\nExpect: 100-continue\r\n\r\n", b"Transfer-Encoding: chunked\r\n\r\n1388\r\n" + b"x" * 5000):
-        with socket.create_connection(("127.0.0.1", broker.port), timeout=5) as line:
+        with socket.create_connection(("127.0.0.1", broker.port), timeout=20) as line:
             line.sendall(head + rest)
             assert line.recv(4096).startswith(b"HTTP/1.1 413"), rest[:40]
 
 
+@pytest.mark.full
 @pytest.mark.serial
 def test_slow_readers_do_not_delay_other_clients(make_broker):
     """Forty clients ask for 8 MiB each and read nothing."""

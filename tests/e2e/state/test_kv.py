@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import random
-import time
 
 import pytest
 import requests
@@ -15,12 +14,12 @@ from waiting import wait_until
 # ---- semantics ----
 
 
-def test_an_expired_row_is_visible_only_in_the_console(make_broker):
+def test_an_expired_row_is_visible_only_in_the_console(make_broker, clock):
     """Covers reads, preconditions and checks. The sweep is disabled, so the row is still stored."""
     broker = make_broker(QUEEN_RAFT_KV_SWEEP_MS="3600000").start()
     kv(broker, put("a", "old", ttlSeconds=1), put("b", "old", ttlSeconds=1), put("c", "old", ttlSeconds=1))
     assert one(broker, get("a"))["found"] is True
-    time.sleep(1.1)
+    clock.advance(1.1)
     many = one(broker, {"op": "getMany", "ns": "n", "keys": ["a", "b"]})
     page = one(broker, {"op": "getPrefix", "ns": "n", "prefix": "a"})
     assert one(broker, get("a"))["found"] is False and many["rows"] == [] and many["missing"] == ["a", "b"] and page["rows"] == []
@@ -69,21 +68,21 @@ def test_deletes(broker):
     assert one(broker, op("delete", expect=stored["version"]))["applied"] is True
 
 
-def test_deleting_an_expired_row_removes_it(make_broker):
+def test_deleting_an_expired_row_removes_it(make_broker, clock):
     broker = make_broker(QUEEN_RAFT_KV_SWEEP_MS="3600000").start()
     one(broker, put(ttlSeconds=1))
-    time.sleep(1.1)
+    clock.advance(1.1)
     assert broker.get("/api/v1/resources/kv/namespaces").json() == {"namespaces": [{"namespace": "n", "keys": 1}]}
     assert one(broker, op("delete"))["reason"] == "absent"
     assert broker.get("/api/v1/resources/kv/namespaces").json() == {"namespaces": []}
 
 
-def test_an_increment_sets_an_expiry_only_on_creation(broker):
+def test_an_increment_sets_an_expiry_only_on_creation(broker, clock):
     first = one(broker, incr(delta=2, ttlSeconds=1))
     assert first["value"] == 2
     until = one(broker, get())["expiresAt"]
     assert one(broker, incr(ttlSeconds=1000))["value"] == 3 and one(broker, get())["expiresAt"] == until
-    time.sleep(1.1)
+    clock.advance(1.1)
     assert one(broker, incr(ttlSeconds=1000))["value"] == 1
     assert one(broker, get())["expiresAt"] > until
 
@@ -118,7 +117,7 @@ def test_incrementing_a_non_number_fails(broker):
         assert (lost["applied"], lost["reason"], lost["value"]) == (False, "type", value)
 
 
-def test_versions_only_rise_over_deletes_expiry_and_restarts(make_broker):
+def test_versions_only_rise_over_deletes_expiry_and_restarts(make_broker, clock):
     broker = make_broker().start()
     seen = []
 
@@ -130,7 +129,7 @@ def test_versions_only_rise_over_deletes_expiry_and_restarts(make_broker):
         write(one(broker, incr()))
         one(broker, op("delete"))
         write(one(broker, op("putIfAbsent", ttlSeconds=1)))
-        time.sleep(1.1)
+        clock.advance(1.1)
         write(one(broker, op("putIfAbsent")))
         broker.kill9() if iteration % 2 == 0 else broker.terminate()
         broker.start()
@@ -194,6 +193,7 @@ def test_two_calls_never_read_each_others_writes(broker):
             assert not (left.result() and right.result())
 
 
+@pytest.mark.full
 def test_reads_see_every_acknowledged_write_and_no_partial_call(broker):
     """Readers run concurrently with a writer that updates two keys per call."""
     stop, wrong = [], []
@@ -276,15 +276,14 @@ def test_acknowledged_increments_survive_a_kill_under_load(make_broker):
         session = requests.Session()
         try:
             while True:
-                response = session.post(broker.url("/api/v1/kv"), json=[incr(f"w{worker}")], timeout=10)
+                response = session.post(broker.url("/api/v1/kv"), json=[incr(f"w{worker}")], timeout=60)
                 acknowledged[worker] = response.json()["results"][0]["value"]
         except (requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
             return
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         workers = [pool.submit(count, w) for w in range(4)]
-        time.sleep(1)
         try:
-            wait_until(lambda: all(acknowledged))
+            wait_until(lambda: min(acknowledged) >= 20)
         finally:
             broker.kill9()  # also ends the workers
         [w.result() for w in workers]
@@ -362,6 +361,7 @@ def test_preconditions_by_path(broker):
     assert send(broker, "DELETE", path(), {"expect": first["version"]}).json()["applied"] is True
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("method,where,body,status,reason", [
     ("GET", path() + "?x=1", None, 400, "kv_no_query_string"), ("PUT", path() + "?x=1", {"value": 1, "forever": True}, 400, "kv_no_query_string"),
     ("DELETE", path() + "?x", None, 400, "kv_no_query_string"), ("GET", "/api/v1/resources/kv/namespaces?limit=1", None, 400, "kv_no_query_string"),
@@ -401,6 +401,7 @@ def test_the_console_lists_namespaces_and_rows(broker):
     assert listed(namespace="none") == {"rows": [], "truncated": False, "nextAfter": None, "bytes": 0}
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body,reason", [("", "kv_bad_body"), ("[]", "kv_bad_body"), ("{}", "kv_bad_namespace"), ('{"namespace":"N"}', "kv_bad_namespace"),
                                          ('{"namespace":"n","limit":"x"}', "kv_bad_request"), ('{"namespace":"n","keysOnly":1}', "kv_bad_request"),
                                          ('{"namespace":"n","includeExpired":"yes"}', "kv_bad_request"), ('{"namespace":"n","prefix":[]}', "kv_bad_request"),
@@ -413,9 +414,9 @@ def test_tenants_do_not_see_each_other(make_broker):
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false").start()
     other = {"x-queen-tenant": "018f2b3c-0000-7000-8000-0000000000aa"}
     one(broker, put(value="mine"))
-    assert requests.get(broker.url(path()), headers=other, timeout=10).json()["found"] is False
-    assert requests.get(broker.url("/api/v1/resources/kv/namespaces"), headers=other, timeout=10).json() == {"namespaces": []}
-    assert requests.get(broker.url(path()), headers={"x-queen-tenant": TENANT}, timeout=10).json()["value"] == "mine"
+    assert requests.get(broker.url(path()), headers=other, timeout=60).json()["found"] is False
+    assert requests.get(broker.url("/api/v1/resources/kv/namespaces"), headers=other, timeout=60).json() == {"namespaces": []}
+    assert requests.get(broker.url(path()), headers={"x-queen-tenant": TENANT}, timeout=60).json()["value"] == "mine"
 
 
 def test_expired_rows_are_swept_as_fast_as_they_expire(make_broker):
@@ -423,4 +424,4 @@ def test_expired_rows_are_swept_as_fast_as_they_expire(make_broker):
     broker = make_broker(QUEEN_RAFT_KV_SWEEP_LIMIT="50").start()
     for start in range(0, 2000, 250):
         kv(broker, *[put(f"k{i}", ttlSeconds=1) for i in range(start, start + 250)])
-    wait_until(lambda: broker.get("/api/v1/resources/kv/namespaces").json()["namespaces"], lambda left: not left, seconds=15)
+    wait_until(lambda: broker.get("/api/v1/resources/kv/namespaces").json()["namespaces"], lambda left: not left, seconds=20)

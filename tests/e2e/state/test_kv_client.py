@@ -1,7 +1,5 @@
 """The key/value API of the published client."""
 
-import time
-
 from published_client import with_client
 
 
@@ -50,9 +48,9 @@ async def test_a_bounded_counter(client):
 
 
 @with_client()
-async def test_an_expired_object_counts_as_zero(client):
+async def test_an_expired_object_counts_as_zero(client, clock):
     await client.kv.put("n", "k", {"a": 1}, ttl_seconds=1)
-    time.sleep(1.5)
+    clock.advance(1.5)
     row = await client.kv.incr("n", "k", delta=1, ttl_seconds=60)
     assert row["applied"] is True and row["value"] == 1
 
@@ -76,10 +74,10 @@ async def test_pages_of_a_prefix(client):
 
 
 @with_client()
-async def test_ttl_expiry(client):
+async def test_ttl_expiry(client, clock):
     await client.kv.put("n", "k", 1, ttl_seconds=1)
     assert (await client.kv.get("n", "k"))["found"] is True
-    time.sleep(1.5)
+    clock.advance(1.5)
     assert (await client.kv.get("n", "k"))["found"] is False and (await client.kv.put_if_absent("n", "k", 2, forever=True))["applied"] is True
 
 

@@ -97,7 +97,7 @@ def test_reacquiring_returns_the_held_permit(broker):
 
 
 def test_a_renew_keeps_the_owner_and_acquisition_time(broker):
-    got = one(broker, "acquire", owner="me", ttlSeconds=5)
+    got = one(broker, "acquire", owner="me", ttlSeconds=50)
     acquired_at = row(broker, "n#0")["updatedAt"]
     first = one(broker, "renew", token=got["token"], ttlSeconds=500)
     assert list(first) == ["index", "op", "name", "renewed", "slot", "token", "guard"] and first["guard"]["expect"] == first["token"] > got["token"]
@@ -168,7 +168,7 @@ def test_operations_of_a_call_are_independent_and_one_write(broker):
     assert broker.post("/api/v1/locks", []).json() == {"results": []}
 
 
-def test_a_later_holder_has_a_higher_token_also_after_a_kill(make_broker):
+def test_a_later_holder_has_a_higher_token_also_after_a_kill(make_broker, clock):
     broker = make_broker().start()
     tokens = []
     for iteration in range(4):
@@ -176,7 +176,7 @@ def test_a_later_holder_has_a_higher_token_also_after_a_kill(make_broker):
         assert got["acquired"] is True
         tokens.append(got["token"])
         if iteration % 2:
-            time.sleep(1.1)
+            clock.advance(1.1)
         else:
             assert one(broker, "release", token=got["token"])["released"] is True
         broker.kill9()
@@ -239,6 +239,7 @@ def test_errors_name_their_reason(broker):
     assert wrong == [] and one(broker, "get", "canary")["held"] is False
 
 
+@pytest.mark.serial
 def test_acquire_never_blocks_on_the_server(broker):
     one(broker, "acquire")
     started = time.monotonic()
@@ -299,11 +300,11 @@ async def test_one_owner_is_one_holder(client):
 
 
 @with_client()
-async def test_a_holder_that_outlived_its_lock_commits_nothing(client, broker):
+async def test_a_holder_that_outlived_its_lock_commits_nothing(client, broker, clock):
     first, second = client.lock("n", ttl_seconds=1, auto_renew=False), client.lock("n", ttl_seconds=30)
     await first.acquire()
     token, guard = first.token, first.guard()
-    await asyncio.sleep(1.3)
+    clock.advance(1.3)
     assert await second.acquire() is True and second.token > token
     lost = guarded(broker, guard, "q")
     assert (lost["success"], lost["reason"]) == (False, "kv_precondition") and broker.pop("q") is None
@@ -311,10 +312,11 @@ async def test_a_holder_that_outlived_its_lock_commits_nothing(client, broker):
 
 @with_client()
 async def test_steps_under_a_lock_that_is_renewed(client, broker):
-    lock = client.lock("n", ttl_seconds=2, renew_every=0.1)
+    lock = client.lock("n", ttl_seconds=60, renew_every=0.1)
     await lock.acquire()
-    steps, until = 0, time.monotonic() + 1.5
-    while time.monotonic() < until:
+    steps, tokens = 0, set()
+    while len(tokens) < 8:
+        tokens.add(lock.token)
         assert (await client.transaction().guard(lock).queue("q").push([{"data": steps}]).commit())["success"] is True
         steps += 1
     assert await lock.release() is True
@@ -365,7 +367,7 @@ async def test_the_client_lock_is_a_context_manager_and_reports_its_loss(client,
         lock.on_lost(reasons.append)
         kv(broker, {"op": "delete", "ns": "queen-locks", "key": "n#0"})
         assert await lock.renew() is False and reasons == ["renew"] and lock.lost.is_set()
-    batch = await client.locks.batch([{"op": "acquire", "name": "a", "ttlSeconds": 5}, {"op": "get", "name": "b"}])
+    batch = await client.locks.batch([{"op": "acquire", "name": "a", "ttlSeconds": 60}, {"op": "get", "name": "b"}])
     assert bool(batch[0]) is True and bool(batch[1]) is False
     assert (await client.locks.release("a", token=batch[0]["token"]))["released"] is True
     held = client.lock("left", ttl_seconds=10)

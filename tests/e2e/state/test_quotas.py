@@ -34,7 +34,7 @@ def put(key, value=1):
 
 def kv(broker, *ops, tenant=None):
     headers = {"x-queen-tenant": tenant} if tenant else {}
-    return broker.session.post(broker.url("/api/v1/kv"), json=list(ops), headers=headers, timeout=10)
+    return broker.session.post(broker.url("/api/v1/kv"), json=list(ops), headers=headers, timeout=60)
 
 
 def test_switches_pause_kv_and_survive_a_restart(make):

@@ -237,7 +237,7 @@ def test_state_pushes_and_ack_commit_together(broker):
     assert broker.pop("in", "p") is None
 
 
-def test_a_lease_that_is_not_live_rejects_the_whole_cycle(broker):
+def test_a_lease_that_is_not_live_rejects_the_whole_cycle(broker, clock):
     """A retry of what was committed is refused too."""
     query = query_of(broker)
     broker.post("/api/v1/configure", {"queue": "in", "options": {"leaseTime": 1}})
@@ -246,7 +246,7 @@ def test_a_lease_that_is_not_live_rejects_the_whole_cycle(broker):
     more = {"state_ops": [upsert("k", 1)], "push_items": [{"queue": "out", "payload": 1}]}
     assert_rejected(broker, query, partition, "bad_lease", ack=ack(UNKNOWN), **more)
     assert_rejected(broker, query, partition, "bad_lease", ack=ack(lease), consumer_group="another", **more)
-    time.sleep(1.2)
+    clock.advance(1.2)
     assert_rejected(broker, query, partition, "bad_lease", ack=ack(lease), **more)
     assert state(broker, query, partition) == {} and broker.pop("out") is None
     partition, lease, again = take(broker, leaseSeconds=60)
@@ -273,7 +273,7 @@ def test_a_nack_brings_the_messages_back_and_keeps_the_rest(broker):
     assert take(broker)[2][0] != 0
 
 
-def test_a_kept_lease_moves_by_count_and_no_further(broker):
+def test_a_kept_lease_moves_by_count_and_no_further(broker, clock):
     query = query_of(broker)
     broker.post("/api/v1/configure", {"queue": "in", "options": {"leaseTime": 2}})
     push(broker, 5)
@@ -283,7 +283,7 @@ def test_a_kept_lease_moves_by_count_and_no_further(broker):
     body = committed(broker, query, partition, ack=ack(lease, 2), release_lease=False)
     assert body["ack_result"] == {"success": True, "count": 2, "lease_released": False, "dlq": False}
     assert take(broker) is None
-    time.sleep(2.2)
+    clock.advance(2.2)
     partition, lease, data = take(broker)
     assert data == [2, 3, 4]
     push(broker, 1, first=9)

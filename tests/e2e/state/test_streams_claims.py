@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import threading
-import time
 
 from published_client import with_client
 from queen import Stream
@@ -29,11 +28,11 @@ def idle_partition(broker):
     return query, partition
 
 
-def test_a_claim_holds_the_partition_across_a_crash_and_moves_no_cursor(broker):
+def test_a_claim_holds_the_partition_across_a_crash_and_moves_no_cursor(broker, clock):
     query, partition = idle_partition(broker)
     body = call(broker, "claim", query, partition_ids=[partition, "999"])
     assert [(p["partition"], p["status"]) for p in body["partitions"]] == [("p", "claimed"), ("", "missing")]
-    assert body["lease_seconds"] == 30 and abs(body["now_ms"] / 1000 - time.time()) < 10
+    assert body["lease_seconds"] == 30 and abs(body["now_ms"] / 1000 - clock.now()) < 10
     push(broker, 1, first=1)
     broker.kill9()
     broker.start()
@@ -42,10 +41,10 @@ def test_a_claim_holds_the_partition_across_a_crash_and_moves_no_cursor(broker):
         undelivered = {"transactionId": "m1", "partitionId": partition, "leaseId": body["lease_id"], "status": status}
         assert broker.post("/api/v1/ack", {**undelivered, "consumerGroup": "streams.sales"}).json()[0]["success"] is False
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        waiting = pool.submit(broker.pop, "in", consumerGroup="streams.sales", wait="true", timeout=15_000)
+        waiting = pool.submit(broker.pop, "in", consumerGroup="streams.sales", wait="true", timeout=20000)
         broker.wait_parked("in")
         assert committed(broker, query, partition, ack=ack(body["lease_id"]))["ack_result"]["count"] == 0
-        assert [(m["data"], m["deliveryAttempt"]) for m in waiting.result(10)["messages"]] == [(1, 1)]
+        assert [(m["data"], m["deliveryAttempt"]) for m in waiting.result()["messages"]] == [(1, 1)]
 
 
 def test_an_expired_claim_cannot_commit(broker):

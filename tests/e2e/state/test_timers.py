@@ -93,7 +93,7 @@ def test_a_timer_becomes_one_message_with_the_returned_ids(broker):
     made = call(broker, schedule_op("a", 500, txn="t-1", payload='{"inv" : 7.50}', partition="acct-5"))[0]
     assert list(made) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"]
     assert (made["ok"], made["status"], made["queue"], made["timerKey"], made["txn"]) == (True, "scheduled", "due", "a", "t-1")
-    assert abs(micros(made["deliverAt"]) / 1e6 - began - 0.5) < 5
+    assert began - 0.01 < micros(made["deliverAt"]) / 1e6 - 0.5 < time.time() + 0.01
     popped = broker.pop("due", "acct-5", wait="true", timeout=FIRE_SECONDS * 1000, subscriptionMode="all")
     assert len(popped["messages"]) == 1
     message = popped["messages"][0]
@@ -171,13 +171,13 @@ def test_a_timer_that_is_due_does_not_wait_for_the_tick(make_broker):
 
 
 @pytest.mark.parametrize("ends", ["terminate", "kill9"])
-def test_pending_timers_survive_a_restart_and_fire_once(make_broker, ends):
+def test_pending_timers_survive_a_restart_and_fire_once(make_broker, ends, clock):
     """Future timers and timers that became due during the downtime fire in due order."""
     broker = make_broker().start()
     call(broker, *[schedule_op(str(n), 2000 - n) for n in range(100)], schedule_op("far"), schedule_op("gone", 2000))
     cancel(broker, "gone")
     getattr(broker, ends)()
-    time.sleep(2)
+    clock.advance(2.1)
     broker.start()
     assert wait_ids(broker, 100) == [f"txn-{n}" for n in reversed(range(100))]
     assert peek(broker, "far")["found"] and not peek(broker, "gone")["found"]
@@ -203,6 +203,7 @@ SHAPES = [
 ]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("body,reason", SHAPES, ids=lambda value: str(value)[:50])
 def test_one_bad_operation_rejects_the_whole_call(broker, body, reason):
     if isinstance(body, list):
@@ -236,10 +237,11 @@ def test_a_call_is_one_entry(make_broker):
     assert micros(made[1]["deliverAt"]) - micros(made[0]["deliverAt"]) == 250
 
 
-def test_non_json_payloads_are_delivered_as_base64(broker):
+def test_non_json_payloads_are_delivered_as_base64(broker, clock):
     """A peek returns the bytes, and the delivered message is still valid JSON."""
     call(broker, schedule_op("raw", 2000, payload=b"\xff\x00"), schedule_op("null", 2001, payload="null"))
     assert peek(broker, "raw")["payload"] == b64(b"\xff\x00")
+    clock.advance(2.1)
     wait_ids(broker, 2)
     popped = broker.pop("due", batch=2, subscriptionMode="all")
     assert [message["data"] for message in popped["messages"]] == [{"_raw_b64": b64(b"\xff\x00")}, None]
@@ -278,15 +280,19 @@ def dead_letters(broker, queue="due") -> list[dict]:
     return broker.get("/api/v1/dlq", queue=queue).json()["messages"]
 
 
-def dead_letter_a_timer(broker) -> dict:
+def dead_letter_a_timer(broker, clock) -> dict:
     """Returns the dead letter of a failing timer, after cancelling another one during its backoff."""
     made = call(broker, schedule_op("big", 3000, payload="[" + "1," * 5000 + "1]", partition="p"),
                 schedule_op("rest", 3000, payload="[" + "1," * 5000 + "1]"))
     broker.terminate()
     broker.start(QUEEN_RAFT_ENTRY_MAX_BYTES="4096")
+    clock.advance(3.1)
     found = wait_until(lambda: peek(broker, "rest"), lambda timer: timer["attempts"] > 0)
     assert found["lastError"] and found["found"]
     assert cancel(broker, "rest")["status"] == "cancelled"
+    for attempts in (1, 2):
+        wait_until(lambda: peek(broker, "big")["attempts"] == attempts)
+        clock.advance(0.7 * attempts)
     wait_until(lambda: dead_letters(broker))
     assert peek(broker, "big")["found"] is False
     [dead_letter] = dead_letters(broker)
@@ -299,15 +305,15 @@ def dead_letter_a_timer(broker) -> dict:
 FAILING = {"QUEEN_SWEEPER_BACKOFF_MIN_MS": "600", "QUEEN_SWEEPER_MAX_ATTEMPTS": "3", "RETENTION_INTERVAL": "50"}
 
 
-def test_an_undeliverable_timer_is_eventually_dead_lettered(make_broker):
+def test_an_undeliverable_timer_is_eventually_dead_lettered(make_broker, clock):
     """A timer that keeps failing stays pending with a growing backoff, and is finally dead-lettered."""
-    dead_letter_a_timer(make_broker(**FAILING).start())
+    dead_letter_a_timer(make_broker(**FAILING).start(), clock)
 
 
-def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker):
+def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker, clock):
     """It appears in lists and counts and can be purged. Retention and a rejected replay leave it in place."""
     broker = make_broker(**FAILING).start()
-    dead_letter = dead_letter_a_timer(broker)
+    dead_letter = dead_letter_a_timer(broker, clock)
     response = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")
     assert (response.status_code, response.json()["reason"], response.json()["dlqRowRemoved"]) == (409, "timer_dead_letter", False), response.text
     assert len(dead_letters(broker)) == 1
@@ -317,13 +323,14 @@ def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker):
     assert response.status_code == 200 and dead_letters(broker) == []
 
 
-def test_enabling_encryption_leaves_pending_timers_unchanged(broker):
+def test_enabling_encryption_leaves_pending_timers_unchanged(broker, clock):
     """Without a key, an encrypted queue rejects new timers."""
     call(broker, schedule_op("before", 1500))
     assert broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}}).status_code in (200, 201)
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("k", encrypted=True)]), "timers_encrypted_conflict")
     response = broker.post("/api/v1/timers", [schedule_op("k")])
     assert (response.status_code, response.json()["code"]) == (400, "encryption_required")
+    clock.advance(1.6)
     assert wait_ids(broker, 1) == ["txn-before"]
     assert peek(broker, "k")["found"] is False
 
@@ -367,6 +374,7 @@ def test_timers_are_scoped_to_the_tenant(make_broker):
         assert cancel(broker, "far")["status"] == "cancelled"
 
 
+@pytest.mark.serial
 def test_timers_are_on_time(broker):
     """Timers fire soon after they are due, and never before."""
     made = {}
@@ -379,6 +387,7 @@ def test_timers_are_on_time(broker):
     assert late[int(len(late) * 0.9)] < 2_000_000, late[-20:]
 
 
+@pytest.mark.full
 @pytest.mark.on_disk
 @pytest.mark.parametrize("ends", ["kill9", "terminate"])
 def test_timers_fire_at_most_once_and_never_after_a_cancel_across_kills(make_broker, ends):
@@ -417,7 +426,9 @@ def test_timers_fire_at_most_once_and_never_after_a_cancel_across_kills(make_bro
         thread.start()
     try:
         for _ in range(4):
+            wanted = len(scheduled) + 20, len(cancelled) + 1
             time.sleep(0.7)
+            wait_until(lambda: len(scheduled) >= wanted[0] and len(cancelled) >= wanted[1])
             getattr(broker, ends)()
             broker.start()
     finally:
@@ -438,7 +449,7 @@ def test_timers_fire_at_most_once_and_never_after_a_cancel_across_kills(make_bro
 KEY = "00112233445566778899aabbccddeeff" * 2
 
 
-def test_an_encrypted_queue_stores_timers_encrypted_and_delivers_plaintext(make_broker):
+def test_an_encrypted_queue_stores_timers_encrypted_and_delivers_plaintext(make_broker, clock):
     """Payloads are encrypted when scheduled, including in transactions. A peek decrypts them."""
     broker = make_broker(QUEEN_ENCRYPTION_KEY=KEY).start()
     broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}})
@@ -452,6 +463,7 @@ def test_an_encrypted_queue_stores_timers_encrypted_and_delivers_plaintext(make_
     assert [row["encrypted"] for row in broker.get("/api/v1/timers/due").json()["rows"]] == [True] * 3
     assert broker.post("/api/v1/system/kv-timers", {"timersFire": True}).ok
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("c", encrypted=False)]), "timers_encrypted_conflict")
+    clock.advance(3.1)
     wait_ids(broker, 3)
     popped = broker.pop("due", batch=3, subscriptionMode="all")
     assert [message["data"] for message in popped["messages"]] == [{"secret": 1}, {"_raw_b64": b64(b"\xff")}, {"secret": 2}]

@@ -89,6 +89,7 @@ BAD = [([{"op": "create", "queue": "q", "timerKey": "k"}], "bad_request"), ([7],
        ([schedule_op("k", _x=1)], "timers_server_owned_field")]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("timers,reason", BAD, ids=lambda value: str(value)[:40])
 def test_a_broken_timer_operation_is_400(broker, timers, reason):
     """The rest of the transaction has no effect."""
@@ -119,6 +120,7 @@ KV_SHAPES = [({"op": "getPrefix", "ns": "n", "prefix": "a"}, "kv_get_prefix_not_
              ({"op": "get", "ns": "n", "key": "k" * 513}, "kv_key_too_large", 413)]
 
 
+@pytest.mark.shares_broker
 @pytest.mark.parametrize("op,reason,status", KV_SHAPES, ids=lambda value: str(value)[:30])
 def test_an_invalid_kv_operation_reports_the_kv_reason(broker, op, reason, status):
     rolled_back(send(broker, operations=[PUSH], kv=[op], timers=[schedule_op("k")]), reason, status)

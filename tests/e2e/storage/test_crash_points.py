@@ -141,6 +141,7 @@ def die_at(broker, point: str, times: int) -> None:
     assert broker.log().count(f"fault: crash point {point} fired") == times
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("point", POINTS)
 def test_a_crash_point_loses_and_duplicates_nothing(make_broker, point):
     broker = make_broker(**SMALL)
@@ -179,6 +180,7 @@ def test_a_stop_under_load_leaves_nothing_to_replay(make_broker):
         load.stopping.set()
 
 
+@pytest.mark.full
 def test_state_is_recovered_from_the_logs_alone(make_broker):
     """The checkpoint interval is an hour, so no checkpoint is taken."""
     never = {**SMALL, "QUEEN_RAFT_DURABLE_EVERY_MS": "3600000", "QUEEN_RAFT_DURABLE_EVERY_BYTES": str(1 << 40)}

@@ -6,6 +6,7 @@ from expired_messages import FAILED, SETTINGS, dead_letter_and_expire, dead_lett
 from waiting import wait_until
 
 
+@pytest.mark.sample(1)
 @pytest.mark.long
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_a_dead_letter_survives_compaction_a_crash_and_a_backup(make_broker, tmp_path, encrypted):
@@ -29,7 +30,7 @@ def test_a_dead_letter_survives_compaction_a_crash_and_a_backup(make_broker, tmp
     assert dead_letters(broker) == failed[1:]
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_missing_record_of_a_dead_letter_is_reported(make_broker):
     broker = make_broker(**SETTINGS).start()
     dead_letter_and_expire(broker)

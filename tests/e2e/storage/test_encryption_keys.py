@@ -6,10 +6,10 @@ import signal
 import tarfile
 
 import pytest
-from envelopes import decrypt, derive, files_with, key_id
+from envelopes import decrypt, derive, key_id
 from harness import ROOT, data_keys, lines_of
 from sink_settings import FAST
-from test_encryption import KEY, MARK, OTHER, assert_nowhere, dead_letters, fetched, keyed, payload, push, set_encryption, timer
+from test_encryption import KEY, MARK, OTHER, dead_letters, fetched, keyed, payload, push, set_encryption, timer
 from test_sink_requests import cores  # noqa: F401 (a fixture)
 from waiting import wait_until
 
@@ -152,29 +152,12 @@ def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_
     assert MARK not in broker.log()
 
 
-def test_a_directory_of_data_version_7_stays_readable_and_cannot_be_copied_from(make_broker, work):
-    """The directory has messages 1 to 3 under KEY, a dead letter of 1 in plaintext, one of 2 that a node without the key made,
-    a pending timer with message 4, and one whose `encrypted` field the client set."""
+def test_a_directory_of_data_version_7_is_refused(make_broker, work):
     with tarfile.open(ROOT / "tests/golden/encryption/data-version-7.tar.gz") as archive:
         archive.extractall(work, filter="data")
-    stored = b"".join(path.read_bytes() for path in (work / "data").rglob("*.qlog"))
-    copied = re.search(rb'\{"encrypted":"[^"]*","iv":"[^"]*","authTag":"[^"]*"\}', stored)[0].decode()
-    broker = keyed(make_broker, key=OTHER).start()
-    assert_key_missing(broker.get("/api/v1/pop/queue/vault"), "legacy")
-
-    restart(broker, OTHER, KEY)
-    wait_until(lambda: fetched(broker, "vault"), lambda got: got == [payload(n) for n in (1, 2, 3, 4)])
-    assert wait_until(lambda: broker.pop("open", "p"))["messages"][0]["data"] == {"by": "client"}
-    broker.ack_all(broker.pop("vault", "p", batch=1), status="dlq")
-    assert [one["data"] for one in dead_letters(broker)] == [payload(3), payload(2), payload(1)]
-
-    broker.post("/api/v1/push", '{"items":[{"queue":"thief","partition":"p","payload":' + copied + "}]}")
-    popped = broker.pop("thief", "p")
-    broker.ack_all(popped, status="dlq")
-    assert popped["messages"][0]["data"] == dead_letters(broker, queue="thief")[0]["data"] == json.loads(copied)
-    assert broker.terminate() == 0
-    assert files_with(broker, f"{MARK}-1"), "the old dead letter is not rewritten"
-    assert_nowhere(broker, f"{MARK}-2", f"{MARK}-3", f"{MARK}-4")
+    broker = keyed(make_broker).spawn()
+    assert broker.wait_exit() == 1
+    assert re.search("FATAL: .*data version 7 .*start the build that wrote it", broker.log())
 
 
 def test_no_key_is_in_a_core_dump(make_broker, cores):  # noqa: F811

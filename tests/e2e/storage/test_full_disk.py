@@ -11,6 +11,7 @@ import pytest
 import requests
 from harness import Broker
 from mounts import mounted, require_root
+from requirements import require
 from waiting import wait_until
 
 SIZE_MB = 24
@@ -33,8 +34,7 @@ def large_volume(request, work):
     require_root()
     source = ["-t", "tmpfs", "-o", f"size={LARGE_MB}m", "tmpfs"]
     if request.param == "ext4":
-        if shutil.which("mkfs.ext4") is None:
-            pytest.skip("needs root and mkfs.ext4")
+        require(shutil.which("mkfs.ext4"), "mkfs.ext4")
         image = work / "image"
         image.touch()
         os.truncate(image, LARGE_MB << 20)
@@ -129,7 +129,7 @@ def test_pushes_are_accepted_again_when_space_is_freed(on_volume, volume):
     pusher = Pusher(broker)
     assert pusher.fill().status_code == 507
     ballast.unlink()
-    wait_until(lambda: pusher.push(10).status_code == 201, seconds=5)
+    wait_until(lambda: pusher.push(10).status_code == 201)
     pusher.check()
 
 
@@ -171,7 +171,7 @@ def test_a_node_on_a_full_disk_continues_and_recovers_without_a_restart(on_volum
         assert broker.get("/health").status_code == 200, broker.log()[-1500:]
         time.sleep(0.05)
     ballast.unlink()
-    wait_until(lambda: pusher.push(10).status_code == 201, seconds=5)
+    wait_until(lambda: pusher.push(10).status_code == 201)
     pusher.check()
 
 
@@ -183,7 +183,7 @@ def test_freeing_space_is_enough_to_recover_from_a_full_disk(on_volume, volume):
     assert pusher.fill().status_code == 507
     ballast.unlink()
     # If the volume filled completely, writes stay blocked until the next watermark check.
-    wait_until(lambda: pusher.push().status_code == 201, seconds=5)
+    wait_until(lambda: pusher.push().status_code == 201)
     assert consume(broker, 20) == pusher.stored[:20]
     pusher.check()
 
@@ -213,6 +213,7 @@ def drain_a_little(broker: Broker, pusher: Pusher, done: list[str], times: int) 
     assert done == pusher.stored[:len(done)]
 
 
+@pytest.mark.sample(1)
 def test_a_full_volume_drains_using_the_reserve_and_recovers(large_volume, work):
     """The broker is killed in each phase."""
     ballast, reserve = large_volume / "ballast", large_volume / "data/reserve.bin"

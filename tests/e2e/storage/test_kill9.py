@@ -100,7 +100,7 @@ def wait_lake(bucket, total: int) -> None:
                lambda counted: counted >= total, seconds=90, interval=0.3)
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_acknowledged_writes_survive_50_kills_and_each_record_is_in_one_object(make_broker, bucket):
     queues = ["orders", "rides", "meters"]
     broker = make_broker(**bucket.settings(",".join([*queues, IDLE_QUEUE]), QUEEN_S3_MAX_WINDOW_MS="1000", QUEEN_S3_SAFE_GUARD_MS="200",
@@ -166,6 +166,7 @@ def kill_for(broker, soak: Soak, rng: random.Random, seconds: float) -> None:
           f"{aged} messages aged away, {[owner.steps for owner in soak.owners]} steps of owners")
 
 
+@pytest.mark.full
 @pytest.mark.long
 @pytest.mark.timeout(SOAK_SECONDS + 600)
 def test_acknowledged_writes_survive_the_soak_run(make_broker):

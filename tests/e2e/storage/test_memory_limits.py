@@ -70,7 +70,7 @@ def test_writes_resume_once_the_data_is_deleted(make_broker):
     wait_until(lambda: broker.post("/api/v1/push", {"items": [item(0)]}).status_code == 201)
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_deleting_a_large_queue_under_pressure_stays_within_the_limit(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="100", QUEEN_MEMORY_HIGH_PCT="78", DEFAULT_TIMEOUT="300000").start()
 
@@ -93,13 +93,14 @@ def test_deleting_a_large_queue_under_pressure_stays_within_the_limit(make_broke
     assert 75 < peak_mib < 100
 
 
-def test_timers_fire_under_memory_pressure(make_broker):
+def test_timers_fire_under_memory_pressure(make_broker, clock):
     broker = make_broker().start()
     timer = {"op": "schedule", "queue": "q", "timerKey": "t", "txn": "t", "delayMs": 2000, "payload": base64.b64encode(b"7").decode()}
     assert broker.post("/api/v1/timers", {"operations": [timer]}).status_code == 200
     broker.kill9()
     broker.start(QUEEN_MEMORY_LIMIT_MB="1")
     wait_until(lambda: metric(broker, "queen_memory_pressure") == 1)
+    clock.advance(2.1)
     assert wait_until(lambda: (broker.pop("q") or {}).get("messages"))[0]["data"] == 7
 
 
@@ -185,6 +186,7 @@ def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
     assert broker.pop("q", "1", consumerGroup="new", conflation="true")["success"]  # has a cursor, so it registers nothing
 
 
+@pytest.mark.full
 def test_the_workers_of_a_new_group_can_start_together(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
     for first in range(0, 40_000, 5000):
@@ -193,7 +195,7 @@ def test_the_workers_of_a_new_group_can_start_together(make_broker):
         assert statuses == {200}
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_delayed_rows_are_evicted_under_pressure_without_further_pushes(make_broker):
     broker = make_broker(**TINY_BUDGET).start()
     assert broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 15}}).status_code == 200
@@ -249,6 +251,7 @@ def test_a_shortened_binary_pop_reports_the_last_offset_that_it_delivers(make_br
     assert struct.unpack_from("<QQ", body, body.index(b"only") + 4) == (0, 0)
 
 
+@pytest.mark.full
 def test_a_read_does_not_hold_the_whole_push_of_each_message(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
     for partition in range(40):
@@ -261,6 +264,7 @@ def test_a_read_does_not_hold_the_whole_push_of_each_message(make_broker):
     assert peak_resident_mib(broker) < 160
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("read", ["pop", "fetch"])
 def test_large_messages_are_withheld_while_earlier_responses_are_unread(make_broker, read):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
@@ -285,6 +289,7 @@ def lease_large_messages(broker, count: int, size: int) -> list[dict]:
     return acks
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path, rows", [("/api/v1/dlq?queue=q", "messages"), ("/api/v1/messages?queue=q", "messages"),
                                         ("/api/v1/traces/by-name/large?limit=100", "traces")])
 def test_unread_pages_stay_within_the_memory_limit(make_broker, path, rows):
@@ -299,6 +304,7 @@ def test_unread_pages_stay_within_the_memory_limit(make_broker, path, rows):
         assert 200 in statuses and statuses <= {200, 503} and anonymous_mib(broker) < 256
 
 
+@pytest.mark.full
 def test_unread_responses_with_one_large_dead_letter_are_limited(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
     assert broker.post("/api/v1/ack/batch", {"acknowledgments": lease_large_messages(broker, 1, 8_000_000)}).json()[0]["dlq"]
@@ -307,6 +313,7 @@ def test_unread_responses_with_one_large_dead_letter_are_limited(make_broker):
     wait_until(lambda: broker.get("/api/v1/dlq").status_code == 200)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path, field", [("/api/v1/kv", "operations"), ("/api/v1/transaction", "kv")])
 def test_unread_kv_results_are_limited_and_rejected_calls_write_nothing(make_broker, path, field):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256", QUEEN_KV_MAX_VALUE_BYTES="200000").start()
@@ -324,6 +331,7 @@ def test_unread_kv_results_are_limited_and_rejected_calls_write_nothing(make_bro
     wait_until(lambda: broker.post(path, body).status_code == 200)
 
 
+@pytest.mark.full
 def test_unread_ephemeral_pops_are_limited_and_lose_nothing(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
     assert broker.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
@@ -335,6 +343,7 @@ def test_unread_ephemeral_pops_are_limited_and_lose_nothing(make_broker):
         wait_until(lambda: len(broker.get(pop).json().get("messages", [])) == 8)
 
 
+@pytest.mark.full
 def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
     mapped_files_mib = peak_resident_mib(broker) - anonymous_mib(broker)
@@ -352,6 +361,7 @@ def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_
     assert peak_resident_mib(broker) - mapped_files_mib < 256
 
 
+@pytest.mark.full
 def test_ephemeral_pops_that_wait_for_the_response_budget_leave_their_messages_in_the_queue(make_broker):
     # On a busy machine the pushes take longer than a client may leave its response unread by default.
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256", QUEEN_HTTP_WRITE_TIMEOUT_MS="300000").start()
@@ -369,6 +379,7 @@ def test_ephemeral_pops_that_wait_for_the_response_budget_leave_their_messages_i
             assert [response.count(b'"attempts"') for response in responses] == [8] * len(pushed)
 
 
+@pytest.mark.full
 def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
     acks = lease_large_messages(broker, 16, 15_000_000)
@@ -386,6 +397,7 @@ def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker)
     assert broker.get("/api/v1/dlq", limit=1).json()["total"] == len(acks)
 
 
+@pytest.mark.serial
 def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_broker):
     broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
     broker.push([{"queue": "q", "payload": "x" * 10_000}] * 100)
@@ -394,6 +406,7 @@ def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_bro
     assert response.json()["entries"][0]["records"] and response.elapsed.total_seconds() < 25
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("partitions, messages, payload_bytes", [(1, 1000, 10_000), (1, 40_000, 1), (20, 1, 500_000)])
 @pytest.mark.parametrize("read", ["pop", "fetch"])
 def test_clients_that_do_not_read_their_responses_stay_within_the_limit(make_broker, read, partitions, messages, payload_bytes):

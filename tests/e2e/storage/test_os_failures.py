@@ -8,6 +8,7 @@ import threading
 import pytest
 from harness import Broker
 from mounts import mounted
+from waiting import wait_until
 
 pytestmark = pytest.mark.on_disk
 
@@ -46,10 +47,7 @@ def failing_syncs(work):
     """Returns the environment that makes log syncs fail while a marker file exists, and the marker's path."""
     source, library, mark = work / "shim.c", work / "shim.so", work / "syncs-fail"
     source.write_text(SHIM)
-    try:
-        built = subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", str(library), str(source), "-ldl"], capture_output=True, text=True)
-    except FileNotFoundError:
-        pytest.skip("no C compiler")
+    built = subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", str(library), str(source), "-ldl"], capture_output=True, text=True)
     assert built.returncode == 0, built.stderr
     return {"LD_PRELOAD": str(library), "SHIM_FAILS_WHILE": str(mark)}, mark
 
@@ -117,7 +115,7 @@ def test_writes_wait_for_free_descriptors_and_then_succeed(make_broker):
     before = resource.prlimit(broker.process.pid, resource.RLIMIT_NOFILE)[0]
     limit(broker, open_descriptors(broker))
     waiting = Call(broker, [item("new", 1), item("q", 2)])  # creates and syncs a log directory and file
-    waiting.join(3)
+    wait_until(lambda: "descriptors_exhausted" in broker.log() or "log_write_retrying" in broker.log())
     assert waiting.is_alive(), waiting.response.text
     assert broker.process.poll() is None
     limit(broker, before)
@@ -125,13 +123,12 @@ def test_writes_wait_for_free_descriptors_and_then_succeed(make_broker):
     assert waiting.response is not None and waiting.response.status_code == 201, waiting.response
     assert [one["status"] for one in waiting.response.json()] == ["queued", "queued"]
     assert broker.get("/health").status_code == 200
-    assert "descriptors_exhausted" in broker.log() or "log_write_retrying" in broker.log()
     broker.kill9()
     broker.start()
     assert ids(broker, "new") == ["new-1"] and ids(broker, "q") == ["q-1", "q-2"]
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_a_node_without_descriptors_shuts_down_and_acknowledges_only_stored_writes(make_broker):
     """Shutdown cancels the wait for descriptors."""
     broker = make_broker(QUEEN_RAFT_QLOG_FD_CACHE="0").start()
@@ -142,7 +139,7 @@ def test_a_node_without_descriptors_shuts_down_and_acknowledges_only_stored_writ
     assert waiting.is_alive()
     broker.process.terminate()
     broker.process.wait(90)  # allows for the deadlines of in-flight calls, plus two seconds for the log
-    waiting.join(10)
+    waiting.join(60)
     acknowledged = waiting.response is not None and waiting.response.status_code == 201
     broker.session.close()
     broker.start()

@@ -92,6 +92,7 @@ def copy(prepared_dirs, work):
 
 # ---- healthy ----
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("base", ["clean", "raw", "killed", "shards", "lanes"])
 def test_a_healthy_directory_verifies(prepared_dirs, base):
     before = snapshot(prepared_dirs[base])
@@ -144,6 +145,7 @@ FIELDS = {"length": 0, "check": 4, "seq": 12, "pid": 20, "base offset": 28, "cou
           "payload": 90}
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("field", FIELDS)
 @pytest.mark.parametrize("indexed", [True, False])
 def test_a_flipped_bit_of_a_sealed_record_is_named_by_file_and_byte(copy, field, indexed):
@@ -156,10 +158,10 @@ def test_a_flipped_bit_of_a_sealed_record_is_named_by_file_and_byte(copy, field,
     flip(path, record.position + FIELDS[field], 1)
     report = verify(directory)
     found = [finding for finding in damages(report) if finding["path"] == str(path) and finding["position"] == record.position]
-    assert [finding["rule"] for finding in found] == ["CR-6" if indexed else "BR-1"], report
+    assert [finding["kind"] for finding in found] == ["damaged_record" if indexed else "unreadable_record"], report
     assert report["wouldBoot"] is indexed
     # The report also names the affected messages.
-    assert any(finding["rule"] == "RD-6" and "offsets" in finding["what"] for finding in damages(report)), report
+    assert any(finding["kind"] == "message_coverage" and "offsets" in finding["what"] for finding in damages(report)), report
 
 
 @pytest.mark.parametrize("kind", [ENTRY, STUB])
@@ -169,7 +171,7 @@ def test_a_flipped_bit_of_an_entry_part_is_found(copy, kind):
                       if part.kind == kind and path == Logs(directory).files(path.parent)[0] and len(Logs(directory).files(path.parent)) > 1)
     flip(path, part.position + part.length - 3, 2)
     found = damages(verify(directory))
-    assert any(finding["rule"] == "BR-1" and finding["path"] == str(path) and finding["position"] == part.position for finding in found), found
+    assert any(finding["kind"] == "unreadable_record" and finding["path"] == str(path) and finding["position"] == part.position for finding in found), found
 
 
 def test_multiple_corruptions_are_all_reported(copy):
@@ -192,7 +194,7 @@ def test_an_undecodable_entry_with_a_valid_checksum_is_found(copy):
                       if part.kind == ENTRY and len(parts) == 1)
     put_record(path, replace(part, body=bytes(len(part.body))))
     found = damages(verify(directory))
-    assert [(finding["rule"], finding["path"], finding["position"]) for finding in found] == [("EN-5", str(path), part.position)], found
+    assert [(finding["kind"], finding["path"], finding["position"]) for finding in found] == [("invalid_entry", str(path), part.position)], found
 
 
 def change_hash(body: bytes) -> bytes:
@@ -214,10 +216,11 @@ def test_inconsistent_contents_with_a_valid_checksum_are_found(copy, change, nam
                         for record in records(path) if record.kind & 0x7F == MESSAGE and (record.kind & 0x80 != 0) == (name == "zstd"))
     put_record(path, replace(record, body=change(record.body)))
     found = damages(verify(directory))
-    assert any(finding["rule"] == "QL-15" and finding["path"] == str(path) and finding["position"] == record.position
+    assert any(finding["kind"] == "damaged_messages" and finding["path"] == str(path) and finding["position"] == record.position
                and name in finding["what"].lower() for finding in found), found
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("at,data,field", [(3, b"X", "magic"), (8, struct.pack("<Q", 77), "file id"), (16, bytes(8), "first seq"),
                                            (12, bytes(4), "first seq")])
 @pytest.mark.parametrize("which", ["sealed", "active"])
@@ -227,7 +230,7 @@ def test_a_damaged_file_header_is_found(copy, which, at, data, field):
     write_over(path, at, data)
     report = verify(directory)
     found = damages(report)
-    assert any(finding["rule"] == "BR-11" and finding["path"] == str(path) and field in finding["what"] for finding in found), found
+    assert any(finding["kind"] == "file_header" and finding["path"] == str(path) and field in finding["what"] for finding in found), found
     assert report["wouldBoot"] is False
 
 
@@ -237,8 +240,8 @@ def test_a_missing_file_is_found(copy, which):
     path = getattr(Logs(directory), which)()
     path.unlink()
     report = verify(directory)
-    assert any(finding["rule"] == "BR-10" and finding["path"] == str(path) for finding in damages(report)), damages(report)
-    assert any(finding["rule"] == "RD-6" for finding in damages(report))
+    assert any(finding["kind"] == "missing_file" and finding["path"] == str(path) for finding in damages(report)), damages(report)
+    assert any(finding["kind"] == "message_coverage" for finding in damages(report))
     assert report["wouldBoot"] is False
 
 
@@ -247,7 +250,7 @@ def test_a_missing_log_is_found(copy):
     log = Logs(directory).rolled()[0]
     shutil.rmtree(log)
     found = damages(verify(directory))
-    assert any(finding["rule"] == "BR-10" and finding["path"] == str(log) for finding in found), found
+    assert any(finding["kind"] == "missing_file" and finding["path"] == str(log) for finding in found), found
 
 
 def test_a_truncated_active_file_is_found(copy):
@@ -255,7 +258,7 @@ def test_a_truncated_active_file_is_found(copy):
     path = Logs(directory).active()
     os.truncate(path, records(path)[-2].position)
     found = damages(verify(directory))
-    assert any(finding["rule"] == "BR-3" and path.parent.name in finding["what"] for finding in found), found
+    assert any(finding["kind"] == "short_log" and path.parent.name in finding["what"] for finding in found), found
 
 
 def test_a_file_of_another_log_is_found(copy):
@@ -277,7 +280,7 @@ def test_a_damaged_layout_file_is_found(copy, name, content):
     path = directory / "qlog" / name
     path.unlink() if content is None else path.write_bytes(content)
     report = verify(directory)
-    assert [(finding["rule"], finding["path"]) for finding in damages(report)] == [("BR-9", str(path))], report
+    assert [(finding["kind"], finding["path"]) for finding in damages(report)] == [("log_layout", str(path))], report
 
 
 def test_an_index_that_does_not_match_its_file_is_corruption(copy):
@@ -291,9 +294,10 @@ def test_an_index_that_does_not_match_its_file_is_corruption(copy):
     data[40:48] = struct.pack("<Q", xxhash.xxh3_64_intdigest(bytes(data[:40])))
     path.write_bytes(data)
     found = damages(verify(directory))
-    assert [(finding["rule"], finding["path"], finding["position"]) for finding in found] == [("QL-16", str(path), 48)], found
+    assert [(finding["kind"], finding["path"], finding["position"]) for finding in found] == [("wrong_index", str(path), 48)], found
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("position", [2, 9, 17, 21, 25, 34, 42, 48, 60, 72, 80, 88, 92])
 def test_a_flipped_bit_of_an_index_is_a_note(copy, position):
     """The node rebuilds the index."""
@@ -302,7 +306,7 @@ def test_a_flipped_bit_of_an_index_is_a_note(copy, position):
     flip(path, position, 1)
     report = verify(directory)
     assert damages(report) == []
-    assert [finding["path"] for finding in notes(report) if finding["rule"] == "QL-21"] == [str(path)]
+    assert [finding["path"] for finding in notes(report) if finding["kind"] == "unusable_index"] == [str(path)]
 
 
 # ---- directories over sealed files ----
@@ -350,6 +354,7 @@ def test_a_healthy_directory_file_verifies(with_directory):
     assert snapshot(with_directory) == before
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("where", ["magic", "log id", "rows", "files", "row size", "reserved", "content check", "header check", "list", "row", "end"])
 def test_a_flipped_bit_of_a_directory_file_is_found_and_does_not_block_startup(directory_file, work, where):
     """Readers ignore the file, but a crash cannot cause this corruption."""
@@ -359,7 +364,7 @@ def test_a_flipped_bit_of_a_directory_file_is_found_and_does_not_block_startup(d
     flip(directory_file, at)
     report = verify(work / "data")
     found = damages(report)
-    assert [(finding["rule"], finding["path"]) for finding in found] == [("RD-10", str(directory_file))], report
+    assert [(finding["kind"], finding["path"]) for finding in found] == [("unusable_directory_file", str(directory_file))], report
     assert report["wouldBoot"] is True
 
 
@@ -372,7 +377,7 @@ def test_an_inconsistent_directory_row_with_valid_checksums_is_found(directory_f
     row[field] += change
     directory_file.write_bytes(checked_directory(data[:at] + DIRECTORY_ROW.pack(*row.values())))
     report = verify(work / "data")
-    assert {(finding["rule"], finding["path"]) for finding in damages(report)} == {("RD-9", str(directory_file))}, report
+    assert {(finding["kind"], finding["path"]) for finding in damages(report)} == {("directory_file_coverage", str(directory_file))}, report
     assert report["wouldBoot"] is True
 
 
@@ -386,8 +391,8 @@ def test_a_missing_or_truncated_directory_file_is_not_corruption(directory_file,
         directory_file.write_bytes({"empty": b"", "half": data[:len(data) // 2], "zeros": bytes(len(data))}[left])
     report = verify(work / "data")
     assert damages(report) == [], report
-    rules = {finding["rule"] for finding in notes(report) if finding["rule"] in ("RD-9", "RD-10")}
-    assert rules == ({"RD-9"} if left == "nothing" else {"RD-9", "RD-10"}), report
+    kinds = {finding["kind"] for finding in notes(report) if finding["kind"] in ("directory_file_coverage", "unusable_directory_file")}
+    assert kinds == ({"directory_file_coverage"} if left == "nothing" else {"directory_file_coverage", "unusable_directory_file"}), report
 
 
 def test_parts_that_contradict_each_other_are_found_below_the_checkpoint_too(copy):
@@ -397,10 +402,11 @@ def test_parts_that_contradict_each_other_are_found_below_the_checkpoint_too(cop
     path, stub = stubs[0]
     put_record(path, replace(stub, created_at=stub.created_at + 1))
     report = verify(directory)
-    found = [finding for finding in damages(report) if finding["rule"] == "BR-4"]
+    found = [finding for finding in damages(report) if finding["kind"] == "conflicting_parts"]
     assert len(found) == 1 and f"entry {stub.seq}" in found[0]["what"] and found[0]["refusesBoot"] is False, report
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("damage", RECOVERABLE_DAMAGE, ids=lambda value: value.__name__)
 def test_recoverable_damage_is_a_note(copy, damage):
     directory = copy("clean")
@@ -425,11 +431,12 @@ def test_a_damaged_raft_state_is_damage(copy):
     directory = copy("clean")
     (directory / "raft").mkdir()
     (directory / "raft/state.json").write_text("{}")
-    assert [finding["rule"] for finding in damages(verify(directory))] == ["raft"]
+    assert [finding["kind"] for finding in damages(verify(directory))] == ["raft"]
 
 
 # ---- the store ----
 
+@pytest.mark.full
 def test_flipped_bits_of_the_store_are_found_whenever_a_boot_rejects_them(copy, work, make_broker):
     """Flips bits at 60 positions. The report must predict correctly whether the broker starts."""
     directory = copy("clean")
@@ -452,7 +459,7 @@ def test_flipped_bits_of_the_store_are_found_whenever_a_boot_rejects_them(copy, 
                     rejected += 1
                     fatal_line(broker.spawn())
                     found = damages(report)
-                    assert all(finding["path"] == str(path) for finding in found if finding["rule"] in ("BR-5", "BR-8"))
+                    assert all(finding["path"] == str(path) for finding in found if finding["kind"] in ("damaged_row", "damaged_checkpoint"))
             finally:
                 broker.close()
                 shutil.rmtree(trial)
@@ -469,7 +476,7 @@ def test_every_damaged_row_is_found_not_only_the_first(copy):
         while (at := data.find(queue, at + 1)) >= 0:
             flip(path, at, 0)
     found = damages(verify(directory))
-    keyspaces = {finding["keyspace"] for finding in found if finding["rule"] == "BR-5"}
+    keyspaces = {finding["keyspace"] for finding in found if finding["kind"] == "damaged_row"}
     assert {"partitions"} <= keyspaces and len(found) > 6, found
 
 
@@ -478,7 +485,7 @@ def test_a_truncated_store_is_found(copy, size):
     directory = copy("clean")
     os.truncate(directory / "store/data.mdb", size)
     report = verify(directory)
-    assert any(finding["rule"] == "BR-8" for finding in damages(report)) and report["wouldBoot"] is False, report
+    assert any(finding["kind"] == "damaged_checkpoint" for finding in damages(report)) and report["wouldBoot"] is False, report
 
 
 @pytest.mark.parametrize("base,damaged", [("raw", False), ("clean", False)])
@@ -487,7 +494,7 @@ def test_a_store_that_is_gone_is_a_note_while_the_logs_are_complete(copy, base, 
     (directory / "store/data.mdb").unlink()
     report = verify(directory)
     assert (damages(report) != []) is damaged, report
-    assert any(finding["rule"] == "HD-29" for finding in notes(report))
+    assert any(finding["kind"] == "no_checkpoint" for finding in notes(report))
 
 
 def test_a_store_that_is_gone_after_a_log_was_removed_would_not_boot(copy):
@@ -497,7 +504,7 @@ def test_a_store_that_is_gone_after_a_log_was_removed_would_not_boot(copy):
     assert verify(directory)["wouldBoot"] is True
     (directory / "store/data.mdb").unlink()
     report = verify(directory)
-    assert [finding["rule"] for finding in damages(report)] == ["HD-29"] and report["wouldBoot"] is False, report
+    assert [finding["kind"] for finding in damages(report)] == ["no_checkpoint"] and report["wouldBoot"] is False, report
 
 
 # ---- dump ----

@@ -4,8 +4,11 @@ import json
 import threading
 import time
 
+import pytest
+
 from crash_load import HttpClient
 from harness import Broker
+from waiting import wait_until
 
 SLOW = {"QUEEN_TEST_FSYNC_DELAY_MS": "150", "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0", "QUEEN_RAFT_PIPELINE": "2",
         "QUEEN_RAFT_BATCH_MAX_BYTES": str(1 << 20), "RETENTION_INTERVAL": "3600000"}
@@ -58,6 +61,7 @@ def stored_in(broker: Broker) -> set[str]:
     return {record["transactionId"] for n in range(CLIENTS) for record in broker.fetch_all("q", f"p{n}")}
 
 
+@pytest.mark.full
 def test_a_slow_disk_increases_latency_but_not_memory(make_broker):
     """The admission timeout is long enough that no push is rejected."""
     broker = make_broker(**SLOW, QUEEN_RAFT_ADMIT_MAX_MB="2").start()
@@ -78,7 +82,7 @@ def test_a_push_is_429_after_the_admission_timeout_and_changes_nothing(make_brok
     broker = make_broker(**SLOW, QUEEN_RAFT_ADMIT_MAX_MB="1", QUEEN_RAFT_ADMIT_HOLD_MS="200").start(QUEEN_TEST_FSYNC_DELAY_MS="700")
     broker.push([{"queue": "q", "partition": "p0", "transactionId": "first", "payload": 1}])
     crowd = ConcurrentPushers(broker.port)
-    time.sleep(2)
+    wait_until(lambda: 429 in crowd.statuses)
     popped = broker.pop("q", partition="p0", consumerGroup="g", subscriptionMode="all", batch="1")
     assert [message["transactionId"] for message in popped["messages"]] == ["first"]
     assert broker.ack_all(popped, "g")[0]["success"]

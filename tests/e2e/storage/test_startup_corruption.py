@@ -254,6 +254,7 @@ FATAL_DAMAGE = [
 ]
 
 
+@pytest.mark.sample(10)
 @pytest.mark.parametrize("base,damage", FATAL_DAMAGE, ids=lambda value: getattr(value, "__name__", value))
 def test_corruption_fails_startup_with_one_message_and_changes_nothing(prepared_dirs, make_broker, work, base, damage):
     directory = prepared_dirs[base].copy(work / "data")
@@ -320,6 +321,7 @@ def outcome_of_flip(prepared_dirs, work: pathlib.Path, position: int, bit: int) 
         shutil.rmtree(directory)
 
 
+@pytest.mark.full
 def test_a_flipped_bit_in_a_row_of_the_store_is_rejected_by_name(prepared_dirs, work):
     """Corruption of the live copy of a row is detected, and the message names the keyspace and key."""
     positions = row_positions((prepared_dirs["clean"].directory / "store/data.mdb").read_bytes())
@@ -329,6 +331,7 @@ def test_a_flipped_bit_in_a_row_of_the_store_is_rejected_by_name(prepared_dirs, 
     assert all("keyspace" in line and "key" in line for line in rejected), rejected
 
 
+@pytest.mark.full
 def test_random_flips_of_the_store_are_rejected_or_change_nothing(prepared_dirs, work):
     size = (prepared_dirs["clean"].directory / "store/data.mdb").stat().st_size
     rng = random.Random(20261)
@@ -429,6 +432,7 @@ RECOVERABLE_DAMAGE = [torn_tail, noise_at_the_end, zeros_at_the_end, every_index
          unused_file, file_without_a_whole_header, file_of_zeros]
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("base", ["clean", "raw"])
 @pytest.mark.parametrize("damage", RECOVERABLE_DAMAGE, ids=lambda value: value.__name__)
 def test_crash_debris_is_recovered_without_data_loss(prepared_dirs, make_broker, work, damage, base):

@@ -19,7 +19,7 @@ from ports import free_port
 from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/release/queen")).absolute()
+BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/quick/queen")).absolute()
 QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl")).absolute()
 LAKE_SAMPLE = BINARY.parent / "lake_sample"
 # The programs of the oldest version whose data this one must read; `scripts/build baseline` builds them.
@@ -185,8 +185,8 @@ class Broker:
         return {queue: int(count) for queue, count in series}
 
     def wait_parked(self, queue: str, count: int = 1) -> None:
-        """The deadline is shorter than the timeouts of the polls, which would also bring the count to 0."""
-        wait_until(self.parked_pops, lambda parked: parked.get(queue, 0) == count, seconds=10)
+        """To wait for a count of 0, give the polls a timeout of a minute, so that it cannot end them first."""
+        wait_until(self.parked_pops, lambda parked: parked.get(queue, 0) == count, seconds=30)
 
     def threads(self) -> dict[int, str]:
         """Returns the name of each thread by its id."""

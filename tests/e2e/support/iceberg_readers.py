@@ -145,10 +145,9 @@ class PollingReader:
             self.read(f"s3://{self.bucket.name}/{folder}{hint.removesuffix('.metadata.json')}.metadata.json")
 
     def read(self, location: str) -> None:
-        from pyiceberg.table import StaticTable
         if location not in self.reads:
             settings = self.bucket.settings("")
-            table = StaticTable.from_metadata(location, {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"})
+            table = static_table(location, {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"})
             self.reads[location] = table.metadata.current_snapshot_id, scanned(table.scan(), ["partition", "offset", "transaction_id"])
 
     def wait_polled(self) -> None:
@@ -172,3 +171,9 @@ class PollingReader:
         for snapshot, rows in self.reads.values():
             assert rows == through[snapshot], f"snapshot {snapshot}"
         assert through[max(through)] == sorted((*place, record[0]) for place, record in pushed.items())
+
+
+def static_table(location: str, properties: dict[str, str]):
+    """Opens a table without a catalog. The import takes a second, which the workers without such a test are spared."""
+    from pyiceberg.table import StaticTable
+    return StaticTable.from_metadata(location, properties)

@@ -6,12 +6,11 @@ import pathlib
 import subprocess
 import tempfile
 
-import pytest
+from requirements import require
 
 
 def require_root() -> None:
-    if os.geteuid() != 0:
-        pytest.skip("needs root to mount a file system")
+    require(os.geteuid() == 0, "root, to mount a file system")
 
 
 @contextlib.contextmanager
@@ -20,8 +19,7 @@ def mounted(*arguments):
     require_root()
     with tempfile.TemporaryDirectory(prefix="queen-mount-") as path:
         done = subprocess.run(["mount", *arguments, path], capture_output=True, text=True)
-        if done.returncode != 0:
-            pytest.skip(f"needs root with the privilege to mount this file system: {done.stderr.strip()}")
+        require(done.returncode == 0, f"the privilege to mount this file system: {done.stderr.strip()}")
         try:
             yield pathlib.Path(path)
         finally:

@@ -5,6 +5,14 @@ import inspect
 import time
 
 DEADLINE_SECONDS = 60
+DEADLINE_SECONDS_MIN = 20  # for a test that runs beside others
+
+runs_alone = True  # conftest.py sets it before each test
+
+
+def deadline_after(seconds: float) -> float:
+    assert runs_alone or seconds >= DEADLINE_SECONDS_MIN, f"only a test marked `serial` may have a deadline of {seconds:g} s"
+    return time.monotonic() + seconds
 
 
 def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interval: float = 0.02, explain=None):
@@ -12,7 +20,7 @@ def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interva
 
     Pass a shorter `seconds` only where the time limit is what the test checks. `explain()` adds to the failure message."""
     __tracebackhide__ = True
-    deadline = time.monotonic() + seconds
+    deadline = deadline_after(seconds)
     while not accept(value := probe()):
         if time.monotonic() > deadline:
             raise timed_out(probe, accept, seconds, value, explain)
@@ -23,7 +31,7 @@ def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interva
 async def async_wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS / 2, interval: float = 0.02, explain=None):
     """`wait_until` that lets other tasks run; `probe` may be async. Its deadline comes before that of `with_client`."""
     __tracebackhide__ = True
-    deadline = time.monotonic() + seconds
+    deadline = deadline_after(seconds)
     while True:
         value = probe()
         if inspect.isawaitable(value):

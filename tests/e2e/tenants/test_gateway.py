@@ -342,7 +342,8 @@ def test_nodes_share_keys_and_usage_and_spool_what_they_cannot_store(work):
         tenant = new_tenant(first)
         for proxy in (second, third):
             # A node gives up waiting for its directory after a second, so only a faster rejection is wrong.
-            assert wait_until(lambda: push(tenant.through(proxy)), lambda pushed: pushed.ok or pushed.elapsed.total_seconds() < 1).ok
+            answer = wait_until(lambda: push(tenant.through(proxy)), lambda pushed: pushed.ok or pushed.elapsed.total_seconds() < 1)
+            assert answer.ok
         assert second.broker.terminate() == 0
         first.broker.kill9()
         assert third.broker.terminate() == 0

@@ -38,6 +38,7 @@ def change_keys(tenant, batch: int, **fields):
     return tenant.post("/api/v1/kv", {"operations": [{"ns": "n", "key": f"{batch}/{key}", **fields} for key in range(64)]})
 
 
+@pytest.mark.full
 def test_keys_cannot_fill_the_node(proxy):
     hostile, other = free_tenant(proxy, "hostile"), free_tenant(proxy, "other")
     hostile.push([{"queue": "q", "payload": number} for number in range(2)])
@@ -66,6 +67,7 @@ def test_keys_cannot_fill_the_node(proxy):
     assert change_keys(hostile, 0, op="delete").ok and hostile.post("/api/v1/push", wide).status_code == 201
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("path", ["timers", "transaction"])
 def test_compressed_timers_cannot_fill_the_node(proxy, path):
     hostile = proxy.provision("hostile", plan="pro")
@@ -84,6 +86,7 @@ def test_the_default_tenant_is_limited_only_by_the_node(make_broker):
     assert all(change_keys(broker, batch, op="put", value="x" * 65_000, forever=True).ok for batch in range(2))
 
 
+@pytest.mark.full
 def test_dead_letters_take_no_memory_for_their_payloads(proxy):
     hostile, other = free_tenant(proxy, "hostile", max_retained_bytes=4 << 20), free_tenant(proxy, "other")
     groups = [f"g{number}" for number in range(48)]
@@ -98,6 +101,7 @@ def test_dead_letters_take_no_memory_for_their_payloads(proxy):
     assert memory_of(hostile) < 1 << 20
 
 
+@pytest.mark.full
 def test_huge_batches_of_acks_are_rejected_before_they_take_memory(proxy):
     hostile, other = free_tenant(proxy, "hostile"), free_tenant(proxy, "other")
     hostile.push(MESSAGE["items"])

@@ -97,7 +97,7 @@ def test_only_a_named_tenant_that_is_not_the_default_or_reserved_is_purged(node)
 def test_a_purge_removes_data_log_files_and_metrics_and_survives_a_kill(node):
     for tenant in (PURGED, NEIGHBOUR):
         populate(node, tenant)
-        wait_until(lambda: node.files_with("figures", tenant))
+        wait_until(lambda: node.files_with("metrics", tenant))
     before = contents(node, NEIGHBOUR)
     assert all(before.values()), before
     assert request_purge(node, tenant=PURGED, dryRun="true").json()["found"] is True
@@ -108,8 +108,8 @@ def test_a_purge_removes_data_log_files_and_metrics_and_survives_a_kill(node):
 
     assert not any(contents(node, PURGED).values())
     assert contents(node, NEIGHBOUR) == before
-    wait_until(lambda: node.files_with("figures", PURGED) + node.files_with("qlog", f"of-{PURGED}"), lambda files: not files)
-    assert node.files_with("figures", NEIGHBOUR) and node.files_with("qlog", f"of-{NEIGHBOUR}")
+    wait_until(lambda: node.files_with("metrics", PURGED) + node.files_with("qlog", f"of-{PURGED}"), lambda files: not files)
+    assert node.files_with("metrics", NEIGHBOUR) and node.files_with("qlog", f"of-{NEIGHBOUR}")
     node.kill9()
     assert_healthy(node)
     node.start()
@@ -138,9 +138,9 @@ def test_a_follower_purges_every_node(work):
         follower = cluster.start().followers()[0]
         populate(follower, PURGED)
         wait_until(lambda: all(contents(one, PURGED)["/api/v1/ephemeral/queues"] == 2 for one in cluster))
-        wait_until(lambda: all(one.files_with("figures", PURGED) for one in cluster))
+        wait_until(lambda: all(one.files_with("metrics", PURGED) for one in cluster))
         purge(follower)
         cluster.wait_applied()
         for one in cluster:
             assert not any(contents(one, PURGED).values())
-            wait_until(lambda: not one.files_with("figures", PURGED))
+            wait_until(lambda: not one.files_with("metrics", PURGED))

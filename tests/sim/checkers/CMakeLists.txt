@@ -5,7 +5,7 @@ target_link_libraries(sim_checkers
   PRIVATE OpenSSL::Crypto simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
 
 add_executable(sim_checkers_tests lake_oracle_test.cc linearizable_test.cc)
-target_compile_options(sim_checkers_tests PRIVATE -O0)
+queen_compile_quickly(sim_checkers_tests)
 target_link_libraries(sim_checkers_tests PRIVATE sim_checkers GTest::gtest_main)
 add_test(NAME sim_checkers_tests COMMAND sim_checkers_tests)
 set_tests_properties(sim_checkers_tests PROPERTIES LABELS unit)

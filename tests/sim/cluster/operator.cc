@@ -26,16 +26,17 @@ MemberChange change_of(MemberChange::Kind kind, std::vector<NodeId> ids) {
 }
 
 // These describe the state of the cluster, which changes. Any other error would persist.
-bool may_repeat(std::string_view code) {
-  return code == "retry" || code == "timeout" || code == "in_flight" || code == "no_quorum" ||
-         code == "learner_behind" || code == "learner_unreachable";
+bool may_repeat(ErrorCode code) {
+  return code == ErrorCode::retry || code == ErrorCode::timeout || code == ErrorCode::in_flight ||
+         code == ErrorCode::no_quorum || code == ErrorCode::learner_behind ||
+         code == ErrorCode::learner_unreachable;
 }
 
 }  // namespace
 
 std::uint32_t initial_data_version(const ClusterPlan& plan) {
   const bool upgrades = std::ranges::count(plan.faults, ClusterFault::Kind::upgrade, &ClusterFault::kind) > 0;
-  return machine::kKindsVersion - (upgrades ? 1 : 0);
+  return machine::kDataVersion - (upgrades ? 1 : 0);
 }
 
 void Operator::submit(const ClusterFault& order, std::vector<Machine*> targets) {
@@ -59,7 +60,7 @@ Task<void> Operator::run() {
     const Order& order = orders_.front();
     const Kind kind = order.fault.kind;
     if (kind == Kind::rolling_restart) co_await restart_all(machines_.front()->settings().data_version_max);
-    if (kind == Kind::upgrade) co_await restart_all(machine::kKindsVersion);
+    if (kind == Kind::upgrade) co_await restart_all(machine::kDataVersion);
     if (kind == Kind::replace) co_await replace(order.targets);
     if (kind == Kind::wipe) co_await wipe(*order.targets.front());
     if (kind == Kind::roll_back) co_await roll_back(*order.targets.front(), order.fault.us);
@@ -158,7 +159,7 @@ Task<bool> Operator::commit_without(const Machine& stopped) {
   step_ = "a write";
   while (!harness_.trace.failed()) {
     const auto result = co_await sim::submit<machine::KvOutcome>(*client_, write, kSecondUs);
-    if (result && result->code.empty()) break;
+    if (result && result->ok()) break;
     if (in_doubt()) co_return false;
     co_await sleep_for(harness_.clients.lane, kOperatorPollUs);
   }
@@ -182,9 +183,9 @@ Task<void> Operator::change_members(MemberChange change) {
   };
   while (!harness_.trace.failed()) {
     const auto reply = co_await client_->call<MemberChangeResult>(start, kSecondUs);
-    const std::string code = reply ? reply->value.code : "timeout";
-    harness_.trace.note("operator", "{}: {}", step_, code.empty() ? "done" : code);
-    if (code.empty()) break;
+    const ErrorCode code = reply ? reply->value.code : ErrorCode::timeout;
+    harness_.trace.note("operator", "{}: {}", step_, code == ErrorCode::none ? "done" : name_of(code));
+    if (code == ErrorCode::none) break;
     if (!may_repeat(code))
       harness_.trace.violate("members can be replaced", "{}: {}", step_, reply->value.error);
     co_await sleep_for(harness_.clients.lane, kOperatorPollUs);

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "machine/model/state_commands.h"
+#include "machine/commands/kv.h"
 #include "sim/checkers/linearizable.h"
 #include "sim/runtime/log_time.h"
 #include "sim/runtime/trace.h"

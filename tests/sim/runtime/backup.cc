@@ -67,20 +67,19 @@ class RestoredNode {
 
   // A backup has no index of evicted ids, so pushes get `retry` until the node has rebuilt it.
   void push(const std::string& queue, const std::string& name) {
-    wait_for(queue, [&] { return try_push(queue, name) != "retry"; });
+    wait_for(queue, [&] { return try_push(queue, name) != ErrorCode::retry; });
   }
 
-  // Returns the error code, or an empty string.
-  std::string try_push(const std::string& queue, const std::string& name) {
+  ErrorCode try_push(const std::string& queue, const std::string& name) {
     machine::PushCommand body;
     body.batches.push_back(batch_of(*client_, {queue, "p0"}, {"restored/" + name}, harness_.cipher));
-    std::optional<std::string> code;
+    std::optional<ErrorCode> code;
     pushed_after_us_ = node_.safe_time_us();
-    node_.broker().writes().push(command_of(*client_, std::move(body)),
-                                 [&](const auto& result) { code = result ? "" : result.error().code; });
+    queen::start(node_.broker().writes().push(command_of(*client_, std::move(body))),
+                 [&](const auto& result) { code = result ? ErrorCode::none : result.error().code; });
     while (!code && harness_.scheduler.step()) {
     }
-    return code.value_or("");
+    return code.value_or(ErrorCode::none);
   }
 
   bool has_last_push(const std::string& queue) const {

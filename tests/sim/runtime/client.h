@@ -1,7 +1,6 @@
 // A simulated client. Its coroutines call the node over the simulated network and may time out.
 #pragma once
 
-#include <coroutine>
 #include <functional>
 #include <map>
 #include <memory>
@@ -77,13 +76,11 @@ class Client {
     const std::uint64_t number = ++shared_.calls;
     shared_.waiting[number] = ClientContext::PendingCall{&node, [waiting] { waiting->end(); }};
     shared_.lane.post_after(timeout_us, [waiting] { waiting->end(); });
-    // Use a named awaiter: GCC 12 destroys aggregate temporaries of a co_await twice.
-    Awaiter<T> awaiter(waiting);
-    auto reply = co_await awaiter;
+    if (!waiting->finished) co_await completion<void>([&](auto done) { waiting->caller = std::move(done); });
     shared_.waiting.erase(number);
-    co_return reply;
+    co_return std::move(waiting->reply);
   }
-  SleepAwaiter sleep(std::int64_t us) {
+  Task<void> sleep(std::int64_t us) {
     return sleep_for(shared_.lane, shared_.cluster != nullptr ? us / shared_.cluster->haste : us);
   }
   Rng& rng() { return rng_; }
@@ -96,7 +93,7 @@ class Client {
   struct Waiting {
     bool finished = false;
     std::optional<Reply<T>> reply;
-    std::coroutine_handle<> caller;
+    Completer<void> caller;
     void end(Reply<T> received) {
       if (!finished) reply.emplace(std::move(received));
       end();
@@ -104,19 +101,8 @@ class Client {
     void end() {
       if (finished) return;
       finished = true;
-      if (caller) caller.resume();
+      if (caller) caller();
     }
-  };
-  template <class T>
-  class Awaiter {
-   public:
-    explicit Awaiter(std::shared_ptr<Waiting<T>> initial) : waiting(std::move(initial)) {}
-    bool await_ready() const { return waiting->finished; }
-    void await_suspend(std::coroutine_handle<> handle) { waiting->caller = handle; }
-    std::optional<Reply<T>> await_resume() { return std::move(waiting->reply); }
-
-   private:
-    std::shared_ptr<Waiting<T>> waiting;
   };
 
   // In a cluster, each call goes to a random node that accepts connections.

@@ -5,6 +5,8 @@
 #include <array>
 #include <map>
 
+#include "config/reader.h"
+
 namespace queen::sim {
 namespace {
 
@@ -56,7 +58,6 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   out["QUEEN_S3_REDO_WAIT_MS"] = std::to_string(node.redo_wait_us / kUsPerMs);
   out["QUEEN_S3_CHECKPOINT_EVERY"] = std::to_string(node.checkpoint_every);
   out["QUEEN_S3_SHUTDOWN_GRACE_MS"] = std::to_string(node.shutdown_grace_us / kUsPerMs);
-  out["HOSTNAME"] = "sim";
   const auto& unit = *wanted.environment;
   out["QUEEN_S3_QUEUES"] = unit.all_queues ? "*" : fmt::format("{}", fmt::join(unit.queues, " , "));
   out["QUEEN_S3_ENDPOINT"] = unit.endpoint + "/";
@@ -81,12 +82,10 @@ Variables variables_of(const sink::SinkSettings& wanted) {
 }
 
 Result<sink::SinkSettings> read(const Variables& variables) {
-  return sink::read_settings(
-      [&variables](std::string_view name) -> std::optional<std::string> {
-        const auto found = variables.find(name);
-        return found == variables.end() ? std::nullopt : std::optional(found->second);
-      },
-      {.node_id = 1, .cores = 2, .os_host_name = "elsewhere", .random_bits = 1});
+  config::Reader in({.environment = variables});
+  auto settings = sink::read_settings(in, {.node_id = 1, .cores = 2, .host_name = "sim"});
+  if (!in.status()) return in.status().error();
+  return settings;
 }
 
 bool same(const sink::UnitSettings& one, const sink::UnitSettings& other) {

@@ -91,7 +91,7 @@ Task<void> AdminWorkload::run_client(Client& client) {
 template <class Model, class Row, class Outcome>
 void record_response(Model& model, const std::string& name, const Row& row,
                      const std::optional<CallResult<Outcome>>& result) {
-  if (result && !result->code.empty()) return;
+  if (result && !result->ok()) return;
   if (result)
     model.completed(name, row);
   else
@@ -181,8 +181,8 @@ Task<void> AdminWorkload::add_trace(Client& client) {
   body.transaction_id = sent.transaction_id;
   body.row = sent.row;
   const auto result = co_await submit<machine::TraceOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (result && !result->code.empty()) traces_.erase(id);
-  if (!result || !result->code.empty()) co_return;
+  if (result && !result->ok()) traces_.erase(id);
+  if (!result || !result->ok()) co_return;
   if (!result->outcome.stored)
     co_return harness_.trace.violate("traces match acknowledged writes", "{} not stored", id);
   traces_[id].before_us = result->before_us;

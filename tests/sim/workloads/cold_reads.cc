@@ -6,8 +6,8 @@
 namespace queen::sim {
 namespace {
 
-using PopCallResult = broker::RequestResult<broker::PopResponse>;
-using GroupCallResult = broker::RequestResult<broker::GroupDeleted>;
+using PopCallResult = RequestResult<broker::PopResponse>;
+using GroupCallResult = RequestResult<broker::GroupDeleted>;
 using Mode = machine::Subscription::Mode;
 
 constexpr const char* kTask = "old things";
@@ -216,7 +216,7 @@ Task<bool> ColdReadsWorkload::pop(Client& client, Reader& reader, std::uint32_t 
   const machine::PopCommand body = draw_pop(client, reader, batch);
   const machine::Command command = command_of(client, body);
   Client::Start<PopCallResult> start = [command](SimNode& node, UniqueFunction<void(PopCallResult)> done) {
-    node.broker().writes().pop(command, false, 0, std::move(done));
+    queen::start(node.broker().writes().pop(command, false, 0, {}), std::move(done));
   };
   const auto reply = co_await client.call<PopCallResult>(std::move(start), kCallTimeoutUs);
   if (!reply) co_return false;
@@ -245,10 +245,10 @@ Task<bool> ColdReadsWorkload::ack(Client& client, Reader& reader, Claim claim) {
   item.hash = xxh3_128(claim.last_id);
   item.dlq_id = client.uuid();
   body.items.push_back(std::move(item));
-  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs, true);
+  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs);
   if (!result) co_return false;
   ++harness_.responses;
-  if (!result->code.empty() || result->outcome.items.empty()) co_return true;
+  if (!result->ok() || result->outcome.items.empty()) co_return true;
   const auto& response = result->outcome.items.front();
   if (!response.success || response.noop || claim.settled) co_return true;
   model_.set_position(reader.group, claim.partition, AtOffset{claim.last + 1});
@@ -268,7 +268,7 @@ Task<bool> ColdReadsWorkload::seek(Client& client, Reader& reader) {
   const auto result = co_await submit<machine::SeekOutcome>(client, std::move(body), kCallTimeoutUs);
   if (!result) co_return false;
   ++harness_.responses;
-  if (!result->code.empty()) co_return changed_nothing(result->code);
+  if (!result->ok()) co_return changed_nothing(result->code);
   client.trace().note("client", "group {} seeks {} in {}", reader.group, sent.since_us.value_or(-1),
                       sent.partition.value_or("all"));
   const std::int64_t moved = sent.partition ? 1 : plan_.partitions;
@@ -295,11 +295,10 @@ Task<bool> ColdReadsWorkload::set_position(Client& client, Reader& reader) {
   if (rng.chance(70)) position.offset = rng.between(0, 2);
   machine::TransactionCommand body;
   body.positions.push_back(position);
-  const auto result =
-      co_await submit<machine::TransactionOutcome>(client, std::move(body), kCallTimeoutUs, true);
+  const auto result = co_await submit<machine::TransactionOutcome>(client, std::move(body), kCallTimeoutUs);
   if (!result) co_return false;
   ++harness_.responses;
-  if (!result->code.empty() || !result->outcome.reason.empty()) co_return changed_nothing(result->code);
+  if (!result->ok() || !result->outcome.reason.empty()) co_return changed_nothing(result->code);
   client.trace().note("client", "group {} is at {} of {}", reader.group, position.offset.value_or(-1),
                       position.partition);
   if (!position.offset) {
@@ -319,7 +318,7 @@ Task<bool> ColdReadsWorkload::subscribe(Client& client, Reader& reader) {
   const auto result = co_await submit<machine::SubscribeOutcome>(client, std::move(body), kCallTimeoutUs);
   if (!result) co_return false;
   ++harness_.responses;
-  if (!result->code.empty()) co_return changed_nothing(result->code);
+  if (!result->ok()) co_return changed_nothing(result->code);
   const std::uint32_t rows = model_.is_registered(reader.group) ? 1 : 0;
   if (result->outcome.rows != rows)
     harness_.trace.violate("subscribe updates only registered groups", "{}: {} registrations", reader.group,
@@ -335,7 +334,7 @@ Task<bool> ColdReadsWorkload::delete_group(Client& client, Reader& reader) {
   deletion.keep_registration = client.rng().chance(50);
   Client::Start<GroupCallResult> start = [deletion](SimNode& node,
                                                     UniqueFunction<void(GroupCallResult)> done) {
-    node.broker().writes().delete_group(std::string(kDefaultTenant), deletion, std::move(done));
+    queen::start(node.broker().writes().delete_group(std::string(kDefaultTenant), deletion), std::move(done));
   };
   const auto reply = co_await client.call<GroupCallResult>(std::move(start), kCallTimeoutUs);
   if (!reply || !reply->value) co_return false;  // may be partially applied

@@ -92,7 +92,7 @@ Task<void> CountersWorkload::increment(Client& client) {
   const std::int64_t before = known_;
   const auto result = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
   if (!result) co_return;
-  fate = result->code.empty() ? Fate::counted : Fate::rejected;
+  fate = result->ok() ? Fate::counted : Fate::rejected;
   if (fate == Fate::rejected) co_return;
   observe(count_in(result->outcome.ops.at(1)), before + 1, "increment " + key);
 }
@@ -102,16 +102,16 @@ Task<void> CountersWorkload::get(Client& client) {
   body.ops = {counter_op(machine::KvKind::get, kTotalKey)};
   const std::int64_t before = known_;
   const auto result = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (result && result->code.empty()) observe(count_in(result->outcome.ops.at(0)), before, "a get");
+  if (result && result->ok()) observe(count_in(result->outcome.ops.at(0)), before, "a get");
 }
 
 Task<void> CountersWorkload::read_after_barrier(Client& client) {
   using Total = std::optional<std::int64_t>;
   Client::Start<Total> start = [](SimNode& node, UniqueFunction<void(Total)> done) {
-    node.broker().queries().barrier(
-        [&node, done = std::move(done)](const broker::RequestResult<void>& passed) mutable {
-          done(passed ? Total(stored_count(node, kTotalKey)) : std::nullopt);
-        });
+    queen::start(node.broker().queries().barrier(),
+                 [&node, done = std::move(done)](const RequestResult<void>& passed) mutable {
+                   done(passed ? Total(stored_count(node, kTotalKey)) : std::nullopt);
+                 });
   };
   const std::int64_t before = known_;
   const auto reply = co_await client.call<Total>(std::move(start), kCallTimeoutUs);

@@ -134,7 +134,7 @@ Task<void> DeadLettersWorkload::ack(Client& client, ObservedClaim claim, bool al
   harness_.cursors.acking(claim, claim.last, true);
   machine::AckCommand body = sent;
   ++harness_.calls;
-  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs, true);
+  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs);
   if (!result) co_return;
   ++harness_.responses;
   record_response(claim, sent, offsets, *result);
@@ -143,7 +143,7 @@ Task<void> DeadLettersWorkload::ack(Client& client, ObservedClaim claim, bool al
 void DeadLettersWorkload::record_response(const ObservedClaim& claim, const machine::AckCommand& sent,
                                           const std::vector<std::int64_t>& offsets,
                                           const CallResult<machine::AckOutcome>& result) {
-  const bool accepted = result.code.empty();
+  const bool accepted = result.ok();
   if (!accepted) harness_.cursors.not_acked(claim, claim.last, true);
   std::int64_t settled = claim.first - 1;
   bool advancing = accepted;
@@ -203,7 +203,7 @@ Task<void> DeadLettersWorkload::replay(Client& client, Uuid id) {
   ++harness_.calls;
   const auto result =
       co_await submit<machine::DeadLetterReplayOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (!result || !result->code.empty()) co_return;
+  if (!result || !result->ok()) co_return;
   ++harness_.responses;
   const auto& outcome = result->outcome;
   client.trace().note("client", "{} replays {}: {}", client.endpoint(), id.str(),
@@ -225,7 +225,7 @@ Task<void> DeadLettersWorkload::remove(Client& client, Uuid id) {
   ++harness_.calls;
   const auto result =
       co_await submit<machine::DeadLetterDeleteOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (!result || !result->code.empty()) co_return;
+  if (!result || !result->ok()) co_return;
   ++harness_.responses;
   client.trace().note("client", "{} deletes {}: {}", client.endpoint(), id.str(), result->outcome.removed);
   model_.deleted(id, result->outcome.removed > 0, known);
@@ -256,11 +256,11 @@ Task<bool> DeadLettersWorkload::seek(Client& client, std::string group,
   ++harness_.responses;
   client.trace().note("client", "{} seeks {} to {}: {} partitions{}", client.endpoint(), group,
                       since_us.value_or(-1), result->outcome.partitions, result->code);
-  if (result->code.empty())
+  if (result->ok())
     harness_.cursors.seek_applied(plan_.queue, group, result->after_us);
   else
     harness_.cursors.seek_rejected(plan_.queue, group);
-  co_return result->code.empty();
+  co_return result->ok();
 }
 
 void DeadLettersWorkload::drain() {

@@ -40,10 +40,10 @@ Task<void> FetchesWorkload::run() {
 Task<void> FetchesWorkload::fetch(PartitionName where, std::uint64_t known_end) {
   using Read = std::optional<PartitionRead>;
   Client::Start<Read> start = [this, where](SimNode& node, UniqueFunction<void(Read)> done) {
-    node.broker().queries().barrier(
-        [this, where, &node, done = std::move(done)](const broker::RequestResult<void>& passed) mutable {
-          done(passed && !node.powered_off() ? harness_.messages.read(node, where) : std::nullopt);
-        });
+    queen::start(node.broker().queries().barrier(),
+                 [this, where, &node, done = std::move(done)](const RequestResult<void>& passed) mutable {
+                   done(passed && !node.powered_off() ? harness_.messages.read(node, where) : std::nullopt);
+                 });
   };
   ++harness_.calls;
   const auto reply = co_await client_->call<Read>(std::move(start), kCallTimeoutUs);

@@ -131,7 +131,7 @@ Task<bool> KvWorkload::call(Client& client, std::vector<KvOp> ops) {
     co_return false;
   }
   ++harness_.responses;
-  if (!result->code.empty()) co_return false;
+  if (!result->ok()) co_return false;
   trace_call(client, ops, result->outcome);
   model_.completed(ops, result->outcome, called, harness_.scheduler.now_us());
   record_response(ops, result->outcome);

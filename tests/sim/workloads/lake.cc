@@ -189,7 +189,7 @@ Task<std::optional<sink::Committed>> LakeWorkload::pointer(Client& client, const
   get.key = sink::committed_key(unit().sink, queue);
   body.ops.push_back(std::move(get));
   const auto result = co_await submit<machine::KvOutcome>(client, std::move(body), kLakeCallTimeoutUs);
-  if (!result || !result->code.empty() || result->outcome.ops.empty() || !result->outcome.ops[0].row)
+  if (!result || !result->ok() || result->outcome.ops.empty() || !result->outcome.ops[0].row)
     co_return std::nullopt;
   const auto committed = sink::parse_committed(result->outcome.ops[0].row->value);
   if (!committed) {

@@ -10,8 +10,6 @@
 namespace queen::sim {
 namespace {
 
-using Phase = broker::LockStep::Phase;
-
 constexpr const char* kGuarded = "guarded";
 
 struct LockResponse : broker::LockResult {
@@ -71,21 +69,20 @@ void LocksWorkload::start() {
 Task<std::optional<LockResponse>> LocksWorkload::run(Client& client, broker::LockOp op) {
   LockResponse response;
   response.times.called_us = harness_.scheduler.now_us();
-  broker::LockStep step(std::move(op));
-  while (step.phase() != Phase::done) {
-    machine::KvCommand body;
-    body.ops.push_back(step.next_op(client.rng().random()));
+  broker::LockBatch batch({std::move(op)}, client.rng().random());
+  while (auto next = batch.next_command()) {
+    machine::KvCommand body = *std::move(next);
     ++harness_.calls;
     const auto result = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
-    if (!result || !result->code.empty()) co_return std::nullopt;
+    if (!result || !result->ok()) co_return std::nullopt;
     ++harness_.responses;
     time_.note(result->after_us);
     response.times.before_us = result->before_us;
     response.times.after_us = result->after_us;
-    step.on_outcome(result->outcome.ops.at(0));
+    batch.on_outcome(result->outcome);
   }
   response.times.returned_us = harness_.scheduler.now_us();
-  static_cast<broker::LockResult&>(response) = step.result();
+  static_cast<broker::LockResult&>(response) = batch.results().front();
   client.trace().note("client", "{} lock in ({}, {}]: success {} slot {} token {} {}", client.endpoint(),
                       response.times.before_us, response.times.after_us, response.success, response.slot,
                       response.token, response.reason);
@@ -149,9 +146,8 @@ Task<void> LocksWorkload::work(Client& client, Handle handle, std::int64_t dead_
   guard.expect = handle.token;
   guard.required = true;
   ++harness_.calls;
-  const auto result =
-      co_await submit<machine::TransactionOutcome>(client, std::move(body), kCallTimeoutUs, true);
-  if (!result || !result->code.empty()) co_return;
+  const auto result = co_await submit<machine::TransactionOutcome>(client, std::move(body), kCallTimeoutUs);
+  if (!result || !result->ok()) co_return;
   ++harness_.responses;
   client.trace().note("client", "{} {}: {}", client.endpoint(), batches[0].second[0],
                       result->outcome.reason.empty() ? "done" : result->outcome.reason);

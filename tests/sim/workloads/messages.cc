@@ -184,7 +184,7 @@ Task<void> MessagesWorkload::handle_claim(Client& client, const Group& /*group*/
     renew.lease_id = claim.lease_id;
     renew.seconds = kLeaseSecondsMax;
     const auto result = co_await submit<machine::RenewOutcome>(client, std::move(renew), kCallTimeoutUs);
-    if (result && result->code.empty())
+    if (result && result->ok())
       harness_.cursors.renewed(claim.lease_id, result->outcome.renewed, kLeaseSecondsMax * kSecondUs,
                                result->before_us, result->after_us);
     if (rng.chance(50)) co_return;
@@ -213,7 +213,7 @@ Task<void> MessagesWorkload::ack_with_other_lease(Client& client, ObservedClaim 
   claim.lease_id = "00000000-0000-7000-8000-000000000000";
   body.items.push_back(ack_item(harness_, client, claim, claim.first, machine::AckStatus::completed));
   const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (result && result->code.empty() && result->outcome.items.at(0).success)
+  if (result && result->ok() && result->outcome.items.at(0).success)
     harness_.trace.violate("acks need a live lease", "{}/{} group {}: accepted with another lease",
                            claim.where.queue, claim.where.partition, claim.group);
 }
@@ -234,8 +234,8 @@ Task<void> MessagesWorkload::ack(Client& client, ObservedClaim claim, std::int64
   const bool ends = signal || to == claim.last;
   harness_.cursors.acking(claim, signal ? to + 1 : to, ends);
   ++harness_.calls;
-  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs, true);
-  if (!result || !result->code.empty()) co_return;
+  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs);
+  if (!result || !result->ok()) co_return;
   ++harness_.responses;
   const auto& items = result->outcome.items;
   const bool accepted = std::all_of(items.begin(), items.end(), [](const auto& one) { return one.success; });

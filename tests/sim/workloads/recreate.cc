@@ -7,8 +7,8 @@
 namespace queen::sim {
 namespace {
 
-using PushCallResult = broker::RequestResult<broker::PushResponse>;
-using PopCallResult = broker::RequestResult<broker::PopResponse>;
+using PushCallResult = RequestResult<broker::PushResponse>;
+using PopCallResult = RequestResult<broker::PopResponse>;
 using ItemStatus = broker::PushItemResponse::Status;
 using machine::AckStatus;
 
@@ -93,7 +93,7 @@ Task<void> RecreateWorkload::push(Client& client, std::string partition, std::ve
     const machine::Command command = command_of(client, std::move(body));
     Client::Start<PushCallResult> start = [command](SimNode& node,
                                                     UniqueFunction<void(PushCallResult)> done) {
-      node.broker().writes().push(command, std::move(done));
+      queen::start(node.broker().writes().push(command), std::move(done));
     };
     ++harness_.calls;
     const auto reply = co_await client.call<PushCallResult>(std::move(start), kCallTimeoutUs);
@@ -140,7 +140,7 @@ Task<void> RecreateWorkload::destroy(Client& client) {
     client.trace().note("client", "{} deletes {}: {}{} in ({}, {}]", client.endpoint(), plan_.queue,
                         result->outcome.existed ? "existed" : "not found", result->code, result->before_us,
                         result->after_us);
-    if (result->code.empty())
+    if (result->ok())
       model_.deleted(result->outcome.existed, {result->before_us, result->after_us});
     else
       model_.not_deleted();
@@ -155,8 +155,9 @@ Task<std::optional<std::vector<Claimed>>> RecreateWorkload::pop(Client& client, 
   const bool wait = !harness_.quiet && client.rng().chance(40);
   Client::Start<PopCallResult> start = [command, wait, this](SimNode& node,
                                                              UniqueFunction<void(PopCallResult)> done) {
-    node.broker().writes().pop(command, wait, harness_.node.calls().clock().mono_us() + kSecondUs,
-                               std::move(done));
+    queen::start(
+        node.broker().writes().pop(command, wait, harness_.node.calls().clock().mono_us() + kSecondUs, {}),
+        std::move(done));
   };
   ++harness_.calls;
   const auto reply = co_await client.call<PopCallResult>(std::move(start), kCallTimeoutUs);
@@ -212,7 +213,7 @@ Task<void> RecreateWorkload::ack(Client& client, Claimed claim, bool fails) {
     item.dlq_id = client.uuid();
   }
   ++harness_.calls;
-  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs, true);
+  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs);
   if (result) ++harness_.responses;
 }
 

@@ -111,7 +111,7 @@ Task<void> StreamsWorkload::register_query(Client& client) {
     ++harness_.calls;
     const auto result =
         co_await submit<machine::StreamsRegisterOutcome>(client, std::move(body), kCallTimeoutUs);
-    completed = result && result->code.empty();
+    completed = result && result->ok();
     if (!completed) {
       co_await client.sleep(client.rng().between(kMsUs, 500 * kMsUs));
       continue;
@@ -135,7 +135,7 @@ Task<void> StreamsWorkload::register_conflicting_query(Client& client) {
   ++harness_.calls;
   const auto result =
       co_await submit<machine::StreamsRegisterOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (!result || !result->code.empty()) co_return;
+  if (!result || !result->ok()) co_return;
   ++harness_.responses;
   if (!result->outcome.mismatch)
     harness_.trace.violate("query names are unique", "another configuration was accepted");
@@ -235,11 +235,11 @@ Task<bool> StreamsWorkload::cycle(Client& client, ObservedClaim claim, CycleMode
   const auto result = co_await submit<StreamsCycleOutcome>(client, std::move(body), kCallTimeoutUs);
   if (!result) co_return false;
   ++harness_.responses;
-  const bool accepted = result->code.empty() && result->outcome.found && result->outcome.reason.empty();
+  const bool accepted = result->ok() && result->outcome.found && result->outcome.reason.empty();
   client.trace().note("client", "{} cycle of {}/{} to {}: {}", client.endpoint(), claim.where.queue,
                       claim.where.partition, to,
-                      accepted ? "accepted" : result->code + result->outcome.reason);
-  if (result->code.empty() && !result->outcome.found)
+                      accepted ? "accepted" : std::string(name_of(result->code)) + result->outcome.reason);
+  if (result->ok() && !result->outcome.found)
     harness_.trace.violate("queries persist", "{}/{}", claim.where.queue, claim.where.partition);
   if (accepted && mode != CycleMode::reject) record_response(claim, to, *result);
   if (!accepted) harness_.cursors.not_acked(claim, to, ends);

@@ -9,12 +9,12 @@
 namespace queen::sim {
 namespace {
 
-using OutcomeResult = broker::RequestResult<machine::Outcome>;
-using PopResult = broker::RequestResult<broker::PopResponse>;
+using OutcomeResult = RequestResult<machine::Outcome>;
+using PopResult = RequestResult<broker::PopResponse>;
 
 constexpr const char* kFullTenant = "cccccccc-0000-4000-8000-000000000003";
 constexpr const char* kExpiringQueue = "expiring";
-constexpr std::string_view kOverQuota = "memory_quota_exceeded";
+constexpr ErrorCode kOverQuota = ErrorCode::memory_quota_exceeded;
 
 class TenantMemoryWorkload final : public Workload {
  public:
@@ -62,9 +62,7 @@ Task<std::optional<machine::Outcome>> TenantMemoryWorkload::run_command(
   machine::Command command = command_of(client, std::move(body));
   command.tenant = kFullTenant;
   Client::Start<OutcomeResult> start = [command](SimNode& node, UniqueFunction<void(OutcomeResult)> done) {
-    if (std::holds_alternative<machine::AckCommand>(command.body))
-      return node.broker().writes().ack(with_deadline(command, node), std::move(done));
-    node.broker().writes().submit(with_deadline(command, node), std::move(done));
+    queen::start(node.broker().writes().submit(with_deadline(command, node)), std::move(done));
   };
   auto reply = co_await client.call<OutcomeResult>(std::move(start), kCallTimeoutUs);
   if (!reply || !reply->value) co_return std::nullopt;
@@ -97,7 +95,8 @@ Task<void> TenantMemoryWorkload::consume(Client& client, std::string group) {
     machine::Command command = command_of(client, pop);
     command.tenant = kFullTenant;
     Client::Start<PopResult> start = [command](SimNode& node, UniqueFunction<void(PopResult)> done) {
-      node.broker().writes().pop(command, false, node.clock().mono_us() + kCallTimeoutUs, std::move(done));
+      queen::start(node.broker().writes().pop(command, false, node.clock().mono_us() + kCallTimeoutUs, {}),
+                   std::move(done));
     };
     const auto reply = co_await client.call<PopResult>(std::move(start), kCallTimeoutUs);
     if (reply && !reply->value && reply->value.error().code == kOverQuota)

@@ -11,8 +11,8 @@
 namespace queen::sim {
 namespace {
 
-using PushCallResult = broker::RequestResult<broker::PushResponse>;
-using CommandCallResult = broker::RequestResult<machine::Outcome>;
+using PushCallResult = RequestResult<broker::PushResponse>;
+using CommandCallResult = RequestResult<machine::Outcome>;
 
 constexpr const char* kTenant = "aaaaaaaa-0000-4000-8000-000000000001";
 constexpr const char* kOther = "bbbbbbbb-0000-4000-8000-000000000002";
@@ -83,7 +83,7 @@ Task<void> TenantsWorkload::push(Client& client, PartitionName where, std::vecto
   body.batches.push_back(batch_of(client, where, ids, nullptr));
   const machine::Command command{kTenant, client.uuid(), std::move(body)};
   Client::Start<PushCallResult> start = [command](SimNode& node, UniqueFunction<void(PushCallResult)> done) {
-    node.broker().writes().push(command, std::move(done));
+    queen::start(node.broker().writes().push(command), std::move(done));
   };
   ++harness_.calls;
   const auto reply = co_await client.call<PushCallResult>(std::move(start), kCallTimeoutUs);
@@ -120,11 +120,11 @@ Task<void> TenantsWorkload::put_row(Client& client, std::string key, std::string
     const machine::Command command{std::string(broker::kProxyTenant), client.uuid(), std::move(body)};
     Client::Start<CommandCallResult> start = [command](SimNode& node,
                                                        UniqueFunction<void(CommandCallResult)> done) {
-      node.broker().writes().submit(command, std::move(done));
+      queen::start(node.broker().writes().submit(command), std::move(done));
     };
     ++harness_.calls;
     const auto reply = co_await client.call<CommandCallResult>(std::move(start), kCallTimeoutUs);
-    if (reply && reply->value && reply->value->code.empty()) co_return;
+    if (reply && reply->value && reply->value->ok()) co_return;
     if (harness_.trace.failed()) co_return;
     co_await client.sleep(client.rng().between(kMsUs, 500 * kMsUs));
   }

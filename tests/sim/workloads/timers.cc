@@ -128,7 +128,7 @@ Task<void> TimersWorkload::run_client(Client& client) {
 void TimersWorkload::record_response(Client& client, const std::vector<TimerRequest>& requests,
                                      const CallResult<machine::TimersOutcome>& result) {
   ++harness_.responses;
-  if (!result.code.empty()) {
+  if (!result.ok()) {
     client.trace().note("client", "{} timers rejected: {}", client.endpoint(), result.code);
     for (const auto& [name, op] : requests) model_.rejected(name, op.transaction_id);
     return;

@@ -3,8 +3,8 @@
 namespace queen::sim {
 namespace {
 
-using PushCallResult = broker::RequestResult<broker::PushResponse>;
-using PopCallResult = broker::RequestResult<broker::PopResponse>;
+using PushCallResult = RequestResult<broker::PushResponse>;
+using PopCallResult = RequestResult<broker::PopResponse>;
 using ItemStatus = broker::PushItemResponse::Status;
 
 constexpr int kTriesMax = 6;
@@ -69,7 +69,7 @@ Task<bool> tracked_push(Harness& harness, Client& client, Batches batches, PushR
     const machine::Command command = command_of(client, push_command(harness, client, batches));
     Client::Start<PushCallResult> start = [command](SimNode& node,
                                                     UniqueFunction<void(PushCallResult)> done) {
-      node.broker().writes().push(with_deadline(command, node), std::move(done));
+      queen::start(node.broker().writes().push(with_deadline(command, node)), std::move(done));
     };
     ++harness.calls;
     const auto reply = co_await client.call<PushCallResult>(std::move(start), kCallTimeoutUs);
@@ -104,8 +104,9 @@ Task<std::optional<std::vector<ObservedClaim>>> tracked_pop(Harness& harness, Cl
   Client::Start<PopCallResult> start = [command, wait](SimNode& node,
                                                        UniqueFunction<void(PopCallResult)> done) {
     const std::int64_t deadline_us = node.request_deadline_us();
-    node.broker().writes().pop(
-        command, wait, deadline_us != 0 ? deadline_us : node.clock().mono_us() + kWaitUs, std::move(done));
+    queen::start(node.broker().writes().pop(
+                     command, wait, deadline_us != 0 ? deadline_us : node.clock().mono_us() + kWaitUs, {}),
+                 std::move(done));
   };
   ++harness.calls;
   const auto reply = co_await client.call<PopCallResult>(std::move(start), kCallTimeoutUs);

@@ -264,11 +264,10 @@ Task<void> TransactionsWorkload::commit(Client& client, TransactionSpec& txn) {
   for (int tries = 0; tries < kTransactionTriesMax; ++tries) {
     machine::TransactionCommand body = command_for(client, txn);
     ++harness_.calls;
-    const auto result =
-        co_await submit<machine::TransactionOutcome>(client, std::move(body), kCallTimeoutUs, true);
+    const auto result = co_await submit<machine::TransactionOutcome>(client, std::move(body), kCallTimeoutUs);
     record_response(client, txn, result, maybe_committed);
     maybe_committed = maybe_committed || !result;
-    if (txn.state != CommitState::unknown || (result && result->code.empty())) co_return;
+    if (txn.state != CommitState::unknown || (result && result->ok())) co_return;
     if (txn.failure != InjectedFailure::none || client.rng().chance(30)) co_return;
     co_await client.sleep(client.rng().between(0, kSecondUs));
   }
@@ -278,14 +277,14 @@ void TransactionsWorkload::record_response(Client& client, TransactionSpec& txn,
                                            const std::optional<CallResult>& result, bool maybe_committed) {
   if (!result) return;
   ++harness_.responses;
-  const std::string& reason = result->code.empty() ? result->outcome.reason : result->code;
+  const std::string reason = result->ok() ? result->outcome.reason : std::string(name_of(result->code));
   client.trace().note("client", "{} transaction {}: {}", client.endpoint(), txn.id,
                       reason.empty() ? "done" : reason);
   if (reason.empty()) {
     record_commit(txn, *result);
   } else if (!maybe_committed) {
     // The error is transient (a full disk, for example), so the caller may retry.
-    if (!result->code.empty() && txn.failure == InjectedFailure::none) return;
+    if (!result->ok() && txn.failure == InjectedFailure::none) return;
     txn.state = CommitState::aborted;
     for (const ClaimPrefix& part : txn.parts) harness_.cursors.not_acked(part.claim, part.to, part.ends());
   } else if (reason == "kv_precondition" || reason == "duplicate") {

@@ -12,9 +12,10 @@ constexpr std::size_t kCompressFrom = 512;
 }  // namespace
 
 // A stopping node returns `retry` for commands that it has not planned.
-bool changed_nothing(std::string_view code) {
-  return code == "storage_full" || code == "overloaded" || code == "bad_request" || code == "retry" ||
-         code == "name_too_long" || code == "encryption_required" || code == "no_leader";
+bool changed_nothing(ErrorCode code) {
+  return code == ErrorCode::storage_full || code == ErrorCode::overloaded || code == ErrorCode::bad_request ||
+         code == ErrorCode::retry || code == ErrorCode::name_too_long ||
+         code == ErrorCode::encryption_required || code == ErrorCode::no_leader;
 }
 
 machine::Command command_of(Client& client, decltype(machine::Command::body) body) {
@@ -29,8 +30,8 @@ machine::Command with_deadline(machine::Command command, SimNode& node) {
 Task<void> configure(Client& client, machine::ConfigureCommand command) {
   for (;;) {
     auto result = co_await submit<machine::ConfigureOutcome>(client, command, kConfigureTimeoutUs);
-    if (result && result->code.empty()) co_return;
-    if (result && result->code == "bad_request")
+    if (result && result->ok()) co_return;
+    if (result && result->code == ErrorCode::bad_request)
       client.trace().violate("queues can be configured", "{}", command.queue);
     co_await client.sleep(client.rng().between(kMsUs, 500 * kMsUs));
   }

@@ -73,12 +73,14 @@ class Tasks {
 // unknown.
 template <class Outcome>
 struct CallResult {
-  std::string code;  // error code; empty on success
+  ErrorCode code = ErrorCode::none;
   Outcome outcome;
   std::int64_t before_us = 0, after_us = 0;
+
+  bool ok() const { return code == ErrorCode::none; }
 };
 // Returns true if the error code guarantees that the command had no effect.
-bool changed_nothing(std::string_view code);
+bool changed_nothing(ErrorCode code);
 
 machine::Command command_of(Client& client, decltype(machine::Command::body) body);
 // Gives `command` the deadline of a request that arrives at `node` now.
@@ -86,13 +88,11 @@ machine::Command with_deadline(machine::Command command, SimNode& node);
 
 template <class Outcome>
 Task<std::optional<CallResult<Outcome>>> submit(Client& client, decltype(machine::Command::body) body,
-                                                std::int64_t timeout_us, bool as_ack = false) {
-  using BrokerResult = broker::RequestResult<machine::Outcome>;
+                                                std::int64_t timeout_us) {
+  using BrokerResult = RequestResult<machine::Outcome>;
   const machine::Command command = command_of(client, std::move(body));
-  Client::Start<BrokerResult> start = [command, as_ack](SimNode& node,
-                                                        UniqueFunction<void(BrokerResult)> done) {
-    if (as_ack) return node.broker().writes().ack(with_deadline(command, node), std::move(done));
-    node.broker().writes().submit(with_deadline(command, node), std::move(done));
+  Client::Start<BrokerResult> start = [command](SimNode& node, UniqueFunction<void(BrokerResult)> done) {
+    queen::start(node.broker().writes().submit(with_deadline(command, node)), std::move(done));
   };
   auto reply = co_await client.call<BrokerResult>(std::move(start), timeout_us);
   if (!reply) co_return std::nullopt;
@@ -103,7 +103,7 @@ Task<std::optional<CallResult<Outcome>>> submit(Client& client, decltype(machine
     co_return result;
   }
   result.code = reply->value->code;
-  if (result.code.empty()) {
+  if (result.ok()) {
     auto* outcome = std::get_if<Outcome>(&reply->value->body);
     if (outcome != nullptr) result.outcome = std::move(*outcome);
   }

@@ -22,9 +22,7 @@ store::DeadLetterHead head_of(BytesView value) {
   return decode_row<store::DeadLetterHead>(value);
 }
 Uuid id_of(BytesView key) {
-  const auto parsed = store::parse_dlq_key(key);
-  INVARIANT(parsed.has_value(), "a dead letter has a malformed key");
-  return parsed->dlq_id;
+  return intact(store::parse_dlq_key(key)).dlq_id;
 }
 
 // Keeps the newest `max_count` keys that are added.
@@ -67,34 +65,6 @@ class Newest {
   std::vector<Location> locations_;  // a heap whose front is the oldest
 };
 
-struct Deletion {
-  Submit submit;
-  Clock& clock;
-  Random& random;
-  std::string tenant;
-  machine::DeadLetterDeleteCommand all;
-  Callback<machine::Outcome> done;
-  std::size_t next = 0;  // index into all.ids
-  std::uint64_t removed = 0;
-};
-
-void delete_next(const std::shared_ptr<Deletion>& job) {
-  const std::size_t end = std::min(job->all.ids.size(), job->next + machine::kDeleteChunkRowsMax);
-  machine::DeadLetterDeleteCommand step{job->all.queue, {}};
-  const auto at = [&](std::size_t i) { return job->all.ids.begin() + static_cast<std::ptrdiff_t>(i); };
-  step.ids.assign(at(job->next), at(end));
-  job->next = end;
-  machine::Command command{job->tenant, make_uuid_v7(job->clock.wall_us(), job->random), std::move(step)};
-  job->submit(std::move(command), [job](RequestResult<machine::Outcome> response) {
-    auto* outcome = response ? std::get_if<machine::DeadLetterDeleteOutcome>(&response->body) : nullptr;
-    if (outcome == nullptr) return job->done(std::move(response));
-    job->removed += outcome->removed;
-    outcome->removed = job->removed;
-    if (job->next == job->all.ids.size()) return job->done(std::move(response));
-    delete_next(job);
-  });
-}
-
 }  // namespace
 
 // Fills in the message's id and payload, as a row of version 1 has them. Returns false if it is unreadable.
@@ -119,9 +89,8 @@ bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& 
 
 // A dead letter that was created while the node lacked the key still holds the envelope.
 std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) const {
-  const auto name = store::parse_dlq_key(key);
-  INVARIANT(name.has_value(), "a dead letter has a malformed key");
-  DeadLetter dead_letter{name->dlq_id, name->queue, std::nullopt, {}};
+  const auto name = intact(store::parse_dlq_key(key));
+  DeadLetter dead_letter{name.dlq_id, name.queue, std::nullopt, {}};
   {
     const auto store_lock = store_.read_lock();
     const auto bytes = store_.get(Keyspace::dlq, key);
@@ -130,19 +99,19 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
     if (const auto at = store_.get(Keyspace::partitions, store::partition_key(dead_letter.row.pid)))
       dead_letter.partition = decode_row<store::PartitionRow>(*at).partition;
   }
-  if (dead_letter.row.in_log && !read_message(*name, dead_letter.row, last)) {
+  if (dead_letter.row.in_log && !read_message(name, dead_letter.row, last)) {
     const auto store_lock = store_.read_lock();
     if (!store_.find(Keyspace::dlq, key)) return std::nullopt;  // deleted and compacted meanwhile
     dead_letter.key_error = RequestError{
-        "internal",
+        ErrorCode::internal,
         fmt::format(
             "the message of dead letter {} cannot be read from the log: offset {} of partition {} is damaged",
-            name->dlq_id.str(), dead_letter.row.offset, dead_letter.row.pid.value)};
+            name.dlq_id.str(), dead_letter.row.offset, dead_letter.row.pid.value)};
     return dead_letter;
   }
   const auto [stored, encrypted] = DeadLetterPayload::decode(dead_letter.row.payload);
   if (!encrypted) return dead_letter;
-  auto text = decryptor_.decrypt(name->tenant, stored);
+  auto text = decryptor_.decrypt(name.tenant, stored);
   dead_letter.stored_encrypted = true;
   if (!text) dead_letter.key_error = text.error();
   dead_letter.row.payload = std::move(text).value_or(Bytes());
@@ -193,10 +162,9 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
     for (std::size_t step = 0; more && !key && step < kRowsPerStep; ++step) {
       more = false;
       store_.scan(Keyspace::dlq, prefix, from, [&](BytesView first, BytesView) {
-        const auto name = store::parse_dlq_key(first);
-        INVARIANT(name.has_value(), "a dead letter has a malformed key");
-        key = store::dlq_key(tenant, name->queue, id);
-        from = after_name(store::dlq_prefix(tenant, name->queue));
+        const auto name = intact(store::parse_dlq_key(first));
+        key = store::dlq_key(tenant, name.queue, id);
+        from = after_name(store::dlq_prefix(tenant, name.queue));
         more = true;
         return false;
       });
@@ -255,9 +223,8 @@ std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string&
     out.queue = decode_row<store::PartitionRow>(*bytes).queue;
   }
   each_row(store_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(*pid), [&](BytesView, BytesView value) {
-    const auto ids = store::decode_uuids_row(value);
-    INVARIANT(ids.has_value(), "dead letters of partition {} do not decode", pid->value);
-    for (const Uuid& id : *ids) {
+    const auto ids = intact(store::decode_uuids_row(value));
+    for (const Uuid& id : ids) {
       const auto row = store_.get(Keyspace::dlq, store::dlq_key(tenant, out.queue, id));
       if (row && head_of(*row).transaction_id == transaction_id) out.ids.push_back(id);
     }
@@ -265,14 +232,6 @@ std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string&
   });
   std::sort(out.ids.begin(), out.ids.end());
   return out;
-}
-
-void delete_dead_letters(Submit submit, machine::Command command, Clock& clock, Random& random,
-                         Callback<machine::Outcome> done) {
-  auto job = std::make_shared<Deletion>(
-      Deletion{std::move(submit), clock, random, std::move(command.tenant),
-               std::move(std::get<machine::DeadLetterDeleteCommand>(command.body)), std::move(done)});
-  delete_next(job);
 }
 
 }  // namespace queen::broker

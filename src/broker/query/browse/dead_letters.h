@@ -8,7 +8,6 @@
 #include <string_view>
 #include <vector>
 
-#include "broker/pipeline/submit.h"
 #include "broker/query/page_range.h"
 #include "broker/query/payload_decryptor.h"
 #include "broker/response.h"
@@ -38,6 +37,9 @@ struct DeadLetterPage {
   std::vector<DeadLetter> dead_letters;  // newest first
   std::uint64_t total = 0;               // all that match
 };
+
+// Replaces the numbers, dates and ids in an error message with placeholders: `job <n> died at <date>`.
+std::string error_signature(std::string_view error);
 
 // Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
 class DeadLetters {
@@ -78,10 +80,5 @@ class DeadLetters {
   PayloadDecryptor decryptor_;
   Reads* reads_;
 };
-
-// Runs a DeadLetterDeleteCommand of any size in steps of one entry each, and reports the total removed or the
-// first error. Completed steps are not undone.
-void delete_dead_letters(Submit submit, machine::Command command, Clock& clock, Random& random,
-                         Callback<machine::Outcome> done);
 
 }  // namespace queen::broker

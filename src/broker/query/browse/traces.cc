@@ -16,9 +16,7 @@ namespace {
 using store::Keyspace;
 
 Bytes named_key(BytesView value) {
-  auto key = store::decode_bytes_row(value);
-  INVARIANT(key.has_value(), "a trace_names row does not decode");
-  return std::move(*key);
+  return intact(store::decode_bytes_row(value));
 }
 
 // One page of the rows under a prefix, in descending key order. The rows are counted first, so that only the
@@ -56,12 +54,11 @@ std::optional<Pid> Traces::partition(const std::string& tenant, std::string_view
 }
 
 std::optional<TraceEvent> Traces::read(BytesView key) const {
-  const auto name = store::parse_trace_key(key);
-  INVARIANT(name.has_value(), "a trace has a malformed key");
+  const auto name = intact(store::parse_trace_key(key));
   const auto store_lock = store_.read_lock();
   const auto bytes = store_.get(Keyspace::traces, key);
   if (!bytes) return std::nullopt;
-  TraceEvent event{name->pid, std::nullopt, std::nullopt, name->transaction_id,
+  TraceEvent event{name.pid, std::nullopt, std::nullopt, name.transaction_id,
                    decode_row<store::TraceRow>(*bytes)};
   if (!event.pid) return event;
   if (const auto at = store_.get(Keyspace::partitions, store::partition_key(*event.pid))) {
@@ -112,12 +109,11 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   std::unordered_set<Hash128, TableHash> messages;
   each_row(store_, Keyspace::trace_names, store::trace_names_prefix(tenant, name),
            [&](BytesView key, BytesView value) {
-             const auto at = store::parse_trace_name_key(key);
-             INVARIANT(at.has_value(), "a trace_names row has a malformed key");
+             const auto at = intact(store::parse_trace_name_key(key));
              const Bytes trace = named_key(value);
              messages.insert(xxh3_128(BytesView(trace).substr(0, trace.size() - kSequenceBytes)));
              ++out.traces;
-             out.last_seen = at->created_at;
+             out.last_seen = at.created_at;
              return true;
            });
   out.messages = messages.size();
@@ -136,10 +132,9 @@ TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) 
     for (std::size_t step = 0; more && step < kRowsPerStep; ++step) {
       more = false;
       store_.scan(Keyspace::trace_names, prefix, from, [&](BytesView key, BytesView) {
-        auto at = store::parse_trace_name_key(key);
-        INVARIANT(at.has_value(), "a trace_names row has a malformed key");
-        from = after_name(store::trace_names_prefix(tenant, at->name));
-        if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(std::move(at->name));
+        auto at = intact(store::parse_trace_name_key(key));
+        from = after_name(store::trace_names_prefix(tenant, at.name));
+        if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(std::move(at.name));
         ++out.total;
         more = true;
         return false;

@@ -24,9 +24,8 @@ std::int64_t last_applied_time(const store::Store& store) {
 std::vector<KvNamespace> KvReads::namespaces(const std::string& tenant) const {
   std::vector<KvNamespace> out;
   each_row(store_, Keyspace::kv, store::kv_prefix(tenant), [&](BytesView key, BytesView) {
-    auto name = store::parse_kv_key(key);
-    INVARIANT(name.has_value(), "a kv row has a malformed key");
-    if (out.empty() || out.back().name != name->ns) out.push_back({std::move(name->ns), 0});
+    auto name = intact(store::parse_kv_key(key));
+    if (out.empty() || out.back().name != name.ns) out.push_back({std::move(name.ns), 0});
     ++out.back().keys;
     return true;
   });

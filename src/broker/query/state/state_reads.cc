@@ -11,11 +11,7 @@ using store::Keyspace;
 template <class Row>
 std::optional<Row> read(const store::Store& store, Keyspace keyspace, const Bytes& key) {
   const auto store_lock = store.read_lock();
-  const auto bytes = store.get(keyspace, key);
-  if (!bytes) return std::nullopt;
-  auto row = Row::decode(*bytes);
-  INVARIANT(row.has_value(), "a row of {} does not decode", store::name_of(keyspace));
-  return std::move(*row);
+  return find_row<Row>(store, keyspace, key);
 }
 
 }  // namespace
@@ -29,9 +25,7 @@ std::optional<Bytes> StateReads::flag(std::string_view name) const {
   const auto store_lock = store_.read_lock();
   const auto bytes = store_.get(Keyspace::flags, store::flag_key(name));
   if (!bytes) return std::nullopt;
-  auto value = store::decode_bytes_row(*bytes);
-  INVARIANT(value.has_value(), "the flag {} does not decode", name);
-  return std::move(*value);
+  return intact(store::decode_bytes_row(*bytes));
 }
 
 std::optional<store::QuotaRow> StateReads::quota(store::QuotaKind kind, std::string_view tenant) const {
@@ -40,14 +34,9 @@ std::optional<store::QuotaRow> StateReads::quota(store::QuotaKind kind, std::str
 
 std::vector<std::pair<std::string, store::QuotaRow>> StateReads::quotas(store::QuotaKind kind) const {
   std::vector<std::pair<std::string, store::QuotaRow>> out;
-  Bytes prefix;
-  prefix += static_cast<char>(kind);
-  each_row(store_, Keyspace::quotas, prefix, [&](BytesView key, BytesView value) {
-    store::KeyReader reader(key);
-    reader.u8();
-    std::string tenant = reader.name();
-    INVARIANT(reader.done(), "a key of quotas does not parse");
-    out.emplace_back(std::move(tenant), decode_row<store::QuotaRow>(value));
+  each_row(store_, Keyspace::quotas, store::quotas_prefix(kind), [&](BytesView key, BytesView value) {
+    auto name = intact(store::parse_quota_key(key));
+    out.emplace_back(std::move(name.tenant), decode_row<store::QuotaRow>(value));
     return true;
   });
   return out;

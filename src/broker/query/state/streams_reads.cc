@@ -56,9 +56,8 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
   start.resize(start.size() - 2);
   bool fits = true;
   store_.scan(Keyspace::streams_state, start, {}, [&](BytesView key, BytesView value) {
-    auto name = store::parse_streams_state_key(key);
-    INVARIANT(name.has_value(), "a key of streams_state is damaged");
-    fits = add(std::move(name->key), value);
+    auto name = intact(store::parse_streams_state_key(key));
+    fits = add(std::move(name.key), value);
     return fits;
   });
   if (!fits) return tl::unexpected(StreamsStateError::too_large);
@@ -73,17 +72,15 @@ std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& 
   StreamsPartitionPage page;
   std::optional<Pid> skipped = filter.after;
   const auto visit = [&](BytesView key, BytesView value) {
-    const auto parsed = store::parse_streams_state_key(key);
-    INVARIANT(parsed.has_value(), "a key of streams_state is damaged");
-    const Pid pid = parsed->pid;
+    const auto parsed = intact(store::parse_streams_state_key(key));
+    const Pid pid = parsed.pid;
     if (pid == skipped) return true;
     if (page.partitions.empty() || page.partitions.back().pid != pid) {
       page.more = page.partitions.size() == filter.limit;
       if (page.more) return false;
-      const auto stored = store_.get(Keyspace::partitions, store::partition_key(pid));
-      if (!stored) return true;  // its queue is being deleted
-      auto row = decode_row<store::PartitionRow>(*stored);
-      page.partitions.push_back({pid, std::move(row.queue), std::move(row.partition), 0});
+      auto row = row_of_partition(store_, pid);
+      if (!row) return true;  // its queue is being deleted
+      page.partitions.push_back({pid, std::move(row->queue), std::move(row->partition), 0});
     }
     std::int64_t& newest = page.partitions.back().updated_us;
     newest = std::max(newest, decode_row<store::StreamsStateRow>(value).updated);

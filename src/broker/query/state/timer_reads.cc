@@ -12,9 +12,7 @@ constexpr std::size_t kTimerPageBytesMax = 8ULL << 20;  // of names, ids and err
 constexpr std::size_t kTimersPerStep = 64;
 
 std::string key_of(BytesView key) {
-  auto name = store::parse_timer_key(key);
-  INVARIANT(name.has_value(), "a timer's key does not parse");
-  return std::move(name->timer);
+  return intact(store::parse_timer_key(key)).timer;
 }
 
 }  // namespace

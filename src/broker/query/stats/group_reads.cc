@@ -23,10 +23,8 @@ void add(GroupOnQueue& sums, const GroupCursor& cursor) {
 
 std::vector<std::string> GroupReads::queue_names(const std::string& tenant) const {
   std::vector<std::string> names;
-  each_row(store_, Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView) {
-    auto name = store::parse_queue_key(key);
-    INVARIANT(name.has_value(), "a queue's key does not parse");
-    names.push_back(std::move(name->queue));
+  each_queue(store_, tenant, [&](const std::string& name, BytesView) {
+    names.push_back(name);
     return true;
   });
   return names;
@@ -35,9 +33,7 @@ std::vector<std::string> GroupReads::queue_names(const std::string& tenant) cons
 std::optional<store::GroupRow> GroupReads::registration(const std::string& tenant, const std::string& queue,
                                                         const std::string& group) const {
   const auto store_lock = store_.read_lock();
-  const auto bytes = store_.get(Keyspace::groups, store::group_key(tenant, queue, group));
-  if (!bytes) return std::nullopt;
-  return decode_row<store::GroupRow>(*bytes);
+  return row_of_group(store_, tenant, queue, group);
 }
 
 // Requires the store's read lock.
@@ -74,9 +70,8 @@ void GroupReads::add_cursors(const PartitionRef& partition, const std::optional<
   }
   store_.scan(Keyspace::cursors, store::cursors_prefix(partition.pid), {},
               [&](BytesView key, BytesView value) {
-                const auto name = store::parse_cursor_key(key);
-                INVARIANT(name.has_value(), "a cursor's key does not parse");
-                add_cursor(partition, name->group, value, batch);
+                const auto name = intact(store::parse_cursor_key(key));
+                add_cursor(partition, name.group, value, batch);
                 return true;
               });
 }
@@ -152,12 +147,11 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
 
 // Requires the store's read lock. Returns nullopt for a cursor that was never advanced or set.
 std::optional<PositionResponse> GroupReads::position_at(Pid pid, const std::string& group) const {
-  const auto bytes = store_.get(Keyspace::cursors, store::cursor_key(pid, group));
-  if (!bytes) return std::nullopt;
-  auto cursor = decode_row<store::CursorRow>(*bytes);
-  if (cursor.committed < 0 && !cursor.set_to_start && cursor.metadata.empty()) return std::nullopt;
+  auto cursor = row_of_cursor(store_, pid, group);
+  if (!cursor) return std::nullopt;
+  if (cursor->committed < 0 && !cursor->set_to_start && cursor->metadata.empty()) return std::nullopt;
   return PositionResponse{
-      {}, {}, static_cast<std::uint64_t>(cursor.committed + 1), std::move(cursor.metadata)};
+      {}, {}, static_cast<std::uint64_t>(cursor->committed + 1), std::move(cursor->metadata)};
 }
 
 std::vector<PositionResponse> GroupReads::requested_positions(

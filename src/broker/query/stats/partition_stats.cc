@@ -38,9 +38,8 @@ MessageStats& MessageStats::operator+=(const MessageStats& other) {
 std::vector<CursorState> cursors_of(const store::Store& store, Pid pid, std::int64_t now_us) {
   std::vector<CursorState> out;
   store.scan(Keyspace::cursors, store::cursors_prefix(pid), {}, [&](BytesView key, BytesView value) {
-    auto name = store::parse_cursor_key(key);
-    INVARIANT(name.has_value(), "a cursor's key does not parse");
-    out.push_back(state_of(std::move(name->group), decode_row<store::CursorRow>(value), now_us));
+    auto name = intact(store::parse_cursor_key(key));
+    out.push_back(state_of(std::move(name.group), decode_row<store::CursorRow>(value), now_us));
     return true;
   });
   return out;
@@ -89,9 +88,8 @@ MessageStats message_stats(const store::PartitionRow& row, const std::vector<Cur
 std::int64_t dead_letters_of(const store::Store& store, Pid pid) {
   std::int64_t count = 0;
   store.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), {}, [&](BytesView, BytesView value) {
-    const auto ids = store::decode_uuids_row(value);
-    INVARIANT(ids.has_value(), "a dlq_by_pos row does not decode");
-    count += static_cast<std::int64_t>(ids->size());
+    const auto ids = intact(store::decode_uuids_row(value));
+    count += static_cast<std::int64_t>(ids.size());
     return true;
   });
   return count;
@@ -100,9 +98,7 @@ std::int64_t dead_letters_of(const store::Store& store, Pid pid) {
 std::int64_t counter_of(const store::Store& store, BytesView key) {
   const auto bytes = store.get(Keyspace::counters, key);
   if (!bytes) return 0;
-  const auto value = store::decode_i64_row(*bytes);
-  INVARIANT(value.has_value(), "a counter does not decode");
-  return *value;
+  return intact(store::decode_i64_row(*bytes));
 }
 
 std::int64_t queue_counter_of(const store::Store& store, std::string_view tenant, std::string_view queue,

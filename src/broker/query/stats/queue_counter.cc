@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "broker/query/stats/partition_stats.h"
+#include "broker/query/store_scan.h"
 #include "machine/model/subscription.h"
 
 namespace queen::broker {
@@ -24,17 +25,14 @@ QueueCounter::QueueCounter(const store::Store& store, AppendIndex& appends, std:
       queue_(std::move(queue)),
       queue_id_(qlog::Layout::queue_id(tenant_, queue_).value),
       scan_(store, tenant_, queue_) {
-  each_row(store_, store::Keyspace::groups, store::groups_prefix(tenant_, queue_),
-           [this](BytesView key, BytesView value) {
-             auto name = store::parse_group_key(key);
-             INVARIANT(name.has_value(), "a group's key does not parse");
-             const auto row = decode_row<store::GroupRow>(value);
-             counts_.groups.try_emplace(name->group);
-             registrations_.push_back({std::move(name->group), std::nullopt});
-             if (row.mode != store::GroupMode::all)
-               registrations_.back().since_us = machine::subscription_start_us(row);
-             return true;
-           });
+  each_group(store_, tenant_, queue_, [this](const std::string& name, BytesView value) {
+    const auto row = decode_row<store::GroupRow>(value);
+    counts_.groups.try_emplace(name);
+    registrations_.push_back({name, std::nullopt});
+    if (row.mode != store::GroupMode::all)
+      registrations_.back().since_us = machine::subscription_start_us(row);
+    return true;
+  });
 }
 
 std::optional<QueueCounts> QueueCounter::step(Clock& clock) {

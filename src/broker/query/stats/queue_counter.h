@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "broker/query/append_index.h"
-#include "broker/query/stats/summaries.h"
+#include "broker/query/stats/resources.h"
 #include "broker/query/store_scan.h"
 
 namespace queen::broker {

@@ -1,15 +1,91 @@
 #include "broker/query/stats/queue_reads.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
+#include "base/time_units.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/commands.h"
+#include "machine/model/subscription.h"
+#include "store/schema/keys.h"
 
 namespace queen::broker {
+namespace {
 
 using store::Counter;
 using store::Keyspace;
+
+struct Busy {
+  BusyPartition view;
+  Pid pid;
+  std::uint64_t queue_id = 0;
+  std::int64_t first_unconsumed = 0;
+};
+// As a heap comparator, this puts the least busy partition at the front.
+bool busier(const Busy& a, const Busy& b) {
+  if (a.view.pending != b.view.pending) return a.view.pending > b.view.pending;
+  return a.pid < b.pid;
+}
+
+// Keeps the `limit` busiest.
+void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
+  if (heap.size() == limit) {
+    if (!busier(busy, heap.front())) return;
+    std::pop_heap(heap.begin(), heap.end(), busier);
+    heap.pop_back();
+  }
+  heap.push_back(std::move(busy));
+  std::push_heap(heap.begin(), heap.end(), busier);
+}
+
+// Returns the backlog after a cursor, including leased messages.
+DepthView::Partition depth_at(const store::PartitionRow& row, std::int64_t committed,
+                              const CursorState* cursor) {
+  DepthView::Partition out{row.partition, 0, 0};
+  const std::int64_t first = std::max(committed + 1, row.log_start);
+  out.pending = std::max<std::int64_t>(0, row.last_offset + 1 - first);  // a position may be beyond the end
+  if (cursor != nullptr && cursor->lease_expires)
+    out.processing = std::clamp<std::int64_t>(cursor->leased_to + 1 - first, 0, out.pending);
+  return out;
+}
+
+// Returns the backlog of the slowest named group, else that of queue mode, else the whole partition.
+DepthView::Partition slowest_depth(const store::PartitionRow& row, const std::vector<CursorState>& cursors,
+                                   const std::vector<std::string>& registered) {
+  const auto has_cursor = [&](const std::string& group) {
+    return std::any_of(cursors.begin(), cursors.end(),
+                       [&](const CursorState& cursor) { return cursor.group == group; });
+  };
+  const bool at_start = !std::all_of(registered.begin(), registered.end(), has_cursor);
+  std::optional<DepthView::Partition> named, queue_mode;
+  if (at_start) named = depth_at(row, -1, nullptr);
+  for (const CursorState& cursor : cursors) {
+    auto depth = depth_at(row, cursor.committed, &cursor);
+    if (cursor.queue_mode()) {
+      queue_mode = std::move(depth);
+    } else if (!named || depth.pending > named->pending ||
+               (depth.pending == named->pending && depth.processing > named->processing)) {
+      named = std::move(depth);
+    }
+  }
+  if (named) return *std::move(named);
+  return queue_mode ? *std::move(queue_mode) : depth_at(row, -1, nullptr);
+}
+
+void add_write_times(const store::PartitionRow& row, std::int64_t now_us, QueueActivity& queue) {
+  queue.created_in_day += now_us - row.created_at <= kDayUs ? 1 : 0;
+  if (row.last_offset < 0) return;
+  const std::int64_t idle_us = now_us - row.last_write_at;
+  queue.written_in_hour += idle_us <= kHourUs ? 1 : 0;
+  queue.written_in_day += idle_us <= kDayUs ? 1 : 0;
+  queue.written_in_week += idle_us <= 7 * kDayUs ? 1 : 0;
+  queue.oldest_write_at = std::min(queue.oldest_write_at.value_or(row.last_write_at), row.last_write_at);
+  queue.newest_write_at = std::max(queue.newest_write_at.value_or(row.last_write_at), row.last_write_at);
+}
+
+}  // namespace
 
 struct QueueReads::NamedQueue {
   std::string name;
@@ -18,17 +94,13 @@ struct QueueReads::NamedQueue {
 
 std::optional<store::QueueRow> QueueReads::row_of(const std::string& tenant, const std::string& queue) const {
   const auto store_lock = store_.read_lock();
-  const auto bytes = store_.get(Keyspace::queues, store::queue_key(tenant, queue));
-  if (!bytes) return std::nullopt;
-  return decode_row<store::QueueRow>(*bytes);
+  return row_of_queue(store_, tenant, queue);
 }
 
 std::vector<QueueReads::NamedQueue> QueueReads::queues_of(const std::string& tenant) const {
   std::vector<NamedQueue> out;
-  each_row(store_, Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView value) {
-    auto name = store::parse_queue_key(key);
-    INVARIANT(name.has_value(), "a queue's key does not parse");
-    out.push_back({std::move(name->queue), decode_row<store::QueueRow>(value)});
+  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
+    out.push_back({name, decode_row<store::QueueRow>(value)});
     return true;
   });
   return out;
@@ -85,33 +157,6 @@ std::optional<SizesView> QueueReads::sizes(const std::string& tenant, const std:
   return out;
 }
 
-namespace {
-
-struct Busy {
-  BusyPartition view;
-  Pid pid;
-  std::uint64_t queue_id = 0;
-  std::int64_t first_unconsumed = 0;
-};
-// As a heap comparator, this puts the least busy partition at the front.
-bool busier(const Busy& a, const Busy& b) {
-  if (a.view.pending != b.view.pending) return a.view.pending > b.view.pending;
-  return a.pid < b.pid;
-}
-
-// Keeps the `limit` busiest.
-void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
-  if (heap.size() == limit) {
-    if (!busier(busy, heap.front())) return;
-    std::pop_heap(heap.begin(), heap.end(), busier);
-    heap.pop_back();
-  }
-  heap.push_back(std::move(busy));
-  std::push_heap(heap.begin(), heap.end(), busier);
-}
-
-}  // namespace
-
 RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& tenant,
                                                            const std::optional<std::string>& queue,
                                                            std::size_t limit, std::size_t partitions_max) {
@@ -148,7 +193,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   for (Busy& busy : heap) {
     if (busy.view.pending > 0) {
       const auto timestamp = appends_.timestamp(busy.pid, busy.queue_id, busy.first_unconsumed);
-      if (!timestamp) return tl::unexpected(RequestError{"internal", timestamp.error().what});
+      if (!timestamp) return RequestError{ErrorCode::internal, timestamp.error().what};
       busy.view.oldest_unconsumed_at = *timestamp;
     }
     out.partitions.push_back(std::move(busy.view));
@@ -210,12 +255,157 @@ RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
     if (const auto& label = queue.row.namespace_name; label && !label->empty()) namespaces.insert(*label);
     if (const auto& label = queue.row.task; label && !label->empty()) tasks.insert(*label);
     if (Status status = add_queue(tenant, queue.name, out); !status)
-      return tl::unexpected(RequestError{"internal", status.error().what});
+      return RequestError{ErrorCode::internal, status.error().what};
   }
   out.namespaces = namespaces.size();
   out.tasks = tasks.size();
   const auto store_lock = store_.read_lock();
   out.now_us = lease_now_us(store_, clock_);
+  return out;
+}
+
+DepthView QueueReads::depth_of_slowest(const std::string& tenant, const std::string& queue) {
+  std::vector<std::string> registered;
+  each_group(store_, tenant, queue, [&](const std::string& name, BytesView) {
+    if (name != machine::kQueueMode) registered.push_back(name);
+    return true;
+  });
+  DepthView out;
+  each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow& row) {
+    const auto cursors = cursors_of(store_, pid, lease_now_us(store_, clock_));
+    out.partitions.push_back(slowest_depth(row, cursors, registered));
+    return true;
+  });
+  return out;
+}
+
+RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::string& tenant,
+                                                                   const std::string& queue,
+                                                                   const std::string& group) {
+  const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
+  std::optional<store::GroupRow> registration;
+  {
+    const auto store_lock = store_.read_lock();
+    if (const auto bytes = store_.get(Keyspace::groups, store::group_key(tenant, queue, group)))
+      registration = decode_row<store::GroupRow>(*bytes);
+  }
+  const bool wants_all = !registration || registration->mode == store::GroupMode::all;
+  DepthView out;
+  out.conflation = registration && registration->conflation;
+  // A partition whose start offset must be looked up by time in the log index, outside the store lock.
+  struct Unread {
+    Pid pid;
+    std::size_t at = 0;
+    std::int64_t log_start = 0, end = 0;
+  };
+  std::vector<Unread> unread;
+  PartitionScan scan(store_, tenant, queue);
+  bool more = true;
+  while (more) {
+    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
+      const auto cursor = cursor_of(store_, pid, group, lease_now_us(store_, clock_));
+      // A registered group has a pending row for each partition that has messages for it.
+      const bool waits = cursor || !registration ||
+                         store_.get(Keyspace::pending, store::pending_key(tenant, queue, group, pid));
+      const std::int64_t committed = cursor ? cursor->committed : waits ? -1 : row.last_offset;
+      out.partitions.push_back(depth_at(row, committed, cursor ? &*cursor : nullptr));
+      if (!cursor && waits && !wants_all)
+        unread.push_back({pid, out.partitions.size() - 1, row.log_start, row.last_offset + 1});
+      return true;
+    });
+    for (const Unread& one : unread) {
+      const auto first = appends_.first_at_or_after(one.pid, queue_id, one.log_start, one.end,
+                                                    machine::subscription_start_us(*registration));
+      if (!first) return RequestError{ErrorCode::internal, first.error().what};
+      out.partitions[one.at].pending = one.end - *first;
+    }
+    unread.clear();
+  }
+  return std::optional(std::move(out));
+}
+
+RequestResult<std::optional<DepthView>> QueueReads::depth(const std::string& tenant, const std::string& queue,
+                                                          const std::optional<std::string>& group) {
+  if (!row_of(tenant, queue)) return std::optional<DepthView>();
+  if (group) return depth_of_group(tenant, queue, *group);
+  return std::optional(depth_of_slowest(tenant, queue));
+}
+
+bool QueueFilter::matches(std::string_view name, const store::QueueRow& row) const {
+  return (!queue || *queue == name) &&
+         (!namespace_name || *namespace_name == row.namespace_name.value_or("")) &&
+         (!task || *task == row.task.value_or(""));
+}
+
+void QueueReads::add_partitions(const std::string& tenant, QueueActivity& queue) {
+  std::set<std::string> groups;
+  each_group(store_, tenant, queue.name, [&](const std::string& name, BytesView) {
+    groups.insert(name);
+    return true;
+  });
+  each_partition(store_, tenant, queue.name, [&](Pid pid, const store::PartitionRow& row) {
+    const std::int64_t now_us = lease_now_us(store_, clock_);
+    const auto cursors = cursors_of(store_, pid, now_us);
+    add_write_times(row, now_us, queue);
+    queue.stats += message_stats(row, cursors);
+    ++queue.partitions;
+    bool leased = false;
+    for (const CursorState& cursor : cursors) {
+      groups.insert(cursor.group);
+      queue.consumed += static_cast<std::int64_t>(cursor.consumed);
+      if (!cursor.lease_expires) continue;
+      leased = true;
+      ++queue.leases;
+      queue.leased_messages += std::max<std::int64_t>(0, cursor.leased_to - cursor.committed);
+    }
+    queue.leased_partitions += leased ? 1 : 0;
+    return true;
+  });
+  queue.groups = groups.size();
+}
+
+void QueueReads::add_dead_letters(const std::string& tenant, const std::string& queue, StatusView& out) {
+  std::map<std::string, std::uint64_t> errors;
+  for (auto& [error, count] : out.errors) errors.emplace(std::move(error), count);
+  std::set<Pid> partitions;
+  each_row(store_, Keyspace::dlq, store::dlq_prefix(tenant, queue), [&](BytesView, BytesView value) {
+    auto row = decode_row<store::DeadLetterRow>(value);
+    partitions.insert(row.pid);
+    const bool known = errors.contains(row.error);
+    if (known || errors.size() < StatusView::kErrorsMax) ++errors[std::move(row.error)];
+    return ++out.dead_letters_seen < StatusView::kDeadLettersMax;
+  });
+  out.dead_partitions += partitions.size();
+  out.errors.assign(errors.begin(), errors.end());
+}
+
+std::vector<QueueActivity> QueueReads::activity(const std::string& tenant, const QueueFilter& filter) {
+  std::vector<QueueActivity> queues;
+  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
+    auto row = decode_row<store::QueueRow>(value);
+    if (!filter.matches(name, row)) return true;
+    QueueActivity& queue = queues.emplace_back();
+    queue.name = name;
+    queue.row = std::move(row);
+    return true;
+  });
+  for (QueueActivity& queue : queues) {
+    add_partitions(tenant, queue);
+    const auto store_lock = store_.read_lock();
+    queue.stats.dead_letter = queue_counter_of(store_, tenant, queue.name, store::Counter::dlq_count);
+    queue.stats.retained_bytes = queue_counter_of(store_, tenant, queue.name, store::Counter::retained_bytes);
+  }
+  return queues;
+}
+
+StatusView QueueReads::queue_status(const std::string& tenant, const QueueFilter& filter) {
+  StatusView out;
+  out.queues = activity(tenant, filter);
+  for (const QueueActivity& queue : out.queues) {
+    if (queue.stats.dead_letter > 0 && out.dead_letters_seen < StatusView::kDeadLettersMax)
+      add_dead_letters(tenant, queue.name, out);
+  }
+  std::ranges::stable_sort(out.errors, std::greater<>(), &std::pair<std::string, std::uint64_t>::second);
   return out;
 }
 

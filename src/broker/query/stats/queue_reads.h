@@ -6,27 +6,47 @@
 #include <vector>
 
 #include "broker/query/append_index.h"
+#include "broker/query/browse/message_reads.h"
 #include "broker/query/stats/resources.h"
+#include "broker/query/stats/summary_cache.h"
 #include "store/store.h"
 
 namespace queen::broker {
 
-// Implements the queue methods of Resources.
-class QueueReads {
+class QueueReads final : public Resources {
  public:
-  QueueReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock)
-      : store_(store), logs_(logs), clock_(clock), appends_(store, logs) {}
+  QueueReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
+      : store_(store),
+        logs_(logs),
+        clock_(clock),
+        appends_(store, logs),
+        messages_(store, logs, clock, reads),
+        summaries_(store, logs, clock) {}
 
   std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
-                                 std::size_t partitions_max);
+                                 std::size_t partitions_max) override;
   RequestResult<std::optional<DepthView>> depth(const std::string& tenant, const std::string& queue,
-                                                const std::optional<std::string>& group);
+                                                const std::optional<std::string>& group) override;
   std::optional<SizesView> sizes(const std::string& tenant, const std::string& queue,
-                                 std::size_t partitions_max);
+                                 std::size_t partitions_max) override;
   RequestResult<std::optional<BusyView>> busiest(const std::string& tenant,
                                                  const std::optional<std::string>& queue, std::size_t limit,
-                                                 std::size_t partitions_max);
-  RequestResult<OverviewView> overview(const std::string& tenant);
+                                                 std::size_t partitions_max) override;
+  RequestResult<OverviewView> overview(const std::string& tenant) override;
+  StatusView queue_status(const std::string& tenant, const QueueFilter& filter) override;
+  std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter) override;
+  std::vector<QueueSummaryView> summaries(const std::string& tenant,
+                                          const std::optional<std::string>& queue) override {
+    return summaries_.read(tenant, queue);
+  }
+  RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) override {
+    return messages_.messages(tenant, query);
+  }
+  RequestResult<std::optional<MessageDetail>> message(const std::string& tenant, std::string_view partition,
+                                                      std::string_view transaction_id,
+                                                      std::int64_t deadline_mono_us) override {
+    return messages_.message(tenant, partition, transaction_id, deadline_mono_us);
+  }
 
  private:
   struct NamedQueue;
@@ -38,11 +58,15 @@ class QueueReads {
                                                          const std::string& group);
   DepthView depth_of_slowest(const std::string& tenant, const std::string& queue);
   Status add_queue(const std::string& tenant, const std::string& queue, OverviewView& out);
+  void add_partitions(const std::string& tenant, QueueActivity& queue);
+  void add_dead_letters(const std::string& tenant, const std::string& queue, StatusView& out);
 
   const store::Store& store_;
   qlog::QueueLogs& logs_;
   Clock& clock_;
   AppendIndex appends_;
+  MessageReads messages_;
+  SummaryCache summaries_;
 };
 
 }  // namespace queen::broker

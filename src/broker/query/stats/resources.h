@@ -2,17 +2,49 @@
 #pragma once
 
 #include <algorithm>
+#include <boost/describe/enum.hpp>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "broker/broker.h"
-#include "broker/query/stats/summaries.h"
 #include "store/schema/rows.h"
 
 namespace queen::broker {
+
+// Unconsumed messages, including leased ones.
+struct Backlog {
+  std::int64_t messages = 0, processing = 0;
+  std::uint64_t partitions = 0;           // that have any
+  std::optional<std::int64_t> oldest_at;  // timestamp of the oldest
+  std::string oldest_partition;
+};
+
+// The result of one pass over the partitions of a queue. It is not a snapshot.
+struct QueueCounts {
+  std::int64_t counted_at = 0;  // wall time at the end of the pass
+  std::uint64_t partitions = 0;
+  std::int64_t retained = 0;              // messages
+  std::int64_t pushed = 0, consumed = 0;  // since the queue was created; `consumed` sums all cursors
+  Backlog backlog;                        // as MessageStats::unconsumed
+  std::map<std::string, Backlog> groups;  // as Resources::depth()
+};
+
+// Messages per second between two passes, over all nodes.
+struct QueueRates {
+  double pushed = 0, consumed = 0;
+};
+
+struct QueueSummaryView {
+  std::string name;
+  store::QueueRow row;
+  std::int64_t dead_letters = 0, retained_bytes = 0;  // always current
+  std::optional<QueueCounts> counts;                  // empty until the first pass has ended
+  std::optional<QueueRates> rates;                    // empty until the second
+};
 
 // Message counts of one partition, or the sum over several.
 struct MessageStats {
@@ -117,6 +149,7 @@ struct StatusView {
 };
 
 enum class MessageStatus : std::uint8_t { pending, processing, completed, dead_letter };
+BOOST_DESCRIBE_ENUM(MessageStatus, pending, processing, completed, dead_letter)
 
 struct MessageQuery {
   std::optional<std::string> queue, partition, namespace_name, task;

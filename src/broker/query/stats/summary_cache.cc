@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "broker/query/stats/partition_stats.h"
+#include "broker/query/store_scan.h"
 
 namespace queen::broker {
 
@@ -88,11 +89,10 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
   std::vector<QueueSummaryView> views;
   const Bytes prefix = queue ? store::queue_key(tenant, *queue) : store::queues_prefix(tenant);
   each_row(store_, store::Keyspace::queues, prefix, [&](BytesView key, BytesView value) {
-    auto name = store::parse_queue_key(key);
-    INVARIANT(name.has_value(), "a queue's key does not parse");
-    if (queue && name->queue != *queue) return false;
+    auto name = intact(store::parse_queue_key(key));
+    if (queue && name.queue != *queue) return false;
     QueueSummaryView& view = views.emplace_back();
-    view.name = std::move(name->queue);
+    view.name = std::move(name.queue);
     view.row = decode_row<store::QueueRow>(value);
     view.dead_letters = queue_counter_of(store_, tenant, view.name, store::Counter::dlq_count);
     view.retained_bytes = queue_counter_of(store_, tenant, view.name, store::Counter::retained_bytes);

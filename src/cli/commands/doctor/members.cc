@@ -9,7 +9,7 @@
 namespace queen::cli::doctor {
 namespace {
 
-constexpr std::int64_t kLagEntriesMax = 1000;  // the default of QUEEN_RAFT_READY_LAG_ENTRIES
+constexpr std::int64_t kLagEntriesMax = 1000;  // as for /health
 constexpr double kDiskMarginPct = 10;
 
 Finding check_voters(const std::vector<JsonView>& members) {

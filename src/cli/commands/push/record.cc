@@ -2,7 +2,7 @@
 
 #include <fmt/compile.h>
 
-#include "api/common/names.h"
+#include "api/names.h"
 #include "base/ids.h"
 #include "base/text.h"
 #include "cli/framework/json_view.h"

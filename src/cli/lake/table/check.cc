@@ -180,8 +180,7 @@ class TableCheck {
     for (const auto& ts : {manifest.min_ts, manifest.max_ts})
       if (ts && iceberg::partition_of(entry.partitioning, *ts) != entry.partition)
         return "another partition value";
-    if (entry.statistics != digest_of(sink::table_statistics(manifest, object)))
-      return "other column bounds or counts";
+    if (entry.statistics != digest_of(object.statistics)) return "other column bounds or counts";
     return nullptr;
   }
 

@@ -88,10 +88,11 @@ bool register_group(Cycle& cycle, GroupUpsert group) {
   const std::size_t groups_max = cycle.budget->groups_max();
   const Bytes queue = store::queue_key(group.tenant, group.queue);
   if (count_rows(cycle.view, Keyspace::groups, queue, groups_max) >= groups_max)
-    return !cycle.reject(Rejection{
-        "too_many_groups", fmt::format("queue {} has reached QUEEN_GROUPS_PER_QUEUE_MAX ({}); use one of its "
-                                       "consumer groups, or delete one",
-                                       group.queue, groups_max)});
+    return !cycle.reject(
+        RequestError{ErrorCode::too_many_groups,
+                     fmt::format("queue {} has reached QUEEN_GROUPS_PER_QUEUE_MAX ({}); use one of its "
+                                 "consumer groups, or delete one",
+                                 group.queue, groups_max)});
   if (cycle.reject(cycle.budget->reserve_group(count_rows(cycle.view, Keyspace::queue_partitions, queue))))
     return false;
   cycle.emit(std::move(group));

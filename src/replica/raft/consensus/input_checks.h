@@ -3,8 +3,8 @@
 
 #include <vector>
 
-#include "replica/raft/consensus/log_index.h"
 #include "replica/raft/consensus/message.h"
+#include "replica/raft/consensus/raft_core.h"
 
 namespace queen::replica {
 

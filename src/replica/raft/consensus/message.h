@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replica/log_entry.h"
+#include "wire/fields.h"
 
 namespace queen::replica {
 
@@ -33,5 +34,11 @@ struct RaftMessage {
   std::uint64_t read_round = 0;  // in a heartbeat and its response; 0 = none
   std::vector<EntryPtr> entries;
 };
+BOOST_DESCRIBE_ENUM(RaftMessage::Kind, append, append_response, vote, vote_response, heartbeat,
+                    heartbeat_response, timeout_now, pre_vote, pre_vote_response)
+// `from` and `to` are not sent, because the transport knows them.
+BOOST_DESCRIBE_STRUCT(RaftMessage, (),
+                      (kind, term, index, log_term, commit, commit_term, reject, reject_hint, transfer,
+                       read_round, entries))
 
 }  // namespace queen::replica

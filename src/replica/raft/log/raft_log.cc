@@ -4,10 +4,33 @@
 
 #include <algorithm>
 
+#include "replica/raft/log/entries.h"
 #include "replica/raft/state_files.h"
 
 namespace queen::replica {
 namespace {
+
+constexpr std::uint64_t kLoadBytes = 4ULL << 20;
+constexpr std::uint64_t kLoadEntriesMax = 4096;
+constexpr std::int64_t kLoadRetryUs = 20'000;
+
+// The proposer's decoded form about doubles what an entry without payloads takes.
+std::uint64_t memory_of(const LogEntry& entry) {
+  return 512 + entry.bytes + entry.entry.size() + 256 * entry.messages.size();
+}
+
+Result<std::deque<EntryPtr>> load_entries(qlog::QueueLogs& logs, EntryIndex first, EntryIndex last) {
+  auto stored = logs.read_entries(first, last, kLoadBytes);
+  if (!stored) return std::move(stored).error();
+  std::deque<EntryPtr> out;
+  for (qlog::StoredEntry& each : *stored) {
+    auto entry = std::make_shared<LogEntry>();
+    static_cast<qlog::StoredEntry&>(*entry) = std::move(each);
+    if (auto described = describe(*entry); !described) return std::move(described).error();
+    out.push_back(std::move(entry));
+  }
+  return out;
+}
 
 // Committed entries beyond this, or beyond half of a smaller cache, stay on the disk until apply has caught
 // up.
@@ -20,6 +43,106 @@ constexpr std::int64_t kUnreadableElections = 10;
 constexpr std::uint64_t kBlockedWritesPerLine = 500;
 
 }  // namespace
+
+void EntryCache::append(std::span<const EntryPtr> entries) {
+  const EntryIndex from = entries.front()->index;
+  for (; !entries_.empty() && entries_.back()->index >= from; entries_.pop_back())
+    bytes_ -= memory_of(*entries_.back());
+  if (entries_.empty()) first_ = from;
+  for (const EntryPtr& entry : entries) {
+    bytes_ += memory_of(*entry);
+    entries_.push_back(entry);
+  }
+}
+
+void EntryCache::evict(EntryIndex up_to, std::uint64_t bytes_max) {
+  for (; bytes_ > bytes_max && first_ <= up_to; ++first_.value) {
+    bytes_ -= memory_of(*entries_.front());
+    entries_.pop_front();
+  }
+}
+
+std::vector<EntryPtr> EntryReader::read(EntryIndex first, EntryIndex last, std::uint64_t bytes_max) {
+  auto& loaded = loaded_->entries;
+  while (!loaded.empty() && loaded.front()->index != first) loaded.pop_front();
+  const EntryIndex cached = source_.cache.first();
+  std::vector<EntryPtr> out;
+  std::uint64_t bytes = 0;
+  EntryIndex next = first;
+  for (; next <= last && (next >= cached || !loaded.empty()); ++next.value) {
+    const EntryPtr& entry = loaded.empty() ? source_.cache.at(next) : loaded.front();
+    bytes += entry->bytes;
+    if (!out.empty() && bytes > bytes_max) return out;
+    out.push_back(entry);
+    if (!loaded.empty()) loaded.pop_front();
+  }
+  if (next <= last)
+    load(next, EntryIndex{std::min({last.value, cached.value - 1, next.value + kLoadEntriesMax})});
+  return out;
+}
+
+void EntryReader::load(EntryIndex first, EntryIndex last) {
+  if (std::exchange(loaded_->loading, true)) return;
+  source_.loader.post([&source = source_, weak = std::weak_ptr(loaded_), first, last] {
+    auto entries = load_entries(source.logs, first, last);
+    const std::int64_t delay_us = entries ? 0 : kLoadRetryUs;
+    source.thread.post_after(delay_us, [&source, weak, first, entries = std::move(entries)]() mutable {
+      const auto loaded = weak.lock();
+      if (!loaded) return;
+      loaded->loading = false;
+      if (!entries) return source.on_loaded(first, entries.error());
+      loaded->entries = std::move(*entries);
+      source.on_loaded(first, {});
+    });
+  });
+}
+
+// raft-rs repeats a probe with every heartbeat. Entries that were already sent are not sent again; the empty
+// append that replaces them is rejected if they were lost.
+void AppendStream::request(const RaftMessage& append, std::uint64_t count) {
+  const std::uint64_t from = append.index + 1;
+  if (from < first_ || from > end_) {
+    reset();
+    first_ = next_ = from;
+  }
+  end_ = std::max(end_, from + count);
+  append_ = append;
+  requested_ = true;
+}
+
+std::optional<RaftMessage> AppendStream::next(const Consensus& consensus) {
+  const bool may_send_entries = next_ < end_ && in_flight_bytes_ < window_bytes();
+  if (!requested_ && !may_send_entries) return std::nullopt;
+  RaftMessage append = append_;
+  append.index = next_ - 1;
+  append.log_term = consensus.term_at(EntryIndex{append.index});
+  if (append.log_term == 0) {  // purged meanwhile
+    reset();
+    return std::nullopt;
+  }
+  if (may_send_entries) append.entries = reader_.read(EntryIndex{next_}, EntryIndex{end_ - 1}, kMessageBytes);
+  if (!std::exchange(requested_, false) && append.entries.empty()) return std::nullopt;
+  if (append.entries.empty()) return append;
+  next_ += append.entries.size();
+  Sent& sent = in_flight_.emplace_back(Sent{.last = next_ - 1});
+  for (const auto& entry : append.entries) sent.bytes += entry->bytes;
+  in_flight_bytes_ += sent.bytes;
+  return append;
+}
+
+void AppendStream::acknowledged(EntryIndex index) {
+  if (index.value + 1 >= first_) probing_ = false;
+  for (; !in_flight_.empty() && in_flight_.front().last <= index.value; in_flight_.pop_front())
+    in_flight_bytes_ -= in_flight_.front().bytes;
+}
+
+void AppendStream::reset() {
+  first_ = next_ = end_ = 0;
+  requested_ = false;
+  probing_ = true;
+  in_flight_.clear();
+  in_flight_bytes_ = 0;
+}
 
 RaftLog::RaftLog(RaftContext& context, const PeerTracker& peers, Parts parts, Events events)
     : context_(context),

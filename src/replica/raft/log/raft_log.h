@@ -6,14 +6,106 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
+#include <span>
+#include <vector>
 
+#include "base/async/executor.h"
 #include "disk/disk.h"
+#include "replica/log_entry.h"
 #include "replica/log_writer.h"
+#include "replica/raft/consensus/consensus.h"
 #include "replica/raft/context.h"
-#include "replica/raft/log/append_stream.h"
 #include "replica/raft/peers/peer_tracker.h"
 
 namespace queen::replica {
+
+// The newest entries of the log, in memory, and readers that load older ones from the disk.
+// Holds the entries from first() to the end of the log. Not thread-safe.
+class EntryCache {
+ public:
+  explicit EntryCache(EntryIndex last) : first_{last.value + 1} {}
+
+  // Replaces the entries from the first one's index on.
+  void append(std::span<const EntryPtr> entries);
+  // Drops the oldest entries, but none above `up_to`, until at most `bytes_max` remain.
+  void evict(EntryIndex up_to, std::uint64_t bytes_max);
+
+  EntryIndex first() const { return first_; }
+  const EntryPtr& at(EntryIndex index) const { return entries_[index.value - first_.value]; }
+  // Estimates the memory in use.
+  std::uint64_t bytes() const { return bytes_; }
+
+ private:
+  std::deque<EntryPtr> entries_;
+  EntryIndex first_;
+  std::uint64_t bytes_ = 0;
+};
+
+// Reads the log in ascending order without blocking. Use it on the Raft thread.
+class EntryReader {
+ public:
+  // The references outlive the reader and its loads. Entries below cache.first() must be durable.
+  struct Source {
+    const EntryCache& cache;
+    qlog::QueueLogs& logs;
+    Executor& thread;  // the Raft thread
+    Executor& loader;  // may block on the disk
+    // A load that began at `first` has ended. After `busy`, it is tried again by the next read().
+    std::function<void(EntryIndex first, const Status&)> on_loaded;
+  };
+  explicit EntryReader(const Source& source) : source_(source) {}
+
+  // Returns entries from `first` up to `last`. Only a single entry may exceed `bytes_max`. Returns none if
+  // they must first be loaded: call it again after on_loaded.
+  std::vector<EntryPtr> read(EntryIndex first, EntryIndex last, std::uint64_t bytes_max);
+
+ private:
+  void load(EntryIndex first, EntryIndex last);
+
+  struct Loaded {
+    std::deque<EntryPtr> entries;
+    bool loading = false;
+  };
+  const Source& source_;
+  std::shared_ptr<Loaded> loaded_ = std::make_shared<Loaded>();  // a load may outlive the reader
+};
+
+// Sends the log to one follower. raft-rs decides which entries the follower needs and limits them by count;
+// this class fills in their contents and limits the bytes in flight.
+// Valid for one term of leadership. Use it on the Raft thread.
+class AppendStream {
+ public:
+  static constexpr std::uint64_t kMessageBytes = 1ULL << 20;  // a larger entry is sent alone
+  static constexpr std::uint64_t kWindowBytes = 16ULL << 20;
+
+  explicit AppendStream(const EntryReader::Source& source) : reader_(source) {}
+
+  // See ConsensusHost::replicate().
+  void request(const RaftMessage& append, std::uint64_t count);
+  // Returns the next append to send, or nullopt if there is none for now.
+  std::optional<RaftMessage> next(const Consensus& consensus);
+  // The follower has the entries up to `index`.
+  void acknowledged(EntryIndex index);
+  // Appends were lost or rejected. Sends nothing until the next request().
+  void reset();
+
+ private:
+  struct Sent {
+    std::uint64_t last = 0, bytes = 0;
+  };
+  std::uint64_t window_bytes() const { return probing_ ? 1 : kWindowBytes; }
+
+  EntryReader reader_;
+  RaftMessage append_;  // the latest request
+  // Entries in [first_, next_) were sent, and those in [next_, end_) are still to be sent. All 0 after
+  // reset().
+  std::uint64_t first_ = 0, next_ = 0, end_ = 0;
+  bool requested_ = false;  // no append was sent since the latest request
+  bool probing_ = true;     // it is not yet known whether the follower's log matches
+  std::deque<Sent> in_flight_;
+  std::uint64_t in_flight_bytes_ = 0;
+};
 
 // set_applied(), applied(), purged() and stop() are thread-safe.
 class RaftLog {

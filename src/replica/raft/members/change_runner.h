@@ -4,14 +4,44 @@
 
 #include <deque>
 #include <functional>
+#include <list>
 #include <optional>
+#include <variant>
+#include <vector>
 
+#include "replica/cluster.h"
 #include "replica/raft/context.h"
 #include "replica/raft/leadership.h"
-#include "replica/raft/members/change_plan.h"
 #include "replica/raft/peers/peer_tracker.h"
 
 namespace queen::replica {
+
+// Breaks a membership change into steps of one member each (Ongaro, "Consensus: Bridging Theory and
+// Practice", section 4.1), and refuses changes that would leave the cluster unable to commit.
+
+// What the leader knows.
+struct ChangeFacts {
+  NodeId self;
+  Membership membership;
+  std::vector<MemberProgress> progress;  // in the order of membership.members
+  EntryIndex commit;
+  std::uint64_t promote_lag_max = 0;
+  // The response of the node that add_learner names.
+  struct Candidate {
+    std::uint64_t directory_id = 0;
+    std::uint32_t data_version_max = 0;
+  };
+  std::optional<Candidate> candidate;
+  NodeId origin = {};  // the node that requests the change, and repeats the request to each new leader
+};
+
+struct ProbeCandidate {};      // ChangeFacts::candidate is needed
+struct TransferLeadership {};  // the next step removes the leader, so another one must carry it out
+// A result ends the change. A membership is the next one to commit; its index is still the old one.
+using ChangeStep = std::variant<MemberChangeResult, Membership, ProbeCandidate, TransferLeadership>;
+
+// Accepts any `change`, and checks all of it before it returns the first step.
+ChangeStep next_step(const MemberChange& change, const ChangeFacts& facts);
 
 class ChangeRunner {
  public:
@@ -48,6 +78,38 @@ class ChangeRunner {
   std::optional<Running> running_;
   std::deque<ChangeResponse> finished_;  // the last few, so that a repeated request is not run again
   std::int64_t next_version_check_us_ = 0;
+};
+
+// The membership changes that were requested on this node. Each is sent to whichever node leads, again and
+// again, until it has a response. That is safe because changes are idempotent.
+class ChangeRequests {
+ public:
+  using Send = std::function<void(NodeId to, const ChangeRequest&)>;
+  using Done = UniqueFunction<void(MemberChangeResult)>;
+  ChangeRequests(const RaftContext& context, Send send) : context_(context), send_(std::move(send)) {}
+
+  void add(MemberChange change, std::int64_t deadline_mono_us, Done done);
+  void on_response(const ChangeResponse& response);
+  // Call it every tick, after the status was published. `leader` is 0 if none is known.
+  // `membership` is the index of the one that the status shows.
+  void tick(NodeId leader, EntryIndex membership);
+  // Completes every request, as its deadline would.
+  void fail_all();
+
+ private:
+  struct Call {
+    ChangeRequest request;
+    std::int64_t deadline_us = 0;
+    Done done;
+    std::optional<std::int64_t> sent_us = std::nullopt;
+    std::optional<ChangeResponse> response = std::nullopt;
+  };
+  bool complete(const Call& call, EntryIndex membership) const;
+  static void finish(Call& call);
+
+  const RaftContext& context_;
+  const Send send_;
+  std::list<Call> calls_;
 };
 
 }  // namespace queen::replica

@@ -4,95 +4,10 @@
 
 #include "machine/model/effects.h"
 #include "replica/raft/log/entries.h"
+#include "wire/binary.h"
 
 namespace queen::replica {
 namespace {
-
-// Lists the fields of each struct once, for both the encoder and the decoder.
-template <class Codec, class T>
-void visit_fields(Codec& codec, T& value) {
-  using Type = std::remove_const_t<T>;
-  if constexpr (std::is_same_v<Type, RaftMessage>) {
-    codec(value.kind, value.term, value.index, value.log_term, value.commit, value.commit_term, value.reject,
-          value.reject_hint, value.transfer, value.read_round, value.entries);
-  } else if constexpr (std::is_same_v<Type, LogEntry>) {
-    codec(value.term, value.now_us, value.entry, value.touched, value.messages);
-  } else if constexpr (std::is_same_v<Type, qlog::MessageToWrite>) {
-    codec(value.log, value.pid, value.base_offset, value.count, value.created_at, value.compressed,
-          value.hashes, value.payload);
-  } else if constexpr (std::is_same_v<Type, Probe>) {
-    codec(value.founding, value.nonce);
-  } else if constexpr (std::is_same_v<Type, NodeInfo>) {
-    codec(value.directory_id, value.membership, value.responds_to);
-  } else if constexpr (std::is_same_v<Type, LeaderView>) {
-    codec(value.term, value.last, value.commit, value.purge_floor, value.quorum_age_us, value.progress);
-  } else if constexpr (std::is_same_v<Type, MemberProgress>) {
-    codec(value.id, value.matched, value.last_ack_us, value.live, value.other_directory);
-  } else if constexpr (std::is_same_v<Type, SnapshotOffer>) {
-    codec(value.id, value.index, value.term, value.bytes);
-  } else if constexpr (std::is_same_v<Type, SnapshotFailed>) {
-    codec(value.id);
-  } else if constexpr (std::is_same_v<Type, ChangeRequest>) {
-    codec(value.id, value.timeout_us, value.change.kind, value.change.ids, value.change.raft_address,
-          value.change.http_address, value.change.force);
-  } else if constexpr (std::is_same_v<Type, ChangeResponse>) {
-    codec(value.id, value.result.code, value.result.error, value.membership);
-  } else if constexpr (std::is_same_v<Type, SnapshotData> || std::is_same_v<Type, BrokerData>) {
-    codec(value.bytes);
-  } else if constexpr (std::is_same_v<Type, Trouble>) {
-    codec(value.faulty, value.volume_full);
-  } else if constexpr (std::is_same_v<Type, RecordRequest>) {
-    codec(value.id, value.log, value.first_seq, value.last_seq);
-  } else if constexpr (std::is_same_v<Type, RecordResponse>) {
-    codec(value.id, value.first_seq, value.committed, value.range.intact, value.range.next_seq,
-          value.range.records);
-  } else {
-    static_assert(std::is_same_v<Type, PeerMessage>);
-    codec(value.cluster_id, value.to_directory, value.wall_us, value.data_version_max, value.phase,
-          value.body);
-  }
-}
-
-class PeerEncoder {
- public:
-  explicit PeerEncoder(Bytes& out) : out_(out) {}
-  template <class... T>
-  void operator()(const T&... values) {
-    (put(values), ...);
-  }
-
- private:
-  template <class T>
-  void put(const T& value) {
-    if constexpr (std::is_same_v<T, bool> || std::is_enum_v<T>) {
-      append_le(out_, static_cast<std::uint8_t>(value));
-    } else if constexpr (std::is_integral_v<T>) {
-      append_le(out_, value);
-    } else {
-      visit_fields(*this, value);
-    }
-  }
-  template <class Tag>
-  void put(const Id<Tag>& id) {
-    put(id.value);
-  }
-  template <class T>
-  void put(const std::vector<T>& values) {
-    put(static_cast<std::uint32_t>(values.size()));
-    for (const T& value : values) put(value);
-  }
-  void put(const std::optional<std::int64_t>& duration) { put(duration.value_or(-1)); }
-  void put(const BytesView& bytes) { append_sized32(out_, bytes); }
-  void put(const Bytes& bytes) { append_sized32(out_, bytes); }
-  void put(const EntryPtr& entry) { put(*entry); }
-  void put(const Membership& value) { put(value.members.empty() ? Bytes() : encode_membership(value)); }
-  void put(const PeerMessage::Body& body) {
-    put(static_cast<std::uint8_t>(body.index()));
-    std::visit([this](const auto& value) { put(value); }, body);
-  }
-
-  Bytes& out_;
-};
 
 // Checks what the logs and recovery rely on.
 bool is_writable(const LogEntry& entry) {
@@ -109,78 +24,50 @@ bool is_writable(const LogEntry& entry) {
   return appends && std::ranges::equal(*appends, entry.messages, matches);
 }
 
-class PeerDecoder {
- public:
-  explicit PeerDecoder(const std::shared_ptr<const Bytes>& bytes) : bytes_(bytes), reader_(*bytes) {}
-  template <class... T>
-  void operator()(T&... values) {
-    (take(values), ...);
-  }
-  bool done() const { return reader_.done(); }
+struct PeerFormat {
+  // For reading: the input, and the message that is being filled.
+  const std::shared_ptr<const Bytes>* input = nullptr;
+  const PeerMessage* decoded = nullptr;
 
- private:
-  template <class T>
-  void take(T& value) {
-    if constexpr (std::is_same_v<T, bool>) {
-      value = reader_.boolean();
-    } else if constexpr (std::is_enum_v<T>) {
-      value = static_cast<T>(reader_.le<std::uint8_t>());
-    } else if constexpr (std::is_integral_v<T>) {
-      value = reader_.le<T>();
-    } else {
-      visit_fields(*this, value);
-    }
+  static void layout(auto& io, wire::Is<LogEntry> auto& entry) {
+    io(entry.term, entry.now_us, entry.entry, entry.touched, entry.messages);
   }
-  template <class Tag>
-  void take(Id<Tag>& id) {
-    take(id.value);
+  static void layout(auto& io, wire::Is<qlog::MessageToWrite> auto& message) {
+    io(message.log, message.pid, message.base_offset, message.count, message.created_at, message.compressed,
+       message.hashes, message.payload);
   }
-  // Does not reserve from the untrusted count.
-  template <class T>
-  void take(std::vector<T>& values) {
-    for (auto count = reader_.le<std::uint32_t>(); count > 0 && reader_.ok(); --count)
-      take(values.emplace_back());
+  static void layout(auto& io, wire::Is<qlog::RecordRange> auto& range) {
+    io(range.intact, range.next_seq, range.records);
   }
-  void take(std::optional<std::int64_t>& duration) {
-    if (const auto value = reader_.le<std::int64_t>(); value >= 0) duration = value;
-  }
-  void take(BytesView& bytes) { bytes = reader_.sized32(); }
-  void take(Bytes& bytes) { bytes = reader_.sized32(); }
-  void take(RaftMessage& message) {
-    previous_index_ = &message.index;
-    visit_fields(*this, message);
-  }
-  void take(EntryPtr& out) {
+
+  static void write(auto& out, const EntryPtr& entry) { out(*entry); }
+  void read(auto& in, EntryPtr& last_entry) const {
+    const auto& append = std::get<RaftMessage>(decoded->body);
     auto entry = std::make_shared<LogEntry>();
-    take(*entry);
-    entry->index = EntryIndex{*previous_index_ + ++entries_};
-    entry->owned.push_back(bytes_);
-    if (!reader_.ok() || !is_writable(*entry) || !describe(*entry)) reader_.fail();
-    out = std::move(entry);
-  }
-  void take(Membership& out) {
-    const BytesView bytes = reader_.sized32();
-    if (bytes.empty()) return;
-    auto decoded = decode_membership(bytes);
-    if (!decoded) return reader_.fail();
-    out = std::move(*decoded);
-  }
-  void take(PeerMessage::Body& body) { take_alternative<0>(body, reader_.le<std::uint8_t>()); }
-  template <std::size_t Index>
-  void take_alternative(PeerMessage::Body& body, std::size_t index) {
-    if constexpr (Index == std::variant_size_v<PeerMessage::Body>) {
-      reader_.fail();
-    } else if (index == Index) {
-      take(body.emplace<Index>());
-    } else {
-      take_alternative<Index + 1>(body, index);
-    }
+    in(*entry);
+    entry->index = EntryIndex{append.index + append.entries.size()};
+    entry->owned.push_back(*input);
+    in.require(in.ok() && is_writable(*entry) && describe(*entry));
+    last_entry = std::move(entry);
   }
 
-  const std::shared_ptr<const Bytes>& bytes_;
-  ByteReader reader_;
-  const std::uint64_t* previous_index_ = nullptr;  // RaftMessage::index, which precedes the entries
-  std::uint64_t entries_ = 0;
+  // An optional signed number is a duration, and -1 stands for none.
+  static void write(auto& out, const std::optional<std::int64_t>& duration) { out(duration.value_or(-1)); }
+  static void read(auto& in, std::optional<std::int64_t>& duration) {
+    in(duration.emplace());
+    if (*duration < 0) duration.reset();
+  }
+
+  static void write(auto& out, const Membership& membership) {
+    out(membership.members.empty() ? Bytes() : encode_membership(membership));
+  }
+  static void read(auto& in, Membership& membership) {
+    const BytesView bytes = in.bytes().sized32();
+    if (bytes.empty()) return;
+    auto valid = decode_membership(bytes);
+    in.require(valid.has_value());
+    if (valid) membership = *std::move(valid);
+  }
 };
 
 // Times are added to clock readings, so they must be far from overflow.
@@ -191,21 +78,14 @@ bool is_time(std::int64_t us) {
 
 struct PeerBodyCheck {
   bool operator()(const RaftMessage& message) const {
-    using enum RaftMessage::Kind;
-    constexpr std::array kKinds = {append,        append_response, vote,
-                                   vote_response, heartbeat,       heartbeat_response,
-                                   timeout_now,   pre_vote,        pre_vote_response};
-    return std::ranges::count(kKinds, message.kind) > 0 && message.term > 0 &&
-           (message.kind == append || message.entries.empty());
+    return message.term > 0 && (message.kind == RaftMessage::Kind::append || message.entries.empty());
   }
   bool operator()(const LeaderView& view) const {
     return is_time(view.quorum_age_us) && view.progress.size() <= kMembersMax &&
            std::ranges::all_of(view.progress,
                                [](const auto& member) { return is_time(member.last_ack_us.value_or(0)); });
   }
-  bool operator()(const ChangeRequest& request) const {
-    return is_time(request.timeout_us) && request.change.kind <= MemberChange::Kind::remove;
-  }
+  bool operator()(const ChangeRequest& request) const { return is_time(request.timeout_us); }
   bool operator()(const auto&) const { return true; }
 };
 
@@ -222,15 +102,13 @@ std::size_t payload_bytes_of(const PeerMessage::Body& body) {
 Bytes encode_peer_message(const PeerMessage& message) {
   Bytes out;
   out.reserve(128 + payload_bytes_of(message.body));
-  PeerEncoder{out}(message);
+  wire::append_binary<PeerFormat>(out, message);
   return out;
 }
 
 Result<PeerMessage> decode_peer_message(const std::shared_ptr<const Bytes>& bytes) {
-  PeerDecoder decoder(bytes);
   PeerMessage message;
-  decoder(message);
-  if (!decoder.done() || !is_time(message.wall_us) || message.phase > Phase::drained ||
+  if (!wire::read_binary(*bytes, message, PeerFormat{&bytes, &message}) || !is_time(message.wall_us) ||
       !std::visit(PeerBodyCheck{}, message.body))
     return Error{Errc::invalid, "the message is malformed or needs a newer build"};
   return message;

@@ -1,4 +1,5 @@
 // Everything that the replicators of two nodes say to each other. Bytes: docs/formats/raft.md.
+// Every alternative of PeerMessage::Body can gain fields at its end; see wire/fields.h.
 #pragma once
 
 #include <memory>
@@ -8,6 +9,7 @@
 #include "replica/cluster.h"
 #include "replica/raft/consensus/message.h"
 #include "replica/raft/snapshot/snapshots.h"
+#include "wire/fields.h"
 
 namespace queen::replica {
 
@@ -16,6 +18,7 @@ struct Probe {
   std::uint64_t founding = 0;  // while the sender is founding a cluster, a hash of its settings
   std::uint64_t nonce = 0;     // returned in NodeInfo::responds_to
 };
+BOOST_DESCRIBE_STRUCT(Probe, (), (founding, nonce))
 struct NodeInfo {
   std::uint64_t directory_id = 0;
   Membership membership;  // the one in force on the sender
@@ -23,6 +26,7 @@ struct NodeInfo {
   // its sender has been replaced by a node with the same id.
   std::uint64_t responds_to = 0;
 };
+BOOST_DESCRIBE_STRUCT(NodeInfo, (), (directory_id, membership, responds_to))
 
 // Sent by the leader at intervals, so that any node can report the state of the cluster.
 struct LeaderView {
@@ -32,29 +36,35 @@ struct LeaderView {
   std::int64_t quorum_age_us = 0;
   std::vector<MemberProgress> progress;
 };
+BOOST_DESCRIBE_STRUCT(LeaderView, (), (term, last, commit, purge_floor, quorum_age_us, progress))
 
 struct SnapshotFailed {
   std::uint64_t id = 0;
 };
+BOOST_DESCRIBE_STRUCT(SnapshotFailed, (), (id))
 
 struct ChangeRequest {
   std::uint64_t id = 0;  // random; a request is repeated until it has a response
   std::int64_t timeout_us = 0;
   MemberChange change;
 };
+BOOST_DESCRIBE_STRUCT(ChangeRequest, (), (id, timeout_us, change))
 struct ChangeResponse {
   std::uint64_t id = 0;
   MemberChangeResult result;
   EntryIndex membership;  // the one in force on the leader afterwards
 };
+BOOST_DESCRIBE_STRUCT(ChangeResponse, (), (id, result, membership))
 
 // Opaque data for Snapshots::on_message() and Events::on_message. The bytes are borrowed.
 struct SnapshotData {
   BytesView bytes;
 };
+BOOST_DESCRIBE_STRUCT(SnapshotData, (), (bytes))
 struct BrokerData {
   BytesView bytes;
 };
+BOOST_DESCRIBE_STRUCT(BrokerData, (), (bytes))
 
 // The data version from which nodes understand the messages below, and queue-log files of version 2.
 inline constexpr std::uint32_t kRepairDataVersion = 10;
@@ -65,6 +75,7 @@ struct Trouble {
   bool volume_full = false;  // above the high watermark
   auto operator<=>(const Trouble&) const = default;
 };
+BOOST_DESCRIBE_STRUCT(Trouble, (), (faulty, volume_full))
 
 // Asks for the records of one log, for a repair. See qlog/repair/hole.h.
 struct RecordRequest {
@@ -72,11 +83,13 @@ struct RecordRequest {
   LogId log;
   std::uint64_t first_seq = 0, last_seq = 0;
 };
+BOOST_DESCRIBE_STRUCT(RecordRequest, (), (id, log, first_seq, last_seq))
 struct RecordResponse {
   std::uint64_t id = 0, first_seq = 0;  // of the request
   EntryIndex committed;                 // what the sender had applied before it read the records
   qlog::RecordRange range;
 };
+BOOST_DESCRIBE_STRUCT(RecordResponse, (), (id, first_seq, committed, range))
 
 // How far a node has got in shutting down.
 enum class Phase : std::uint8_t {
@@ -84,6 +97,7 @@ enum class Phase : std::uint8_t {
   draining,  // it still needs the cluster to finish its requests
   drained,
 };
+BOOST_DESCRIBE_ENUM(Phase, running, draining, drained)
 
 struct PeerMessage {
   std::uint64_t cluster_id = 0;    // the sender's; 0 = it has no data yet
@@ -97,8 +111,8 @@ struct PeerMessage {
   Body body;
   Phase phase = Phase::running;
 };
+BOOST_DESCRIBE_STRUCT(PeerMessage, (), (cluster_id, to_directory, wall_us, data_version_max, phase, body))
 
-// RaftMessage::from and RaftMessage::to are not encoded, because the transport knows them.
 Bytes encode_peer_message(const PeerMessage& message);
 // The result points into `bytes`; its entries share ownership of them. A decoded entry is safe to write to
 // the logs. Allocation is proportional to the input size. Errors: invalid.

@@ -1,8 +1,17 @@
 #include "replica/raft/snapshot/chunked_files.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 namespace queen::replica {
+namespace {
+
+constexpr std::uint64_t kStagedFilesMax = 10'000'000;
+// Keeps each sync short, and with it the delay of the log's own syncs on the same volume.
+constexpr std::uint64_t kStagedUnsyncedBytesMax = 16ULL << 20;
+
+}  // namespace
 
 Status ChunkedFiles::add(const TreeEntry& entry) {
   if (entry.kind != TreeEntry::Kind::file) return {};
@@ -38,6 +47,50 @@ Result<Chunk> ChunkedFiles::read(std::uint64_t number) const {
     chunk.pieces.push_back({path, offset, std::move(bytes)});
   }
   return chunk;
+}
+
+Status StagingWriter::write(const FilePiece& piece) {
+  if (piece.bytes.size() > bytes_left_)
+    return Error{Errc::corrupt, fmt::format("{} makes the snapshot larger than it was offered", piece.path)};
+  if (piece.offset == 0) {
+    if (auto begun = begin_file(piece.path); !begun) return begun;
+  } else if (piece.path != path_ || piece.offset != written_bytes_ || piece.bytes.empty()) {
+    return Error{Errc::corrupt, fmt::format("{} bytes of {} at offset {} do not continue the previous piece",
+                                            piece.bytes.size(), piece.path, piece.offset)};
+  }
+  if (auto written = file_->pwrite(piece.offset, piece.bytes); !written) return written;
+  written_bytes_ += piece.bytes.size();
+  bytes_left_ -= piece.bytes.size();
+  return written_bytes_ - synced_bytes_ < kStagedUnsyncedBytesMax ? Status() : sync_file();
+}
+
+Status StagingWriter::finish() {
+  if (bytes_left_ > 0)
+    return Error{Errc::corrupt,
+                 fmt::format("the snapshot is {} bytes smaller than it was offered", bytes_left_)};
+  Status synced = sync_file();
+  file_.reset();
+  return synced;
+}
+
+Status StagingWriter::begin_file(const std::string& path) {
+  if (++files_ > kStagedFilesMax)
+    return Error{Errc::corrupt, fmt::format("the snapshot has more than {} files", kStagedFilesMax)};
+  if (auto synced = sync_file(); !synced) return synced;
+  if (auto made = disk_.make_dirs(directory_ + "/" + path.substr(0, path.rfind('/'))); !made) return made;
+  auto file = disk_.open(directory_ + "/" + path, disk::Open::create_new);
+  if (!file && file.error().code == Errc::conflict)
+    return Error{Errc::corrupt, fmt::format("the snapshot contains {} twice", path)};
+  if (!file) return std::move(file).error();
+  file_ = std::move(*file);
+  path_ = path;
+  written_bytes_ = synced_bytes_ = 0;
+  return {};
+}
+
+Status StagingWriter::sync_file() {
+  synced_bytes_ = written_bytes_;
+  return file_ ? file_->sync() : Status();
 }
 
 }  // namespace queen::replica

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include "replica/raft/snapshot/file_tree.h"
-#include "replica/raft/snapshot/pending.h"
 #include "replica/raft/snapshot/snapshot_format.h"
 #include "replica/raft/snapshot/snapshots.h"
 #include "replica/raft/state_files.h"

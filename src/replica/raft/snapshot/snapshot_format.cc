@@ -7,14 +7,13 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "wire/binary.h"
 
 namespace queen::replica {
 namespace {
 
 constexpr std::uint8_t kSnapshotMessageVersion = 1;
 constexpr BytesView kStagedSnapshotMagic{"QNSNAP1\0", 8};
-
-enum class SnapshotMessageKind : std::uint8_t { request = 1, chunk = 2, failure = 3 };
 
 Bytes with_trailing_checksum(Bytes bytes) {
   append_le(bytes, xxh3_64(bytes));
@@ -41,67 +40,52 @@ bool is_snapshot_file_name(std::string_view name) {
   return !name.empty() && name.front() != '.' && std::ranges::all_of(name, allowed);
 }
 
-void append_message_body(Bytes& to, const ChunkRequest& /*request*/) {
-  append_le(to, static_cast<std::uint8_t>(SnapshotMessageKind::request));
-}
-
-void append_message_body(Bytes& to, const Chunk& chunk) {
-  append_le(to, static_cast<std::uint8_t>(SnapshotMessageKind::chunk));
-  append_le(to, static_cast<std::uint8_t>(chunk.last));
-  append_le(to, static_cast<std::uint16_t>(chunk.pieces.size()));
-  for (const FilePiece& piece : chunk.pieces) {
-    append_sized16(to, piece.path);
-    append_le(to, piece.offset);
-    append_sized32(to, piece.bytes);
+struct SnapshotFormat {
+  static void layout(auto& io, wire::Is<FilePiece> auto& piece) {
+    io.template sized<std::uint16_t>(piece.path);
+    io(piece.offset, piece.bytes);
   }
-}
+  static void layout(auto& io, wire::Is<Chunk> auto& chunk) {
+    io(chunk.last);
+    io.template sized<std::uint16_t>(chunk.pieces);
+  }
+  static void write(auto& out, const ChunkFailure& failure) {
+    out(failure.released);
+    out.template sized<std::uint16_t>(failure.text.substr(0, kFailureTextBytesMax));
+  }
+  static void read(auto& in, ChunkFailure& failure) {
+    in(failure.released);
+    in.template sized<std::uint16_t>(failure.text);
+    in.require(failure.text.size() <= kFailureTextBytesMax);
+  }
+  // The kinds of body count from 1.
+  template <wire::Is<SnapshotMessage> Message>
+  static void layout(auto& io, Message& message) {
+    auto kind = static_cast<std::uint8_t>(message.body.index() + 1);
+    io.constant(kSnapshotMessageVersion);
+    io(message.snapshot_id, message.chunk_number, kind);
+    if constexpr (!std::is_const_v<Message>) {
+      if (kind == 2) message.body = Chunk{};
+      if (kind == 3) message.body = ChunkFailure{};
+    }
+    io.require(kind == message.body.index() + 1);
+    std::visit(io, message.body);
+  }
+};
 
-void append_message_body(Bytes& to, const ChunkFailure& failure) {
-  append_le(to, static_cast<std::uint8_t>(SnapshotMessageKind::failure));
-  append_le(to, static_cast<std::uint8_t>(failure.released));
-  append_sized16(to, BytesView(failure.text).substr(0, kFailureTextBytesMax));
-}
-
-Status decode_chunk_body(ByteReader& reader, Chunk& chunk) {
-  chunk.last = reader.boolean();
-  const std::size_t count = reader.le<std::uint16_t>();
-  if (count == 0 || count > kChunkPiecesMax)
+Status check_chunk(const Chunk& chunk) {
+  if (const std::size_t count = chunk.pieces.size(); count == 0 || count > kChunkPiecesMax)
     return invalid_snapshot_message(fmt::format("{} pieces, expected 1 to {}", count, kChunkPiecesMax));
   std::size_t total_bytes = 0;
-  while (chunk.pieces.size() < count) {
-    const BytesView path = reader.sized16();
-    const auto offset = reader.le<std::uint64_t>();
-    const BytesView bytes = reader.sized32();
-    if (!reader.ok()) return invalid_snapshot_message("malformed piece");
-    if (!is_snapshot_path(path))
-      return invalid_snapshot_message(fmt::format("\"{}\" is not a path under store/ or qlog/",
-                                                  to_valid_utf8(path.substr(0, kSnapshotPathBytesMax))));
-    total_bytes += bytes.size();
-    if (total_bytes > kChunkBytesMax)
-      return invalid_snapshot_message(fmt::format("a chunk exceeds {} bytes", kChunkBytesMax));
-    chunk.pieces.push_back({std::string(path), offset, Bytes(bytes)});
+  for (const FilePiece& piece : chunk.pieces) {
+    if (!is_snapshot_path(piece.path))
+      return invalid_snapshot_message(
+          fmt::format("\"{}\" is not a path under store/ or qlog/",
+                      to_valid_utf8(piece.path.substr(0, kSnapshotPathBytesMax))));
+    total_bytes += piece.bytes.size();
   }
-  return {};
-}
-
-Status decode_failure_body(ByteReader& reader, ChunkFailure& failure) {
-  failure.released = reader.boolean();
-  failure.text = reader.sized16();
-  if (failure.text.size() <= kFailureTextBytesMax) return {};
-  return invalid_snapshot_message(fmt::format("a failure text exceeds {} bytes", kFailureTextBytesMax));
-}
-
-Status decode_message_body(ByteReader& reader, SnapshotMessage& message) {
-  const auto kind = reader.le<std::uint8_t>();
-  switch (static_cast<SnapshotMessageKind>(kind)) {
-    case SnapshotMessageKind::request:
-      return {};
-    case SnapshotMessageKind::chunk:
-      return decode_chunk_body(reader, message.body.emplace<Chunk>());
-    case SnapshotMessageKind::failure:
-      return decode_failure_body(reader, message.body.emplace<ChunkFailure>());
-  }
-  return invalid_snapshot_message(fmt::format("unknown kind {}", kind));
+  if (total_bytes <= kChunkBytesMax) return {};
+  return invalid_snapshot_message(fmt::format("a chunk exceeds {} bytes", kChunkBytesMax));
 }
 
 }  // namespace
@@ -116,47 +100,31 @@ bool is_snapshot_path(std::string_view path) {
 }
 
 Bytes encode_snapshot_message(const SnapshotMessage& message) {
-  Bytes bytes;
-  append_le(bytes, kSnapshotMessageVersion);
-  append_le(bytes, message.snapshot_id);
-  append_le(bytes, message.chunk_number);
-  std::visit([&bytes](const auto& body) { append_message_body(bytes, body); }, message.body);
-  return with_trailing_checksum(std::move(bytes));
+  return with_trailing_checksum(wire::to_binary<SnapshotFormat>(message));
 }
 
 Result<SnapshotMessage> decode_snapshot_message(BytesView bytes) {
   const auto covered = without_trailing_checksum(bytes);
   if (!covered) return invalid_snapshot_message("checksum does not match");
-  ByteReader reader(*covered);
-  if (const auto version = reader.le<std::uint8_t>(); version != kSnapshotMessageVersion)
-    return invalid_snapshot_message(fmt::format("version {}, expected {}", version, kSnapshotMessageVersion));
   SnapshotMessage message;
-  message.snapshot_id = reader.le<std::uint64_t>();
-  message.chunk_number = reader.le<std::uint64_t>();
-  if (auto decoded = decode_message_body(reader, message); !decoded) return std::move(decoded).error();
-  if (!reader.done()) return invalid_snapshot_message("malformed, or followed by extra bytes");
+  if (!wire::read_binary<SnapshotFormat>(*covered, message))
+    return invalid_snapshot_message("it is malformed or needs a newer build");
+  if (const auto* chunk = std::get_if<Chunk>(&message.body))
+    if (Status valid = check_chunk(*chunk); !valid) return std::move(valid).error();
   return message;
 }
 
 Bytes encode_staged_snapshot(const StagedSnapshot& staged) {
-  Bytes bytes(kStagedSnapshotMagic);
-  for (const std::uint64_t field :
-       {staged.staging_id, staged.index.value, staged.term, staged.files, staged.bytes})
-    append_le(bytes, field);
-  return with_trailing_checksum(std::move(bytes));
+  return with_trailing_checksum(Bytes(kStagedSnapshotMagic) + wire::to_binary(staged));
 }
 
 Result<StagedSnapshot> decode_staged_snapshot(BytesView bytes) {
   const auto covered = without_trailing_checksum(bytes);
   if (!covered) return Error{Errc::corrupt, "checksum does not match"};
-  ByteReader reader(*covered);
-  if (reader.take(kStagedSnapshotMagic.size()) != kStagedSnapshotMagic)
-    return Error{Errc::corrupt, "unknown format version"};
+  if (!covered->starts_with(kStagedSnapshotMagic)) return Error{Errc::corrupt, "unknown format version"};
   StagedSnapshot staged;
-  for (std::uint64_t* field :
-       {&staged.staging_id, &staged.index.value, &staged.term, &staged.files, &staged.bytes})
-    *field = reader.le<std::uint64_t>();
-  if (!reader.done()) return Error{Errc::corrupt, "wrong length"};
+  if (!wire::read_binary(covered->substr(kStagedSnapshotMagic.size()), staged))
+    return Error{Errc::corrupt, "wrong length"};
   return staged;
 }
 

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "wire/fields.h"
 
 namespace queen::replica {
 
@@ -29,6 +30,7 @@ struct FilePiece {
 struct ChunkRequest {
   bool operator==(const ChunkRequest&) const = default;
 };
+BOOST_DESCRIBE_STRUCT(ChunkRequest, (), ())
 struct Chunk {
   bool last = false;
   std::vector<FilePiece> pieces;  // 1 to kChunkPiecesMax
@@ -49,8 +51,7 @@ struct SnapshotMessage {
 };
 
 // Returns true if `path` is `store` or `qlog` followed by one or two names. A name consists of letters,
-// digits,
-// `.`, `_` and `-`, and does not start with a dot.
+// digits, `.`, `_` and `-`, and does not start with a dot.
 bool is_snapshot_path(std::string_view path);
 
 Bytes encode_snapshot_message(const SnapshotMessage& message);
@@ -66,6 +67,7 @@ struct StagedSnapshot {
   std::uint64_t files = 0, bytes = 0;  // in its directory
   bool operator==(const StagedSnapshot&) const = default;
 };
+BOOST_DESCRIBE_STRUCT(StagedSnapshot, (), (staging_id, index, term, files, bytes))
 
 Bytes encode_staged_snapshot(const StagedSnapshot& staged);
 // Errors: corrupt.

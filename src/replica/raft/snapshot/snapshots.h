@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "disk/disk.h"
 #include "peer/node_id.h"
+#include "wire/fields.h"
 
 namespace queen::replica {
 
@@ -23,6 +24,7 @@ struct SnapshotOffer {
   std::uint64_t term = 0;
   std::uint64_t bytes = 0;
 };
+BOOST_DESCRIBE_STRUCT(SnapshotOffer, (), (id, index, term, bytes))
 
 // Creates and checks the contents of snapshots. Called on the executor of Snapshots.
 class SnapshotStorage {
@@ -85,5 +87,10 @@ Status install_snapshot(disk::Disk& disk, const std::string& directory, Logger l
                         CrashPoints* crash_points = nullptr);
 // Only deletes what is left of snapshots, for a node without Raft. Errors are logged.
 void remove_snapshots(disk::Disk& disk, const std::string& directory, Logger log);
+
+// Lets a tool inspect the snapshot that install_snapshot() would install.
+// Returns the directory with the store/ and qlog/ of the activated snapshot, or nullopt if there is none.
+// `directory` is the data directory. Errors: corrupt (the snapshot cannot be installed), unavailable.
+Result<std::optional<std::string>> find_pending_snapshot(disk::Disk& disk, const std::string& directory);
 
 }  // namespace queen::replica

@@ -168,7 +168,7 @@ class ManagerNode {
       : env_(env), parts_(std::make_shared<Parts>(env, link)) {
     env.kept.push_back(parts_);
     unit.secret_key = "hush-hush";
-    SinkSettings settings{.environment = unit, .node = std::move(node), .ignored = {}};
+    SinkSettings settings{.environment = unit, .node = std::move(node)};
     settings.node.instance = instance;
     SinkParts parts;
     parts.broker = [&env, kept = parts_.get()](const std::string& /*tenant*/) {

@@ -105,7 +105,7 @@ class TenantNode {
   TenantNode(Cluster& cluster, std::optional<UnitSettings> unit, LogSink& log = null_log())
       : cluster_(cluster), cipher_(cipher_of(kKeyHex)) {
     if (unit) unit->secret_key = "hush-hush";
-    SinkSettings settings{.environment = unit, .node = quick_node(), .ignored = {}};
+    SinkSettings settings{.environment = unit, .node = quick_node()};
     SinkParts parts;
     parts.broker = [this](const std::string& tenant) -> std::unique_ptr<BrokerPort> {
       if (broker_of) return broker_of(tenant);

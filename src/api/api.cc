@@ -1,0 +1,95 @@
+#include "api/api.h"
+
+#include "api/route.h"
+
+namespace queen::api {
+
+// The files of routes/. Each defines `<name>_routes::routes()`; the text is its tag in OpenAPI.
+#define QUEEN_ROUTE_FILES(ROW)       \
+  ROW(push, "messages")              \
+  ROW(pop, "messages")               \
+  ROW(ack, "messages")               \
+  ROW(transaction, "messages")       \
+  ROW(kv, "state")                   \
+  ROW(lock, "state")                 \
+  ROW(timer, "state")                \
+  ROW(stream, "streams")             \
+  ROW(ephemeral, "in-memory queues") \
+  ROW(fetch, "reads")                \
+  ROW(browse, "reads")               \
+  ROW(configure, "queues")           \
+  ROW(queue, "queues")               \
+  ROW(dead_letter, "dead letters")   \
+  ROW(trace, "traces")               \
+  ROW(analytics, "analytics")        \
+  ROW(node_metrics, "analytics")     \
+  ROW(cluster, "cluster")            \
+  ROW(backup, "system")              \
+  ROW(system, "system")              \
+  ROW(group, "consumer groups")
+
+#define QUEEN_DECLARE(name, tag) \
+  namespace name##_routes {      \
+    std::vector<Route> routes(); \
+  }
+QUEEN_ROUTE_FILES(QUEEN_DECLARE)
+
+std::vector<Route> api_routes() {
+  std::vector<Route> all;
+#define QUEEN_APPEND(name, text) \
+  for (Route& one : name##_routes::routes()) all.emplace_back(std::move(one)).doc.tag = text;
+  QUEEN_ROUTE_FILES(QUEEN_APPEND)
+  return all;
+}
+
+namespace {
+
+using WeakContexts = std::vector<std::weak_ptr<Context>>;
+
+Task<void> leave_ephemeral(std::weak_ptr<Context> weak) {
+  if (const SharedContext context = weak.lock()) co_await context->ephemeral.leave();
+}
+
+ApiHandle handle_of(const WeakContexts& contexts) {
+  ApiHandle handle;
+  for (const auto& context : contexts) handle.ephemeral.push_back(&context.lock()->ephemeral.engine());
+  handle.hand_over = [contexts](UniqueFunction<void()> done) {
+    std::vector<Task<void>> departures;
+    for (const auto& context : contexts) departures.push_back(leave_ephemeral(context));
+    start(when_all(std::move(departures)), std::move(done));
+  };
+  handle.release_pops = [contexts] {
+    for (const auto& weak : contexts)
+      if (const SharedContext context = weak.lock()) context->ephemeral.release_pops();
+  };
+  return handle;
+}
+
+}  // namespace
+
+ApiHandle add_routes(auth::RouteTable& routes, std::vector<Route> table, const RaftGroups& groups,
+                     Clock& clock, Random& random, Executor& timers, Pool& parsers,
+                     const ApiSettings& settings, const Logger& log) {
+  std::vector<SharedContext> contexts;
+  contexts.reserve(groups.brokers.size());
+  for (broker::Broker* broker : groups.brokers)
+    contexts.emplace_back(new Context{*broker, clock, random, timers, settings, log});
+  const WeakContexts weak(contexts.begin(), contexts.end());
+  for (std::size_t group = 0; group < contexts.size(); ++group) {
+    if (contexts.size() > 1) contexts[group]->group = {group, weak, groups.group_of};
+    for (const Route& declared : table)
+      if (declared.prepare != nullptr) declared.prepare(contexts[group]);
+  }
+  routes.add(
+      {Method::get, "/openapi.json", {Access::read_only, Scope::state_read, Operation::read}},
+      [document = openapi_document(table, settings.version)](
+          const http::Request&, http::Responder responder) { responder.send(text_response(200, document)); });
+  routes.fallback([](const http::Request& request, http::Responder responder) {
+    responder.send(no_such_route(request.path));
+  });
+  for (const Route& one : table) routes.access.push_back({one.method, one.pattern, one.permission});
+  add_routes(routes, std::move(table), contexts, parsers);
+  return handle_of(weak);
+}
+
+}  // namespace queen::api

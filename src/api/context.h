@@ -1,0 +1,85 @@
+// State and helpers shared by all route handlers.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "api/api.h"
+#include "api/deadlines.h"
+#include "api/ignored_input.h"
+#include "api/scan_queue.h"
+#include "broker/ephemeral_queues.h"
+#include "broker/pipeline/push_encoder.h"
+#include "broker/quota/tenant_limiter.h"
+
+namespace queen::api {
+
+struct Context {
+  broker::Broker& broker;
+  Clock& clock;
+  Random& random;
+  Executor& timers;
+  ApiSettings settings;
+  Logger log;
+  broker::TenantLimiter limiter{broker::TenantLimiter::sources_of(broker.queries().state()), clock,
+                                settings.quota};
+  // False from the start of a cluster node until its first read barrier. Its store may then lack a quota, a
+  // grant or a switch of any age.
+  std::atomic<bool> limits_loaded{broker.cluster() == nullptr};
+  broker::EphemeralQueues ephemeral{broker,
+                                    {settings.ephemeral, settings.node_id, settings.ephemeral_member_ttl_ms},
+                                    timers,
+                                    random,
+                                    settings.responses,
+                                    log};
+  Deadlines deadlines{timers};
+  std::shared_ptr<ScanQueue> scans = std::make_shared<ScanQueue>(broker.admin());
+  qlog::CompressorPool compressors{};
+  WarningLimiter ignored_warnings{};
+  // Each Raft group has a context of its own.
+  struct Group {
+    std::size_t number = 0;
+    std::vector<std::weak_ptr<Context>> all;  // by number; empty if there is only one group
+    decltype(RaftGroups::group_of) group_of;
+  } group{};
+
+  // Call it after a read barrier.
+  void set_limits_loaded() {
+    if (limits_loaded) return;
+    limiter.invalidate_cache();
+    limits_loaded = true;
+  }
+
+  // `tenant` must outlive the encryptor, and the encryptor must outlive the EncodeOptions made from it.
+  broker::PayloadEncryptor encryptor_for(std::string_view tenant) const {
+    return {settings.cipher, broker.queries().state(), tenant};
+  }
+  broker::EncryptionKeys encryption_keys() const { return {settings.cipher, broker.queries().state()}; }
+  broker::EncodeOptions encode_options(const broker::PayloadEncryptor& encryptor, std::string producer) {
+    const auto options = broker.writes().options();
+    return {clock.wall_us(),         random,     compressors,        options.zstd_level,
+            options.entry_bytes_max, &encryptor, std::move(producer)};
+  }
+
+  // Clamps a timeout to between 1 ms and 60 s.
+  static std::int64_t clamp_ms(std::int64_t ms) { return std::clamp<std::int64_t>(ms, 1, 60'000); }
+  std::int64_t deadline_us(std::int64_t timeout_ms) const {
+    return deadlines.now_us() + clamp_ms(timeout_ms) * 1000;
+  }
+};
+using SharedContext = std::shared_ptr<Context>;  // held by the routes and by every request in flight
+
+inline std::size_t group_count(const Context& context) {
+  return std::max<std::size_t>(context.group.all.size(), 1);
+}
+// Returns the context of the group that `tenant` belongs to. Call it while a request is in flight.
+inline SharedContext context_of_tenant(const SharedContext& context, std::string_view tenant) {
+  return group_count(*context) == 1 ? context
+                                    : SharedContext(context->group.all[context->group.group_of(tenant)]);
+}
+
+}  // namespace queen::api

@@ -1,0 +1,205 @@
+#include "api/ignored_input.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <bitset>
+#include <cctype>
+
+#include "api/route.h"
+#include "api/routes/messages.h"
+#include "base/invariant.h"
+#include "base/text.h"
+#include "base/time_units.h"
+
+namespace queen::api {
+namespace {
+
+constexpr std::size_t kRouteParametersMax = 64;
+
+UnknownName default_treatment(const Route& route) {
+  if (route.method == Method::get || route.permission.access == Access::read_only) return UnknownName::report;
+  return route.method == Method::del ? UnknownName::reject : UnknownName::reject_misspelled;
+}
+
+std::string folded_name(std::string_view name) {
+  std::string out = lower_ascii(name);
+  std::erase_if(out, [](char c) { return c == '_' || c == '-'; });
+  return out;
+}
+
+bool is_misspelling(std::string_view sent, std::string_view known) {
+  constexpr std::size_t kTypoBytesMin = 5;  // one letter makes another word of a shorter name
+  if (sent.size() > 2 * known.size() + 2) return false;
+  const std::string folded_sent = folded_name(sent), folded_known = folded_name(known);
+  std::string_view a = folded_sent, b = folded_known;
+  if (b.size() < kTypoBytesMin) return a == b;
+  for (; !a.empty() && !b.empty() && a.front() == b.front(); b.remove_prefix(1)) a.remove_prefix(1);
+  for (; !a.empty() && !b.empty() && a.back() == b.back(); b.remove_suffix(1)) a.remove_suffix(1);
+  const bool swapped = a.size() == 2 && b.size() == 2 && a[0] == b[1] && a[1] == b[0];
+  return swapped || (a.size() <= 1 && b.size() <= 1);
+}
+
+}  // namespace
+
+void IgnoredInput::add_unknown(std::string_view parent, std::string_view name,
+                               std::span<const std::string_view> known, UnknownName treatment) {
+  if (treatment == UnknownName::report || error_) return add(parent, name);
+  const auto meant =
+      std::ranges::find_if(known, [name](std::string_view one) { return is_misspelling(name, one); });
+  if (meant == known.end() && treatment != UnknownName::reject) return add(parent, name);
+  error_ = bad_request(fmt::format("{} in {} is unknown; {}", quoted_excerpt(name), parent,
+                                   meant == known.end() ? "remove it" : fmt::format("use {}", *meant)));
+}
+
+void IgnoredInput::add(std::string_view parent, std::string_view name) {
+  constexpr std::size_t kNamesMax = 16, kReportedBytesMax = 64;
+  if (names_.size() == kNamesMax) return;
+  std::string path = std::string(parent) + '.';
+  for (const char c : name) {
+    if (path.size() > parent.size() + kReportedBytesMax) break;
+    const auto byte = static_cast<unsigned char>(c);
+    if (std::isalnum(byte) != 0 || c == '_' || c == '-')
+      path += c;
+    else
+      path += fmt::format("%{:02X}", byte);
+  }
+  if (std::ranges::count(names_, path) == 0) names_.push_back(std::move(path));
+}
+
+std::string IgnoredInput::joined() const {
+  return fmt::to_string(fmt::join(names_, ", "));
+}
+
+bool WarningLimiter::admit(const std::string& warning, std::int64_t now_us) {
+  constexpr std::size_t kPerHourMax = 64;
+  const std::lock_guard lock(mutex_);
+  if (now_us >= reset_at_us_) {
+    admitted_.clear();
+    reset_at_us_ = now_us + kHourUs;
+  }
+  return admitted_.size() < kPerHourMax && admitted_.insert(warning).second;
+}
+
+KnownInput::KnownInput(const Route& route)
+    : reports_body_(route.input.checks == BodyChecks::all),
+      outer_(route.input.unknown_names.value_or(default_treatment(route))),
+      inner_(std::min(outer_, UnknownName::reject_misspelled)) {
+  for (const wire::Shape* query : route.input.queries) add_shape(*query, "query");
+  query_ = std::exchange(fields_, {})["query"];
+  INVARIANT(query_.size() <= kRouteParametersMax, "route {} has too many parameters", route.pattern);
+  if (route.input.checks == BodyChecks::none) return;
+  fields_.try_emplace("body");
+  if (route.input.body != nullptr) add_shape(*route.input.body, "body");
+}
+
+// Alternatives are merged, and the elements of an array share its path.
+void KnownInput::add_shape(const wire::Shape& shape, const std::string& path) {
+  if (shape.kind == wire::Kind::map) return;
+  if (shape.kind == wire::Kind::array) lists_.try_emplace(path);
+  for (const wire::Shape* child : shape.children) add_shape(*child, path);
+  for (const wire::Field& member : shape.fields)
+    for (const std::string_view name : {member.name, member.rule->alias_name}) {
+      if (name.empty()) continue;
+      fields_[path].push_back(name);
+      add_shape(*member.shape, fmt::format("{}.{}", path, name));
+    }
+}
+
+// Only the first of a repeated parameter is read, so the others are reported too.
+void KnownInput::check_query(const wire::Parameters& query, IgnoredInput& out) const {
+  std::bitset<kRouteParametersMax> seen;
+  for (const auto& [name, value] : query) {
+    const auto index = static_cast<std::size_t>(std::ranges::find(query_, name) - query_.begin());
+    if (index == query_.size())
+      out.add_unknown("query", name, query_, outer_);
+    else if (seen[index])
+      out.add("query", name);
+    else
+      seen[index] = true;
+  }
+}
+
+// Consumes one value. Recurses only as deep as the schema goes: an array inside an array is not entered.
+void KnownInput::check_body(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const {
+  if (scanner.peek() != '[' || !fields_.contains(path)) return check_object(scanner, path, out);
+  for (scanner.enter_array(); scanner.next_element();) check_object(scanner, path, out);
+}
+
+void KnownInput::check_object(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const {
+  JsonValue skipped;
+  const auto known = fields_.find(path);
+  if (scanner.peek() != '{' || known == fields_.end()) return void(scanner.value(skipped));
+  scanner.enter_object();
+  for (JsonValue key; scanner.next_field(key);) {
+    const std::string name = string_of(key, LoneSurrogate::replace).value_or("");
+    const bool is_known = std::ranges::count(known->second, name) > 0;
+    const bool is_null = scanner.peek() == 'n';
+    if (!is_known) out.add_unknown(path, name, known->second, path == "body" && !is_null ? outer_ : inner_);
+    if (is_known && (scanner.peek() == '{' || scanner.peek() == '['))
+      check_body(scanner, path + '.' + name, out);
+    else
+      scanner.value(skipped);
+  }
+}
+
+IgnoredInput KnownInput::unknown_in(const Request& request) const {
+  IgnoredInput out;
+  for (const std::string& sent : request.http.ignored_headers) {
+    const std::string name = lower_ascii(sent);
+    if (name != "authorization" || !request.http.principal) out.add("header", name);
+  }
+  check_query(request.http.query_parameters(), out);
+  if (!reports_body_ || request.http.body.empty()) return out;
+  const std::string_view body = json_part(request.http.body);
+  JsonScanner scanner(body);
+  IgnoredInput with_body = out;
+  check_body(scanner, "body", with_body);
+  return scanner.done() && is_utf8(body) ? with_body : out;
+}
+
+RequestError too_many_elements(std::string_view path, std::size_t elements_max) {
+  return {ErrorCode::body_too_large,
+          fmt::format("{} has more than {} elements; split the request", path, elements_max)};
+}
+
+std::optional<RequestError> KnownInput::check_limits(const Request& request) const {
+  const RequestPolicy* policy = request.policy();
+  const std::size_t elements_max = policy != nullptr
+                                       ? std::clamp(policy->list_elements_max, kAcksMax, kListElementsMax)
+                                       : kListElementsMax;
+  if (fields_.empty() || request.http.body.size() < 2 * elements_max) return std::nullopt;
+  const auto value = body_value(json_part(request.http.body));
+  ElementCounts counts = lists_;
+  return value ? check_limits(*value, "body", counts, elements_max) : std::nullopt;
+}
+
+// Lists with the same path, such as the items of all operations of a transaction, share one limit.
+std::optional<RequestError> KnownInput::check_limits(const JsonValue& value, const std::string& path,
+                                                     ElementCounts& counts, std::size_t elements_max) const {
+  constexpr std::size_t kFieldsMax = 256;
+  JsonScanner scanner(value.text);
+  JsonValue child;
+  if (const auto list = counts.find(path); list != counts.end() && value.kind == JsonKind::array) {
+    for (scanner.enter_array(); scanner.next_element() && scanner.value(child);) {
+      if (++list->second > elements_max) return too_many_elements(path, elements_max);
+      if (child.kind != JsonKind::object) continue;
+      if (auto error = check_limits(child, path, counts, elements_max)) return error;
+    }
+    return std::nullopt;
+  }
+  if (!fields_.contains(path) || !scanner.enter_object()) return std::nullopt;
+  std::size_t fields = 0;
+  for (JsonValue key; scanner.next_field(key) && scanner.value(child);) {
+    if (++fields > kFieldsMax)
+      return RequestError{
+          ErrorCode::body_too_large,
+          fmt::format("{} has more than {} fields; remove the unknown ones", path, kFieldsMax)};
+    if (child.kind != JsonKind::object && child.kind != JsonKind::array) continue;
+    if (auto error = check_limits(child, path + '.' + string_of(key).value_or(""), counts, elements_max))
+      return error;
+  }
+  return std::nullopt;
+}
+
+}  // namespace queen::api

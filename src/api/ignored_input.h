@@ -1,0 +1,103 @@
+// Reports the parts of a request that had no effect, in the `Queen-Ignored` response header and in the log.
+// They are not errors, because clients send optional fields to brokers that may not know them. A write is
+// rejected instead where it would otherwise take effect without a part that its sender relies on.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "http/server.h"
+#include "wire/json.h"
+
+namespace queen::api {
+
+class Request;
+struct Route;
+
+// An element takes a few bytes in a request and up to a kilobyte to process, so the body limit alone is not
+// enough.
+inline constexpr std::size_t kListElementsMax = 100'000;
+// Of one request, and therefore the most messages in a pop. Each ack may name another partition or lease.
+inline constexpr std::size_t kAcksMax = 10'000;
+RequestError too_many_elements(std::string_view path, std::size_t elements_max = kListElementsMax);
+
+// How a route treats a name that it does not know.
+enum class UnknownName : std::uint8_t {
+  report,
+  reject_misspelled,  // one that differs from a known name in case, in `_` and `-`, or by one typing error
+  reject,
+};
+
+// What is checked in a body before the handler runs. The handler must do the rest.
+enum class BodyChecks : std::uint8_t {
+  all,     // unknown fields and the limits
+  limits,  // only the number of elements and fields
+  none,
+};
+
+// Up to 16 distinct names, such as `query.bacth` or `body.items.partiton`.
+class IgnoredInput {
+ public:
+  // `name` may be any bytes: it is shortened and percent-encoded.
+  void add(std::string_view parent, std::string_view name);
+  // Adds a name that is not among `known`, or makes it the error of the request.
+  void add_unknown(std::string_view parent, std::string_view name, std::span<const std::string_view> known,
+                   UnknownName treatment = UnknownName::reject_misspelled);
+  bool empty() const { return names_.empty(); }
+  std::string joined() const;
+  // Returns bad_request for the first name that was rejected.
+  const std::optional<RequestError>& error() const { return error_; }
+
+ private:
+  std::vector<std::string> names_;
+  std::optional<RequestError> error_;
+};
+
+// Admits each distinct warning once an hour, and at most 64 an hour. Thread-safe.
+class WarningLimiter {
+ public:
+  bool admit(const std::string& warning, std::int64_t now_us);
+
+ private:
+  std::mutex mutex_;  // guards the next two
+  std::set<std::string> admitted_;
+  std::int64_t reset_at_us_ = 0;
+};
+
+// The query parameters and body fields that a route declares.
+class KnownInput {
+ public:
+  explicit KnownInput(const Route& route);
+  // A malformed body is left for the handler to reject.
+  IgnoredInput unknown_in(const Request& request) const;
+  // Limits the elements of each list and the fields of each object before a handler allocates memory for
+  // them. Payloads and values are exempt. Errors: body_too_large.
+  std::optional<RequestError> check_limits(const Request& request) const;
+
+ private:
+  using ElementCounts = std::map<std::string, std::size_t>;
+  std::optional<RequestError> check_limits(const JsonValue& value, const std::string& path,
+                                           ElementCounts& counts, std::size_t elements_max) const;
+  void add_shape(const wire::Shape& shape, const std::string& path);
+  void check_query(const wire::Parameters& query, IgnoredInput& out) const;
+  void check_body(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;
+  void check_object(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;
+
+  bool reports_body_ = false;  // false if the handler reports unknown fields itself
+  // For the query and the body's top level, and for the objects below it.
+  UnknownName outer_ = UnknownName::report, inner_ = UnknownName::report;
+  ElementCounts lists_;  // the path of each array, with a count of 0
+  std::vector<std::string_view> query_;
+  // Field names by the path of their object. Objects that are not listed, such as payloads, are not checked.
+  std::map<std::string, std::vector<std::string_view>> fields_;
+};
+
+}  // namespace queen::api

@@ -1,0 +1,181 @@
+#include "api/request.h"
+
+#include "api/route.h"
+#include "base/invariant.h"
+
+namespace queen::api {
+namespace {
+
+// At a command's deadline a cluster node reports whether it can have taken effect (`timeout`) or not
+// (`no_leader`). The API's own timeout, which cannot tell, must come later.
+constexpr std::int64_t kClusterDeadlineGraceUs = 200'000;
+
+std::int64_t with_grace(const Context& context, std::int64_t deadline_us) {
+  return deadline_us + (context.broker.cluster() != nullptr ? kClusterDeadlineGraceUs : 0);
+}
+
+// Returns null if the pattern has no such parameter.
+const std::string* path_parameter(const Request& request, std::string_view name) {
+  std::string_view rest = request.route.pattern;
+  for (const std::string& value : request.http.params) {
+    rest.remove_prefix(rest.find_first_of(":*") + 1);
+    if (rest.substr(0, rest.find('/')) == name) return &value;
+  }
+  return nullptr;
+}
+
+}  // namespace
+
+Request::Request(const Route& declared, SharedContext group, http::Request received, http::Responder client)
+    : route(declared),
+      context(std::move(group)),
+      http(std::move(received)),
+      responder(std::move(client)),
+      render_error(route.render_error) {}
+
+const std::string& Request::param(std::string_view name) const {
+  const std::string* value = path_parameter(*this, name);
+  INVARIANT(value != nullptr, "route {} has no parameter {}", route.pattern, name);
+  return *value;
+}
+
+std::optional<std::string> Request::find_param(std::string_view name) const {
+  const std::string* value = path_parameter(*this, name);
+  return value != nullptr ? std::optional(*value) : std::nullopt;
+}
+
+std::string Request::producer() const {
+  constexpr std::size_t kBytesMax = 255;
+  if (!http.principal) return {};
+  std::string subject = to_valid_utf8(http.principal->subject);
+  if (subject.size() > kBytesMax) subject.resize(kBytesMax);
+  while (!is_utf8(subject)) subject.pop_back();  // the limit may have split a character
+  return subject;
+}
+
+void Request::report(const IgnoredInput& ignored) {
+  if (ignored.empty()) return;
+  std::string names = ignored.joined();
+  if (context->ignored_warnings.admit(names, context->deadlines.now_us()))
+    context->log.warn("request_input_ignored", {{"path", quoted_excerpt(http.path)}, {"names", names}});
+  responder.add_filter([names = std::move(names)](http::Response& response) {
+    response.headers.emplace_back("Queen-Ignored", names);
+  });
+}
+
+std::optional<RequestError> Request::check_memory() const {
+  if (http.body.size() < kLargeRequestBytes) return std::nullopt;
+  const broker::NodeGauges node = broker().admin().metrics().gauges();
+  if (!node.memory_pressure) return std::nullopt;
+  return RequestError{
+      ErrorCode::memory_pressure,
+      fmt::format("this node uses {} MiB of its memory limit of {} MiB; retry later, or raise the "
+                  "limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
+                  node.memory_used_bytes >> 20, node.memory_limit_bytes >> 20)};
+}
+
+std::optional<http::Response> Request::check_policy(const RequestSummary& summary) const {
+  return policy() != nullptr ? policy()->check(summary) : std::nullopt;
+}
+
+std::uint64_t Request::decompressed_limit(std::uint64_t node_max) const {
+  return policy() != nullptr ? std::min(node_max, policy()->decompressed_bytes_max) : node_max;
+}
+
+std::int64_t Request::deadline_us() {
+  if (deadline_us_ == 0) set_timeout_ms(settings().default_timeout_ms);
+  return deadline_us_;
+}
+
+Deadlines::Timer Request::expire_at(std::int64_t mono_us) {
+  return context->deadlines.add(with_grace(*context, mono_us),
+                                [self = shared_from_this(), render = render_error, text = timeout_text,
+                                 abandoned = abandoned_]() mutable {
+                                  self->responder.send(render({ErrorCode::timeout, std::string(text)}));
+                                  abandoned.request_stop();
+                                });
+}
+
+std::stop_token Request::long_poll() {
+  std::string().swap(http.body);
+  abandoned_ = std::stop_source();
+  responder.on_disconnect([abandoned = abandoned_]() mutable { abandoned.request_stop(); });
+  return abandoned_.get_token();
+}
+
+machine::Command Request::command(decltype(machine::Command::body) body) {
+  return {tenant, new_id(), std::move(body), deadline_us()};
+}
+
+Task<RequestResult<machine::Outcome>> Request::submit(machine::Command complete) {
+  if (responder.sent()) co_return RequestError{ErrorCode::timeout, std::string(timeout_text)};
+  auto outcome = co_await wait(broker().writes().submit(std::move(complete)));
+  if (outcome && !outcome->ok()) co_return RequestError{outcome->code, std::move(outcome->error)};
+  co_return outcome;
+}
+
+Task<RequestResult<void>> Request::catch_up() {
+  if (broker().cluster() == nullptr) co_return {};
+  static const RequestError kExpired{ErrorCode::timeout,
+                                     "the deadline passed before this node had caught up with a leader"};
+  Deadlines::Timer timer =
+      context->deadlines.add(with_grace(*context, context->deadline_us(settings().stmt_timeout_ms)),
+                             [self = shared_from_this()] { self->responder.send(error_response(kExpired)); });
+  auto barrier = co_await broker().queries().barrier();
+  timer.reset();
+  if (responder.sent()) co_return kExpired;
+  if (barrier) co_await resume_on(broker().queries());
+  co_return barrier;
+}
+
+Task<RequestResult<void>> Request::scan() {
+  if (context->scans->is_full(tenant))
+    co_return RequestError{ErrorCode::overloaded, "too many statistics requests of this tenant are waiting"};
+  struct Turn {
+    void post(UniqueFunction<void()> work) const {
+      of.context->scans->post(of.tenant, of.responder, std::move(work));
+    }
+    const Request& of;
+  } turn{*this};
+  co_await resume_on(turn);
+  co_return {};
+}
+
+Task<RequestResult<void>> Request::activate_key() {
+  const Deadlines::Timer timer = expire_at(deadline_us());
+  co_await resume_on(broker().queries());
+  const broker::EncryptionKeys keys = context->encryption_keys();
+  const broker::Submit submit_step = [this](machine::Command step) {
+    step.deadline_mono_us = context->deadline_us(settings().default_timeout_ms);
+    return broker().writes().submit(std::move(step));
+  };
+  auto activated = co_await keys.activate(submit_step, new_id());
+  co_await resume_on(broker().queries());
+  co_return activated;
+}
+
+std::optional<wire::ReadError> read_body(std::string_view body, const wire::Shape& shape, void* out) {
+  const auto json = body_value(body);
+  if (!json) return wire::ReadError{json.error()};
+  return wire::read(*json, shape, out, "the body");
+}
+
+bool binding::accept_query(Request& request, const wire::Shape& shape, void* out) {
+  const auto error = wire::read_parameters(request.http.query_parameters(), shape, out);
+  if (error)
+    request.responder.send(shape.code ? request.render_error(*error) : query_error_response(error->error));
+  return !error;
+}
+
+bool binding::accept_body(Request& request, const wire::Shape& shape, void* out) {
+  const auto error = read_body(request.http.body, shape, out);
+  if (error) request.responder.send(request.render_error(*error));
+  return !error;
+}
+
+void binding::Finish::operator()(RequestResult<http::Response> result) const {
+  if (result && result->status == 200) result->status = request->route.doc.status;
+  request->responder.send(result ? *std::move(result) : request->render_error(result.error()));
+}
+
+}  // namespace queen::api

@@ -1,0 +1,124 @@
+// What a handler works with: the request, its tenant, and ways to wait for the broker under a deadline.
+#pragma once
+
+#include <stop_token>
+
+#include "api/context.h"
+#include "api/errors.h"
+#include "api/names.h"
+#include "api/request_policy.h"
+#include "base/async/task.h"
+
+namespace queen::api {
+
+struct Route;
+
+// Requests of at least this size are parsed on threads of their own.
+inline constexpr std::uint64_t kLargeRequestBytes = 256 << 10;
+// A second wording of Request::timeout_text.
+inline constexpr std::string_view kWriteTimeout = "the deadline passed; a write may still take effect";
+
+// Lives until its handler has returned, so views of the body stay valid. If a deadline passes first, the
+// client gets `timeout` at once, the handler runs on, and its result is dropped.
+class Request : public std::enable_shared_from_this<Request> {
+ public:
+  Request(const Route& declared, SharedContext group, http::Request received, http::Responder client);
+
+  std::shared_ptr<const void> keep_alive;  // owns the route and the contexts of all Raft groups
+  const Route& route;
+  SharedContext context;  // of the Raft group that it runs in
+  http::Request http;
+  http::Responder responder;
+  std::string tenant;
+  // Initially that of the route. A copy may run on the timer thread, so it must own what it captures.
+  std::function<http::Response(const RequestError&)> render_error;
+
+  broker::Broker& broker() const { return context->broker; }
+  const ApiSettings& settings() const { return context->settings; }
+  Uuid new_id() const { return make_uuid_v7(context->clock.wall_us(), context->random); }
+  // Return the decoded part `:name` or `*name` of the path. param() requires that the pattern has it.
+  const std::string& param(std::string_view name) const;
+  std::optional<std::string> find_param(std::string_view name) const;
+  // Returns the authenticated sender as at most 255 bytes of UTF-8. Empty without authentication.
+  std::string producer() const;
+  // Adds the header `Queen-Ignored` to the response, unless `ignored` is empty.
+  void report(const IgnoredInput& ignored);
+  // Returns `memory_pressure` for a large request that adds messages. The broker would reject it too, but
+  // only after it has been copied several times.
+  std::optional<RequestError> check_memory() const;
+
+  // Null unless the request came through the proxy.
+  const RequestPolicy* policy() const { return dynamic_cast<const RequestPolicy*>(http.principal.get()); }
+  // Return the policy's rejection, if any. The second summarizes `parts`, and only if there is a policy.
+  std::optional<http::Response> check_policy(const RequestSummary& summary) const;
+  template <class... Parts>
+  std::optional<http::Response> check_content(const Parts&... parts) const {
+    if (policy() == nullptr) return std::nullopt;
+    RequestSummary summary;
+    (summary.add(parts), ...);
+    return check_policy(summary);
+  }
+  // Returns the lower of `node_max` and the policy's limit on a decompressed body.
+  std::uint64_t decompressed_limit(std::uint64_t node_max) const;
+
+  // The deadline on the monotonic clock. Unless it is set, it is DEFAULT_TIMEOUT after its first use.
+  std::int64_t deadline_us();
+  void set_timeout_ms(std::int64_t timeout_ms) { deadline_us_ = context->deadline_us(timeout_ms); }
+  // The text of the error `timeout`; static storage.
+  std::string_view timeout_text = "the deadline passed; the call may still take effect";
+  // Responds with `timeout` at `mono_us`, unless the result is destroyed before.
+  [[nodiscard]] Deadlines::Timer expire_at(std::int64_t mono_us);
+  // Marks a long poll and frees the body. The token is stopped when the client leaves or has got `timeout`.
+  // Call it at most once, before any wait.
+  std::stop_token long_poll();
+
+  // Awaits `operation` under the deadline, and continues on the connection's thread, so that the apply thread
+  // renders no response.
+  template <class T>
+  Task<T> wait(Task<T> operation) {
+    const Deadlines::Timer timer = expire_at(deadline_us());
+    T result = co_await operation;
+    co_await resume_on(responder);
+    co_return result;
+  }
+  // Returns a command of this tenant, with a new id and the deadline.
+  machine::Command command(decltype(machine::Command::body) body);
+  // Submits a command and waits like wait(). On success the change is durable. A rejection by the planner is
+  // an error. After the client has got `timeout`, nothing more is submitted.
+  Task<RequestResult<machine::Outcome>> submit(machine::Command complete);
+  template <class Command>
+  Task<RequestResult<typename Command::Outcome>> submit(Command body) {
+    auto outcome = co_await submit(command(std::move(body)));
+    if (!outcome) co_return std::move(outcome).error();
+    if (auto* typed = std::get_if<typename Command::Outcome>(&outcome->body)) co_return std::move(*typed);
+    co_return RequestError{ErrorCode::internal, "the broker returned an unexpected outcome type"};
+  }
+
+  // Continues on a reader thread once this node has applied every write that was acknowledged before this
+  // call. A single node continues at once. Errors: those of submit(), after QUEEN_STMT_TIMEOUT_MS at most.
+  Task<RequestResult<void>> catch_up();
+  // Continues on an admin thread, in the tenant's turn, which lasts until the handler next waits. There it
+  // may block and visit every partition. It never continues if the client has left. Errors: overloaded.
+  Task<RequestResult<void>> scan();
+  // Makes this node's key usable and continues on a reader thread. Requires a key. A command that got
+  // `encryption_required` may then be prepared and submitted once more: the key was not active, or encryption
+  // was enabled after the command was prepared.
+  Task<RequestResult<void>> activate_key();
+
+ private:
+  std::int64_t deadline_us_ = 0;
+  std::stop_source abandoned_{std::nostopstate};
+};
+
+// Read input for a handler that shapes its own errors or chooses the order of its checks.
+template <class T>
+[[nodiscard]] std::optional<wire::ReadError> read_query(const Request& request, T& out) {
+  return wire::read_parameters(request.http.query_parameters(), wire::kShape<T, wire::Use::read>, &out);
+}
+std::optional<wire::ReadError> read_body(std::string_view body, const wire::Shape& shape, void* out);
+template <class T>
+[[nodiscard]] std::optional<wire::ReadError> read_body(std::string_view body, T& out) {
+  return read_body(body, wire::kShape<T, wire::Use::read>, &out);
+}
+
+}  // namespace queen::api

@@ -1,0 +1,257 @@
+// Acks and lease renewal.
+#include "api/routes/messages.h"
+
+namespace queen::api {
+namespace {
+
+// Reads a string that may be absent or null. Returns false if the field has another type.
+bool optional_string(const JsonFields& fields, std::string_view name, std::string& out) {
+  const JsonValue* value = fields.find_set(name);
+  if (value == nullptr) return true;
+  auto text = string_of(*value, LoneSurrogate::replace);
+  if (!text) return false;
+  out = *std::move(text);
+  return true;
+}
+
+}  // namespace
+
+RequestResult<machine::AckStatus> parse_ack_status(std::string_view text) {
+  const std::string word = lower_ascii(text);
+  if (word.empty() || word == "completed" || word == "success" || word == "acked" || word == "ok")
+    return machine::AckStatus::completed;
+  if (word == "failed") return machine::AckStatus::failed;
+  if (word == "retry") return machine::AckStatus::retry;
+  if (word == "dlq") return machine::AckStatus::dlq;
+  return bad_body(
+      fmt::format("status {} is unknown; use completed, failed, retry or dlq", quoted_excerpt(text)));
+}
+
+RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields) {
+  const auto failure = [](std::string_view name) {
+    return bad_body(std::string(name) + " must be a string");
+  };
+  machine::AckItem item;
+  const JsonValue* id = fields.find("transactionId");
+  auto text = id != nullptr ? string_of(*id) : std::nullopt;
+  if (!text) return failure("transactionId");
+  item.transaction_id = *std::move(text);
+  const JsonValue* partition = fields.find("partitionId");
+  text = partition != nullptr ? string_of(*partition) : std::nullopt;
+  if (!text) return failure("partitionId");
+  item.partition_id = *std::move(text);
+  if (!optional_string(fields, "leaseId", item.lease_id)) return failure("leaseId");
+  std::string word;
+  if (!optional_string(fields, "status", word)) return failure("status");
+  const auto status = parse_ack_status(word);
+  if (!status) return status.error();
+  item.status = *status;
+  std::string error;
+  if (!optional_string(fields, "error", error)) return failure("error");
+  if (fields.find_set("error") != nullptr) item.error = std::move(error);
+  item.hash = xxh3_128(item.transaction_id);
+  return item;
+}
+
+void assign_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Random& random) {
+  for (machine::AckItem& item : command.items)
+    if (item.status != machine::AckStatus::completed) item.dlq_id = make_uuid_v7(wall_us, random);
+}
+
+namespace ack_routes {
+namespace {
+
+struct AckOptions {
+  std::optional<std::string> consumer_group, answer;
+  static constexpr std::array kFields{field("answer", "`counts` returns totals instead of each result.")};
+};
+BOOST_DESCRIBE_STRUCT(AckOptions, (), (consumer_group, answer))
+struct AckBatch : AckOptions {
+  std::vector<AckItem> acknowledgments;
+  static constexpr std::array kFields{field("acknowledgments").required().range(1, kAcksMax)};
+};
+BOOST_DESCRIBE_STRUCT(AckBatch, (AckOptions), (acknowledgments))
+struct SingleAck : AckItem, AckOptions {};
+BOOST_DESCRIBE_STRUCT(SingleAck, (AckItem, AckOptions), ())
+struct EitherAck : AckItem, AckBatch {};
+BOOST_DESCRIBE_STRUCT(EitherAck, (AckItem, AckBatch), ())
+
+constexpr auto& kAckFields = wire::kFieldNames<EitherAck>;
+constexpr auto& kAckItemFields = wire::kFieldNames<AckItem>;
+
+struct ParsedAck {
+  machine::AckCommand command;  // dead-letter ids are not assigned yet
+  bool counts_only = false;     // the response has totals instead of one result for each item
+  IgnoredInput ignored{};
+};
+
+bool is_item_field(std::string_view name) {
+  return std::ranges::find(kAckItemFields, name) != kAckItemFields.end();
+}
+
+bool is_empty_array(const JsonValue& value) {
+  JsonScanner scanner(value.text);
+  return scanner.enter_array() && !scanner.next_element();
+}
+
+std::optional<RequestError> add_item(const JsonFields& fields, ParsedAck& out) {
+  auto item = parse_ack_item(fields);
+  if (!item) return std::move(item).error();
+  out.command.items.push_back(*std::move(item));
+  return std::nullopt;
+}
+
+std::optional<RequestError> add_items(const JsonValue& list, ParsedAck& out) {
+  constexpr std::size_t kUsualItemBytes = 100;
+  JsonScanner scanner(list.text);
+  if (!scanner.enter_array()) return bad_body("acknowledgments must be an array");
+  out.command.items.reserve(std::min(list.text.size() / kUsualItemBytes, std::size_t{1024}));
+  for (JsonFields fields; scanner.next_element();) {
+    if (out.command.items.size() == kAcksMax) return too_many_elements("body.acknowledgments", kAcksMax);
+    if (!fields.read(scanner)) return bad_body("an acknowledgment must be an object");
+    if (auto error = add_item(fields, out)) return error;
+    fields.each_name([&](std::string_view name) {
+      if (!is_item_field(name)) out.ignored.add_unknown("body.acknowledgments", name, kAckItemFields);
+    });
+  }
+  return std::nullopt;
+}
+
+RequestResult<ParsedAck> parse_ack(std::string_view body) {
+  const auto top = body_fields(body);
+  if (!top) return top.error();
+  ParsedAck out;
+  std::string group;
+  if (!optional_string(*top, "consumerGroup", group)) return bad_body("consumerGroup must be a string");
+  if (!group.empty()) out.command.group = std::move(group);
+  std::string response_mode;
+  if (!optional_string(*top, "answer", response_mode) ||
+      !(response_mode.empty() || response_mode == "counts"))
+    return bad_body("answer must be counts, or absent for one result per acknowledgment");
+  out.counts_only = response_mode == "counts";
+  const JsonValue* list = top->find_set("acknowledgments");
+  const bool single = list == nullptr || is_empty_array(*list);
+  top->each_name([&](std::string_view name) {
+    if (std::ranges::count(kAckFields, name) == 0)
+      out.ignored.add_unknown("body", name, kAckFields);
+    else if (!single && is_item_field(name))
+      out.ignored.add("body", name);
+  });
+  // Without these, the items would be completed, or acknowledged without their lease.
+  for (const std::string_view name : {"transactionId", "leaseId", "status"})
+    if (const JsonValue* value = top->find_set(name); !single && value != nullptr && value->text != R"("")")
+      return bad_body(fmt::format("{} belongs in each item of acknowledgments", name));
+  if (auto error = single ? add_item(*top, out) : add_items(*list, out)) return *std::move(error);
+  if (out.ignored.error()) return *out.ignored.error();
+  return out;
+}
+
+struct AckResult {
+  std::uint64_t index;
+  std::string_view transaction_id;
+  bool success;
+  std::optional<std::string_view> error;
+  bool lease_released, dlq, noop;
+};
+BOOST_DESCRIBE_STRUCT(AckResult, (), (index, transaction_id, success, error, lease_released, dlq, noop))
+
+// Writes an array of AckResult.
+std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome) {
+  std::string text;
+  text.reserve(2 + 192 * outcome.items.size());
+  text += '[';
+  // Runs once per message, so it appends a few large fragments instead of one field at a time.
+  for (std::size_t i = 0; i < outcome.items.size(); ++i) {
+    using namespace std::string_view_literals;
+    const machine::AckItemOutcome& item = outcome.items[i];
+    text += i == 0 ? R"({"index":)"sv : R"(,{"index":)"sv;
+    JsonWriter(text).number(i);
+    text += R"(,"transactionId":)"sv;
+    append_json_string(text, transaction_ids[i]);
+    text += item.success ? R"(,"success":true,"error":)"sv : R"(,"success":false,"error":)"sv;
+    text += item.error.empty() ? "null" : json_string(item.error);
+    text += item.lease_released ? R"(,"leaseReleased":true)"sv : R"(,"leaseReleased":false)"sv;
+    text += item.dlq ? R"(,"dlq":true)"sv : R"(,"dlq":false)"sv;
+    text += item.noop ? R"(,"noop":true})"sv : R"(,"noop":false})"sv;
+  }
+  text += ']';
+  return text;
+}
+
+struct AckCounts {
+  std::size_t count, success = 0, failed = 0;
+  std::optional<std::string_view> error{};
+  static constexpr std::array kFields{field("error", "Of the first ack that failed.")};
+};
+BOOST_DESCRIBE_STRUCT(AckCounts, (), (count, success, failed, error))
+
+Task<Reply<std::vector<AckResult>, AckCounts>> ack(Request& request) {
+  auto parsed = parse_ack(request.http.body);
+  if (!parsed) co_return parsed.error();
+  request.report(parsed->ignored);
+  if (!names_fit(request.tenant, {}, {}, parsed->command.group)) co_return name_too_long();
+  if (request.policy() != nullptr) truncate_errors(parsed->command);
+  assign_dead_letter_ids(parsed->command, request.context->clock.wall_us(), request.context->random);
+  std::vector<std::string> ids;
+  ids.reserve(parsed->command.items.size());
+  for (const machine::AckItem& item : parsed->command.items) ids.push_back(item.transaction_id);
+  request.set_timeout_ms(request.settings().stmt_timeout_ms);
+  const auto outcome = co_await request.submit(std::move(parsed->command));
+  if (!outcome) co_return outcome.error();
+  if (!parsed->counts_only) co_return text_response(200, render_ack(ids, *outcome));
+  AckCounts counts{outcome->items.size()};
+  for (const machine::AckItemOutcome& item : outcome->items) {
+    if (!item.success && counts.failed == 0 && !item.error.empty()) counts.error = item.error;
+    ++(item.success ? counts.success : counts.failed);
+  }
+  co_return counts;
+}
+
+struct ExtendRequest {
+  std::int64_t seconds = 60;
+  static constexpr std::array kFields{field("seconds", "The new duration, from now.").clamp(1, INT32_MAX)};
+};
+BOOST_DESCRIBE_STRUCT(ExtendRequest, (), (seconds))
+struct Extended {
+  std::string lease_id;
+  bool success;
+  std::uint64_t renewed;
+  // Clients differ in which of the three names they read.
+  std::optional<Instant> new_expires_at, expires_at = new_expires_at, lease_expires_at = new_expires_at;
+  static constexpr std::array kFields{field("lease_expires_at").named("lease_expires_at")};
+};
+BOOST_DESCRIBE_STRUCT(Extended, (),
+                      (lease_id, success, renewed, new_expires_at, expires_at, lease_expires_at))
+
+Task<Reply<Extended>> extend(Request& request, OptionalBody<std::optional<ExtendRequest>> in) {
+  const machine::RenewCommand renew{request.param("leaseId"), (in && *in ? **in : ExtendRequest()).seconds};
+  request.set_timeout_ms(request.settings().stmt_timeout_ms);
+  const auto done = co_await request.submit(renew);
+  if (!done) co_return done.error();
+  co_return Extended{to_valid_utf8(renew.lease_id), done->renewed > 0, done->renewed, done->expires_at};
+}
+
+Route ack_route(std::string_view pattern, std::string_view id) {
+  return route<ack>(Method::post, pattern, kConsume, Cost::bounded)
+      .describe(id, "Acknowledge messages",
+                "Completes, retries or dead-letters one message or a batch. Completing a message also "
+                "completes those before it in its partition. Check `success` in each result.")
+      .body<std::variant<AckBatch, SingleAck>>()
+      .body_checks(BodyChecks::limits)
+      .example(R"({"consumerGroup":"ship","partitionId":"1","transactionId":"o-1","status":"completed"})",
+               R"([{"index":0,"transactionId":"o-1","success":true,"error":null,)"
+               R"("leaseReleased":true,"dlq":false,"noop":false}])");
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  return {
+      ack_route("/api/v1/ack", "ack"), ack_route("/api/v1/ack/batch", "ackBatch"),
+      route<extend>(Method::post, "/api/v1/lease/:leaseId/extend", kConsume, Cost::bounded)
+          .describe("extendLease", "Extend a lease", "Extends it in each partition where it is still live.")
+          .example(R"({"seconds":120})", {})};
+}
+
+}  // namespace ack_routes
+}  // namespace queen::api

@@ -1,0 +1,79 @@
+// The routes through which `queenctl backup` reads a snapshot of the whole node (docs/formats/backup.md).
+#include "broker/backup/backups.h"
+
+#include <charconv>
+
+#include "api/route.h"
+
+namespace queen::api::backup_routes {
+namespace {
+
+RequestError no_backups() {
+  return {ErrorCode::no_such_route, "this node makes no backups"};
+}
+
+struct BackupCreated {
+  std::string_view id;
+  JsonValue manifest;
+  static constexpr std::array kFields{field("manifest", "See docs/formats/backup.md.")};
+};
+BOOST_DESCRIBE_STRUCT(BackupCreated, (), (id, manifest))
+
+Task<Reply<BackupCreated>> create(Request& request) {
+  broker::Backups* backups = request.settings().backups;
+  if (backups == nullptr) co_return no_backups();
+  request.responder.on_disconnect([] {});  // makes a response to a client that has gone count as undelivered
+  const auto created = co_await backups->create();
+  if (!created) co_return created.error();
+  const std::string manifest = encode_backup_manifest(created->manifest);
+  http::Response response = json_response(201, BackupCreated{created->id, wire::raw(manifest)});
+  response.undelivered =
+      std::make_shared<http::Undelivered>([backups, id = created->id] { start(backups->release(id)); });
+  co_return response;
+}
+
+Task<Reply<>> read_chunk(Request& request) {
+  if (request.settings().backups == nullptr) co_return no_backups();
+  const std::string_view digits = request.param("number");
+  std::uint64_t number = 0;
+  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (error != std::errc{} || end != digits.data() + digits.size())
+    co_return bad_request("the chunk number must be an integer from 0");
+  auto chunk = co_await request.settings().backups->read(request.param("id"), number);
+  if (!chunk) co_return chunk.error();
+  http::Response response = text_response(200, *std::move(chunk));
+  response.content_type = "application/octet-stream";
+  co_return response;
+}
+
+Task<Reply<>> release(Request& request) {
+  if (request.settings().backups == nullptr) co_return no_backups();
+  const auto released = co_await request.settings().backups->release(request.param("id"));
+  if (!released) co_return released.error();
+  co_return text_response(204, "");
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  using enum Method;
+  using enum Cost;
+  constexpr std::string_view kUnknown = "The backup was released, has expired, or belongs to another node.";
+  return {
+      route<create>(post, "/api/v1/system/backups", kAdministerNode, bounded)
+          .status(201)
+          .describe("createBackup", "Take a snapshot of the data of all tenants",
+                    "The backup has every write that was acknowledged before the request."),
+      route<read_chunk>(get, "/api/v1/system/backups/:id/chunks/:number", kAdministerNode, bounded)
+          .binary({}, "application/octet-stream")
+          .describe("readBackupChunk", "Read a part of a backup",
+                    "Returns up to 1 MiB of its files. Chunks are numbered from 0.")
+          .responds(404, kUnknown),
+      route<release>(del, "/api/v1/system/backups/:id", kAdministerNode, bounded)
+          .status(204)
+          .describe("releaseBackup", "Release a backup", "Removes its files from the node.")
+          .responds(404, kUnknown),
+  };
+}
+
+}  // namespace queen::api::backup_routes

@@ -1,0 +1,167 @@
+// Shows stored messages with their state in the consumer groups, without consuming them.
+#include "api/routes/views.h"
+#include "broker/query/stats/resources.h"
+
+namespace queen::api::browse_routes {
+namespace {
+
+std::string_view mode_name(const broker::ModeView& mode) {
+  if (mode.groups > 0) return mode.queue_mode ? "hybrid" : "bus";
+  return mode.queue_mode ? "queue" : "none";
+}
+
+struct ConsumptionMode {
+  const broker::ModeView& mode;
+  bool has_queue_mode = mode.queue_mode;
+  std::uint64_t bus_groups_count = mode.groups;
+  std::string_view type = mode_name(mode);
+  static constexpr std::array kFields{field("type", "queue, bus (named groups), hybrid (both) or none.")};
+};
+BOOST_DESCRIBE_STRUCT(ConsumptionMode, (), (has_queue_mode, bus_groups_count, type))
+
+struct MessageIds {
+  const broker::MessageView& source;
+  std::optional<Uuid> id = source.id;
+  std::optional<std::string_view> transaction_id =
+      only_if<std::string_view>(id.has_value(), source.transaction_id);
+  static constexpr std::array kFields{field("id", "Both ids are null if the record is corrupt.")};
+};
+BOOST_DESCRIBE_STRUCT(MessageIds, (), (id, transaction_id))
+
+JsonValue payload_of(const broker::MessageView& message) {
+  return message.payload_available && !message.null_payload ? wire::raw(message.payload) : JsonValue{};
+}
+
+struct BrowseQuery : PageQuery<200> {
+  std::optional<std::string> queue, partition, namespace_, task;
+  std::optional<broker::MessageStatus> status;
+  std::optional<InstantMs> from, to;
+  static constexpr std::array kFields{field("queue", "Only messages of this queue."),
+                                      field("partition", "Only messages of partitions of this name."),
+                                      field("namespace_", "Only messages of queues with this label."),
+                                      field("task", "Only messages of queues with this label."),
+                                      field("status", "Only messages of this status."),
+                                      field("from", "Inclusive. Defaults to one hour ago."),
+                                      field("to", "Its whole minute is included. Defaults to now.")};
+};
+BOOST_DESCRIBE_STRUCT(BrowseQuery, (PageQuery<200>), (queue, partition, namespace_, task, status, from, to))
+
+struct BusStatus {
+  std::uint32_t consumed_by, total_groups;
+};
+BOOST_DESCRIBE_STRUCT(BusStatus, (), (consumed_by, total_groups))
+struct PlaceInSegment {
+  std::uint64_t seq, frame_idx;
+};
+BOOST_DESCRIBE_STRUCT(PlaceInSegment, (), (seq, frame_idx))
+struct ListedMessage : MessageIds {
+  std::optional<std::string> txn_hash =
+      only_if(id.has_value(), hex_lower(xxh3_128(source.transaction_id).view()));
+  JsonValue data = payload_of(source), payload = data;  // client versions differ in which they read
+  std::optional<Uuid> trace_id = source.trace_id;
+  std::optional<std::string_view> producer_sub = source.producer_sub;
+  InstantMs created_at = source.created_at;
+  std::uint64_t offset = source.offset;
+  std::string_view queue = source.queue->name, partition = source.partition;
+  Uuid partition_id = source.partition_id;
+  broker::MessageStatus status = source.status;
+  std::optional<broker::MessageStatus> queue_status = source.queue_status;
+  BusStatus bus_status{source.consumed_by, source.groups};
+  std::string queue_path = source.queue->name + "/" + source.partition;
+  std::optional<std::string_view> namespace_ = source.queue->row.namespace_name,
+                                  task = source.queue->row.task;
+  std::int32_t queue_priority = source.queue->row.priority;
+  bool payload_available = source.payload_available;
+  std::optional<InstantMs> lease_expires_at = source.lease_expires_at;
+  PlaceInSegment segment{source.append_base, offset - source.append_base};
+  bool is_encrypted = source.encrypted;
+};
+BOOST_DESCRIBE_STRUCT(ListedMessage, (MessageIds),
+                      (txn_hash, data, payload, trace_id, producer_sub, created_at, offset, queue, partition,
+                       partition_id, status, queue_status, bus_status, queue_path, namespace_, task,
+                       queue_priority, payload_available, lease_expires_at, segment, is_encrypted))
+struct MessagePage {
+  std::vector<ListedMessage> messages;
+  std::size_t total;
+  Pagination pagination;
+  ConsumptionMode mode;
+  static constexpr std::array kFields{field("total", "The messages of this page.")};
+};
+BOOST_DESCRIBE_STRUCT(MessagePage, (), (messages, total, pagination, mode))
+
+Reply<MessagePage> list_messages(Request& request, Query<BrowseQuery> in) {
+  if (in.offset > broker::Resources::kBrowseOffsetMax)
+    return bad_request(fmt::format("offset must be at most {}", broker::Resources::kBrowseOffsetMax));
+  const std::int64_t now_us = request.context->clock.wall_us();
+  broker::MessageQuery query{in.queue, in.partition, in.namespace_, in.task, in.status};
+  query.from_us = in.from ? in.from->us : now_us - kHourUs;
+  query.to_us = broker::minute_of(in.to ? in.to->us : now_us) + kMinuteUs;
+  query.limit = in.limit;
+  query.offset = in.offset;
+  query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
+  const auto page = request.broker().admin().resources().messages(request.tenant, query);
+  if (!page) return page.error();
+  MessagePage out{{}, page->messages.size(), {in.limit, in.offset}, {page->mode}};
+  for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
+  return out;
+}
+
+struct GroupProgress {
+  const broker::MessageDetail::Group& group;
+  std::string_view name = group.name;
+  std::int64_t committed = group.committed;
+  bool consumed = group.consumed;
+  std::optional<Instant> lease_expires_at = group.lease_expires_at;
+};
+BOOST_DESCRIBE_STRUCT(GroupProgress, (), (name, committed, consumed, lease_expires_at))
+struct MessageDetail : MessageIds {
+  const broker::MessageDetail& detail;
+  JsonValue data = payload_of(source), payload = data;
+  std::optional<Uuid> trace_id = source.trace_id;
+  std::optional<std::string_view> producer_sub = source.producer_sub;
+  Instant created_at = source.created_at;
+  Uuid partition_id = source.partition_id;
+  std::string_view partition = source.partition, queue = source.queue->name;
+  std::string queue_path = source.queue->name + "/" + source.partition;
+  std::optional<std::string_view> namespace_ = source.queue->row.namespace_name,
+                                  task = source.queue->row.task;
+  broker::MessageStatus status = source.status;
+  std::optional<std::string_view> error_message = detail.error;
+  std::uint32_t retry_count = detail.retry_count;
+  bool is_encrypted = source.encrypted;
+  QueueOptions queue_config{source.queue->row};
+  ConsumptionMode mode{detail.mode};
+  std::vector<GroupProgress> consumer_groups = views_of<GroupProgress>(detail.groups);
+};
+BOOST_DESCRIBE_STRUCT(MessageDetail, (MessageIds),
+                      (data, payload, trace_id, producer_sub, created_at, partition_id, partition, queue,
+                       queue_path, namespace_, task, status, error_message, retry_count, is_encrypted,
+                       queue_config, mode, consumer_groups))
+
+Reply<MessageDetail> get_message(Request& request) {
+  const auto found = request.broker().admin().resources().message(
+      request.tenant, request.param("partitionId"), request.param("transactionId"), request.deadline_us());
+  if (!found) return found.error();
+  if (!*found) return not_found("Message not found");
+  return MessageDetail{{(*found)->message}, **found};
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  using enum Method;
+  using enum Cost;
+  return {
+      route<list_messages>(get, "/api/v1/messages", kRead, scan)
+          .consistent()
+          .describe("listMessages", "Browse messages",
+                    "Returns the newest first. Payloads beyond 32 MiB per page are left out."),
+      route<get_message>(get, "/api/v1/messages/:partitionId/:transactionId", kRead, scan)
+          .consistent()
+          .describe("getMessage", "Get a message",
+                    "Returns the first message with this transaction id, and its state in every group.")
+          .responds(404, "No such message."),
+  };
+}
+
+}  // namespace queen::api::browse_routes

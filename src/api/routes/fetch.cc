@@ -1,0 +1,396 @@
+// Reads without a lease: records by offset, offsets by time, and the partitions that have changed.
+#include "api/route.h"
+#include "base/hash.h"
+#include "base/time_units.h"
+
+namespace queen::api::fetch_routes {
+namespace {
+
+constexpr wire::Rule kEntries = field("entries").range(0, 1024).range_error("too many entries");
+
+struct PartitionName {
+  static constexpr std::string_view kSchema = R"("type":["string","integer"],"default":"Default")";
+  static constexpr std::string_view kExpected = "a string or a number";
+  bool read(const JsonValue& json) {
+    const auto name = json.kind == JsonKind::number ? std::string(json.text) : string_of(json);
+    if (name && !name->empty()) text = *name;
+    return name.has_value();
+  }
+  std::string text{kDefaultPartition};
+};
+
+struct QueueEntry {
+  std::string queue;
+  static constexpr std::string_view kNoun = "an entry";
+  static constexpr std::array kFields{field("queue").required()};
+};
+BOOST_DESCRIBE_STRUCT(QueueEntry, (), (queue))
+
+Omitted<std::string_view> unless_empty(std::string_view text) {
+  return text.empty() ? std::nullopt : std::optional(text);
+}
+
+struct FetchEntry : QueueEntry {
+  PartitionName partition;
+  std::uint64_t offset = 0, max_bytes = 1 << 20;
+  static constexpr std::array kFields{
+      field("offset").required().literal().range(0).range_error("offset must be non-negative"),
+      field("max_bytes", "Of payloads; the first record may exceed it.").literal().clamp(1, 8 << 20)};
+};
+BOOST_DESCRIBE_STRUCT(FetchEntry, (QueueEntry), (partition, offset, max_bytes))
+struct FetchRequest {
+  std::int64_t max_wait_ms = 0;
+  std::uint64_t min_bytes = 1;
+  std::optional<std::uint64_t> max_bytes;
+  std::vector<FetchEntry> entries;
+  static constexpr std::array kFields{
+      field("max_wait_ms", "How long to wait for minBytes.").literal().clamp(0, 30'000),
+      field("min_bytes").literal().clamp(0),
+      field("max_bytes", "Of all payloads.").literal().range(1).expected("an integer of at least 1"),
+      kEntries};
+};
+BOOST_DESCRIBE_STRUCT(FetchRequest, (), (max_wait_ms, min_bytes, max_bytes, entries))
+
+struct Record {
+  std::uint64_t offset;
+  std::string_view transaction_id;
+  JsonValue payload;
+  Instant ts;
+};
+BOOST_DESCRIBE_STRUCT(Record, (), (offset, transaction_id, payload, ts))
+struct FetchResult {
+  std::string_view queue, partition;
+  Omitted<std::string_view> error;
+  std::vector<Record> records;
+  std::uint64_t high_watermark, log_start_offset;
+  static constexpr std::array kFields{
+      field("error", "UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE or ENCRYPTION_KEY_MISSING.")};
+};
+BOOST_DESCRIBE_STRUCT(FetchResult, (), (queue, partition, error, records, high_watermark, log_start_offset))
+struct FetchResponse {
+  std::vector<FetchResult> entries;
+};
+BOOST_DESCRIBE_STRUCT(FetchResponse, (), (entries))
+
+struct FetchPlan {
+  std::vector<broker::FetchEntry> entries;
+  std::optional<std::uint64_t> bytes_max;  // request total; entries past it return no records
+  std::uint64_t response_bytes_max;        // likewise, but for the size of the response
+};
+using Results = std::vector<broker::FetchEntryResponse>;
+
+std::uint64_t payload_bytes(const broker::FetchEntryResponse& result) {
+  std::uint64_t bytes = 0;
+  for (const broker::Message& message : result.messages.messages)
+    bytes += std::max<std::size_t>(message.payload.size(), 1);
+  return bytes;
+}
+
+// An estimate of the size of its FetchResult.
+std::uint64_t rendered_bytes(const broker::FetchEntryResponse& result) {
+  std::uint64_t bytes = 160;
+  for (const broker::Message& message : result.messages.messages)
+    bytes += 100 + message.transaction_id.size() + message.payload.size();
+  return bytes;
+}
+
+// A client that sets maxBytes decides the order. Otherwise the start varies as the offsets advance, so that a
+// partition with a backlog cannot starve those behind it.
+std::size_t first_entry_to_read(const FetchPlan& plan) {
+  if (plan.bytes_max || plan.entries.size() < 2) return 0;
+  std::uint64_t offsets = 0;
+  for (const broker::FetchEntry& entry : plan.entries) offsets += entry.offset;
+  return offsets == 0 ? 0 : xxh3_64(std::to_string(offsets)) % plan.entries.size();
+}
+
+// Empties the entries that the budget does not admit. Returns false if that leaves no records.
+bool withhold_large_records(const ResponseBudget& budget, Results& results) {
+  bool withheld = false, kept = false;
+  for (broker::FetchEntryResponse& result : results) {
+    if (!budget.admits(result.messages.bytes())) {
+      result.messages = {};
+      withheld = true;
+    }
+    kept = kept || !result.messages.messages.empty();
+  }
+  return kept || !withheld;
+}
+
+// Returns true if an entry would fail for a reason that a lagging follower may have: its queue is unknown or
+// its offset is above the high watermark. Reads memory only.
+bool is_ahead_of_node(broker::Broker& broker, const std::string& tenant,
+                      std::vector<broker::FetchEntry> entries) {
+  for (broker::FetchEntry& entry : entries) entry.bounds_only = true;
+  const auto bounds = broker.queries().fetch(tenant, entries);
+  for (std::size_t i = 0; bounds && i < entries.size(); ++i) {
+    const broker::FetchEntryResponse& result = (*bounds)[i];
+    if (!result.error.empty() && entries[i].offset >= result.log_start) return true;
+  }
+  return false;
+}
+
+// Reads all entries. Payloads total about `bytes_max` at most, not counting the first record of each entry.
+RequestResult<Results> read_entries(broker::Broker& broker, const std::string& tenant, const FetchPlan& plan,
+                                    std::uint64_t bytes_max) {
+  // The end offsets are read together, so that a transaction is visible in all partitions or in none.
+  std::vector<broker::FetchEntry> bounds = plan.entries;
+  for (broker::FetchEntry& entry : bounds) entry.bounds_only = true;
+  auto out = broker.queries().fetch(tenant, bounds);
+  if (!out) return out;
+
+  // The entries may request up to 8 GiB, or each a record of any size, so they are read one at a time against
+  // a shared budget. Once it is spent, each returns only its first record, or none if the client set it.
+  std::uint64_t left = std::min(bytes_max, plan.bytes_max.value_or(bytes_max));
+  std::uint64_t response_left = plan.response_bytes_max;
+  const std::size_t first = first_entry_to_read(plan);
+  for (std::size_t n = 0; n < out->size() && response_left > 0 && (left > 0 || !plan.bytes_max); ++n) {
+    const std::size_t i = (first + n) % out->size();
+    broker::FetchEntryResponse& result = (*out)[i];
+    broker::FetchEntry entry = plan.entries[i];
+    const std::uint64_t end = result.high_watermark;
+    if (!result.error.empty() || entry.offset == end) continue;
+    entry.bytes_max = std::clamp<std::uint64_t>(std::min(left, response_left), 1, entry.bytes_max);
+    auto read = broker.queries().fetch(tenant, std::span(&entry, 1));
+    if (!read) {
+      // A fetch of one queue keeps the 503, which sends the client to a node that may have the key.
+      const auto same_queue = [&entry](const broker::FetchEntry& other) {
+        return other.queue == entry.queue;
+      };
+      if (read.error().code != ErrorCode::encryption_key_missing ||
+          std::ranges::all_of(plan.entries, same_queue))
+        return read;
+      result.error = "ENCRYPTION_KEY_MISSING";
+      continue;
+    }
+    result = std::move(read->front());
+    left -= std::min(left, payload_bytes(result));
+    response_left -= std::min(response_left, rendered_bytes(result));
+    if (!result.error.empty()) continue;
+    result.high_watermark = std::min(result.high_watermark, end);
+    std::erase_if(result.messages.messages, [end](const auto& message) { return message.offset >= end; });
+  }
+  return out;
+}
+
+// Returns true if the long poll can end: an entry has an error, or `bytes_min` bytes were read.
+bool is_satisfied(const Results& results, std::uint64_t bytes_min) {
+  std::uint64_t bytes = 0;
+  for (const broker::FetchEntryResponse& result : results) {
+    if (!result.error.empty()) return true;
+    bytes += payload_bytes(result);
+  }
+  return bytes >= bytes_min;
+}
+
+http::Response render_fetch(const FetchPlan& plan, const Results& results) {
+  FetchResponse body;
+  std::size_t bytes = 64, count = 0;
+  for (const broker::FetchEntryResponse& result : results) {
+    const broker::FetchEntry& entry = plan.entries[body.entries.size()];
+    std::vector<Record> records;
+    records.reserve(result.messages.messages.size());
+    for (const broker::Message& message : result.messages.messages)
+      records.push_back({message.offset, message.transaction_id,
+                         wire::raw(message.null_payload ? "null" : message.payload), message.ts_us});
+    bytes += rendered_bytes(result);
+    count += records.size();
+    body.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), std::move(records),
+                            result.high_watermark, result.log_start});
+  }
+  std::string text;
+  text.reserve(bytes);  // growing by doubling would take up to three times as much
+  JsonWriter out(text);
+  wire::write(out, body);
+  return text_response(200, std::move(text), count);
+}
+
+// Reads once. Returns nullopt if there are fewer than `bytes_min` bytes of payloads.
+std::optional<http::Response> try_fetch(Request& request, FetchPlan plan, std::uint64_t bytes_min) {
+  ResponseBudget& budget = *request.settings().responses;
+  const std::uint64_t allowance = std::min(request.settings().fetch_bytes_max, budget.allowance());
+  // Beyond the allowance there is room for metadata, and for the first records of the remaining entries.
+  plan.response_bytes_max = std::min(plan.response_bytes_max, 2 * budget.allowance());
+  auto results = read_entries(request.broker(), request.tenant, plan, allowance);
+  if (!results) return error_response(results.error());
+  if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) return std::nullopt;
+  if (!withhold_large_records(budget, *results)) return error_response(response_budget_error());
+  http::Response response = render_fetch(plan, *results);
+  response.undelivered =
+      std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});
+  return response;
+}
+
+// Reads again after each append to one of the queues, until `end_us`.
+Task<http::Response> poll(Request& request, FetchPlan plan, std::uint64_t bytes_min, std::int64_t end_us) {
+  std::set<std::string> queues;
+  for (const broker::FetchEntry& entry : plan.entries) queues.insert(entry.queue);
+  broker::QueryService& queries = request.broker().queries();
+  Deadlines& deadlines = request.context->deadlines;
+  for (const std::stop_token gone = request.long_poll(); !gone.stop_requested();) {
+    const std::stop_source woken;
+    const auto wake = [woken] { std::stop_source(woken).request_stop(); };
+    // Register the wait before reading and before checking for a drain, so that neither is missed.
+    const auto wait = queries.on_append(request.tenant, {queues.begin(), queues.end()}, wake);
+    const bool last = request.broker().draining() || deadlines.now_us() >= end_us;
+    auto response = try_fetch(request, plan, last ? 0 : bytes_min);
+    if (!response) {
+      const Deadlines::Timer timer = deadlines.add(end_us, wake);
+      const std::stop_callback on_gone(gone, wake);
+      std::optional<std::stop_callback<Completer<void>>> on_wake;
+      co_await completion<void>([&](auto done) { on_wake.emplace(woken.get_token(), std::move(done)); });
+      co_await resume_on(queries);  // none of the threads that wake it may block
+    }
+    queries.cancel_wait(wait);
+    if (response) co_return *std::move(response);
+  }
+  co_return json_response(200, FetchResponse{});
+}
+
+Task<Reply<FetchResponse>> fetch(Request& request, Body<FetchRequest> in) {
+  if (in.entries.empty()) co_return FetchResponse{};
+  const bool waits = in.max_wait_ms > 0 && in.min_bytes > 0;
+  if (auto denial = request.check_policy({.waits = waits})) co_return *denial;
+  FetchPlan plan{{}, in.max_bytes, request.decompressed_limit(128ULL << 20)};
+  for (FetchEntry& entry : std::exchange(in.entries, {}))
+    plan.entries.push_back(
+        {std::move(entry.queue), std::move(entry.partition.text), entry.offset, entry.max_bytes});
+  if (request.broker().cluster() != nullptr &&
+      is_ahead_of_node(request.broker(), request.tenant, plan.entries))
+    if (const auto caught_up = co_await request.catch_up(); !caught_up) co_return caught_up.error();
+  if (!waits) co_return *try_fetch(request, std::move(plan), 0);
+  const std::uint64_t bytes_min = std::min(in.min_bytes, in.max_bytes.value_or(in.min_bytes));
+  co_return co_await poll(request, std::move(plan), bytes_min, request.context->deadline_us(in.max_wait_ms));
+}
+
+struct OffsetEntry : QueueEntry {
+  PartitionName partition;
+  std::variant<std::int64_t, Instant> timestamp;
+  static constexpr std::array kFields{field("timestamp")
+                                          .required()
+                                          .literal()
+                                          .range(0, INT64_MAX / kMsUs)
+                                          .expected("epoch milliseconds from 0, or an ISO-8601 instant")};
+
+  // Rounds down to a whole millisecond, including before 1970.
+  std::int64_t since_us() const {
+    const Instant* time = std::get_if<Instant>(&timestamp);
+    return time ? time->us - (time->us % kMsUs + kMsUs) % kMsUs : std::get<std::int64_t>(timestamp) * kMsUs;
+  }
+};
+BOOST_DESCRIBE_STRUCT(OffsetEntry, (QueueEntry), (partition, timestamp))
+struct OffsetsRequest {
+  std::vector<OffsetEntry> entries;
+  static constexpr std::array kFields{kEntries};
+};
+BOOST_DESCRIBE_STRUCT(OffsetsRequest, (), (entries))
+struct OffsetResult {
+  std::string_view queue, partition;
+  Omitted<std::string_view> error;
+  std::optional<std::uint64_t> offset;
+  std::optional<Instant> ts;
+  std::uint64_t high_watermark, log_start_offset;
+};
+BOOST_DESCRIBE_STRUCT(OffsetResult, (),
+                      (queue, partition, error, offset, ts, high_watermark, log_start_offset))
+struct OffsetsResponse {
+  std::vector<OffsetResult> entries;
+};
+BOOST_DESCRIBE_STRUCT(OffsetsResponse, (), (entries))
+
+Task<Reply<OffsetsResponse>> offsets(Request& request, Body<OffsetsRequest> in) {
+  std::vector<broker::OffsetEntry> entries;
+  for (const OffsetEntry& one : in.entries)
+    entries.push_back({one.queue, one.partition.text, one.since_us()});
+  co_await resume_on(request.broker().queries());  // the lookup may read a log index from disk
+  const auto results = request.broker().queries().offsets(request.tenant, entries);
+  if (!results) co_return results.error();
+  OffsetsResponse out;
+  for (const broker::OffsetEntryResponse& result : *results) {
+    const broker::OffsetEntry& entry = entries[out.entries.size()];
+    const auto time = result.offset ? std::optional(result.ts_us) : std::nullopt;
+    out.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), result.offset, time,
+                           result.high_watermark, result.log_start});
+  }
+  co_return out;
+}
+
+struct ChangedEntry : QueueEntry {
+  std::optional<Instant> since;
+  std::uint32_t limit = 1000;
+  std::optional<wire::Deferred<std::string>> after;
+  static constexpr std::array kFields{field("since").expected("a timestamp"),
+                                      field("limit").literal().clamp(1, 1000),
+                                      field("after", "`next` of the previous page.")};
+};
+BOOST_DESCRIBE_STRUCT(ChangedEntry, (QueueEntry), (since, limit, after))
+struct ChangedRequest {
+  std::vector<ChangedEntry> entries;
+  static constexpr std::array kFields{kEntries};
+};
+BOOST_DESCRIBE_STRUCT(ChangedRequest, (), (entries))
+struct ChangedPartition {
+  std::string_view name;
+  Uuid id;
+  std::int64_t last_offset;
+  std::uint64_t log_start;
+  Instant last_write_at;
+};
+BOOST_DESCRIBE_STRUCT(ChangedPartition, (), (name, id, last_offset, log_start, last_write_at))
+struct ChangedPage {
+  std::string_view queue;
+  Omitted<std::string_view> error;
+  Omitted<std::vector<ChangedPartition>> partitions{};
+  Omitted<std::optional<std::string_view>> next{};
+  static constexpr std::array kFields{field("error", "UNKNOWN_TOPIC_OR_PARTITION or BAD_CURSOR.")};
+};
+BOOST_DESCRIBE_STRUCT(ChangedPage, (), (queue, error, partitions, next))
+struct ChangedResponse {
+  Instant safe_time;
+  bool safe_time_degraded = false;
+  std::vector<ChangedPage> entries{};
+};
+BOOST_DESCRIBE_STRUCT(ChangedResponse, (), (safe_time, safe_time_degraded, entries))
+
+Reply<ChangedResponse> changed(Request& request, Body<ChangedRequest> in) {
+  std::vector<broker::ChangedEntry> entries;
+  for (const ChangedEntry& entry : in.entries) {
+    entries.push_back(
+        {entry.queue, entry.since ? std::optional(entry.since->us) : std::nullopt, {}, entry.limit});
+    // The broker never issues a NUL as a cursor, so one that is not a string gets BAD_CURSOR.
+    if (entry.after) entries.back().after = string_of(*entry.after).value_or(std::string(1, '\0'));
+  }
+  const broker::ChangedResponse found = request.broker().queries().changed(request.tenant, entries);
+  ChangedResponse out{found.safe_time_us};
+  for (const broker::ChangedEntryResponse& result : found.entries) {
+    ChangedPage& page =
+        out.entries.emplace_back(entries[out.entries.size()].queue, unless_empty(result.error));
+    if (page.error) continue;
+    page.next.emplace(result.next);
+    page.partitions.emplace();
+    for (const broker::ChangedPartition& one : result.partitions)
+      page.partitions->push_back({one.name, one.id, one.last_offset, one.log_start, one.last_write_at});
+  }
+  return out;
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  constexpr Permission kFetch{Access::read_only, Scope::consume, Operation::delivery};
+  return {
+      route<fetch>(Method::post, "/api/v1/fetch", kFetch, Cost::bounded)
+          .describe("fetch", "Read records by offset",
+                    "Returns one result for each entry, in order. Once the response has 128 MiB, or less on "
+                    "a node that is short of memory, the entries that were not read yet have no records.")
+          .example(R"({"entries":[{"queue":"orders","partition":"ada","offset":0}]})", {}),
+      route<offsets>(Method::post, "/api/v1/fetch/offsets", kReadOffsets, Cost::bounded)
+          .consistent()
+          .describe("fetchOffsets", "Find offsets by time",
+                    "Returns for each entry the first message at or after its time, or null."),
+      route<changed>(Method::post, "/api/v1/partitions/changed", kReadOffsets, Cost::bounded)
+          .describe("partitionsChanged", "List partitions written since an instant",
+                    "Returns a page for each entry. Every later write is stamped after `safeTime`."),
+  };
+}
+
+}  // namespace queen::api::fetch_routes

@@ -1,0 +1,346 @@
+// Consumer groups: their lag and positions, seeks, subscriptions and deletion.
+#include "broker/query/stats/groups.h"
+
+#include <set>
+
+#include "api/route.h"
+#include "base/time_units.h"
+
+namespace queen::api::group_routes {
+namespace {
+
+constexpr std::int64_t kLaggingSeconds = 300;
+
+bool conflates(const broker::GroupOnQueue& group) {
+  return group.registration && group.registration->conflation;
+}
+
+struct ConsumerGroup {
+  std::string_view name;
+  std::array<std::string_view, 1> topics;
+  std::string_view queue_name = topics[0];
+  std::uint64_t members, partition_cursors = members, partitions_with_lag, total_lag;
+  std::int64_t max_time_lag;
+  std::string_view state, storage = "segments", kind = "queen";
+  std::optional<std::string_view> subscription_mode{};
+  std::optional<Instant> subscription_timestamp{}, subscription_created_at{};
+  bool conflation;
+  static constexpr std::array kFields{
+      field("max_time_lag", "The age in seconds of the oldest message that it has not consumed."),
+      field("state", "Lagging (by over 5 minutes), Dead (has consumed nothing) or Stable."),
+      field("subscription_mode", "Where it starts in a partition that it has not read; null in queue mode.")};
+};
+BOOST_DESCRIBE_STRUCT(ConsumerGroup, (),
+                      (name, topics, queue_name, members, partition_cursors, partitions_with_lag, total_lag,
+                       max_time_lag, state, storage, kind, subscription_mode, subscription_timestamp,
+                       subscription_created_at, conflation))
+
+ConsumerGroup summarize(const broker::GroupOnQueue& group) {
+  ConsumerGroup out{.name = group.group,
+                    .topics = {group.queue},
+                    .members = group.partitions,
+                    .partitions_with_lag = group.partitions_behind,
+                    .total_lag = group.lag,
+                    .max_time_lag = group.lag_us_max / kSecondUs,
+                    .state = group.consumed ? "Stable" : "Dead",
+                    .conflation = conflates(group)};
+  if (out.max_time_lag > kLaggingSeconds) out.state = "Lagging";
+  if (!group.registration || group.group == machine::kQueueMode) return out;
+  const store::GroupRow& row = *group.registration;
+  out.subscription_created_at = row.registered_at;
+  if (row.mode == store::GroupMode::from_now) {
+    out.subscription_mode = "new";
+    out.subscription_timestamp = row.registered_at;
+  } else if (row.mode == store::GroupMode::timestamp) {
+    out.subscription_mode = "timestamp";
+    out.subscription_timestamp = row.subscription_ts.value_or(row.registered_at);
+  } else {
+    out.subscription_mode = "all";
+    out.subscription_timestamp = 0;
+  }
+  return out;
+}
+
+Reply<std::vector<ConsumerGroup>> list_groups(Request& request) {
+  const auto groups = request.broker().admin().groups().all(request.tenant);
+  std::vector<ConsumerGroup> out;
+  std::ranges::transform(groups, std::back_inserter(out), summarize);
+  return out;
+}
+
+struct GroupPartition {
+  std::string_view partition;
+  std::optional<std::string_view> worker_id;
+  wire::Null last_consumed_at;
+  std::uint64_t total_consumed, offset_lag;
+  std::int64_t time_lag_seconds;
+  bool lease_active = worker_id.has_value();
+};
+BOOST_DESCRIBE_STRUCT(GroupPartition, (),
+                      (partition, worker_id, last_consumed_at, total_consumed, offset_lag, time_lag_seconds,
+                       lease_active))
+struct GroupQueue {
+  bool conflation;
+  std::string_view kind = "queen";
+  std::vector<GroupPartition> partitions{};
+};
+BOOST_DESCRIBE_STRUCT(GroupQueue, (), (conflation, kind, partitions))
+using GroupByQueue = std::vector<std::pair<std::string_view, GroupQueue>>;
+
+Reply<GroupByQueue> get_group(Request& request) {
+  const auto queues = request.broker().admin().groups().one(request.tenant, request.param("group"));
+  if (queues.empty()) return not_found("Consumer group not found");
+  GroupByQueue out;
+  for (const broker::GroupOnQueue& queue : queues) {
+    auto& partitions = out.emplace_back(queue.queue, GroupQueue{conflates(queue)}).second.partitions;
+    for (const broker::GroupCursor& at : queue.cursors)
+      partitions.push_back({at.partition, at.lease_id, {}, at.total_consumed, at.lag, at.lag_us / kSecondUs});
+  }
+  return out;
+}
+
+struct LaggingQuery {
+  std::int64_t min_lag_seconds = 3600;
+  static constexpr std::int64_t kMax = INT64_MAX / kSecondUs;
+  static constexpr std::array kFields{field("min_lag_seconds", "Exclusive.").clamp(-kMax, kMax)};
+};
+BOOST_DESCRIBE_STRUCT(LaggingQuery, (), (min_lag_seconds))
+struct Hours {
+  static constexpr std::string_view kSchema = R"("type":"number")";
+  void write(JsonWriter& out) const { out.raw(fmt::format("{:.1f}", static_cast<double>(us) / kHourUs)); }
+  std::int64_t us;
+};
+struct LaggingCursor {
+  std::string_view consumer_group, queue_name, partition_name;
+  Uuid partition_id;
+  std::optional<std::string_view> worker_id;
+  std::string_view kind;
+  std::uint64_t offset_lag;
+  std::int64_t time_lag_seconds;
+  Hours lag_hours;
+  wire::InstantMs oldest_unconsumed_at;
+  wire::Null last_consumed_at{};
+  static constexpr bool kSnakeCase = true;
+};
+BOOST_DESCRIBE_STRUCT(LaggingCursor, (),
+                      (consumer_group, queue_name, partition_name, partition_id, worker_id, kind, offset_lag,
+                       time_lag_seconds, lag_hours, oldest_unconsumed_at, last_consumed_at))
+
+Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> in) {
+  const auto all = request.broker().admin().groups().lagging(request.tenant, in.min_lag_seconds * kSecondUs);
+  std::vector<LaggingCursor> out;
+  for (const broker::GroupCursor& at : all)
+    out.push_back({at.group, at.queue, at.partition, at.partition_id, at.lease_id, "queen", at.lag,
+                   at.lag_us / kSecondUs, Hours{at.lag_us}, at.oldest_us});
+  return out;
+}
+
+struct PositionEntry {
+  std::string queue, partition;
+  static constexpr std::string_view kNoun = "an entry";
+  static constexpr std::array kFields{field("queue").required().non_empty()};
+};
+BOOST_DESCRIBE_STRUCT(PositionEntry, (), (queue, partition))
+struct PositionsRequest {
+  std::string consumer_group;
+  std::optional<std::vector<PositionEntry>> entries;
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+  static constexpr std::array kFields{field("consumer_group").required().non_empty(),
+                                      field("entries", "By default, all positions.").range(0, 65'536)};
+};
+BOOST_DESCRIBE_STRUCT(PositionsRequest, (), (consumer_group, entries))
+struct GroupPosition {
+  std::string_view queue, partition;
+  std::optional<std::uint64_t> offset;
+  Omitted<std::string_view> metadata{};
+};
+BOOST_DESCRIBE_STRUCT(GroupPosition, (), (queue, partition, offset, metadata))
+struct Positions {
+  std::string_view consumer_group;
+  std::vector<GroupPosition> entries{};
+};
+BOOST_DESCRIBE_STRUCT(Positions, (), (consumer_group, entries))
+
+Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
+  std::optional<std::vector<broker::PositionRequest>> wanted;
+  if (in.entries) {
+    // Every repetition copies the position's metadata into the response.
+    constexpr std::size_t kRepeatsMax = 1024;
+    std::set<std::pair<std::string_view, std::string_view>> distinct;
+    wanted.emplace();
+    for (PositionEntry& entry : *in.entries) {
+      if (entry.partition.empty()) entry.partition = kDefaultPartition;
+      distinct.emplace(entry.queue, entry.partition);
+      wanted->push_back({entry.queue, entry.partition});
+    }
+    if (wanted->size() - distinct.size() > kRepeatsMax)
+      co_return bad_request(
+          fmt::format("entries has more than {} duplicates; name each partition once", kRepeatsMax));
+  }
+  request.timeout_text = kWriteTimeout;
+  auto ready = co_await request.wait(request.broker().queries().barrier());
+  if (ready) ready = co_await request.scan();
+  if (!ready) co_return ready.error();
+  const auto found = request.broker().admin().groups().positions(request.tenant, in.consumer_group, wanted);
+  Positions out{in.consumer_group};
+  for (const broker::PositionResponse& position : found) {
+    out.entries.push_back({position.queue, position.partition, position.offset});
+    if (position.offset) out.entries.back().metadata = position.metadata;
+  }
+  co_return out;
+}
+
+// Errors: bad_request, name_too_long.
+std::optional<RequestError> check_path(const Request& request) {
+  for (const std::string& name : request.http.params) {
+    if (name.empty()) return bad_request("a name in the path is empty");
+    if (!is_utf8(name)) return bad_request("the names in the path must be UTF-8");
+  }
+  const auto name = [&](std::string_view part) { return request.find_param(part).value_or(""); };
+  if (!names_fit(request.tenant, name("queue"), name("partition"), name("group"))) return name_too_long();
+  return std::nullopt;
+}
+
+BOOST_DEFINE_ENUM_CLASS(LogEnd, earliest, latest)
+struct SeekRequest {
+  std::optional<wire::Deferred<bool>> to_end;
+  std::optional<wire::Deferred<Instant>> timestamp;
+  std::optional<LogEnd> position;
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+};
+BOOST_DESCRIBE_STRUCT(SeekRequest, (), (to_end, timestamp, position))
+struct SeekResponse {
+  bool success;
+  std::string_view consumer_group, queue_name;
+  std::optional<std::string_view> partition_name;
+  bool seek_to_end;
+  std::optional<Instant> target_timestamp;
+  std::uint64_t partitions_updated;
+  bool updated = partitions_updated > 0;
+};
+BOOST_DESCRIBE_STRUCT(SeekResponse, (),
+                      (success, consumer_group, queue_name, partition_name, seek_to_end, target_timestamp,
+                       partitions_updated, updated))
+struct SeekError {
+  bool success;
+  std::string_view error;
+  Omitted<std::string_view> consumer_group{}, queue_name{};
+  Omitted<int> partitions_updated{};
+};
+BOOST_DESCRIBE_STRUCT(SeekError, (), (success, error, consumer_group, queue_name, partitions_updated))
+
+Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
+  if (auto error = check_path(request)) co_return *error;
+  machine::SeekCommand to;
+  to.group = request.param("group");
+  to.queue = request.param("queue");
+  to.partition = request.find_param("partition");
+  if (in && in->position) {
+    if (in->to_end || in->timestamp)
+      co_return bad_request("position cannot be combined with toEnd or timestamp");
+    if (in->position == LogEnd::earliest) to.since_us = 0;
+  } else if (in && !(in->to_end && in->to_end->is_true())) {
+    wire::InstantMs since;
+    if ((in->to_end && in->to_end->kind != JsonKind::boolean) || !in->timestamp ||
+        !since.read(*in->timestamp))
+      co_return json_response(400, SeekError{false, "Must specify toEnd=true or a timestamp"});
+    to.since_us = since.us;
+  }
+  if (auto denial = request.check_policy({.group = {{to.queue, to.group}}})) co_return *denial;
+  const auto moved = co_await request.submit(to);
+  if (!moved) co_return moved.error();
+  const auto* missing =
+      to.partition ? "Queue or partition not found" : "Queue not found or without partitions";
+  if (!moved->found) co_return json_response(404, SeekError{false, missing, to.group, to.queue, 0});
+  co_return SeekResponse{true,         to.group,    to.queue,         to.partition,
+                         !to.since_us, to.since_us, moved->partitions};
+}
+
+struct SubscriptionRequest {
+  wire::Deferred<Instant> subscription_timestamp;  // the response repeats it as sent
+};
+BOOST_DESCRIBE_STRUCT(SubscriptionRequest, (), (subscription_timestamp))
+struct Subscribed {
+  bool success;
+  std::string_view consumer_group, new_timestamp;
+  std::uint64_t rows_updated;
+};
+BOOST_DESCRIBE_STRUCT(Subscribed, (), (success, consumer_group, new_timestamp, rows_updated))
+
+Task<Reply<Subscribed>> subscribe(Request& request, OptionalBody<SubscriptionRequest> in) {
+  if (auto error = check_path(request)) co_return *error;
+  const std::string text = in ? string_of(in->subscription_timestamp).value_or("") : "";
+  const auto from_us = wire::InstantMs::parse(text);
+  if (!from_us) co_return bad_request("subscriptionTimestamp must be a timestamp (ISO-8601)");
+  const machine::SubscribeCommand command{request.param("group"), *from_us, {}};
+  const auto stored = co_await request.submit(command);
+  if (!stored) co_return stored.error();
+  co_return Subscribed{true, command.group, text, stored->rows};
+}
+
+struct DeleteQuery {
+  bool delete_metadata = true;
+  static constexpr std::array kFields{field("delete_metadata", "false keeps the registration.")};
+};
+BOOST_DESCRIBE_STRUCT(DeleteQuery, (), (delete_metadata))
+struct GroupDeleted {
+  bool success;
+  std::string_view consumer_group;
+  std::optional<std::string_view> queue_name;
+  std::uint64_t deleted_partitions;
+  bool metadata_deleted;
+  std::span<const std::string> queues;
+};
+BOOST_DESCRIBE_STRUCT(GroupDeleted, (),
+                      (success, consumer_group, queue_name, deleted_partitions, metadata_deleted, queues))
+
+Task<Reply<GroupDeleted>> delete_group(Request& request, Query<DeleteQuery> in) {
+  if (auto error = check_path(request)) co_return *error;
+  const broker::GroupDeletion what{request.param("group"), request.find_param("queue"), !in.delete_metadata};
+  request.timeout_text = kWriteTimeout;
+  const auto deleted = co_await request.wait(request.broker().writes().delete_group(request.tenant, what));
+  if (!deleted) co_return deleted.error();
+  co_return GroupDeleted{true, what.group, what.queue, deleted->cursors, in.delete_metadata, deleted->queues};
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  using enum Method;
+  using enum Cost;
+  constexpr std::string_view kSeek = "Moves to `position`, to `timestamp`, or without a body to the end.";
+  constexpr std::string_view kDelete = "Removes its cursors and leases. Messages and dead letters remain.";
+  return {
+      route<list_groups>(get, "/api/v1/consumer-groups", kRead, scan)
+          .consistent()
+          .describe("listGroups", "List groups", "Returns the lag of each group on each of its queues."),
+      route<lagging>(get, "/api/v1/consumer-groups/lagging", kRead, scan)
+          .consistent()
+          .describe("laggingGroups", "List lagging cursors",
+                    "Returns those of all groups, the oldest first."),
+      route<get_group>(get, "/api/v1/consumer-groups/:group", kRead, scan)
+          .consistent()
+          .describe("getGroup", "Get a group", "Returns its lag and lease in each partition, by queue.")
+          .responds(404, "The group has no cursor."),
+      route<positions>(post, "/api/v1/consumer-groups/positions", kReadOffsets, bounded)
+          .describe("positions", "Get a group's positions",
+                    "Returns the next offset to read for each entry."),
+      route<seek>(post, "/api/v1/consumer-groups/:group/queues/:queue/seek", kConfigure, bounded)
+          .describe("seekQueue", "Move a group in every partition of a queue", kSeek)
+          .example(R"({"position":"earliest"})", {})
+          .responds<SeekError>(404, "No such queue."),
+      route<seek>(post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/seek", kConfigure,
+                  bounded)
+          .describe("seekPartition", "Move a group in one partition", kSeek)
+          .responds<SeekError>(404, "No such queue or partition."),
+      route<subscribe>(post, "/api/v1/consumer-groups/:group/subscription", kConfigure, bounded)
+          .describe("setSubscription", "Set where a group starts",
+                    "`subscriptionTimestamp` is required. It applies to partitions without a cursor."),
+      route<delete_group>(del, "/api/v1/consumer-groups/:group", kAdminister, bounded)
+          .describe("deleteGroup", "Delete a group on every queue", kDelete),
+      route<delete_group>(del, "/api/v1/consumer-groups/:group/queues/:queue", kAdminister, bounded)
+          .describe("deleteGroupOnQueue", "Delete a group on one queue", kDelete),
+  };
+}
+
+}  // namespace queen::api::group_routes

@@ -1,0 +1,264 @@
+// Push. The hot path: one scan of the body, one copy of each payload into its partition's frames, and no heap
+// allocation per message beyond growing vectors. Frames are encoded by broker::encode_push().
+#include "api/routes/messages.h"
+
+namespace queen::api {
+namespace push_routes {
+namespace {
+
+struct PushRequest {
+  std::vector<PushItem> items;
+  static constexpr std::array kFields{field("items").required()};
+};
+BOOST_DESCRIBE_STRUCT(PushRequest, (), (items))
+
+class PushParser {
+ public:
+  // Reserves capacity assuming about 256 bytes per item.
+  explicit PushParser(std::string_view body) : scanner_(body) {
+    out_.items.reserve(std::min<std::size_t>(body.size() / 256 + 1, 1024));
+  }
+
+  RequestResult<PushBody> run() {
+    bool items_seen = false;
+    scanner_.enter_object();
+    for (JsonValue key; scanner_.next_field(key);) {
+      if (name_of(key) != "items") {
+        scanner_.value(scratch_);
+        out_.ignored.add_unknown("body", key.unquoted(), wire::kFieldNames<PushRequest>);
+        continue;
+      }
+      // If a field is repeated, the last value wins, as in all other routes.
+      out_.items.clear();
+      items_seen = true;
+      read_items();
+      if (error_) return *std::move(error_);
+    }
+    if (!scanner_.done())
+      return bad_body("the body is not a valid JSON push request, or is nested deeper than 1024 levels");
+    if (!items_seen) return bad_body("items is missing");
+    if (out_.ignored.error()) return *out_.ignored.error();
+    return std::move(out_);
+  }
+
+ private:
+  void read_items() {
+    if (!scanner_.enter_array()) return;
+    while (!error_ && scanner_.next_element()) read_item();
+  }
+
+  void read_item() {
+    broker::PushItem item;
+    queue_seen_ = payload_seen_ = false;
+    if (!scanner_.enter_object()) return;
+    for (JsonValue key; !error_ && scanner_.next_field(key);) {
+      if (scanner_.value(scratch_)) read_field(key, item);
+    }
+    if (error_ || !scanner_.ok()) return;
+    if (!queue_seen_) return reject(bad_body("an item has no queue"));
+    if (!payload_seen_) return reject(bad_body("an item has no payload"));
+    if (item.queue.empty()) return reject(bad_request("queue must not be empty"));
+    if (item.partition.empty()) item.partition = kDefaultPartition;
+    if (out_.items.size() == kListElementsMax) return reject(too_many_elements("body.items"));
+    out_.items.push_back(item);
+  }
+
+  void read_field(const JsonValue& key, broker::PushItem& item) {
+    const std::string_view name = name_of(key);
+    if (name == "payload") {
+      payload_seen_ = true;
+      item.null_payload = scratch_.is_null();
+      item.payload = item.null_payload ? std::string_view{} : scratch_.text;
+    } else if (name == "queue") {
+      queue_seen_ = true;
+      if (const auto text = text_of("queue")) item.queue = *text;
+    } else if (name == "partition") {
+      item.partition = optional_text("partition").value_or(std::string_view{});
+    } else if (name == "transactionId") {
+      item.transaction_id = optional_text("transactionId");
+      if (item.transaction_id && item.transaction_id->size() > kTransactionIdBytesMax)
+        reject(bad_body("transactionId is longer than 65535 bytes"));
+    } else if (name == "traceId") {
+      const std::string_view text = optional_text("traceId").value_or("");
+      item.trace_id = Uuid::parse(text);
+      if (!item.trace_id && !text.empty()) reject(bad_body("traceId must be a UUID"));
+    } else {
+      out_.ignored.add_unknown("body.items", name, wire::kFieldNames<PushItem>);
+    }
+  }
+
+  std::optional<std::string_view> text_of(std::string_view field) {
+    const auto text = view_of(scratch_, out_.arena);
+    if (!text) reject(bad_body(fmt::format("{} must be a string", field)));
+    return text;
+  }
+  std::optional<std::string_view> optional_text(std::string_view field) {
+    if (scratch_.is_null()) return std::nullopt;
+    return text_of(field);
+  }
+
+  // The result is valid until the next call.
+  std::string_view name_of(const JsonValue& key) {
+    if (!key.escaped) return key.unquoted();
+    return unescaped_name_ = string_of(key, LoneSurrogate::replace).value_or("");
+  }
+
+  void reject(RequestError error) {
+    if (!error_) error_ = std::move(error);
+  }
+
+  JsonScanner scanner_;
+  JsonValue scratch_;
+  std::string unescaped_name_;
+  PushBody out_;
+  std::optional<RequestError> error_;
+  bool queue_seen_ = false, payload_seen_ = false;
+};
+
+std::string_view name_of(broker::PushItemResponse::Status status) {
+  using Status = broker::PushItemResponse::Status;
+  if (status == Status::queued) return "queued";
+  return status == Status::duplicate ? "duplicate" : "error";
+}
+
+struct PushResult {
+  std::uint64_t index;
+  std::optional<Uuid> message_id;
+  std::string_view transaction_id, queue_name, status;
+  Omitted<std::uint64_t> offset;
+  static constexpr bool kSnakeCase = true;
+  static constexpr std::array kFields{
+      field("message_id", "Of the original for a duplicate, or null if that is gone."),
+      field("queue_name").named("queueName"), field("status", "queued, duplicate or error.")};
+};
+BOOST_DESCRIBE_STRUCT(PushResult, (), (index, message_id, transaction_id, queue_name, status, offset))
+
+// Writes a PushResult. Runs once per message, so it appends a few large fragments instead of one field at a
+// time.
+void render_item(std::string& text, const broker::PushItem& item, std::size_t position,
+                 const Uuid& generated_id, const broker::PushItemResponse& result) {
+  using Status = broker::PushItemResponse::Status;
+  text += position == 0 ? R"({"index":)" : R"(,{"index":)";
+  JsonWriter(text).number(position);
+  if (!result.message_id && result.status == Status::duplicate) {
+    text += R"(,"message_id":null,"transaction_id":)";  // the original's frame is gone
+  } else {
+    text += R"(,"message_id":")";
+    result.message_id.value_or(generated_id).append_to(text);
+    text += R"(","transaction_id":)";
+  }
+  if (item.transaction_id) {
+    append_json_string(text, *item.transaction_id);
+  } else {
+    JsonWriter(text).uuid(generated_id);
+  }
+  text += R"(,"queueName":)";
+  append_json_string(text, item.queue);
+  text += R"(,"status":")";
+  text += name_of(result.status);
+  if (result.status == Status::error) {
+    text += "\"}";
+    return;
+  }
+  text += R"(","offset":)";
+  JsonWriter(text).number(result.offset);
+  text += '}';
+}
+
+std::size_t count_with_status(const broker::PushResponse& result, broker::PushItemResponse::Status status) {
+  std::int64_t total = 0;
+  for (const auto& batch : result.batches)
+    total += std::ranges::count(batch, status, &broker::PushItemResponse::status);
+  return static_cast<std::size_t>(total);
+}
+
+struct PushCounts {
+  std::size_t count, queued, duplicate, error;
+};
+BOOST_DESCRIBE_STRUCT(PushCounts, (), (count, queued, duplicate, error))
+
+http::Response render_push(const PushBody& body, const std::vector<broker::PushItemRef>& places,
+                           const broker::PushResponse& result) {
+  using enum broker::PushItemResponse::Status;
+  const std::size_t stored = count_with_status(result, queued);
+  if (body.counts_only)
+    return json_response(201,
+                         PushCounts{body.items.size(), stored, count_with_status(result, duplicate),
+                                    count_with_status(result, error)},
+                         stored);
+  constexpr std::size_t kItemBytes = 256;
+  std::string text;
+  text.reserve(2 + kItemBytes * body.items.size());
+  text += '[';
+  for (std::size_t i = 0; i < body.items.size(); ++i) {
+    const broker::PushItemRef& place = places[i];
+    render_item(text, body.items[i], i, place.id, result.batches[place.batch][place.index]);
+  }
+  text += ']';
+  return text_response(201, std::move(text), stored);
+}
+
+// Payloads are encrypted here, so that plaintext never reaches a log or another node.
+Task<RequestResult<broker::PushResponse>> encode_and_push(Request& request, const PushBody& body,
+                                                          std::vector<broker::PushItemRef>& places) {
+  const broker::PayloadEncryptor encryptor = request.context->encryptor_for(request.tenant);
+  auto encoded =
+      broker::encode_push(body.items, request.context->encode_options(encryptor, request.producer()));
+  places = std::move(encoded.places);
+  return request.wait(request.broker().writes().push(request.command(std::move(encoded.command))));
+}
+
+Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
+  if (auto error = request.check_memory()) co_return *error;
+  const std::string& text = request.http.body;
+  const auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
+  if (!body) co_return body.error();
+  request.report(body->ignored);
+  if (body->items.empty()) co_return render_push(*body, {}, {});
+  if (auto error = check_push_names(*body, request.tenant)) co_return *error;
+  if (auto denial = request.check_content(body->items)) co_return *denial;
+
+  request.timeout_text = kWriteTimeout;
+  std::vector<broker::PushItemRef> places;
+  auto pushed = co_await encode_and_push(request, *body, places);
+  if (!pushed && pushed.error().code == ErrorCode::encryption_required && request.settings().cipher) {
+    if (const auto activated = co_await request.activate_key(); !activated) co_return activated.error();
+    pushed = co_await encode_and_push(request, *body, places);
+  }
+  if (!pushed) co_return pushed.error();
+  co_return render_push(*body, places, *pushed);
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  constexpr Permission kProduce{Access::write_only, Scope::produce, Operation::push};
+  return {
+      route<push>(Method::post, "/api/v1/push", kProduce.growing(), Cost::bounded)
+          .describe("push", "Store messages",
+                    "Appends each item to its partition and responds once it is durable. It is atomic for "
+                    "each partition. Returns one result for each item, in order, or the totals.")
+          .body<PushRequest>()
+          .body_checks(BodyChecks::none)
+          .binary("application/x-queen-push", {})
+          .status(201)
+          .example(R"({"items":[{"queue":"orders","partition":"ada","transactionId":"o-1","payload":42}]})",
+                   R"([{"index":0,"message_id":"019b6a52-3c00-7000-8000-5f1d2c3b4a59",)"
+                   R"("transaction_id":"o-1","queueName":"orders","status":"queued","offset":0}])")};
+}
+
+}  // namespace push_routes
+
+RequestResult<PushBody> parse_push(std::string_view body) {
+  if (body.size() > kPushBodyBytesMax) return bad_body("the body is larger than 1 GiB");
+  if (!is_utf8(body)) return bad_body("the body is not UTF-8");
+  return push_routes::PushParser(body).run();
+}
+
+std::optional<RequestError> check_push_names(const PushBody& body, std::string_view tenant) {
+  for (const broker::PushItem& item : body.items)
+    if (!names_fit(tenant, item.queue, item.partition)) return name_too_long();
+  return std::nullopt;
+}
+
+}  // namespace queen::api

@@ -1,0 +1,424 @@
+// Timers: scheduling, cancelling and inspecting delayed messages.
+#include "api/routes/timers.h"
+
+#include <cmath>
+#include <set>
+
+#include "base/time_units.h"
+#include "broker/leader/timer_firing.h"
+#include "broker/query/payload_decryptor.h"
+#include "broker/query/state/timer_reads.h"
+#include "qlog/format/record.h"
+#include "store/schema/keys.h"
+
+namespace queen::api::timer_routes {
+namespace {
+
+using machine::TimerOp;
+
+// An error that has no reason code sends its text as the reason.
+OperationError invalid(std::string_view reason, std::string detail = {}) {
+  return {ErrorCode::timers_bad_request, std::string(reason), std::move(detail)};
+}
+
+http::Response reject(const OperationError& rejection) {
+  const bool usual_form =
+      rejection.error == ErrorCode::name_too_long || rejection.error == ErrorCode::overloaded;
+  return usual_form ? error_response({rejection.error, rejection.detail}) : rejection_response(rejection);
+}
+
+http::Response timer_error_response(const RequestError& error) {
+  constexpr ErrorWording kWording{"timers_", ErrorCode::timers_unavailable, ErrorCode::timers_error,
+                                  ErrorCode::bad_request};
+  return kWording.render(error);
+}
+
+bool is_server_owned(std::string_view name) {
+  constexpr auto kNames = std::to_array<std::string_view>(
+      {"producerSub", "producer_sub", "messageId", "message_id", "tenant", "tenantId", "tenant_id",
+       "deliverAt", "deliver_at", "attempts", "claimToken", "claim_token", "claimedUntil", "delaySeconds",
+       "delay_seconds"});
+  return name.starts_with('_') || std::ranges::count(kNames, name) > 0;
+}
+
+Rejection check_lengths(std::string_view tenant, std::string_view queue, std::string_view key,
+                        std::string_view partition) {
+  if (names_fit(tenant, queue, partition) &&
+      store::timer_due_key(0, tenant, queue, key).size() <= store::kKeyBytesMax)
+    return std::nullopt;
+  return OperationError{ErrorCode::name_too_long, {}, "queue, partition or timerKey is too long"};
+}
+
+// A route without a key is checked as if it had the shortest one.
+Rejection check_path(const Request& request) {
+  const std::string queue = request.param("queue"), key = request.find_param("timerKey").value_or("k");
+  if (queue.empty()) return invalid("timers_queue_required", "queue must not be empty");
+  if (key.empty()) return invalid("timerKey must not be empty");
+  if (!is_utf8(queue) || !is_utf8(key)) return invalid("queue and timerKey must be UTF-8");
+  return check_lengths(request.tenant, queue, key, {});
+}
+
+// Reads the operations of one request.
+class TimerReader {
+ public:
+  explicit TimerReader(Request& request) : request_(request), settings_(request.settings()) {}
+
+  Rejection read(const JsonValue& json, TimerOp& op) {
+    const auto fields = JsonFields::of(json);
+    if (!fields) return invalid("timers_bad_op", "an operation must be an object");
+    for (const std::string_view name : fields->names())
+      if (is_server_owned(name))
+        return invalid("timers_server_owned_field",
+                       fmt::format("{} is set by the broker", json_string(name)));
+    const auto index = find_op(*fields, kOpNames<TimerOperation>);
+    if (!index) return invalid("timers_bad_op", "op must be schedule, reschedule or cancel");
+    TimerOperation in;
+    if (const auto error = read_op(json, *index, in))
+      return error->reason.empty() ? invalid(error->error) : invalid(error->reason, error->error);
+
+    auto* message = part_of<TimerMessage>(in);
+    op.kind = message != nullptr ? TimerOp::Kind::schedule : TimerOp::Kind::cancel;
+    op.queue = part_of<TimerName>(in)->queue;
+    op.key = part_of<TimerName>(in)->timer_key;
+    op.transaction_id = std::move(message != nullptr ? message->txn : part_of<TimerEcho>(in)->txn);
+    if (op.transaction_id.size() > kTransactionIdBytesMax) return invalid("txn is longer than 65535 bytes");
+    if (auto rejection = message != nullptr ? take_message(*message, op) : std::nullopt) return rejection;
+    if (auto rejection = check_lengths(request_.tenant, op.queue, op.key, op.partition)) return rejection;
+    if (!named_.emplace(op.queue, op.key).second) return invalid("a timer may be named once per call");
+    return std::nullopt;
+  }
+
+ private:
+  Rejection take_message(TimerMessage& message, TimerOp& op) {
+    op.delay_us = message.delay_ms.us;
+    op.partition = std::move(message.partition);
+    op.payload = std::move(message.payload.bytes);
+    if (op.delay_us > settings_.timers_horizon_s * kSecondUs)
+      return OperationError{ErrorCode::timer_horizon_exceeded, "timers_horizon",
+                            fmt::format("the delay must be at most {} seconds", settings_.timers_horizon_s)};
+    // The field must not set op.encrypted, or the broker would decrypt any ciphertext that a client has
+    // copied.
+    if (message.encrypted.has_value() &&
+        request_.broker().queries().state().encrypts(request_.tenant, op.queue))
+      return invalid("timers_encrypted_conflict",
+                     "the broker encrypts this queue's payloads; omit the encrypted field");
+    if (std::ssize(op.payload) > settings_.timers_payload_bytes_max) return too_large({});
+    if (auto rejection = message.payload_zstd ? decompress(op.payload) : std::nullopt) return rejection;
+    op.raw = !is_utf8(op.payload) || !is_json(op.payload);
+    return std::nullopt;
+  }
+
+  // The payloads of one request share a limit, which bounds decompression bombs.
+  Rejection decompress(Bytes& payload) {
+    const auto bytes_max = request_.decompressed_limit(request_.broker().writes().options().entry_bytes_max);
+    auto plain = qlog::decompress_client_data(payload, bytes_max - decompressed_bytes_);
+    if (!plain && plain.error().code == Errc::full)
+      return too_large(fmt::format(", and those of one request {} bytes together", bytes_max));
+    if (!plain) return invalid("payload is not zstd");
+    payload = *std::move(plain);
+    decompressed_bytes_ += payload.size();
+    if (request_.responder.reserve_body(decompressed_bytes_)) return std::nullopt;
+    return OperationError{ErrorCode::overloaded, {}, body_budget_error().error};
+  }
+
+  OperationError too_large(std::string_view more) const {
+    return {ErrorCode::payload_too_large, "timers_payload_too_large",
+            fmt::format("a payload must be at most {} bytes{}", settings_.timers_payload_bytes_max, more)};
+  }
+
+  Request& request_;
+  const ApiSettings& settings_;
+  std::uint64_t decompressed_bytes_ = 0;
+  std::set<std::pair<std::string, std::string>> named_;
+};
+
+struct TimerResults {
+  std::vector<TimerResult> results;
+};
+BOOST_DESCRIBE_STRUCT(TimerResults, (), (results))
+
+Task<Reply<TimerResults>> batch(Request& request) {
+  const auto operations = read_batch<TimerOperation>(request.http.body);
+  if (!operations) co_return reject(invalid("timers_bad_body", kNotABatch));
+  if (const std::size_t most = request.settings().timers_ops_max; operations->size() > most)
+    co_return reject(invalid("timers_too_many_ops", fmt::format("at most {} operations per call", most)));
+  machine::TimersCommand timers;
+  if (const auto rejection = read_timers(request, *operations, timers)) co_return reject(*rejection);
+  if (timers.ops.empty()) co_return TimerResults{};
+  if (auto rejection = request.check_content(timers)) co_return *rejection;
+
+  const TimerUsage usage = usage_of(timers);
+  const bool schedules = usage.adds.timers > 0, cancels = usage.adds.timers < std::ssize(timers.ops);
+  if (cancels && request.http.principal && request.http.principal->push_only)
+    co_return json_response(
+        403, ErrorBody{.error = "Insufficient permissions", .detail = "a cancel needs read-write access"});
+  // A limit that rejects the schedules of a batch also rejects its cancels.
+  const auto with_hint = [&](http::Response response) {
+    if (schedules && cancels)
+      response.headers.emplace_back(
+          "x-queen-timers-hint",
+          "to cancel regardless of limits, use DELETE /api/v1/timers/{queue}/{timerKey}");
+    return response;
+  };
+  auto charge = schedules ? request.context->limiter.timers(request.tenant, usage.adds, usage.delay_us_max)
+                          : broker::TenantLimiter::ChargeResult();
+  if (!charge) co_return with_hint(denied_response(charge.error()));
+
+  const auto prepare = [&] { return request.command(prepare_timers(request, timers)); };
+  const auto outcome = co_await submit_encrypting<machine::TimersOutcome>(request, prepare);
+  if (!outcome) {
+    const RequestError& error = outcome.error();
+    if (broker::had_no_effect(error)) charge->refund();
+    if (error.code != ErrorCode::storage_full && error.code != ErrorCode::memory_pressure) co_return error;
+    co_return with_hint(error_response(error));
+  }
+  TimerResults out;
+  for (std::size_t i = 0; i < outcome->ops.size(); ++i)
+    out.results.push_back(result_of(timers.ops[i], outcome->ops[i]));
+  co_return json_response(200, out, static_cast<std::size_t>(usage.adds.timers));
+}
+
+Task<Reply<TimerResult>> cancel(Request& request, Query<TimerEcho> query) {
+  if (const auto rejection = check_path(request)) co_return reject(*rejection);
+  if (!is_utf8(query.txn) || query.txn.size() > kTransactionIdBytesMax)
+    co_return reject(invalid("txn must be UTF-8"));
+  machine::TimersCommand command;
+  TimerOp& op = command.ops.emplace_back();
+  op.kind = TimerOp::Kind::cancel;
+  op.queue = request.param("queue");
+  op.key = request.param("timerKey");
+  op.transaction_id = query.txn;
+  const auto outcome = co_await request.submit(command);
+  if (!outcome) co_return outcome.error();
+  co_return result_of(op, outcome->ops.at(0));
+}
+
+struct PendingTimer {
+  Omitted<bool> found{};
+  std::string_view queue, timer_key, partition;
+  Instant deliver_at;
+  std::string_view txn;
+  Uuid message_id;
+  Omitted<Base64> payload{};
+  bool payload_zstd = false, encrypted;
+  std::optional<std::string_view> producer_sub;
+  std::int64_t attempts;
+  std::optional<std::string_view> last_error;
+  bool claimed = false;
+  Instant created_at, updated_at;
+  static constexpr std::array kFields{
+      field("encrypted", "Describes `payload` where that is returned, and otherwise the stored payload."),
+      field("attempts", "How often pushing its message has failed.")};
+};
+BOOST_DESCRIBE_STRUCT(PendingTimer, (),
+                      (found, queue, timer_key, partition, deliver_at, txn, message_id, payload, payload_zstd,
+                       encrypted, producer_sub, attempts, last_error, claimed, created_at, updated_at))
+
+PendingTimer pending_timer(std::string_view queue, const broker::TimerView& timer) {
+  const store::TimerRow& row = timer.row;
+  return {.queue = queue,
+          .timer_key = timer.key,
+          .partition = row.partition,
+          .deliver_at = row.deliver_at,
+          .txn = row.transaction_id,
+          .message_id = row.message_id,
+          .encrypted = row.encrypted,
+          .producer_sub = row.producer_sub,
+          .attempts = row.attempts,
+          .last_error = row.last_error,
+          .created_at = row.created,
+          .updated_at = row.updated};
+}
+
+struct NoTimer {
+  bool found;
+  std::string_view queue, timer_key;
+};
+BOOST_DESCRIBE_STRUCT(NoTimer, (), (found, queue, timer_key))
+
+Task<Reply<PendingTimer, NoTimer>> peek(Request& request) {
+  if (const auto rejection = check_path(request)) co_return reject(*rejection);
+  const auto ready = co_await read_barrier(request, Cost::bounded);
+  if (!ready) co_return ready.error();
+  const broker::StateReads& state = request.broker().queries().state();
+  const std::string_view queue = request.param("queue"), key = request.param("timerKey");
+  auto timer = broker::TimerReads(state).peek(request.tenant, queue, key);
+  if (!timer) co_return NoTimer{false, queue, key};
+
+  PendingTimer out = pending_timer(queue, *timer);
+  Bytes& payload = timer->row.payload;
+  if (out.encrypted) {
+    auto text =
+        broker::PayloadDecryptor(request.settings().cipher, state.rows()).decrypt(request.tenant, payload);
+    if (!text) co_return text.error();
+    out.encrypted = *text == payload || *text == json_string(payload);  // it can never be decrypted
+    if (!out.encrypted) payload = *std::move(text);
+  }
+  out.found = true;
+  out.payload = Base64{std::move(payload)};
+  co_return out;
+}
+
+struct TimerQuery {
+  std::string after, prefix, mode;
+  std::size_t limit = 100;  // last, because the others are still used if it is invalid
+  static constexpr std::array kFields{
+      field("after", "The page starts after this key."),
+      field("prefix", "Of the keys to count: 1 to 128 bytes."),
+      field("mode", "`count` returns only the number of timers."),
+      field("limit", "Timers in a page. An invalid value is ignored.").clamp(1, 1000)};
+};
+BOOST_DESCRIBE_STRUCT(TimerQuery, (), (after, prefix, mode, limit))
+
+struct TimerPage {
+  std::vector<PendingTimer> rows{};
+  bool truncated;
+  std::optional<std::string_view> next_after{};
+};
+BOOST_DESCRIBE_STRUCT(TimerPage, (), (rows, truncated, next_after))
+
+struct TimerCount {
+  std::string_view queue, prefix;
+  std::uint64_t count;
+};
+BOOST_DESCRIBE_STRUCT(TimerCount, (), (queue, prefix, count))
+
+Rejection check_count_query(const Request& request, const TimerQuery& query) {
+  constexpr std::size_t kPrefixBytesMax = 128;
+  if (query.mode != "count") return invalid("timers_read_mode_unknown", "mode must be count");
+  if (request.http.query_value("after") || request.http.query_value("limit"))
+    return invalid("timers_count_page_parameters", "mode=count does not accept after or limit");
+  if (query.prefix.empty())
+    return invalid("timers_count_prefix_required", "mode=count requires a non-empty prefix");
+  if (query.prefix.find('\0') != std::string::npos || !is_utf8(query.prefix))
+    return invalid("timers_count_prefix_invalid", "the prefix must be UTF-8 without NUL");
+  if (query.prefix.size() <= kPrefixBytesMax) return std::nullopt;
+  return invalid("timers_count_prefix_too_long",
+                 fmt::format("a prefix must be at most {} bytes", kPrefixBytesMax));
+}
+
+Task<Reply<TimerPage, TimerCount>> list(Request& request) {
+  if (const auto rejection = check_path(request)) co_return reject(*rejection);
+  TimerQuery query;
+  IgnoredInput ignored;
+  if (const auto error = read_query(request, query)) ignored.add("query", error->field);
+  const bool counts = request.http.query_value("mode").has_value();
+  if (const auto rejection = counts ? check_count_query(request, query) : std::nullopt)
+    co_return reject(*rejection);
+  if (!counts && !query.prefix.empty()) ignored.add("query", "prefix");
+  request.report(ignored);
+
+  const Cost cost = counts ? Cost::scan : Cost::bounded;
+  const auto ready = co_await read_barrier(request, cost);
+  if (!ready) co_return ready.error();
+  const broker::TimerReads reads(request.broker().queries().state());
+  const std::string& queue = request.param("queue");
+  if (counts) co_return TimerCount{queue, query.prefix, reads.count(request.tenant, queue, query.prefix)};
+  const broker::TimerPage page = reads.page(request.tenant, queue, query.after, query.limit);
+  TimerPage out{.truncated = page.truncated};
+  for (const broker::TimerView& timer : page.timers) out.rows.push_back(pending_timer(queue, timer));
+  if (page.truncated) out.next_after = page.timers.back().key;
+  co_return out;
+}
+
+}  // namespace
+
+bool Delay::read(const JsonValue& json) {
+  constexpr std::int64_t kUsMax = INT64_MAX / 4;
+  if (json.kind != JsonKind::number) return false;
+  if (const auto whole = integral_of(json); whole && *whole >= -kUsMax / kMsUs && *whole <= kUsMax / kMsUs) {
+    us = *whole * kMsUs;
+  } else {
+    const double exact = std::strtod(std::string(json.text).c_str(), nullptr) * kMsUs;
+    us = std::llround(std::clamp(exact, -static_cast<double>(kUsMax), static_cast<double>(kUsMax)));
+  }
+  return true;
+}
+
+bool Base64::read(const JsonValue& json) {
+  const auto text = string_of(json);
+  auto decoded = text ? base64_decode(*text) : std::nullopt;
+  if (decoded) bytes = std::move(*decoded);
+  return decoded.has_value();
+}
+
+Rejection read_timers(Request& request, const Operations<TimerOperation>& operations,
+                      machine::TimersCommand& out) {
+  TimerReader reader(request);
+  for (const JsonValue& json : operations)
+    if (auto rejection = reader.read(json, out.ops.emplace_back())) return rejection;
+  return std::nullopt;
+}
+
+TimerUsage usage_of(const machine::TimersCommand& command) {
+  TimerUsage usage;
+  for (const TimerOp& op : command.ops) {
+    if (op.kind != TimerOp::Kind::schedule) continue;
+    ++usage.adds.timers;
+    usage.delay_us_max = std::max(usage.delay_us_max, op.delay_us);
+  }
+  return usage;
+}
+
+machine::TimersCommand prepare_timers(const Request& request, machine::TimersCommand& read) {
+  const broker::PayloadEncryptor encryptor = request.context->encryptor_for(request.tenant);
+  const std::string producer = request.producer();
+  machine::TimersCommand out;
+  for (TimerOp& original : read.ops) {
+    TimerOp& op = out.ops.emplace_back(original);
+    if (op.kind != TimerOp::Kind::schedule) continue;
+    if (request.settings().cipher == nullptr) Bytes().swap(original.payload);
+    op.message_id = request.new_id();
+    if (!producer.empty()) op.producer_sub = producer;
+    if (!encryptor.should_encrypt(op.queue)) continue;
+    // Encrypt the JSON that consumers will receive, so wrap a raw payload first.
+    op.payload = encryptor.encrypt(op.raw ? broker::raw_message(op.payload) : op.payload);
+    op.raw = false;
+    op.encrypted = true;
+  }
+  return out;
+}
+
+TimerResult result_of(const TimerOp& op, const machine::TimerOpOutcome& outcome) {
+  TimerResult out{outcome.status != machine::TimerOpOutcome::Status::absent, outcome.status, op.queue,
+                  op.key};
+  // The id is empty only for a cancel that sent no `txn` and found no timer.
+  if (!outcome.transaction_id.empty()) out.txn = outcome.transaction_id;
+  if (op.kind == TimerOp::Kind::schedule) {
+    out.message_id = outcome.message_id;
+    out.deliver_at = outcome.deliver_at;
+  }
+  return out;
+}
+
+std::vector<Route> routes() {
+  using enum Method;
+  using enum Cost;
+  constexpr Permission kInspect{Access::read_only, Scope::state_read, Operation::read, Feature::timers};
+  constexpr Permission kSchedule{Access::write_only, Scope::state_write, Operation::push, Feature::timers};
+  constexpr Permission kCancel{Access::read_write, Scope::state_write, Operation::txn, Feature::timers};
+  std::vector<Route> all{
+      route<batch>(post, "/api/v1/timers", kSchedule, bounded)
+          .body<BatchBody<TimerOperation>>()
+          .checks_quotas()
+          .describe("timers", "Schedule, reschedule and cancel timers, all or nothing",
+                    "A timer pushes its message when it is due. Both schedule and reschedule replace a "
+                    "pending timer with the same key. After a 503 the call may still take effect.")
+          .example(R"([{"op":"schedule","queue":"reminders","timerKey":"cart-81","delayMs":60000,)"
+                   R"("txn":"remind-81","payload":"eyJjYXJ0Ijo4MX0="}])",
+                   {}),
+      route<list>(get, "/api/v1/timers/:queue", kInspect, bounded)
+          .query<TimerQuery>()
+          .describe("listTimers", "List or count the pending timers of a queue",
+                    "Returns a page in byte order of the keys, without payloads."),
+      route<peek>(get, "/api/v1/timers/:queue/*timerKey", kInspect, bounded)
+          .describe("peekTimer", "Get a pending timer", "Returns it with its payload, or `found: false`."),
+      route<cancel>(del, "/api/v1/timers/:queue/*timerKey", kCancel, bounded)
+          .describe("cancelTimer", "Cancel a timer",
+                    "Quotas, the timers' rate limit and the operator's switch do not apply."),
+  };
+  for (Route& one : all) one.errors(timer_error_response);
+  return all;
+}
+
+}  // namespace queen::api::timer_routes

@@ -1,0 +1,96 @@
+// Operations on timers and their results, which transactions also contain.
+#pragma once
+
+#include "api/routes/operations.h"
+
+namespace queen::api::timer_routes {
+
+// Milliseconds, possibly with a fraction. Saturates at a quarter of the range of `us`.
+struct Delay {
+  static constexpr std::string_view kSchema = R"("type":"number")", kExpected = "a number of milliseconds";
+  bool read(const JsonValue& json);
+  std::int64_t us = 0;
+};
+struct Base64 {
+  static constexpr std::string_view kSchema = R"("type":"string","contentEncoding":"base64")";
+  static constexpr std::string_view kExpected = "base64, padded";
+  bool read(const JsonValue& json);
+  void write(JsonWriter& out) const { out.text(base64(bytes)); }
+  Bytes bytes;
+};
+
+struct TimerName {
+  std::string queue, timer_key;
+  static constexpr std::array kFields{
+      field("queue").required().non_empty().reason("timers_queue_required"),
+      field("timer_key", "A queue has at most one pending timer for each key.").required().non_empty()};
+};
+BOOST_DESCRIBE_STRUCT(TimerName, (), (queue, timer_key))
+
+struct TimerMessage : TimerName {
+  Delay delay_ms;
+  std::string txn, partition{kDefaultPartition};
+  std::optional<bool> encrypted;
+  bool payload_zstd = false;
+  Base64 payload;
+  static constexpr std::array kFields{
+      field("delay_ms", "From the commit; 0 or less is due at once.")
+          .required("delayMs is missing", "timers_delay_required"),
+      field("txn", "The transactionId of the message; at most 65,535 bytes.").required().non_empty(),
+      field("partition").non_empty(),
+      field("encrypted", "The client encrypted the payload. Not allowed where the broker encrypts."),
+      field("payload_zstd", "The payload is compressed with zstd. It is delivered decompressed."),
+      field("payload")
+          .required("payload is missing", "timers_payload_required")
+          .reason("timers_payload_not_base64")};
+};
+BOOST_DESCRIBE_STRUCT(TimerMessage, (TimerName), (delay_ms, txn, partition, encrypted, payload_zstd, payload))
+
+struct TimerSchedule : Op<"schedule">, TimerMessage {};
+BOOST_DESCRIBE_STRUCT(TimerSchedule, (Op<"schedule">, TimerMessage), ())
+
+struct TimerReschedule : Op<"reschedule">, TimerMessage {};
+BOOST_DESCRIBE_STRUCT(TimerReschedule, (Op<"reschedule">, TimerMessage), ())
+
+struct TimerEcho {
+  std::string txn;
+  static constexpr std::array kFields{
+      field("txn", "Returned in the result if no timer is pending.").non_empty()};
+};
+BOOST_DESCRIBE_STRUCT(TimerEcho, (), (txn))
+
+struct TimerCancel : Op<"cancel">, TimerName, TimerEcho {};
+BOOST_DESCRIBE_STRUCT(TimerCancel, (Op<"cancel">, TimerName, TimerEcho), ())
+
+using TimerOperation = std::variant<TimerSchedule, TimerReschedule, TimerCancel>;
+
+// Returns the first fault: timers_bad_request, timer_horizon_exceeded, payload_too_large, name_too_long, or
+// overloaded if the body budget has no room for a decompressed payload.
+Rejection read_timers(Request& request, const Operations<TimerOperation>& operations,
+                      machine::TimersCommand& out);
+
+// What the tenant's quota limits.
+struct TimerUsage {
+  broker::UsageDelta adds;
+  std::int64_t delay_us_max = 0;
+};
+TimerUsage usage_of(const machine::TimersCommand& command);
+
+// Returns the command to submit, with message ids, the producer and encrypted payloads. `read` keeps its own
+// payloads only if this node has a key, because only then can submit_encrypting() prepare it again.
+machine::TimersCommand prepare_timers(const Request& request, machine::TimersCommand& read);
+
+struct TimerResult {
+  bool ok;
+  machine::TimerOpOutcome::Status status;
+  std::string_view queue, timer_key;
+  std::optional<std::string_view> txn{};
+  Omitted<Uuid> message_id{};
+  Omitted<Instant> deliver_at{};
+  static constexpr std::array kFields{field("ok", "False if a cancel found no timer; it may have fired.")};
+};
+BOOST_DESCRIBE_STRUCT(TimerResult, (), (ok, status, queue, timer_key, txn, message_id, deliver_at))
+// Borrows from both arguments.
+TimerResult result_of(const machine::TimerOp& op, const machine::TimerOpOutcome& outcome);
+
+}  // namespace queen::api::timer_routes

@@ -1,0 +1,45 @@
+// Lets each tenant run one scan at a time. A read that visits every partition can take a second, and all
+// tenants and the metrics endpoint share two threads for such work.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "broker/admin_service.h"
+#include "http/server.h"
+
+namespace queen::api {
+
+// A tenant's scans run in their order of arrival. Thread-safe; must be owned by a shared_ptr.
+class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
+ public:
+  static constexpr std::size_t kWaitingMax = 1024;  // per tenant
+
+  explicit ScanQueue(broker::AdminService& threads) : threads_(threads) {}
+
+  // Drops the tenant's waiting scans whose client has gone, if there are too many. Returns true if there
+  // still are.
+  bool is_full(const std::string& tenant);
+  // Runs `work` on an admin thread, or destroys it if the client has gone by then or the node stops. `client`
+  // must live as long as `work`.
+  void post(std::string tenant, const http::Responder& client, UniqueFunction<void()> work);
+
+ private:
+  struct Scan {
+    const http::Responder* client;
+    UniqueFunction<void()> work;
+  };
+  // Owned by the work that is posted for the tenant, so that its scans are destroyed if that never runs.
+  using Line = std::deque<Scan>;
+
+  void run_next(std::string tenant, std::shared_ptr<Line> line);
+
+  broker::AdminService& threads_;
+  std::mutex mutex_;  // guards lines_ and their contents
+  std::map<std::string, std::weak_ptr<Line>> lines_;
+};
+
+}  // namespace queen::api

@@ -1,0 +1,166 @@
+#include "auth/settings.h"
+
+#include "base/text.h"
+#include "config/address.h"
+
+namespace queen::auth {
+namespace {
+
+using config::kSecondsAsUs, config::Reader, config::Setting;
+
+bool accepts_key(const JwtSettings& jwt, KeyType type) {
+  return std::ranges::count(jwt.tokens.algorithms, type, &Algorithm::key_type) > 0;
+}
+
+void read_jwt_secret(Reader& in, JwtSettings& jwt) {
+  constexpr std::size_t kBytesMin = 32;  // RFC 7518, section 3.2
+  const std::string secret(
+      in.secret("JWT_SECRET", "Secret of the HS algorithms. Use at least 32 random bytes."));
+  if (secret.empty()) return;
+  if (secret.find("-----BEGIN ") != std::string::npos)
+    in.fail("JWT_SECRET is invalid: it is a PEM key; put a public key in JWT_PUBLIC_KEY");
+  if (secret.size() < kBytesMin)
+    in.warn(in["JWT_SECRET"], "a secret of fewer than 32 bytes can be guessed from any token");
+  jwt.tokens.keys.push_back(hmac_key(secret));
+}
+
+void read_jwt_public_key(Reader& in, JwtSettings& jwt) {
+  const std::string_view pem = in.secret(
+      "JWT_PUBLIC_KEY",
+      "PEM text of an RSA (2,048 to 8,192 bits) or Ed25519 public key. It is tried before the JWKS.");
+  if (pem.empty()) return;
+  auto key = parse_public_key(trim(pem));
+  if (!key) return in.fail("JWT_PUBLIC_KEY is invalid: {}", key.error().what);
+  if (!accepts_key(jwt, key->type)) in.fail("JWT_PUBLIC_KEY is invalid: its type does not fit JWT_ALGORITHM");
+  jwt.tokens.keys.push_back(*std::move(key));
+}
+
+void read_jwks_location(Reader& in, JwtSettings& jwt) {
+  JwksLocation jwks;
+  const Setting& url = in.text(jwks.url, "JWT_JWKS_URL",
+                               "URL of a JWK Set with RSA or Ed25519 keys. A token with an unknown kid "
+                               "causes a fetch, at most once in 5 s.");
+  in.integer(
+      jwt.jwks_refresh_us, "JWT_JWKS_REFRESH_INTERVAL", {1, 2'592'000, kSecondsAsUs},
+      "Interval between fetches of the JWK Set. A key that was removed from it is accepted this long.");
+  in.integer(jwks.timeout_ms, "JWT_JWKS_TIMEOUT_MS", {1, 60'000, "ms"},
+             "Timeout for a fetch of the JWK Set.");
+  if (!url.is_set()) return;
+  auto host = jwks_host(jwks.url);
+  if (!host) return in.fail("JWT_JWKS_URL is invalid: {}", host.error().what);  // it may hold a password
+  if (jwks.url.starts_with("http:") && !config::Address{*std::move(host)}.is_loopback())
+    in.warn(url, "without https, anyone on the network path can replace the keys");
+  jwks.ca_file = in.other("SSL_CERT_FILE");
+  jwt.jwks = std::move(jwks);
+}
+
+void read_jwt_keys(Reader& in, JwtSettings& jwt) {
+  const Setting& algorithm =
+      in.text("JWT_ALGORITHM",
+              "Accepted signature algorithm: HS256, HS384, HS512, RS256 (which includes the next two), "
+              "RS384, RS512, EdDSA, or auto for all that have a key.",
+              "HS256");
+  jwt.tokens.algorithms = algorithms_named(algorithm.value);
+  if (jwt.tokens.algorithms.empty())
+    in.reject(algorithm, "is invalid: use HS256, HS384, HS512, RS256, RS384, RS512, EdDSA or auto");
+  std::string wanted;
+  const auto read_if = [&](bool fits, const char* name, void (*read)(Reader&, JwtSettings&)) {
+    if (fits) wanted += fmt::format("{}{}", wanted.empty() ? "" : " or ", name);
+    for (const Setting& ignored : in.only_if(fits, [&] { read(in, jwt); }))
+      in.warn(ignored, "not used with JWT_ALGORITHM=" + algorithm.value);
+  };
+  const bool asymmetric = accepts_key(jwt, KeyType::rsa) || accepts_key(jwt, KeyType::ed25519);
+  read_if(accepts_key(jwt, KeyType::hmac), "JWT_SECRET", read_jwt_secret);
+  read_if(asymmetric, "JWT_PUBLIC_KEY", read_jwt_public_key);
+  read_if(asymmetric, "JWT_JWKS_URL", read_jwks_location);
+  if (jwt.tokens.keys.empty() && !jwt.jwks)
+    in.fail("JWT_ENABLED=true with JWT_ALGORITHM={} needs {}", algorithm.value, wanted);
+}
+
+JwtSettings read_jwt(Reader& in) {
+  JwtSettings jwt;
+  read_jwt_keys(in, jwt);
+  std::string skip_paths = "/health,/metrics/prometheus,/metrics,/";
+  in.text(skip_paths, "JWT_SKIP_PATHS",
+          "Comma-separated paths that need no token. An item that ends in a slash, other than /, includes "
+          "all paths below it. /health never needs a token.");
+  jwt.skip_paths = config::list_items(skip_paths);
+  ClaimRules& claims = jwt.tokens.claims;
+  in.text(claims.issuer, "JWT_ISSUER", "If set, the iss claim must equal it.");
+  in.text(claims.audience, "JWT_AUDIENCE", "If set, the aud claim must equal or contain it.");
+  in.integer(claims.clock_skew_s, "JWT_CLOCK_SKEW", {0, 86'400, "s"},
+             "Tolerance for the exp, nbf and iat claims.");
+  in.text(claims.role_claim, "JWT_ROLES_CLAIM", "Claim that holds one role.");
+  in.text(claims.roles_claim, "JWT_ROLES_ARRAY_CLAIM", "Claim that holds a list of roles.");
+  if (claims.role_claim.empty() && claims.roles_claim.empty())
+    in.fail("JWT_ROLES_CLAIM and JWT_ROLES_ARRAY_CLAIM are empty: no token has a role");
+  in.text(claims.admin, "JWT_ROLE_ADMIN", "Name of the role that may call every route.");
+  in.text(claims.read_write, "JWT_ROLE_READ_WRITE",
+          "Name of the role that may call every route except the admin routes.");
+  in.text(claims.read_only, "JWT_ROLE_READ_ONLY",
+          "Name of the role that may only read. A pop is not a read.");
+  in.text(claims.write_only, "JWT_ROLE_WRITE_ONLY",
+          "Name of the role that may only push messages and schedule timers.");
+  in.text(claims.tenant_claim, "JWT_TENANT_CLAIM",
+          "If set, every token needs this claim. A UUID confines the token to that tenant and excludes it "
+          "from node-wide routes; * does not confine it.");
+  return jwt;
+}
+
+bool consists_of_name_characters(std::string_view text, std::string_view also = "") {
+  return !text.empty() && std::ranges::all_of(text, [also](char c) {
+    return is_digit(c) || (c >= 'a' && c <= 'z') || c == '.' || c == '-' || c == '_' ||
+           also.find(c) != std::string_view::npos;
+  });
+}
+
+bool is_origin(std::string_view text) {
+  if (text.ends_with('/')) text.remove_suffix(1);
+  const std::size_t end = text.find("://");
+  return end != std::string_view::npos && consists_of_name_characters(text.substr(0, end)) &&
+         consists_of_name_characters(text.substr(end + 3), ":[]");
+}
+
+bool is_host_pattern(std::string_view text) {
+  return consists_of_name_characters(text.starts_with("*.") ? text.substr(2) : text);
+}
+
+// An item of another form would never match a request.
+void read_browser_settings(Reader& in, BrowserSettings& out) {
+  const Setting& origins = in.text("QUEEN_ALLOWED_ORIGINS",
+                                   "Comma-separated origins, such as https://app.example, whose web pages "
+                                   "may call the API. Other cross-site requests get 403.");
+  out.allowed_origins = config::list_items(lower_ascii(origins.value));
+  for (const std::string& item : out.allowed_origins)
+    if (!is_origin(item))
+      in.reject(origins, "has the item '{}': use scheme://host[:port], without a path or a wildcard", item);
+  const Setting& hosts = in.text("QUEEN_ALLOWED_HOSTS",
+                                 "Comma-separated host names, each exact or like *.example.com. If set, a "
+                                 "request must name one of them, an IP address or localhost.");
+  out.allowed_hosts = config::list_items(lower_ascii(hosts.value));
+  for (const std::string& item : out.allowed_hosts)
+    if (!is_host_pattern(item))
+      in.reject(hosts, "has the item '{}': use a host name or *.domain, without a scheme or a port", item);
+}
+
+}  // namespace
+
+Settings read_settings(Reader& in, std::string_view host_name) {
+  Settings out;
+  in.section("Authentication");
+  bool enabled = false;
+  in.boolean(
+      enabled, "JWT_ENABLED",
+      "Require a JSON Web Token on the broker's port. Needs JWT_SECRET, JWT_PUBLIC_KEY or JWT_JWKS_URL.");
+  for (const Setting& ignored : in.only_if(enabled, [&] { out.jwt = read_jwt(in); }))
+    in.warn(ignored, "JWT_ENABLED is off, so no token is required");
+  if (!enabled) out.jwt.reset();
+
+  in.section("Security");
+  read_browser_settings(in, out.browser);
+  out.browser.restrict_browser_hosts = !enabled;
+  out.browser.own_host = lower_ascii(host_name);
+  return out;
+}
+
+}  // namespace queen::auth

@@ -1,0 +1,95 @@
+// The ephemeral (in-memory) queues of one broker: its engine, the declarations in its store and, in a
+// cluster, the routing of each request to the node that holds its partition.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <stop_token>
+
+#include "base/async/task.h"
+#include "base/request_error.h"
+#include "base/response_budget.h"
+#include "broker/pipeline/admission.h"
+#include "ephemeral/cluster/calls.h"
+#include "peer/node_id.h"
+#include "store/schema/rows.h"
+
+namespace queen::ephemeral {
+class Router;
+}
+
+namespace queen::broker {
+
+class Broker;
+
+// Conversions between a declaration and its row in the replicated state.
+ephemeral::Declaration declaration_of(const store::EphemeralRow& row);
+store::EphemeralRow row_of(const ephemeral::Declaration& declaration);
+
+// Returns why a call failed, if it did. Capacity: queue_full, ephemeral_quota_exceeded,
+// ephemeral_unavailable. Routing: owner_moved, ephemeral_unavailable, ephemeral_forward_failed (it may have
+// taken effect).
+std::optional<RequestError> error_of(const ephemeral::CallResult& result);
+
+// Thread-safe; must outlive its tasks. In a cluster they end on `timers`, otherwise on any thread.
+class EphemeralQueues {
+ public:
+  struct Options {
+    ephemeral::Settings limits;
+    NodeId node_id;
+    std::int64_t member_ttl_ms = 0;  // how long a silent node keeps its partitions
+  };
+  // `broker`, `timers` and `random` must outlive it. In a cluster it starts to serve the other nodes.
+  EphemeralQueues(Broker& broker, const Options& options, Executor& timers, Random& random,
+                  std::shared_ptr<ResponseBudget> responses, const Logger& log);
+
+  // The queues in this node's memory.
+  ephemeral::Engine& engine() { return engine_; }
+
+  // Returns the number of messages. Errors: those of error_of(); no_leader if this node has left the cluster.
+  Task<RequestResult<std::uint64_t>> push(ephemeral::PushCall call);
+
+  struct Popped {
+    std::vector<ephemeral::Message> messages{};
+    std::shared_ptr<const void> reservation{};  // of a large batch; keep it until the response is rendered
+  };
+  // `stop` ends the wait, and may destroy the task's chain. Errors: those of error_of(); memory_pressure if
+  // the response budget has no room for the batch, of which nothing is then taken.
+  Task<RequestResult<Popped>> pop(ephemeral::PopRequest request, ephemeral::TenantQuota max,
+                                  std::stop_token stop);
+  Task<ephemeral::CallResult> ack(ephemeral::AckCall call);
+  // Returns a function that makes the messages of a pop available again without counting a delivery attempt.
+  UniqueFunction<void()> releaser(const ephemeral::PopRequest& request,
+                                  const std::vector<ephemeral::Message>& messages);
+
+  // Makes a change on every node that serves ephemeral queues. After an error some may have made it.
+  Task<ephemeral::CallResult> change(ephemeral::QueueCall call);
+  // Applies a committed declaration. A node that it cannot reach finds it when the queue is next used.
+  Task<void> apply_declaration(ephemeral::QueueName name, store::EphemeralRow row);
+
+  // Like the engine's, but these include declared queues that are not in memory yet. They read the store.
+  std::vector<ephemeral::QueueView> queues(const std::string& tenant);
+  std::optional<ephemeral::DepthView> depth(const ephemeral::QueueName& name, std::string_view group);
+
+  // The steps of a shutdown: hand this node's partitions to the others, then end all waits.
+  Task<void> leave();
+  void release_pops();
+
+ private:
+  std::optional<RequestError> check_member() const;
+  void load(const ephemeral::QueueName& name, const store::EphemeralRow& row);
+  Task<ephemeral::CallResult> pop_once(ephemeral::PopRequest request, ephemeral::TenantQuota max,
+                                       std::stop_token stop);
+  Task<std::shared_ptr<const void>> reserve(std::uint64_t bytes);
+
+  Broker& broker_;
+  Executor& timers_;
+  const ephemeral::Settings limits_;
+  const std::shared_ptr<ResponseBudget> responses_;
+  ephemeral::Engine engine_;
+  std::shared_ptr<ephemeral::Router> router_;  // null on a single node
+  Admission large_batches_;                    // those that are being fetched and rendered
+  std::atomic<bool> stopping_{false};
+};
+
+}  // namespace queen::broker

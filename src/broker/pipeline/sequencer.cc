@@ -1,0 +1,551 @@
+#include "broker/pipeline/sequencer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/invariant.h"
+#include "broker/pipeline/growth.h"
+#include "broker/pipeline/placement.h"
+#include "broker/quota/tenant_memory.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::int64_t kLongestDeadlineUs = 60'000'000;  // the longest that a request can have
+constexpr std::int64_t kDeadlineSweepUs = 100'000;
+
+RequestError deadline_error() {
+  return {ErrorCode::timeout, "the deadline passed before the command was planned; nothing was done"};
+}
+
+RequestError not_leader_error() {
+  return {ErrorCode::not_leader, "this node is not the leader"};
+}
+
+}  // namespace
+
+Sequencer::Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark,
+                     MemoryWatermark& memory, IdIndex& ids, Hooks hooks)
+    : store_(node.store),
+      logs_(node.logs),
+      checkpointer_(checkpointer),
+      watermark_(watermark),
+      memory_(memory),
+      ids_(ids),
+      threads_(node.threads),
+      settings_(node.settings),
+      hooks_(std::move(hooks)),
+      applier_(node, checkpointer, hooks_.apply),
+      log_(node.log),
+      clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
+      planner_(node.store, machine::Planner::kEffectBytesMax, &ids) {}
+
+Sequencer::~Sequencer() {
+  stop();
+}
+
+void Sequencer::start(EntryIndex next, const replica::Factory& make_replicator) {
+  applied_ = machine::applied_index(store_).value;
+  clock_.raise(machine::safe_time_us(store_));
+  replicator_ = make_replicator({logs_, next, *threads_.writer, *threads_.syncer, replicator_events(), log_});
+  if (cluster() == nullptr) epoch_ = replica::Epoch{};
+  checkpointer_.on_ended([this] {
+    checkpoint_if_due();
+    apply_committed();
+  });
+  replicator_->start();
+  threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
+}
+
+replica::Events Sequencer::replicator_events() {
+  replica::Events events;
+  events.on_committed = [this](std::vector<replica::EntryPtr> entries) {
+    threads_.apply->defer([this, entries = std::move(entries)] { on_committed(entries); });
+  };
+  events.on_lost = [this](EntryIndex first, const Error& cause) {
+    std::lock_guard lock(mutex_);
+    lost_cause_ = cause.code;
+    if (!lost_from_ || first < *lost_from_) lost_from_ = first;
+    wake_planner();
+  };
+  events.on_stopped = [this](const Error& cause) { poison(cause); };
+  events.on_epoch = [this](std::optional<replica::Epoch> epoch) {
+    threads_.apply->post([this, epoch] { on_epoch(epoch); });
+  };
+  events.on_volume_full = [this] { watermark_.volume_full(); };
+  return events;
+}
+
+// The entries in flight stay, because they may still commit under another leader.
+void Sequencer::on_epoch(std::optional<replica::Epoch> epoch) {
+  std::vector<Pending> queued;
+  {
+    const std::lock_guard lock(mutex_);
+    epoch_ = epoch;
+    queued = queue_.take_all();
+  }
+  for (Pending& pending : queued) reject(std::move(pending), not_leader_error());
+  hooks_.leadership(epoch.has_value());
+}
+
+void Sequencer::submit(Pending pending) {
+  std::optional<RequestError> error;
+  {
+    std::lock_guard lock(mutex_);
+    error = check_accepting(pending.command);
+    if (!error) {
+      const bool over_depth = queue_.size() >= settings_.command_queue_depth;
+      if (over_depth && pending.command.deadline_mono_us == 0)
+        pending.command.deadline_mono_us = threads_.apply->clock().mono_us() + kLongestDeadlineUs;
+      queue_.push(std::move(pending));
+      wake_planner();
+      if (over_depth) schedule_deadline_sweep();
+      return;
+    }
+  }
+  reject(std::move(pending), std::move(*error));
+}
+
+// Requires the mutex.
+std::optional<RequestError> Sequencer::check_accepting(const machine::Command& command) const {
+  if (!cause_.empty()) return RequestError{ErrorCode::retry, "this node is not accepting writes: " + cause_};
+  if (stopping_) return RequestError{ErrorCode::retry, "this node is stopping"};
+  // Its origin forwards a command again once a later term has begun without it.
+  if (!epoch_ || (command.origin && command.origin->term != epoch_->term)) return not_leader_error();
+  if (watermark_.closed() && grows(command))
+    return RequestError{
+        ErrorCode::storage_full,
+        watermark_.error_text("disk usage of the data directory is above the high watermark")};
+  if (replicator_->majority_lacks_space() && grows(command))
+    return RequestError{ErrorCode::storage_full,
+                        "disk usage is above the high watermark on a majority of the voters"};
+  // Up to twice the depth may be queued. Internal commands, which have no deadline, are exempt: they are few
+  // and must not fail.
+  if (command.deadline_mono_us != 0 && queue_.size() >= 2 * settings_.command_queue_depth)
+    return RequestError{ErrorCode::overloaded,
+                        fmt::format("the command queue is full ({} commands); retry later", queue_.size())};
+  return std::nullopt;
+}
+
+// Requires mutex_. Ensures that commands beyond the queue depth time out even if the planner is stalled.
+void Sequencer::schedule_deadline_sweep() {
+  if (sweep_scheduled_) return;
+  sweep_scheduled_ = true;
+  threads_.apply->post_after(kDeadlineSweepUs, [this] { sweep_deadlines(); });
+}
+
+void Sequencer::sweep_deadlines() {
+  const std::int64_t now = threads_.apply->clock().mono_us();
+  std::vector<Pending> late;
+  {
+    std::lock_guard lock(mutex_);
+    sweep_scheduled_ = false;
+    late = queue_.take_late(now);
+    if (queue_.size() > settings_.command_queue_depth) schedule_deadline_sweep();
+  }
+  for (auto& pending : late) pending.done(tl::unexpected(deadline_error()));
+}
+
+void Sequencer::stop() {
+  if (!replicator_ || std::exchange(stop_called_, true)) return;
+  {
+    std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  // Entries in flight must not wait forever for file descriptors.
+  replicator_->stop_waiting();
+  // Wait until every accepted command has completed.
+  threads_.apply->run_until([this] {
+    std::lock_guard lock(mutex_);
+    return !planning_ && (!cause_.empty() || cluster() != nullptr || (queue_.empty() && in_flight_.empty()));
+  });
+  replicator_->stop();
+}
+
+std::size_t Sequencer::in_flight() const {
+  std::lock_guard lock(mutex_);
+  return in_flight_.size();
+}
+
+std::string Sequencer::stopped_cause() const {
+  std::lock_guard lock(mutex_);
+  return cause_;
+}
+
+void Sequencer::poison(const Error& cause) {
+  {
+    std::lock_guard lock(mutex_);
+    if (!cause_.empty()) return;
+    cause_ = cause.what;
+  }
+  replicator_->abandon();
+  log_.error("node_stopped", {{"reason", cause.what}});
+  // Use the apply thread, so that entries that did commit are reported as successful first.
+  threads_.apply->post([this] {
+    fail_all({ErrorCode::outcome_unknown,
+              "the node stopped after a storage failure while the request was in progress"});
+  });
+}
+
+void Sequencer::fail_all(const RequestError& error) {
+  std::deque<InFlight> in_flight;
+  std::vector<Pending> queue;
+  {
+    std::lock_guard lock(mutex_);
+    in_flight.swap(in_flight_);
+    queue = queue_.take_all();
+  }
+  for (auto& entry : in_flight) fail(std::move(entry.waiters), error);
+  for (auto& pending : queue) pending.done(tl::unexpected(RequestError{ErrorCode::retry, error.error}));
+}
+
+// A deposed leader may not know it yet. Outcomes that it computed without an entry would be stale.
+void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
+  std::vector<Waiter> unconfirmed;
+  for (auto& waiter : waiters) {
+    if (std::exchange(waiter.unconfirmed, false)) {
+      unconfirmed.push_back(std::move(waiter));
+    } else {
+      waiter.done(std::move(waiter.outcome));
+      waiter.charge.reset();  // the response is charged in its place
+    }
+  }
+  if (unconfirmed.empty()) return;
+  replicator_->confirm_leadership(
+      term, [this, term, held = std::move(unconfirmed)](const Status& status) mutable {
+        threads_.apply->post([this, term, held = std::move(held), leads = status.has_value()]() mutable {
+          if (!leads) return fail(std::move(held), not_leader_error());
+          respond(std::move(held), term);
+        });
+      });
+}
+
+void Sequencer::fail(std::vector<Waiter> waiters, const RequestError& error) {
+  for (auto& waiter : waiters) waiter.done(tl::unexpected(error));
+}
+
+// Requires the mutex.
+void Sequencer::wake_planner() {
+  if (planning_ || !cause_.empty() || !epoch_) return;
+  const bool ready = lost_from_
+                         ? applied_.load() + 1 >= lost_from_->value
+                         : !applier_.stalled() && !queue_.empty() && in_flight_.size() < settings_.pipeline;
+  if (!ready) return;
+  planning_ = true;
+  threads_.apply->post([this] { run_planner(); });
+}
+
+// One step of the planner; `planning_` is set.
+void Sequencer::run_planner() {
+  std::vector<Pending> batch;
+  replica::Epoch epoch;
+  bool lost = false;
+  {
+    std::lock_guard lock(mutex_);
+    // After a loss, wait until all entries before the lost ones have been applied.
+    lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
+    if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) batch = take_batch();
+    epoch = epoch_.value_or(epoch);
+  }
+  if (hooks_.planning(batch)) {
+    std::lock_guard lock(mutex_);
+    queue_.requeue(std::move(batch));
+    batch = take_batch();
+  }
+  if (lost) {
+    discard_lost_entries();
+  } else if (!batch.empty()) {
+    reach_point(settings_.crash_points, CrashPoint::batcher_drained);
+    plan(std::move(batch), epoch);
+  }
+  std::lock_guard lock(mutex_);
+  planning_ = false;
+  wake_planner();
+}
+
+// Requires the mutex.
+std::vector<Pending> Sequencer::take_batch() {
+  auto batch = queue_.take_batch(settings_.batch_commands_max, settings_.batch_bytes_max,
+                                 threads_.apply->clock().mono_us());
+  // The callbacks must not run under the lock.
+  for (Pending& late : batch.late)
+    threads_.apply->post([late = std::move(late)]() mutable { reject(std::move(late), deadline_error()); });
+  return std::move(batch.commands);
+}
+
+void Sequencer::enter_epoch(const replica::Epoch& epoch) {
+  if (std::exchange(planned_epoch_, epoch.number) == epoch.number) return;
+  planner_.reset();
+  const auto store_lock = store_.read_lock();
+  clock_.resume(machine::safe_time_us(store_));
+}
+
+// Charges the work of the planned commands to their tenants, and moves the others back to the queue.
+void Sequencer::end_step(std::vector<Pending>& batch, std::span<const std::uint64_t> work) {
+  const auto unplanned = batch.begin() + std::ssize(work);
+  const std::lock_guard lock(mutex_);
+  for (std::size_t i = 0; i < work.size(); ++i) queue_.charge(batch[i].command, work[i]);
+  queue_.requeue({std::make_move_iterator(unplanned), std::make_move_iterator(batch.end())});
+  batch.erase(unplanned, batch.end());
+}
+
+void Sequencer::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
+  enter_epoch(epoch);
+  std::vector<const machine::Command*> commands;
+  commands.reserve(batch.size());
+  for (const auto& pending : batch) commands.push_back(&pending.command);
+  auto cycle = planner_.plan(commands, replicator_->next_index(),
+                             clock_.now_us(replicator_->clock_limit_us()), step_limits());
+  end_step(batch, cycle.work);
+  std::vector<Waiter> waiters;
+  waiters.reserve(batch.size());
+  for (std::size_t i = 0; i < batch.size(); ++i) {
+    auto& call = batch[i];
+    if (!cycle.outcomes[i].id_lookups.empty()) {
+      look_up_ids(std::move(call), std::move(cycle.outcomes[i].id_lookups));
+      continue;
+    }
+    waiters.push_back({std::move(call.done), std::move(cycle.outcomes[i]), {}, nullptr});
+    waiters.back().unconfirmed = !cycle.entry && cluster() != nullptr;
+    const std::uint64_t result_bytes = machine::result_charge(waiters.back().outcome);
+    if (result_bytes >= ResponseBudget::kChargedBytesMin)
+      waiters.back().charge = settings_.responses->charge(result_bytes);
+    const bool may_retry = !call.retried && !grows(call.command);
+    if (call.keep) *call.keep = std::move(call.command);
+    if (!may_retry) continue;
+    if (call.keep)
+      waiters.back().keep = call.keep;
+    else
+      waiters.back().command = std::move(call.command);
+  }
+  if (cycle.entry) {
+    reach_point(settings_.crash_points, CrashPoint::planner_planned);
+    clock_.raise(cycle.entry->now_us);
+    propose(std::move(cycle), std::move(waiters), epoch);
+  } else {
+    respond_after_in_flight(std::move(waiters), epoch.term);
+  }
+}
+
+// The command keeps its admission permit, which bounds the commands that wait here.
+void Sequencer::look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups) {
+  threads_.readers->post([this, pending = std::move(pending), lookups = std::move(lookups)]() mutable {
+    const Status status = ids_.look_up(lookups, pending.command.evicted_ids);
+    if (!status) return reject(std::move(pending), {ErrorCode::retry, status.error().what});
+    submit(std::move(pending));
+  });
+}
+
+void Sequencer::propose(machine::PlannedCycle cycle, std::vector<Waiter> waiters,
+                        const replica::Epoch& epoch) {
+  auto shared = std::make_shared<const machine::Entry>(std::move(*cycle.entry));
+  auto compressed = compress_unsettled(*shared, compressors_, settings_.zstd_level);
+  std::shared_ptr<replica::LogEntry> proposal;
+  {
+    const auto store_lock = store_.read_lock();
+    const LogExists exists = [this](LogId log) { return logs_.exists(log); };
+    proposal = make_proposal(shared, std::move(compressed), {logs_.layout(), store_, exists});
+  }
+  const EntryIndex index = replicator_->next_index();
+  {
+    // Register first: the entry may commit before propose() returns.
+    std::lock_guard lock(mutex_);
+    in_flight_.push_back({index, epoch.term, std::move(cycle.writes), std::move(waiters)});
+  }
+  const auto proposed = replicator_->propose(std::move(proposal), epoch);
+  if (proposed) {
+    INVARIANT(*proposed == index, "proposed as {}, expected {}", proposed->value, index.value);
+    reach_point(settings_.crash_points, CrashPoint::propose_sent);
+    return;
+  }
+  std::vector<Waiter> rejected;
+  {
+    std::lock_guard lock(mutex_);
+    if (in_flight_.empty() || in_flight_.back().index != index) return;  // poison() failed them
+    rejected = std::move(in_flight_.back().waiters);
+    in_flight_.pop_back();
+  }
+  if (proposed.error().code == Errc::full) return retry_or_fail(std::move(rejected));
+  if (cluster() == nullptr) return fail(std::move(rejected), {ErrorCode::retry, proposed.error().what});
+  {
+    // The overlay now has an entry that the log lacks, so nothing more may be planned in this epoch.
+    const std::lock_guard lock(mutex_);
+    epoch_.reset();
+  }
+  fail(std::move(rejected), not_leader_error());
+}
+
+// Commands without effects may have read state from entries that are not durable yet, so they wait too.
+void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term) {
+  bool stopped = false;
+  {
+    std::lock_guard lock(mutex_);
+    stopped = !cause_.empty();
+    if (!stopped && !in_flight_.empty()) {
+      auto& last = in_flight_.back().waiters;
+      last.insert(last.end(), std::make_move_iterator(waiters.begin()),
+                  std::make_move_iterator(waiters.end()));
+      return;
+    }
+  }
+  // The state that they read may never become durable.
+  if (stopped)
+    return fail(std::move(waiters),
+                {ErrorCode::outcome_unknown, "the node stopped after a storage failure; outcome unknown"});
+  respond(std::move(waiters), term);
+}
+
+void Sequencer::on_committed(const std::vector<replica::EntryPtr>& entries) {
+  committed_.insert(committed_.end(), entries.begin(), entries.end());
+  apply_committed();
+}
+
+void Sequencer::apply_committed() {
+  if (applier_.failure()) return committed_.clear();
+  if (committed_.empty() || apply_is_stalled()) return;
+  do {
+    const replica::EntryPtr entry = std::move(committed_.front());
+    committed_.pop_front();
+    if (!apply_one(*entry)) return;
+    checkpoint_if_due();
+  } while (!committed_.empty() && !apply_is_stalled());
+  planner_.applied(applied());
+  replicator_->applied(applied());
+}
+
+// Returns null unless this node planned the entry. An index and a term identify it and all before it.
+std::shared_ptr<const store::WriteSet> Sequencer::planned_writes(const replica::LogEntry& entry) const {
+  const std::lock_guard lock(mutex_);
+  if (in_flight_.empty()) return nullptr;
+  const InFlight& oldest = in_flight_.front();
+  return oldest.index == entry.index && oldest.term == entry.term ? oldest.writes : nullptr;
+}
+
+bool Sequencer::apply_one(const replica::LogEntry& entry) {
+  const auto decoded = applier_.apply(entry, planned_writes(entry).get());
+  if (!decoded) {
+    poison(decoded.error());
+    fail_all({ErrorCode::outcome_unknown, "apply failed on this node"});
+    return false;
+  }
+  std::vector<Waiter> waiters;
+  std::deque<InFlight> overwritten;
+  {
+    std::lock_guard lock(mutex_);
+    applied_.store(entry.index.value, std::memory_order_release);
+    // No entry of an earlier term can follow this one.
+    if (!in_flight_.empty() && in_flight_.front().term < entry.term) overwritten.swap(in_flight_);
+    if (!in_flight_.empty() && in_flight_.front().index == entry.index) {
+      waiters = std::move(in_flight_.front().waiters);
+      in_flight_.pop_front();
+    }
+    wake_planner();
+  }
+  respond(std::move(waiters), entry.term);
+  for (InFlight& lost : overwritten) fail(std::move(lost.waiters), not_leader_error());
+  if (hooks_.applied) hooks_.applied(entry, **decoded);
+  return true;
+}
+
+void Sequencer::checkpoint_if_due() {
+  if (!stopped_cause().empty()) return;
+  applier_.checkpoint_if_due();
+  const std::lock_guard lock(mutex_);
+  wake_planner();
+}
+
+void Sequencer::tick_checkpoint() {
+  // Never checkpoint after a failure: an entry may be partly applied, or a sync may have failed.
+  if (!stopped_cause().empty()) return;
+  applier_.checkpoint_periodically();
+  threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
+}
+
+// A leader stalls by planning nothing. A follower can only stop applying, and Raft then stops reading entries
+// for it.
+bool Sequencer::apply_is_stalled() const {
+  const std::lock_guard lock(mutex_);
+  return applier_.stalled() && !epoch_;
+}
+
+machine::StepLimits Sequencer::step_limits() const {
+  return {.result_bytes_max = settings_.responses->large_bytes_left(),
+          .work_max = settings_.batch_work_max,
+          .groups_max = settings_.groups_per_queue_max,
+          .free_bytes = memory_.free_bytes(),
+          .tenant_bytes_max = [bytes = settings_.memory.tenant_bytes_max](std::string_view tenant) {
+            return tenant_memory_limit(tenant, bytes);
+          }};
+}
+
+// Handles entries that the log could not write. All earlier entries have been applied by now, so the planner
+// restarts from the store.
+void Sequencer::discard_lost_entries() {
+  std::vector<InFlight> lost;
+  Errc why = Errc::full;
+  {
+    std::lock_guard lock(mutex_);
+    if (!cause_.empty()) return;
+    why = lost_cause_;
+    while (!in_flight_.empty() && in_flight_.back().index.value >= lost_from_->value) {
+      lost.push_back(std::move(in_flight_.back()));
+      in_flight_.pop_back();
+    }
+    lost_from_.reset();
+    planner_.reset();
+    replicator_->accept_loss();
+  }
+  const bool has_space = why == Errc::busy || watermark_.volume_full();
+  if (watermark_.closed()) reject_growing_commands();
+  // `lost` is newest first, and each entry is requeued at the front, which preserves the order.
+  for (auto& entry : lost) {
+    if (!has_space)
+      for (auto& waiter : entry.waiters) {
+        waiter.command.reset();
+        waiter.keep = nullptr;
+      }
+    retry_or_fail(std::move(entry.waiters));
+  }
+}
+
+RequestError Sequencer::write_loss_error() const {
+  std::lock_guard lock(mutex_);
+  if (lost_cause_ == Errc::busy)
+    return {ErrorCode::retry, "this node is stopping and ran out of file descriptors"};
+  return {ErrorCode::storage_full, watermark_.error_text("the log volume is full")};
+}
+
+// Handles commands whose entry will never be written. Those that do not grow the data are retried once, in
+// the space of the disk reserve; the others fail.
+void Sequencer::retry_or_fail(std::vector<Waiter> lost) {
+  std::vector<Waiter> rejected;
+  std::vector<Pending> retried;
+  for (auto& waiter : lost) {
+    if (waiter.keep) waiter.command = std::move(*waiter.keep);
+    if (waiter.command) {
+      retried.push_back({std::move(*waiter.command), std::move(waiter.done), waiter.keep, true});
+    } else {
+      rejected.push_back(std::move(waiter));
+    }
+  }
+  {
+    std::lock_guard lock(mutex_);
+    queue_.requeue(std::move(retried));
+  }
+  fail(std::move(rejected), write_loss_error());
+}
+
+// Commands that were queued before the watermark closed must not consume the reserve.
+void Sequencer::reject_growing_commands() {
+  std::vector<Pending> rejected;
+  {
+    std::lock_guard lock(mutex_);
+    rejected = queue_.take_growing();
+  }
+  for (auto& pending : rejected)
+    pending.done(tl::unexpected(
+        RequestError{ErrorCode::storage_full, watermark_.error_text("the log volume is full")}));
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,148 @@
+// The path of every write: command -> planner -> replicator -> apply -> response. The planner and apply take
+// turns on the apply thread, because each needs the store to itself.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "broker/broker.h"
+#include "broker/dedup/id_index.h"
+#include "broker/node_context.h"
+#include "broker/pipeline/applier.h"
+#include "broker/pipeline/command_queue.h"
+#include "broker/pipeline/disk_watermark.h"
+#include "broker/pipeline/log_clock.h"
+#include "broker/pipeline/memory_watermark.h"
+#include "machine/plan/planner.h"
+#include "qlog/format/compressor_pool.h"
+#include "replica/replicator.h"
+
+namespace queen::broker {
+
+// Orders commands into entries, proposes them, hands the committed ones to the Applier, and responds.
+class Sequencer {
+ public:
+  // All run on the apply thread.
+  struct Hooks {
+    // These commands are about to be planned. Returns true if it has submitted commands that should join
+    // them.
+    std::function<bool(std::span<const Pending>)> planning;
+    Applier::Hooks apply;
+    // Only in a cluster. An entry has been applied, and applied() includes it.
+    std::function<void(const replica::LogEntry&, const machine::Entry&)> applied;
+    // Only in a cluster. This node begins or ceases to accept commands.
+    std::function<void(bool leading)> leadership;
+  };
+  Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark,
+            MemoryWatermark& memory, IdIndex& ids, Hooks hooks);
+  ~Sequencer();
+
+  // Starts after recovery. `next` is the index after the end of the log.
+  void start(EntryIndex next, const replica::Factory& make_replicator);
+  // Thread-safe. `done` runs exactly once: on a pipeline thread or, if rejected at once, on the caller's.
+  void submit(Pending pending);
+  // Rejects new commands and blocks until the accepted ones have completed. In a cluster, where that
+  // depends on other nodes, they are abandoned instead. Idempotent.
+  void stop();
+
+  // Stops accepting writes permanently. Thread-safe; the first cause is kept.
+  void poison(const Error& cause);
+  std::string stopped_cause() const;
+  const Applier& applier() const { return applier_; }
+  // Returns how far log time is ahead of the wall clock.
+  std::int64_t clock_lead_us() const { return clock_.lead_us(); }
+
+  EntryIndex applied() const { return EntryIndex{applied_.load(std::memory_order_acquire)}; }
+  const replica::Replicator& replicator() const { return *replicator_; }
+  replica::Replicator& replicator() { return *replicator_; }
+  replica::Cluster* cluster() { return replicator_->cluster(); }
+  // Entries proposed and not yet applied.
+  std::size_t in_flight() const;
+
+ private:
+  struct Waiter {
+    Callback<machine::Outcome> done;
+    machine::Outcome outcome;
+    // Saved for one retry if the entry cannot be written. If the caller supplied `keep`, it is there instead.
+    std::optional<machine::Command> command;
+    machine::Command* keep = nullptr;
+    bool unconfirmed = false;  // no entry proves that this node led when the command was planned
+    ResponseBudget::Charge charge = nullptr;  // for the KV values in `outcome`
+  };
+  struct InFlight {
+    EntryIndex index;
+    std::uint64_t term = 0;
+    std::shared_ptr<const store::WriteSet> writes;
+    std::vector<Waiter> waiters;
+  };
+
+  void wake_planner();
+  void run_planner();
+  std::vector<Pending> take_batch();
+  void enter_epoch(const replica::Epoch& epoch);
+  void plan(std::vector<Pending> batch, const replica::Epoch& epoch);
+  void look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups);
+  void propose(machine::PlannedCycle cycle, std::vector<Waiter> waiters, const replica::Epoch& epoch);
+  void respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term);
+  void discard_lost_entries();
+  void retry_or_fail(std::vector<Waiter> lost);
+  RequestError write_loss_error() const;
+  void reject_growing_commands();
+  std::optional<RequestError> check_accepting(const machine::Command& command) const;
+  void schedule_deadline_sweep();
+  void sweep_deadlines();
+  replica::Events replicator_events();
+  void on_epoch(std::optional<replica::Epoch> epoch);
+  void on_committed(const std::vector<replica::EntryPtr>& entries);
+  void apply_committed();
+  std::shared_ptr<const store::WriteSet> planned_writes(const replica::LogEntry& entry) const;
+  bool apply_one(const replica::LogEntry& entry);
+  void checkpoint_if_due();
+  void tick_checkpoint();
+  bool apply_is_stalled() const;
+  machine::StepLimits step_limits() const;
+  void end_step(std::vector<Pending>& batch, std::span<const std::uint64_t> work);
+  void fail_all(const RequestError& error);
+  void respond(std::vector<Waiter> waiters, std::uint64_t term);
+  static void fail(std::vector<Waiter> waiters, const RequestError& error);
+
+  store::Store& store_;
+  qlog::QueueLogs& logs_;
+  Checkpointer& checkpointer_;
+  DiskWatermark& watermark_;
+  MemoryWatermark& memory_;
+  IdIndex& ids_;
+  const NodeThreads& threads_;
+  const Settings& settings_;
+  const Hooks hooks_;
+  Applier applier_;
+  Logger log_;
+  qlog::CompressorPool compressors_;
+  LogClock clock_;                           // apply thread
+  machine::Planner planner_;                 // apply thread
+  std::uint64_t planned_epoch_ = 0;          // apply thread
+  std::deque<replica::EntryPtr> committed_;  // apply thread; not applied yet, because of a stall
+  std::unique_ptr<replica::Replicator> replicator_;
+
+  mutable std::mutex mutex_;  // guards everything down to cause_
+  std::optional<replica::Epoch> epoch_;
+  CommandQueue queue_;
+  std::deque<InFlight> in_flight_;
+  std::optional<EntryIndex> lost_from_;
+  Errc lost_cause_ = Errc::full;
+  bool stopping_ = false;
+  bool planning_ = false;  // a planner step is running or scheduled
+  bool sweep_scheduled_ = false;
+  std::string cause_;
+
+  std::atomic<std::uint64_t> applied_{0};
+  bool stop_called_ = false;  // the owner's thread
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,51 @@
+// Lets coroutines run commands through the write pipeline.
+#pragma once
+
+#include <functional>
+#include <span>
+
+#include "broker/node_context.h"
+#include "broker/pipeline/command_queue.h"
+#include "broker/pipeline/submit.h"
+
+namespace queen::broker {
+
+// Thread-safe. A coroutine continues on the thread that completes its command, usually the apply thread.
+class Submitter {
+ public:
+  // `send` is Pipeline::submit(). `node` outlives it.
+  Submitter(const NodeContext& node, std::function<void(Pending)> send)
+      : node_(node), send_(std::move(send)) {}
+
+  const NodeContext& node() const { return node_; }
+  Uuid new_request_id() const { return make_uuid_v7(node_.clock.wall_us(), node_.random); }
+
+  // Submits `command`, and again for as long as the planner asks for append rows that were evicted from RAM,
+  // which are read from the log in between. If `give_up` returns true first, the result is that request for
+  // rows. `command` is borrowed until the task ends, and is valid afterwards only if the result has an
+  // outcome.
+  OutcomeTask run(machine::Command& command, std::function<bool()> give_up = nullptr) const;
+  // Like run(), on a copy with a new request id.
+  OutcomeTask run_step(machine::Command step) const;
+  // For co_await: submits a command that never needs evicted rows. It is freed as soon as it is planned.
+  auto run_once(machine::Command&& command) const {
+    return completion<RequestResult<machine::Outcome>>(
+        [this, &command](auto done) { send_({std::move(command), std::move(done)}); });
+  }
+  // See QueryService::barrier(). A deadline of 0 is none.
+  Task<RequestResult<void>> barrier(std::int64_t deadline_mono_us = 0) const;
+
+ private:
+  const NodeContext& node_;
+  const std::function<void(Pending)> send_;
+};
+
+// The acks of an AckCommand or a TransactionCommand; empty for other commands.
+std::span<machine::AckCommand> acks_of(machine::Command& command);
+
+// The result of a command that is not submitted: `error`, or for a transaction, a rollback with its text.
+RequestResult<machine::Outcome> refusal_of(const machine::Command& command, RequestError error);
+// The same, after a failure to read the log for the command.
+RequestResult<machine::Outcome> read_failure_of(machine::Command& command, const Error& error);
+
+}  // namespace queen::broker

@@ -1,0 +1,476 @@
+// A page is selected from the append rows and the log index, and only then filled with payloads and statuses.
+#include "broker/query/browse/message_reads.h"
+
+#include <algorithm>
+
+#include "broker/query/partition_lookup.h"
+#include "broker/query/store_scan.h"
+
+namespace queen::broker {
+namespace {
+
+using store::Keyspace;
+
+constexpr std::size_t kAppendsPerStep = 32;
+
+bool label_is(const std::optional<std::string>& label, const std::optional<std::string>& wanted) {
+  return !wanted || (label && *label == *wanted);
+}
+
+constexpr std::size_t kAppendRowsPerStep = 256;
+constexpr std::size_t kDetailLookupBatch = 64;
+
+std::optional<std::size_t> find_hash(BytesView hashes, const Hash128& hash) {
+  for (std::size_t at = 0; at + 16 <= hashes.size(); at += 16)
+    if (hashes.substr(at, 16) == hash.view()) return at / 16;
+  return std::nullopt;
+}
+
+MessageStatus status_at(std::int64_t offset, std::int64_t completed_to, bool leased) {
+  if (offset <= completed_to) return MessageStatus::completed;
+  return leased ? MessageStatus::processing : MessageStatus::pending;
+}
+
+}  // namespace
+
+bool MessageReads::Location::newer_than(const Location& other) const {
+  if (timestamp != other.timestamp) return timestamp > other.timestamp;
+  if (offset != other.offset) return offset > other.offset;
+  return pid > other.pid;
+}
+
+class MessageReads::Newest {
+ public:
+  explicit Newest(std::size_t max_count) : max_count_(max_count) {}
+  // Returns false if the heap is full and the message is older than everything in it.
+  bool add(const Location& location) {
+    if (heap_.size() == max_count_) {
+      if (!location.newer_than(heap_.front())) return false;
+      std::pop_heap(heap_.begin(), heap_.end(), newer);
+      heap_.pop_back();
+    }
+    heap_.push_back(location);
+    std::push_heap(heap_.begin(), heap_.end(), newer);
+    return true;
+  }
+  // Returns whether a message with this timestamp could still enter the heap.
+  bool wants(std::int64_t timestamp) const {
+    return heap_.size() < max_count_ || timestamp >= heap_.front().timestamp;
+  }
+  // Newest first, without the first `skip`.
+  std::vector<Location> page(std::size_t skip) {
+    std::sort_heap(heap_.begin(), heap_.end(), newer);
+    heap_.erase(heap_.begin(), heap_.begin() + static_cast<std::ptrdiff_t>(std::min(skip, heap_.size())));
+    return std::move(heap_);
+  }
+
+ private:
+  static bool newer(const Location& a, const Location& b) { return a.newer_than(b); }
+  const std::size_t max_count_;
+  std::vector<Location> heap_;
+};
+
+void MessageReads::Readers::add(std::string group) {
+  if (group == machine::kQueueMode)
+    queue_mode = true;
+  else
+    named.insert(std::move(group));
+}
+
+MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const MessageQuery& query) const {
+  Queues out;
+  const auto take = [&](const std::string& name, BytesView value) {
+    auto row = decode_row<store::QueueRow>(value);
+    if (!label_is(row.namespace_name, query.namespace_name) || !label_is(row.task, query.task)) return;
+    out[name] = std::make_shared<const QueueInfo>(QueueInfo{name, std::move(row)});
+  };
+  if (query.queue) {
+    const auto store_lock = store_.read_lock();
+    if (const auto bytes = store_.get(Keyspace::queues, store::queue_key(tenant, *query.queue)))
+      take(*query.queue, *bytes);
+    return out;
+  }
+  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
+    take(name, value);
+    return true;
+  });
+  return out;
+}
+
+void MessageReads::add_registered(const std::string& tenant, const std::string& queue,
+                                  Readers& readers) const {
+  each_group(store_, tenant, queue, [&](const std::string& name, BytesView) {
+    readers.add(name);
+    return true;
+  });
+}
+
+Status MessageReads::collect_dead(const Partition& partition, const MessageQuery& query,
+                                  const MessageStatuses& statuses, Newest& newest) {
+  const auto& dead = statuses.dead();
+  for (auto offset = dead.rbegin(); offset != dead.rend(); ++offset) {
+    const auto spans = appends_.down_from(partition.pid, partition.queue_id, *offset, *offset, 1);
+    if (!spans) return spans.error();
+    if (spans->empty()) continue;
+    const AppendSpan& span = spans->front();
+    if (span.created_at < query.from_us) return {};
+    const auto number = static_cast<std::uint32_t>(*offset - span.base);
+    if (!newest.add({span.created_at, *offset, partition.pid, number, MessageStatus::dead_letter})) return {};
+  }
+  return {};
+}
+
+Status MessageReads::collect_range(const Partition& partition, const MessageQuery& query, OffsetRange wanted,
+                                   const MessageStatuses* statuses, Newest& newest) {
+  std::int64_t offset = wanted.last;
+  while (offset >= wanted.first) {
+    const auto spans =
+        appends_.down_from(partition.pid, partition.queue_id, offset, wanted.first, kAppendsPerStep);
+    if (!spans) return spans.error();
+    if (spans->empty()) return {};
+    for (const AppendSpan& span : *spans) {
+      if (span.created_at < query.from_us) return {};
+      const std::int64_t last = std::min(span.end, wanted.last);
+      for (std::int64_t at = last; at >= std::max(span.base, wanted.first); --at) {
+        if (statuses != nullptr && statuses->is_dead(at)) continue;
+        const Location location{span.created_at, at, partition.pid,
+                                static_cast<std::uint32_t>(at - span.base),
+                                query.status.value_or(MessageStatus::pending)};
+        if (!newest.add(location)) return {};
+      }
+    }
+    offset = spans->back().base - 1;
+  }
+  return {};
+}
+
+Status MessageReads::collect(const Partition& partition, const MessageQuery& query, Newest& newest) {
+  const store::PartitionRow& row = partition.row;
+  OffsetRange wanted{row.log_start, row.last_offset};
+  if (row.last_created_at >= query.to_us) {
+    const auto end = appends_.first_at_or_after(partition.pid, partition.queue_id, row.log_start,
+                                                row.last_offset + 1, query.to_us);
+    if (!end) return end.error();
+    wanted.last = *end - 1;
+  }
+  if (!query.status) return collect_range(partition, query, wanted, nullptr, newest);
+  const MessageStatuses statuses(store_, clock_, partition.pid, wanted.first, wanted.last);
+  const bool leased = statuses.leased_until().has_value();
+  switch (*query.status) {
+    case MessageStatus::dead_letter:
+      return collect_dead(partition, query, statuses, newest);
+    case MessageStatus::completed:
+      wanted.last = std::min(wanted.last, statuses.completed_to());
+      break;
+    case MessageStatus::pending:
+    case MessageStatus::processing:
+      if (leased != (*query.status == MessageStatus::processing)) return {};
+      wanted.first = std::max(wanted.first, statuses.completed_to() + 1);
+      break;
+  }
+  return collect_range(partition, query, wanted, &statuses, newest);
+}
+
+Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery& query,
+                                   const std::string& queue, Newest& newest) {
+  const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
+  std::vector<Partition> found;
+  const auto take = [&](Pid pid, store::PartitionRow row) {
+    const bool some = row.log_start <= row.last_offset && row.last_created_at >= query.from_us;
+    if (some && newest.wants(row.last_created_at)) found.push_back({pid, queue_id, std::move(row)});
+    return true;
+  };
+  const auto collect_found = [&]() -> Status {
+    for (const Partition& partition : found)
+      if (Status status = collect(partition, query, newest); !status) return status;
+    found.clear();
+    return {};
+  };
+  if (query.partition) {
+    {
+      const auto store_lock = store_.read_lock();
+      const auto bytes =
+          store_.get(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, *query.partition));
+      if (!bytes) return {};
+      const auto pid = intact(store::decode_pid_row(*bytes));
+      if (const auto row = store_.get(Keyspace::partitions, store::partition_key(pid)))
+        take(pid, decode_row<store::PartitionRow>(*row));
+    }
+    return collect_found();
+  }
+  PartitionScan scan(store_, tenant, queue);
+  bool more = true;
+  while (more) {
+    more = scan.step(take);
+    if (Status status = collect_found(); !status) return status;
+  }
+  return {};
+}
+
+RequestResult<MessagesView> MessageReads::messages(const std::string& tenant, const MessageQuery& query) {
+  MessagesView out;
+  Readers readers;
+  Newest newest(query.offset + query.limit);
+  const Queues queues = queues_of(tenant, query);
+  for (const auto& [name, facts] : queues) {
+    add_registered(tenant, name, readers);
+    if (Status status = collect_queue(tenant, query, name, newest); !status)
+      return RequestError{ErrorCode::internal, status.error().what};
+  }
+  fill_page(tenant, queues, query, newest.page(query.offset), readers, out.messages);
+  out.mode = readers.mode();
+  return out;
+}
+
+std::optional<MessageReads::Partition> MessageReads::partition_of(const std::string& tenant, Pid pid) const {
+  const auto store_lock = store_.read_lock();
+  auto row = row_of_partition(store_, pid);
+  if (!row) return std::nullopt;
+  if (row->tenant != tenant) return std::nullopt;
+  const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, row->queue).value;
+  return Partition{pid, queue_id, std::move(*row)};
+}
+
+MessageView MessageReads::view_of(const Partition& partition, std::shared_ptr<const QueueInfo> queue,
+                                  const Location& location, const MessageStatuses& statuses) const {
+  MessageView out;
+  out.queue = std::move(queue);
+  out.partition = partition.row.partition;
+  out.partition_id = partition.row.uuid;
+  out.offset = static_cast<std::uint64_t>(location.offset);
+  out.append_base = out.offset - location.in_append;
+  out.created_at = location.timestamp;
+  out.status = statuses.of(location.offset);
+  out.queue_status = statuses.in_queue_mode(location.offset);
+  for (const CursorState& cursor : statuses.cursors()) {
+    if (cursor.queue_mode()) continue;
+    ++out.groups;
+    out.consumed_by += cursor.committed >= location.offset ? 1 : 0;
+  }
+  return out;
+}
+
+// A message that cannot be read is left without an id, and one whose key is missing without a payload.
+void MessageReads::read_into(const Partition& partition, const std::vector<MessageView*>& ascending,
+                             std::uint64_t& payload_left) {
+  std::size_t next = 0;
+  while (next < ascending.size()) {
+    std::size_t end = next + 1;
+    while (end < ascending.size() && ascending[end]->offset == ascending[end - 1]->offset + 1) ++end;
+    const auto read = reads_.read_batch(partition.pid, partition.queue_id, ascending[next]->offset,
+                                        ascending[end - 1]->offset);
+    // Skip an unreadable first message.
+    if (read.messages.empty()) ++next;
+    for (const Message& message : read.messages) {
+      while (next < end && ascending[next]->offset < message.offset) ++next;
+      if (next == end) break;
+      MessageView& view = *ascending[next++];
+      view.id = message.id;
+      view.transaction_id = message.transaction_id;
+      view.trace_id = message.trace_id;
+      if (message.producer_sub) view.producer_sub = std::string(*message.producer_sub);
+      view.encrypted = message.encrypted;
+      view.null_payload = message.null_payload;
+      auto payload = message.encrypted ? reads_.decryptor().decrypt(partition.row.tenant, message.payload)
+                                       : Bytes(message.payload);
+      view.payload_available = payload && payload->size() <= payload_left;
+      if (!view.payload_available) continue;
+      payload_left -= payload->size();
+      view.payload = *std::move(payload);
+    }
+  }
+}
+
+void MessageReads::fill_page(const std::string& tenant, const Queues& queues, const MessageQuery& query,
+                             const std::vector<Location>& locations, Readers& readers,
+                             std::vector<MessageView>& page) {
+  page.resize(locations.size());
+  std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // newest first
+  for (std::size_t i = 0; i < locations.size(); ++i) by_partition[locations[i].pid.value].push_back(i);
+  std::uint64_t payload_left = query.payload_bytes_max;
+  for (auto& [number, newest_first] : by_partition) {
+    const auto partition = partition_of(tenant, Pid{number});
+    const auto queue = partition ? queues.find(partition->row.queue) : queues.end();
+    if (queue == queues.end()) continue;
+    const std::int64_t first = locations[newest_first.back()].offset;
+    const MessageStatuses statuses(store_, clock_, partition->pid, first,
+                                   locations[newest_first.front()].offset);
+    for (const CursorState& cursor : statuses.cursors()) readers.add(cursor.group);
+    std::vector<MessageView*> ascending;
+    for (auto at = newest_first.rbegin(); at != newest_first.rend(); ++at) {
+      page[*at] = view_of(*partition, queue->second, locations[*at], statuses);
+      // Report the status that matched the filter, even if it has changed since.
+      if (query.status) page[*at].status = locations[*at].status;
+      if (page[*at].status == MessageStatus::processing) page[*at].lease_expires_at = statuses.leased_until();
+      ascending.push_back(&page[*at]);
+    }
+    read_into(*partition, ascending, payload_left);
+    // Drop messages that were deleted meanwhile, but keep corrupt ones.
+    const auto later = partition_of(tenant, partition->pid);
+    for (MessageView* view : ascending) {
+      const bool retained = later && static_cast<std::int64_t>(view->offset) >= later->row.log_start;
+      if (!retained && !view->id) view->queue = nullptr;
+    }
+  }
+  std::erase_if(page, [](const MessageView& view) { return view.queue == nullptr; });
+}
+
+std::optional<MessageReads::Partition> MessageReads::resolve_partition(const std::string& tenant,
+                                                                       std::string_view text) const {
+  const auto pid = find_partition(store_, tenant, text);
+  return pid ? partition_of(tenant, *pid) : std::nullopt;
+}
+
+std::optional<std::int64_t> MessageReads::offset_in_rows(const Partition& partition,
+                                                         const Hash128& hash) const {
+  std::optional<std::int64_t> found;
+  RowScan scan(store_, Keyspace::txns, store::txns_prefix(partition.pid), kAppendRowsPerStep);
+  // Rows below log_start remain only for deduplication.
+  scan.start_at(store::txns_key(partition.pid, partition.row.log_start));
+  bool more = true;
+  while (more) {
+    more = scan.step([&](BytesView key, BytesView value) {
+      const auto at = store::parse_txns_key(key);
+      const auto row = store::AppendRowView::decode(value);
+      INVARIANT(at.has_value() && row.has_value(), "an append row does not decode");
+      if (const auto number = find_hash(row->hashes, hash))
+        found = at->base_offset + static_cast<std::int64_t>(*number);
+      return !found;
+    });
+  }
+  return found;
+}
+
+RequestResult<std::optional<std::int64_t>> MessageReads::offset_of(const Partition& partition,
+                                                                   const Hash128& hash,
+                                                                   std::int64_t deadline_mono_us) {
+  if (const auto found = offset_in_rows(partition, hash)) return found;
+  // Rows may have been evicted since the partition was read.
+  const auto now = partition_of(partition.row.tenant, partition.pid);
+  if (!now) return std::optional<std::int64_t>();
+  const LogId log = logs_.layout().of_partition(LogId{partition.queue_id}, partition.pid);
+  std::int64_t next = now->row.log_start;
+  while (next < now->row.rows_start) {
+    if (clock_.mono_us() >= deadline_mono_us)
+      return RequestError{ErrorCode::timeout, "timed out searching the partition's log"};
+    const auto locations =
+        logs_.locate(log, partition.pid, static_cast<std::uint64_t>(next), kDetailLookupBatch);
+    if (!locations) return RequestError{ErrorCode::internal, locations.error().what};
+    if (locations->empty()) break;
+    for (const qlog::AppendInfo& location : *locations) {
+      const auto read = logs_.hashes_at(log, partition.pid, location.base_offset);
+      if (!read && read.error().code != Errc::corrupt)
+        return RequestError{ErrorCode::internal, read.error().what};
+      // A damaged record hides its own messages only.
+      if (!read || !*read) continue;
+      if (const auto number = find_hash((*read)->hashes, hash))
+        return std::optional(static_cast<std::int64_t>(location.base_offset + *number));
+    }
+    next = static_cast<std::int64_t>(locations->back().end);
+  }
+  return std::optional<std::int64_t>();
+}
+
+void MessageReads::add_failures(const std::string& tenant, const Partition& partition,
+                                const MessageStatuses& statuses, MessageDetail& out) const {
+  const auto offset = static_cast<std::int64_t>(out.message.offset);
+  for (const CursorState& cursor : statuses.cursors()) {
+    const bool at_cursor =
+        offset > cursor.committed && offset <= std::max(cursor.leased_to, cursor.committed + 1);
+    if (at_cursor) out.retry_count = std::max(out.retry_count, cursor.retries);
+  }
+  if (!statuses.is_dead(offset)) return;
+  std::int64_t latest = -1;
+  each_row(store_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(partition.pid),
+           [&](BytesView key, BytesView value) {
+             const auto location = store::parse_dlq_by_pos_key(key);
+             if (!location || location->offset != offset) return true;
+             const auto ids = intact(store::decode_uuids_row(value));
+             for (const Uuid& id : ids) {
+               const auto bytes = store_.get(Keyspace::dlq, store::dlq_key(tenant, partition.row.queue, id));
+               if (!bytes) continue;
+               auto dead_letter = decode_row<store::DeadLetterRow>(*bytes);
+               if (dead_letter.failed_at <= latest) continue;
+               latest = dead_letter.failed_at;
+               out.error = std::move(dead_letter.error);
+               out.retry_count = dead_letter.retry_count;
+             }
+             return true;
+           });
+}
+
+RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::string& tenant,
+                                                                  std::string_view partition_text,
+                                                                  std::string_view transaction_id,
+                                                                  std::int64_t deadline_mono_us) {
+  std::optional<MessageDetail> none;
+  const auto partition = resolve_partition(tenant, partition_text);
+  if (!partition) return none;
+  const auto offset = offset_of(*partition, xxh3_128(transaction_id), deadline_mono_us);
+  if (!offset) return tl::unexpected(offset.error());
+  if (!*offset) return none;
+  MessageQuery query;
+  query.queue = partition->row.queue;
+  const Queues queues = queues_of(tenant, query);
+  if (queues.empty()) return none;
+  const auto spans = appends_.down_from(partition->pid, partition->queue_id, **offset, **offset, 1);
+  if (!spans) return RequestError{ErrorCode::internal, spans.error().what};
+  if (spans->empty()) return none;
+  const auto number = static_cast<std::uint32_t>(**offset - spans->front().base);
+  const Location location{spans->front().created_at, **offset, partition->pid, number,
+                          MessageStatus::pending};
+  const MessageStatuses statuses(store_, clock_, partition->pid, **offset, **offset);
+
+  MessageDetail out;
+  out.message = view_of(*partition, queues.begin()->second, location, statuses);
+  std::uint64_t payload_left = UINT64_MAX;
+  read_into(*partition, {&out.message}, payload_left);
+  if (!out.message.id)
+    return RequestError{ErrorCode::internal, "the message cannot be read: its record is damaged"};
+  Readers readers;
+  add_registered(tenant, partition->row.queue, readers);
+  for (const CursorState& cursor : statuses.cursors()) {
+    readers.add(cursor.group);
+    out.groups.push_back(
+        {cursor.group, cursor.committed, cursor.committed >= **offset, cursor.lease_expires});
+  }
+  out.mode = readers.mode();
+  add_failures(tenant, *partition, statuses, out);
+  return std::optional(std::move(out));
+}
+
+MessageStatuses::MessageStatuses(const store::Store& store, Clock& clock, Pid pid, std::int64_t from,
+                                 std::int64_t to) {
+  {
+    const auto store_lock = store.read_lock();
+    cursors_ = cursors_of(store, pid, lease_now_us(store, clock));
+  }
+  completed_to_ = consumed_to(cursors_);
+  for (const CursorState& cursor : cursors_)
+    if (cursor.lease_expires)
+      leased_until_ = std::max(leased_until_.value_or(*cursor.lease_expires), *cursor.lease_expires);
+  each_row(store, store::Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), [&](BytesView key, BytesView) {
+    const auto location = intact(store::parse_dlq_by_pos_key(key));
+    if (location.offset >= from && location.offset <= to) dead_.push_back(location.offset);
+    return true;
+  });
+  std::sort(dead_.begin(), dead_.end());
+  dead_.erase(std::unique(dead_.begin(), dead_.end()), dead_.end());
+}
+
+bool MessageStatuses::is_dead(std::int64_t offset) const {
+  return std::binary_search(dead_.begin(), dead_.end(), offset);
+}
+
+MessageStatus MessageStatuses::of(std::int64_t offset) const {
+  if (is_dead(offset)) return MessageStatus::dead_letter;
+  return status_at(offset, completed_to_, leased_until_.has_value());
+}
+
+std::optional<MessageStatus> MessageStatuses::in_queue_mode(std::int64_t offset) const {
+  for (const CursorState& cursor : cursors_)
+    if (cursor.queue_mode()) return status_at(offset, cursor.committed, cursor.lease_expires.has_value());
+  return std::nullopt;
+}
+
+}  // namespace queen::broker

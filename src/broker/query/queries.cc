@@ -1,0 +1,215 @@
+#include "broker/query/queries.h"
+
+#include <charconv>
+
+#include "base/invariant.h"
+#include "broker/query/store_scan.h"
+#include "machine/apply/apply.h"
+#include "store/schema/keys.h"
+
+namespace queen::broker {
+
+using store::Keyspace;
+
+bool Queries::queue_exists(const std::string& tenant, const std::string& queue) const {
+  return store_.get(Keyspace::queues, store::queue_key(tenant, queue)).has_value();
+}
+
+// Requires the store's read lock.
+std::optional<Queries::PartitionBounds> Queries::bounds_of(const std::string& tenant,
+                                                           const std::string& queue,
+                                                           const std::string& partition) const {
+  const auto pid_row =
+      store_.get(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, partition));
+  if (!pid_row) return std::nullopt;
+  const auto pid = intact(store::decode_pid_row(*pid_row));
+  const auto row = row_of_partition(store_, pid);
+  if (!row) return std::nullopt;
+  return PartitionBounds{pid, qlog::Layout::queue_id(tenant, queue).value,
+                         static_cast<std::uint64_t>(row->log_start),
+                         static_cast<std::uint64_t>(row->last_offset + 1), row->uuid};
+}
+
+RequestResult<void> Queries::fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
+                                       FetchEntryResponse& response) {
+  if (at) {
+    response.high_watermark = at->end;
+    response.log_start = at->log_start;
+    response.partition_id = at->id;
+  }
+  if (entry.offset < response.log_start || entry.offset > response.high_watermark) {
+    response.error = "OFFSET_OUT_OF_RANGE";
+    return {};
+  }
+  if (entry.bounds_only || entry.offset == response.high_watermark) return {};
+  const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
+  auto batch = logs_.read(log, at->pid, entry.offset,
+                          {at->end, kFetchRecordsMax, entry.bytes_max, entry.whole_appends});
+  if (!batch) return RequestError{ErrorCode::internal, batch.error().what};
+  append_messages(response.messages, std::move(*batch));
+  return {};
+}
+
+RequestResult<std::vector<FetchEntryResponse>> Queries::fetch(const std::string& tenant,
+                                                              std::span<const FetchEntry> entries) {
+  std::vector<FetchEntryResponse> out(entries.size());
+  std::vector<std::optional<PartitionBounds>> bounds(entries.size());
+  {
+    // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
+    const auto store_lock = store_.read_lock();
+    for (std::size_t i = 0; i < entries.size(); ++i) {
+      if (queue_exists(tenant, entries[i].queue)) {
+        bounds[i] = bounds_of(tenant, entries[i].queue, entries[i].partition);
+      } else {
+        out[i].error = "UNKNOWN_TOPIC_OR_PARTITION";
+      }
+    }
+  }
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    if (!out[i].error.empty()) continue;
+    if (auto read = fetch_one(entries[i], bounds[i], out[i]); !read) return tl::unexpected(read.error());
+    decryptor_.decrypt(tenant, out[i].messages);
+    if (out[i].messages.key_error) return tl::unexpected(*out[i].messages.key_error);
+  }
+  return out;
+}
+
+// Uses the log index, which has the timestamps of all retained appends, including evicted ones.
+RequestResult<OffsetEntryResponse> Queries::offset_of(const std::string& tenant, const OffsetEntry& entry) {
+  OffsetEntryResponse out;
+  std::optional<PartitionBounds> at;
+  {
+    const auto store_lock = store_.read_lock();
+    if (!queue_exists(tenant, entry.queue)) {
+      out.error = "UNKNOWN_TOPIC_OR_PARTITION";
+      return out;
+    }
+    at = bounds_of(tenant, entry.queue, entry.partition);
+  }
+  if (!at) return out;
+  out.high_watermark = at->end;
+  out.log_start = at->log_start;
+  if (at->log_start >= at->end) return out;
+  const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
+  const auto found = logs_.offset_for_timestamp(log, at->pid, at->log_start, at->end, entry.since_us);
+  if (!found) return RequestError{ErrorCode::internal, found.error().what};
+  if (*found >= at->end) return out;
+  const auto append = logs_.locate(log, at->pid, *found, 1);
+  if (!append) return RequestError{ErrorCode::internal, append.error().what};
+  if (append->empty()) return out;  // removed meanwhile
+  out.offset = *found;
+  out.ts_us = append->front().created_at;
+  return out;
+}
+
+RequestResult<std::vector<OffsetEntryResponse>> Queries::offsets(const std::string& tenant,
+                                                                 std::span<const OffsetEntry> entries) {
+  std::vector<OffsetEntryResponse> out;
+  out.reserve(entries.size());
+  for (const OffsetEntry& entry : entries) {
+    auto response = offset_of(tenant, entry);
+    if (!response) return tl::unexpected(response.error());
+    out.push_back(std::move(*response));
+  }
+  return out;
+}
+
+ChangedEntryResponse Queries::changed_one(const std::string& tenant, const ChangedEntry& entry) {
+  ChangedEntryResponse out;
+  {
+    const auto store_lock = store_.read_lock();
+    if (!queue_exists(tenant, entry.queue)) {
+      out.error = "UNKNOWN_TOPIC_OR_PARTITION";
+      return out;
+    }
+  }
+  std::uint64_t after = 0;  // pids start at 1
+  if (!entry.after.empty()) {
+    const std::string_view digits = std::string_view(entry.after).substr(1);
+    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), after);
+    if (entry.after[0] != 'p' || error != std::errc{} || end != digits.data() + digits.size() || after == 0) {
+      out.error = "BAD_CURSOR";
+      return out;
+    }
+  }
+  constexpr std::size_t kScannedPerLock = 1024;  // limits how long apply can be blocked
+  const auto prefix = store::queue_partitions_prefix(tenant, entry.queue);
+  bool more = true;
+  while (more && out.partitions.size() < entry.limit) {
+    std::size_t scanned = 0;
+    more = false;
+    const auto store_lock = store_.read_lock();
+    const auto from = store::queue_partition_key(tenant, entry.queue, Pid{after + 1});
+    store_.scan(Keyspace::queue_partitions, prefix, from, [&](BytesView key, BytesView) {
+      if (scanned++ >= kScannedPerLock || out.partitions.size() >= entry.limit) {
+        more = true;
+        return false;
+      }
+      const auto pid = intact(store::parse_queue_partition_key(key));
+      after = pid.value;
+      const auto row = row_of_partition(store_, pid);
+      if (!row) return true;
+      if (entry.since_us && row->last_write_at < *entry.since_us) return true;
+      out.partitions.push_back({row->partition, row->uuid, row->last_offset,
+                                static_cast<std::uint64_t>(row->log_start), row->last_write_at,
+                                row->created_at});
+      return true;
+    });
+  }
+  if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
+  return out;
+}
+
+ChangedResponse Queries::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
+  ChangedResponse out;
+  {
+    // Read the safe time first: anything applied during the scan gets a later timestamp.
+    const auto store_lock = store_.read_lock();
+    out.safe_time_us = machine::safe_time_us(store_);
+  }
+  for (const ChangedEntry& entry : entries) out.entries.push_back(changed_one(tenant, entry));
+  return out;
+}
+
+Queries::WaitId Queries::on_append(const std::string& tenant, std::vector<std::string> queues,
+                                   UniqueFunction<void()> wake) {
+  const std::lock_guard lock(mutex_);
+  const WaitId id = ++last_wait_;
+  for (const auto& queue : queues) waits_by_queue_[{tenant, queue}].insert(id);
+  waits_.emplace(id, Wait{tenant, std::move(queues), std::move(wake)});
+  return id;
+}
+
+// Returns null if the wait has ended.
+UniqueFunction<void()> Queries::take_wait(WaitId id) {
+  const std::lock_guard lock(mutex_);
+  const auto found = waits_.extract(id);
+  if (found.empty()) return nullptr;
+  Wait& wait = found.mapped();
+  for (const auto& queue : wait.queues) {
+    const auto ids = waits_by_queue_.find({wait.tenant, queue});
+    if (ids == waits_by_queue_.end()) continue;
+    ids->second.erase(id);
+    if (ids->second.empty()) waits_by_queue_.erase(ids);
+  }
+  return std::move(wait.wake);
+}
+
+void Queries::wake(const QueueName& name) {
+  std::unique_lock lock(mutex_);
+  const auto ids = waits_by_queue_.extract(name);
+  lock.unlock();
+  if (ids.empty()) return;
+  for (const WaitId id : ids.mapped())
+    if (auto callback = take_wait(id)) callback();
+}
+
+void Queries::wake_all() {
+  std::unique_lock lock(mutex_);
+  auto waits = std::exchange(waits_, {});
+  waits_by_queue_.clear();
+  lock.unlock();
+  for (auto& [id, wait] : waits) wait.wake();
+}
+
+}  // namespace queen::broker

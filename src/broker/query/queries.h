@@ -1,0 +1,72 @@
+// Reads without a lease, and the long polls that wait for the next append to a queue.
+#pragma once
+
+#include <map>
+#include <mutex>
+#include <set>
+
+#include "broker/consume/pop_waiters.h"
+#include "broker/pipeline/submitter.h"
+#include "broker/query/reads.h"
+#include "broker/query/state/state_reads.h"
+
+namespace queen::broker {
+
+class Queries final : public QueryService {
+ public:
+  // The arguments outlive it.
+  Queries(const Submitter& submitter, const PayloadDecryptor& decryptor)
+      : submitter_(submitter), decryptor_(decryptor) {}
+
+  RequestResult<std::vector<FetchEntryResponse>> fetch(const std::string& tenant,
+                                                       std::span<const FetchEntry> entries) override;
+  RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
+                                                          std::span<const OffsetEntry> entries) override;
+  ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) override;
+  const StateReads& state() const override { return state_; }
+  WaitId on_append(const std::string& tenant, std::vector<std::string> queues,
+                   UniqueFunction<void()> wake) override;
+  void cancel_wait(WaitId id) override { take_wait(id); }
+  Task<RequestResult<void>> barrier() override { return submitter_.barrier(); }
+  void post(UniqueFunction<void()> work) override {
+    submitter_.node().threads.readers->post(std::move(work));
+  }
+
+  // Run the on_append() callbacks of one queue, or of all.
+  void wake(const QueueName& name);
+  void wake_all();
+
+ private:
+  struct Wait {
+    std::string tenant;
+    std::vector<std::string> queues;
+    UniqueFunction<void()> wake;
+  };
+  struct PartitionBounds {
+    Pid pid;
+    std::uint64_t queue_id = 0;
+    std::uint64_t log_start = 0, end = 0;  // end exclusive
+    Uuid id;
+  };
+  bool queue_exists(const std::string& tenant, const std::string& queue) const;
+  std::optional<PartitionBounds> bounds_of(const std::string& tenant, const std::string& queue,
+                                           const std::string& partition) const;
+  // Fills in the bounds and messages of the partition `at`.
+  RequestResult<void> fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
+                                FetchEntryResponse& response);
+  RequestResult<OffsetEntryResponse> offset_of(const std::string& tenant, const OffsetEntry& entry);
+  ChangedEntryResponse changed_one(const std::string& tenant, const ChangedEntry& entry);
+  UniqueFunction<void()> take_wait(WaitId id);
+
+  const Submitter& submitter_;
+  const PayloadDecryptor& decryptor_;
+  const store::Store& store_ = submitter_.node().store;
+  qlog::QueueLogs& logs_ = submitter_.node().logs;
+  const StateReads state_{store_};
+  std::mutex mutex_;  // guards everything below
+  WaitId last_wait_ = 0;
+  std::map<WaitId, Wait> waits_;
+  std::map<QueueName, std::set<WaitId>> waits_by_queue_;
+};
+
+}  // namespace queen::broker

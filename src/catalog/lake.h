@@ -1,0 +1,73 @@
+// What this module's handlers share: a tenant's sink, its KV documents (docs/formats/bucket.md) and its
+// bucket.
+#pragma once
+
+#include "api/route.h"
+#include "catalog/object_reader.h"
+#include "sink/format/documents.h"
+#include "sink/sink.h"
+
+namespace queen::catalog {
+
+using api::Instant, api::Omitted, api::Reply, api::Request, api::field, api::route;
+
+// The only Iceberg namespace. It holds a table for each queue, under the queue's name.
+inline constexpr std::string_view kNamespace = "queen";
+
+struct CommitPointer {
+  sink::Committed committed;
+  // When the queue's first window was committed. It changes if the pointer is deleted and the window numbers
+  // start again.
+  std::int64_t created_us = 0;
+};
+
+// The lake of a request's tenant. Documents come from this node's store, so they are current only after a
+// read barrier.
+class Lake {
+ public:
+  // Errors: lake_not_configured; lake_unavailable, until this node has loaded the settings of the sinks.
+  static RequestResult<Lake> of(const Request& request);
+  // These need no leader. Both are empty without a sink, and the second also if its settings are invalid.
+  static std::optional<sink::SinkStatus> sink_status(const Request& request);
+  static std::optional<Lake> if_loaded(const Request& request);
+
+  const sink::UnitSettings& settings() const { return lake_->settings(); }
+  bool has_tables() const { return settings().table == sink::TableFormat::iceberg; }
+  sink::LakePath path(const std::string& queue) const { return lake_->path(queue); }
+
+  // Sets `read.lake` and calls ObjectReader::read(). It may continue on a thread of the S3 client, which
+  // cannot destroy itself, so this object releases the lake and must not be used again. Errors:
+  // lake_unavailable.
+  Task<RequestResult<std::vector<ObjectReader::Object>>> download(ObjectReader::Read read) &&;
+
+  std::optional<store::KvRow> find(const std::string& key) const;
+  // Returns nullopt before the queue's first commit. Errors: corrupt.
+  Result<std::optional<CommitPointer>> pointer(const std::string& queue) const;
+
+  // The following methods scan the store, so call them on an admin thread.
+
+  // Returns the names of the tenant's queues.
+  std::vector<std::string> live_queues() const;
+  // Returns the queues that have a commit pointer, in byte order. That includes deleted queues, unless the
+  // name is so long that the pointer's key holds only its hash.
+  std::vector<std::string> committed_queues() const;
+  // See sink::LossCounts::unacknowledged().
+  std::map<std::string, std::uint64_t> unacknowledged_losses() const;
+
+ private:
+  Lake(const Request& request, std::shared_ptr<sink::TenantLake> lake)
+      : request_(request), lake_(std::move(lake)) {}
+
+  const Request& request_;
+  std::shared_ptr<sink::TenantLake> lake_;
+};
+
+std::vector<api::Route> status_routes();
+std::vector<api::Route> queue_routes();
+std::vector<api::Route> iceberg_routes();
+
+// Returns whether `key` names table metadata of the queue. The sink's credentials may read the objects of
+// other tenants, so a wrong commit pointer (POST /api/v1/system/kv can write one) must not be followed.
+bool is_metadata_key(const sink::LakePath& path, std::string_view key);
+
+}  // namespace queen::catalog

@@ -1,0 +1,283 @@
+// The routes under /api/v1/lake/queues: windows, typed columns and lost records (docs/reference/lake.md).
+#include "catalog/lake.h"
+#include "lake/columns.h"
+#include "sink/format/manifest.h"
+#include "sink/runtime/calls.h"
+
+namespace queen::catalog {
+namespace {
+
+constexpr std::size_t kLostRangesShownMax = 100;
+// A request holds the summaries of all its windows, and the owner of the bucket chooses their text.
+constexpr std::size_t kSummaryBytesMax = 8 << 10;
+
+struct LostOffsets {
+  std::string_view partition;
+  decltype(sink::LostRange::from) from, to;
+};
+BOOST_DESCRIBE_STRUCT(LostOffsets, (), (partition, from, to))
+
+struct LakeWindow {
+  std::uint64_t k;
+  std::string_view format;
+  Instant start, end, committed_at;
+  std::uint64_t records = 0, bytes = 0, objects = 0, partitions = 0, lost_records = 0;
+  std::vector<LostOffsets> lost{};
+};
+BOOST_DESCRIBE_STRUCT(LakeWindow, (),
+                      (k, format, start, end, committed_at, records, bytes, objects, partitions, lost_records,
+                       lost))
+
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the signature of ObjectReader::Read::convert
+Result<std::string> summarize_manifest(const std::string& /*key*/, Bytes object) {
+  const auto manifest = sink::parse_manifest(object);
+  if (!manifest) return manifest.error();
+  if (!lake::parse_format(manifest->format)) return Error{Errc::corrupt, "the format is unknown"};
+  const auto& bounds = manifest->bounds;
+  LakeWindow out{bounds.k,        manifest->format,          bounds.t_start,
+                 bounds.t_end,    manifest->committed_at_us, manifest->records,
+                 manifest->bytes, manifest->objects.size(),  manifest->partitions};
+  for (const sink::LostRange& range : manifest->lost) out.lost_records += range.count();
+  std::size_t bytes = wire::to_json(out).size() - 2;  // without the closing brackets
+  for (const sink::LostRange& range : manifest->lost) {
+    if (out.lost.size() == kLostRangesShownMax ||
+        bytes + json_string(range.partition).size() > kSummaryBytesMax)
+      break;
+    out.lost.push_back({range.partition, range.from, range.to});
+    bytes += wire::to_json(out.lost.back()).size() + (out.lost.size() > 1 ? 1 : 0);
+  }
+  return wire::to_json(out);
+}
+
+struct WindowsQuery {
+  static constexpr std::array kFields{
+      field("before", "List the windows with a lower number.").range(1),
+      field("limit", "The number of windows.").range(1, 200).range_error("limit must be from 1 to 200")};
+  std::optional<std::uint64_t> before;
+  std::size_t limit = 50;
+};
+BOOST_DESCRIBE_STRUCT(WindowsQuery, (), (before, limit))
+
+struct LakeWindows {
+  std::string queue;
+  std::vector<wire::Deferred<LakeWindow>> windows{};
+  std::vector<std::uint64_t> unreadable{};
+  std::optional<std::uint64_t> next{};
+};
+BOOST_DESCRIBE_STRUCT(LakeWindows, (), (queue, windows, unreadable, next))
+
+Task<Reply<LakeWindows>> list_windows(Request& request, api::Query<WindowsQuery> query) {
+  auto lake = Lake::of(request);
+  if (!lake) co_return lake.error();
+  const std::string& queue = request.param("queue");
+  const auto found = lake->pointer(queue);
+  if (!found) co_return RequestError{ErrorCode::lake_unavailable, found.error().what};
+
+  const CommitPointer pointer = found->value_or(CommitPointer());
+  const sink::LakePath path = lake->path(queue);  // not from the pointer, whose key is untrusted
+  const std::uint64_t newest = std::min(pointer.committed.k, query.before.value_or(INT64_MAX) - 1);
+  ObjectReader::Read read{nullptr, {}, pointer.created_us, summarize_manifest};
+  for (std::uint64_t k = newest; k > 0 && read.keys.size() < query.limit; --k)
+    read.keys.push_back(sink::manifest_key(path, k));
+  const auto objects = co_await std::move(*lake).download(std::move(read));
+  if (!objects) co_return objects.error();
+
+  LakeWindows out{to_valid_utf8(queue)};
+  for (std::size_t i = 0; i < objects->size(); ++i) {
+    if (const auto& summary = (*objects)[i])
+      out.windows.push_back({wire::raw(**summary)});
+    else
+      out.unreadable.push_back(newest - i);
+  }
+  if (const std::uint64_t older = newest - objects->size(); older > 0) out.next = older + 1;
+  co_return out;
+}
+
+// lake::parse_columns() reads and checks these.
+struct LakeColumn {
+  static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{
+      field("pointer", "A JSON pointer into the payload."),
+      field("type", "boolean, long, double, string, timestamp or decimal(precision,scale).")};
+  std::string name, pointer, type;
+};
+BOOST_DESCRIBE_STRUCT(LakeColumn, (), (name, pointer, type))
+
+struct LakeColumns {
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+  static constexpr std::array kFields{field("queue", "Ignored in a request."),
+                                      field("version", "If it is sent, it must be the current one.")
+                                          .range(0)
+                                          .literal()
+                                          .expected("a non-negative integer"),
+                                      field("columns", "At most 64.").required()};
+  wire::Deferred<std::string> queue;
+  std::optional<std::uint64_t> version;
+  wire::Deferred<std::vector<LakeColumn>> columns;
+};
+BOOST_DESCRIBE_STRUCT(LakeColumns, (), (queue, version, columns))
+
+struct VersionedColumns {
+  lake::Columns columns;
+  std::optional<std::uint64_t> version;  // of the KV row; 0 if there is none. Optional in a request.
+};
+
+Reply<LakeColumns> columns_reply(const std::string& queue, const VersionedColumns& stored) {
+  const std::string name = json_string(to_valid_utf8(queue)), columns = lake::encode_columns(stored.columns);
+  return LakeColumns{{wire::raw(name)}, stored.version, {wire::raw(columns)}};
+}
+
+// Returns the columns of the next window. Like the sink, it ignores a document that is invalid or does not
+// extend the columns in use.
+VersionedColumns stored_columns(const Lake& lake, const std::string& queue) {
+  const auto pointer = lake.pointer(queue).value_or(std::nullopt);
+  VersionedColumns out{pointer ? pointer->committed.columns : lake::Columns(), 0};
+  const auto row = lake.find(sink::columns_key(queue));
+  if (!row) return out;
+  out.version = row->version;
+  auto wanted = sink::parse_columns_document(row->value);
+  if (wanted && lake::check_append_only(out.columns, *wanted)) out.columns = *std::move(wanted);
+  return out;
+}
+
+Reply<LakeColumns> get_columns(Request& request) {
+  const auto lake = Lake::of(request);
+  if (!lake) return lake.error();
+  return columns_reply(request.param("queue"), stored_columns(*lake, request.param("queue")));
+}
+
+RequestResult<VersionedColumns> parse_columns_request(std::string_view body) {
+  if (const auto json = api::body_value(body); !json) return json.error();
+  auto columns = sink::parse_columns_document(body);
+  if (!columns) return api::bad_request(columns.error().what);
+  LakeColumns in;
+  if (const auto error = api::read_body(body, in)) return *error;
+  return VersionedColumns{*std::move(columns), in.version};
+}
+
+// Only queues that exist or are named in the settings get a document, which bounds their number.
+std::optional<RequestError> check_queue(const Lake& lake, const std::string& queue) {
+  const sink::UnitSettings& settings = lake.settings();
+  if (settings.kind.format != lake::Format::parquet)
+    return RequestError{ErrorCode::lake_not_parquet, "typed columns need a sink whose format is parquet"};
+  if (std::ranges::count(settings.all_queues ? lake.live_queues() : settings.queues, queue) > 0)
+    return std::nullopt;
+  const auto remedy =
+      settings.all_queues ? "create it with POST /api/v1/configure" : "add it to the sink's queues";
+  return RequestError{ErrorCode::queue_not_mirrored,
+                      fmt::format("the sink does not mirror the queue {}; {}",
+                                  api::quoted_excerpt(to_valid_utf8(queue)), remedy)};
+}
+
+std::optional<RequestError> check_change(const VersionedColumns& stored, const VersionedColumns& wanted) {
+  if (wanted.version && wanted.version != stored.version)
+    return RequestError{ErrorCode::columns_conflict,
+                        fmt::format("version is {}, but the columns have version {}; read them again",
+                                    *wanted.version, *stored.version)};
+  if (const Status status = lake::check_append_only(stored.columns, wanted.columns); !status)
+    return RequestError{ErrorCode::columns_conflict, status.error().what};
+  return std::nullopt;
+}
+
+Task<RequestResult<machine::KvOutcome>> write_documents(Request& request, machine::KvCommand command) {
+  request.set_timeout_ms(request.settings().stmt_timeout_ms);
+  return request.submit(std::move(command));
+}
+
+Task<Reply<LakeColumns>> put_columns(Request& request) {
+  const auto wanted = parse_columns_request(request.http.body);
+  if (!wanted) co_return wanted.error();
+  const auto lake = Lake::of(request);
+  if (!lake) co_return lake.error();
+  const std::string& queue = request.param("queue");
+  if (const auto error = check_queue(*lake, queue)) co_return *error;
+  const VersionedColumns stored = stored_columns(*lake, queue);
+  if (const auto error = check_change(stored, *wanted)) co_return *error;
+
+  // The write fails if the row has changed since it was read, so that no request removes another's column.
+  const std::string document = sink::encode_columns_document(wanted->columns);
+  machine::KvCommand put{
+      {sink::kv_put_required(sink::columns_key(queue), document, std::nullopt, *stored.version)}};
+  api::RequestSummary summary{.needs_storage = true};
+  summary.add_row(document.size());
+  if (auto rejection = request.check_policy(summary)) co_return *rejection;
+  const auto outcome = co_await write_documents(request, std::move(put));
+  if (!outcome) co_return outcome.error();
+  if (outcome->ops.empty() || !outcome->ops[0].row)
+    co_return RequestError{ErrorCode::columns_conflict,
+                           "another request has changed the columns; read them again"};
+  co_return columns_reply(queue, {wanted->columns, outcome->ops[0].row->version});
+}
+
+// Returns the queue's lost records that are not acknowledged, and adds the write that acknowledges them.
+std::uint64_t acknowledge_count(const Lake& lake, const std::string& queue, std::vector<machine::KvOp>& ops) {
+  const std::string& sink_name = lake.settings().sink;
+  const std::string total_key = sink::loss_total_key(sink_name, queue);
+  const std::string acknowledged_key = sink::loss_acknowledged_key(sink_name, queue);
+  const auto total = lake.find(total_key);
+  if (!total) return 0;
+  sink::LossCounts counts;
+  counts.add(total_key, total->value);
+  if (const auto row = lake.find(acknowledged_key)) counts.add(acknowledged_key, row->value);
+  const std::uint64_t records = counts.unacknowledged()[queue];
+  if (records > 0) ops.push_back(sink::kv_put(acknowledged_key, total->value, std::nullopt));
+  return records;
+}
+
+struct AcknowledgedLoss {
+  std::string queue;
+  std::uint64_t records_lost;
+  bool loss_unknown = false;
+};
+BOOST_DESCRIBE_STRUCT(AcknowledgedLoss, (), (queue, records_lost, loss_unknown))
+
+// Acknowledges only what it has read, so a loss that the sink finds meanwhile stays.
+Task<Reply<AcknowledgedLoss>> acknowledge_loss(Request& request) {
+  const auto lake = Lake::of(request);
+  if (!lake) co_return lake.error();
+  const std::string& queue = request.param("queue");
+  machine::KvCommand command;
+  AcknowledgedLoss out{to_valid_utf8(queue), acknowledge_count(*lake, queue, command.ops)};
+  const std::string unknown_key = sink::unknown_loss_key(lake->settings().sink, queue);
+  const auto unknown = lake->find(unknown_key);
+  if (unknown) command.ops.push_back(sink::kv_delete(unknown_key, unknown->version));
+  if (command.ops.empty()) co_return out;
+  if (auto rejection = request.check_policy({})) co_return *rejection;
+  const auto outcome = co_await write_documents(request, std::move(command));
+  if (!outcome) co_return outcome.error();
+  out.loss_unknown = unknown && !outcome->ops.empty() && outcome->ops.back().applied;
+  co_return out;
+}
+
+}  // namespace
+
+// The routes are consistent, so that no node shows an older commit than another did.
+std::vector<api::Route> queue_routes() {
+  using enum http::Method;
+  using enum api::Cost;
+  constexpr std::string_view kNoSink = "The tenant has no sink, or the sink does not mirror the queue.";
+  return {
+      route<list_windows>(get, "/api/v1/lake/queues/:queue/windows", api::kRead, bounded)
+          .consistent()
+          .describe("listLakeWindows", "List a queue's committed windows", "Returns the newest first.")
+          .responds(404, kNoSink),
+      route<get_columns>(get, "/api/v1/lake/queues/:queue/columns", api::kRead, bounded)
+          .consistent()
+          .describe("getLakeColumns", "Show a queue's typed columns", "Returns those of the next window.")
+          .responds(404, kNoSink),
+      route<put_columns>(put, "/api/v1/lake/queues/:queue/columns", api::kConfigure, scan)
+          .consistent()
+          .body<LakeColumns>()
+          .describe("putLakeColumns", "Add typed columns", "The list must start with the current columns.")
+          .example(R"({"columns":[{"name":"total","pointer":"/order/total","type":"long"}]})", {})
+          .responds(404, kNoSink)
+          .responds(409, "A column would change, the version is stale, or the sink does not write Parquet."),
+      route<acknowledge_loss>(del, "/api/v1/lake/queues/:queue/loss", api::kAdminister, bounded)
+          .consistent()
+          .describe("acknowledgeLakeLoss", "Acknowledge the records that never reached the lake",
+                    "Returns what this request has acknowledged.")
+          .responds(404, kNoSink),
+  };
+}
+
+}  // namespace queen::catalog

@@ -1,0 +1,38 @@
+#include "config/reader.h"
+#include "http/server.h"
+
+namespace queen::http {
+
+ServerSettings read_settings(config::Reader& in, unsigned cores, std::uint64_t memory_bytes) {
+  ServerSettings out;
+  out.threads = static_cast<int>(std::clamp(cores, 1U, 8U));
+  in.section("Server");
+  in.integer(out.port, "PORT", {0, 65535}, "HTTP port; 0 lets the system choose one.");
+  const auto& bind = in.text(out.bind_address, "QUEEN_BIND_ADDR",
+                             "Address or host name that the HTTP listener binds, without a port.");
+  if (bind.value.empty() || std::ranges::count(bind.value, ':') == 1 ||
+      bind.value.find(']') != std::string::npos)
+    in.reject(bind, "must be an address or a host name without a port (the port is PORT)");
+  in.integer(out.body_bytes_max, "QUEEN_MAX_BODY_BYTES", {1, 1LL << 32, "bytes"},
+             "Maximum size of a request body. Larger requests get 413.");
+  // A body is copied while it is parsed, and is received even if the watermark then rejects it.
+  config::fit_budget(out.body_budget_bytes, memory_bytes / 32);
+  in.integer(out.body_budget_bytes, "QUEEN_HTTP_BODY_BUDGET_MB", {1, 1 << 20, config::kMiBAsBytes},
+             "Memory for all request bodies over 64 KiB; one body at a time may exceed it. Others wait up to "
+             "15 s, then get 429.");
+  in.integer(out.write_timeout_us, "QUEEN_HTTP_WRITE_TIMEOUT_MS", {100, 3'600'000, config::kMsAsUs},
+             "A connection is closed if the client stops reading a response for this long.");
+
+  in.section("Security");
+  TlsFiles tls;
+  in.text(tls.certificate_chain, "QUEEN_TLS_CERT",
+          "PEM file with the certificate chain of the HTTP listeners, which then serve only HTTPS. Both "
+          "files are read again when they change.");
+  in.text(tls.private_key, "QUEEN_TLS_KEY", "PEM file with the private key of that certificate.");
+  if (tls.certificate_chain.empty() != tls.private_key.empty())
+    in.fail("set both QUEEN_TLS_CERT and QUEEN_TLS_KEY, or neither");
+  if (!tls.private_key.empty()) out.tls = std::move(tls);
+  return out;
+}
+
+}  // namespace queen::http

@@ -1,0 +1,75 @@
+// Acknowledging leased messages.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+enum class AckStatus : std::uint8_t { completed, failed, retry, dlq };
+BOOST_DESCRIBE_ENUM(AckStatus, completed, failed, retry, dlq)
+
+struct AckItem {
+  std::string partition_id;  // as sent; decimal digits
+  std::string lease_id;      // as sent, empty = none
+  Hash128 hash;              // xxh3_128 of the transactionId
+  std::string transaction_id;
+  AckStatus status = AckStatus::completed;
+  std::optional<std::string> error;
+  Uuid dlq_id;  // generated for every item that is not completed
+  // The original message, if the item may be dead-lettered. Only below kDeadLetterInLogVersion.
+  std::optional<Uuid> message_id;
+  std::optional<Bytes> payload;
+};
+BOOST_DESCRIBE_STRUCT(AckItem, (),
+                      (partition_id, lease_id, hash, transaction_id, status, error, dlq_id, message_id,
+                       payload))
+
+struct AckCommand {
+  static constexpr std::size_t kCommandId = 3;
+  using Outcome = struct AckOutcome;
+  std::string group{kQueueMode};
+  std::vector<AckItem> items;
+  ColdData cold;  // results of earlier cold reads
+
+  void check(CommandRules& rules) const { rules.cold_data(cold); }
+  std::uint64_t estimated_bytes() const;
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(AckCommand, (), (group, items, cold))
+
+struct AckItemOutcome {
+  bool success = false;
+  std::string error;  // empty = null
+  bool lease_released = false, dlq = false, noop = false;
+};
+BOOST_DESCRIBE_STRUCT(AckItemOutcome, (), (success, error, lease_released, dlq, noop))
+
+struct AckOutcome {
+  static constexpr std::size_t kOutcomeId = 3;
+  std::vector<AckItemOutcome> items;
+  // Items reported as unresolvable because no append row has their hash. They are duplicate acks, and
+  // succeed, if the log has their hash within `range`.
+  struct LookBack {
+    ColdRead range;
+    std::vector<std::size_t> items;
+  };
+  std::vector<LookBack> look_back;
+  std::vector<ColdRead> cold_reads;  // if not empty, nothing changed; read and resubmit
+};
+BOOST_DESCRIBE_STRUCT(AckOutcome::LookBack, (), (range, items))
+BOOST_DESCRIBE_STRUCT(AckOutcome, (), (items, look_back, cold_reads))
+
+// Marks each of `items` (indexes into ack.items) whose hash occurs within `range` as a successful no-op, and
+// removes it from `items`.
+void resolve_duplicate_acks(const AckCommand& ack, const ColdRead& range, const ColdData& cold_data,
+                            std::vector<std::size_t>& items, AckOutcome& outcome);
+
+using AckFamily = Family<AckCommand>;
+
+namespace detail {
+// Whether a retry of the ack that released a lease succeeds again or fails.
+enum class AckRetries : std::uint8_t { accepted, rejected };
+AckOutcome plan(Cycle&, const Command&, const AckCommand&, AckRetries = AckRetries::accepted);
+}  // namespace detail
+
+}  // namespace queen::machine

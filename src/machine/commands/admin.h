@@ -1,0 +1,102 @@
+// Feature flags, quotas, declarations of ephemeral queues, and the barrier.
+#pragma once
+
+#include <string_view>
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// The flags that record the encryption keys of a Raft group (docs/formats/encryption.md).
+inline constexpr std::string_view kKeyFlagPrefix = "encryption_key/";  // followed by the key id
+inline constexpr std::string_view kKeyInUse = "in_use", kKeyLost = "lost";
+// In a FlagCommand, this value followed by the ids of the keys that the node holds, separated by spaces, sets
+// kKeyInUse only if no other key is in use. Otherwise the outcome has the code encryption_key_missing, and
+// the id of such a key as its error.
+inline constexpr std::string_view kKeyInUseIfHeld = "in_use ";
+
+// Sets or clears a feature flag.
+struct FlagCommand {
+  static constexpr std::size_t kCommandId = 24;
+  using Outcome = Nothing;
+  std::string name;
+  std::optional<Bytes> value;  // nullopt clears the flag
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(FlagCommand, (), (name, value))
+
+struct QuotaCommand {
+  static constexpr std::size_t kCommandId = 25;
+  using Outcome = Nothing;
+  store::QuotaKind kind = store::QuotaKind::kv;
+  std::string tenant;
+  std::optional<store::QuotaRow> row;  // nullopt removes the quota
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(QuotaCommand, (), (kind, tenant, row))
+
+// Declares an ephemeral queue or replaces its configuration.
+struct EphemeralConfigureCommand {
+  static constexpr std::size_t kCommandId = 26;
+  using Outcome = struct EphemeralConfigureOutcome;
+  std::string queue;
+  store::EphemeralRow row;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(EphemeralConfigureCommand, (), (queue, row))
+
+struct EphemeralConfigureOutcome {
+  static constexpr std::size_t kOutcomeId = 23;
+  store::EphemeralRow row;  // as stored
+};
+BOOST_DESCRIBE_STRUCT(EphemeralConfigureOutcome, (), (row))
+
+struct EphemeralDeleteCommand {
+  static constexpr std::size_t kCommandId = 27;
+  using Outcome = struct EphemeralDeleteOutcome;
+  std::string queue;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(EphemeralDeleteCommand, (), (queue))
+
+struct EphemeralDeleteOutcome {
+  static constexpr std::size_t kOutcomeId = 24;
+  bool declared = false;  // a declaration existed
+};
+BOOST_DESCRIBE_STRUCT(EphemeralDeleteOutcome, (), (declared))
+
+// Has no effect. Completes once everything planned before it has been applied.
+struct BarrierCommand {
+  static constexpr std::size_t kCommandId = 12;
+  using Outcome = Nothing;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return 0; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(BarrierCommand, (), ())
+
+using AdminFamily =
+    Family<FlagCommand, QuotaCommand, EphemeralConfigureCommand, EphemeralDeleteCommand, BarrierCommand>;
+
+namespace detail {
+RequestResult<Nothing> plan(Cycle&, const Command&, const FlagCommand&);
+Nothing plan(Cycle&, const Command&, const QuotaCommand&);
+EphemeralConfigureOutcome plan(Cycle&, const Command&, const EphemeralConfigureCommand&);
+EphemeralDeleteOutcome plan(Cycle&, const Command&, const EphemeralDeleteCommand&);
+Nothing plan(Cycle&, const Command&, const BarrierCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

@@ -1,0 +1,66 @@
+// Deleting and replaying dead letters.
+#pragma once
+
+#include "machine/commands/command.h"
+#include "machine/commands/push.h"
+
+namespace queen::machine {
+
+// Deletes at most kDeleteChunkRowsMax dead letters of one queue. Unknown ids are skipped.
+struct DeadLetterDeleteCommand {
+  static constexpr std::size_t kCommandId = 13;
+  using Outcome = struct DeadLetterDeleteOutcome;
+  std::string queue;
+  std::vector<Uuid> ids;
+
+  void check(CommandRules& rules) const {
+    rules.require(ids.size() <= kDeleteChunkRowsMax, "too many dead letters");
+  }
+  std::uint64_t estimated_bytes() const {
+    return kCommandBytes + ids.size() * (kDeletionBytes + queue.size());
+  }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(DeadLetterDeleteCommand, (), (queue, ids))
+
+struct DeadLetterDeleteOutcome {
+  static constexpr std::size_t kOutcomeId = 11;
+  std::uint64_t removed = 0;
+};
+BOOST_DESCRIBE_STRUCT(DeadLetterDeleteOutcome, (), (removed))
+
+// Atomically appends a copy of a dead letter and deletes the original.
+struct DeadLetterReplayCommand {
+  static constexpr std::size_t kCommandId = 14;
+  using Outcome = struct DeadLetterReplayOutcome;
+  std::string queue;  // the dead letter's queue
+  Uuid dlq_id;
+  PushCommand copy;  // one batch with one item, whose transactionId is `dlq:<dlq_id>`
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const { return kDeletionBytes + copy.estimated_bytes(); }
+  bool grows() const { return true; }
+};
+BOOST_DESCRIBE_STRUCT(DeadLetterReplayCommand, (), (queue, dlq_id, copy))
+
+struct DeadLetterReplayOutcome {
+  static constexpr std::size_t kOutcomeId = 12;
+  enum class Verdict : std::uint8_t {
+    moved,
+    duplicate,  // already replayed to this destination; nothing changed
+    gone,       // there is no such dead letter: nothing changed
+  };
+  Verdict verdict = Verdict::gone;
+  std::uint64_t offset = 0;  // offset of the copy, or of the earlier copy for a duplicate
+};
+BOOST_DESCRIBE_ENUM(DeadLetterReplayOutcome::Verdict, moved, duplicate, gone)
+BOOST_DESCRIBE_STRUCT(DeadLetterReplayOutcome, (), (verdict, offset))
+
+using DeadLetterFamily = Family<DeadLetterDeleteCommand, DeadLetterReplayCommand>;
+
+namespace detail {
+DeadLetterDeleteOutcome plan(Cycle&, const Command&, const DeadLetterDeleteCommand&);
+RequestResult<DeadLetterReplayOutcome> plan(Cycle&, const Command&, const DeadLetterReplayCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

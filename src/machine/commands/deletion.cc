@@ -1,0 +1,195 @@
+#include "machine/commands/deletion.h"
+
+#include <algorithm>
+
+#include "machine/model/tenant_rows.h"
+#include "machine/plan/cycle.h"
+
+namespace queen::machine::detail {
+namespace {
+
+constexpr std::size_t kStep = kDeleteChunkRowsMax;
+// Partitions per DeleteChunk. Each has at least a row or two, so more would rarely fit the row limit.
+constexpr std::size_t kChunkPids = kStep / 2;
+
+std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std::string_view queue,
+                                  std::size_t limit) {
+  std::vector<Uuid> ids;
+  view.scan(Keyspace::dlq, store::dlq_prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
+    const auto dead_letter = store::parse_dlq_key(key);
+    INVARIANT(dead_letter.has_value(), "a dead letter key of queue {} is damaged", queue);
+    if (ids.size() == limit) return false;
+    ids.push_back(dead_letter->dlq_id);
+    return true;
+  });
+  return ids;
+}
+
+void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids) {
+  std::vector<store::PartitionRow> partitions;
+  for (const Pid pid : pids) {
+    auto row = must(partition_row(cycle.view, pid));
+    if (!row) continue;
+    cycle.dedup.removed(pid, row->last_offset + 1 - row->rows_start);
+    partitions.push_back(std::move(*row));
+  }
+  plan_tombstones(cycle, partitions);
+}
+
+// Plans the purge of a tenant. It keeps no progress: each step removes the first kind of row that remains.
+class PurgeStep {
+ public:
+  PurgeStep(Cycle& cycle, const Command& command) : cycle_(cycle), command_(command) {}
+
+  // Timers go before queues, because a timer that fires creates its queue. So does the KV, because the
+  // registrations of sinks would make a deleted queue leave tombstones.
+  TenantPurgeOutcome run() {
+    out_.found = tenant_has_rows(cycle_.view, tenant());
+    if (delete_timers() || delete_kv() || delete_declarations() || delete_queue()) return out_;
+    // Garbage rows name no tenant, so all of them have to go.
+    if (plan(cycle_, command_, GarbageCommand{}).more) return out_;
+    for (const store::QuotaKind kind : kQuotaKinds)
+      plan(cycle_, command_, QuotaCommand{kind, tenant(), std::nullopt});
+    // Also emitted if it has no row to remove, for the metrics history.
+    cycle_.emit(TenantPurge{tenant(), kDeleteChunkRowsMax});
+    out_.done = !tenant_has_rows(cycle_.view, tenant());
+    return out_;
+  }
+
+ private:
+  const std::string& tenant() const { return command_.tenant; }
+
+  // Calls `remove` with the tenant's first keys, parsed. Returns false if it has none.
+  bool remove_first(Keyspace keyspace, std::size_t limit, auto parse, auto remove) {
+    const std::vector<Bytes> keys = tenant_keys(cycle_.view, keyspace, tenant(), limit);
+    for (const Bytes& key : keys) {
+      const auto name = parse(key);
+      INVARIANT(name.has_value(), "a key of {} is damaged", store::name_of(keyspace));
+      remove(*name);
+    }
+    return !keys.empty();
+  }
+
+  bool delete_timers() {
+    return remove_first(Keyspace::timers, kDeleteChunkRowsMax, store::parse_timer_key,
+                        [this](const store::TimerKey& name) {
+                          cycle_.emit(TimerDelete{name.tenant, name.queue, name.timer});
+                        });
+  }
+  bool delete_kv() {
+    return remove_first(
+        Keyspace::kv, kDeleteChunkRowsMax, store::parse_kv_key,
+        [this](const store::KvKey& name) { cycle_.emit(KvDelete{name.tenant, name.ns, name.key}); });
+  }
+  bool delete_declarations() {
+    return remove_first(
+        Keyspace::eph_config, kDeleteChunkRowsMax, store::parse_eph_config_key,
+        [this](const store::QueueKey& name) { cycle_.emit(EphemeralConfigDelete{name.tenant, name.queue}); });
+  }
+  bool delete_queue() {
+    return remove_first(Keyspace::queues, 1, store::parse_queue_key, [this](const store::QueueKey& name) {
+      // A step of a queue's deletion takes no more than these.
+      const auto pids = partitions_of(cycle_.view, name.tenant, name.queue, 0, ~0ULL, kDeleteChunkRowsMax);
+      plan(cycle_, command_, QueueDeleteCommand{name.queue, 0});
+      for (const Pid pid : pids)
+        if (!cycle_.view.get(Keyspace::partitions, store::partition_key(pid))) ++out_.partitions;
+    });
+  }
+
+  Cycle& cycle_;
+  const Command& command_;
+  TenantPurgeOutcome out_;
+};
+
+}  // namespace
+
+std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,
+                               std::uint64_t from, std::uint64_t end, std::size_t limit) {
+  std::vector<Pid> pids;
+  view.scan(Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue),
+            store::queue_partition_key(tenant, queue, Pid{from}), [&](BytesView key, BytesView) {
+              const auto pid = store::parse_queue_partition_key(key);
+              INVARIANT(pid.has_value(), "a partition key of queue {} is damaged", queue);
+              if (pids.size() == limit || pid->value >= end) return false;
+              pids.push_back(*pid);
+              return true;
+            });
+  return pids;
+}
+
+// A large queue is emptied in steps: dead letters first, then partitions, oldest first. Partitions created
+// after the first step are deleted with the queue itself, so concurrent pushes cannot prolong the deletion.
+QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteCommand& body) {
+  const auto row = must(queue_row(cycle.view, command.tenant, body.queue));
+  if (!row) return {body.pid_end != 0, true, body.pid_end};
+  QueueDeleteOutcome out{true, true, body.pid_end == 0 ? cycle.log.next_pid : body.pid_end};
+  const auto dead_letters = dead_letters_of(cycle.view, command.tenant, body.queue, kStep + 1);
+  // Each partition has a pending row for each group.
+  const std::size_t groups = std::max<std::size_t>(fan_out_of(cycle, command.tenant, body.queue), 1);
+  const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, kStep);
+  auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, out.pid_end, pids_max + 1);
+  if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= kStep) {
+    prepare_removal(cycle, partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, ~std::size_t{0}));
+    cycle.emit(QueueDelete{command.tenant, body.queue});
+    cycle.hints.forget(command.tenant, body.queue);
+    return out;
+  }
+  out.done = false;
+  const std::size_t dead_letter_count = std::min(dead_letters.size(), kStep);
+  for (std::size_t i = 0; i < dead_letter_count; ++i)
+    cycle.emit(DlqDelete{command.tenant, body.queue, dead_letters[i]});
+  pids.resize(std::min({pids.size(), pids_max, kStep - dead_letter_count}));
+  if (pids.empty()) return out;
+  prepare_removal(cycle, pids);
+  cycle.emit(GarbageAdd{row->uuid, cycle.now, std::move(pids)});
+  return out;
+}
+
+// The registration is deleted before the cursors. A pop between two steps registers the group again and may
+// resume from a cursor that is about to be deleted.
+GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteCommand& body) {
+  GroupDeleteOutcome out;
+  const bool first = body.from_pid == 0;
+  if (first && !body.keep_registration &&
+      must(group_row(cycle.view, command.tenant, body.queue, body.group))) {
+    cycle.emit(GroupDelete{command.tenant, body.queue, body.group});
+    cycle.hints.forget(command.tenant, body.queue);
+    out.registration_deleted = true;
+  }
+  const auto pids = partitions_of(cycle.view, command.tenant, body.queue, body.from_pid, ~0ULL, kStep + 1);
+  const std::size_t now = std::min(pids.size(), kStep);
+  for (std::size_t i = 0; i < now; ++i) {
+    if (!cycle.view.get(Keyspace::cursors, store::cursor_key(pids[i], body.group))) continue;
+    cycle.emit(CursorDelete{pids[i], body.group, queue_id(command.tenant, body.queue)});
+    ++out.cursors;
+  }
+  if (pids.size() > kStep) out.resume_from = pids[kStep].value;
+  return out;
+}
+
+GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
+  DeleteChunk chunk;
+  chunk.limit = kDeleteChunkRowsMax;
+  cycle.view.scan(Keyspace::garbage, {}, {}, [&](BytesView key, BytesView) {
+    const auto pid = store::parse_garbage_key(key);
+    INVARIANT(pid.has_value(), "a garbage key is damaged");
+    chunk.pids.push_back(*pid);
+    return chunk.pids.size() < kChunkPids;
+  });
+  if (chunk.pids.empty()) return {};
+  cycle.emit(std::move(chunk));
+  bool more = false;
+  cycle.view.scan(Keyspace::garbage, {}, {}, [&](BytesView, BytesView) {
+    more = true;
+    return false;
+  });
+  return {more};
+}
+
+TenantPurgeOutcome plan(Cycle& cycle, const Command& command, const TenantPurgeCommand& body) {
+  if (!body.dry_run) return PurgeStep(cycle, command).run();
+  const bool found = tenant_has_rows(cycle.view, command.tenant);
+  return {.found = found, .done = !found};
+}
+
+}  // namespace queen::machine::detail

@@ -1,0 +1,101 @@
+// Deleting queues, groups and tenants, in bounded steps.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// The size of a step depends on the store, so it is estimated from its limit.
+inline constexpr std::uint64_t kDeletionStepBytes = kCommandBytes + kDeleteChunkRowsMax * kDeletionBytes;
+
+// One step of deleting a queue; the broker repeats it until `done`. A queue with up to kDeleteChunkRowsMax
+// partitions and dead letters takes one step.
+struct QueueDeleteCommand {
+  static constexpr std::size_t kCommandId = 8;
+  using Outcome = struct QueueDeleteOutcome;
+  std::string queue;
+  std::uint64_t pid_end = 0;  // from the first step's outcome; 0 in the first step
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(QueueDeleteCommand, (), (queue, pid_end))
+
+struct QueueDeleteOutcome {
+  static constexpr std::size_t kOutcomeId = 7;
+  bool existed = false;
+  bool done = true;
+  std::uint64_t pid_end = 0;  // partitions with lower ids are deleted in steps, before the queue
+};
+BOOST_DESCRIBE_STRUCT(QueueDeleteOutcome, (), (existed, done, pid_end))
+
+// One step of deleting a group from a queue. Deletes at most kDeleteChunkRowsMax cursors.
+struct GroupDeleteCommand {
+  static constexpr std::size_t kCommandId = 9;
+  using Outcome = struct GroupDeleteOutcome;
+  std::string queue, group;
+  bool keep_registration = false;
+  std::uint64_t from_pid = 0;  // from the previous step's outcome
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(GroupDeleteCommand, (), (queue, group, keep_registration, from_pid))
+
+struct GroupDeleteOutcome {
+  static constexpr std::size_t kOutcomeId = 8;
+  bool registration_deleted = false;
+  std::uint32_t cursors = 0;                 // deleted by this step
+  std::optional<std::uint64_t> resume_from;  // from_pid of the next step
+};
+BOOST_DESCRIBE_STRUCT(GroupDeleteOutcome, (), (registration_deleted, cursors, resume_from))
+
+// Deletes up to kDeleteChunkRowsMax rows left by deleted partitions.
+struct GarbageCommand {
+  static constexpr std::size_t kCommandId = 10;
+  using Outcome = struct GarbageOutcome;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes + kDeleteChunkRowsMax * sizeof(Pid); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(GarbageCommand, (), ())
+
+struct GarbageOutcome {
+  static constexpr std::size_t kOutcomeId = 9;
+  bool more = false;
+};
+BOOST_DESCRIBE_STRUCT(GarbageOutcome, (), (more))
+
+// One step of removing every row of the command's tenant; the broker repeats it until `done`.
+struct TenantPurgeCommand {
+  static constexpr std::size_t kCommandId = 29;
+  using Outcome = struct TenantPurgeOutcome;
+  bool dry_run = false;  // only report whether the tenant has rows
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(TenantPurgeCommand, (), (dry_run))
+
+struct TenantPurgeOutcome {
+  static constexpr std::size_t kOutcomeId = 26;
+  bool found = false;            // the tenant had rows before this step
+  bool done = false;             // it has none after it
+  std::uint64_t partitions = 0;  // deleted by this step
+};
+BOOST_DESCRIBE_STRUCT(TenantPurgeOutcome, (), (found, done, partitions))
+
+using DeletionFamily = Family<QueueDeleteCommand, GroupDeleteCommand, GarbageCommand, TenantPurgeCommand>;
+
+namespace detail {
+QueueDeleteOutcome plan(Cycle&, const Command&, const QueueDeleteCommand&);
+GroupDeleteOutcome plan(Cycle&, const Command&, const GroupDeleteCommand&);
+GarbageOutcome plan(Cycle&, const Command&, const GarbageCommand&);
+TenantPurgeOutcome plan(Cycle&, const Command&, const TenantPurgeCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

@@ -1,0 +1,89 @@
+// Reading, writing and expiring keys.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+enum class KvKind : std::uint8_t { get, get_many, get_prefix, put, put_if_absent, del, incr, check };
+BOOST_DESCRIBE_ENUM(KvKind, get, get_many, get_prefix, put, put_if_absent, del, incr, check)
+
+struct KvOp {
+  KvKind kind = KvKind::get;
+  std::string ns, key;
+  std::vector<std::string> keys;  // get_many
+  std::string prefix, after;      // get_prefix; `after` exclusive
+  std::uint32_t limit = 100;      // 1..1000
+  bool keys_only = false;
+  std::string value;                        // JSON text, stored verbatim
+  std::optional<std::int64_t> ttl_seconds;  // nullopt: never expires
+  std::optional<std::uint64_t> expect;
+  bool required = false;
+  // incr: JSON number texts; empty = no bound.
+  std::string delta, min, max;
+
+  bool grows() const { return kind == KvKind::put || kind == KvKind::put_if_absent || kind == KvKind::incr; }
+};
+BOOST_DESCRIBE_STRUCT(KvOp, (),
+                      (kind, ns, key, keys, prefix, after, limit, keys_only, value, ttl_seconds, expect,
+                       required, delta, min, max))
+
+struct KvCommand {
+  static constexpr std::size_t kCommandId = 5;
+  using Outcome = struct KvOutcome;
+  std::vector<KvOp> ops;
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const;
+  bool grows() const;
+};
+BOOST_DESCRIBE_STRUCT(KvCommand, (), (ops))
+
+struct KvFound {
+  std::string key, value;
+  std::uint64_t version = 0;
+  std::optional<std::int64_t> expires_at;
+  std::int64_t updated_at = 0;
+};
+BOOST_DESCRIBE_STRUCT(KvFound, (), (key, value, version, expires_at, updated_at))
+
+struct KvOpOutcome {
+  bool applied = false;              // for writes only
+  std::string reason;                // "exists", "absent", "version", "limit", "type" when not applied
+  std::optional<KvFound> row;        // the row read, written or deleted; the current row if not applied
+  std::vector<KvFound> rows;         // get_many, get_prefix
+  std::vector<std::string> missing;  // get_many
+  bool truncated = false;
+  std::optional<std::string> next_after;
+};
+BOOST_DESCRIBE_STRUCT(KvOpOutcome, (), (applied, reason, row, rows, missing, truncated, next_after))
+
+struct KvOutcome {
+  static constexpr std::size_t kOutcomeId = 5;
+  std::vector<KvOpOutcome> ops;               // in input order; empty if failed_index is set
+  std::optional<std::uint32_t> failed_index;  // a `required` op failed, so nothing was written
+  std::string failed_reason;
+  std::optional<KvFound> failed_row;
+};
+BOOST_DESCRIBE_STRUCT(KvOutcome, (), (ops, failed_index, failed_reason, failed_row))
+
+// Removes expired rows, oldest expiry first.
+struct KvSweepCommand {
+  static constexpr std::size_t kCommandId = 6;
+  using Outcome = Nothing;
+  std::uint32_t limit = 512;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + std::uint64_t{limit}); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(KvSweepCommand, (), (limit))
+
+using KvFamily = Family<KvCommand, KvSweepCommand>;
+
+namespace detail {
+KvOutcome plan(Cycle&, const Command&, const KvCommand&);
+Nothing plan(Cycle&, const Command&, const KvSweepCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

@@ -1,0 +1,69 @@
+// Releasing and renewing leases.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// Releases, shortens or commits the claims of a pop, depending on what was delivered.
+struct ReleaseCommand {
+  static constexpr std::size_t kCommandId = 2;
+  using Outcome = struct ReleaseOutcome;
+  std::string group;
+  Uuid lease_id;
+  // Undelivered claims. The lease is released, the cursor does not move and the attempt is not counted.
+  std::vector<Pid> pids;
+  struct End {
+    Pid pid;
+    std::int64_t delivered = -1;  // last offset delivered
+  };
+  // Claims delivered in part because a later message was unreadable. The leased batch is shortened.
+  std::vector<End> truncated;
+  // Commit-on-delivery claims. They are committed only after their messages were read, so that a crash in
+  // between redelivers the messages instead of skipping them.
+  std::vector<End> settled;
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const {
+    return kCommandBytes * (1 + pids.size() + truncated.size() + settled.size());
+  }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(ReleaseCommand::End, (), (pid, delivered))
+BOOST_DESCRIBE_STRUCT(ReleaseCommand, (), (group, lease_id, pids, truncated, settled))
+
+struct ReleaseOutcome {
+  static constexpr std::size_t kOutcomeId = 15;
+  std::vector<Pid> lost;  // entries of `settled` that were not committed because the lease was lost
+};
+BOOST_DESCRIBE_STRUCT(ReleaseOutcome, (), (lost))
+
+// Extends every unexpired lease with the given id.
+struct RenewCommand {
+  static constexpr std::size_t kCommandId = 19;
+  using Outcome = struct RenewOutcome;
+  static constexpr std::uint64_t kPartitionsMax = 64;  // per lease id
+  std::string lease_id;                                // as sent
+  std::int64_t seconds = 60;                           // 1..2^31-1
+
+  void check(CommandRules& rules) const { rules.within("seconds", seconds, 1, INT32_MAX); }
+  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kPartitionsMax); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(RenewCommand, (), (lease_id, seconds))
+
+struct RenewOutcome {
+  static constexpr std::size_t kOutcomeId = 18;
+  std::uint32_t renewed = 0;               // number of partitions
+  std::optional<std::int64_t> expires_at;  // earliest expiry among them
+};
+BOOST_DESCRIBE_STRUCT(RenewOutcome, (), (renewed, expires_at))
+
+using LeaseFamily = Family<ReleaseCommand, RenewCommand>;
+
+namespace detail {
+ReleaseOutcome plan(Cycle&, const Command&, const ReleaseCommand&);
+RenewOutcome plan(Cycle&, const Command&, const RenewCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

@@ -1,0 +1,76 @@
+// Appending messages to partitions.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// The items of one push that go to one partition, in request order.
+struct PushBatch {
+  std::string queue, partition;
+  Bytes hashes;                                 // 16 bytes per item: xxh3_128 of its transactionId
+  Bytes frames;                                 // message frames, concatenated
+  std::vector<std::uint32_t> frame_ends;        // end of each item's frame in `frames`
+  bool encrypted = false;                       // payloads are encrypted if the queue requires it
+  std::shared_ptr<const StoredPayload> stored;  // all frames in log form; used if no item is dropped
+  std::size_t items() const { return frame_ends.size(); }
+  // weight() is the size that is compared with PushCommand::batch_bytes_max.
+  static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
+  std::uint64_t weight() const { return frames.size() + hashes.size() + items() * kItemWeight + kWeight; }
+};
+BOOST_DESCRIBE_STRUCT(PushBatch, (), (queue, partition, hashes, frames, frame_ends, encrypted, stored))
+
+struct PushCommand {
+  static constexpr std::size_t kCommandId = 0;
+  using Outcome = struct PushOutcome;
+  std::vector<PushBatch> batches;  // distinct (queue, partition)
+  std::uint64_t batch_bytes_max = 96ULL
+                                  << 20;  // QUEEN_RAFT_ENTRY_MAX_BYTES; a larger batch fails with too_large
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const;
+  bool grows() const { return true; }
+};
+BOOST_DESCRIBE_STRUCT(PushCommand, (), (batches, batch_bytes_max))
+
+// The number of partitions and queues in one push. These are limited separately from the request size,
+// because each partition costs kilobytes to plan and each queue costs a file and a sync.
+struct PushWidth {
+  std::size_t partitions = 0, queues = 0;
+};
+// A write to a partition updates a row for each group of its queue. This limits the sum of those groups over
+// the partitions of one command, unless it has only one.
+inline constexpr std::size_t kFanOutMax = 50'000;
+// Returns an error text for the client if `push` exceeds `limit`.
+std::optional<std::string> check_width(const PushCommand& push, PushWidth limit);
+
+struct PushItemOutcome {
+  enum class Status : std::uint8_t { queued, duplicate, too_large };
+  Status status = Status::queued;
+  std::uint64_t offset = 0;                     // for a duplicate, the offset of the original
+  std::optional<std::uint32_t> first_in_batch;  // the earlier item of this batch that it duplicates
+};
+BOOST_DESCRIBE_ENUM(PushItemOutcome::Status, queued, duplicate, too_large)
+BOOST_DESCRIBE_STRUCT(PushItemOutcome, (), (status, offset, first_in_batch))
+
+struct PushBatchOutcome {
+  Pid pid;  // 0 if the partition does not exist
+  std::uint64_t queue_id = 0;
+  std::vector<PushItemOutcome> items;
+};
+BOOST_DESCRIBE_STRUCT(PushBatchOutcome, (), (pid, queue_id, items))
+
+struct PushOutcome {
+  static constexpr std::size_t kOutcomeId = 1;
+  std::vector<PushBatchOutcome> batches;  // in the command's order
+};
+BOOST_DESCRIBE_STRUCT(PushOutcome, (), (batches))
+
+using PushFamily = Family<PushCommand>;
+
+namespace detail {
+// Fails with `encryption_required`, emitting nothing, if a plaintext payload targets an encrypted queue.
+RequestResult<PushOutcome> plan(Cycle&, const Command&, const PushCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

@@ -1,0 +1,87 @@
+// Advancing watermarks: removing old messages, and evicting append rows from memory.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// The sink has committed every message of the queue with a timestamp below `end_us`.
+struct SinkProgress {
+  std::string sink;
+  std::int64_t end_us = 0;
+};
+BOOST_DESCRIBE_STRUCT(SinkProgress, (), (sink, end_us))
+
+// A proposal to advance one partition's watermarks. Its timestamps and sizes describe immutable appends; the
+// planner rechecks everything else.
+struct RetentionMove {
+  Pid pid;
+  // The log_start at the time of the scan. If it has changed since, the proposed log_start is ignored.
+  std::int64_t log_start_from = 0;
+  std::int64_t log_start = 0, txns_start = 0, rows_start = 0;  // proposed; on append boundaries
+  // created_at of the last append below each watermark; 0 = not proposed.
+  std::int64_t log_timestamp = 0, txns_timestamp = 0, rows_timestamp = 0;
+  std::uint64_t retained_bytes = 0;  // raw frame bytes of the appends in [log_start_from, log_start)
+  std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append
+  bool remove = false;                         // delete the idle partition instead
+  std::optional<SinkProgress> sink_progress =
+      {};  // ignored unless the queue's retention hold names that sink
+};
+BOOST_DESCRIBE_STRUCT(RetentionMove, (),
+                      (pid, log_start_from, log_start, txns_start, rows_start, log_timestamp, txns_timestamp,
+                       rows_timestamp, retained_bytes, oldest_live_at, remove, sink_progress))
+
+struct RetentionCommand {
+  static constexpr std::size_t kCommandId = 7;
+  using Outcome = struct RetentionOutcome;
+  static constexpr std::size_t kMovesMax = 1'024;
+  static constexpr std::uint64_t kWatermarkBytes = 64;  // in an entry
+  std::vector<RetentionMove> moves;
+  std::int64_t txn_window_min_us = 0;
+  std::int64_t cleanup_us = 0;         // idle time before an empty partition is deleted; 0 = never
+  bool rows_window = true;             // evict append rows that have left the dedup window
+  std::uint32_t dead_letters_max = 0;  // per watermark; 0 = retention keeps dead letters
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const { return kCommandBytes + moves.size() * kWatermarkBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(RetentionCommand, (),
+                      (moves, txn_window_min_us, cleanup_us, rows_window, dead_letters_max))
+
+struct RetentionOutcome {
+  static constexpr std::size_t kOutcomeId = 6;
+  std::uint32_t moved = 0, dropped = 0, removed = 0;
+};
+BOOST_DESCRIBE_STRUCT(RetentionOutcome, (), (moved, dropped, removed))
+
+// One step of evicting the append rows created before `before_us`, in every partition.
+struct EvictRowsCommand {
+  static constexpr std::size_t kCommandId = 30;
+  using Outcome = struct EvictRowsOutcome;
+  static constexpr std::uint32_t kRowsMax = 16'384;
+  std::int64_t before_us = 0;
+  std::uint32_t rows_max = 0;  // 1..kRowsMax; limits the rows evicted, and also the partitions examined
+  std::uint64_t from_pid = 0;  // from the previous step's outcome
+
+  void check(CommandRules& rules) const { rules.within("rows_max", rows_max, 1, kRowsMax); }
+  std::uint64_t estimated_bytes() const { return kCommandBytes + rows_max * kDeletionBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(EvictRowsCommand, (), (before_us, rows_max, from_pid))
+
+struct EvictRowsOutcome {
+  static constexpr std::size_t kOutcomeId = 27;
+  bool held = false;                         // a delay or window buffer needs some of the rows, which stay
+  std::optional<std::uint64_t> resume_from;  // from_pid of the next step
+};
+BOOST_DESCRIBE_STRUCT(EvictRowsOutcome, (), (held, resume_from))
+
+using RetentionFamily = Family<RetentionCommand, EvictRowsCommand>;
+
+namespace detail {
+RetentionOutcome plan(Cycle&, const Command&, const RetentionCommand&);
+EvictRowsOutcome plan(Cycle&, const Command&, const EvictRowsCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

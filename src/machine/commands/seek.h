@@ -1,0 +1,66 @@
+// Moving the cursors and the subscription of a consumer group.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// One step of moving a group's cursors in a queue to a point in time. Covers at most kStep partitions.
+struct SeekCommand {
+  static constexpr std::size_t kCommandId = 17;
+  using Outcome = struct SeekOutcome;
+  static constexpr std::size_t kStep = 1'000;
+  std::string queue, group;
+  std::optional<std::string> partition;  // nullopt: all partitions
+  std::optional<std::int64_t> since_us;  // nullopt: seek to the end
+  std::uint64_t from_pid = 0;            // this and pid_end come from the previous step's outcome
+  std::uint64_t pid_end = 0;
+  ColdData cold;  // results of this step's earlier cold reads
+
+  void check(CommandRules& rules) const { rules.cold_data(cold); }
+  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + (partition ? 1 : kStep)); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(SeekCommand, (), (queue, group, partition, since_us, from_pid, pid_end, cold))
+
+struct SeekOutcome {
+  static constexpr std::size_t kOutcomeId = 16;
+  bool found = false;                        // at least one partition matched
+  std::uint32_t partitions = 0;              // number covered by this step
+  std::optional<std::uint64_t> resume_from;  // from_pid of the next step
+  std::uint64_t pid_end = 0;                 // excludes partitions created after the first step
+  std::vector<ColdRead> cold_reads;          // if not empty, nothing moved; read and resubmit
+};
+BOOST_DESCRIBE_STRUCT(SeekOutcome, (), (found, partitions, resume_from, pid_end, cold_reads))
+
+// One step of setting a group's subscription start on every queue where it is registered. Examines at most
+// kStep queues and changes at most one registration.
+struct SubscribeCommand {
+  static constexpr std::size_t kCommandId = 18;
+  using Outcome = struct SubscribeOutcome;
+  static constexpr std::size_t kStep = 1'000;
+  std::string group;
+  std::int64_t from_us = 0;
+  std::string from_queue;  // from the previous step's outcome
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return 2 * kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(SubscribeCommand, (), (group, from_us, from_queue))
+
+struct SubscribeOutcome {
+  static constexpr std::size_t kOutcomeId = 17;
+  std::uint32_t rows = 0;                  // registrations that this step updated or found up to date
+  std::optional<std::string> resume_from;  // from_queue of the next step
+};
+BOOST_DESCRIBE_STRUCT(SubscribeOutcome, (), (rows, resume_from))
+
+using SeekFamily = Family<SeekCommand, SubscribeCommand>;
+
+namespace detail {
+SeekOutcome plan(Cycle&, const Command&, const SeekCommand&);
+SubscribeOutcome plan(Cycle&, const Command&, const SubscribeCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

@@ -1,0 +1,221 @@
+// Plans streams commands: query registration, claims, and the cycle that atomically commits state, sink
+// pushes and the source ack. Windows and operators run in the client.
+#include "machine/commands/streams.h"
+
+#include <algorithm>
+
+#include "machine/model/lease_expiry.h"
+#include "machine/model/lease_group.h"
+#include "machine/plan/consume/pop.h"
+#include "machine/plan/cycle.h"
+#include "machine/plan/tentative_cycle.h"
+
+namespace queen::machine {
+namespace detail {
+namespace {
+
+struct Query {
+  Uuid id;
+  store::StreamsQueryRow row;
+};
+
+// Returns the tenant's query with this name, if any, and the tenant's query count.
+std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std::string_view tenant,
+                                                           std::string_view name) {
+  std::optional<Query> found;
+  std::uint64_t count = 0;
+  view.scan(Keyspace::streams_queries, store::streams_queries_prefix(tenant), {},
+            [&](BytesView key, BytesView value) {
+              ++count;
+              auto row = must(store::StreamsQueryRow::decode(value));
+              const auto id = store::parse_streams_query_key(key);
+              INVARIANT(id.has_value(), "a streams query has a malformed key");
+              if (row.name == name) found = Query{id->query_id, std::move(row)};
+              return true;
+            });
+  return {std::move(found), count};
+}
+
+
+struct StreamsCyclePlanner {
+  Cycle& cycle;  // tentative
+  const Command& command;
+  const StreamsCycleCommand& body;
+  const store::PartitionRow& partition;
+  StreamsCycleOutcome& out;
+
+  std::optional<Rollback> ack();
+  std::optional<Rollback> push() { return push_all(cycle, command, body.push, out.push); }
+  void state();
+
+ private:
+  void advance(store::CursorRow& row, std::int64_t to);
+  void end_lease(store::CursorRow& row, std::int64_t first);
+  void delay_retry(store::CursorRow& row) const;
+};
+
+void StreamsCyclePlanner::advance(store::CursorRow& row, std::int64_t to) {
+  out.ack->count = to - row.committed;
+  row.total_consumed += static_cast<std::uint64_t>(to - row.committed);
+  row.committed = to;
+}
+
+void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
+  if (row.worker && row.batch_end >= first && row.committed >= *row.batch_end) {
+    row.released = store::ReleasedLease{*row.worker, row.batch_start.value_or(first), *row.batch_end};
+    // The whole batch is committed, so reset the retry state.
+    row.batch_retry_count = 0;
+    row.attempt_offset.reset();
+    row.attempt_count = 0;
+  }
+  out.ack->lease_released = row.worker.has_value();
+  clear_lease(row);
+}
+
+void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
+  const auto queue = must(queue_row(cycle.view, partition.tenant, partition.queue));
+  if (queue && queue->retry_delay > 0) row.retry_at = cycle.now + queue->retry_delay * kMsUs;
+}
+
+std::optional<Rollback> StreamsCyclePlanner::ack() {
+  if (!body.ack) return std::nullopt;
+  const StreamsCycleCommand::Ack& ack = *body.ack;
+  const std::string group = body.group == kQueueMode
+                                ? group_with_lease(cycle.view, body.pid, ack.lease_id).value_or(body.group)
+                                : body.group;
+  auto cursor = must(cursor_row(cycle.view, body.pid, group));
+  if (!ack.lease_id.empty() && (!cursor || cursor->worker != ack.lease_id || !lease_live(*cursor, cycle.now)))
+    return Rollback{"bad_lease", "invalid or expired lease"};
+  if (ack.completed && !(cursor && cursor->batch_end))
+    return Rollback{"no_batch", "the group has no leased batch in this partition"};
+  if (!cursor) return std::nullopt;
+  out.ack = StreamsCycleOutcome::Acked{};
+  const std::int64_t first = cursor->committed + 1;
+  if (ack.completed && body.release_lease) {
+    advance(*cursor, *cursor->batch_end);
+    end_lease(*cursor, first);
+  } else if (ack.completed) {
+    const std::int64_t left = *cursor->batch_end - cursor->committed;
+    if (ack.count > 0) {
+      advance(*cursor, cursor->committed + std::min(ack.count, left));
+      cursor->batch_start = cursor->batch_start.value_or(first);
+      if (cursor->attempt_offset) cursor->attempt_offset = cursor->committed + 1;
+    }
+    // Release the lease if no message remains in it.
+    if (cursor->committed >= *cursor->batch_end) end_lease(*cursor, first);
+  } else {
+    if (ack.failed && cursor->batch_end >= first) delay_retry(*cursor);
+    end_lease(*cursor, first);
+  }
+  cycle.emit(CursorSet{body.pid, group, std::move(*cursor), 0, queue_id(partition.tenant, partition.queue)});
+  return std::nullopt;
+}
+
+void StreamsCyclePlanner::state() {
+  for (const StreamsStateOp& op : body.state) {
+    if (op.value)
+      cycle.emit(StreamsStatePut{body.query_id, body.pid, op.key, {*op.value, cycle.now}});
+    else
+      cycle.emit(StreamsStateDelete{body.query_id, body.pid, op.key});
+    ++out.state_ops;
+  }
+}
+
+StreamsClaimOutcome::Status claim_status(const store::PartitionRow& partition,
+                                         const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
+  using Status = StreamsClaimOutcome::Status;
+  if (cursor && lease_live(*cursor, now_us)) return Status::busy;
+  const std::int64_t next = cursor ? cursor->committed + 1 : 0;
+  if (std::max(next, partition.log_start) <= partition.last_offset) return Status::backlog;
+  return cursor ? Status::claimed : Status::missing;
+}
+
+}  // namespace
+
+StreamsRegisterOutcome plan(Cycle& cycle, const Command& command, const StreamsRegisterCommand& body) {
+  auto [known, count] = query_named(cycle.view, command.tenant, body.name);
+  StreamsRegisterOutcome out;
+  out.query_id = known ? known->id : body.query_id;
+  if (!known && body.queries_max && count >= *body.queries_max) {
+    out.denied = true;
+    return out;
+  }
+  out.fresh = !known;
+  const bool changed = known && known->row.config_hash != body.config_hash;
+  out.mismatch = changed && !body.reset;
+  if (out.mismatch) return out;
+  out.reset = changed;
+  store::StreamsQueryRow row{
+      body.name, body.source, body.sink, body.config_hash, known ? known->row.created : cycle.now, cycle.now};
+  // Skip the write if only the update time would change.
+  if (known) row.updated = known->row.updated;
+  if (known && row == known->row) return out;
+  row.updated = cycle.now;
+  cycle.emit(StreamsQueryUpsert{command.tenant, out.query_id, std::move(row)});
+  return out;
+}
+
+StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycleCommand& body) {
+  StreamsCycleOutcome out;
+  const auto partition = must(partition_row(cycle.view, body.pid));
+  const Bytes query = store::streams_query_key(command.tenant, body.query_id);
+  out.found = partition && partition->tenant == command.tenant &&
+              cycle.view.get(Keyspace::streams_queries, query).has_value();
+  if (!out.found) return out;
+  out.queue = partition->queue;
+  TentativeCycle tentative(cycle);
+  StreamsCyclePlanner planner{tentative.cycle(), command, body, *partition, out};
+  std::optional<Rollback> failure = planner.ack();
+  if (!failure) failure = planner.push();
+  if (failure) {
+    out.reason = std::move(failure->reason);
+    out.error = std::move(failure->error);
+    out.ack.reset();
+    return out;
+  }
+  planner.state();
+  tentative.commit();
+  return out;
+}
+
+StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClaimCommand& body) {
+  const auto stored =
+      cycle.view.get(Keyspace::streams_queries, store::streams_query_key(command.tenant, body.query_id));
+  if (!stored) return {};
+  const auto query = must(store::StreamsQueryRow::decode(*stored));
+  const std::string group = body.group.empty() ? "streams." + query.name : body.group;
+  StreamsClaimOutcome out{true, cycle.now, cycle.now + body.lease_seconds * kSecondUs, {}};
+  for (const Pid pid : body.pids) {
+    StreamsClaimOutcome::Partition& result = out.partitions.emplace_back();
+    result.pid = pid;
+    const auto partition = must(partition_row(cycle.view, pid));
+    if (!partition || partition->tenant != command.tenant || partition->queue != query.source) continue;
+    result.name = partition->partition;
+    auto cursor = must(cursor_row(cycle.view, pid, group));
+    result.status = claim_status(*partition, cursor, cycle.now);
+    if (result.status != StreamsClaimOutcome::Status::claimed) continue;
+    clear_lease(*cursor);
+    cursor->batch_end = cursor->committed;
+    cursor->worker = body.lease_id.str();
+    cursor->lease_acquired = cycle.now;
+    cursor->lease_expires = out.expires_us;
+    cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue_id(command.tenant, partition->queue)});
+  }
+  return out;
+}
+
+}  // namespace detail
+
+std::uint64_t StreamsCycleCommand::estimated_bytes() const {
+  std::uint64_t bytes = 2 * kCommandBytes + push.estimated_bytes();
+  for (const StreamsStateOp& op : state)
+    bytes += kItemBytes + op.key.size() + (op.value ? op.value->size() : 0);
+  return bytes;
+}
+
+bool StreamsCycleCommand::grows() const {
+  return !push.batches.empty() ||
+         std::ranges::any_of(state, [](const StreamsStateOp& op) { return op.value.has_value(); });
+}
+
+}  // namespace queen::machine

@@ -1,0 +1,274 @@
+#include "machine/commands/timers.h"
+
+#include <algorithm>
+#include <limits>
+
+#include "machine/model/effects.h"
+#include "machine/plan/cycle.h"
+
+namespace queen::machine {
+namespace detail {
+namespace {
+
+constexpr std::string_view kTimerGroup = "__timer__";  // the group recorded for dead-lettered timers
+
+std::optional<store::TimerRow> timer_row(const Cycle& cycle, const Command& command, std::string_view queue,
+                                         std::string_view key) {
+  return must(
+      read_row<store::TimerRow>(cycle.view, Keyspace::timers, store::timer_key(command.tenant, queue, key)));
+}
+
+std::int64_t saturating_add(std::int64_t at, std::int64_t delay) {
+  constexpr std::int64_t kEnd = std::numeric_limits<std::int64_t>::max();
+  if (delay > 0 && at > kEnd - delay) return kEnd;
+  return std::max<std::int64_t>(at + delay, 0);
+}
+
+TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op) {
+  const auto old = timer_row(cycle, command, op.queue, op.key);
+  store::TimerRow row;
+  row.partition = op.partition;
+  row.deliver_at = saturating_add(cycle.now, op.delay_us);
+  row.payload = op.payload;
+  row.raw = op.raw;
+  row.encrypted = op.encrypted;
+  row.transaction_id = op.transaction_id;
+  row.message_id = op.message_id;
+  row.producer_sub = op.producer_sub;
+  row.created = old ? old->created : cycle.now;
+  row.updated = cycle.now;
+  using Status = TimerOpOutcome::Status;
+  TimerOpOutcome out{old ? Status::rescheduled : Status::scheduled, op.transaction_id, op.message_id,
+                     row.deliver_at};
+  cycle.emit(TimerUpsert{command.tenant, op.queue, op.key, std::move(row)});
+  return out;
+}
+
+TimerOpOutcome cancel(Cycle& cycle, const Command& command, const TimerOp& op) {
+  using Status = TimerOpOutcome::Status;
+  const auto old = timer_row(cycle, command, op.queue, op.key);
+  if (!old) return {Status::absent, op.transaction_id, {}, 0};
+  cycle.emit(TimerDelete{command.tenant, op.queue, op.key});
+  return {Status::cancelled, old->transaction_id, {}, 0};
+}
+
+// Plans one TimerFireCommand.
+class TimerFirePlanner {
+ public:
+  TimerFirePlanner(Cycle& cycle, const Command& command, const TimerFireCommand& fire)
+      : cycle_(cycle), command_(command), fire_(fire) {}
+
+  TimerFireOutcome run() {
+    find_due();
+    PushOutcome pushed;
+    if (!push_.batches.empty()) {
+      auto planned = plan(cycle_, command_, push_);
+      INVARIANT(planned.has_value(), "the push of fired timers was rejected: {}", planned.error().code);
+      pushed = std::move(*planned);
+    }
+    for (const Due& due : due_) settle(due, pushed.batches[due.batch].items[due.item]);
+    return out_;
+  }
+
+ private:
+  struct Due {
+    const TimerFireCommand::Timer* timer = nullptr;
+    store::TimerRow row;
+    std::size_t batch = 0;  // index into push_.batches
+    std::uint32_t item = 0;
+  };
+
+  // Selects the timers that are unchanged and due, and builds `push_` from their messages.
+  void find_due() {
+    std::vector<std::vector<bool>> selected(fire_.push.batches.size());
+    for (std::size_t b = 0; b < selected.size(); ++b) selected[b].resize(fire_.push.batches[b].items());
+    std::size_t fan_out = 0;
+    for (const TimerFireCommand::Timer& timer : fire_.timers) {
+      auto row = timer_row(cycle_, command_, timer.queue, timer.key);
+      if (!row || row->message_id != timer.message_id || row->due() > cycle_.now || fan_out > kFanOutMax) {
+        ++out_.skipped;
+        continue;
+      }
+      const std::size_t groups = fan_out_of(cycle_, command_.tenant, timer.queue);
+      fan_out += groups;
+      if (postpone_if_full(timer, *row, groups)) continue;
+      selected[timer.batch][timer.item] = true;
+      due_.push_back({&timer, *std::move(row), timer.batch, timer.item});
+    }
+    push_.batch_bytes_max = fire_.push.batch_bytes_max;
+    std::vector<std::size_t> batch_at(selected.size());
+    std::vector<std::vector<std::uint32_t>> item_at(selected.size());
+    for (std::size_t b = 0; b < selected.size(); ++b) {
+      batch_at[b] = push_.batches.size();
+      item_at[b] = copy_selected(fire_.push.batches[b], selected[b]);
+    }
+    for (Due& due : due_) {
+      due.item = item_at[due.batch][due.item];
+      due.batch = batch_at[due.batch];
+    }
+  }
+
+  // A timer that fires frees its rows, but may add a pending row for each group. This is not an attempt.
+  bool postpone_if_full(const TimerFireCommand::Timer& timer, const store::TimerRow& row,
+                        std::size_t groups) {
+    constexpr std::int64_t kTimerRowsBytes = 200;  // at least, without the payload
+    if (!cycle_.budget->reserve_is_spent() ||
+        static_cast<std::int64_t>(groups) * kPendingRowBytes <= kTimerRowsBytes + std::ssize(row.payload))
+      return false;
+    cycle_.emit(TimerBackoff{command_.tenant, timer.queue, timer.key,
+                             saturating_add(cycle_.now, fire_.backoff_max_us), row.attempts,
+                             "the tenant's memory quota is exceeded", cycle_.now});
+    ++out_.failed;
+    return true;
+  }
+
+  // Copies the selected items of `from` into a new batch and returns their new indexes.
+  std::vector<std::uint32_t> copy_selected(const PushBatch& from, const std::vector<bool>& selected) {
+    std::vector<std::uint32_t> indexes(selected.size());
+    if (std::find(selected.begin(), selected.end(), true) == selected.end()) return indexes;
+    PushBatch& batch = push_.batches.emplace_back();
+    batch.queue = from.queue;
+    batch.partition = from.partition;
+    batch.encrypted = true;  // encryption was checked when the timer was scheduled
+    std::uint32_t begin = 0;
+    for (std::size_t i = 0; i < selected.size(); ++i) {
+      const std::uint32_t end = from.frame_ends[i];
+      if (selected[i]) {
+        indexes[i] = static_cast<std::uint32_t>(batch.items());
+        batch.hashes.append(from.hashes, i * kHashBytes, kHashBytes);
+        batch.frames.append(from.frames, begin, end - begin);
+        batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+      }
+      begin = end;
+    }
+    if (batch.items() == from.items()) batch.stored = from.stored;
+    return indexes;
+  }
+
+  void settle(const Due& due, const PushItemOutcome& item) {
+    if (item.status == PushItemOutcome::Status::too_large) {
+      if (push_.batches[due.batch].items() == 1)
+        return record_failure(
+            due, entry_limit_error("the message", push_.batches[due.batch].weight(), push_.batch_bytes_max));
+      // Another item may be the oversized one. The caller retries with fewer timers.
+      ++out_.skipped;
+      return;
+    }
+    if (item.first_in_batch && !has_window(due)) {
+      // The push merged two timers with the same id, but deduplication is off. Fire this one later.
+      ++out_.skipped;
+      return;
+    }
+    ++(item.status == PushItemOutcome::Status::queued ? out_.fired : out_.duplicates);
+    remove(due);
+  }
+
+  bool has_window(const Due& due) const {
+    const auto queue = must(queue_row(cycle_.view, command_.tenant, due.timer->queue));
+    return queue && queue->dedup_window_seconds > 0;
+  }
+
+  void record_failure(const Due& due, std::string error) {
+    const std::uint32_t attempts = due.row.attempts + 1;
+    if (attempts >= fire_.attempts_max && due.timer->dead_letter_payload)
+      return move_to_dlq(due, attempts, std::move(error));
+    std::int64_t delay = fire_.backoff_max_us;
+    // Exponential backoff: backoff_min_us * 2^(previous attempts), capped at backoff_max_us.
+    if (due.row.attempts < 62 && fire_.backoff_min_us <= (fire_.backoff_max_us >> due.row.attempts))
+      delay = fire_.backoff_min_us << due.row.attempts;
+    cycle_.emit(TimerBackoff{command_.tenant, due.timer->queue, due.timer->key,
+                             saturating_add(cycle_.now, delay), attempts, std::move(error), cycle_.now});
+    ++out_.failed;
+  }
+
+  void move_to_dlq(const Due& due, std::uint32_t attempts, std::string error) {
+    store::DeadLetterRow dead_letter;
+    const std::size_t ordinal = fire_.push.batches.size() + out_.dead_lettered;  // after the push's
+    dead_letter.pid = ensure_partition(cycle_, command_, due.timer->queue, due.row.partition, ordinal);
+    dead_letter.group = kTimerGroup;
+    dead_letter.offset = -1;
+    dead_letter.message_id = due.row.message_id;
+    dead_letter.transaction_id = due.row.transaction_id;
+    dead_letter.payload = *due.timer->dead_letter_payload;
+    dead_letter.error = std::move(error);
+    dead_letter.retry_count = attempts;
+    dead_letter.failed_at = cycle_.now;
+    const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.dead_lettered);
+    cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
+    remove(due);
+    ++out_.dead_lettered;
+  }
+
+  void remove(const Due& due) { cycle_.emit(TimerDelete{command_.tenant, due.timer->queue, due.timer->key}); }
+
+  Cycle& cycle_;
+  const Command& command_;
+  const TimerFireCommand& fire_;
+  TimerFireOutcome out_;
+  std::vector<Due> due_;
+  PushCommand push_;
+};
+
+}  // namespace
+
+RequestResult<TimersOutcome> plan(Cycle& cycle, const Command& command, const TimersCommand& timers) {
+  for (const TimerOp& op : timers.ops) {
+    if (op.kind != TimerOp::Kind::schedule || op.encrypted) continue;
+    const auto queue = must(queue_row(cycle.view, command.tenant, op.queue));
+    if (queue && queue->encryption_enabled)
+      return RequestError{
+          ErrorCode::encryption_required,
+          "queue " + op.queue + " is encrypted, and the payload is not: the node has no encryption key"};
+  }
+  TimersOutcome out;
+  out.ops.reserve(timers.ops.size());
+  for (const TimerOp& op : timers.ops)
+    out.ops.push_back(op.kind == TimerOp::Kind::schedule ? schedule(cycle, command, op)
+                                                         : cancel(cycle, command, op));
+  return out;
+}
+
+TimerFireOutcome plan(Cycle& cycle, const Command& command, const TimerFireCommand& fire) {
+  return TimerFirePlanner(cycle, command, fire).run();
+}
+
+}  // namespace detail
+
+void TimersCommand::check(CommandRules& rules) const {
+  constexpr std::size_t kFrameTextBytesMax = 65'535;  // in a message frame (docs/formats/qlog.md)
+  for (const TimerOp& op : ops) {
+    if (op.kind != TimerOp::Kind::schedule) continue;
+    rules.require(op.transaction_id.size() <= kFrameTextBytesMax &&
+                      (!op.producer_sub || op.producer_sub->size() <= kFrameTextBytesMax),
+                  "the transactionId or producer of a timer does not fit in a message");
+  }
+}
+
+std::uint64_t TimersCommand::estimated_bytes() const {
+  std::uint64_t bytes = kCommandBytes;
+  for (const TimerOp& op : ops)
+    bytes += kCommandBytes + op.queue.size() + op.key.size() + op.transaction_id.size() + op.payload.size();
+  return bytes;
+}
+
+bool TimersCommand::grows() const {
+  return std::ranges::any_of(ops, [](const TimerOp& op) { return op.kind == TimerOp::Kind::schedule; });
+}
+
+void TimerFireCommand::check(CommandRules& rules) const {
+  push.check(rules);
+  for (const Timer& timer : timers)
+    rules.require(timer.batch < push.batches.size() && timer.item < push.batches[timer.batch].items(),
+                  "a timer refers to a missing message");
+  rules.within("backoff_min_us", backoff_min_us, 0);
+  rules.within("backoff_max_us", backoff_max_us, 0);
+}
+
+std::uint64_t TimerFireCommand::estimated_bytes() const {
+  std::uint64_t bytes = push.estimated_bytes() + timers.size() * kCommandBytes;
+  for (const Timer& timer : timers)
+    bytes += timer.dead_letter_payload ? timer.dead_letter_payload->size() : 0;
+  return bytes;
+}
+
+}  // namespace queen::machine

@@ -1,0 +1,58 @@
+// Committing acks, pushes, positions, KV operations and timers together.
+#pragma once
+
+#include "machine/commands/ack.h"
+#include "machine/commands/command.h"
+#include "machine/commands/kv.h"
+#include "machine/commands/pop.h"
+#include "machine/commands/push.h"
+#include "machine/commands/timers.h"
+
+namespace queen::machine {
+
+// Sets or deletes a group's cursor in a partition.
+struct Position {
+  std::string queue, partition, group;
+  std::optional<std::int64_t>
+      offset;  // next offset to read, >= 0, possibly past the end; nullopt deletes the cursor
+  std::string metadata;
+  Subscription subscription;  // used if the group is not registered yet
+};
+BOOST_DESCRIBE_STRUCT(Position, (), (queue, partition, group, offset, metadata, subscription))
+
+// Operations that commit atomically in one entry.
+struct TransactionCommand {
+  static constexpr std::size_t kCommandId = 11;
+  using Outcome = struct TransactionOutcome;
+  std::vector<AckCommand> acks;  // one per group, in order of first appearance
+  PushCommand push;
+  std::vector<Position> positions;
+  KvCommand kv;
+  TimersCommand timers;
+  std::uint64_t positions_bytes_max = 96ULL << 20;  // QUEEN_RAFT_ENTRY_MAX_BYTES
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const;
+  bool grows() const { return !push.batches.empty() || kv.grows() || timers.grows(); }
+};
+BOOST_DESCRIBE_STRUCT(TransactionCommand, (), (acks, push, positions, kv, timers, positions_bytes_max))
+
+struct TransactionOutcome {
+  static constexpr std::size_t kOutcomeId = 10;
+  std::string reason, error;  // set if the transaction was rolled back
+  // The outcome of each part. After a rollback, only those up to the failed part are set.
+  std::vector<AckOutcome> acks;
+  PushOutcome push;
+  KvOutcome kv;
+  TimersOutcome timers;
+  bool undecided = false;  // one of `acks` needs cold reads; read and resubmit
+};
+BOOST_DESCRIBE_STRUCT(TransactionOutcome, (), (reason, error, acks, push, kv, timers, undecided))
+
+using TransactionFamily = Family<TransactionCommand>;
+
+namespace detail {
+TransactionOutcome plan(Cycle&, const Command&, const TransactionCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

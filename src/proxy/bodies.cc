@@ -1,0 +1,87 @@
+#include "proxy/bodies.h"
+
+#include <fmt/ranges.h>
+
+#include <set>
+
+#include "api/names.h"
+
+namespace queen::proxy {
+namespace {
+
+// Low enough for arithmetic in microseconds.
+constexpr std::int64_t kOverrideRateMax = 1'000'000'000, kOverrideMax = 1'000'000'000'000'000;
+
+struct KeyRevoked {
+  static constexpr bool kSnakeCase = true;
+  bool ok, already_revoked;
+};
+BOOST_DESCRIBE_STRUCT(KeyRevoked, (), (ok, already_revoked))
+
+}  // namespace
+
+bool Text::read(const JsonValue& json) {
+  assign(string_of(json).value_or(""));
+  return !empty() && size() <= 256;
+}
+
+bool Scopes::read(const JsonValue& json) {
+  if (wire::read<std::vector<Scope>>(json, *this)) return false;
+  std::ranges::sort(*this);
+  erase(std::unique(begin(), end()), end());
+  return !empty();
+}
+
+Result<Overrides> parse_overrides(const JsonValue& json) {
+  std::vector<std::pair<std::string, JsonValue>> fields;
+  if (!json.is_null() && wire::read(json, fields))
+    return Error{Errc::invalid, "overrides must be a JSON object or null"};
+  Overrides overrides;
+  for (const auto& [name, value] : fields) {
+    if (Limits known; find_limit(known, name) == nullptr)
+      return Error{Errc::invalid,
+                   fmt::format("unknown limit {}; GET /api/cp/clusters/:slug lists the names under `limits`",
+                               api::quoted_excerpt(name))};
+    const bool is_rate = name.ends_with("_per_sec") || name.ends_with("_burst");
+    const std::int64_t min = is_rate ? 1 : 0, max = is_rate ? kOverrideRateMax : kOverrideMax;
+    const Limit limit = integer_of(value);
+    if (!value.is_null() && (!limit || *limit < min || *limit > max))
+      return Error{Errc::invalid,
+                   fmt::format("{} must be an integer from {} to {}, or null", name, min, max)};
+    overrides[name] = limit;
+  }
+  return overrides;
+}
+
+std::optional<http::Response> read_body(std::string_view body, const wire::Shape& shape, void* out) {
+  const auto json = wire::from_json<JsonValue>(body, "the body");
+  const auto fields = json ? JsonFields::of(*json) : std::nullopt;
+  if (!fields) return invalid_request("the body must be a JSON object");
+  if (const auto error = wire::read(*json, shape, out, "the body")) return invalid_request(error->error);
+  std::set<std::string_view> known;
+  for (const wire::Field& field : shape.fields) known.insert(field.name);
+  for (const std::string_view name : fields->names())
+    if (!known.contains(name))
+      return invalid_request(fmt::format("unknown field {}; the fields are {}", api::quoted_excerpt(name),
+                                         fmt::join(known, ", ")));
+  return std::nullopt;
+}
+
+std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& cluster_id) {
+  const KeyUses uses = proxy.meter.key_uses(cluster_id);
+  std::vector<KeySummary> keys;
+  for (const Ref<ApiKey>& key : proxy.context.directory().keys_of(cluster_id)) {
+    keys.push_back({key->id, key->name, key->scopes, key->created_at_us, std::nullopt, key->revoked_at_us});
+    if (const auto used = uses.find(key->id); used != uses.end()) keys.back().last_used_at = used->second;
+  }
+  return keys;
+}
+
+http::Response decide_revocation(const Context& context, Changes& changes, ApiKey key) {
+  const bool already_revoked = key.revoked_at_us.has_value();
+  key.revoked_at_us = context.clock.wall_us();
+  if (!already_revoked) changes.put.emplace_back(std::move(key));
+  return json_response(200, KeyRevoked{true, already_revoked});
+}
+
+}  // namespace queen::proxy

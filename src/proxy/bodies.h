@@ -1,0 +1,91 @@
+// The parts of JSON bodies that the control plane and the console share.
+#pragma once
+
+#include "proxy/route.h"
+
+namespace queen::proxy {
+
+// Checked strings. Emails and hashes are converted to lower case.
+struct Text : std::string {
+  static constexpr std::string_view kSchema = R"("type":"string")";
+  static constexpr std::string_view kExpected = "a string of 1 to 256 bytes";
+  bool read(const JsonValue& json);
+};
+struct Slug : Text {
+  static constexpr std::string_view kExpected = kSlugRule;
+  bool read(const JsonValue& json) { return Text::read(json) && is_slug(*this); }
+};
+struct Email : Text {
+  static constexpr std::string_view kExpected = "an email address of at most 254 ASCII characters";
+  bool read(const JsonValue& json) { return Text::read(json) && parse_email(assign(lower_ascii(*this))); }
+};
+struct KeyHash : Text {
+  static constexpr std::string_view kExpected = "the SHA-256 of the key, as 64 hexadecimal digits";
+  bool read(const JsonValue& json) {
+    return Text::read(json) && size() == 64 && hex_decode(assign(lower_ascii(*this)));
+  }
+};
+
+// Sorted and distinct.
+struct Scopes : std::vector<Scope> {
+  static constexpr std::string_view kSchema = R"("type":"array")";
+  static constexpr std::string_view kExpected = "a non-empty array of read, consume, produce, admin";
+  bool read(const JsonValue& json);
+};
+
+inline constexpr wire::Rule kRoleField =
+    wire::field("role").expected("one of viewer, consumer, producer, admin");
+
+// Accepts an object of limits, or null for none. Errors: invalid.
+Result<Overrides> parse_overrides(const JsonValue& json);
+
+// Reads a body that must be an object with only the fields of `shape`. Returns 400 `invalid` otherwise.
+std::optional<http::Response> read_body(std::string_view body, const wire::Shape& shape, void* out);
+template <class Body>
+std::optional<http::Response> read_body(std::string_view body, Body& out) {
+  return read_body(body, wire::kShape<Body, wire::Use::read>, &out);
+}
+
+inline Task<http::Response> completed(http::Response response) {
+  co_return response;
+}
+
+// Not a coroutine, because GCC 14 crashes when it awaits this call.
+template <class Body>
+Task<http::Response> call_with_body(Task<http::Response> (*handle)(Services&, const http::Request&, Body),
+                                    Services& proxy, const http::Request& request) {
+  Body body{};
+  if (auto error = read_body(request.body, body)) return completed(*std::move(error));
+  return handle(proxy, request, std::move(body));
+}
+// Makes a Route::handle of a handler whose third parameter is the described body.
+template <auto handle>
+Task<http::Response> with_body(Services& proxy, const http::Request& request) {
+  return call_with_body(handle, proxy, request);
+}
+
+// The body is an object with one field.
+template <class T>
+http::Response field_response(int status, std::string_view field, T value) {
+  return json_response(status, std::array{std::pair(field, std::move(value))});
+}
+
+inline http::Response invalid_request(std::string_view text) {
+  return error_response(ErrorCode::invalid, text);
+}
+
+struct KeySummary {
+  static constexpr bool kSnakeCase = true;
+  std::string id, name;
+  std::vector<Scope> scopes;
+  wire::Instant created_at;
+  std::optional<wire::Instant> last_used_at{}, revoked_at{};
+  wire::Omitted<std::string> key{};  // only in the response that creates it
+};
+BOOST_DESCRIBE_STRUCT(KeySummary, (), (id, name, scopes, created_at, last_used_at, revoked_at, key))
+
+std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& cluster_id);
+// For use inside DirectoryStore::update(). Succeeds if the key is already revoked.
+http::Response decide_revocation(const Context& context, Changes& changes, ApiKey key);
+
+}  // namespace queen::proxy

@@ -1,0 +1,135 @@
+#include "proxy/route.h"
+
+#include "auth/bearer.h"
+#include "base/time_units.h"
+
+namespace queen::proxy {
+namespace {
+
+constexpr std::uint64_t kControlBodyBytesMax = 1 << 20;
+// Far more than any valid body. Anyone may send a login, and it counts against the listener's body budget.
+constexpr std::uint64_t kUserBodyBytesMax = 8 << 10;
+
+bool only_reads(const Route& route) {
+  return route.method == http::Method::get || route.options.only_reads;
+}
+
+http::Verdict guard_control_route(const Context& context, const Route& route, const http::Request& head) {
+  http::Verdict verdict{.rejection = check_control_token(context, head),
+                        .body_bytes_max = kControlBodyBytesMax};
+  if (context.settings.control.token.empty()) return verdict;
+  // Reads are audited only when they fail, because monitoring repeats them.
+  verdict.filter = [audit = context.audit.call(head, verdict.rejection ? "anonymous" : "control-plane"),
+                    reads = only_reads(route)](http::Response& response) mutable {
+    if (!reads || response.status >= 400) audit(response);
+  };
+  if (!verdict.rejection && !context.seeded)
+    verdict.rejection = error_response(ErrorCode::unavailable, "the control plane is starting; retry");
+  return verdict;
+}
+
+http::Verdict admit_user(const Services& proxy, http::Request& head, bool retried) {
+  auto stale = check_directory_fresh(proxy.context);
+  if (stale && retried) return {.rejection = std::move(stale)};
+  auto session = stale ? std::nullopt : proxy.sessions.of_request(head);
+  if (!session && !retried && !session_credential(head, proxy.context.settings.users).empty()) {
+    // The session may have been started on a node whose directory is newer.
+    return {.wait = [&store = *proxy.context.store](UniqueFunction<void()> retry) {
+      store.catch_up_then(std::move(retry));
+    }};
+  }
+  if (!session) return {.rejection = session_required_response()};
+  auto principal = std::make_shared<SignedIn>();
+  principal->subject = "user:" + session->user->email;
+  principal->session = std::move(*session);
+  head.principal = std::move(principal);
+  return {};
+}
+
+http::Verdict admit_member(const Services& proxy, http::Request& head, Audience audience, bool retried) {
+  auto caller = resolve_caller(proxy.context, proxy.sessions, head, retried);
+  if (!caller) return std::move(caller).error();
+  auto principal = std::make_shared<SignedIn>();
+  principal->subject = caller->actor();
+  head.principal = principal;
+  if (!caller->session)
+    return {.rejection =
+                error_response(ErrorCode::forbidden, "the console does not accept API keys; log in")};
+  if (audience == Audience::admin && caller->role != Role::admin)
+    return {.rejection = admin_required_response()};
+  principal->session = std::move(*caller->session);
+  principal->account = caller->account;
+  principal->role = caller->role;
+  return {};
+}
+
+bool is_under_suspension(const Directory& directory, const SignedIn& sender) {
+  if (sender.account) return sender.account->status == AccountStatus::suspended;
+  const Ref<Tenant> tenant = directory.tenant(sender.session.user->tenant_id);
+  return tenant && tenant->status == AccountStatus::suspended;
+}
+
+}  // namespace
+
+http::Verdict guard_route(Services& proxy, const Route& route, http::Request& head, bool retried) {
+  if (route.audience == Audience::control_plane) return guard_control_route(proxy.context, route, head);
+  http::Verdict verdict;
+  if (route.audience == Audience::user) verdict = admit_user(proxy, head, retried);
+  if (route.audience >= Audience::member) verdict = admit_member(proxy, head, route.audience, retried);
+  if (route.audience != Audience::anyone && !verdict.rejection && !verdict.wait) {
+    const bool refused =
+        route.options.needs_service && is_under_suspension(proxy.context.directory(), signed_in(head));
+    verdict.rejection = refused ? cluster_suspended() : check_request_rate(proxy, head, 1);
+  }
+  verdict.body_bytes_max = kUserBodyBytesMax;
+  // Logins and logouts are logged by their handlers, which know the user.
+  if (route.audience != Audience::anyone && !only_reads(route) && !verdict.wait) {
+    const std::string actor = head.principal ? head.principal->subject : "anonymous";
+    verdict.filter = proxy.context.audit.call(head, actor);
+  }
+  return verdict;
+}
+
+std::optional<http::Response> check_control_token(const Context& context, const http::Request& head) {
+  const std::string& token = context.settings.control.token;
+  if (token.empty()) return error_response(ErrorCode::not_found, "no such route");
+  if (auth::secrets_equal(head.headers.get("x-queen-cp-token"), token)) return std::nullopt;
+  return error_response(ErrorCode::unauthorized, "x-queen-cp-token is missing or wrong");
+}
+
+std::optional<http::Response> check_request_rate(Services& proxy, const http::Request& request,
+                                                 std::int64_t cost) {
+  // Admins have a bucket of their own, so that another member cannot keep them from removing that member.
+  const SignedIn& sender = signed_in(request);
+  const std::string key = sender.session.user->tenant_id + (sender.role == Role::admin ? "/admin" : "");
+  const auto wait_s = proxy.requests.take(key, cost);
+  return wait_s ? std::optional(throttled_response(*wait_s * kSecondUs)) : std::nullopt;
+}
+
+Task<OrResponse<std::string>> hash_new_password(Services& proxy, const http::Request& request,
+                                                std::string password) {
+  // The throttle limits attempts in progress, so that one tenant cannot fill the queue.
+  const LoginThrottle::Attempt attempt{request.peer_address, signed_in(request).session.user->tenant_id};
+  if (const auto wait_us = proxy.throttle.begin(attempt))
+    co_return tl::unexpected(throttled_response(*wait_us));
+  auto hash = co_await proxy.passwords.hash(std::move(password));
+  proxy.throttle.finish(attempt, LoginThrottle::Outcome::not_checked);
+  if (!hash) co_return tl::unexpected(unavailable_response(hash.error()));
+  co_return std::move(*hash);
+}
+
+http::Response session_required_response() {
+  return error_response(ErrorCode::unauthorized, "the session is missing, expired or logged out; log in");
+}
+
+http::Response admin_required_response() {
+  return error_response(ErrorCode::forbidden, "this route needs the admin role");
+}
+
+http::Response throttled_response(std::int64_t wait_us) {
+  const std::int64_t seconds = (wait_us + kSecondUs - 1) / kSecondUs;
+  const std::string text = fmt::format("too many attempts; retry in {} s", seconds);
+  return api::with_retry_after(error_response(ErrorCode::rate_limited, text), seconds);
+}
+
+}  // namespace queen::proxy

@@ -1,0 +1,112 @@
+#include "store/schema/tables.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <bitset>
+
+#include "store/checkpoint/lmdb_checkpoint.h"
+#include "store/integrity.h"
+#include "store/store.h"
+
+namespace queen::store {
+namespace {
+
+Error invalid_row(std::string_view what) {
+  return {Errc::corrupt, std::string(what)};
+}
+
+template <class Row>
+Status check_value(const Result<Row>& row) {
+  if (row) return {};
+  return row.error();
+}
+template <class Parsed, class Row>
+Status check_key_value(const std::optional<Parsed>& key, const Result<Row>& row) {
+  if (!key) return invalid_row("the key is malformed");
+  return check_value(row);
+}
+
+constexpr std::array kMetaNumbers = {kMetaAppliedIndex,  kMetaAppliedTerm,      kMetaNextPid,
+                                     kMetaKvVersionNext, kMetaLastNowUs,        kMetaMaxCreatedAtUs,
+                                     kMetaDurableIndex,  kMetaQlogDurableIndex, kMetaStoreFormat};
+
+// The list holds pairs of a first index and a term.
+Status check_term_starts(BytesView value) {
+  const auto numbers = decode_meta_u64_list(value);
+  if (!numbers) return numbers.error();
+  if (numbers->size() % 2 != 0) return invalid_row("an index has no term");
+  for (std::size_t i = 0; i < numbers->size(); ++i)
+    if ((*numbers)[i] <= (i < 2 ? 0 : (*numbers)[i - 2]))
+      return invalid_row("the indexes and terms are not positive and in ascending order");
+  return {};
+}
+
+Status check_meta(BytesView key, BytesView value) {
+  if (std::ranges::find(kMetaNumbers, key) != kMetaNumbers.end() || key.starts_with(kMetaRowsPrefix))
+    return check_value(decode_meta_u64(value));
+  if (key.starts_with(kMetaQlogTailPrefix))
+    return check_key_value(meta_log_id(kMetaQlogTailPrefix, key), decode_meta_u64(value));
+  if (key.starts_with(kMetaApplySkippedPrefix))
+    return check_key_value(meta_log_id(kMetaApplySkippedPrefix, key), decode_meta_u64(value));
+  if (key == kMetaTermStarts) return check_term_starts(value);
+  if (key == kMetaMembership && value.empty()) return invalid_row("the membership is empty");
+  if (key == kMetaQlogLayout) return check_value(decode_meta_u32_list(value));
+  if (!key.starts_with(kMetaQlogFilesPrefix)) return {};
+  const auto files = decode_meta_u32_list(value);
+  if (Status status = check_key_value(meta_log_id(kMetaQlogFilesPrefix, key), files); !status) return status;
+  if (std::ranges::adjacent_find(*files, std::greater_equal{}) == files->end()) return {};
+  return invalid_row("the file ids are not in ascending order");
+}
+
+// `meta` values and the empty values of index tables have no version byte.
+bool has_version(Keyspace keyspace, BytesView value) {
+  return keyspace != Keyspace::meta && !value.empty();
+}
+
+Error version_error(const std::string& path, Keyspace keyspace, BytesView key, BytesView value,
+                    const Error& why) {
+  return row_corruption(
+      keyspace, key,
+      fmt::format("the row has version {}, which this build (store_format {}) does not read ({}): {} was "
+                  "written by another version of Queen: {}",
+                  static_cast<unsigned char>(value.front()), detail::kStoreFormat, why.what, path,
+                  detail::kIncompatibleVersionAdvice));
+}
+
+}  // namespace
+
+Result<EmptyRow> EmptyRow::decode(BytesView bytes) {
+  if (!bytes.empty()) return invalid_row("the row must be empty");
+  return EmptyRow{};
+}
+
+Status check_row(Keyspace keyspace, BytesView key, BytesView value) {
+  const auto typed = [](const auto& parsed, const auto& row) { return check_key_value(parsed, row); };
+  return visit_row(keyspace, key, value, typed, [&]() -> Status {
+    if (keyspace == Keyspace::meta) return check_meta(key, value);
+    if (keyspace == Keyspace::dedup) return {};
+    return invalid_row("the table must be empty");
+  });
+}
+
+Status check_row_versions(const Store& store, const std::string& path) {
+  Status status;
+  for (std::size_t i = 0; i < kKeyspaceCount && status; ++i) {
+    const auto keyspace = static_cast<Keyspace>(i);
+    std::bitset<256> seen;
+    store.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
+      if (!has_version(keyspace, value)) return true;
+      const auto version = static_cast<unsigned char>(value.front());
+      if (seen.test(version)) return true;
+      seen.set(version);
+      const auto fits = check_row(keyspace, key, value);
+      if (!fits) status = version_error(path, keyspace, key, value, fits.error());
+      return fits.has_value();
+    });
+  }
+  return status;
+}
+
+}  // namespace queen::store
