@@ -213,7 +213,8 @@ RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const Push
   return out;
 }
 
-std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push, PushOutcome& out) {
+std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
+                                 PushOutcome& out) {
   using Status = PushItemOutcome::Status;
   auto pushed = plan(cycle, command, push);
   if (!pushed) return Rollback{std::string(name_of(pushed.error().code)), std::move(pushed.error().error)};
@@ -222,9 +223,8 @@ std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const Pus
     const std::string where = push.batches[i].partition + " of queue " + push.batches[i].queue;
     for (const PushItemOutcome& item : out.batches[i].items) {
       if (item.status == Status::too_large)
-        return Rollback{"too_large",
-                        entry_limit_error("the push to partition " + where, push.batches[i].weight(),
-                                          push.batch_bytes_max)};
+        return Rollback{"too_large", entry_limit_error("the push to partition " + where,
+                                                       push.batches[i].weight(), push.batch_bytes_max)};
       if (item.status == Status::duplicate && !item.first_in_batch)
         return Rollback{"duplicate", "partition " + where + " already contains a pushed transactionId"};
     }

@@ -36,7 +36,6 @@ std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std
   return {std::move(found), count};
 }
 
-
 struct StreamsCyclePlanner {
   Cycle& cycle;  // tentative
   const Command& command;

@@ -124,10 +124,11 @@ std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::u
 
 // Why an all-or-nothing command changed nothing.
 struct Rollback {
- std::string reason, error;
+  std::string reason, error;
 };
 // Plans the push of such a command. Fails if a message is too large or was pushed by an earlier command.
-std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push, PushOutcome& out);
+std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
+                                 PushOutcome& out);
 
 // Returns the error for dead letters whose item has none: the first error of any nack. May point into `ack`.
 std::string_view common_error(const AckCommand& ack);

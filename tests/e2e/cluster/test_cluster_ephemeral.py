@@ -70,6 +70,7 @@ def test_any_node_serves_any_partition(cluster):
 
 
 @pytest.mark.full
+@pytest.mark.serial  # all responses must be sent before the long polls end
 @pytest.mark.parametrize("groups, count, size", [(40, 8, 1_000_000), (150, 1, 900_000)])
 def test_simultaneous_pops_without_leases_lose_nothing_on_the_way_from_the_owner(cluster, groups, count, size):
     """Together the responses exceed the send queue between the two nodes several times."""
