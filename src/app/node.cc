@@ -87,17 +87,17 @@ Status Node::start(std::function<void()> request_stop) {
 // Opens the port before recovery, so that clients get 503 "starting" during log replay.
 Status Node::listen() {
   const auto starting = ops::starting_routes([this] { return progress_.load(); });
-  const auto proxy_port = settings_.proxy ? settings_.proxy->port : std::nullopt;
+  const bool has_proxy_port = settings_.proxy && settings_.proxy->port;
   http::ServerSettings listener = settings_.http;
   // The shares are fixed, so that tenants cannot use up the connections of the operator's port.
-  if (proxy_port) listener.connections_max /= 4;
+  if (has_proxy_port) listener.connections_max /= 4;
   auto server = http::Server::listen(listener, clock_, Logger(log_sink_, "http"), starting);
   if (!server) return std::move(server).error();
   server_ = std::move(*server);
   if (serves_broker_routes()) security_.warn_if_open(settings_.http);
-  if (!proxy_port) return {};
+  if (!has_proxy_port) return {};
 
-  listener.port = *proxy_port;
+  listener.port = *settings_.proxy->port;
   listener.connections_max = settings_.http.connections_max - listener.connections_max;
   server = http::Server::listen(listener, clock_, Logger(log_sink_, "http"), starting);
   if (!server) return Error{server.error().code, "QUEEN_PROXY_PORT: " + server.error().what};

@@ -46,7 +46,10 @@ target_link_libraries(queen_machine
   PUBLIC queen_store queen_wire
   PRIVATE queen_json PkgConfig::mpdecimal)
 # Its templates are slow to compile, and should not be compiled again when a neighbour changes.
-set_source_files_properties(model/command_codec.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+# GCC 14 wrongly reports that emplace() on an empty std::optional reads its content.
+set_source_files_properties(model/command_codec.cc PROPERTIES
+  SKIP_UNITY_BUILD_INCLUSION ON
+  COMPILE_OPTIONS $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(machine

@@ -444,8 +444,9 @@ BOOST_DESCRIBE_STRUCT(QueueSummaries, (), (queues))
 Reply<QueueSummaries> summary(Request& request, Query<SummaryQuery> in) {
   const auto queues = resources(request).summaries(request.tenant, in.queue);
   const std::int64_t now_us = request.context->clock.wall_us();
-  QueueSummaries out{views_of<QueueSummary>(queues)};
-  for (QueueSummary& queue : out.queues) {
+  QueueSummaries out;
+  for (const broker::QueueSummaryView& source : queues) {
+    QueueSummary& queue = out.queues.emplace_back(source);
     if (const auto& counts = queue.source.counts)
       queue.counts.emplace(QueueCounts{*counts, seconds_between(counts->counted_at, now_us)});
     if (const auto& rates = queue.source.rates) queue.rates = QueueRates{rates->pushed, rates->consumed};
