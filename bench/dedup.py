@@ -8,7 +8,6 @@ server is therefore also compared with a new one. They take turns until each has
 """
 
 import argparse
-import concurrent.futures
 import contextlib
 import pathlib
 import shutil
@@ -39,12 +38,8 @@ def push_ids(server: servers.Server, count: int) -> dict:
 
 def fill(server: servers.Server, count: int) -> tuple[dict, float]:
     """Returns the result of message_load, and the peak of anonymous memory in MB."""
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        pushing = pool.submit(push_ids, server, count)
-        peak_mib = 0.0
-        while concurrent.futures.wait([pushing], timeout=0.1).not_done:
-            peak_mib = max(peak_mib, server.rss_mib("RssAnon"))
-        return pushing.result(), peak_mib * (1 << 20) / 1e6
+    result, peak_mib = server.with_peak_mib(lambda: push_ids(server, count))
+    return result, peak_mib * (1 << 20) / 1e6
 
 
 def take_turns(full: servers.Server, new: servers.Server, ids_per_turn: int) -> dict[str, list[dict]]:

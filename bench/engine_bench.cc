@@ -178,6 +178,7 @@ machine::Command push_command(std::uint64_t number, std::mt19937_64& random) {
   machine::PushBatch batch;
   batch.queue = fmt::format("bench-{}", number % 4);
   batch.partition = fmt::format("partition-{}", number % 1000);
+  Bytes hashes, frames;
   for (std::size_t i = 0; i < kItems; ++i) {
     const std::string id = fmt::format("{:016x}", random());
     std::string payload = fmt::format("{{\"order\":{},\"items\":[", random() % 1'000'000);
@@ -188,10 +189,12 @@ machine::Command push_command(std::uint64_t number, std::mt19937_64& random) {
     qlog::MessageFrame frame;
     frame.transaction_id = id;
     frame.payload = payload;
-    qlog::append_frame(batch.frames, frame);
-    batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
-    batch.hashes.append(xxh3_128(id).view());
+    qlog::append_frame(frames, frame);
+    batch.frame_ends.push_back(static_cast<std::uint32_t>(frames.size()));
+    hashes.append(xxh3_128(id).view());
   }
+  batch.hashes = std::move(hashes);
+  batch.frames = std::move(frames);
   machine::Command command;
   command.tenant = kTenant;
   for (auto& byte : command.request_id.bytes) byte = static_cast<std::uint8_t>(random());
@@ -219,9 +222,9 @@ std::uint64_t write_planned(disk::Disk& disk, const std::string& directory, std:
     std::vector<const machine::Command*> views;
     for (const auto& command : commands) views.push_back(&command);
     auto planned = planner.plan(views, EntryIndex{index}, now += 1000);
+    broker::settle_payloads(*planned.entry, compressors, 1);
     const auto entry = std::make_shared<const machine::Entry>(std::move(*planned.entry));
-    proposer.propose(
-        broker::make_proposal(entry, broker::compress_unsettled(*entry, compressors, 1), placing));
+    proposer.propose(broker::make_proposal(entry, placing));
     value_or_exit(machine::apply_entry(store, EntryIndex{index}, 0, *entry));
     planner.applied(EntryIndex{index});
     messages += kPushesPerEntry * 10;

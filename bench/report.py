@@ -16,7 +16,7 @@ from collections.abc import Callable
 import servers
 
 NAMES = {"queen": "Queen", "cluster": "Queen, three nodes", "redis": "Redis", "kafka-flush": "Kafka, flush.messages=1",
-         "kafka": "Kafka, no flush"}
+         "kafka": "Kafka, no flush", "baseline": "Queen, baseline"}
 STEAL_MAX = 0.05  # the share of CPU time lost to the hypervisor above which a run gets a warning
 
 
@@ -44,6 +44,10 @@ def median(rounds: list[dict], field: str) -> float:
 def number(value: float) -> str:
     """Three significant digits."""
     return f"{float(f'{value:.3g}'):,.0f}" if value >= 100 or value == int(value) else f"{value:#.3g}"
+
+
+def number_range(values: list[float]) -> str:
+    return f"{number(min(values))} to {number(max(values))}"
 
 
 def table(header: list[str], rows: list[list[str]]) -> str:
@@ -93,7 +97,7 @@ def stolen_seconds() -> float:
 def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals: Callable) -> int:
     """Calls measure(options, work directory), prints tables(results) and returns the exit status."""
     servers.queen_binary = options.queen.resolve()
-    settings = {name: value for name, value in vars(options).items() if name not in ("queen", "json", "check")}
+    settings = {name: value for name, value in vars(options).items() if name not in ("queen", "baseline", "json", "check")}
     started, stolen = time.monotonic(), stolen_seconds()
     with tempfile.TemporaryDirectory(prefix="queen-bench-", dir=servers.BUILD) as directory:
         work = pathlib.Path(directory)

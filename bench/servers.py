@@ -1,5 +1,6 @@
 """Shared by the benchmarks: starting servers, running load generators and checking goals."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -17,11 +18,11 @@ BUILD = ROOT / "build/release"
 queen_binary = BUILD / "queen"  # --queen replaces it
 
 
-def run_program(name: str, *arguments, **options) -> dict:
-    """Runs a benchmark program and returns the JSON that it prints."""
+def run_program(name: str, *arguments, wrapper=(), **options) -> dict:
+    """Runs a benchmark program, under the command `wrapper` if there is one, and returns the JSON that it prints."""
     flags = [f"--{option.replace('_', '-')}={value}" for option, value in options.items()]
-    done = subprocess.run([BUILD / name, *map(str, arguments), *flags], capture_output=True, text=True)
-    if done.returncode != 0:
+    done = subprocess.run([*wrapper, BUILD / name, *map(str, arguments), *flags], capture_output=True, text=True)
+    if done.returncode != 0 or not done.stdout:  # perf hides the exit status
         raise SystemExit(f"{name} failed: {done.stdout} {done.stderr}")
     return json.loads(done.stdout)
 
@@ -73,6 +74,14 @@ class Server:
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
         return int(re.search(rf"{field}:\s+(\d+)", status)[1]) / 1024
 
+    def with_peak_mib(self, load) -> tuple[dict, float]:
+        """Returns the result of load(), and the peak of anonymous memory while it ran."""
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            loading, peak_mib = pool.submit(load), 0.0
+            while concurrent.futures.wait([loading], timeout=0.02).not_done:
+                peak_mib = max(peak_mib, self.rss_mib("RssAnon"))
+            return loading.result(), peak_mib
+
     @contextlib.contextmanager
     def suspended(self):
         self.process.send_signal(signal.SIGSTOP)
@@ -97,10 +106,10 @@ def queen_environment(port: int, directory: pathlib.Path, **settings: str) -> di
             "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(directory), "QUEEN_RAFT_DISK_HIGH_PCT": "100", **settings}
 
 
-def queen(work: pathlib.Path, log=subprocess.DEVNULL, **settings: str):
+def queen(work: pathlib.Path, log=subprocess.DEVNULL, binary: pathlib.Path | None = None, **settings: str):
     """Queen with default settings and an empty directory, listening on loopback."""
     port, directory = free_port(), work / "queen"
-    return running([queen_binary], port, directory, log, healthy, env=queen_environment(port, directory, **settings))
+    return running([binary or queen_binary], port, directory, log, healthy, env=queen_environment(port, directory, **settings))
 
 
 def redis(work: pathlib.Path, io_threads: int = 1):

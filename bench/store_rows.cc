@@ -16,6 +16,7 @@
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
+#include "store/typed/lookups.h"
 
 namespace {
 
@@ -24,6 +25,7 @@ using namespace queen::store;
 using SteadyClock = std::chrono::steady_clock;
 
 constexpr std::int64_t kStampUs = 1'790'000'000'000'000;
+constexpr std::uint32_t kMessageBytes = 310;
 constexpr std::uint64_t kRowsPerDelta = 100'000;
 
 double seconds_since(SteadyClock::time_point start) {
@@ -51,45 +53,44 @@ struct Names {
 Names names_of(const Workload& workload, std::uint64_t pid) {
   const std::uint64_t scattered = pid * 0x9E3779B97F4A7C15ULL;
   return {fmt::format("queue-{}", (scattered >> 40) % workload.queues),
-          fmt::format("device-{}", scattered >> 36)};
+          fmt::format("device-{}", scattered & 0xFFFFFFF)};
 }
 
-void add_to_counter(Store& store, CounterScope scope, BytesView id, Counter counter, std::int64_t value) {
-  const Bytes key = counter_key(scope, id, counter);
-  const auto old = store.get(Keyspace::counters, key);
-  store.put(Keyspace::counters, key, encode_i64_row((old ? decode_i64_row(*old).value() : 0) + value));
+QueueId find_or_create_queue(Store& store, const std::string& name) {
+  if (const Queue* queue = store.find_queue(kDefaultTenant, name)) return queue->id;
+  const QueueId id{store.next_id()};
+  store.put(Keyspace::queues, queue_key(kDefaultTenant, name), QueueRow{}.encode());
+  store.put_queue({id, std::string(kDefaultTenant), name, queue_hash(kDefaultTenant, name), QueueRow{}});
+  return id;
 }
 
 void create(Store& store, const Names& names, Pid pid, Random& random) {
-  PartitionRow row;
+  Partition row;
   row.uuid = make_uuid_v7(kStampUs + static_cast<std::int64_t>(pid.value), random);
-  row.tenant = kDefaultTenant;
-  row.queue = names.queue;
-  row.partition = names.partition;
+  row.queue = find_or_create_queue(store, names.queue);
   row.created_at = kStampUs + static_cast<std::int64_t>(pid.value * 25);
   row.last_write_at = row.created_at;
-  store.put(Keyspace::partitions, partition_key(pid), row.encode());
-  store.put(Keyspace::partitions_by_key, partition_by_key(row.tenant, row.queue, row.partition),
-            encode_pid_row(pid));
-  store.put(Keyspace::queue_partitions, queue_partition_key(row.tenant, row.queue, pid), {});
+  store.add_partition(pid, names.partition, row);
 }
 
 void append(Store& store, Pid pid, Random& random) {
-  PartitionRow row = PartitionRow::decode(*store.get(Keyspace::partitions, partition_key(pid))).value();
+  Partition row = store.partition(pid).value();
   const std::int64_t base = row.last_offset + 1;
   const std::int64_t stamp = kStampUs + static_cast<std::int64_t>(pid.value * 25) + base;
   row.last_offset = base;
   row.last_write_at = stamp;
   row.last_created_at = stamp;
   if (!row.oldest_live_at) row.oldest_live_at = stamp;
-  store.put(Keyspace::partitions, partition_key(pid), row.encode());
+  row.retained_bytes += kMessageBytes;
   const std::uint64_t halves[2] = {random.next(), random.next()};
   const BytesView hash(reinterpret_cast<const char*>(halves), sizeof halves);
-  store.put(Keyspace::txns, txns_key(pid, base), encode_append_row(base, stamp, hash, 310));
-  const Bytes queue = counter_id(row.tenant, row.queue);
-  for (const Counter counter : {Counter::pushed, Counter::retained_bytes, Counter::last_push_us})
-    add_to_counter(store, CounterScope::queue, queue, counter, 310);
-  add_to_counter(store, CounterScope::partition, counter_id(pid), Counter::retained_bytes, 310);
+  store.add_append(pid, {base, base, stamp, kMessageBytes, hash});
+  store.put_partition(pid, row);
+  QueueCounters counters = store.counters(row.queue);
+  ++counters.pushed;
+  counters.retained_bytes += kMessageBytes;
+  counters.last_push_us = stamp;
+  store.put_counters(row.queue, counters);
 }
 
 // How long a checkpoint stalls apply, and how long collecting its delta takes in the background.
@@ -126,7 +127,7 @@ void fill(Store& store, const Workload& workload, CheckpointFile* file, DeltaTim
   for (std::uint64_t pid = 1; pid <= workload.partitions; ++pid) {
     create(store, names_of(workload, pid), Pid{pid}, random);
     append(store, Pid{pid}, random);
-    if (pid % (kRowsPerDelta / 5) == 0) checkpoint();
+    if (pid % (kRowsPerDelta / 3) == 0) checkpoint();
   }
   checkpoint();
   fmt::print("first push            {:8.0f} ns per partition\n",
@@ -137,10 +138,9 @@ void print_memory(const Store& store, const Workload& workload, double before) {
   ::malloc_trim(0);
   const auto per = [&](double bytes) { return bytes / static_cast<double>(workload.partitions); };
   fmt::print("RssAnon               {:8.1f} bytes per partition\n", per(anonymous_bytes() - before));
-  for (const Keyspace keyspace : {Keyspace::partitions, Keyspace::partitions_by_key,
-                                  Keyspace::queue_partitions, Keyspace::txns, Keyspace::counters})
-    fmt::print("  {:<19} {:8.1f} bytes per partition in blocks\n", name_of(keyspace),
-               per(static_cast<double>(store.bytes(keyspace))));
+  for (const Keyspace keyspace : {Keyspace::partitions, Keyspace::txns})
+    fmt::print("  {:<19} {:8.1f} bytes per partition charged\n", name_of(keyspace),
+               per(static_cast<double>(store.typed_size(keyspace).bytes)));
 }
 
 void time_reads(const Store& store, const Workload& workload) {
@@ -149,32 +149,28 @@ void time_reads(const Store& store, const Workload& workload) {
   std::uint64_t seen = 0;
   auto started = SteadyClock::now();
   for (int i = 0; i < kReads; ++i)
-    seen +=
-        store.get(Keyspace::partitions, partition_key(Pid{1 + random.next() % workload.partitions}))->size();
-  fmt::print("get partitions        {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
+    seen += store.partition(Pid{1 + random.next() % workload.partitions})->retained_bytes;
+  fmt::print("partition by pid      {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
   started = SteadyClock::now();
   for (int i = 0; i < kReads; ++i) {
     const Names names = names_of(workload, 1 + random.next() % workload.partitions);
-    seen +=
-        store
-            .get(Keyspace::partitions_by_key, partition_by_key(kDefaultTenant, names.queue, names.partition))
-            ->size();
+    seen += pid_of(store, kDefaultTenant, names.queue, names.partition)->value;
   }
-  fmt::print("get partitions_by_key {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
+  fmt::print("partition by name     {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
   started = SteadyClock::now();
   for (int i = 0; i < kReads; ++i) {
     const Pid pid{1 + random.next() % workload.partitions};
-    seen += store.last_at_or_below(Keyspace::txns, txns_prefix(pid), txns_key(pid, 100))->key.size();
+    seen += append_at(store, pid, 0)->hashes.size();
   }
-  fmt::print("last txns row         {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
+  fmt::print("append by offset      {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
   started = SteadyClock::now();
   std::uint64_t rows = 0;
-  store.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView value) {
+  store.scan_stored(Keyspace::partitions, [&](BytesView key, BytesView value) {
     seen += key.size() + value.size();
     ++rows;
     return true;
   });
-  fmt::print("scan partitions       {:8.0f} ns per row ({} bytes seen)\n",
+  fmt::print("encode partitions     {:8.0f} ns per row ({} bytes seen)\n",
              seconds_since(started) * 1e9 / static_cast<double>(rows), seen);
 }
 

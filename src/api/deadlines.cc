@@ -12,11 +12,26 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
 
   Executor& executor;
   std::mutex mutex;  // guards everything below
-  std::map<Key, UniqueFunction<void()>> calls;
+  using Calls = std::map<Key, UniqueFunction<void()>>;
+  Calls calls;
+  // Nearly every request adds a call and cancels it, so the nodes are used again.
+  static constexpr std::size_t kSpareNodesMax = 1024;
+  std::vector<Calls::node_type> spare_nodes;
   std::uint64_t serial = 0;
   std::set<std::int64_t> armed;  // times of the pending executor timers, which cannot be cancelled
 
-  // Requires the mutex.
+  // These two require the mutex.
+  void insert(Key key, UniqueFunction<void()>&& call) {
+    if (spare_nodes.empty()) {
+      calls.emplace_hint(calls.end(), key, std::move(call));
+      return;
+    }
+    spare_nodes.back().key() = key;
+    spare_nodes.back().mapped() = std::move(call);
+    calls.insert(calls.end(), std::move(spare_nodes.back()));
+    spare_nodes.pop_back();
+  }
+
   void arm(std::int64_t at) {
     if (!armed.empty() && *armed.begin() <= at) return;
     armed.insert(at);
@@ -44,15 +59,18 @@ Deadlines::Deadlines(Executor& executor) : state_(std::make_shared<State>(execut
 Deadlines::Timer Deadlines::add(std::int64_t mono_us, UniqueFunction<void()> on_expiry) {
   const std::lock_guard lock(state_->mutex);
   const Key key{mono_us, ++state_->serial};
-  state_->calls.emplace_hint(state_->calls.end(), key, std::move(on_expiry));
+  state_->insert(key, std::move(on_expiry));
   state_->arm(mono_us);
   return {state_.get(), Cancel{key}};
 }
 
 void Deadlines::Cancel::operator()(State* state) const {
-  decltype(state->calls)::node_type dropped;  // destroyed after unlocking: it may own other timers
+  UniqueFunction<void()> dropped;  // destroyed after unlocking: it may own other timers
   const std::lock_guard lock(state->mutex);
-  dropped = state->calls.extract(key);
+  auto node = state->calls.extract(key);
+  if (!node) return;
+  dropped = std::move(node.mapped());
+  if (state->spare_nodes.size() < State::kSpareNodesMax) state->spare_nodes.push_back(std::move(node));
 }
 
 std::size_t Deadlines::waiting() const {

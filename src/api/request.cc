@@ -27,11 +27,11 @@ const std::string* path_parameter(const Request& request, std::string_view name)
 }  // namespace
 
 Request::Request(const Route& declared, SharedContext group, http::Request received, http::Responder client)
-    : route(declared),
-      context(std::move(group)),
-      http(std::move(received)),
-      responder(std::move(client)),
-      render_error(route.render_error) {}
+    : route(declared), context(std::move(group)), http(std::move(received)), responder(std::move(client)) {}
+
+http::Response Request::render_error(const RequestError& error) const {
+  return route.render_error(error);
+}
 
 const std::string& Request::param(std::string_view name) const {
   const std::string* value = path_parameter(*this, name);
@@ -88,12 +88,12 @@ std::int64_t Request::deadline_us() {
 }
 
 Deadlines::Timer Request::expire_at(std::int64_t mono_us) {
-  return context->deadlines.add(with_grace(*context, mono_us),
-                                [self = shared_from_this(), render = render_error, text = timeout_text,
-                                 abandoned = abandoned_]() mutable {
-                                  self->responder.send(render({ErrorCode::timeout, std::string(text)}));
-                                  abandoned.request_stop();
-                                });
+  return context->deadlines.add(
+      with_grace(*context, mono_us),
+      [self = shared_from_this(), text = timeout_text, abandoned = abandoned_]() mutable {
+        self->responder.send(self->render_error({ErrorCode::timeout, std::string(text)}));
+        abandoned.request_stop();
+      });
 }
 
 std::stop_token Request::long_poll() {

@@ -23,6 +23,7 @@ inline constexpr std::string_view kWriteTimeout = "the deadline passed; a write 
 class Request : public std::enable_shared_from_this<Request> {
  public:
   Request(const Route& declared, SharedContext group, http::Request received, http::Responder client);
+  ~Request() { responder.recycle(http); }
 
   std::shared_ptr<const void> keep_alive;  // owns the route and the contexts of all Raft groups
   const Route& route;
@@ -30,8 +31,7 @@ class Request : public std::enable_shared_from_this<Request> {
   http::Request http;
   http::Responder responder;
   std::string tenant;
-  // Initially that of the route. A copy may run on the timer thread, so it must own what it captures.
-  std::function<http::Response(const RequestError&)> render_error;
+  http::Response render_error(const RequestError& error) const;  // as the route declares
 
   broker::Broker& broker() const { return context->broker; }
   const ApiSettings& settings() const { return context->settings; }

@@ -293,6 +293,7 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
 broker::Settings broker_of_group(broker::Settings node, const GroupSettings& groups, std::size_t group) {
   node.directory = broker::group_directory(node.directory, group);
   node.logs.maps_limit /= groups.tenants.count();
+  node.recent_bytes_max /= groups.tenants.count();
   node.dedup.bytes_max /= groups.tenants.count();
   if (!node.raft) return node;
   node.raft->group = group;

@@ -7,6 +7,7 @@ queen_add_module(base
   invariant.cc
   log.cc
   metrics_page.cc
+  shared_bytes.cc
   table_hash.cc
   text.cc
   trust_store.cc
@@ -25,7 +26,9 @@ if(BUILD_TESTING)
     tests/crash_points_test.cc
     tests/metrics_page_test.cc
     tests/response_budget_test.cc
+    tests/shared_bytes_test.cc
     tests/shared_threads_test.cc
     tests/task_test.cc
-    tests/text_test.cc)
+    tests/text_test.cc
+    tests/unique_function_test.cc)
 endif()

@@ -23,16 +23,20 @@ std::uint64_t split_mix(std::uint64_t& state) {
 
 }  // namespace
 
-void Uuid::append_to(std::string& out) const {
-  char text[36];
+Uuid::Text Uuid::text() const {
+  Text out;
   std::size_t at = 0;
 #pragma GCC unroll 16
   for (std::size_t i = 0; i < 16; ++i) {
-    if (i == 4 || i == 6 || i == 8 || i == 10) text[at++] = '-';
-    text[at++] = kUuidDigits[bytes[i] >> 4];
-    text[at++] = kUuidDigits[bytes[i] & 15];
+    if (i == 4 || i == 6 || i == 8 || i == 10) out[at++] = '-';
+    out[at++] = kUuidDigits[bytes[i] >> 4];
+    out[at++] = kUuidDigits[bytes[i] & 15];
   }
-  out.append(text, sizeof text);
+  return out;
+}
+
+void Uuid::append_to(std::string& out) const {
+  out.append(text().data(), sizeof(Text));
 }
 
 std::string Uuid::str() const {

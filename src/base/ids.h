@@ -30,6 +30,8 @@ struct Uuid {
   std::array<std::uint8_t, 16> bytes{};
   auto operator<=>(const Uuid&) const = default;
   // Lower-case, hyphenated, 36 characters.
+  using Text = std::array<char, 36>;
+  Text text() const;
   std::string str() const;
   void append_to(std::string& out) const;
   std::string_view view() const { return {reinterpret_cast<const char*>(bytes.data()), bytes.size()}; }

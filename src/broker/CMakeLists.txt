@@ -16,18 +16,22 @@ queen_add_module(broker
   consume/ack_flow.cc
   consume/pop_flow.cc
   consume/pop_waiters.cc
+  consume/recent_messages.cc
   dedup/id_index.cc
+  dedup/id_reader.cc
   dedup/id_run.cc
   dedup/row_evictor.cc
   dedup/run_chain.cc
   leader/leader_tasks.cc
   leader/retention_scanner.cc
+  leader/retention_schedule.cc
   leader/timer_firing.cc
   locks/lock_protocol.cc
   maintenance/checkpointer.cc
   maintenance/compactor.cc
   maintenance/log_scrub.cc
   maintenance/maintenance.cc
+  maintenance/release_tracker.cc
   maintenance/store_scrub.cc
   metrics/history_files.cc
   metrics/metrics.cc
@@ -109,6 +113,7 @@ if(BUILD_TESTING)
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
     tests/reads_test.cc
+    tests/recent_messages_test.cc
     tests/request_metrics_test.cc
     tests/state_sampler_test.cc
     tests/retention_scanner_test.cc

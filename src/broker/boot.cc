@@ -241,10 +241,8 @@ Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   auto checkpoint = open_checkpoint(settings, log);
   if (!checkpoint) return std::move(checkpoint).error();
   opened.checkpoint = std::move(*checkpoint);
-  if (auto loaded = opened.checkpoint->load(*opened.store); !loaded) return loaded;
-  if (auto known = store::check_row_versions(*opened.store, settings.directory + "/store/data.mdb"); !known)
-    return known;
-  opened.store->end_load();
+  const store::RowVersionCheck versions(settings.directory + "/store/data.mdb");
+  if (auto loaded = opened.checkpoint->load(*opened.store, versions); !loaded) return loaded;
   if (settings.store_verify) {
     if (auto verified = verify_store(*opened.store, *opened.checkpoint, clock, log); !verified)
       return verified;
@@ -291,7 +289,7 @@ Status open_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   if (!existed) return existed.error();
   using store::Store;
   opened.store =
-      std::make_unique<Store>(settings.store_verify_reads ? Store::VerifyReads::yes : Store::VerifyReads::no);
+      std::make_unique<Store>(settings.store_verify_reads ? store::VerifyReads::yes : store::VerifyReads::no);
   if (*existed) {
     if (auto loaded = load_store(settings, opened, clock, log); !loaded)
       return with_remedy(std::move(loaded).error(), settings.directory);

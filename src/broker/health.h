@@ -33,7 +33,12 @@ struct Health {
   std::uint64_t term = 0, applied = 0, commit = 0;
   std::optional<replica::ClusterStatus> cluster;  // set on a cluster node
   std::int64_t apply_lag_us = 0;  // while this node is behind the leader, the age of its last applied entry
-  std::uint64_t cold_claims = 0;  // claims whose first message's append row had been evicted
+  struct Claims {
+    std::uint64_t cold = 0;  // whose first message's append row had been evicted
+    std::uint64_t from_memory = 0, from_log = 0;
+  };
+  Claims claims;
+  std::uint64_t recent_message_bytes = 0;
   ScrubStats store_scrub;
   std::uint64_t retention_rounds = 0;                         // rounds that started with no backlog
   std::string stopped_cause;                                  // set once the node accepts no more writes

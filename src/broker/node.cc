@@ -47,10 +47,12 @@ class Node final : public Broker, WriteService, AdminService {
               clock,
               random,
               log},
-        pipeline_(node_, {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
-                          {[this](const machine::Entry& entry) { counts_.entry(entry); },
-                           [this](const machine::Applied& applied) { on_applied(applied); }},
-                          [this](bool leading) { on_leadership(leading); }}),
+        pipeline_(node_,
+                  {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
+                   {[this](const machine::Entry& entry) { before_apply(entry); },
+                    [this](const machine::Applied& applied) { on_applied(applied); },
+                    [this](std::span<const qlog::MessageToWrite> records) { pops_.on_appended(records); }},
+                   [this](bool leading) { on_leadership(leading); }}),
         metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
                   [this] { return gauges(); }, [this] { return pops_.parked(); },
                   [this] { return pipeline_.watermark().closed(); },
@@ -63,8 +65,8 @@ class Node final : public Broker, WriteService, AdminService {
         maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }) {}
   ~Node() override { stop(); }
 
-  void start(Executors& executors) {
-    pipeline_.start(owned_.storage, executors);
+  void start(Executors& executors, Executors& stages) {
+    pipeline_.start(owned_.storage, executors, stages);
     maintenance_.start();
     if (cluster() == nullptr) leader_.start();
     metrics_.start();
@@ -106,10 +108,10 @@ class Node final : public Broker, WriteService, AdminService {
     co_return response;
   }
   Task<RequestResult<PopResponse>> pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
-                                       std::stop_token cancelled) override {
+                                       PopClient client) override {
     command.deadline_mono_us = deadline_mono_us;
     auto count = counts_.pop(command);
-    auto response = co_await pops_.pop(command, wait, std::move(cancelled));
+    auto response = co_await pops_.pop(command, wait, std::move(client));
     count(response);
     co_return response;
   }
@@ -167,7 +169,13 @@ class Node final : public Broker, WriteService, AdminService {
     leader_.stop();
   }
 
+  void before_apply(const machine::Entry& entry) {
+    counts_.entry(entry);
+    maintenance_.releases().before_apply(entry);
+  }
+
   void on_applied(const machine::Applied& applied) {
+    maintenance_.releases().after_apply();
     for (const auto& [tenant, queue] : applied.queues) {
       const QueueName name{tenant, queue};
       pops_.wake(name);
@@ -223,7 +231,8 @@ Health Node::health() {
   out.applied = sequencer.applied().value;
   out.store_scrub = maintenance_.store_scrub_stats();
   out.commit = sequencer.replicator().committed().value;
-  out.cold_claims = pops_.cold_claims();
+  out.claims = pops_.claims();
+  out.recent_message_bytes = pops_.recent_bytes();
   out.expired_leases = pops_.expired_leases();
   out.retention_holds = leader_.retention_holds();
   out.retention_rounds = leader_.retention_rounds();
@@ -279,7 +288,7 @@ Result<std::unique_ptr<Broker>> Broker::open(Settings settings, disk::Disk& disk
   NodeResources resources{std::move(settings), std::move(pool), std::move(*storage),
                           NodeThreads(executors, stages)};
   auto node = std::make_unique<Node>(std::move(resources), disk, clock, random, log);
-  node->start(executors);
+  node->start(executors, stages);
   return std::unique_ptr<Broker>(std::move(node));
 }
 

@@ -36,6 +36,9 @@ void read_memory_settings(Reader& in, std::uint64_t memory_bytes, Settings& out)
       response_bytes, "QUEEN_RESPONSE_BUDGET_MB", {1, 1 << 20, kMiBAsBytes},
       "Memory for responses that clients have not received yet. As it fills, responses get fewer messages.");
   out.responses = std::make_shared<ResponseBudget>(response_bytes);
+  config::fit_budget(out.recent_bytes_max, memory.limit_bytes / 32);
+  in.integer(out.recent_bytes_max, "QUEEN_RECENT_MESSAGES_MB", {0, 1024, kMiBAsBytes},
+             "Memory for the newest messages, which pops then need not read from the log. 0 = off.");
 }
 
 void read_planner_settings(Reader& in, std::size_t groups, Settings& out) {

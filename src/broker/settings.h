@@ -78,6 +78,8 @@ struct Settings {
   std::uint64_t batch_work_max = 32'768;  // rows read and written, after which a planning step ends
   std::size_t groups_per_queue_max = 1'000;
   std::size_t pipeline = 8;  // entries in flight
+  // On a single node, commands that total less than this wait until no entry is in flight.
+  std::uint64_t pipelined_bytes_min = 16 << 10;
   std::size_t command_queue_depth = 16384;
   std::uint64_t entry_bytes_max = 96ULL << 20;
   int zstd_level = 1;
@@ -94,6 +96,7 @@ struct Settings {
   DedupSettings dedup;
   MemorySettings memory;
   std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for pops; never null
+  std::uint64_t recent_bytes_max = 32ULL << 20;  // of messages kept for pops; 0 = none
   TraceSettings traces;
   TimerSettings timers;
   const crypto::PayloadCipher* cipher = nullptr;      // outlives the broker; null = no encryption key

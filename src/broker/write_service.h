@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -15,14 +17,25 @@ namespace queen::broker {
 
 struct PopPart {
   machine::PopClaim claim;
-  Messages messages;
-  bool over_budget = false;  // has no messages, because they do not fit the response budget
+  std::span<const Message> messages;        // in PopResponse::read
+  bool over_budget = false;                 // has no messages, because they do not fit the response budget
+  std::optional<RequestError> key_error{};  // as in Messages
 };
 struct PopResponse {
   std::vector<PopPart> parts;
+  std::shared_ptr<const Messages> read;  // shared, so that the parts of a copy stay valid
   bool conflation = false, conflation_conflict = false;
   std::uint32_t batch = 0, partitions_max = 0;
   ResponseBudget::Charge charge;  // keep it until the client has received the messages
+};
+
+struct PopClient {
+  // A stop request ends the pop without parts, possibly inside request_stop(), and releases what it has
+  // leased.
+  std::stop_token cancelled;
+  // Runs work on the thread that will send the response. The pop continues there once it has claimed, and
+  // leaves it only to wait. If this is empty, a reader thread is used.
+  std::function<void(UniqueFunction<void()>)> post{};
 };
 
 struct PushItemResponse {
@@ -32,7 +45,8 @@ struct PushItemResponse {
   std::uint64_t offset = 0;
 };
 struct PushResponse {
-  std::vector<std::vector<PushItemResponse>> batches;  // aligned with the command's batches and items
+  using Batch = SmallVector<PushItemResponse, machine::kInlineBatchItems>;
+  SmallVector<Batch, 1> batches;  // aligned with the command's batches and items
 };
 
 // A request to delete a group's cursors on one queue, or on all queues of the tenant.
@@ -64,10 +78,8 @@ class WriteService {
   // Leases messages and reads them. With `wait`, it waits for messages until shortly before the deadline. A
   // response without parts means that there were none. A lease ends before a message that cannot be read
   // or does not fit the response budget.
-  // A stop request on `cancelled` ends the pop without parts, possibly inside request_stop(), and releases
-  // what it has leased.
   virtual Task<RequestResult<PopResponse>> pop(machine::Command command, bool wait,
-                                               std::int64_t deadline_mono_us, std::stop_token cancelled) = 0;
+                                               std::int64_t deadline_mono_us, PopClient client) = 0;
   // Releases the leases of a response that was not delivered. The delivery attempt is not counted.
   virtual void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                        const PopResponse& response) = 0;

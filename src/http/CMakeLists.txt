@@ -9,6 +9,7 @@ queen_add_module(http
   detail/error_responses.cc
   detail/request_parser.cc
   detail/response_head.cc
+  detail/spare_buffers.cc
   detail/stream.cc
   detail/tls_certificate.cc
   detail/worker.cc)
@@ -31,6 +32,7 @@ if(BUILD_TESTING)
     tests/request_parser_test.cc
     tests/routes_test.cc
     tests/server_test.cc
+    tests/spare_buffers_test.cc
     tests/tls_test.cc)
   target_link_libraries(http_tests PRIVATE beast OpenSSL::SSL)
 endif()

@@ -72,6 +72,15 @@ bool Responder::reserve_body(std::uint64_t bytes) {
   return impl_->body_charge->try_grow(bytes);
 }
 
+std::string Responder::take_buffer() {
+  if (!impl_ || !impl_->worker || !impl_->worker->on_own_thread()) return {};
+  return impl_->worker->spare().take_response_body();
+}
+
+void Responder::recycle(Request& finished) {
+  if (impl_ && impl_->worker && impl_->worker->on_own_thread()) impl_->worker->spare().put_request(finished);
+}
+
 bool Responder::client_gone() const {
   return impl_ && impl_->disconnected.load();
 }

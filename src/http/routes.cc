@@ -104,6 +104,8 @@ const Handler* Routes::match(Request& request) const {
 
 std::vector<std::pair<std::string, std::string>> Request::query_parameters() const {
   std::vector<std::pair<std::string, std::string>> out;
+  constexpr std::size_t kUsualCountMax = 8;
+  if (!query.empty()) out.reserve(kUsualCountMax);
   for (std::string_view rest = query; !rest.empty();) {
     const std::string_view item = rest.substr(0, rest.find('&'));
     rest.remove_prefix(std::min(item.size() + 1, rest.size()));

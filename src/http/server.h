@@ -32,6 +32,9 @@ class Headers {
   std::optional<std::string_view> find(std::string_view name) const;
   // Like find(), but returns an empty value for a missing field.
   std::string_view get(std::string_view name) const { return find(name).value_or(std::string_view()); }
+  // Keeps the memory, whose size capacity() returns in bytes.
+  void clear() { fields_.clear(); }
+  std::size_t capacity() const { return fields_.capacity(); }
 
  private:
   std::string fields_;  // one allocation for all names and values
@@ -76,7 +79,7 @@ struct Undelivered {
 
 struct Response {
   int status = 200;
-  std::string content_type = "application/json";
+  std::string_view content_type = "application/json";        // static storage
   std::string body;                                          // must be empty for 204
   std::vector<std::pair<std::string, std::string>> headers;  // extra headers, such as Retry-After
   std::shared_ptr<Undelivered> undelivered;  // optional; releases leases if the response is not sent
@@ -111,6 +114,12 @@ class Responder {
   // Raises the request's share of the body budget to `bytes`, for a body that expands when it is decoded.
   // Returns false if the budget is exhausted. Call before send().
   bool reserve_body(std::uint64_t bytes);
+
+  // These save allocations on the connection's thread, and are harmless on others. take_buffer() returns an
+  // empty string for the body of the response. recycle() may take the memory of a request that is not used
+  // again.
+  std::string take_buffer();
+  void recycle(Request& finished);
 
  private:
   std::shared_ptr<Impl> impl_;

@@ -318,11 +318,11 @@ std::optional<std::string> string_of(const JsonValue& value, LoneSurrogate lone)
   return out;
 }
 
-std::optional<std::string_view> view_of(const JsonValue& value, std::deque<std::string>& arena) {
+std::optional<std::string_view> view_of(const JsonValue& value, StringArena& arena) {
   if (value.kind == JsonKind::string && !value.escaped) return value.unquoted();
   auto text = string_of(value);
   if (!text) return std::nullopt;
-  return arena.emplace_back(std::move(*text));
+  return arena.emplace_front(std::move(*text));
 }
 
 std::optional<std::int64_t> integer_of(const JsonValue& value) {

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <forward_list>
 #include <optional>
 #include <string>
@@ -70,8 +69,10 @@ bool is_json(std::string_view text);
 enum class LoneSurrogate : bool { reject, replace };
 // Returns the unescaped string, or nullopt for another type or a rejected lone surrogate.
 std::optional<std::string> string_of(const JsonValue& value, LoneSurrogate lone = LoneSurrogate::reject);
+// Owns strings that views point to. It allocates nothing while it is empty, and moving it moves no string.
+using StringArena = std::forward_list<std::string>;
 // Like string_of(), but returns a view into the input, or into `arena` if the string has escapes.
-std::optional<std::string_view> view_of(const JsonValue& value, std::deque<std::string>& arena);
+std::optional<std::string_view> view_of(const JsonValue& value, StringArena& arena);
 
 // Accepts only 64-bit integer literals, without a fraction or exponent.
 std::optional<std::int64_t> integer_of(const JsonValue& value);

@@ -21,7 +21,6 @@ queen_add_module(machine
   commands/timers.cc
   commands/traces.cc
   commands/transaction.cc
-  model/coalescing_view.cc
   model/command_codec.cc
   model/commands.cc
   model/control_entry.cc
@@ -72,7 +71,7 @@ if(BUILD_TESTING)
     tests/kv_test.cc
     tests/pop_test.cc
     tests/push_test.cc
-    tests/ready_runs_test.cc
+    tests/readiness_test.cc
     tests/redelivery_test.cc
     tests/rejection_test.cc
     tests/replay_test.cc

@@ -86,7 +86,12 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   write_gauge(out, "queen_raft_storage_full", "1 while writes are rejected for lack of disk space.",
               std::uint64_t{now.storage_full ? 1U : 0U});
   write_counter(out, "queen_consume_cold_claims_total",
-                "Claims whose first message had been evicted from the in-memory index.", health.cold_claims);
+                "Claims whose first message had been evicted from the in-memory index.", health.claims.cold);
+  out.family("queen_consume_claims_total", Type::Counter, "Claims, by where their messages were found.");
+  out.sample({{"source", "memory"}}, health.claims.from_memory);
+  out.sample({{"source", "log"}}, health.claims.from_log);
+  write_gauge(out, "queen_recent_messages_bytes", "Memory of the recent messages that are kept for pops.",
+              health.recent_message_bytes);
   write_gauge(out, "queen_clock_lead_milliseconds", "How far log time is ahead of the wall clock.",
               static_cast<double>(health.clock_lead_us) / 1000);
 }

@@ -19,6 +19,13 @@ detail::Identity identity_of(const TcpSettings& settings) {
   return {settings.self, settings.group, settings.token, {}, settings.shared_settings};
 }
 
+// A commit waits for these messages, and writing one takes less time than waking the channel's thread. Raft
+// has batched them already, whereas commands are batched by waiting for that thread.
+bool is_written_by_sender(Channel channel, std::size_t bytes) {
+  constexpr std::size_t kBytesMax = 16 << 10;
+  return (channel == Channel::control || channel == Channel::log) && bytes <= kBytesMax;
+}
+
 class TcpTransport final : public Transport {
  public:
   TcpTransport(const TcpSettings& settings, const std::optional<detail::TlsContext>& tls, const Logger& log)
@@ -49,8 +56,10 @@ class TcpTransport final : public Transport {
   }
 
   bool send(NodeId to, Channel channel, Bytes message) override {
+    const bool by_sender = is_written_by_sender(channel, message.size());
     const PeerTable::Pushed pushed = peers_.push(to, channel, std::move(message));
-    if (pushed == PeerTable::Pushed::wake) worker_of(channel).post_wake(to);
+    if (pushed == PeerTable::Pushed::wake && !(by_sender && worker_of(channel).try_write(to)))
+      worker_of(channel).post_wake(to);
     return pushed != PeerTable::Pushed::dropped;
   }
 

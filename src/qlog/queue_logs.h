@@ -117,13 +117,14 @@ struct MessageToWrite {
   bool compressed = false;
 };
 
+// Borrows everything until write_group() returns.
 struct EntryToWrite {
   EntryIndex index;
   std::uint64_t term = 0;
   std::int64_t now_us = 0;
-  BytesView entry;                       // payload-free bytes
-  std::vector<MessageToWrite> messages;  // in effect order
-  std::vector<LogId> touched;            // ascending, distinct, not empty; holds every messages[].log
+  BytesView entry;                           // payload-free bytes
+  std::span<const MessageToWrite> messages;  // in effect order
+  std::span<const LogId> touched;            // ascending, distinct, not empty; holds every messages[].log
 };
 
 // A whole entry with its message records, as it is sent to another node.
@@ -135,6 +136,8 @@ struct StoredEntry {
   std::vector<MessageToWrite> messages;             // in effect order
   std::vector<LogId> touched;                       // ascending
   std::vector<std::shared_ptr<const Bytes>> owned;  // buffers that `messages` point into
+
+  EntryToWrite to_write() const { return {index, term, now_us, entry, messages, touched}; }
 };
 
 // A group that is written but not yet durable. Pass it to sync().

@@ -104,10 +104,9 @@ class QueueLogsImpl final : public QueueLogs {
   Status write_slice(std::span<LogBatch> batches);
   Status sync_early(std::span<LogBatch> batches);
   Error undo(Error cause);
-  void release_large_buffers();
   Status truncate_logs(EntryIndex first);
   Status check_not_poisoned() const;
-  Status sync_logs(std::vector<std::shared_ptr<Log>> logs);
+  Status sync_logs(std::span<const std::shared_ptr<Log>> logs);
   std::vector<std::shared_ptr<Log>> all_logs() const;
 
   std::unique_ptr<SharedState> shared_;
@@ -125,7 +124,7 @@ class QueueLogsImpl final : public QueueLogs {
   // Used only by the writer thread.
   std::vector<LogBatch> batches_;
   std::size_t batches_used_ = 0;
-  std::unordered_map<LogId, std::size_t> batch_by_log_;
+  std::vector<LogId> group_logs_;  // ascending; the log of each used batch
   std::optional<EntryIndex> unfinished_truncation_;
 
   std::shared_mutex truncation_mutex_;

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/small_vector.h"
+
 namespace queen::replica {
 namespace {
 
@@ -110,12 +112,10 @@ Result<qlog::WrittenGroup> LogWriter::write(const std::vector<EntryPtr>& entries
     const std::lock_guard lock(mutex_);
     written_ = EntryIndex{first.value - 1};
   }
-  std::vector<qlog::EntryToWrite> group;
+  SmallVector<qlog::EntryToWrite, 8> group;
   group.reserve(entries.size());
-  for (const auto& entry : entries)
-    group.push_back(
-        {entry->index, entry->term, entry->now_us, entry->entry, entry->messages, entry->touched});
-  return parts_.logs.write_group(group);
+  for (const auto& entry : entries) group.push_back(entry->to_write());
+  return parts_.logs.write_group({group.data(), group.size()});
 }
 
 void LogWriter::retry_later(std::vector<EntryPtr> entries, const Error& cause) {

@@ -1,11 +1,14 @@
 queen_add_module(store
+  delta.cc
   integrity.cc
   memory_accounts.cc
   overlay.cc
   scrub.cc
   store.cc
+  checkpoint/journal.cc
   checkpoint/lmdb_check.cc
   checkpoint/lmdb_checkpoint.cc
+  checkpoint/lmdb_file.cc
   checkpoint/verify.cc
   schema/key_codec.cc
   schema/keys.cc
@@ -13,7 +16,16 @@ queen_add_module(store
   schema/tables.cc
   table/block.cc
   table/key_order.cc
-  table/table.cc)
+  table/table.cc
+  typed/append_chain.cc
+  typed/lookups.cc
+  typed/pid_schedule.cc
+  typed/rows.cc
+  typed/typed_checkpoint.cc
+  typed/typed_checks.cc
+  typed/typed_overlay.cc
+  typed/typed_state.cc
+  typed/typed_tables.cc)
 target_link_libraries(queen_store
   PUBLIC queen_disk queen_wire
   PRIVATE LMDB::LMDB)
@@ -21,11 +33,14 @@ target_link_libraries(queen_store
 if(BUILD_TESTING)
   queen_add_unit_tests(store
     tests/checkpoint_test.cc
+    tests/journal_test.cc
     tests/keys_test.cc
     tests/overlay_test.cc
+    tests/pid_schedule_test.cc
     tests/rows_test.cc
     tests/scrub_test.cc
     tests/store_test.cc
+    tests/typed_tables_test.cc
     tests/verify_test.cc)
   target_link_libraries(store_tests PRIVATE LMDB::LMDB)
 endif()

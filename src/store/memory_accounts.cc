@@ -12,12 +12,6 @@ BytesView after(BytesView key, std::size_t bytes) {
   return key.substr(std::min(bytes, key.size()));
 }
 
-BytesView after_name(BytesView key) {
-  KeyReader reader(key);
-  reader.skip_name();
-  return reader.raw();
-}
-
 }  // namespace
 
 // There is no default case, so that a new table does not compile until its rows have an owner.
@@ -26,9 +20,6 @@ void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, s
   switch (keyspace) {
     case queues:
     case groups:
-    case partitions_by_key:
-    case queue_partitions:
-    case pending:
     case dlq:
     case kv:
     case timers:
@@ -44,20 +35,20 @@ void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, s
     case kv_expiry:
     case trace_expiry:
       return charge_tenant(decode_bytes_row(value).value_or(Bytes()), bytes);
-    case partitions:
-    case cursors:
-    case txns:
     case dlq_by_pos:
     case garbage:
       return charge_partition(key, bytes);
-    case leases_by_worker:
-      return charge_partition(after_name(key), bytes);
     case streams_state:
       return charge_partition(after(key, sizeof(Uuid)), bytes);
+    case partitions:
+    case partitions_by_key:
+    case queue_partitions:
+    case cursors:
+    case leases_by_worker:
+    case pending:
+    case txns:
     case counters:
-      if (key.starts_with(static_cast<char>(CounterScope::partition)))
-        return charge_partition(after(key, sizeof(CounterScope)), bytes);
-      return charge_tenant(after(key, sizeof(CounterScope)), bytes);
+      return;  // they have no rows of bytes
     case meta:
     case flags:
     case dedup:
@@ -70,12 +61,10 @@ void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, s
   }
 }
 
-void MemoryAccounts::add_partition(BytesView key, BytesView value) {
-  const auto pid = parse_partition_key(key);
-  const auto row = PartitionRow::decode(value);
-  if (!pid || !row || row->tenant == kDefaultTenant) return;
-  Accounts::value_type& owner = account(row->tenant);
-  if (partitions_.emplace(pid->value, Partition{&owner, 0}).second) ++owner.second.partitions;
+void MemoryAccounts::add_partition(Pid pid, std::string_view tenant) {
+  if (tenant == kDefaultTenant) return;
+  Accounts::value_type& owner = account(tenant);
+  if (partitions_.emplace(pid.value, Partition{&owner, 0}).second) ++owner.second.partitions;
 }
 
 MemoryAccounts::Accounts::value_type& MemoryAccounts::account(std::string_view tenant) {
@@ -90,13 +79,21 @@ void MemoryAccounts::add(Accounts::value_type& owner, std::int64_t bytes) {
 
 // A tenant is a UUID, so its name has no escapes.
 void MemoryAccounts::charge_tenant(BytesView name, std::int64_t bytes) {
-  const std::string_view tenant = name.substr(0, name.find('\0'));
+  charge(name.substr(0, name.find('\0')), bytes);
+}
+
+void MemoryAccounts::charge(std::string_view tenant, std::int64_t bytes) {
+  if (bytes == 0) return;
   if (tenant != kDefaultTenant) return add(account(tenant), bytes);
   default_bytes_ += bytes;
 }
 
 void MemoryAccounts::charge_partition(BytesView pid, std::int64_t bytes) {
-  const auto found = partitions_.find(KeyReader(pid).u64());
+  charge(Pid{KeyReader(pid).u64()}, bytes);
+}
+
+void MemoryAccounts::charge(Pid pid, std::int64_t bytes) {
+  const auto found = partitions_.find(pid.value);
   if (found == partitions_.end()) {
     default_bytes_ += bytes;
     return;

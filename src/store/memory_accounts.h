@@ -19,10 +19,12 @@ class MemoryAccounts {
   static bool needs_value(Keyspace keyspace) {
     return keyspace == Keyspace::kv_expiry || keyspace == Keyspace::trace_expiry;
   }
-  // Call it with a new row of `partitions`, before that is charged.
-  void add_partition(BytesView key, BytesView value);
+  // Call it before a new partition is charged.
+  void add_partition(Pid pid, std::string_view tenant);
   // Adds `bytes`, which may be negative, to the account of the row's tenant.
   void charge(Keyspace keyspace, BytesView key, BytesView value, std::int64_t bytes);
+  void charge(std::string_view tenant, std::int64_t bytes);
+  void charge(Pid pid, std::int64_t bytes);
 
   std::int64_t bytes_of(std::string_view tenant) const;
   MemoryByTenant all() const;

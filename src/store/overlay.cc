@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <boost/unordered/unordered_flat_set.hpp>
+#include <deque>
+#include <memory_resource>
 #include <set>
 #include <utility>
 
@@ -11,6 +13,37 @@
 #include "store/table/key_order.h"
 
 namespace queen::store {
+
+struct Overlay::Write {
+  Keyspace keyspace{};
+  BytesView key;
+  std::optional<BytesView> value;  // nullopt erases the row
+};
+
+// The row changes of one entry, in the order in which they were made.
+// Owns the bytes of its writes, which never move.
+class Overlay::WriteSet {
+ public:
+  const std::pmr::deque<Write>& all() const { return writes_; }
+  const Write& add(const Write& write) {
+    Write& added = writes_.emplace_back(write);
+    added.key = copy(write.key);
+    if (write.value) added.value = copy(*write.value);
+    return added;
+  }
+  void remove_last() { writes_.pop_back(); }
+
+ private:
+  static constexpr std::size_t kFirstChunkBytes = 2048;
+
+  BytesView copy(BytesView bytes) {
+    char* to = static_cast<char*>(memory_.allocate(std::max<std::size_t>(bytes.size(), 1), 1));
+    return {to, bytes.copy(to, bytes.size())};
+  }
+
+  std::pmr::monotonic_buffer_resource memory_{kFirstChunkBytes};
+  std::pmr::deque<Write> writes_{&memory_};
+};
 
 // The latest write of each changed row of one keyspace. Most keyspaces are only read by key, so the rows are
 // hashed, and are sorted only from the first scan until none is left.
@@ -74,7 +107,7 @@ class Overlay::Index {
   mutable std::optional<Sorted> sorted_;
 };
 
-Overlay::Overlay(const View& base) : base_(base) {}
+Overlay::Overlay(const View& base) : TypedOverlay(base) {}
 Overlay::~Overlay() = default;
 
 const Overlay::Index* Overlay::changes_in(Keyspace keyspace) const {
@@ -117,19 +150,19 @@ void Overlay::add(const Write& write) {
 void Overlay::savepoint() {
   replaced_.clear();
   put_bytes_ = 0;
+  typed_savepoint();
   has_savepoint_ = true;
 }
 
 Overlay::Growth Overlay::growth() const {
   INVARIANT(has_savepoint_, "growth without a savepoint");
-  Growth out;
+  Growth out = typed_growth_;
   for (std::size_t i = 0; i < replaced_.size(); ++i) {
     const auto& writes = current_.writes->all();
     const auto& [keyspace, key, value] = writes[writes.size() - replaced_.size() + i];
     const auto old = replaced_[i] != nullptr ? replaced_[i]->value : base_.find(keyspace, key);
     if (value) out.bytes += charged_bytes(key.size() + value->size());
     if (old) out.bytes -= charged_bytes(key.size() + old->size());
-    if (value && !old) out.inserted.set(static_cast<std::size_t>(keyspace));
   }
   return out;
 }
@@ -141,6 +174,7 @@ void Overlay::drop_savepoint() {
 
 void Overlay::rollback() {
   INVARIANT(has_savepoint_, "rollback without a savepoint");
+  rollback_typed();
   for (; !replaced_.empty(); replaced_.pop_back(), current_.writes->remove_last()) {
     const Write& undone = current_.writes->all().back();
     Index& index = *indexes_[static_cast<std::size_t>(undone.keyspace)];
@@ -158,7 +192,7 @@ void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Vi
     return visit_row(key, value);
   };
   const Index* index = changes_in(keyspace);
-  if (index == nullptr) return base_.scan(keyspace, prefix, from, std::cref(visit));
+  if (index == nullptr) return base_.scan(keyspace, prefix, from, visit);
   const Index::Sorted& changes = index->sorted();
   auto next = changes.lower_bound(std::max(prefix, from));
   bool keep_going = true;
@@ -176,7 +210,7 @@ void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Vi
     if (const auto& changed = (next++)->write->value) keep_going = visit(key, *changed);
     return keep_going;
   };
-  base_.scan(keyspace, prefix, from, std::cref(visit_base));
+  base_.scan(keyspace, prefix, from, visit_base);
   visit_changes_below(nullptr);
 }
 
@@ -205,19 +239,17 @@ std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView 
 }
 
 void Overlay::set_epoch(std::uint64_t epoch) {
-  INVARIANT(epoch >= current_.number || epochs_.empty(), "overlay epoch decreased from {} to {}",
+  INVARIANT(epoch >= current_.number || changes() == 0, "overlay epoch decreased from {} to {}",
             current_.number, epoch);
   drop_savepoint();
   if (current_.writes && current_.writes->all().empty()) epochs_.pop_back();
   current_ = {epoch, nullptr};
-}
-
-std::shared_ptr<const WriteSet> Overlay::writes() const {
-  return current_.writes;
+  set_typed_epoch(epoch);
 }
 
 void Overlay::prune(std::uint64_t applied) {
   drop_savepoint();
+  prune_typed(applied);
   const auto kept = std::ranges::upper_bound(epochs_, applied, {}, &Epoch::number);
   for (auto epoch = epochs_.begin(); epoch != kept; ++epoch) {
     for (const Write& write : epoch->writes->all()) {
@@ -232,13 +264,14 @@ void Overlay::prune(std::uint64_t applied) {
 
 void Overlay::clear() {
   drop_savepoint();
+  clear_typed();
   indexes_ = {};
   epochs_.clear();
   current_.writes.reset();
 }
 
 std::size_t Overlay::changes() const {
-  std::size_t out = 0;
+  std::size_t out = typed_changes();
   for (const auto& index : indexes_) out += index ? index->size() : 0;
   return out;
 }

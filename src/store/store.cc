@@ -19,6 +19,11 @@ namespace {
 // Rows copied per lock acquisition while collecting a delta. Blocks apply for about 100 microseconds.
 constexpr std::size_t kRowsPerSlice = 256;
 
+// Counters are fields of other rows in memory.
+bool has_typed_size(Keyspace keyspace) {
+  return kind_of(keyspace) == TableKind::typed && keyspace != Keyspace::counters;
+}
+
 // A writer-preferring lock. libstdc++'s std::shared_mutex prefers readers, which would starve apply.
 class RwLock {
  public:
@@ -56,30 +61,28 @@ class RwLock {
 
 }  // namespace
 
-std::size_t Delta::count() const {
-  std::size_t out = 0;
-  for (const auto& table : rows) out += table.size();
-  return out;
-}
-
 struct Store::State {
   std::array<detail::Table, kKeyspaceCount> tables;
   std::array<detail::KeyList, kKeyspaceCount> changed;  // keys of the pending delta
-  detail::MemoryAccounts accounts;
+  Delta delta;                                          // the pending one, as far as it is collected
+  bool delta_repeats = false;                           // it begins with a failed one
+  std::optional<Delta> failed;
+  std::uint64_t write_sum = 0;
   std::atomic<bool> delta_pending{false};
   mutable RwLock mutex;
   const VerifyReads verify_reads;
 
   explicit State(VerifyReads verify) : verify_reads(verify) {}
   void verify_read(Keyspace keyspace, BytesView key, const detail::Table::RowRef& row) const;
-  detail::MemoryAccounts count_accounts() const;
-  void take(std::size_t table, std::span<const BytesView> keys, std::vector<DeltaRow>& rows);
-
-  detail::Table& table(Keyspace keyspace) { return tables[static_cast<std::size_t>(keyspace)]; }
-  const detail::Table& table(Keyspace keyspace) const { return tables[static_cast<std::size_t>(keyspace)]; }
+  void take(Keyspace keyspace, std::span<const BytesView> keys);
+  detail::Table& table(Keyspace keyspace) {
+    INVARIANT(kind_of(keyspace) == TableKind::ordered, "{} is not an ordered table", name_of(keyspace));
+    return tables[static_cast<std::size_t>(keyspace)];
+  }
 };
 
-Store::Store(VerifyReads verify_reads) : state_(std::make_unique<State>(verify_reads)) {}
+Store::Store(VerifyReads verify_reads)
+    : TypedTables(verify_reads), state_(std::make_unique<State>(verify_reads)) {}
 Store::~Store() = default;
 
 Store::ReadLock Store::read_lock() const {
@@ -115,20 +118,17 @@ std::optional<BytesView> Store::find(Keyspace keyspace, BytesView key) const {
 }
 
 void Store::put(Keyspace keyspace, BytesView key, BytesView value) {
-  put(keyspace, key, value, row_checksum(keyspace, key, value));
-}
-
-void Store::put(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
   INVARIANT(!key.empty() && key.size() <= kKeyBytesMax, "key of {} bytes in {}", key.size(),
             name_of(keyspace));
   detail::Table& table = state_->table(keyspace);
   const std::size_t rows = table.rows(), value_bytes = table.value_bytes();
+  const std::uint64_t checksum = row_checksum(keyspace, key, value);
+  state_->write_sum += checksum;
   table.put(key, value, checksum, detail::Dirty::yes);
   const bool inserted = table.rows() > rows;
-  if (inserted && keyspace == Keyspace::partitions) state_->accounts.add_partition(key, value);
   const std::int64_t bytes = inserted ? charged_bytes(key.size() + value.size())
                                       : static_cast<std::int64_t>(table.value_bytes() - value_bytes);
-  if (bytes != 0) state_->accounts.charge(keyspace, key, value, bytes);
+  if (bytes != 0) accounts().charge(keyspace, key, value, bytes);
 }
 
 bool Store::erase(Keyspace keyspace, BytesView key) {
@@ -136,19 +136,21 @@ bool Store::erase(Keyspace keyspace, BytesView key) {
   const auto value = detail::MemoryAccounts::needs_value(keyspace) ? get(keyspace, key) : std::nullopt;
   const std::size_t value_bytes = table.value_bytes();
   if (!table.erase(key)) return false;
-  state_->accounts.charge(keyspace, key, value ? BytesView(*value) : BytesView(),
-                          -charged_bytes(key.size() + value_bytes - table.value_bytes()));
+  state_->write_sum -= row_checksum(keyspace, key, {}) | 1;
+  accounts().charge(keyspace, key, value ? BytesView(*value) : BytesView(),
+                    -charged_bytes(key.size() + value_bytes - table.value_bytes()));
   return true;
 }
 
-detail::MemoryAccounts Store::State::count_accounts() const {
+std::uint64_t Store::take_write_sum() {
+  return std::exchange(state_->write_sum, 0) + take_typed_write_sum();
+}
+
+detail::MemoryAccounts Store::count_accounts() const {
   detail::MemoryAccounts out;
-  table(Keyspace::partitions).scan({}, {}, [&](BytesView key, BytesView value) {
-    out.add_partition(key, value);
-    return true;
-  });
+  charge_typed(out);
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-    tables[i].scan({}, {}, [&](BytesView key, BytesView value) {
+    state_->tables[i].scan({}, {}, [&](BytesView key, BytesView value) {
       out.charge(static_cast<Keyspace>(i), key, value, charged_bytes(key.size() + value.size()));
       return true;
     });
@@ -157,19 +159,20 @@ detail::MemoryAccounts Store::State::count_accounts() const {
 }
 
 std::int64_t Store::memory_of(std::string_view tenant) const {
-  return state_->accounts.bytes_of(tenant);
+  return accounts().bytes_of(tenant);
 }
 
 MemoryByTenant Store::memory_by_tenant() const {
-  return state_->accounts.all();
+  return accounts().all();
 }
 
 MemoryByTenant Store::count_memory() const {
-  return state_->count_accounts().all();
+  return count_accounts().all();
 }
 
 void Store::end_load() {
-  state_->accounts = state_->count_accounts();
+  end_typed_load();
+  accounts() = count_accounts();
 }
 
 void Store::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const {
@@ -187,26 +190,41 @@ std::optional<View::Row> Store::last_at_or_below(Keyspace keyspace, BytesView pr
   return row;
 }
 
-void Store::load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+void Store::scan_stored(Keyspace keyspace, const Visit& visit) const {
+  if (kind_of(keyspace) == TableKind::typed) scan_typed(keyspace, visit);
+  if (kind_of(keyspace) == TableKind::ordered) scan(keyspace, {}, {}, visit);
+}
+
+Status Store::load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
   INVARIANT(!key.empty() && key.size() <= kKeyBytesMax, "key of {} bytes in {}", key.size(),
             name_of(keyspace));
-  state_->table(keyspace).append({key, value, checksum});
+  if (kind_of(keyspace) == TableKind::typed) return load_typed(keyspace, key, value);
+  if (kind_of(keyspace) == TableKind::ordered) state_->table(keyspace).append({key, value, checksum});
+  return {};
 }
 
 std::size_t Store::rows(Keyspace keyspace) const {
-  return state_->table(keyspace).rows();
-}
-
-std::size_t Store::value_bytes(Keyspace keyspace) const {
-  return state_->table(keyspace).value_bytes();
+  if (kind_of(keyspace) == TableKind::ordered) return state_->table(keyspace).rows();
+  if (has_typed_size(keyspace)) return typed_size(keyspace).rows;
+  std::size_t out = 0;
+  scan_stored(keyspace, [&](BytesView, BytesView) {
+    ++out;
+    return true;
+  });
+  return out;
 }
 
 std::size_t Store::bytes(Keyspace keyspace) const {
-  return state_->table(keyspace).block_bytes();
+  if (kind_of(keyspace) == TableKind::ordered) return state_->table(keyspace).block_bytes();
+  return has_typed_size(keyspace) ? typed_size(keyspace).bytes : 0;
 }
 
-Store::Changes Store::changes() const {
-  Changes out;
+TableSize Store::changes() const {
+  TableSize out = typed_changes();
+  if (state_->failed) {
+    out.rows += state_->failed->count();
+    out.bytes += state_->failed->bytes();
+  }
   for (const detail::Table& table : state_->tables) {
     out.rows += table.dirty();
     out.bytes += table.dirty_bytes();
@@ -218,56 +236,63 @@ void Store::begin_delta() {
   INVARIANT(!state_->delta_pending, "the previous delta has not been collected");
   state_->delta_pending = true;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) state_->changed[i] = state_->tables[i].end_generation();
+  state_->delta_repeats = state_->failed.has_value();
+  if (state_->failed) state_->delta = std::move(*state_->failed);
+  state_->failed.reset();
+  begin_typed_delta(state_->delta);
 }
 
-void Store::State::take(std::size_t table, std::span<const BytesView> keys, std::vector<DeltaRow>& rows) {
+void Store::State::take(Keyspace keyspace, std::span<const BytesView> keys) {
   for (const BytesView key : keys) {
-    DeltaRow& row = rows.emplace_back();
-    row.key = Bytes(key);
-    const auto then = tables[table].take_changed(key);
-    if (!then) continue;
-    row.value = Bytes(then->value);
-    row.checksum = then->checksum;
+    const auto then = table(keyspace).take_changed(key);
+    if (then)
+      delta.put(keyspace, key, then->value, then->checksum);
+    else
+      delta.erase(keyspace, key);
   }
 }
 
-Delta Store::collect_delta() {
+Delta Store::collect(Locked locked) {
   INVARIANT(state_->delta_pending, "collect_delta() called without begin_delta()");
-  Delta out;
+  const auto with_lock = [&](const auto& slice) {
+    if (locked == Locked::no) state_->mutex.lock_low_priority();
+    slice();
+    if (locked == Locked::no) state_->mutex.unlock();
+  };
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
     const std::vector<BytesView> keys = changed.sorted();
-    out.rows[i].reserve(keys.size());
     for (std::size_t from = 0; from < keys.size(); from += kRowsPerSlice) {
-      const std::size_t count = std::min(kRowsPerSlice, keys.size() - from);
-      state_->mutex.lock_low_priority();
-      state_->take(i, std::span(keys).subspan(from, count), out.rows[i]);
-      state_->mutex.unlock();
+      const auto some = std::span(keys).subspan(from, std::min(kRowsPerSlice, keys.size() - from));
+      with_lock([&] { state_->take(static_cast<Keyspace>(i), some); });
     }
   }
+  for (bool more = true; more;) with_lock([&] { more = collect_typed(kRowsPerSlice); });
+  Delta out = std::exchange(state_->delta, {});
+  // Otherwise it would grow with every attempt while the volume is full.
+  if (state_->delta_repeats) out.compact();
   state_->delta_pending = false;
   return out;
+}
+
+Delta Store::collect_delta() {
+  return collect(Locked::no);
 }
 
 Delta Store::take_delta() {
   begin_delta();
-  Delta out;
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-    const detail::KeyList changed = std::exchange(state_->changed[i], {});
-    state_->take(i, changed.sorted(), out.rows[i]);
-  }
-  state_->delta_pending = false;
-  return out;
+  return collect(Locked::yes);
 }
 
-// The store always has the newest values, so it suffices to mark the keys dirty again.
-void Store::requeue_delta(const Delta& delta) {
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i)
-    for (const DeltaRow& row : delta.rows[i]) state_->tables[i].mark_dirty(row.key);
+void Store::requeue_delta(Delta delta) {
+  INVARIANT(!state_->delta_pending && !state_->failed, "only the last delta can be requeued");
+  state_->failed = std::move(delta);
 }
 
 Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_max) const {
   const auto store_lock = read_lock();
+  if (kind_of(from.keyspace) == TableKind::typed) return verify_typed(from, rows_max);
+  if (kind_of(from.keyspace) == TableKind::derived) return VerifyProgress{0, next_table(from.keyspace)};
   VerifyProgress out;
   std::optional<Error> damage;
   Bytes last = from.after;
@@ -300,7 +325,7 @@ std::uint64_t Store::digest() const {
   Bytes lengths;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const auto keyspace = static_cast<Keyspace>(i);
-    state_->tables[i].scan({}, {}, [&](BytesView key, BytesView value) {
+    scan_stored(keyspace, [&](BytesView key, BytesView value) {
       if (keyspace == Keyspace::meta && meta_is_node_local(key)) return true;
       // Hash the lengths so that the boundary between key and value is unambiguous.
       lengths.assign(1, static_cast<char>(i));

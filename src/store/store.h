@@ -11,22 +11,11 @@
 #include <vector>
 
 #include "base/result.h"
+#include "store/delta.h"
 #include "store/integrity.h"
-#include "store/view.h"
+#include "store/typed/typed_tables.h"
 
 namespace queen::store {
-
-// A changed row. `value` is nullopt if the row was deleted.
-struct DeltaRow {
-  Bytes key;
-  std::optional<Bytes> value;
-  std::uint64_t checksum = 0;
-};
-// The rows changed since the previous delta, per table and in key order.
-struct Delta {
-  std::array<std::vector<DeltaRow>, kKeyspaceCount> rows;
-  std::size_t count() const;
-};
 
 // Returns the memory that a row is charged with, from the size of its key and value together.
 constexpr std::int64_t charged_bytes(std::size_t row_bytes) {
@@ -37,10 +26,8 @@ using MemoryByTenant = std::map<std::string, std::int64_t>;
 
 // The writer holds write_lock() while it applies an entry, so a holder of read_lock() never sees a partial
 // entry. Neither lock may be held across I/O. Writers have priority, so readers cannot starve apply.
-class Store final : public View {
+class Store final : public TypedTables {
  public:
-  // With VerifyReads::yes, reading a corrupt row aborts the process.
-  enum class VerifyReads : bool { no, yes };
   explicit Store(VerifyReads verify_reads = VerifyReads::no);
   ~Store() override;
 
@@ -52,21 +39,27 @@ class Store final : public View {
   // Reads require the read lock, except on the writer's thread. put() and erase() require the write lock.
   std::optional<BytesView> find(Keyspace keyspace, BytesView key) const override;
   void put(Keyspace keyspace, BytesView key, BytesView value) override;
-  // Takes a precomputed row_checksum(). A wrong one is later reported as corruption.
-  void put(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
   bool erase(Keyspace keyspace, BytesView key) override;
   void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
 
-  // Bulk-loads a checkpoint row into an initially empty store without marking it dirty. Keys must be 1 to
-  // kKeyBytesMax bytes and ascend within each table. `checksum` is not verified. Different tables may be
-  // loaded concurrently.
-  void load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
+  // Visits all rows of an ordered or typed keyspace as a checkpoint stores them, in key order.
+  void scan_stored(Keyspace keyspace, const Visit& visit) const;
+  // Returns the sum of the checksums of the rows written since the last call. Requires the write lock.
+  std::uint64_t take_write_sum();
+
+  // Bulk-loads a checkpoint row into an initially empty store without marking it dirty. Tables must come in
+  // the order of Keyspace, and keys must be 1 to kKeyBytesMax bytes and ascend. `checksum` is not verified.
+  // Ignores the rows of derived tables. Errors: corrupt (a typed row does not decode).
+  Status load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
+  // Builds the indexes and charges the rows. Call it once, after the last load().
+  void end_load();
+
+  // Takes constant time, except for `counters`.
   std::size_t rows(Keyspace keyspace) const;
-  // Returns the memory allocated for a table's blocks, excluding out-of-line values and allocator overhead.
+  // Returns the memory allocated for an ordered table's blocks, excluding out-of-line values and allocator
+  // overhead, or what a typed table is charged with.
   std::size_t bytes(Keyspace keyspace) const;
-  // Returns the total size of a table's values, in constant time.
-  std::size_t value_bytes(Keyspace keyspace) const;
 
   // Every row is charged to its tenant as it is written, with charged_bytes(). The default tenant also has
   // the rows of the node. memory_of() takes constant time.
@@ -75,15 +68,9 @@ class Store final : public View {
   // Like memory_by_tenant(), but visits every row, and charges what deleted partitions have left for garbage
   // collection to the default tenant.
   MemoryByTenant count_memory() const;
-  // Charges the rows of load(). Call it once they are all loaded.
-  void end_load();
 
-  struct Changes {
-    std::size_t rows = 0;
-    std::size_t bytes = 0;  // of their keys and values
-  };
-  // Estimates the size of the next delta, in constant time.
-  Changes changes() const;
+  // Estimates the rows of the next delta and the bytes of their keys and values, in constant time.
+  TableSize changes() const;
   // Snapshots the changes so far in constant time. Requires the write lock and must be called between
   // entries. The previous delta must have been collected.
   void begin_delta();
@@ -92,8 +79,8 @@ class Store final : public View {
   Delta collect_delta();
   // Combines begin_delta() and collect_delta(). Requires the write lock.
   Delta take_delta();
-  // Includes the keys of a delta that failed to write in the next one. Requires the write lock.
-  void requeue_delta(const Delta& delta);
+  // Makes the last delta, which failed to write, the beginning of the next one. Requires the write lock.
+  void requeue_delta(Delta delta);
 
   // Takes the read lock and verifies up to `rows_max` rows after `from`. On Errc::corrupt, which names the
   // keyspace, key and cause, the caller must terminate the process.
@@ -108,6 +95,10 @@ class Store final : public View {
 
  private:
   struct State;
+  enum class Locked : bool { no, yes };
+  Delta collect(Locked locked);
+  detail::MemoryAccounts count_accounts() const;
+
   std::unique_ptr<State> state_;
 };
 

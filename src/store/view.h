@@ -1,19 +1,17 @@
-// The ordered key/value interface used by the planner and apply. Implemented by Store and Overlay.
+// The state as the planner and apply see it: the typed rows, and ordered tables of bytes for the keyspaces of
+// TableKind::ordered. Implemented by Store and Overlay.
 #pragma once
 
-#include <functional>
 #include <optional>
 
 #include "base/bytes.h"
 #include "store/schema/keyspace.h"
+#include "store/typed/typed_view.h"
 
 namespace queen::store {
 
-class WriteSet;
-
-class View {
+class View : public TypedView {
  public:
-  virtual ~View() = default;
   // The result is valid until the view or anything below it changes, and must not be passed to put().
   virtual std::optional<BytesView> find(Keyspace keyspace, BytesView key) const = 0;
   // Like find(), but returns a copy.
@@ -25,7 +23,7 @@ class View {
   virtual bool erase(Keyspace keyspace, BytesView key) = 0;
   // Visits the rows whose key starts with `prefix` and is >= `from` (which may be empty) in byte order, until
   // `visit` returns false. `visit` must not modify this view.
-  using Visit = std::function<bool(BytesView key, BytesView value)>;
+  using Visit = FunctionRef<bool(BytesView key, BytesView value)>;
   virtual void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const = 0;
   // last_at_or_below() returns the last row whose key starts with `prefix` and is <= `to`, if any.
   struct Row {

@@ -28,6 +28,7 @@
 #include "base/hash.h"
 #include "base/ids.h"
 #include "base/request_error.h"
+#include "base/shared_bytes.h"
 #include "wire/fields.h"
 
 namespace queen::wire {
@@ -152,6 +153,10 @@ class BinaryReader {
  public:
   explicit BinaryReader(BytesView bytes, Format format = {}) : in_(bytes), format_(std::move(format)) {}
 
+  // Makes each SharedBytes a slice of the input, which `owner` keeps alive, instead of a copy. `owner` must
+  // outlive the reader.
+  void share_input(const std::shared_ptr<const void>& owner) { owner_ = &owner; }
+
   void operator()(auto&... values) { (value<Place::inside>(values), ...); }
 
   template <Place Where, class T>
@@ -180,6 +185,10 @@ class BinaryReader {
   }
 
   void raw(auto& to, std::size_t size) { to = in_.take(size); }
+  void raw(SharedBytes& to, std::size_t size) {
+    const BytesView taken = in_.take(size);
+    to = owner_ != nullptr ? SharedBytes(*owner_, taken) : SharedBytes(taken);
+  }
   void rest(auto& to) { to = in_.take(in_.left()); }
   template <class Size, class Text>
   void sized(Text& to) {
@@ -239,6 +248,7 @@ class BinaryReader {
     take(to.value);
   }
   void take(Bytes& to) { to.assign(in_.sized32()); }
+  void take(SharedBytes& to) { sized<std::uint32_t>(to); }
   void take(BytesView& to) { to = in_.sized32(); }
   void take(ErrorCode& to) { to = error_code_named(in_.sized32()); }
   void take(Uuid& to) { to.bytes = in_.array<16>(); }
@@ -254,6 +264,7 @@ class BinaryReader {
   }
 
   ByteReader in_;
+  const std::shared_ptr<const void>* owner_ = nullptr;
   [[no_unique_address]] Format format_;
 };
 

@@ -24,6 +24,8 @@
 #include "base/hash.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "base/shared_bytes.h"
+#include "base/small_vector.h"
 #include "wire/fields.h"
 
 namespace queen::wire {
@@ -32,6 +34,15 @@ namespace queen::wire {
 enum class MsgpackType : std::uint8_t { nil, boolean, non_negative, negative, bin, str, array };
 
 namespace detail {
+
+template <class T>
+inline constexpr bool kIsVector = false;
+template <class T>
+inline constexpr bool kIsVector<std::vector<T>> = true;
+template <class T, std::size_t N>
+inline constexpr bool kIsVector<SmallVector<T, N>> = true;
+template <class T>
+concept Vector = kIsVector<T>;
 
 // A scalar, or the start of an array whose elements follow it.
 struct MsgpackToken {
@@ -147,10 +158,10 @@ class MsgpackWriter {
   void put(const std::optional<T>& from) {
     from ? (*this)(*from) : nil();
   }
-  template <class T>
-  void put(const std::vector<T>& from) {
+  template <detail::Vector T>
+  void put(const T& from) {
     array(from.size());
-    for (const T& element : from) (*this)(element);
+    for (const auto& element : from) (*this)(element);
   }
   template <class Key, class Value>
   void put(const std::map<Key, Value>& from) {
@@ -227,6 +238,7 @@ class MsgpackReader : public detail::MsgpackTokens {
     take(to.value);
   }
   void take(Bytes& to) { to = string(Format::kStrings); }
+  void take(SharedBytes& to) { to = string(Format::kStrings); }
   void take(Uuid& to) { to.bytes = sixteen_bytes(); }
   void take(Hash128& to) { to.canonical = sixteen_bytes(); }
   template <class T>
@@ -235,8 +247,8 @@ class MsgpackReader : public detail::MsgpackTokens {
     next_is(MsgpackType::nil) ? nil() : (*this)(to.emplace());
   }
   // Does not reserve: an element can be hundreds of times larger than the byte that claims to be one.
-  template <class T>
-  void take(std::vector<T>& to) {
+  template <detail::Vector T>
+  void take(T& to) {
     to.clear();
     for (std::size_t left = array(); left > 0 && ok(); --left) (*this)(to.emplace_back());
   }

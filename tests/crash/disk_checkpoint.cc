@@ -37,7 +37,11 @@ Error damaged(const std::string& path, std::string_view how) {
   return {Errc::corrupt, path + ": " + std::string(how) + "; restore a backup of the directory"};
 }
 
-using Tables = std::array<std::map<Bytes, DeltaRow>, kKeyspaceCount>;
+struct CheckpointValue {
+  Bytes value;
+  std::uint64_t checksum = 0;
+};
+using Tables = std::array<std::map<Bytes, CheckpointValue>, kKeyspaceCount>;
 
 Bytes encode(const Tables& tables) {
   Bytes out{kMagic};
@@ -45,10 +49,10 @@ Bytes encode(const Tables& tables) {
     for (const auto& [key, row] : tables[table]) {
       put(out, static_cast<std::uint8_t>(table));
       put(out, static_cast<std::uint32_t>(key.size()));
-      put(out, static_cast<std::uint32_t>(row.value->size()));
+      put(out, static_cast<std::uint32_t>(row.value.size()));
       put(out, row.checksum);
       out += key;
-      out += *row.value;
+      out += row.value;
     }
   }
   put(out, xxh3_64(out));
@@ -67,20 +71,20 @@ Result<Tables> decode(const std::string& path, BytesView bytes) {
   while (!rest.empty()) {
     std::uint8_t table = 0;
     std::uint32_t key_bytes = 0, value_bytes = 0;
-    DeltaRow row;
+    CheckpointValue row;
     if (!take(rest, table) || !take(rest, key_bytes) || !take(rest, value_bytes) || !take(rest, row.checksum))
       return damaged(path, "truncated row");
     if (table >= kKeyspaceCount || rest.size() < std::size_t{key_bytes} + value_bytes)
       return damaged(path, "truncated row");
-    row.key = rest.substr(0, key_bytes);
+    const BytesView key = rest.substr(0, key_bytes);
     row.value = Bytes(rest.substr(key_bytes, value_bytes));
     rest.remove_prefix(std::size_t{key_bytes} + value_bytes);
     const auto keyspace = static_cast<Keyspace>(table);
-    if (store::row_checksum(keyspace, row.key, *row.value) != row.checksum)
-      return store::row_corruption(keyspace, row.key, "checksum does not match");
+    if (store::row_checksum(keyspace, key, row.value) != row.checksum)
+      return store::row_corruption(keyspace, key, "checksum does not match");
     auto& rows = tables[table];
-    if (!rows.empty() && rows.rbegin()->first >= row.key) return damaged(path, "keys do not ascend");
-    rows.emplace_hint(rows.end(), row.key, row);
+    if (!rows.empty() && rows.rbegin()->first >= key) return damaged(path, "keys do not ascend");
+    rows.emplace_hint(rows.end(), key, row);
   }
   return tables;
 }
@@ -103,17 +107,10 @@ class DiskCheckpoint final : public store::CheckpointFile {
     return {};
   }
 
-  Status load(store::Store& store) override {
-    for (std::size_t i = 0; i < kKeyspaceCount; ++i)
-      for (const auto& [key, row] : tables_[i])
-        store.load(static_cast<Keyspace>(i), key, *row.value, row.checksum);
-    return {};
-  }
-
   Status scan(const RowVisitor& visit) override {
     for (std::size_t i = 0; i < kKeyspaceCount; ++i)
       for (const auto& [key, row] : tables_[i])
-        if (auto visited = visit(static_cast<Keyspace>(i), key, *row.value, row.checksum); !visited)
+        if (auto visited = visit(static_cast<Keyspace>(i), key, row.value, row.checksum); !visited)
           return visited;
     return {};
   }
@@ -145,12 +142,19 @@ class DiskCheckpoint final : public store::CheckpointFile {
   // Applies `delta` and returns the delta that undoes it.
   Delta put_rows(const Delta& delta) {
     Delta before;
-    for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-      for (const DeltaRow& row : delta.rows[i]) {
-        before.rows[i].emplace_back(std::exchange(tables_[i][row.key], row)).key = row.key;
-        if (!row.value) tables_[i].erase(row.key);
-      }
-    }
+    delta.each([&](const DeltaRow& row) {
+      auto& table = tables_[static_cast<std::size_t>(row.keyspace)];
+      const auto [at, added] = table.try_emplace(Bytes(row.key));
+      if (added)
+        before.erase(row.keyspace, row.key);
+      else
+        before.put(row.keyspace, row.key, at->second.value, at->second.checksum);
+      if (row.value)
+        at->second = {Bytes(*row.value), row.checksum};
+      else
+        table.erase(at);
+      return true;
+    });
     return before;
   }
 

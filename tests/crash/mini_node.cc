@@ -73,12 +73,11 @@ Planned MiniNode::plan(const std::vector<machine::Command>& commands) {
   if (!cycle.entry) return planned;
   log_clock_->raise(cycle.entry->now_us);
   planned.index = next_++;
+  broker::settle_payloads(*cycle.entry, compressors_, 1);
   planned.entry = std::make_shared<const machine::Entry>(std::move(*cycle.entry));
-  auto compressed = broker::compress_unsettled(*planned.entry, compressors_, 1);
   const auto store_lock = store().read_lock();
   const broker::LogExists exists = [this](LogId log) { return logs().exists(log); };
-  planned.proposal =
-      broker::make_proposal(planned.entry, std::move(compressed), {logs().layout(), store(), exists});
+  planned.proposal = broker::make_proposal(planned.entry, {logs().layout(), store(), exists});
   return planned;
 }
 

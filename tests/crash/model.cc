@@ -8,6 +8,7 @@
 #include "qlog/format/record.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/typed/lookups.h"
 
 namespace queen::crash {
 
@@ -30,20 +31,21 @@ machine::PushBatch message_batch(const std::string& queue, const std::string& pa
   machine::PushBatch batch;
   batch.queue = queue;
   batch.partition = partition;
+  Bytes hashes, frames;
   for (const std::uint32_t number : numbers) {
     const Bytes text = message_text(number), transaction = transaction_id(number);
     qlog::MessageFrame frame;
     frame.message_id.bytes[15] = static_cast<std::uint8_t>(number);
     frame.transaction_id = transaction;
     frame.payload = text;
-    qlog::append_frame(batch.frames, frame);
-    batch.hashes += xxh3_128(transaction).view();
-    batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+    qlog::append_frame(frames, frame);
+    hashes += xxh3_128(transaction).view();
+    batch.frame_ends.push_back(static_cast<std::uint32_t>(frames.size()));
   }
-  auto stored = std::make_shared<machine::StoredPayload>();
-  stored->bytes = batch.frames;
-  stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-  batch.stored = std::move(stored);
+  batch.hashes = std::move(hashes);
+  batch.frames = std::move(frames);
+  batch.stored.emplace().bytes = batch.frames;
+  batch.stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
   return batch;
 }
 
@@ -66,7 +68,7 @@ void Model::planned(const Command& command, const Outcome& outcome,
     const auto& body = std::get<machine::AckCommand>(command.body);
     for (std::size_t i = 0; i < ack->items.size(); ++i) {
       if (!ack->items[i].success || ack->items[i].noop) continue;
-      const std::uint64_t pid = std::stoull(body.items[i].partition_id);
+      const std::uint64_t pid = std::stoull(body.items[i].partition_id.str());
       auto& done = committed.try_emplace({pid, body.group}, -1).first->second;
       const auto& row = partitions.at(pid);
       // Find the first unacknowledged match: a push repeated after the dedup window is a separate message.
@@ -190,8 +192,8 @@ std::string rows_differ(std::uint64_t pid, const ModelPartition& want, MiniNode&
   std::vector<std::int64_t> wanted, found;
   for (const auto& append : want.appends)
     if (append.end > want.rows_start) wanted.push_back(append.base);
-  node.store().scan(Keyspace::txns, store::txns_prefix(Pid{pid}), {}, [&](BytesView key, BytesView) {
-    found.push_back(store::parse_txns_key(key)->base_offset);
+  store::each_append(node.store(), Pid{pid}, 0, [&](const store::AppendView& append) {
+    found.push_back(append.base);
     return true;
   });
   if (wanted == found) return {};
@@ -214,10 +216,8 @@ std::string timers_differ(const Model& model, MiniNode& node) {
 }
 
 std::string partition_differs(std::uint64_t pid, const ModelPartition& want, MiniNode& node, Reads reads) {
-  const auto bytes = node.store().get(Keyspace::partitions, store::partition_key(Pid{pid}));
-  if (!bytes) return fmt::format("partition {} is gone", pid);
-  const auto row = store::PartitionRow::decode(*bytes);
-  if (!row) return row.error().what;
+  const auto row = store::named_partition(node.store(), Pid{pid});
+  if (!row) return fmt::format("partition {} is gone", pid);
   if (row->queue != want.queue || row->partition != want.partition)
     return fmt::format("partition {} has another name", pid);
   if (row->last_offset + 1 != static_cast<std::int64_t>(want.numbers.size()))
@@ -249,8 +249,7 @@ std::string difference(const Model& model, MiniNode& node, Reads reads) {
   for (const auto& [pid, partition] : model.partitions)
     if (auto text = partition_differs(pid, partition, node, reads); !text.empty()) return text;
   for (const auto& [of, offset] : model.committed) {
-    const auto bytes = node.store().get(Keyspace::cursors, store::cursor_key(Pid{of.first}, of.second));
-    const auto row = bytes ? store::CursorRow::decode(*bytes) : Error{Errc::not_found, "no cursor"};
+    const auto row = store::cursor_of(node.store(), Pid{of.first}, of.second);
     // The cursor may be ahead of the model, because a pop skips messages removed by retention.
     const auto log_start = model.partitions.at(of.first).log_start;
     if (!row || row->committed < offset || (row->committed > offset && row->committed >= log_start))
@@ -263,6 +262,7 @@ std::string difference(const Model& model, MiniNode& node, Reads reads) {
     const auto row = bytes ? store::KvRow::decode(*bytes) : Error{Errc::not_found, "no row"};
     if (!row || row->value != value) return fmt::format("KV {} differs", key);
   }
+  if (const auto stale = node.store().check_indexes(); !stale.empty()) return stale.front();
   return timers_differ(model, node);
 }
 

@@ -26,16 +26,15 @@ void decode_small(BytesView bytes, Decode decode, Encode encode) {
 
 void decode_small_rows(BytesView bytes) {
   decode_small(bytes, decode_i64_row, encode_i64_row);
-  decode_small(bytes, decode_pid_row, encode_pid_row);
   decode_small(bytes, decode_uuids_row, encode_uuids_row);
   decode_small(bytes, decode_bytes_row, [](const Bytes& value) { return encode_bytes_row(value); });
   decode_small(bytes, decode_meta_u64, encode_meta_u64);
   decode_small(bytes, decode_meta_u32_list, encode_meta_u32_list);
   const auto append = AppendRowView::decode(bytes);
-  if (append)
-    INVARIANT(
-        encode_append_row(append->end, append->created_at, append->hashes, append->retained_bytes) == bytes,
-        "an append row of {} bytes does not round-trip", bytes.size());
+  if (!append) return;
+  Bytes again;
+  append->append_to(again);
+  INVARIANT(again == bytes, "an append row of {} bytes does not round-trip", bytes.size());
 }
 
 void parse_keys(BytesView bytes) {

@@ -17,12 +17,12 @@ std::string Contract::pushed(const machine::PushCommand& push,
   for (std::size_t b = 0; b < push.batches.size(); ++b) {
     const auto& batch = push.batches[b];
     const auto& result = outcome.batches.at(b);
-    const auto known = pids_.find({batch.queue, batch.partition});
-    PartitionLog fresh{batch.queue, batch.partition, {}};
+    const auto known = pids_.find({batch.queue.str(), batch.partition.str()});
+    PartitionLog fresh{batch.queue.str(), batch.partition.str(), {}};
     PartitionLog& log = known == pids_.end() ? fresh : partitions_.at(known->second);
     const std::int64_t timestamp =
         log.messages.empty() ? now : std::max(now, log.messages.back().timestamp + 1);
-    const std::int64_t window = rules(batch.queue).dedup_window * kSecondUs;
+    const std::int64_t window = rules(batch.queue.str()).dedup_window * kSecondUs;
     const std::size_t before = log.messages.size();
     for (std::size_t i = 0; i < ids[b].size(); ++i) {
       std::set<std::uint64_t> originals;
@@ -46,7 +46,7 @@ std::string Contract::pushed(const machine::PushCommand& push,
     if (known != pids_.end()) {
       if (result.pid.value != known->second) return "push: the partition id changed";
     } else if (!log.messages.empty()) {
-      pids_[{batch.queue, batch.partition}] = result.pid.value;
+      pids_[{batch.queue.str(), batch.partition.str()}] = result.pid.value;
       partitions_[result.pid.value] = std::move(fresh);
     }
   }
@@ -405,12 +405,12 @@ std::string Contract::acked(const machine::AckCommand& ack, const std::vector<st
                             const machine::AckOutcome& outcome, std::int64_t now) {
   std::vector<Target> targets;
   for (std::size_t i = 0; i < ack.items.size(); ++i) {
-    const std::uint64_t pid = std::stoull(ack.items[i].partition_id);
+    const std::uint64_t pid = std::stoull(ack.items[i].partition_id.str());
     const auto at = std::find_if(targets.begin(), targets.end(), [&](const Target& target) {
       return target.pid == pid && target.lease_id == ack.items[i].lease_id;
     });
     if (at == targets.end())
-      targets.push_back({pid, ack.items[i].lease_id, {i}});
+      targets.push_back({pid, ack.items[i].lease_id.str(), {i}});
     else
       at->items.push_back(i);
   }

@@ -8,6 +8,7 @@
 #include "crash/model.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/typed/lookups.h"
 
 namespace queen::history {
 
@@ -293,21 +294,19 @@ std::string History::step(const Step& step) {
 // Compares the node's cursors, leases, retry counts and dead letters with the model.
 std::string History::compare_rows() {
   contract_.forget_unset([&](const Contract::CursorKey& key) {
-    return !node_.store().get(Keyspace::cursors, store::cursor_key(Pid{key.first}, key.second)).has_value();
+    return !store::cursor_of(node_.store(), Pid{key.first}, key.second).has_value();
   });
   for (auto& [key, cursor] : contract_.cursors()) {
-    const auto bytes = node_.store().get(Keyspace::cursors, store::cursor_key(Pid{key.first}, key.second));
-    cursor.stored = bytes.has_value();
-    if (!bytes) continue;  // the node creates cursors lazily
-    const auto row = store::CursorRow::decode(*bytes);
-    if (!row) return row.error().what;
+    const auto row = store::cursor_of(node_.store(), Pid{key.first}, key.second);
+    cursor.stored = row.has_value();
+    if (!row) continue;  // the node creates cursors lazily
     const std::string where = fmt::format("pid {} group {}: ", key.first, key.second);
     if (row->committed != cursor.committed)
       return fmt::format("{}cursor {} instead of {}", where, row->committed, cursor.committed);
     const std::int64_t now = clock_.wall_us();
     const bool live = cursor.lease && cursor.lease->live_at(now);
     if (live != (row->worker && *row->lease_expires > now)) return where + "lease liveness differs";
-    if (live && (*row->worker != cursor.lease->id || *row->batch_end != cursor.lease->last))
+    if (live && (row->worker->str() != cursor.lease->id || *row->batch_end != cursor.lease->last))
       return where + "the lease differs";
     if (cursor.retries_known && row->batch_retry_count != cursor.retries)
       return fmt::format("{}{} retries instead of {}", where, row->batch_retry_count, cursor.retries);

@@ -11,6 +11,7 @@
 #include "crash/mini_node.h"
 #include "crash/model.h"
 #include "store/schema/keys.h"
+#include "store/typed/lookups.h"
 #include "support/manual_clock.h"
 #include "support/ram_disk.h"
 
@@ -156,7 +157,7 @@ class TimerHistory {
         if (found == pending_.end() || xxh3_128(crash::transaction_id(found->second.number)).view() != hash)
           continue;
         if (found->second.due > now) return timer.key + " fired too early";
-        messages_[batch.partition].push_back(found->second.number);
+        messages_[batch.partition.str()].push_back(found->second.number);
         pending_.erase(found);
         ++fired;
       }
@@ -177,10 +178,8 @@ class TimerHistory {
   // Checks that the log contains the fired messages in order.
   std::string compare() {
     for (const auto& [partition, numbers] : messages_) {
-      const auto bytes = node_.store().get(store::Keyspace::partitions_by_key,
-                                           store::partition_by_key(kDefaultTenant, "q", partition));
-      if (!bytes) return partition + " is missing";
-      const Pid pid = store::decode_pid_row(*bytes).value();
+      const Pid pid = store::pid_of(node_.store(), kDefaultTenant, "q", partition).value_or(Pid{});
+      if (pid == Pid{}) return partition + " is missing";
       const LogId log = node_.logs().layout().of_partition(qlog::Layout::queue_id(kDefaultTenant, "q"), pid);
       std::vector<std::uint32_t> found;
       while (found.size() < numbers.size()) {

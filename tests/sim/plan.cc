@@ -157,6 +157,7 @@ void draw_burst(std::uint64_t seed, HistoryPlan& plan) {
   for (auto& queue : plan.messages.queues) queue.partitions = 4;
   broker::Settings& broker = plan.node.broker;
   broker.pipeline = 8;
+  broker.pipelined_bytes_min = 0;
   broker.logs.layout_if_new.lanes = 4;
   broker.logs.segment_bytes = rng.pick<std::uint64_t>({2048, 65536});
   plan.faults.push_back(power_loss(rng, 10 * kMsUs, 150));
@@ -250,6 +251,7 @@ broker::Settings broker_settings(Rng& rng) {
   out.batch_commands_max = static_cast<std::size_t>(rng.pick({1, 4, 4096}));
   out.batch_bytes_max = rng.pick<std::uint64_t>({2048, 4ULL << 20});
   out.pipeline = static_cast<std::size_t>(rng.pick({1, 2, 8}));
+  out.pipelined_bytes_min = static_cast<std::uint64_t>(rng.pick({0, 0, 0, 1024}));
   out.zstd_level = rng.pick({0, 1});
   out.scrub_every_us = rng.pick<std::int64_t>({0, 3 * kSecondUs});
   out.disk_check_us = 500 * kMsUs;
@@ -261,6 +263,7 @@ broker::Settings broker_settings(Rng& rng) {
   out.timers.tick_us = rng.pick({50 * kMsUs, 200 * kMsUs});
   out.compaction.seal_age_us = rng.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
   if (rng.chance(40)) out.compaction.min_dead_pct = rng.pick({0.0, 30.0});
+  out.recent_bytes_max = rng.pick<std::uint64_t>({0, 4096, 1ULL << 20});
   return out;
 }
 

@@ -14,6 +14,18 @@ bool optional_string(const JsonFields& fields, std::string_view name, std::strin
   return true;
 }
 
+// Like string_of(), but a string without escapes is a slice of the body. `value` may be null.
+bool read_slice(const JsonValue* value, const BodyOwner& body, LoneSurrogate lone, SharedBytes& out) {
+  if (value == nullptr || value->kind != JsonKind::string) return false;
+  if (!value->escaped) {
+    out = SharedBytes(body, value->unquoted());
+    return true;
+  }
+  auto text = string_of(*value, lone);
+  if (text) out = std::move(*text);
+  return text.has_value();
+}
+
 }  // namespace
 
 RequestResult<machine::AckStatus> parse_ack_status(std::string_view text) {
@@ -27,20 +39,18 @@ RequestResult<machine::AckStatus> parse_ack_status(std::string_view text) {
       fmt::format("status {} is unknown; use completed, failed, retry or dlq", quoted_excerpt(text)));
 }
 
-RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields) {
+RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields, const BodyOwner& body) {
   const auto failure = [](std::string_view name) {
     return bad_body(std::string(name) + " must be a string");
   };
   machine::AckItem item;
-  const JsonValue* id = fields.find("transactionId");
-  auto text = id != nullptr ? string_of(*id) : std::nullopt;
-  if (!text) return failure("transactionId");
-  item.transaction_id = *std::move(text);
-  const JsonValue* partition = fields.find("partitionId");
-  text = partition != nullptr ? string_of(*partition) : std::nullopt;
-  if (!text) return failure("partitionId");
-  item.partition_id = *std::move(text);
-  if (!optional_string(fields, "leaseId", item.lease_id)) return failure("leaseId");
+  if (!read_slice(fields.find("transactionId"), body, LoneSurrogate::reject, item.transaction_id))
+    return failure("transactionId");
+  if (!read_slice(fields.find("partitionId"), body, LoneSurrogate::reject, item.partition_id))
+    return failure("partitionId");
+  const JsonValue* lease = fields.find_set("leaseId");
+  if (lease != nullptr && !read_slice(lease, body, LoneSurrogate::replace, item.lease_id))
+    return failure("leaseId");
   std::string word;
   if (!optional_string(fields, "status", word)) return failure("status");
   const auto status = parse_ack_status(word);
@@ -80,6 +90,7 @@ constexpr auto& kAckFields = wire::kFieldNames<EitherAck>;
 constexpr auto& kAckItemFields = wire::kFieldNames<AckItem>;
 
 struct ParsedAck {
+  BodyOwner body;
   machine::AckCommand command;  // dead-letter ids are not assigned yet
   bool counts_only = false;     // the response has totals instead of one result for each item
   IgnoredInput ignored{};
@@ -95,7 +106,7 @@ bool is_empty_array(const JsonValue& value) {
 }
 
 std::optional<RequestError> add_item(const JsonFields& fields, ParsedAck& out) {
-  auto item = parse_ack_item(fields);
+  auto item = parse_ack_item(fields, out.body);
   if (!item) return std::move(item).error();
   out.command.items.push_back(*std::move(item));
   return std::nullopt;
@@ -117,10 +128,11 @@ std::optional<RequestError> add_items(const JsonValue& list, ParsedAck& out) {
   return std::nullopt;
 }
 
-RequestResult<ParsedAck> parse_ack(std::string_view body) {
-  const auto top = body_fields(body);
+RequestResult<ParsedAck> parse_ack(const Request& request) {
+  const auto top = body_fields(request.http.body);
   if (!top) return top.error();
   ParsedAck out;
+  out.body = request.shared_from_this();
   std::string group;
   if (!optional_string(*top, "consumerGroup", group)) return bad_body("consumerGroup must be a string");
   if (!group.empty()) out.command.group = std::move(group);
@@ -155,9 +167,9 @@ struct AckResult {
 };
 BOOST_DESCRIBE_STRUCT(AckResult, (), (index, transaction_id, success, error, lease_released, dlq, noop))
 
-// Writes an array of AckResult.
-std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome) {
-  std::string text;
+// Writes an array of AckResult to the empty `text`.
+std::string render_ack(const std::vector<SharedBytes>& transaction_ids, const machine::AckOutcome& outcome,
+                       std::string text) {
   text.reserve(2 + 192 * outcome.items.size());
   text += '[';
   // Runs once per message, so it appends a few large fragments instead of one field at a time.
@@ -169,7 +181,10 @@ std::string render_ack(const std::vector<std::string>& transaction_ids, const ma
     text += R"(,"transactionId":)"sv;
     append_json_string(text, transaction_ids[i]);
     text += item.success ? R"(,"success":true,"error":)"sv : R"(,"success":false,"error":)"sv;
-    text += item.error.empty() ? "null" : json_string(item.error);
+    if (item.error.empty())
+      text += "null"sv;
+    else
+      append_json_string(text, item.error);
     text += item.lease_released ? R"(,"leaseReleased":true)"sv : R"(,"leaseReleased":false)"sv;
     text += item.dlq ? R"(,"dlq":true)"sv : R"(,"dlq":false)"sv;
     text += item.noop ? R"(,"noop":true})"sv : R"(,"noop":false})"sv;
@@ -186,19 +201,20 @@ struct AckCounts {
 BOOST_DESCRIBE_STRUCT(AckCounts, (), (count, success, failed, error))
 
 Task<Reply<std::vector<AckResult>, AckCounts>> ack(Request& request) {
-  auto parsed = parse_ack(request.http.body);
+  auto parsed = parse_ack(request);
   if (!parsed) co_return parsed.error();
   request.report(parsed->ignored);
   if (!names_fit(request.tenant, {}, {}, parsed->command.group)) co_return name_too_long();
   if (request.policy() != nullptr) truncate_errors(parsed->command);
   assign_dead_letter_ids(parsed->command, request.context->clock.wall_us(), request.context->random);
-  std::vector<std::string> ids;
+  std::vector<SharedBytes> ids;
   ids.reserve(parsed->command.items.size());
   for (const machine::AckItem& item : parsed->command.items) ids.push_back(item.transaction_id);
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
   const auto outcome = co_await request.submit(std::move(parsed->command));
   if (!outcome) co_return outcome.error();
-  if (!parsed->counts_only) co_return text_response(200, render_ack(ids, *outcome));
+  if (!parsed->counts_only)
+    co_return text_response(200, render_ack(ids, *outcome, request.responder.take_buffer()));
   AckCounts counts{outcome->items.size()};
   for (const machine::AckItemOutcome& item : outcome->items) {
     if (!item.success && counts.failed == 0 && !item.error.empty()) counts.error = item.error;

@@ -126,7 +126,7 @@ class BinaryBodyParser {
   }
 
   std::string_view keep(Result<Bytes> decompressed) {
-    if (decompressed) return out_.arena.emplace_back(*std::move(decompressed));
+    if (decompressed) return out_.arena.emplace_front(*std::move(decompressed));
     cannot_decompress(decompressed.error());
     return {};
   }

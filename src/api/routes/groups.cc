@@ -9,6 +9,10 @@
 namespace queen::api::group_routes {
 namespace {
 
+std::optional<std::string> lease_text(const broker::GroupCursor& cursor) {
+  return cursor.lease_id ? std::optional(cursor.lease_id->str()) : std::nullopt;
+}
+
 constexpr std::int64_t kLaggingSeconds = 300;
 
 bool conflates(const broker::GroupOnQueue& group) {
@@ -70,7 +74,7 @@ Reply<std::vector<ConsumerGroup>> list_groups(Request& request) {
 
 struct GroupPartition {
   std::string_view partition;
-  std::optional<std::string_view> worker_id;
+  std::optional<std::string> worker_id;
   wire::Null last_consumed_at;
   std::uint64_t total_consumed, offset_lag;
   std::int64_t time_lag_seconds;
@@ -94,7 +98,8 @@ Reply<GroupByQueue> get_group(Request& request) {
   for (const broker::GroupOnQueue& queue : queues) {
     auto& partitions = out.emplace_back(queue.queue, GroupQueue{conflates(queue)}).second.partitions;
     for (const broker::GroupCursor& at : queue.cursors)
-      partitions.push_back({at.partition, at.lease_id, {}, at.total_consumed, at.lag, at.lag_us / kSecondUs});
+      partitions.push_back(
+          {at.partition, lease_text(at), {}, at.total_consumed, at.lag, at.lag_us / kSecondUs});
   }
   return out;
 }
@@ -113,7 +118,7 @@ struct Hours {
 struct LaggingCursor {
   std::string_view consumer_group, queue_name, partition_name;
   Uuid partition_id;
-  std::optional<std::string_view> worker_id;
+  std::optional<std::string> worker_id;
   std::string_view kind;
   std::uint64_t offset_lag;
   std::int64_t time_lag_seconds;
@@ -130,7 +135,7 @@ Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> 
   const auto all = request.broker().admin().groups().lagging(request.tenant, in.min_lag_seconds * kSecondUs);
   std::vector<LaggingCursor> out;
   for (const broker::GroupCursor& at : all)
-    out.push_back({at.group, at.queue, at.partition, at.partition_id, at.lease_id, "queen", at.lag,
+    out.push_back({at.group, at.queue, at.partition, at.partition_id, lease_text(at), "queen", at.lag,
                    at.lag_us / kSecondUs, Hours{at.lag_us}, at.oldest_us});
   return out;
 }

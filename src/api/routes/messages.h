@@ -1,8 +1,6 @@
 // The parts of pushes and acks that transactions and stream cycles also contain.
 #pragma once
 
-#include <deque>
-
 #include "api/route.h"
 
 namespace queen::api {
@@ -34,9 +32,9 @@ BOOST_DESCRIBE_STRUCT(AckItem, (), (transaction_id, partition_id, lease_id, stat
 inline constexpr std::size_t kPushBodyBytesMax = std::size_t{1} << 30;
 
 struct PushBody {
-  std::vector<broker::PushItem> items;
-  std::deque<std::string> arena;  // strings that had escapes, and decompressed bytes
-  bool counts_only = false;       // the response has totals instead of one result for each item
+  SmallVector<broker::PushItem, 1> items;
+  StringArena arena;         // strings that had escapes, and decompressed bytes
+  bool counts_only = false;  // the response has totals instead of one result for each item
   IgnoredInput ignored{};
 };
 // The result holds views into `body`. Errors: bad_body, bad_request (empty queue, misspelled field).
@@ -70,8 +68,10 @@ RequestResult<PushBody> parse_binary_body(std::string_view body, const BinaryLim
 
 // Parses an ack status, ignoring case. An empty string means `completed`. Errors: bad_body.
 RequestResult<machine::AckStatus> parse_ack_status(std::string_view text);
-// Parses one acknowledgment of an ack request or a transaction. Errors: bad_body.
-RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields);
+// Keeps the body of a request valid and unchanged.
+using BodyOwner = std::shared_ptr<const void>;
+// Parses one acknowledgment of an ack request or a transaction, into slices of `body`. Errors: bad_body.
+RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields, const BodyOwner& body);
 void assign_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Random& random);
 
 }  // namespace queen::api

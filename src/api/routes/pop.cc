@@ -125,18 +125,20 @@ void append_wire_record(Bytes& out, std::span<const broker::Message> messages) {
   });
 }
 
-// A record holds consecutive messages with one timestamp.
-std::vector<std::span<const broker::Message>> split_into_records(std::span<const broker::Message> messages) {
-  std::vector<std::span<const broker::Message>> records;
-  while (!messages.empty()) {
+// Appends the number of records, and the records. Each holds consecutive messages with one timestamp.
+void append_wire_records(Bytes& out, std::span<const broker::Message> messages) {
+  const std::size_t start = out.size();
+  std::uint32_t records = 0;
+  append_le(out, records);
+  for (; !messages.empty(); ++records) {
     std::size_t count = 1;
     while (count < messages.size() && messages[count].ts_us == messages[0].ts_us &&
            messages[count].offset == messages[0].offset + count)
       ++count;
-    records.push_back(messages.first(count));
+    append_wire_record(out, messages.first(count));
     messages = messages.subspan(count);
   }
-  return records;
+  store_le(&out[start], records);
 }
 
 // Encodes the binary response (docs/formats/wire.md), whose frames differ from those of the queue log.
@@ -148,39 +150,40 @@ std::string render_pop_frames(const PopEcho& echo, const broker::PopResponse& re
   append_sized16(out, echo.commit_on_delivery ? std::string() : echo.lease_id.str());
   append_sized16(out, echo.group);
   append_le(out, static_cast<std::uint32_t>(result.parts.size()));
-  for (const auto& [claim, read, over_budget] : result.parts) {
+  for (const auto& [claim, messages, over_budget, key_error] : result.parts) {
     append_le<std::uint64_t>(out, claim.pid.value);
     append_sized16(out, claim.partition);
     append_le<std::uint64_t>(out, claim.deliver_from);
     // The claim has been shortened if not all of its messages were read.
-    append_le<std::uint64_t>(out, read.messages.empty() ? claim.last : read.messages.back().offset);
+    append_le<std::uint64_t>(out, messages.empty() ? claim.last : messages.back().offset);
     append_le<std::uint32_t>(out, claim.delivery_attempt);
-    const auto records = split_into_records(read.messages);
-    append_le(out, static_cast<std::uint32_t>(records.size()));
-    for (const auto record : records) append_wire_record(out, record);
+    append_wire_records(out, messages);
   }
   return out;
 }
 
 std::size_t message_count(const broker::PopResponse& result) {
   std::size_t count = 0;
-  for (const broker::PopPart& part : result.parts) count += part.messages.messages.size();
+  for (const broker::PopPart& part : result.parts) count += part.messages.size();
   return count;
 }
 
-// Renders the fields that all messages of one claim share.
-std::string part_tail(const PopEcho& echo, const machine::PopClaim& claim) {
-  std::string text;
-  text += R"(,"partitionId":")" + std::to_string(claim.pid.value) + R"(","partition":)";
+// Appends the fields that all messages of one claim share.
+void append_part_tail(std::string& text, const PopEcho& echo, const machine::PopClaim& claim) {
+  text += R"(,"partitionId":")";
+  JsonWriter(text).number(claim.pid.value);
+  text += R"(","partition":)";
   append_json_string(text, claim.partition);
-  text += R"(,"leaseId":")" + (echo.commit_on_delivery ? std::string() : echo.lease_id.str());
+  text += R"(,"leaseId":")";
+  if (!echo.commit_on_delivery) echo.lease_id.append_to(text);
   text += R"(","consumerGroup":)";
   append_json_string(text, echo.group);
-  text += R"(,"deliveryAttempt":)" + std::to_string(claim.delivery_attempt) + R"(,"offset":)";
-  return text;
+  text += R"(,"deliveryAttempt":)";
+  JsonWriter(text).number(claim.delivery_attempt);
+  text += R"(,"offset":)";
 }
 
-void render_popped_message(std::string& text, const broker::Message& message, std::string_view tail) {
+void append_message_head(std::string& text, const broker::Message& message) {
   text += R"({"id":")";
   message.id.append_to(text);
   text += R"(","transactionId":)";
@@ -201,19 +204,25 @@ void render_popped_message(std::string& text, const broker::Message& message, st
   }
   text += R"(,"createdAt":)";
   JsonWriter(text).instant(message.ts_us);
-  text += tail;
-  JsonWriter(text).number(message.offset);
-  text += '}';
 }
 
 void render_popped_messages(std::string& text, const PopEcho& echo, const broker::PopResponse& result) {
   bool first = true;
   for (const broker::PopPart& part : result.parts) {
-    const std::string tail = part_tail(echo, part.claim);
-    for (const broker::Message& message : part.messages.messages) {
+    std::size_t tail_at = 0, tail_bytes = 0;  // in `text`, once the first message has it
+    for (const broker::Message& message : part.messages) {
       if (!first) text += ',';
       first = false;
-      render_popped_message(text, message, tail);
+      append_message_head(text, message);
+      if (tail_bytes == 0) {
+        tail_at = text.size();
+        append_part_tail(text, echo, part.claim);
+        tail_bytes = text.size() - tail_at;
+      } else {
+        text.append(text, tail_at, tail_bytes);
+      }
+      JsonWriter(text).number(message.offset);
+      text += '}';
     }
   }
 }
@@ -222,7 +231,7 @@ std::size_t rendered_bytes(const PopEcho& echo, const broker::PopResponse& resul
   constexpr std::size_t kMessageBytes = 420;
   std::size_t bytes = 512;
   for (const broker::PopPart& part : result.parts)
-    for (const broker::Message& message : part.messages.messages)
+    for (const broker::Message& message : part.messages)
       bytes += kMessageBytes + message.payload.size() + message.transaction_id.size() +
                part.claim.partition.size() + echo.group.size();
   return bytes;
@@ -351,6 +360,7 @@ IgnoredInput without_effect(const PinnedQuery& in, const machine::PopCommand& co
 // lives until the response has been sent.
 auto release_on_loss(const Request& request, PopEcho echo, broker::PopResponse claims) {
   for (broker::PopPart& part : claims.parts) part.messages = {};
+  claims.read.reset();
   return std::make_shared<http::Undelivered>([context = request.context, tenant = request.tenant,
                                               echo = std::move(echo), claims = std::move(claims)] {
     // With commitOnDelivery there is no lease, so the messages of a lost response are not redelivered.
@@ -398,10 +408,13 @@ Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::P
                autopilot,     in.frames};
   if (in.timeout) request.set_timeout_ms(*in.timeout);
   request.timeout_text = kWriteTimeout;
-  const std::stop_token abandoned = request.long_poll();
+  broker::PopClient client{request.long_poll(), [&request](UniqueFunction<void()> work) {
+                             request.responder.post(std::move(work));
+                           }};
   Deadlines::Timer timer = request.expire_at(request.deadline_us() + (wait ? kParkedGraceMs * kMsUs : 0));
   machine::Command complete{request.tenant, request.new_id(), std::move(command)};
-  auto popped = request.broker().writes().pop(std::move(complete), wait, request.deadline_us(), abandoned);
+  auto popped =
+      request.broker().writes().pop(std::move(complete), wait, request.deadline_us(), std::move(client));
   return await_pop(request, std::move(popped), std::move(echo), std::move(timer));
 }
 

@@ -14,10 +14,7 @@ BOOST_DESCRIBE_STRUCT(PushRequest, (), (items))
 
 class PushParser {
  public:
-  // Reserves capacity assuming about 256 bytes per item.
-  explicit PushParser(std::string_view body) : scanner_(body) {
-    out_.items.reserve(std::min<std::size_t>(body.size() / 256 + 1, 1024));
-  }
+  explicit PushParser(std::string_view body) : scanner_(body), body_bytes_(body.size()) {}
 
   RequestResult<PushBody> run() {
     bool items_seen = false;
@@ -60,6 +57,8 @@ class PushParser {
     if (item.queue.empty()) return reject(bad_request("queue must not be empty"));
     if (item.partition.empty()) item.partition = kDefaultPartition;
     if (out_.items.size() == kListElementsMax) return reject(too_many_elements("body.items"));
+    // The first item is stored in place. The guess for the others is 128 bytes each.
+    if (out_.items.size() == 1) out_.items.reserve(std::min<std::size_t>(body_bytes_ / 128 + 2, 1024));
     out_.items.push_back(item);
   }
 
@@ -108,6 +107,7 @@ class PushParser {
   }
 
   JsonScanner scanner_;
+  std::size_t body_bytes_;
   JsonValue scratch_;
   std::string unescaped_name_;
   PushBody out_;
@@ -177,7 +177,7 @@ struct PushCounts {
 };
 BOOST_DESCRIBE_STRUCT(PushCounts, (), (count, queued, duplicate, error))
 
-http::Response render_push(const PushBody& body, const std::vector<broker::PushItemRef>& places,
+http::Response render_push(Request& request, const PushBody& body, const broker::PushPlaces& places,
                            const broker::PushResponse& result) {
   using enum broker::PushItemResponse::Status;
   const std::size_t stored = count_with_status(result, queued);
@@ -187,7 +187,7 @@ http::Response render_push(const PushBody& body, const std::vector<broker::PushI
                                     count_with_status(result, error)},
                          stored);
   constexpr std::size_t kItemBytes = 256;
-  std::string text;
+  std::string text = request.responder.take_buffer();
   text.reserve(2 + kItemBytes * body.items.size());
   text += '[';
   for (std::size_t i = 0; i < body.items.size(); ++i) {
@@ -200,7 +200,7 @@ http::Response render_push(const PushBody& body, const std::vector<broker::PushI
 
 // Payloads are encrypted here, so that plaintext never reaches a log or another node.
 Task<RequestResult<broker::PushResponse>> encode_and_push(Request& request, const PushBody& body,
-                                                          std::vector<broker::PushItemRef>& places) {
+                                                          broker::PushPlaces& places) {
   const broker::PayloadEncryptor encryptor = request.context->encryptor_for(request.tenant);
   auto encoded =
       broker::encode_push(body.items, request.context->encode_options(encryptor, request.producer()));
@@ -214,19 +214,19 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   const auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
   if (!body) co_return body.error();
   request.report(body->ignored);
-  if (body->items.empty()) co_return render_push(*body, {}, {});
+  if (body->items.empty()) co_return render_push(request, *body, {}, {});
   if (auto error = check_push_names(*body, request.tenant)) co_return *error;
   if (auto denial = request.check_content(body->items)) co_return *denial;
 
   request.timeout_text = kWriteTimeout;
-  std::vector<broker::PushItemRef> places;
+  broker::PushPlaces places;
   auto pushed = co_await encode_and_push(request, *body, places);
   if (!pushed && pushed.error().code == ErrorCode::encryption_required && request.settings().cipher) {
     if (const auto activated = co_await request.activate_key(); !activated) co_return activated.error();
     pushed = co_await encode_and_push(request, *body, places);
   }
   if (!pushed) co_return pushed.error();
-  co_return render_push(*body, places, *pushed);
+  co_return render_push(request, *body, places, *pushed);
 }
 
 }  // namespace

@@ -426,7 +426,7 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
     if (!pid) co_return missing("query or partition not found");
   }
 
-  std::vector<broker::PushItemRef> places;
+  broker::PushPlaces places;
   const auto prepare = [&] {
     const broker::PayloadEncryptor encryptor = request.context->encryptor_for(request.tenant);
     auto push = broker::encode_push(*items, request.context->encode_options(encryptor, request.producer()));

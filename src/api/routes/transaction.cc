@@ -93,9 +93,9 @@ struct Transaction {
   };
   Uuid id;
   PushBody push{};
-  machine::TransactionCommand command{};      // without its pushes and generated ids
-  std::vector<Part> parts{};                  // in the order of their results
-  std::vector<broker::PushItemRef> places{};  // of the items in the command that was last prepared
+  machine::TransactionCommand command{};  // without its pushes and generated ids
+  std::vector<Part> parts{};              // in the order of their results
+  broker::PushPlaces places{};            // of the items in the command that was last prepared
 };
 
 // Runs the checks that need no state.
@@ -105,7 +105,7 @@ class TransactionReader {
   TransactionReader(Request& request, Transaction& out) : request_(request), out_(out) {}
 
   Failure read() {
-    std::vector<broker::PushItem> attached;  // the messages of a binary body, which follow the operations
+    decltype(PushBody::items) attached;  // the messages of a binary body, which follow the operations
     if (is_binary_transaction(request_.http.body)) {
       auto binary = parse_binary_body(request_.http.body, binary_limits(request_));
       if (!binary) return error_response(binary.error());
@@ -217,16 +217,18 @@ class TransactionReader {
   Failure read_ack() {
     if (++acks_ > kAcksMax)
       return error_response(too_many_elements("the list of acks in body.operations", kAcksMax));
-    auto item = parse_ack_item(fields_);
+    auto item = parse_ack_item(fields_, request_.shared_from_this());
     if (!item) return malformed(item.error().error);
     const JsonValue* named = fields_.find_set("consumerGroup");
     auto group = named != nullptr ? string_of(*named, LoneSurrogate::replace) : std::string();
     if (!group) return malformed("consumerGroup must be a string");
     if (group->empty()) group = machine::kQueueMode;
-    if (item->partition_id.empty() || item->partition_id.find_first_not_of("0123456789") != std::string::npos)
+    if (item->partition_id.empty() ||
+        item->partition_id.view().find_first_not_of("0123456789") != std::string::npos)
       roll_back(bad_request("partitionId is not a partition id"));
     if (!names_fit(request_.tenant, {}, {}, *group)) roll_back(name_too_long());
-    if (!item->lease_id.empty()) leases_.insert(item->lease_id);
+    if (!item->lease_id.empty() && !leases_.contains(item->lease_id.view()))
+      leases_.insert(item->lease_id.str());
     const auto [at, fresh] = groups_.try_emplace(*group, out_.command.acks.size());
     if (fresh) out_.command.acks.emplace_back().group = *group;
     auto& items = out_.command.acks[at->second].items;
@@ -242,8 +244,9 @@ class TransactionReader {
       if (!lease->empty()) leases_.insert(*std::move(lease));
     }
     if (leases_.size() != 1) return std::nullopt;
+    const SharedBytes only = *leases_.begin();
     for (machine::AckCommand& ack : out_.command.acks)
-      for (machine::AckItem& item : ack.items) item.lease_id = *leases_.begin();
+      for (machine::AckItem& item : ack.items) item.lease_id = only;
     return std::nullopt;
   }
 
@@ -279,7 +282,7 @@ class TransactionReader {
   JsonFields fields_;  // of the current operation or item
   Failure rollback_;
   std::map<std::string, std::size_t> groups_;
-  std::set<std::string> leases_;
+  std::set<std::string, std::less<>> leases_;
   std::size_t acks_ = 0;
 };
 
@@ -361,7 +364,7 @@ Results push_and_ack_results(const Transaction& transaction, const machine::Tran
   for (const auto& [group, item] : transaction.parts) {
     const ResultIndex index{out.size()};
     if (group) {
-      const std::string& id = transaction.command.acks[*group].items[item].transaction_id;
+      const std::string_view id = transaction.command.acks[*group].items[item].transaction_id;
       out.emplace_back(TransactionAckResult{{index}, true, id, {}, outcome.acks[*group].items[item].dlq});
     } else {
       const PushedItem& message = pushed[item];

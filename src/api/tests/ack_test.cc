@@ -46,7 +46,8 @@ TEST(AckParse, ReadsTheSingleForm) {
   EXPECT_EQ(parsed->group, "billing");
   ASSERT_EQ(parsed->items.size(), 1U);
   const machine::AckItem& item = parsed->items[0];
-  EXPECT_EQ(item.transaction_id + item.partition_id + item.lease_id + *item.error, "read-7318Loffline");
+  EXPECT_EQ(item.transaction_id.str() + item.partition_id.str() + item.lease_id.str() + *item.error,
+            "read-7318Loffline");
   EXPECT_EQ(item.status, Status::failed);
   EXPECT_EQ(item.hash, xxh3_128("read-7"));
 }

@@ -48,10 +48,10 @@ TEST(Replay, PreparesACopyOfTheMessageUnderAFixedId) {
   EXPECT_EQ(body.dlq_id, numbered(1));
   ASSERT_EQ(body.copy.batches.size(), 1U);
   const machine::PushBatch& batch = body.copy.batches[0];
-  EXPECT_EQ(batch.queue + "/" + batch.partition, "q/p");
+  EXPECT_EQ(batch.queue.str() + "/" + batch.partition.str(), "q/p");
   ASSERT_EQ(batch.items(), 1U);
   EXPECT_EQ(batch.hashes, xxh3_128("dlq:" + numbered(1).str()).view());
-  EXPECT_NE(batch.frames.find("{\"a\":1.50}"), Bytes::npos);
+  EXPECT_NE(batch.frames.view().find("{\"a\":1.50}"), Bytes::npos);
   EXPECT_EQ(body.copy.batch_bytes_max, harness.broker.writes().options().entry_bytes_max);
   harness.complete({{}, {}, machine::DeadLetterReplayOutcome{Verdict::moved, 57}});
   EXPECT_NE(response_of(sent).find(R"("offset":57},"dlqRowRemoved":true})"), std::string::npos)

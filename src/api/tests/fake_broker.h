@@ -172,11 +172,11 @@ class FakeBroker final : public broker::Broker,
   }
   Task<RequestResult<broker::PopResponse>> pop(machine::Command command, bool wait,
                                                std::int64_t deadline_mono_us,
-                                               std::stop_token cancelled) override {
+                                               broker::PopClient client) override {
     commands.push_back(std::move(command));
     pop_waits.push_back(wait);
     pop_deadlines.push_back(deadline_mono_us);
-    const std::stop_callback record(cancelled,
+    const std::stop_callback record(client.cancelled,
                                     [this, number = pops.size() + 1] { cancelled_pops.push_back(number); });
     co_return co_await completed_by_test(pops);
   }

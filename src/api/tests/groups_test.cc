@@ -249,7 +249,7 @@ TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
   first.cursors = {cursor};
   auto second = billing();
   second.queue = "a\"b";
-  cursor.lease_id = "01b7";
+  cursor.lease_id = store::LeaseId::parse("01b70000-0000-7000-8000-000000000000");
   cursor.lag = 3;
   cursor.lag_us = 2'500'000;
   second.cursors = {cursor};
@@ -258,7 +258,8 @@ TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
       response_of(call(harness, kGroup, {"billing"})),
       R"(200 {"meters":{"conflation":false,"kind":"queen","partitions":[{"partition":"unit-7","workerId":null,)"
       R"("lastConsumedAt":null,"totalConsumed":41,"offsetLag":0,"timeLagSeconds":0,"leaseActive":false}]},)"
-      R"("a\"b":{"conflation":false,"kind":"queen","partitions":[{"partition":"unit-7","workerId":"01b7",)"
+      R"("a\"b":{"conflation":false,"kind":"queen","partitions":[{"partition":"unit-7",)"
+      R"("workerId":"01b70000-0000-7000-8000-000000000000",)"
       R"("lastConsumedAt":null,"totalConsumed":41,"offsetLag":3,"timeLagSeconds":2,"leaseActive":true}]}})");
 }
 

@@ -193,7 +193,7 @@ http::Response render_pop(const broker::PopResponse& result, const std::string& 
   return response;
 }
 
-broker::PopResponse one_message() {
+broker::PopResponse one_message(std::string_view payload = R"({"kwh": 12.50})") {
   broker::PopResponse response;
   broker::PopPart part;
   part.claim.pid = Pid{318};
@@ -203,8 +203,10 @@ broker::PopResponse one_message() {
   message.ts_us = *parse_iso_micros_strict("2031-04-05T06:07:08.000123Z");
   message.id = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
   message.transaction_id = "read-7-0412";
-  message.payload = R"({"kwh": 12.50})";
-  part.messages.messages.push_back(message);
+  message.payload = payload;
+  message.null_payload = payload.empty();
+  response.read = std::make_shared<broker::Messages>(broker::Messages{{message}, {}});
+  part.messages = response.read->messages;
   response.parts.push_back(part);
   response.batch = 100;
   response.partitions_max = 4;
@@ -235,8 +237,7 @@ TEST(PopResponse, ShowsNoLeaseWhenCommittedAtDelivery) {
 }
 
 TEST(PopResponse, RendersNullPayloads) {
-  auto response = one_message();
-  response.parts[0].messages.messages[0].null_payload = true;
+  const auto response = one_message("");
   EXPECT_NE(render_pop(response).body.find(R"("data":null,)"), std::string::npos);
 }
 

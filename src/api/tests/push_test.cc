@@ -172,9 +172,9 @@ TEST(PushPrepare, GroupsByPartitionInRequestOrder) {
   const broker::EncodedPush prepared = prepare(*body, random);
   const auto& batches = prepared.command.batches;
   ASSERT_EQ(batches.size(), 3U);
-  EXPECT_EQ(
-      batches[0].queue + batches[0].partition + batches[1].queue + batches[1].partition + batches[2].queue,
-      "a1a2b");
+  EXPECT_EQ(batches[0].queue.str() + batches[0].partition.str() + batches[1].queue.str() +
+                batches[1].partition.str() + batches[2].queue.str(),
+            "a1a2b");
   EXPECT_EQ(prepared.places[2].batch, 0U);
   EXPECT_EQ(prepared.places[2].index, 1U);
   const auto frames = qlog::decode_frames(batches[0].frames, 2);
@@ -182,9 +182,38 @@ TEST(PushPrepare, GroupsByPartitionInRequestOrder) {
   EXPECT_EQ((*frames)[0].transaction_id, "t0");
   EXPECT_TRUE((*frames)[1].null_payload);
   EXPECT_EQ((*frames)[1].trace_id->str(), "01b7c0de-0001-7aaa-8bbb-000000000001");
-  EXPECT_EQ(batches[0].hashes.substr(0, 16), xxh3_128("t0").view());
+  EXPECT_EQ(batches[0].hashes.slice(0, 16), xxh3_128("t0").view());
   EXPECT_FALSE(batches[0].stored->compressed);  // too small to compress
   EXPECT_EQ(batches[0].stored->bytes, batches[0].frames);
+}
+
+TEST(PushPrepare, KeepsInterleavedPartitionsApartAndPacksWhatAnEntryKeeps) {
+  constexpr std::size_t kPartitions = 100, kRounds = 6;
+  PushBody body;
+  for (std::size_t i = 0; i < kPartitions * kRounds; ++i) {
+    broker::PushItem& item = body.items.emplace_back();
+    item.queue = i % kPartitions < 50 ? "a" : "b";
+    item.partition = body.arena.emplace_front(std::to_string(i % 50));
+    item.payload = body.arena.emplace_front(std::to_string(i) + std::string(i % 2 * 500, '0'));
+  }
+  SeededRandom random(1);
+  const broker::EncodedPush prepared = prepare(body, random);
+  ASSERT_EQ(prepared.command.batches.size(), kPartitions);
+  const char* packed = prepared.command.batches[0].hashes.data();
+  for (std::size_t i = 0; i < kPartitions; ++i) {
+    const machine::PushBatch& batch = prepared.command.batches[i];
+    EXPECT_EQ(batch.queue, body.items[i].queue);
+    EXPECT_EQ(batch.partition, body.items[i].partition);
+    const auto frames = qlog::decode_frames(batch.frames, kRounds).value();
+    for (std::size_t round = 0; round < kRounds; ++round) {
+      EXPECT_EQ(frames[round].payload, body.items[round * kPartitions + i].payload);
+      EXPECT_EQ(batch.hashes.slice(16 * round, 16), xxh3_128(frames[round].transaction_id).view());
+    }
+    const SharedBytes& stored = batch.stored->bytes;
+    EXPECT_EQ(batch.frames, i % 2 == 1 ? qlog::decompress_payload(stored).value() : stored.str());
+    EXPECT_TRUE(batch.hashes.data() == packed);
+    packed += batch.hashes.size() + stored.size();
+  }
 }
 
 broker::PushItemResponse item_response(broker::PushItemResponse::Status status, std::uint64_t offset,

@@ -28,7 +28,7 @@ std::vector<std::string> leases(const std::string& operations, const std::string
   commit(harness, R"({"operations":[)" + operations + R"(],"requiredLeases":[)" + required + "]}");
   std::vector<std::string> out;
   for (const auto& group : sent_command(harness).acks)
-    for (const auto& item : group.items) out.push_back(item.lease_id);
+    for (const auto& item : group.items) out.push_back(item.lease_id.str());
   return out;
 }
 

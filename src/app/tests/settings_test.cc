@@ -172,6 +172,12 @@ TEST(NodeSettings, DedupBudgetFollowsTheMemoryLimitUnlessItIsSet) {
   EXPECT_EQ(read({{"QUEEN_DEDUP_MEMORY_MB", "1000"}}, 512)->broker.dedup.bytes_max >> 20, 1000U);
 }
 
+TEST(NodeSettings, RecentMessagesFollowTheMemoryLimitUnlessTheyAreSet) {
+  EXPECT_EQ(read({}, 8192)->broker.recent_bytes_max >> 20, 32U);
+  EXPECT_EQ(read({}, 256)->broker.recent_bytes_max >> 20, 8U);
+  EXPECT_EQ(read({{"QUEEN_RECENT_MESSAGES_MB", "0"}}, 256)->broker.recent_bytes_max, 0U);
+}
+
 TEST(NodeSettings, ScalesOnlyTheBuffersThatAreNotSet) {
   const auto settings =
       read({{"QUEEN_S3_EMBEDDED", "true"}, {"QUEEN_HTTP_BODY_BUDGET_MB", "256"}}, 512).value();

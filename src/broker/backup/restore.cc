@@ -62,7 +62,7 @@ class GroupRestore {
 
   // Writes and applies `entry`, writes a checkpoint and closes the logs.
   Status append_last(const replica::LogEntry& entry) {
-    const qlog::EntryToWrite record{entry.index, entry.term, entry.now_us, entry.entry, {}, entry.touched};
+    const qlog::EntryToWrite record = entry.to_write();
     const auto written = storage_.logs->write_group({&record, 1});
     if (!written) return written.error();
     if (auto synced = storage_.logs->sync(*written); !synced) return synced;

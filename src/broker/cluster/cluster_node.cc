@@ -18,8 +18,8 @@ ClusterNode::ClusterNode(const NodeContext& node, Sequencer& sequencer, Checkpoi
              [&sequencer](NodeId to, BytesView message) { return sequencer.cluster()->send(to, message); }) {}
 
 replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& recovered,
-                                                 Executors& executors) {
-  return [this, &recovered, &executors](replica::Host host) {
+                                                 Executors& executors, Executors& stages) {
+  return [this, &recovered, &executors, &stages](replica::Host host) {
     host.events.on_leader = [this] { router_.on_leader(); };
     host.events.on_message = [this](NodeId from, BytesView bytes) { return on_message(from, bytes); };
     const auto term_at = [this](EntryIndex index) {
@@ -31,9 +31,9 @@ replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& r
     };
     return replica::make_raft_replicator(
         std::move(host),
-        {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors, node_.random,
-         *snapshot_storage_, sequencer_.applied(), [this] { return checkpointer_.durable(); }, term_at,
-         trouble, node_.settings.crash_points});
+        {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors, stages,
+         node_.random, *snapshot_storage_, sequencer_.applied(), [this] { return checkpointer_.durable(); },
+         term_at, trouble, node_.settings.crash_points});
   };
 }
 

@@ -19,7 +19,8 @@ class ClusterNode final : public ClusterService {
               const DiskWatermark& watermark, std::function<void(Pending)> admit_here);
 
   // The arguments must stay valid until the factory has been called.
-  replica::Factory replicator_factory(const replica::RecoveredRaft& recovered, Executors& executors);
+  replica::Factory replicator_factory(const replica::RecoveredRaft& recovered, Executors& executors,
+                                      Executors& stages);
   CommandRouter& router() { return router_; }
   // Adds the cluster's status to `health`, and clears `ready` unless this node can serve its clients.
   void describe(Health& health) const;

@@ -6,7 +6,6 @@
 #include <fmt/format.h>
 
 #include <array>
-#include <bitset>
 
 #include "broker/boot.h"
 #include "broker/maintenance/store_scrub.h"
@@ -20,19 +19,12 @@
 namespace queen::broker {
 namespace {
 
-// The rows that a boot checks: all of `meta`, and the first one of each version in the other tables.
+// The `meta` rows of a checkpoint.
 class StoreSample {
  public:
-  void add(store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
-    if (keyspace != store::Keyspace::meta) {
-      if (value.empty()) return;
-      auto seen = versions_[static_cast<std::size_t>(keyspace)][static_cast<unsigned char>(value.front())];
-      if (seen) return;
-      seen = true;
-    }
-    rows_.load(keyspace, key, value, checksum);
+  Status add(store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+    return keyspace == store::Keyspace::meta ? rows_.load(keyspace, key, value, checksum) : Status();
   }
-
   const store::Store& rows() const { return rows_; }
 
   replica::SnapshotStorage::Position position() const {
@@ -46,22 +38,17 @@ class StoreSample {
   }
 
   store::Store rows_;
-  std::array<std::bitset<256>, store::kKeyspaceCount> versions_;
 };
 
-// Copies row by row, which verifies every checksum and leaves out the file's free pages.
+// Copies row by row, which verifies every checksum and leaves out the file's journal and free pages.
 Status copy_checkpoint_rows(store::CheckpointFile& from, store::CheckpointFile& to, StoreSample& sample) {
-  constexpr std::size_t kBatchBytes = 16 << 20;
+  constexpr std::size_t kBatchBytes = 8 << 20;
   store::Delta batch;
-  std::size_t batch_bytes = 0;
   auto scanned =
       from.scan([&](store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
-        sample.add(keyspace, key, value, checksum);
-        batch.rows[static_cast<std::size_t>(keyspace)].push_back({Bytes(key), Bytes(value), checksum});
-        batch_bytes += sizeof(store::DeltaRow) + key.size() + value.size();
-        if (batch_bytes < kBatchBytes) return Status();
-        batch_bytes = 0;
-        return to.write(std::exchange(batch, {}));
+        if (Status added = sample.add(keyspace, key, value, checksum); !added) return added;
+        batch.put(keyspace, key, value, checksum);
+        return batch.bytes() < kBatchBytes ? Status() : to.write(std::exchange(batch, {}));
       });
   return scanned ? to.write(batch) : scanned;
 }
@@ -77,9 +64,10 @@ Status scan_snapshot_store(const SnapshotHost& host, const std::string& director
   const auto file = open_snapshot_store(host, directory);
   if (!file) return file.error();
   if ((*file)->fresh()) return Error{Errc::corrupt, "the snapshot has no store"};
+  store::RowVersionCheck versions(directory);
   return (*file)->scan([&](store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
-    sample.add(keyspace, key, value, checksum);
-    return Status();
+    if (Status known = versions(keyspace, key, value, checksum); !known) return known;
+    return sample.add(keyspace, key, value, checksum);
   });
 }
 
@@ -194,7 +182,6 @@ Status verify_snapshot(const SnapshotHost& host, const std::string& directory,
   if (auto scanned = scan_snapshot_store(host, directory + "/store", sample); !scanned) return scanned;
   if (auto removed = remove_lock_file(host, directory); !removed) return removed;
   if (auto known = check_version(sample.rows()); !known) return known;
-  if (auto known = store::check_row_versions(sample.rows(), directory + "/store"); !known) return known;
   const auto found = sample.position();
   if (found.index != position.index || found.term != position.term)
     return Error{Errc::corrupt,

@@ -98,7 +98,8 @@ std::string acking_group(const store::Store& store, const machine::AckCommand& a
                          std::string_view lease_id) {
   if (ack.group != machine::kQueueMode) return ack.group;
   const auto store_lock = store.read_lock();
-  return machine::group_with_lease(store, pid, lease_id).value_or(ack.group);
+  const store::Group* holder = machine::group_with_lease(store, pid, lease_id);
+  return holder != nullptr ? holder->name.str() : ack.group;
 }
 
 Status fill_group(Reads& reads, const std::string& tenant, machine::AckCommand& ack, Budget& budget) {

@@ -6,8 +6,7 @@
 #include <bit>
 
 #include "machine/apply/apply.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/typed/lookups.h"
 
 namespace queen::broker {
 namespace {
@@ -26,26 +25,21 @@ struct ReadyPartitions {
 };
 
 // Counts the partitions that are ready for the group by log time `by_us`. Returns `limit` if the group is not
-// registered, or has too many pending rows to tell quickly. Takes the store's read lock.
-ReadyPartitions ready_partitions(const store::Store& store, BytesView group_key, std::int64_t by_us,
-                                 std::size_t limit) {
-  constexpr std::size_t kScannedMax = 64;
+// registered. Takes the store's read lock.
+ReadyPartitions ready_partitions(const store::Store& store, const QueueName& name,
+                                 std::string_view group_name, std::int64_t by_us, std::size_t limit) {
   const auto store_lock = store.read_lock();
-  if (!store.find(store::Keyspace::groups, group_key)) return {limit, std::nullopt};
+  const store::Group* group = store::group_of(store, name.tenant, name.queue, group_name);
+  if (group == nullptr || !group->row) return {limit, std::nullopt};
   // The caller estimates log time from its own clock, which may be behind the leader's.
   by_us = std::max(by_us, machine::safe_time_us(store));
   ReadyPartitions out;
-  std::size_t scanned = 0;
-  store.scan(store::Keyspace::pending, group_key, {}, [&](BytesView, BytesView value) {
-    const auto ready_at = store::decode_i64_row(value);
-    if (!ready_at || ++scanned > kScannedMax)
-      out.count = limit;
-    else if (*ready_at <= by_us)
-      ++out.count;
-    else
-      out.next_us = std::min(*ready_at, out.next_us.value_or(*ready_at));
-    return out.count < limit;
-  });
+  for (Pid from; out.count < limit; ++out.count) {
+    const store::NextDue next = store.next_ready(group->id, from, store::kPidEnd, by_us);
+    if (next.later_us < out.next_us.value_or(store::kNever)) out.next_us = next.later_us;
+    if (!next.pid) break;
+    from = Pid{next.pid->value + 1};
+  }
   return out;
 }
 
@@ -58,9 +52,17 @@ PopResponse empty_response(const PopOutcome& outcome) {
   return response;
 }
 
+// Empties `from`, which keeps its capacity.
+void move_messages(Messages& from, Messages& to) {
+  to.messages.insert(to.messages.end(), from.messages.begin(), from.messages.end());
+  std::ranges::move(from.buffers, std::back_inserter(to.buffers));
+  from.messages.clear();
+  from.buffers.clear();
+}
+
 // Its message has reached maxDeliveries.
 bool is_exhausted(const PopPart& part) {
-  return part.claim.exhausted && !part.messages.messages.empty();
+  return part.claim.exhausted && !part.messages.empty();
 }
 
 // Returns the command that shortens each claim to end before its first unreadable message. With
@@ -71,7 +73,7 @@ machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& re
   out.lease_id = pop.lease_id;
   for (const auto& part : response.parts) {
     const auto& claim = part.claim;
-    const auto& messages = part.messages.messages;
+    const auto& messages = part.messages;
     const auto delivered =
         static_cast<std::int64_t>(messages.empty() ? claim.first : messages.back().offset + 1) - 1;
     if (pop.commit_on_delivery)
@@ -88,22 +90,21 @@ machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& re
 // pop by namespace or task, adds the ids of their queues to `queues`.
 std::optional<RequestError> remove_unread(PopResponse& response, std::set<std::uint64_t>& queues) {
   std::optional<RequestError> error;
-  for (const auto& [claim, read, over_budget] : response.parts) {
-    if (!read.messages.empty() || over_budget) continue;
+  for (const auto& [claim, messages, over_budget, key_error] : response.parts) {
+    if (!messages.empty() || over_budget) continue;
     if (!claim.queue.empty()) queues.insert(claim.queue_id);
-    error = read.key_error.value_or(RequestError{
+    error = key_error.value_or(RequestError{
         ErrorCode::internal,
         fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",
-                    claim.partition, claim.first)});
+                    claim.partition.view(), claim.first)});
   }
-  std::erase_if(response.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
+  std::erase_if(response.parts, [](const PopPart& part) { return part.messages.empty(); });
   return error;
 }
 
 }  // namespace
 
-Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wait,
-                                              std::stop_token cancelled) {
+Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wait, PopClient client) {
   const auto& body = std::get<PopCommand>(command.body);
   // Stop claiming early enough for the response to be delivered before the deadline.
   const std::int64_t margin_us =
@@ -112,17 +113,30 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
                body.group,
                body.partition.has_value(),
                command.deadline_mono_us - margin_us,
-               std::move(cancelled)};
+               std::move(client)};
   waiters_.enter(call.name);
   auto response = co_await claim_and_deliver(call, command, wait);
+  last_pop_mono_us_ = node_.clock.mono_us();
   waiters_.leave(call.name);
   co_return response;
 }
 
+// A long poll that finds nothing ready, and others of its group waiting, would claim in vain. It waits behind
+// them for kWakeStepUs at most, because only the planner may decide that a response is empty.
+bool PopFlow::should_queue_up(const PopCall& pop) const {
+  const bool has_time = pop.stop_claiming_at - node_.clock.mono_us() > 10 * kWakeStepUs;
+  return has_time && !pop.pinned && waiters_.has_parked(pop.name, pop.group) &&
+         ready_partitions(reads_.store(), pop.name, pop.group, soon_us(), 1).count == 0;
+}
+
 Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machine::Command& command,
                                                             bool wait) {
-  const auto give_up = [this, &pop] { return !may_claim(pop) || pop.cancelled.stop_requested(); };
+  const auto give_up = [this, &pop] { return !may_claim(pop) || pop.client.cancelled.stop_requested(); };
   std::set<std::uint64_t> unreadable_queues;
+  if (const std::uint64_t wakes = wait ? waiters_.wakes(pop.name) : 0; wait && should_queue_up(pop)) {
+    const PopWake why = co_await waiters_.park(pop, wakes, node_.clock.mono_us() + kWakeStepUs);
+    if (why == PopWake::interrupted) co_return PopResponse{};
+  }
   while (true) {
     const std::uint64_t wakes_before = wait ? waiters_.wakes(pop.name) : 0;
     auto result = co_await submitter_.run(command, give_up);
@@ -152,7 +166,7 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, std::u
                                                             const PopOutcome& outcome) {
   std::int64_t until = pop.stop_claiming_at;
   if (outcome.recheck_at) until = std::min(until, mono_at(*outcome.recheck_at));
-  const PopWake why = co_await waiters_.park(pop, wakes_before, *node_.threads.timers, until);
+  const PopWake why = co_await waiters_.park(pop, wakes_before, until);
   if (why == PopWake::retry || (why == PopWake::timer && may_claim(pop))) co_return std::nullopt;
   // It may have held its group's only recheck timer.
   if (why != PopWake::refused) waiters_.wake_oldest(pop.name, pop.group, 1);
@@ -161,9 +175,10 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, std::u
 
 void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
   for (const auto& claim : outcome.claims) {
-    cold_claims_ += claim.cold ? 1 : 0;
+    if (claim.cold) ++claims_.cold;
     if (claim.after_expiry)
-      expiries_.record(pop.name.tenant, claim.queue.empty() ? pop.name.queue : claim.queue, pop.group, claim);
+      expiries_.record(pop.name.tenant, claim.queue.empty() ? pop.name.queue : claim.queue.str(), pop.group,
+                       claim);
   }
 }
 
@@ -188,30 +203,68 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
 
 // What is claimed but not read is released by trim_claims(). Reading starts at a random claim, because the
 // planner returns the same ones in the same order, and a busy partition would starve those behind it.
-PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& outcome) {
+PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& outcome,
+                                 const RecentMessages::Copy& recent) {
   ResponseBudget& responses = *node_.settings.responses;
   PopResponse response = empty_response(outcome);
-  for (auto& claim : outcome.claims) response.parts.push_back({std::move(claim), {}});
+  const auto all = std::make_shared<Messages>();
+  all->messages.reserve(expected_messages(outcome.claims));
+  if (recent.claims() > 0) all->buffers.push_back(recent.buffer());
+  Messages read;  // of one claim
+  read.messages.reserve(all->messages.capacity());
+  response.parts.reserve(outcome.claims.size());
+  for (auto& claim : outcome.claims) response.parts.emplace_back().claim = std::move(claim);
   const std::uint64_t allowance = responses.allowance();
-  const std::uint64_t start = xxh3_64(lease_id.view());
+  const std::size_t count = response.parts.size(), start = xxh3_64(lease_id.view()) % count;
+  // The first index and count of each part in `all`.
+  SmallVector<std::pair<std::size_t, std::size_t>, 64> places(count);
   std::uint64_t bytes = 0;
-  for (std::size_t i = 0; i < response.parts.size(); ++i) {
-    auto& [claim, read, over_budget] =
-        response.parts[(start % response.parts.size() + i) % response.parts.size()];
+  for (std::size_t i = start; i < start + count; ++i) {
+    auto& [claim, messages, over_budget, key_error] = response.parts[i % count];
     // An exhausted claim has one message, which is dead-lettered instead of sent.
     over_budget = bytes >= allowance && !claim.exhausted;
     if (over_budget) continue;
     const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
     const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
-    read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from,
-                        std::min(claim.last, claim.deliver_from + left / metadata), left);
+    const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
+    // Only damaged memory fails to decode. With all claims in memory, this thread must not read the log.
+    if (!recent.read(claim.pid, claim.deliver_from, last, left, read) && recent.claims() < count)
+      read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from, last, left);
     over_budget = !claim.exhausted && !responses.admits(read.bytes());
     if (over_budget) read = {};
     if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
     reads_.decryptor().decrypt(pop.name.tenant, read);
+    key_error = std::exchange(read.key_error, std::nullopt);
+    places[i % count] = {all->messages.size(), read.messages.size()};
+    move_messages(read, *all);
   }
-  response.charge = responses.charge(bytes);
+  for (std::size_t i = 0; i < count; ++i)
+    response.parts[i].messages = std::span(all->messages).subspan(places[i].first, places[i].second);
+  response.read = all;
+  response.charge = responses.charge(std::max<std::uint64_t>(bytes, recent.bytes()));
   return response;
+}
+
+// Leaves the apply thread first, which must not decompress, decrypt or render.
+Task<PopResponse> PopFlow::read_messages(const PopCall& pop, Uuid lease_id, PopOutcome& outcome) {
+  if (pop.client.post)
+    co_await resume_on(pop.client);
+  else
+    co_await defer_to(*node_.threads.readers);
+  const RecentMessages::Copy recent = recent_.copy(outcome.claims);
+  const std::size_t missing = outcome.claims.size() - recent.claims();
+  claims_.from_memory += recent.claims();
+  claims_.from_log += missing;
+  if (missing > 0 && pop.client.post) {
+    const auto charge = node_.settings.responses->charge(recent.bytes());
+    co_await resume_on(*node_.threads.readers);
+  }
+  co_return read_claims(pop, lease_id, outcome, recent);
+}
+
+void PopFlow::on_appended(std::span<const qlog::MessageToWrite> records) {
+  if (waiters_.waiting() > 0 || last_pop_mono_us_ > node_.clock.mono_us() - RecentMessages::kKeepUs)
+    recent_.add(records);
 }
 
 Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& pop, const PopCommand& body,
@@ -219,16 +272,15 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
                                                                  std::set<std::uint64_t>& unreadable_queues) {
   count_claims(pop, outcome);
   // More may be ready than this pop took.
-  if (waiters_.has_parked(pop.name)) wake_ready(pop.name, pop.group, 1);
-  co_await defer_to(*node_.threads.readers);
-  PopResponse response = read_claims(pop, body.lease_id, outcome);
+  if (waiters_.has_parked(pop.name, pop.group)) wake_ready(pop.name, pop.group, 1);
+  PopResponse response = co_await read_messages(pop, body.lease_id, outcome);
   if (std::ranges::any_of(response.parts, is_exhausted)) {
     const auto acked = co_await dead_letter_exhausted(pop, body.lease_id, response);
     std::erase_if(response.parts, is_exhausted);
     if (response.parts.empty() && !acked) co_return acked.error();
     if (response.parts.empty() && may_claim(pop)) co_return std::nullopt;
   }
-  if (pop.cancelled.stop_requested()) {
+  if (pop.client.cancelled.stop_requested()) {
     release(pop.name.tenant, pop.group, body.lease_id, response);
     response.parts.clear();
   }
@@ -266,7 +318,7 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, Uui
     machine::AckItem& item = ack.items.emplace_back();
     item.partition_id = std::to_string(part.claim.pid.value);
     item.lease_id = lease_id.str();
-    item.transaction_id = part.messages.messages.front().transaction_id;
+    item.transaction_id = part.messages.front().transaction_id;
     item.hash = xxh3_128(item.transaction_id);
     item.status = machine::AckStatus::dlq;
     item.error = fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
@@ -285,12 +337,15 @@ void PopFlow::pass_wake_on(const PopCall& pop) {
       kWakeStepUs, [this, name = pop.name, group = pop.group] { waiters_.wake_oldest(name, group, 1); });
 }
 
+// Returns the log time up to which a partition counts as ready.
+std::int64_t PopFlow::soon_us() const {
+  return node_.clock.wall_us() + log_time_offset_us_() + 2 * kWakeStepUs;
+}
+
 // Wakes a pop for each partition that is ready or soon will be; a pop that is too early sets an exact timer.
 // Entries that are not applied yet wake pops themselves.
 void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
-  const std::int64_t soon = node_.clock.wall_us() + log_time_offset_us_() + 2 * kWakeStepUs;
-  const ReadyPartitions ready =
-      ready_partitions(reads_.store(), store::group_key(name.tenant, name.queue, group), soon, count_max);
+  const ReadyPartitions ready = ready_partitions(reads_.store(), name, group, soon_us(), count_max);
   waiters_.wake_oldest(name, group, ready.count);
   if (ready.next_us) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
 }
@@ -313,10 +368,16 @@ void PopFlow::wake(const QueueName& name) {
 bool PopFlow::wake_for(std::span<const Pending> batch) {
   if (waiters_.waiting() == 0) return false;
   std::map<std::pair<std::string_view, std::string_view>, std::size_t> partitions;  // by tenant and queue
-  for (const Pending& pending : batch)
-    if (const machine::PushCommand* push = machine::client_push_of(pending.command))
-      for (const machine::PushBatch& pushed : push->batches)
-        ++partitions[{pending.command.tenant, pushed.queue}];
+  for (const Pending& pending : batch) {
+    const machine::PushCommand* push = machine::client_push_of(pending.command);
+    if (push == nullptr) continue;
+    auto last = partitions.end();  // most pushes have one queue
+    for (const machine::PushBatch& pushed : push->batches) {
+      if (last == partitions.end() || last->first.second != pushed.queue.view())
+        last = partitions.try_emplace({pending.command.tenant, pushed.queue.view()}).first;
+      ++last->second;
+    }
+  }
   bool submitted = false;
   for (const auto& [queue, count] : partitions) {
     const QueueName name{std::string(queue.first), std::string(queue.second)};
@@ -341,7 +402,7 @@ void ExpiryStats::record(const std::string& tenant, const std::string& queue, co
   log_.warn("lease_expired_repeatedly", {{"tenant", tenant},
                                          {"queue", queue},
                                          {"group", group},
-                                         {"partition", claim.partition},
+                                         {"partition", claim.partition.view()},
                                          {"offset", claim.deliver_from},
                                          {"expiries", claim.expiries},
                                          {"group_total", counts.repeated}});

@@ -15,6 +15,7 @@
 #include "broker/broker.h"
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/pop_waiters.h"
+#include "broker/consume/recent_messages.h"
 
 namespace queen::broker {
 
@@ -53,7 +54,7 @@ class PopFlow {
   ~PopFlow() { release_parked(); }
 
   // See WriteService. `command` has the deadline, and is borrowed until the task ends.
-  Task<RequestResult<PopResponse>> pop(machine::Command& command, bool wait, std::stop_token cancelled);
+  Task<RequestResult<PopResponse>> pop(machine::Command& command, bool wait, PopClient client);
   void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                const PopResponse& response);
   void release_parked() { waiters_.release_all(); }
@@ -64,8 +65,11 @@ class PopFlow {
   void wake(const QueueName& name);
   // Retries the queue's parked pops at the given log time.
   void wake_at(const QueueName& name, std::int64_t timestamp_us);
-  // Counts claims whose first message's append row had been evicted from RAM.
-  std::uint64_t cold_claims() const { return cold_claims_.load(std::memory_order_relaxed); }
+  // Keeps the messages of an applied entry in memory, if this node is serving pops.
+  void on_appended(std::span<const qlog::MessageToWrite> records);
+
+  Health::Claims claims() const { return {claims_.cold, claims_.from_memory, claims_.from_log}; }
+  std::uint64_t recent_bytes() const { return recent_.bytes(); }
   std::vector<ParkedPops> parked() const { return waiters_.parked(); }
   std::size_t waiting() const { return waiters_.waiting(); }
   // Returns expired leases by group. An expiry is counted when the partition is next claimed.
@@ -79,7 +83,11 @@ class PopFlow {
   Task<std::optional<RequestResult<PopResponse>>> deliver(const PopCall& pop, const machine::PopCommand& body,
                                                           machine::PopOutcome& outcome,
                                                           std::set<std::uint64_t>& unreadable_queues);
-  PopResponse read_claims(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);
+  PopResponse read_claims(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome,
+                          const RecentMessages::Copy& recent);
+  Task<PopResponse> read_messages(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);
+  bool should_queue_up(const PopCall& pop) const;
+  std::int64_t soon_us() const;
   Task<RequestResult<void>> dead_letter_exhausted(const PopCall& pop, Uuid lease_id,
                                                   const PopResponse& response);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
@@ -93,8 +101,12 @@ class PopFlow {
   AckFlow& acks_;
   Reads& reads_;
   const std::function<std::int64_t()> log_time_offset_us_;
-  PopWaiters waiters_;
-  std::atomic<std::uint64_t> cold_claims_{0};
+  PopWaiters waiters_{*node_.threads.timers};
+  RecentMessages recent_{node_.settings.recent_bytes_max, *node_.threads.timers};
+  std::atomic<std::int64_t> last_pop_mono_us_{INT64_MIN};  // when it ended
+  struct {
+    std::atomic<std::uint64_t> cold, from_memory, from_log;
+  } claims_;
   ExpiryStats expiries_{node_.log};
 };
 

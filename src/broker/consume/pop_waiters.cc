@@ -23,26 +23,45 @@ std::uint64_t PopWaiters::wakes(const QueueName& name) const {
   return found == queues_.end() ? 0 : found->second.wakes;
 }
 
-Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, Executor& timers,
-                               std::int64_t until_mono_us) {
-  const std::stop_callback on_cancel(pop.cancelled, [this, &pop] {
+Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::int64_t until_mono_us) {
+  const std::stop_callback on_cancel(pop.client.cancelled, [this, &pop] {
     std::unique_lock lock(mutex_);
     const std::uint64_t ticket = pop.ticket;
     wake(std::move(lock), {ticket}, PopWake::interrupted);
   });
   co_return co_await completion<PopWake>([&](Completer<PopWake> resume) {
     std::unique_lock lock(mutex_);
-    if (released_ || pop.cancelled.stop_requested()) return resume(PopWake::refused);
+    if (released_ || pop.client.cancelled.stop_requested()) return resume(PopWake::refused);
     Queue& queue = queues_[pop.name];
     if (queue.wakes != wakes_before) return resume(PopWake::retry);
     pop.resume = std::move(resume);
     pop.ticket = ++last_ticket_;
     parked_.emplace(pop.ticket, &pop);
     (pop.pinned ? queue.pinned : queue.groups[pop.group]).insert(pop.ticket);
-    lock.unlock();
-    timers.post_at(until_mono_us,
-                   [this, ticket = pop.ticket] { wake(std::unique_lock(mutex_), {ticket}, PopWake::timer); });
+    pop.parked_until = until_mono_us;
+    timeouts_.emplace(until_mono_us, pop.ticket);
+    set_timer();
   });
+}
+
+// Requires the mutex. Timers cannot be cancelled, so one for each pop would wake a thread for each in vain.
+void PopWaiters::set_timer() {
+  if (timeouts_.empty()) return;
+  const std::int64_t at = timeouts_.begin()->first;
+  if (!timers_set_.empty() && *timers_set_.begin() <= at) return;
+  timers_set_.insert(at);
+  timers_.post_at(at, [this, at] { on_timer(at); });
+}
+
+void PopWaiters::on_timer(std::int64_t mono_us) {
+  const std::int64_t now_us = std::max(mono_us, timers_.clock().mono_us());
+  std::unique_lock lock(mutex_);
+  timers_set_.erase(mono_us);
+  Woken due;
+  for (auto at = timeouts_.begin(); at != timeouts_.end() && at->first <= now_us; at = timeouts_.erase(at))
+    due.push_back(at->second);
+  set_timer();
+  wake(std::move(lock), due, PopWake::timer);
 }
 
 // Requires the mutex. The result is empty if the pop has been woken already.
@@ -53,21 +72,21 @@ Completer<PopWake> PopWaiters::unpark(std::uint64_t ticket) {
   Queue& queue = queues_[pop.name];
   Tickets& tickets = pop.pinned ? queue.pinned : queue.groups[pop.group];
   tickets.erase(ticket);
+  timeouts_.erase({pop.parked_until, ticket});
   if (!pop.pinned && tickets.empty()) queue.groups.erase(pop.group);
   return std::move(pop.resume);
 }
 
-void PopWaiters::wake(std::unique_lock<std::mutex> lock, const std::vector<std::uint64_t>& tickets,
-                      PopWake why) {
-  std::vector<Completer<PopWake>> woken;
+void PopWaiters::wake(std::unique_lock<std::mutex> lock, const Woken& tickets, PopWake why) {
+  SmallVector<Completer<PopWake>, 8> woken;
   for (const std::uint64_t ticket : tickets)
     if (auto resume = unpark(ticket)) woken.push_back(std::move(resume));
   lock.unlock();
   for (auto& resume : woken) resume(why);
 }
 
-std::vector<std::string> PopWaiters::count_wake(const QueueName& name) {
-  std::vector<std::string> groups;
+SmallVector<std::string, 2> PopWaiters::count_wake(const QueueName& name) {
+  SmallVector<std::string, 2> groups;
   std::lock_guard lock(mutex_);
   const auto queue = queues_.find(name);
   if (queue == queues_.end()) return groups;
@@ -89,7 +108,7 @@ bool PopWaiters::wake_oldest(const QueueName& name, const std::string& group, st
   if (queue == queues_.end() || count == 0) return false;
   const auto found = queue->second.groups.find(group);
   if (found == queue->second.groups.end()) return false;
-  std::vector<std::uint64_t> oldest(std::min(count, found->second.size()));
+  Woken oldest(std::min(count, found->second.size()));
   std::copy_n(found->second.begin(), oldest.size(), oldest.begin());
   wake(std::move(lock), oldest, PopWake::retry);
   return true;
@@ -99,6 +118,12 @@ bool PopWaiters::has_parked(const QueueName& name) const {
   std::lock_guard lock(mutex_);
   const auto queue = queues_.find(name);
   return queue != queues_.end() && (!queue->second.groups.empty() || !queue->second.pinned.empty());
+}
+
+bool PopWaiters::has_parked(const QueueName& name, const std::string& group) const {
+  std::lock_guard lock(mutex_);
+  const auto queue = queues_.find(name);
+  return queue != queues_.end() && queue->second.groups.contains(group);
 }
 
 std::vector<ParkedPops> PopWaiters::parked() const {
@@ -132,7 +157,7 @@ void PopWaiters::disarm_wake(const QueueName& name, std::int64_t mono_us) {
 void PopWaiters::release_all() {
   std::unique_lock lock(mutex_);
   released_ = true;
-  std::vector<std::uint64_t> tickets;
+  Woken tickets;
   tickets.reserve(parked_.size());
   for (const auto& [ticket, pop] : parked_) tickets.push_back(ticket);
   wake(std::move(lock), tickets, PopWake::interrupted);

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/small_vector.h"
 #include "broker/broker.h"
 
 namespace queen::broker {
@@ -25,34 +26,39 @@ enum class PopWake : std::uint8_t {
   refused,      // the same, before it was parked
 };
 
-// A pop in progress. Only `resume` and `ticket` change, under PopWaiters' mutex.
+// A pop in progress. Only the last three fields change, under PopWaiters' mutex.
 struct PopCall {
   const QueueName name;
   const std::string group;
   const bool pinned;                    // to one partition
   const std::int64_t stop_claiming_at;  // monotonic µs
-  const std::stop_token cancelled;
-  Completer<PopWake> resume{};  // set while it is parked
-  std::uint64_t ticket = 0;     // of the last time that it was parked; 0 if it never was
+  const PopClient client;
+  Completer<PopWake> resume{};    // set while it is parked
+  std::uint64_t ticket = 0;       // of the last time that it was parked; 0 if it never was
+  std::int64_t parked_until = 0;  // monotonic µs
 };
 
 // Thread-safe. A woken pop runs inside the call that wakes it, but never under the lock.
 class PopWaiters {
  public:
+  // `timers` must be stopped before this is destroyed.
+  explicit PopWaiters(Executor& timers) : timers_(timers) {}
+
   // Registers a pop until leave(). Wake-ups are counted only for queues with a registered pop.
   void enter(const QueueName& name);
   void leave(const QueueName& name);
   // Returns the queue's wake-up count. Read it before attempting a claim, and pass it to park().
   std::uint64_t wakes(const QueueName& name) const;
-  // Waits for a wake-up, or until `until_mono_us` on `timers`. Ends at once if the queue was woken since
+  // Waits for a wake-up, or until `until_mono_us`. Ends at once if the queue was woken since
   // `wakes_before`.
-  Task<PopWake> park(PopCall& pop, std::uint64_t wakes_before, Executor& timers, std::int64_t until_mono_us);
+  Task<PopWake> park(PopCall& pop, std::uint64_t wakes_before, std::int64_t until_mono_us);
   // Counts a wake-up of the queue, and returns the groups that have a parked pop without a partition.
-  std::vector<std::string> count_wake(const QueueName& name);
+  SmallVector<std::string, 2> count_wake(const QueueName& name);
   // Wakes the group's `count` oldest pops without a partition. Returns true if there was one.
   bool wake_oldest(const QueueName& name, const std::string& group, std::size_t count);
   void wake_pinned(const QueueName& name);
   bool has_parked(const QueueName& name) const;
+  bool has_parked(const QueueName& name, const std::string& group) const;  // without a partition
   // parked() counts parked pops by queue; waiting() counts all registered pops.
   std::vector<ParkedPops> parked() const;
   std::size_t waiting() const;
@@ -71,12 +77,19 @@ class PopWaiters {
     Tickets pinned;
     std::set<std::int64_t> armed;
   };
-  Completer<PopWake> unpark(std::uint64_t ticket);
-  void wake(std::unique_lock<std::mutex> lock, const std::vector<std::uint64_t>& tickets, PopWake why);
+  using Woken = SmallVector<std::uint64_t, 8>;  // tickets
 
-  mutable std::mutex mutex_;                  // guards everything below
-  std::map<QueueName, Queue> queues_;         // only queues with a registered pop
-  std::map<std::uint64_t, PopCall*> parked_;  // by ticket
+  void set_timer();
+  void on_timer(std::int64_t mono_us);
+  Completer<PopWake> unpark(std::uint64_t ticket);
+  void wake(std::unique_lock<std::mutex> lock, const Woken& tickets, PopWake why);
+
+  Executor& timers_;
+  mutable std::mutex mutex_;                                   // guards everything below
+  std::map<QueueName, Queue> queues_;                          // only queues with a registered pop
+  std::map<std::uint64_t, PopCall*> parked_;                   // by ticket
+  std::set<std::pair<std::int64_t, std::uint64_t>> timeouts_;  // `parked_until` and ticket
+  std::set<std::int64_t> timers_set_;                          // when the pending timers fire
   std::uint64_t last_ticket_ = 0;
   std::size_t pops_ = 0;
   bool released_ = false;

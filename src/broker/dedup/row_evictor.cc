@@ -11,8 +11,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::uint64_t kRowOverheadBytes = 24;  // the key, the checksum and unused space in blocks
-constexpr std::uint64_t kPressureDivisor = 8;    // of the budget, under memory pressure
+constexpr std::uint64_t kPressureDivisor = 8;  // of the budget, under memory pressure
 constexpr std::uint32_t kEvictedRowsPerStep = 2'048;
 constexpr std::int64_t kMaintainEveryUs = 10 * kSecondUs;
 constexpr std::int64_t kHeldRetryUs = 5 * kSecondUs;
@@ -22,7 +21,7 @@ constexpr std::int64_t kIndexRetryUs = kSecondUs;
 
 std::uint64_t append_row_bytes(const store::Store& store) {
   const auto store_lock = store.read_lock();
-  return store.value_bytes(store::Keyspace::txns) + store.rows(store::Keyspace::txns) * kRowOverheadBytes;
+  return store.typed_size(store::Keyspace::txns).bytes;
 }
 
 void RowEvictor::start() {

@@ -9,7 +9,7 @@
 
 namespace queen::broker {
 
-// Estimates the memory of the append rows. Takes the store's read lock.
+// Returns the memory that the append rows are charged with. Takes the store's read lock.
 std::uint64_t append_row_bytes(const store::Store& store);
 
 // Runs on the node's `dedup` thread, which must be stopped before this is destroyed.

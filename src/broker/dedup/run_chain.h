@@ -21,20 +21,6 @@ using IdCutoffs = std::map<QueueTag, std::int64_t>;
 // store's read lock.
 IdCutoffs id_cutoffs(const NodeContext& node);
 
-struct AppendIds {
-  Pid pid;
-  QueueTag tag = 0;
-  std::uint64_t base_offset = 0;
-  Bytes hashes;  // 16 bytes each
-};
-using VisitIds = std::function<Status(const AppendIds&)>;
-
-// Visits the appends created in [from_us, until_us) that a queue needs, until `visit` fails. All of them must
-// have been applied. It reads append rows, or the logs if those are gone. Blocks on the disk, but not while
-// it holds the store's lock. A damaged record is logged and skipped. Errors: those of `visit`; corrupt or
-// unavailable if a log's index cannot be read.
-Status read_ids(const NodeContext& node, std::int64_t from_us, std::int64_t until_us, const VisitIds& visit);
-
 // Returns the key of a 16-byte transaction id hash. The seed keeps clients from choosing keys.
 std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash);
 

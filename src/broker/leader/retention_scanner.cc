@@ -8,7 +8,6 @@
 
 #include "base/invariant.h"
 #include "base/text.h"
-#include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/sink_keys.h"
 #include "store/schema/keys.h"
@@ -19,30 +18,15 @@ namespace {
 
 using machine::Completion;
 using machine::Cutoffs;
-using store::Keyspace;
 
 // Limits how long the scan holds the store lock, which delays apply and the planner.
 constexpr std::size_t kPartitionsPerLock = 256;
-static_assert(RetentionScanner::kPartitionsPerStep % kPartitionsPerLock == 0);
-
-// Returns the timestamp of the partition's oldest append row in RAM.
-std::optional<std::int64_t> first_row_timestamp(const store::Store& store, Pid pid) {
-  std::optional<std::int64_t> timestamp;
-  store.scan(Keyspace::txns, store::txns_prefix(pid), {}, [&](BytesView, BytesView value) {
-    timestamp = decode_row<store::AppendRowView>(value).created_at;
-    return false;
-  });
-  return timestamp;
-}
-
-std::int64_t retained_bytes(const store::Store& store, Pid pid) {
-  return std::max<std::int64_t>(retained_bytes_of(store, pid), 0);
-}
 
 }  // namespace
 
 // A queue's retention policy, cached for one step.
 struct RetentionScanner::Policy {
+  std::int64_t now_us = 0;
   Cutoffs cutoffs;
   std::vector<machine::RegisteredGroup> groups;
   std::string sink;  // the sink of the retention hold; empty = none
@@ -86,52 +70,49 @@ void RetentionScanner::start() {
 
 void RetentionScanner::begin_round() {
   round_began_ = executor_.clock().mono_us();
-  next_pid_ = 0;
+  schedule_.begin_round(log_time_us());
   if (proposed_.empty() && backlog_.empty()) ++settled_rounds_;
   step();
 }
 
-// Releases the store lock between batches. No snapshot is needed, because the planner checks each proposal.
 void RetentionScanner::step() {
   if (stopped_()) return;
   if (proposals_.size() + kPartitionsPerStep > kProposalsMax) {
     executor_.post_after(kCatchUpUs, [this] { step(); });
     return;
   }
-  std::vector<Candidate> candidates;
-  std::vector<Held> held;
-  std::size_t seen = 0;
-  bool more = true;
-  PolicyCache cache;
-  while (more && seen < kPartitionsPerStep) {
-    const std::size_t end = seen + kPartitionsPerLock;
-    more = false;
-    const auto store_lock = store_.read_lock();
-    store_.scan(Keyspace::partitions, {}, store::partition_key(Pid{next_pid_}),
-                [&](BytesView key, BytesView value) {
-                  more = seen == end;
-                  if (more) return false;
-                  ++seen;
-                  const auto pid = intact(store::parse_partition_key(key));
-                  next_pid_ = pid.value + 1;
-                  if (proposed_.contains(pid.value)) return true;
-                  const auto row = decode_row<store::PartitionRow>(value);
-                  auto found = examine(pid, row, cache);
-                  if (found) candidates.push_back(std::move(*found));
-                  if (auto kept = examine_hold(pid, row, cache)) held.push_back(std::move(*kept));
-                  return true;
-                });
-  }
-  for (const Held& kept : held) count_held(kept);
-  propose(candidates);
-  if (!more) holds_.end_round();
-  if (more) {
-    const auto pause = static_cast<std::int64_t>(seen) * 1'000'000 / settings_.partitions_per_s;
-    executor_.post_after(pause, [this] { step(); });
-    return;
-  }
+  const std::vector<Pid> due = schedule_.next_due(log_time_us(), kPartitionsPerStep);
+  for (const Held& held : visit(due)) count_held(held);
+  if (due.size() == kPartitionsPerStep)
+    return executor_.post_after(std::ssize(due) * kSecondUs / settings_.partitions_per_s, [this] { step(); });
+  holds_.end_round();
   const std::int64_t next = std::max(round_began_ + settings_.interval_us, executor_.clock().mono_us());
   executor_.post_at(next, [this] { begin_round(); });
+}
+
+// Releases the store lock between batches. No snapshot is needed, because the planner checks each proposal.
+std::vector<RetentionScanner::Held> RetentionScanner::visit(std::span<const Pid> pids) {
+  std::vector<Candidate> candidates;
+  std::vector<Held> held;
+  PolicyCache cache;
+  const std::int64_t now_us = log_time_us();
+  for (std::size_t at = 0; at < pids.size(); at += kPartitionsPerLock) {
+    const auto store_lock = store_.read_lock();
+    for (const Pid pid : pids.subspan(at, std::min(kPartitionsPerLock, pids.size() - at))) {
+      if (proposed_.contains(pid.value)) continue;
+      ++visits_;
+      const auto partition = store_.partition(pid);
+      const Policy* policy = partition ? policy_of(partition->queue, cache) : nullptr;
+      if (auto found = policy ? examine(pid, *partition, *policy) : std::nullopt)
+        candidates.push_back(std::move(*found));
+      else
+        schedule_.postpone(pid, now_us);
+      if (auto kept = policy ? examine_hold(pid, *partition, *policy) : std::nullopt)
+        held.push_back(std::move(*kept));
+    }
+  }
+  propose(candidates);
+  return held;
 }
 
 // Revisits the partitions that had more expired data than one step removes.
@@ -139,20 +120,9 @@ void RetentionScanner::catch_up() {
   catch_up_scheduled_ = false;
   if (stopped_()) return;
   if (proposals_.size() + kPartitionsPerStep > kProposalsMax) return schedule_catch_up();
-  std::vector<Candidate> candidates;
   const std::size_t count = std::min(backlog_.size(), kPartitionsPerStep);
-  PolicyCache cache;
-  for (std::size_t at = 0; at < count; at += kPartitionsPerLock) {
-    const auto store_lock = store_.read_lock();
-    for (std::size_t i = at; i < std::min(count, at + kPartitionsPerLock); ++i) {
-      const auto bytes = store_.get(Keyspace::partitions, store::partition_key(backlog_[i]));
-      if (!bytes || proposed_.contains(backlog_[i].value)) continue;
-      auto found = examine(backlog_[i], decode_row<store::PartitionRow>(*bytes), cache);
-      if (found) candidates.push_back(std::move(*found));
-    }
-  }
+  visit(std::span(backlog_).first(count));
   backlog_.erase(backlog_.begin(), backlog_.begin() + static_cast<std::ptrdiff_t>(count));
-  propose(candidates);
   schedule_catch_up();
 }
 
@@ -161,36 +131,27 @@ void RetentionScanner::schedule_catch_up() {
   executor_.post_after(kCatchUpUs, [this] { catch_up(); });
 }
 
-const RetentionScanner::Policy* RetentionScanner::policy_of(const store::PartitionRow& partition,
-                                                            PolicyCache& cache) const {
-  Bytes key = store::queue_key(partition.tenant, partition.queue);
-  const auto found = cache.find(key);
-  if (found != cache.end()) return &found->second;
-  const auto bytes = store_.get(Keyspace::queues, key);
-  if (!bytes) return nullptr;
-  const auto row = decode_row<store::QueueRow>(*bytes);
-  const std::int64_t now = log_time_us();
-  const auto end = sink_end_us(store_, partition.tenant, partition.queue, row, now);
-  Policy policy{
-      machine::cutoffs_of(row, now, end, settings_.txn_window_min_us), {}, row.retention_sink_hold, {}};
+// Returns null if the queue has no options.
+const RetentionScanner::Policy* RetentionScanner::policy_of(store::QueueId id, PolicyCache& cache) const {
+  if (const auto found = cache.find(id); found != cache.end()) return &found->second;
+  const store::Queue& queue = *store_.queue(id);
+  if (!queue.row) return nullptr;
+  Policy& policy = cache[id];
+  policy.now_us = log_time_us();
+  const auto end = sink_end_us(store_, queue.tenant, queue.name, *queue.row, policy.now_us);
+  policy.cutoffs = machine::cutoffs_of(*queue.row, policy.now_us, end, settings_.txn_window_min_us);
+  policy.without_hold = machine::cutoffs_without_hold(*queue.row, policy.now_us, settings_.txn_window_min_us);
+  policy.sink = queue.row->retention_sink_hold;
   if (end) policy.sink_progress = machine::SinkProgress{policy.sink, *end};
-  if (!policy.sink.empty()) {
-    auto free = row;
-    free.retention_sink_hold.clear();
-    policy.without_hold = machine::cutoffs_of(free, now, std::nullopt, settings_.txn_window_min_us);
-  }
-  if (policy.cutoffs.completed != Cutoffs::kNever)
-    policy.groups = intact(machine::registered_groups(store_, partition.tenant, partition.queue));
-  return &cache.emplace(std::move(key), std::move(policy)).first->second;
+  if (policy.cutoffs.completed != Cutoffs::kNever) policy.groups = machine::registered_groups(store_, queue);
+  return &policy;
 }
 
 // Requires the store's read lock. Usually reads only the partition row and its first append row.
 std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
-                                                                     const store::PartitionRow& partition,
-                                                                     PolicyCache& cache) const {
-  const Policy* policy = policy_of(partition, cache);
-  if (policy == nullptr) return std::nullopt;
-  const Cutoffs& cutoffs = policy->cutoffs;
+                                                                     const store::Partition& partition,
+                                                                     const Policy& policy) const {
+  const Cutoffs& cutoffs = policy.cutoffs;
   Candidate out;
   out.pid = pid;
   out.log_start = partition.log_start;
@@ -199,47 +160,46 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   out.last_offset = partition.last_offset;
   out.cutoffs = cutoffs;
   if (settings_.cleanup_us > 0)
-    out.remove = intact(machine::partition_dead(store_, pid, partition, log_time_us(), settings_.cleanup_us));
+    out.remove = machine::partition_dead(store_, pid, partition, policy.now_us, settings_.cleanup_us);
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
       *partition.oldest_live_at < cutoffs.furthest()) {
     if (cutoffs.completed != Cutoffs::kNever)
-      out.completion = intact(machine::completion_of(store_, pid, partition.log_start, policy->groups));
+      out.completion = machine::completion_of(store_, pid, partition.log_start, policy.groups);
     out.log = machine::message_due(cutoffs, out.completion, partition.log_start, *partition.oldest_live_at);
   }
-  std::optional<std::int64_t> row_timestamp;
-  if (partition.rows_start <= partition.last_offset) row_timestamp = first_row_timestamp(store_, pid);
-  out.rows = settings_.rows_window && row_timestamp && *row_timestamp < cutoffs.rows;
+  const auto first_row = store_.next_append(pid, partition.rows_start);
+  out.rows = settings_.rows_window && first_row && first_row->created_at < cutoffs.rows;
   // Evicted rows are old enough, unless they were evicted to save memory; make_proposal() checks.
   const bool old_list =
-      partition.rows_start > partition.txns_start || (row_timestamp && *row_timestamp < cutoffs.txns);
+      partition.rows_start > partition.txns_start || (first_row && first_row->created_at < cutoffs.txns);
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);
   if (!out.log && !out.txns && !out.rows && !out.remove) return std::nullopt;
-  out.sink_progress = policy->sink_progress;
-  out.queue_id = qlog::Layout::queue_id(partition.tenant, partition.queue).value;
-  out.retained_bytes = retained_bytes(store_, pid);
+  out.sink_progress = policy.sink_progress;
+  out.queue_id = store_.queue(partition.queue)->hash;
+  out.retained_bytes = std::max<std::int64_t>(partition.retained_bytes, 0);
   return out;
 }
 
 // Requires the store's read lock. Cheap if the queue has no hold or its sink is up to date.
 std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(Pid pid,
-                                                                     const store::PartitionRow& partition,
-                                                                     PolicyCache& cache) const {
-  const Policy* policy = policy_of(partition, cache);
-  if (policy == nullptr || policy->sink.empty() || !partition.oldest_live_at) return std::nullopt;
+                                                                     const store::Partition& partition,
+                                                                     const Policy& policy) const {
+  if (policy.sink.empty() || !partition.oldest_live_at) return std::nullopt;
   const bool due = partition.log_start <= partition.last_offset &&
-                   *partition.oldest_live_at < policy->without_hold.furthest();
+                   *partition.oldest_live_at < policy.without_hold.furthest();
   if (!due) return std::nullopt;
-  Held out{.tenant = partition.tenant, .queue = partition.queue, .sink = policy->sink, .candidate = {}};
+  const store::Queue& queue = *store_.queue(partition.queue);
+  Held out{.tenant = queue.tenant, .queue = queue.name, .sink = policy.sink, .candidate = {}};
   Candidate& at = out.candidate;
   at.pid = pid;
-  at.queue_id = qlog::Layout::queue_id(partition.tenant, partition.queue).value;
+  at.queue_id = queue.hash;
   at.log_start = partition.log_start;
   at.rows_start = partition.rows_start;
   at.last_offset = partition.last_offset;
-  at.cutoffs = policy->without_hold;
+  at.cutoffs = policy.without_hold;
   if (at.cutoffs.completed != Cutoffs::kNever)
-    at.completion = intact(machine::completion_of(store_, pid, partition.log_start, policy->groups));
-  at.retained_bytes = retained_bytes(store_, pid);
+    at.completion = machine::completion_of(store_, pid, partition.log_start, policy.groups);
+  at.retained_bytes = std::max<std::int64_t>(partition.retained_bytes, 0);
   return out;
 }
 
@@ -273,8 +233,11 @@ void RetentionScanner::propose(const std::vector<Candidate>& candidates) {
       continue;
     }
     const machine::RetentionMove& move = proposal->move;
-    if (!move.remove && move.log_timestamp == 0 && move.txns_timestamp == 0 && move.rows_timestamp == 0)
+    if (!move.remove && move.log_timestamp == 0 && move.txns_timestamp == 0 && move.rows_timestamp == 0) {
+      const auto store_lock = store_.read_lock();
+      schedule_.postpone(candidate.pid, log_time_us(), proposal->hashes_at);
       continue;
+    }
     proposed_.insert(candidate.pid.value);
     proposals_.push_back(std::move(*proposal));
   }
@@ -310,6 +273,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     });
     move.txns_start = txns.start;
     move.txns_timestamp = txns.timestamp;
+    out.hashes_at = txns.next_timestamp;
     out.more = out.more || txns.more;
   }
   if (at.rows) {
@@ -342,11 +306,8 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   }
   if (out.size() == max_count) return out;
   const auto store_lock = store_.read_lock();
-  const Bytes first = store::txns_key(at.pid, std::max(from, at.rows_start));
-  store_.scan(Keyspace::txns, store::txns_prefix(at.pid), first, [&](BytesView key, BytesView value) {
-    const auto row = decode_row<store::AppendRowView>(value);
-    const std::int64_t base = store::parse_txns_key(key)->base_offset;
-    out.push_back({base, row.end, row.created_at, row.retained_bytes.value_or(0)});
+  store::each_append(store_, at.pid, std::max(from, at.rows_start), [&](const store::AppendView& row) {
+    out.push_back({row.base, row.end, row.created_at, row.retained_bytes.value_or(0)});
     return out.size() < max_count;
   });
   return out;
@@ -354,8 +315,7 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
 
 // Advances over whole appends and stops at the first that is not due.
 RetentionScanner::Walk RetentionScanner::walk(const Candidate& at, const std::vector<Append>& appends,
-                                              std::int64_t from,
-                                              const std::function<bool(const Append&)>& due) const {
+                                              std::int64_t from, FunctionRef<bool(const Append&)> due) const {
   Walk out;
   out.start = from;
   const std::int64_t messages = std::max<std::int64_t>(at.last_offset + 1 - at.log_start, 1);

@@ -1,5 +1,5 @@
-// Scans all partitions in rounds and proposes the removal of expired data. The planner validates each
-// proposal, so the scan may use slightly stale state.
+// Visits the partitions that are due, in rounds, and proposes the removal of expired data. The planner
+// validates each proposal, so the scan may use slightly stale state.
 #pragma once
 
 #include <atomic>
@@ -9,6 +9,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -19,6 +20,7 @@
 #include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/broker.h"
+#include "broker/leader/retention_schedule.h"
 #include "broker/settings.h"
 #include "machine/model/commands.h"
 #include "machine/model/retention_policy.h"
@@ -78,6 +80,8 @@ class RetentionScanner {
   void start();
   // Counts the rounds that started with no backlog from the previous round. Thread-safe.
   std::uint64_t settled_rounds() const { return settled_rounds_.load(std::memory_order_relaxed); }
+  // Counts the visits of partitions. Call it on the executor.
+  std::uint64_t visits() const { return visits_; }
 
  private:
   struct Candidate;
@@ -97,25 +101,27 @@ class RetentionScanner {
   struct Proposal {
     machine::RetentionMove move;
     bool more = false;
+    std::optional<std::int64_t> hashes_at;  // timestamp of the append at the proposed txns_start
   };
-  using PolicyCache = std::unordered_map<Bytes, Policy>;
+  using PolicyCache = std::unordered_map<store::QueueId, Policy>;
 
   // Messages are stamped with log time, which stays ahead of a wall clock that was set back.
   std::int64_t log_time_us() const { return executor_.clock().wall_us() + clock_lead_us_(); }
   void begin_round();
   void step();
+  std::vector<Held> visit(std::span<const Pid> pids);
   void catch_up();
   void schedule_catch_up();
-  const Policy* policy_of(const store::PartitionRow& partition, PolicyCache& cache) const;
-  std::optional<Candidate> examine(Pid pid, const store::PartitionRow& partition, PolicyCache& cache) const;
-  std::optional<Held> examine_hold(Pid pid, const store::PartitionRow& partition, PolicyCache& cache) const;
+  const Policy* policy_of(store::QueueId id, PolicyCache& cache) const;
+  std::optional<Candidate> examine(Pid pid, const store::Partition& partition, const Policy& policy) const;
+  std::optional<Held> examine_hold(Pid pid, const store::Partition& partition, const Policy& policy) const;
   void count_held(const Held& held);
   void propose(const std::vector<Candidate>& candidates);
   Result<Proposal> make_proposal(const Candidate& candidate) const;
   Result<std::vector<Append>> appends_from(const Candidate& candidate, std::int64_t from,
                                            std::size_t max_count) const;
   Walk walk(const Candidate& candidate, const std::vector<Append>& appends, std::int64_t from,
-            const std::function<bool(const Append&)>& due) const;
+            FunctionRef<bool(const Append&)> due) const;
   void send();
   void on_sent(bool applied);
 
@@ -130,7 +136,8 @@ class RetentionScanner {
 
   RetentionHolds holds_;
   std::atomic<std::uint64_t> settled_rounds_{0};
-  std::uint64_t next_pid_ = 0;
+  RetentionSchedule schedule_{store_, settings_};
+  std::uint64_t visits_ = 0;
   std::int64_t round_began_ = 0;
   std::deque<Proposal> proposals_;
   std::unordered_set<std::uint64_t> proposed_;  // pids of proposals_ and sending_

@@ -94,23 +94,37 @@ class Step {
     weight_ += weight;
     ++count_;
     machine::TimerFireCommand& fire = command_of(name.tenant);
-    const std::size_t batch = batch_of(fire, name, row.partition);
-    const auto item = static_cast<std::uint32_t>(fire.push.batches[batch].items());
-    append(fire.push.batches[batch], row, message);
+    OpenBatch& batch = batch_of(fire, name, row.partition);
+    auto& frame_ends = fire.push.batches[batch.index].frame_ends;
+    const auto item = static_cast<std::uint32_t>(frame_ends.size());
+    append(batch, row, message);
+    frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
     auto& timer = fire.timers.emplace_back();
     timer.queue = std::move(name.queue);
     timer.key = std::move(name.timer);
     timer.message_id = row.message_id;
-    timer.batch = batch;
+    timer.batch = batch.index;
     timer.item = item;
     if (row.attempts + 1 >= settings_.attempts_max)
       timer.dead_letter_payload = DeadLetterPayload{message, row.encrypted}.encode();
     return true;
   }
   bool full() const { return count_ >= settings_.fire_batch; }
-  DueTimers take() { return std::move(out_); }
+  DueTimers take() {
+    for (auto& [name, open] : batches_) {
+      machine::PushBatch& batch = command_of(std::get<0>(name)).push.batches[open.index];
+      batch.hashes = std::move(open.hashes);
+      batch.frames = std::move(open.frames);
+    }
+    return std::move(out_);
+  }
 
  private:
+  struct OpenBatch {
+    std::size_t index = 0;  // in its tenant's command
+    Bytes hashes, frames;
+  };
+
   machine::TimerFireCommand& command_of(const std::string& tenant) {
     const auto [at, fresh] = tenants_.try_emplace(tenant, out_.tenants.size());
     if (!fresh) return out_.tenants[at->second].fire;
@@ -122,10 +136,11 @@ class Step {
     return fire;
   }
 
-  std::size_t batch_of(machine::TimerFireCommand& fire, const store::TimerKey& name,
-                       const std::string& partition) {
+  OpenBatch& batch_of(machine::TimerFireCommand& fire, const store::TimerKey& name,
+                      const std::string& partition) {
     auto& batches = fire.push.batches;
-    const auto [at, fresh] = batches_.try_emplace({name.tenant, name.queue, partition}, batches.size());
+    const auto [at, fresh] =
+        batches_.try_emplace({name.tenant, name.queue, partition}, OpenBatch{batches.size(), {}, {}});
     if (fresh) {
       machine::PushBatch& batch = batches.emplace_back();
       batch.queue = name.queue;
@@ -135,7 +150,7 @@ class Step {
     return at->second;
   }
 
-  static void append(machine::PushBatch& batch, const store::TimerRow& row, std::string_view message) {
+  static void append(OpenBatch& batch, const store::TimerRow& row, std::string_view message) {
     qlog::MessageFrame frame;
     frame.encrypted = row.encrypted;
     frame.null_payload = !row.raw && message == "null";
@@ -145,14 +160,13 @@ class Step {
     if (!frame.null_payload) frame.payload = message;
     qlog::append_frame(batch.frames, frame);
     batch.hashes += xxh3_128(row.transaction_id).view();
-    batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
   }
 
   const TimerSettings& settings_;
   const std::uint64_t entry_bytes_max_;
   DueTimers out_;
   std::map<std::string, std::size_t> tenants_;
-  std::map<std::tuple<std::string, std::string, std::string>, std::size_t> batches_;
+  std::map<std::tuple<std::string, std::string, std::string>, OpenBatch> batches_;
   std::uint64_t weight_ = machine::PushBatch::kWeight;
   std::size_t count_ = 0;
 };

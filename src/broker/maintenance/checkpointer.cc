@@ -11,7 +11,19 @@ using store::Keyspace;
 
 namespace {
 constexpr std::uint64_t kFailuresPerLine = 60;
-constexpr std::uint64_t kPageBytes = 4096;  // of LMDB
+constexpr std::uint64_t kCheckpointDueBytes = 64 << 20;  // of checkpoint_memory_bytes()
+constexpr int kFinalFoldStepsMax = 8;
+
+// The changed rows exist up to four times: as dirty keys, in the delta, and in LMDB's new pages, which are
+// half full. Each also has a header and a checksum there, and an entry for sorting.
+std::uint64_t checkpoint_memory_bytes(store::TableSize changes) {
+  return 4 * changes.bytes + 80 * changes.rows;
+}
+
+// After any other error, a sync may have failed. A retry could then succeed although data was lost.
+bool checkpoint_may_retry(const Error& error) {
+  return error.code == Errc::full || error.code == Errc::busy;
+}
 }  // namespace
 
 Checkpointer::Checkpointer(store::Store& store, store::CheckpointFile& file, qlog::QueueLogs& logs,
@@ -37,14 +49,12 @@ void Checkpointer::applied(EntryIndex index, const std::vector<LogId>& logs, std
   for (const LogId log : logs) changed_tails_[log] = index.value;
 }
 
-// The changed rows exist up to four times: as dirty keys, in the delta, and in LMDB's new pages, which are
-// half full. LMDB also copies each existing page that it changes to the heap, which for scattered rows is the
-// largest part.
 bool Checkpointer::over_budget() const {
-  if (!memory_budget_ || last_failed_) return false;
-  const store::Store::Changes changes = store_.changes();
-  const std::uint64_t rows = 4 * changes.bytes + changes.rows * sizeof(store::DeltaRow);
-  return rows + std::min(changes.rows * kPageBytes, file_.usage().used_bytes) >= memory_budget_();
+  return memory_budget_ && !last_failed_ && checkpoint_memory_bytes(store_.changes()) >= memory_budget_();
+}
+
+bool Checkpointer::due() const {
+  return over_budget() || (!last_failed_ && checkpoint_memory_bytes(store_.changes()) >= kCheckpointDueBytes);
 }
 
 // A delta that failed to be written counts as a change, because its rows are in no checkpoint.
@@ -84,10 +94,25 @@ void Checkpointer::put_log_rows(const std::vector<qlog::LogFiles>& files) {
 }
 
 Status Checkpointer::write(const store::Delta& delta) {
+  if (!file_status_) return file_status_;
   reach_point(crash_points_, CrashPoint::durable_files_synced);
-  if (auto status = file_.write(delta); !status) return status;
+  if (auto status = file_.write(delta); !status) {
+    if (!checkpoint_may_retry(status.error())) file_status_ = status;
+    return status;
+  }
   reach_point(crash_points_, CrashPoint::durable_store_committed);
   return {};
+}
+
+// Takes one step per task, so that checkpoints do not wait for a whole fold.
+void Checkpointer::fold() {
+  if (!file_status_) return;
+  const auto stepped = file_.fold(store::CheckpointFile::Fold::if_due);
+  folding_ = stepped.value_or(false);
+  if (folding_) writer_.post_after(0, [this] { fold(); });
+  if (stepped || checkpoint_may_retry(stepped.error())) return;
+  log_.error("store_fold_failed", {{"reason", stepped.error().what}});
+  file_status_ = stepped.error();
 }
 
 void Checkpointer::begin() {
@@ -95,13 +120,14 @@ void Checkpointer::begin() {
   busy_ = true;
   const std::int64_t started = apply_.clock().mono_us();
   running_ = std::make_shared<Running>(begin_delta());
-  writer_.post([this, running = running_, started] {
+  writer_.post([this, running = running_, started]() mutable {
     running->delta = store_.collect_delta();
     running->status = write(running->delta);
-    apply_.post([this, running, started] {
-      done(*running, *running->status, started);
+    apply_.post([this, written = std::move(running), started] {
+      done(*written, *written->status, started);
       if (ended_) ended_();
     });
+    if (!folding_) fold();
   });
 }
 
@@ -110,7 +136,7 @@ void Checkpointer::begin_periodic(std::int64_t interval_us) {
   if (apply_.clock().mono_us() >= last_ended_us_ + pause_us) begin();
 }
 
-void Checkpointer::done(const Running& running, const Status& status, std::int64_t started_us) {
+void Checkpointer::done(Running& running, const Status& status, std::int64_t started_us) {
   const auto held = std::move(running_);  // keeps `running` alive
   busy_ = false;
   last_failed_ = !status;
@@ -125,10 +151,10 @@ void Checkpointer::done(const Running& running, const Status& status, std::int64
   }
   {
     const auto store_lock = store_.write_lock();
-    store_.requeue_delta(running.delta);
+    store_.requeue_delta(std::move(running.delta));
   }
   const bool full = status.error().code == Errc::full;
-  if (full || status.error().code == Errc::busy) {
+  if (checkpoint_may_retry(status.error())) {
     // The logs have every entry. Retry on the next tick, when space or descriptors may be available.
     if (failures_++ % kFailuresPerLine == 0)
       log_.warn(full ? "checkpoint_volume_full" : "checkpoint_deferred", {{"reason", status.error().what}});
@@ -145,15 +171,20 @@ Status Checkpointer::finish() {
   if (busy_) {
     const Status tried = running_->status.value_or(Error{Errc::full, "stopped before it was written"});
     done(*running_, tried, 0);
-    // A failed sync must not be retried: the retry could succeed although data was lost.
-    if (!tried && tried.error().code != Errc::full && tried.error().code != Errc::busy) return tried;
   }
-  if (nothing_changed()) return {};
-  Running last = begin_delta();
-  last.delta = store_.collect_delta();
-  if (auto status = write(last.delta); !status) return status;
-  durable_.store(last.index, std::memory_order_release);
-  checkpoints_durable_.store(last.number, std::memory_order_release);
+  if (!file_status_) return file_status_;
+  if (!nothing_changed()) {
+    Running last = begin_delta();
+    last.delta = store_.collect_delta();
+    if (auto status = write(last.delta); !status) return status;
+    durable_.store(last.index, std::memory_order_release);
+    checkpoints_durable_.store(last.number, std::memory_order_release);
+  }
+  for (int step = 0; step < kFinalFoldStepsMax; ++step) {
+    const auto stepped = file_.fold(store::CheckpointFile::Fold::now);
+    if (!stepped && !checkpoint_may_retry(stepped.error())) return stepped.error();
+    if (!stepped.value_or(false)) break;
+  }
   return {};
 }
 

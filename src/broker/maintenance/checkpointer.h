@@ -41,14 +41,16 @@ class Checkpointer {
   // then begin one or, if one is running, stop making changes. False after a failed checkpoint, because
   // waiting would block the deletions that free space.
   bool over_budget() const;
+  // Returns true if the changes are over_budget(), or so many that waiting for more would only take memory.
+  bool due() const;
   bool running() const { return busy_; }
   // Starts a checkpoint, unless one is running or neither the store nor any log's file list has changed.
   void begin();
   // Like begin(), but first lets four times the duration of the last checkpoint pass, up to ten intervals.
-  // Rows scattered over a large store each cost a page, and checkpoints would otherwise run without a pause.
+  // On a slow disk, checkpoints would otherwise run without a pause.
   void begin_periodic(std::int64_t interval_us);
-  // Writes the final checkpoint on this thread. Requires that all entries are applied and both executors have
-  // stopped.
+  // Writes the final checkpoint on this thread, and folds the journal if that is quick. Requires that all
+  // entries are applied and both executors have stopped.
   Status finish();
 
   EntryIndex durable() const { return EntryIndex{durable_.load(std::memory_order_acquire)}; }
@@ -70,7 +72,8 @@ class Checkpointer {
   Running begin_delta();
   void put_log_rows(const std::vector<qlog::LogFiles>& files);
   Status write(const store::Delta& delta);
-  void done(const Running& running, const Status& status, std::int64_t started_us);
+  void fold();
+  void done(Running& running, const Status& status, std::int64_t started_us);
 
   store::Store& store_;
   store::CheckpointFile& file_;
@@ -89,6 +92,9 @@ class Checkpointer {
   std::int64_t last_ended_us_ = 0, last_took_us_ = 0;  // of the last checkpoint that was written
   std::shared_ptr<Running> running_;
   std::uint64_t failures_ = 0;
+  // These belong to the checkpoint thread.
+  bool folding_ = false;  // a step is posted
+  Status file_status_;    // after an error, nothing more is written and the next checkpoint fails
   std::map<LogId, std::uint64_t> changed_tails_;  // since the last delta
 };
 

@@ -50,16 +50,15 @@ bool Compactor::should_continue() {
 }
 
 std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) const {
-  const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(pid));
-  if (!bytes) return std::nullopt;
-  const auto row = intact(store::PartitionRow::decode(*bytes));
-  INVARIANT(row.txns_start >= 0, "partition {}: txns_start {}", pid.value, row.txns_start);
-  const LogId queue = qlog::Layout::queue_id(row.tenant, row.queue);
+  const auto row = store_.partition(pid);
+  if (!row) return std::nullopt;
+  INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
+  const LogId queue{store_.queue(row->queue)->hash};
   return Partition{
       .log = logs_.layout().of_partition(queue, pid),
-      .txns_start = static_cast<std::uint64_t>(row.txns_start),
-      .has_pins = row.txns_start > 0 && machine::detail::count_rows(store_, store::Keyspace::dlq_by_pos,
-                                                                    store::dlq_by_pos_prefix(pid), 1) > 0};
+      .txns_start = static_cast<std::uint64_t>(row->txns_start),
+      .has_pins = row->txns_start > 0 && machine::detail::count_rows(store_, store::Keyspace::dlq_by_pos,
+                                                                     store::dlq_by_pos_prefix(pid), 1) > 0};
 }
 
 // The positions are ordered by group, so this visits the range in each group.

@@ -8,6 +8,7 @@
 #include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/maintenance/checkpointer.h"
+#include "broker/maintenance/release_tracker.h"
 #include "qlog/compaction/compaction.h"
 #include "store/store.h"
 
@@ -29,6 +30,9 @@ class Compactor final : public qlog::CompactionHost {
   // `floor` is thread-safe, and returns the highest index that is no longer needed as an entry. By default
   // that is the index of the last checkpoint. Call it before start().
   void set_floor(std::function<EntryIndex()> floor) { floor_ = std::move(floor); }
+  // Without a tracker, every file is scanned again and again. Call it before start(); `releases` must outlive
+  // this.
+  void set_releases(ReleaseTracker& releases) { releases_ = &releases; }
   void start();
   // Ends the current pass at its next step and prevents new ones.
   void stop() { stopping_.store(true, std::memory_order_relaxed); }
@@ -37,6 +41,7 @@ class Compactor final : public qlog::CompactionHost {
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override;
   // A dead letter pins its message.
   std::vector<std::uint64_t> pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) override;
+  ReleaseTracker::Releases take_releases() override { return releases_ ? releases_->take() : std::nullopt; }
   EntryIndex recovery_floor() override { return floor_(); }
   std::uint64_t checkpoints_begun() override { return checkpointer_.checkpoints_begun(); }
   std::uint64_t checkpoints_durable() override { return checkpointer_.checkpoints_durable(); }
@@ -51,6 +56,7 @@ class Compactor final : public qlog::CompactionHost {
   store::Store& store_;
   Checkpointer& checkpointer_;
   std::function<EntryIndex()> floor_ = [this] { return checkpointer_.durable(); };
+  ReleaseTracker* releases_ = nullptr;
   Executor& executor_;
   const CompactionFailure failure_;
   Logger log_;

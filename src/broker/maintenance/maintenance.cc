@@ -27,6 +27,7 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
                 [&pipeline] { return pipeline.checkpointer().durable(); },
                 [&pipeline] { return pipeline.memory().closed(); },
                 [&pipeline] { return pipeline.watermark().closed(); }}) {
+  compaction_.set_releases(releases_);
   compaction_.set_floor([&pipeline] { return pipeline.compaction_floor(); });
 }
 

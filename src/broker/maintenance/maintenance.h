@@ -21,6 +21,8 @@ class Maintenance {
   // the last checkpoint, which lists the log files.
   void stop();
 
+  // Must be told of every applied entry.
+  ReleaseTracker& releases() { return releases_; }
   // Thread-safe.
   ScrubStats store_scrub_stats() const { return store_scrub_.stats(); }
 
@@ -32,6 +34,7 @@ class Maintenance {
   MemoryWatermark& memory_;
   IdIndex& ids_;
   const std::function<std::optional<std::string>()> disk_hint_;
+  ReleaseTracker releases_{node_.store, node_.logs.layout()};
   Compactor compaction_;
   LogScrub log_scrub_;
   StoreScrub store_scrub_;

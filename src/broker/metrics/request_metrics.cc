@@ -2,11 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <unordered_map>
 
 #include "base/table_hash.h"
-#include "broker/query/store_scan.h"
 #include "machine/model/retention_policy.h"
 
 namespace queen::broker {
@@ -22,45 +20,37 @@ bool is_node_error(ErrorCode code) {
   return std::ranges::find(kNodeErrors, code) != kNodeErrors.end();
 }
 
-// Numbers the distinct queues of a request in order of first appearance.
+// Collects the counters of the distinct queues of a request in `handles`, and returns indexes of them.
 class QueueIndex {
  public:
-  QueueIndex(NodeMetrics& metrics, const store::Store& store, std::string_view tenant)
-      : metrics_(metrics), store_(store), tenant_(tenant) {}
+  QueueIndex(NodeMetrics& metrics, std::string_view tenant, SmallVector<CounterHandle, 1>& handles)
+      : metrics_(metrics), tenant_(tenant), handles_(handles) {}
 
+  // `queue` must outlive this.
   std::uint32_t of_queue(std::string_view queue) {
-    const auto [at, fresh] =
-        queues_.try_emplace(std::string(queue), static_cast<std::uint32_t>(handles_.size()));
-    if (fresh) handles_.push_back(metrics_.of(tenant_, queue));
-    return at->second;
+    const auto count = static_cast<std::uint32_t>(handles_.size());
+    if (count == 0) first_ = queue;
+    const std::uint32_t index = queue == first_ ? 0 : others_.try_emplace(queue, count).first->second;
+    if (index == count) handles_.push_back(metrics_.of(tenant_, queue));
+    return index;
   }
-  // `id` must outlive this. A partition that the tenant does not own maps to the empty queue name.
-  std::uint32_t of_partition(std::string_view id) {
-    if (!partitions_.empty() && id == last_id_) return last_;
-    const auto [at, fresh] = partitions_.try_emplace(id, 0);
-    if (fresh) at->second = of_queue(queue_of(id));
+
+  // `id` and the store's read lock must outlive this. A partition that the tenant does not own maps to the
+  // empty queue name.
+  std::uint32_t of_partition(const store::Store& store, std::string_view id) {
+    if (id == last_id_ && !id.empty()) return last_;
     last_id_ = id;
-    return last_ = at->second;
+    const auto partition = store.partition(parse_pid(id).value_or(Pid{}));
+    const store::Queue* queue = partition ? store.queue(partition->queue) : nullptr;
+    return last_ = of_queue(queue != nullptr && queue->tenant == tenant_ ? queue->name : std::string_view());
   }
-  std::vector<CounterHandle> take() { return std::move(handles_); }
 
  private:
-  std::string queue_of(std::string_view id) const {
-    std::uint64_t pid = 0;
-    const auto parsed = std::from_chars(id.data(), id.data() + id.size(), pid);
-    if (parsed.ec != std::errc{} || parsed.ptr != id.data() + id.size()) return {};
-    const auto store_lock = store_.read_lock();
-    auto row = row_of_partition(store_, Pid{pid});
-    if (!row) return {};
-    return row->tenant == tenant_ ? std::move(row->queue) : std::string();
-  }
-
   NodeMetrics& metrics_;
-  const store::Store& store_;
   const std::string_view tenant_;
-  std::unordered_map<std::string, std::uint32_t, TableHash> queues_;
-  std::vector<CounterHandle> handles_;
-  std::unordered_map<std::string_view, std::uint32_t, TableHash> partitions_;
+  SmallVector<CounterHandle, 1>& handles_;
+  std::string_view first_;
+  std::unordered_map<std::string_view, std::uint32_t, TableHash> others_;
   std::string_view last_id_;
   std::uint32_t last_ = 0;
 };
@@ -73,8 +63,8 @@ struct AckMark {
 struct AckContext {
   OpCounters* node = nullptr;
   bool transaction = false;
-  std::vector<CounterHandle> queues;
-  std::vector<AckMark> items;         // the items of all acks, in order
+  SmallVector<CounterHandle, 1> queues;
+  SmallVector<AckMark, 1> items;      // the items of all acks, in order
   std::vector<std::uint32_t> pushes;  // queue index of each push batch
 
   void count(const RequestResult<machine::Outcome>& response) const;
@@ -106,7 +96,7 @@ void AckContext::count_items(std::span<const machine::AckOutcome> acks) const {
   struct Sum {
     std::uint64_t success = 0, failed = 0, dead = 0;
   };
-  std::vector<Sum> sums(queues.size());
+  SmallVector<Sum, 1> sums(queues.size());
   std::size_t next = 0;
   for (const machine::AckOutcome& ack : acks) {
     for (const machine::AckItemOutcome& item : ack.items) {
@@ -132,60 +122,64 @@ void AckContext::count_pushes(const machine::PushOutcome& push) const {
   }
 }
 
-void mark_items(const machine::AckCommand& ack, QueueIndex& queues, AckContext& plan) {
+void mark_items(const machine::AckCommand& ack, const store::Store& store, QueueIndex& queues,
+                AckContext& plan) {
   for (const machine::AckItem& item : ack.items)
-    plan.items.push_back({queues.of_partition(item.partition_id), item.status == AckStatus::completed});
+    plan.items.push_back(
+        {queues.of_partition(store, item.partition_id), item.status == AckStatus::completed});
 }
 
 LagSum lag_of(const PopPart& part, std::int64_t now_us) {
   LagSum out;
-  for (const Message& message : part.messages.messages) {
+  for (const Message& message : part.messages) {
     const auto late = static_cast<std::uint64_t>(std::max<std::int64_t>(0, now_us - message.ts_us));
     out.sum_us += late;
     out.max_us = std::max(out.max_us, late);
   }
-  out.count = part.messages.messages.size();
+  out.count = part.messages.size();
   return out;
 }
 
+CounterHandle counters_of_queue(NodeMetrics& metrics, const store::Queue& queue) {
+  return metrics.of(queue.tenant, queue.name);
+}
+
 // Returns the retention rule that removes the oldest message of a partition. Requires the store's read lock.
-Op removal_cause(const store::Store& store, Pid pid, const store::PartitionRow& partition,
-                 std::int64_t now_us) {
-  auto row = row_of_queue(store, partition.tenant, partition.queue);
+Op removal_cause(const store::Store& store, Pid pid, const store::Partition& partition, std::int64_t now_us) {
+  const auto& row = store.queue(partition.queue)->row;
   if (!row) return Op::removed_by_age;
-  row->retention_sink_hold.clear();  // a hold only delays the removal
-  const machine::Cutoffs cutoffs = machine::cutoffs_of(*row, now_us, std::nullopt, 0);
+  // A hold only delays the removal.
+  const machine::Cutoffs cutoffs = machine::cutoffs_without_hold(*row, now_us, 0);
   const std::int64_t timestamp = partition.oldest_live_at.value_or(0);
   if (timestamp < cutoffs.all) return Op::removed_by_age;
   if (timestamp >= cutoffs.wait) return Op::removed_completed;
   if (timestamp >= cutoffs.completed) return Op::removed_by_wait;
   const auto completion = machine::completion_of(store, pid, partition.log_start, {});
-  const bool completed = completion && machine::completed(*completion, partition.log_start, timestamp);
+  const bool completed = machine::completed(completion, partition.log_start, timestamp);
   return completed ? Op::removed_completed : Op::removed_by_wait;
 }
 
 }  // namespace
 
-RequestMetrics::Count<PushResponse> RequestMetrics::push(const machine::Command& command) {
-  QueueIndex queues(metrics_, store_, command.tenant);
-  std::vector<std::uint32_t> of_batch;
-  for (const auto& batch : std::get<machine::PushCommand>(command.body).batches)
-    of_batch.push_back(queues.of_queue(batch.queue));
-  return [&node = metrics_.node(), handles = queues.take(),
-          of_batch = std::move(of_batch)](const RequestResult<PushResponse>& response) {
-    node.add(Op::push_requests, 1);
-    for (const CounterHandle& handle : handles)
-      if (handle.queue) handle.queue->add(Op::push_requests, 1);
-    if (!response) {
-      node.add(Op::errors, is_node_error(response.error().code) ? 1 : 0);
-    } else {
-      for (std::size_t i = 0; i < std::min(response->batches.size(), of_batch.size()); ++i) {
-        const auto stored = std::ranges::count(response->batches[i], PushItemResponse::Status::queued,
-                                               &PushItemResponse::status);
-        handles[of_batch[i]].add(Op::push_messages, static_cast<std::uint64_t>(stored));
-      }
-    }
-  };
+RequestMetrics::PushCount RequestMetrics::push(const machine::Command& command) {
+  const auto& batches = std::get<machine::PushCommand>(command.body).batches;
+  PushCount count{metrics_.node()};
+  QueueIndex queues(metrics_, command.tenant, count.queues);
+  count.queue_of_batch.reserve(batches.size());
+  for (const auto& batch : batches) count.queue_of_batch.push_back(queues.of_queue(batch.queue));
+  return count;
+}
+
+void RequestMetrics::PushCount::operator()(const RequestResult<PushResponse>& response) const {
+  node.add(Op::push_requests, 1);
+  for (const CounterHandle& handle : queues)
+    if (handle.queue) handle.queue->add(Op::push_requests, 1);
+  if (!response) return node.add(Op::errors, is_node_error(response.error().code) ? 1 : 0);
+  for (std::size_t i = 0; i < std::min(response->batches.size(), queue_of_batch.size()); ++i) {
+    const auto stored =
+        std::ranges::count(response->batches[i], PushItemResponse::Status::queued, &PushItemResponse::status);
+    queues[queue_of_batch[i]].add(Op::push_messages, static_cast<std::uint64_t>(stored));
+  }
 }
 
 RequestMetrics::Count<PopResponse> RequestMetrics::pop(const machine::Command& command) {
@@ -218,18 +212,18 @@ void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& q
 }
 
 RequestMetrics::Count<machine::Outcome> RequestMetrics::ack(const machine::Command& command) {
-  QueueIndex queues(metrics_, store_, command.tenant);
   AckContext plan;
+  const auto store_lock = store_.read_lock();
+  QueueIndex queues(metrics_, command.tenant, plan.queues);
   plan.node = &metrics_.node();
   if (const auto* ack = std::get_if<machine::AckCommand>(&command.body)) {
     plan.items.reserve(ack->items.size());
-    mark_items(*ack, queues, plan);
+    mark_items(*ack, store_, queues, plan);
   } else if (const auto* whole = std::get_if<machine::TransactionCommand>(&command.body)) {
     plan.transaction = true;
-    for (const auto& part : whole->acks) mark_items(part, queues, plan);
+    for (const auto& part : whole->acks) mark_items(part, store_, queues, plan);
     for (const auto& batch : whole->push.batches) plan.pushes.push_back(queues.of_queue(batch.queue));
   }
-  plan.queues = queues.take();
   return [plan = std::move(plan)](const RequestResult<machine::Outcome>& response) { plan.count(response); };
 }
 
@@ -246,10 +240,10 @@ void RequestMetrics::other(const machine::Outcome& outcome) {
 // All messages of a step are attributed to the rule that removes the first.
 void RequestMetrics::count_removal(const machine::Watermark& watermark, std::int64_t now_us) {
   const auto store_lock = store_.read_lock();
-  const auto row = row_of_partition(store_, watermark.pid);
+  const auto row = store_.partition(watermark.pid);
   if (!row) return;
   if (watermark.log_start <= row->log_start) return;
-  const CounterHandle queue = metrics_.of(row->tenant, row->queue);
+  const CounterHandle queue = counters_of_queue(metrics_, *store_.queue(row->queue));
   queue.add(removal_cause(store_, watermark.pid, *row, now_us),
             static_cast<std::uint64_t>(watermark.log_start - row->log_start));
   queue.add(Op::retention_steps, 1);
@@ -261,9 +255,9 @@ void RequestMetrics::entry(const machine::Entry& entry) {
       metrics_.of(created->tenant, created->queue).add(Op::partitions_created, 1);
     } else if (const auto* deleted = std::get_if<machine::PartitionDelete>(&effect)) {
       const auto store_lock = store_.read_lock();
-      const auto row = row_of_partition(store_, deleted->pid);
+      const auto row = store_.partition(deleted->pid);
       if (!row) continue;
-      metrics_.of(row->tenant, row->queue).add(Op::partitions_deleted, 1);
+      counters_of_queue(metrics_, *store_.queue(row->queue)).add(Op::partitions_deleted, 1);
     } else if (const auto* watermark = std::get_if<machine::Watermark>(&effect)) {
       count_removal(*watermark, entry.now_us);
     } else if (const auto* purge = std::get_if<machine::TenantPurge>(&effect)) {

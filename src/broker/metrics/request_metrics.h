@@ -16,7 +16,14 @@ class RequestMetrics {
   RequestMetrics(NodeMetrics& metrics, const store::Store& store, Clock& clock)
       : metrics_(metrics), store_(store), clock_(clock) {}
 
-  Count<PushResponse> push(const machine::Command& command);
+  struct PushCount {
+    void operator()(const RequestResult<PushResponse>& response) const;
+
+    OpCounters& node;
+    SmallVector<CounterHandle, 1> queues{};
+    SmallVector<std::uint32_t, 1> queue_of_batch{};  // indexes of `queues`
+  };
+  PushCount push(const machine::Command& command);
   Count<PopResponse> pop(const machine::Command& command);
   // `command` must hold an AckCommand or a TransactionCommand.
   Count<machine::Outcome> ack(const machine::Command& command);

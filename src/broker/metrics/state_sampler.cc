@@ -21,13 +21,12 @@ class QueueLagScan {
  public:
   QueueLagScan(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, store::QueueKey name)
       : store_(store),
-        clock_(clock),
         name_(std::move(name)),
         appends_(store, logs),
-        counter_(store, appends_, name_.tenant, name_.queue) {}
+        counter_(store, appends_, clock, name_.tenant, name_.queue) {}
 
   bool step(StateSample& sample) {
-    const auto counts = counter_.step(clock_);
+    const auto counts = counter_.step();
     if (counts) add(*counts, sample);
     return !counts;
   }
@@ -37,22 +36,21 @@ class QueueLagScan {
     const auto& [tenant, queue] = name_;
     ++sample.queue_count;
     sample.partitions += counts.partitions;
-    sample.queues.add({tenant, queue, {}, counts.retained, stored(store::Counter::retained_bytes)});
-    if (const std::int64_t count = stored(store::Counter::dlq_count); count > 0)
-      sample.dead_letters.add({tenant, queue, {}, count});
+    const store::QueueCounters stored = counters();
+    sample.queues.add({tenant, queue, {}, counts.retained, stored.retained_bytes});
+    if (stored.dead_letters > 0) sample.dead_letters.add({tenant, queue, {}, stored.dead_letters});
     for (const auto& [group, backlog] : counts.groups) {
       const std::int64_t age_us = counts.counted_at - backlog.oldest_at.value_or(counts.counted_at);
       sample.groups.add({tenant, queue, group, backlog.messages, 0, std::max<std::int64_t>(0, age_us)});
     }
   }
 
-  std::int64_t stored(store::Counter counter) const {
+  store::QueueCounters counters() const {
     const auto store_lock = store_.read_lock();
-    return queue_counter_of(store_, name_.tenant, name_.queue, counter);
+    return counters_of(store_, name_.tenant, name_.queue);
   }
 
   const store::Store& store_;
-  Clock& clock_;
   const store::QueueKey name_;
   AppendIndex appends_;
   QueueCounter counter_;

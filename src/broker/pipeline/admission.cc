@@ -26,6 +26,7 @@ struct Admission::State : std::enable_shared_from_this<State> {
   bool fits(std::uint64_t bytes) const {
     return held == 0 || (bytes <= limits.bytes_max && held <= limits.bytes_max - bytes);
   }
+  bool must_wait(std::uint64_t bytes) const { return !waiting.empty() || !fits(bytes); }
   // Adds ±25% jitter, so that clients that arrived together do not retry together.
   std::int64_t hold_us() {
     const std::int64_t quarter = limits.hold_us / 4;
@@ -123,7 +124,7 @@ void Admission::enter(std::uint64_t bytes, Decided decided) {
   {
     const std::lock_guard lock(state_->mutex);
     closed = state_->closed;
-    if (!closed && (!state_->waiting.empty() || !state_->fits(bytes))) {
+    if (!closed && state_->must_wait(bytes)) {
       ++state_->waited;
       state_->waiting.push_back(
           {bytes, state_->timers.clock().mono_us() + state_->hold_us(), std::move(decided)});
@@ -133,6 +134,14 @@ void Admission::enter(std::uint64_t bytes, Decided decided) {
   }
   if (closed) return decided(std::nullopt);
   decided(Permit(state_, bytes));
+}
+
+std::optional<Admission::Permit> Admission::try_enter(std::uint64_t bytes) {
+  if (state_->limits.bytes_max == 0) return Permit();
+  const std::lock_guard lock(state_->mutex);
+  if (state_->closed || state_->must_wait(bytes)) return std::nullopt;
+  state_->held += bytes;
+  return Permit(state_, bytes);
 }
 
 void Admission::close() {

@@ -13,8 +13,7 @@ Applier::Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hook
     skipped_.push_back({index.value, term});
 }
 
-Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogEntry& entry,
-                                                             const store::WriteSet* planned) {
+Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogEntry& entry) {
   auto decoded = std::static_pointer_cast<const machine::Entry>(entry.decoded);
   if (!decoded) {
     auto read = machine::decode_entry(entry.entry);
@@ -26,7 +25,7 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   hooks_.before(*decoded);
   const Status injected = node_.settings.apply_fault ? node_.settings.apply_fault(*decoded) : Status{};
   const auto applied =
-      injected ? machine::apply_entry(node_.store, entry.index, entry.term, *decoded, crash_points, planned)
+      injected ? machine::apply_entry(node_.store, entry.index, entry.term, *decoded, crash_points)
                : Result<machine::Applied>(injected.error());
   if (!applied) {
     // An invalid entry fails on every node; a disk or memory error is local.
@@ -38,6 +37,8 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   if (machine::is_skip_marker(*decoded)) {
     const std::lock_guard lock(mutex_);
     skipped_.push_back({entry.index.value, entry.term});
+  } else if (!entry.messages.empty()) {
+    hooks_.appended(entry.messages);
   }
   checkpointer_.applied(entry.index, entry.touched, entry.bytes);
   reach_point(crash_points, CrashPoint::apply_store_committed);
@@ -46,7 +47,7 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
 }
 
 void Applier::checkpoint_if_due() {
-  if (checkpointer_.bytes_since() >= node_.settings.durable_every_bytes || checkpointer_.over_budget())
+  if (checkpointer_.bytes_since() >= node_.settings.durable_every_bytes || checkpointer_.due())
     checkpointer_.begin();
   const bool stalls = checkpointer_.running() && checkpointer_.over_budget();
   if (stalls != stalled()) stalled_since_us_ = stalls ? node_.threads.apply->clock().mono_us() : kNotStalled;

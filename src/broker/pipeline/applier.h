@@ -23,14 +23,13 @@ class Applier {
   struct Hooks {
     std::function<void(const machine::Entry&)> before;
     std::function<void(const machine::Applied&)> after;
+    std::function<void(std::span<const qlog::MessageToWrite>)> appended;  // if it has messages
   };
   // The references outlive it.
   Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hooks);
 
   // Returns the decoded entry. Errors: corrupt; the store may be partly updated, and the node must stop.
-  // `planned` may be null; see machine::apply_entry().
-  Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry,
-                                                      const store::WriteSet* planned);
+  Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry);
 
   // Begins a checkpoint if enough has changed. Call it after each entry and each checkpoint.
   void checkpoint_if_due();

@@ -2,10 +2,15 @@
 
 #include <algorithm>
 
+#include "base/reuse.h"
+#include "base/small_vector.h"
 #include "broker/pipeline/growth.h"
 
 namespace queen::broker {
 namespace {
+
+// While there are no more tenants than this, the idle ones keep their buffers.
+constexpr std::size_t kTenantsKeptMax = 16;
 
 bool is_late(const Pending& pending, std::int64_t now_mono_us) {
   return pending.command.deadline_mono_us != 0 && pending.command.deadline_mono_us < now_mono_us;
@@ -18,63 +23,81 @@ void reject(Pending pending, RequestError error) {
   pending.done(tl::unexpected(std::move(error)));
 }
 
-// Counts `pending`, which the caller adds to the result.
-std::deque<Pending>& CommandQueue::queue_for(const Pending& pending) {
+// Counts `pending` and makes room for it. The caller adds it to the result.
+CommandQueue::Ring& CommandQueue::queue_for(Pending& pending) {
   Tenant& tenant = tenants_[pending.command.tenant];
   tenant.work = std::max(tenant.work, work_min_);
+  pending.bytes = machine::estimated_bytes(pending.command);
+  bytes_ += pending.bytes;
   ++size_;
+  if (tenant.queue.full()) tenant.queue.set_capacity(2 * tenant.queue.size() + 1);
   return tenant.queue;
 }
 
-void CommandQueue::push(Pending pending) {
-  std::deque<Pending>& queue = queue_for(pending);
+void CommandQueue::move_front(Ring& from, std::vector<Pending>& to) {
+  bytes_ -= from.front().bytes;
+  --size_;
+  to.push_back(std::move(from.front()));
+  from.pop_front();
+  if (from.empty()) clear_for_reuse(from);
+}
+
+void CommandQueue::push(Pending&& pending) {
+  Ring& queue = queue_for(pending);
   queue.push_back(std::move(pending));
 }
 
-void CommandQueue::requeue(std::vector<Pending> commands) {
-  for (; !commands.empty(); commands.pop_back())
-    queue_for(commands.back()).push_front(std::move(commands.back()));
+void CommandQueue::requeue(std::span<Pending> commands) {
+  for (auto pending = commands.rbegin(); pending != commands.rend(); ++pending)
+    queue_for(*pending).push_front(std::move(*pending));
 }
 
 // Payloads and items that touch no row take time too.
-void CommandQueue::charge(const machine::Command& command, std::uint64_t rows) {
+void CommandQueue::charge(const Pending& pending, std::uint64_t rows) {
   constexpr std::uint64_t kBytesPerRow = 64;
-  tenants_[command.tenant].work += 1 + rows + machine::estimated_bytes(command) / kBytesPerRow;
+  tenants_[pending.command.tenant].work += 1 + rows + pending.bytes / kBytesPerRow;
 }
 
-CommandQueue::Batch CommandQueue::take_batch(std::size_t commands_max, std::uint64_t bytes_max,
-                                             std::int64_t now_mono_us) {
-  std::erase_if(tenants_, [](const auto& named) { return named.second.queue.empty(); });
-  std::vector<Tenant*> order;
-  for (auto& [name, tenant] : tenants_) order.push_back(&tenant);
-  if (order.size() > 1) std::ranges::stable_sort(order, {}, &Tenant::work);
-  if (!order.empty()) work_min_ = order.front()->work;
-  Batch batch;
-  std::uint64_t bytes = 0;
-  for (Tenant* tenant : order) {
-    for (auto& queue = tenant->queue; !queue.empty(); queue.pop_front(), --size_) {
+void CommandQueue::forget_idle_tenants() {
+  if (tenants_.size() > kTenantsKeptMax)
+    std::erase_if(tenants_, [](const auto& named) { return named.second.queue.empty(); });
+  for (auto& [name, tenant] : tenants_)
+    if (tenant.queue.empty()) tenant.work = 0;
+}
+
+std::vector<Pending> CommandQueue::take_batch(std::vector<Pending>& batch, std::size_t commands_max,
+                                              std::uint64_t bytes_max, std::int64_t now_mono_us) {
+  forget_idle_tenants();
+  SmallVector<Tenants::value_type*, kTenantsKeptMax> order;
+  for (auto& named : tenants_)
+    if (!named.second.queue.empty()) order.push_back(&named);
+  std::ranges::sort(order, {}, [](const auto* named) { return std::tie(named->second.work, named->first); });
+  if (!order.empty()) work_min_ = order.front()->second.work;
+
+  std::vector<Pending> late;
+  std::uint64_t batch_bytes = 0;
+  for (auto* named : order) {
+    for (Ring& queue = named->second.queue; !queue.empty();) {
       if (is_late(queue.front(), now_mono_us)) {
-        batch.late.push_back(std::move(queue.front()));
+        move_front(queue, late);
         continue;
       }
-      bytes += machine::estimated_bytes(queue.front().command);
-      if (batch.commands.size() == commands_max || (!batch.commands.empty() && bytes > bytes_max))
-        return batch;
-      batch.commands.push_back(std::move(queue.front()));
+      batch_bytes += queue.front().bytes;
+      if (batch.size() == commands_max || (!batch.empty() && batch_bytes > bytes_max)) return late;
+      move_front(queue, batch);
     }
   }
-  return batch;
+  return late;
 }
 
 template <class Predicate>
 std::vector<Pending> CommandQueue::take_if(const Predicate& predicate) {
   std::vector<Pending> taken;
   for (auto& [name, tenant] : tenants_) {
-    const auto from = std::stable_partition(tenant.queue.begin(), tenant.queue.end(), std::not_fn(predicate));
-    std::move(from, tenant.queue.end(), std::back_inserter(taken));
-    tenant.queue.erase(from, tenant.queue.end());
+    Ring& queue = tenant.queue;
+    const auto kept = std::stable_partition(queue.begin(), queue.end(), predicate);
+    for (auto count = kept - queue.begin(); count > 0; --count) move_front(queue, taken);
   }
-  size_ -= taken.size();
   return taken;
 }
 

@@ -1,9 +1,10 @@
 // The commands that wait for the planner.
 #pragma once
 
-#include <deque>
+#include <boost/circular_buffer.hpp>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,6 +23,7 @@ struct Pending {
   machine::Command* keep = nullptr;
   bool retried = false;  // already retried once after a full volume
   Admission::Permit permit{};
+  std::uint64_t bytes = 0;  // machine::estimated_bytes(); set by CommandQueue
 };
 
 // Completes `pending` with an error.
@@ -33,33 +35,38 @@ class CommandQueue {
  public:
   std::size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
-  void push(Pending pending);
+  // The estimated size of all commands.
+  std::uint64_t bytes() const { return bytes_; }
+  void push(Pending&& pending);
   // Records that a command of the last batch read and wrote `rows` rows.
-  void charge(const machine::Command& command, std::uint64_t rows);
-  // Puts commands back at the front, in their order.
-  void requeue(std::vector<Pending> commands);
+  void charge(const Pending& pending, std::uint64_t rows);
+  // Moves commands back to the front, in their order.
+  void requeue(std::span<Pending> commands);
 
-  struct Batch {
-    std::vector<Pending> commands;
-    std::vector<Pending> late;  // skipped, because their deadline has passed
-  };
-  // Takes commands up to the limits. The first one may exceed `bytes_max`.
-  Batch take_batch(std::size_t commands_max, std::uint64_t bytes_max, std::int64_t now_mono_us);
+  // Moves commands to the empty `batch`, up to the limits. The first one may exceed `bytes_max`. Returns
+  // those that it skipped because their deadline has passed.
+  std::vector<Pending> take_batch(std::vector<Pending>& batch, std::size_t commands_max,
+                                  std::uint64_t bytes_max, std::int64_t now_mono_us);
   std::vector<Pending> take_late(std::int64_t now_mono_us);
   std::vector<Pending> take_growing();
   std::vector<Pending> take_all();
 
  private:
+  using Ring = boost::circular_buffer<Pending>;  // a std::deque would allocate for each command
   struct Tenant {
-    std::deque<Pending> queue;
+    Ring queue;
     std::uint64_t work = 0;
   };
-  std::deque<Pending>& queue_for(const Pending& pending);
+  using Tenants = std::map<std::string, Tenant>;
+  Ring& queue_for(Pending& pending);
+  void move_front(Ring& from, std::vector<Pending>& to);
+  void forget_idle_tenants();
   template <class Predicate>
   std::vector<Pending> take_if(const Predicate& predicate);
 
-  std::map<std::string, Tenant> tenants_;
+  Tenants tenants_;
   std::size_t size_ = 0;
+  std::uint64_t bytes_ = 0;
   std::uint64_t work_min_ = 0;  // of the tenants in the last batch; one that was idle resumes here
 };
 

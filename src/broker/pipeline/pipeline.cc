@@ -37,13 +37,14 @@ Sequencer::Hooks Pipeline::sequencer_hooks(Hooks hooks) {
           }};
 }
 
-void Pipeline::start(const OpenedStorage& recovered, Executors& executors) {
+void Pipeline::start(const OpenedStorage& recovered, Executors& executors, Executors& stages) {
   ids_.open();
   checkpointer_.on_volume_full([this] { watermark_.volume_full(); });
   checkpointer_.limit_memory([this] { return memory_.checkpoint_budget_bytes(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
   const EntryIndex next{recovered.last.value + 1};
-  if (cluster_) return sequencer_.start(next, cluster_->replicator_factory(*recovered.raft, executors));
+  if (cluster_)
+    return sequencer_.start(next, cluster_->replicator_factory(*recovered.raft, executors, stages));
   for (const auto& [log, tail] : node_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
   // The tails are ordered by log, so the last of them need not be the last entry.
@@ -67,6 +68,10 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
     return pending.done(tl::unexpected(RequestError{ErrorCode::memory_pressure, memory_.error_text()}));
   if (!growing) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
+  if (auto permit = admission_.try_enter(bytes)) {
+    pending.permit = std::move(*permit);
+    return (this->*next)(std::move(pending));
+  }
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
     if (permit) {
       pending.permit = std::move(*permit);

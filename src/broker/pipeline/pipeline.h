@@ -22,8 +22,8 @@ class Pipeline {
   };
   Pipeline(const NodeContext& node, Hooks hooks);
 
-  // Accepts commands from now on, continuing the log where recovery ended.
-  void start(const OpenedStorage& recovered, Executors& executors);
+  // Accepts commands from now on, continuing the log where recovery ended. For `stages`, see NodeThreads.
+  void start(const OpenedStorage& recovered, Executors& executors, Executors& stages);
 
   // Submits a command. One that grows the data must pass the watermarks (else `storage_full` or
   // `memory_pressure`) and wait for admission (else `overloaded`).

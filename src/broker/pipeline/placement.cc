@@ -3,8 +3,6 @@
 #include <algorithm>
 
 #include "base/invariant.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
 
 namespace queen::broker {
 namespace {
@@ -82,11 +80,8 @@ struct LogOf {
 
 std::uint64_t queue_id_of(Pid pid, std::uint64_t hint, const store::View& view) {
   if (hint != 0) return hint;
-  const auto bytes = view.get(store::Keyspace::partitions, store::partition_key(pid));
-  if (!bytes) return 0;
-  const auto row = store::PartitionRow::decode(*bytes);
-  INVARIANT(row.has_value(), "partition row {} does not decode", pid.value);
-  return qlog::Layout::queue_id(row->tenant, row->queue).value;
+  const auto partition = view.partition(pid);
+  return partition ? view.queue(partition->queue)->hash : 0;
 }
 
 std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout& layout,
@@ -103,40 +98,35 @@ std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout&
   return logs;
 }
 
-Compressed compress_unsettled(const machine::Entry& entry, qlog::CompressorPool& compressors,
-                              int zstd_level) {
-  Compressed out(entry.effects.size());
-  for (std::size_t i = 0; i < entry.effects.size(); ++i) {
-    const auto* append = std::get_if<Append>(&entry.effects[i]);
-    if (append == nullptr || append->payload == nullptr || append->payload->settled) continue;
-    if (auto smaller = compressors.compress(append->payload->bytes, zstd_level))
-      out[i] = std::make_shared<const Bytes>(*std::move(smaller));
+void settle_payloads(machine::Entry& entry, qlog::CompressorPool& compressors, int zstd_level) {
+  for (machine::Effect& effect : entry.effects) {
+    auto* append = std::get_if<Append>(&effect);
+    if (append == nullptr || !append->payload || std::exchange(append->payload->settled, true)) continue;
+    if (auto smaller = compressors.compress(append->payload->bytes, zstd_level)) {
+      append->payload->bytes = *std::move(smaller);
+      append->payload->compressed = true;
+    }
   }
-  return out;
 }
 
 std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::Entry> entry,
-                                                 Compressed compressed, const PlacementContext& context) {
+                                                 const PlacementContext& context) {
   auto proposal = std::make_shared<replica::LogEntry>();
   proposal->now_us = entry->now_us;
   proposal->entry = machine::encode_entry(*entry);
   proposal->bytes = proposal->entry.size();
   const LogOf log_of{context.layout, context.view, context.exists};
-  for (std::size_t i = 0; i < entry->effects.size(); ++i) {
-    const auto* append = std::get_if<Append>(&entry->effects[i]);
+  proposal->messages.reserve(static_cast<std::size_t>(std::ranges::count_if(
+      entry->effects, [](const auto& effect) { return std::holds_alternative<Append>(effect); })));
+  for (const machine::Effect& effect : entry->effects) {
+    const auto* append = std::get_if<Append>(&effect);
     if (append == nullptr) continue;
-    INVARIANT(append->payload != nullptr, "append to {} without its payload", append->pid.value);
+    INVARIANT(append->payload.has_value(), "append to {} without its payload", append->pid.value);
     const LogId log = log_of(*append);
     INVARIANT(log != kSystemLog, "append to unknown partition {}", append->pid.value);
-    BytesView payload = append->payload->bytes;
-    bool is_compressed = append->payload->compressed;
-    if (compressed[i]) {
-      proposal->owned.push_back(std::move(compressed[i]));
-      payload = *proposal->owned.back();
-      is_compressed = true;
-    }
+    const BytesView payload = append->payload->bytes;
     proposal->messages.push_back({log, append->pid, append->base_offset, append->count, append->created_at,
-                                  append->hashes, payload, is_compressed});
+                                  append->hashes, payload, append->payload->compressed});
     proposal->bytes += append->hashes.size() + payload.size();
   }
   proposal->touched = touched_logs(*entry, context.layout, context.view, context.exists);

@@ -31,15 +31,13 @@ struct PlacementContext {
   const LogExists& exists;
 };
 
-// The compressed form of payloads that the planner rebuilt, such as after dropping duplicates. Indexed by
-// effect; null where the payload is stored unchanged.
-using Compressed = std::vector<std::shared_ptr<const Bytes>>;
-// May take milliseconds: do not hold the store lock.
-Compressed compress_unsettled(const machine::Entry& entry, qlog::CompressorPool& compressors, int zstd_level);
+// Compresses the payloads that the planner rebuilt, such as after dropping duplicates. May take milliseconds:
+// do not hold the store lock.
+void settle_payloads(machine::Entry& entry, qlog::CompressorPool& compressors, int zstd_level);
 
 // Builds the replicator's proposal, which owns `entry` and all data that its records point to.
 std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::Entry> entry,
-                                                 Compressed compressed, const PlacementContext& context);
+                                                 const PlacementContext& context);
 
 // Returns the function with which recovery lists the message records that an entry must have.
 qlog::AppendsOf appends_of_entry();

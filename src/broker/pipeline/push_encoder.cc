@@ -1,6 +1,6 @@
 #include "broker/pipeline/push_encoder.h"
 
-#include <unordered_map>
+#include <bit>
 
 #include "base/hash.h"
 #include "base/table_hash.h"
@@ -9,109 +9,6 @@
 
 namespace queen::broker {
 namespace {
-
-constexpr std::size_t kFrameExtraBytes = 128;  // upper bound for a frame's ids and lengths
-constexpr std::size_t kEnvelopeBytes = 96;     // encryption overhead, excluding base64
-
-// Finds the batch of a (queue, partition). Items of a partition are usually adjacent, so the last result is
-// cached.
-class BatchIndex {
- public:
-  explicit BatchIndex(std::vector<machine::PushBatch>& batches) : batches_(batches) {}
-
-  std::uint32_t of(const PushItem& item) {
-    if (last_ && last_->queue == item.queue && last_->partition == item.partition) return at_;
-    last_ = &item;
-    const Key key{item.queue, item.partition};
-    const auto [found, fresh] = by_name_.try_emplace(key, static_cast<std::uint32_t>(batches_.size()));
-    if (fresh) {
-      machine::PushBatch& batch = batches_.emplace_back();
-      batch.queue = item.queue;
-      batch.partition = item.partition;
-    }
-    at_ = found->second;
-    return at_;
-  }
-
- private:
-  struct Key {
-    std::string_view queue, partition;
-    bool operator==(const Key&) const = default;
-  };
-  struct KeyHash {
-    std::size_t operator()(const Key& key) const { return table_hash(key.queue, key.partition); }
-  };
-  std::vector<machine::PushBatch>& batches_;
-  std::unordered_map<Key, std::uint32_t, KeyHash> by_name_;
-  const PushItem* last_ = nullptr;
-  std::uint32_t at_ = 0;
-};
-
-// Reserves each batch's buffers, so that appending frames does not reallocate.
-void reserve_frames(std::span<const PushItem> items, std::size_t producer_bytes, EncodedPush& out) {
-  std::vector<std::size_t> bytes(out.command.batches.size());
-  std::vector<std::size_t> counts(out.command.batches.size());
-  for (std::size_t i = 0; i < items.size(); ++i) {
-    const PushItem& item = items[i];
-    std::size_t payload = item.payload.size();
-    if (out.command.batches[out.places[i].batch].encrypted) payload += payload / 2 + kEnvelopeBytes;
-    bytes[out.places[i].batch] +=
-        payload + kFrameExtraBytes + producer_bytes + item.transaction_id.value_or(std::string_view{}).size();
-    ++counts[out.places[i].batch];
-  }
-  for (std::size_t i = 0; i < bytes.size(); ++i) {
-    machine::PushBatch& batch = out.command.batches[i];
-    batch.frames.reserve(bytes[i]);
-    batch.hashes.reserve(counts[i] * sizeof(Hash128));
-    batch.frame_ends.reserve(counts[i]);
-  }
-}
-
-// Buffers that are reused across items.
-struct ItemScratch {
-  const PayloadEncryptor* encryptor = nullptr;
-  std::string id_text;
-  Bytes envelope;
-  std::string_view producer_sub{};
-};
-
-// A null payload is encrypted as the text `null`, to hide that it is null.
-void encrypt_payload(const PayloadEncryptor& encryptor, qlog::MessageFrame& frame, Bytes& held) {
-  held = encryptor.encrypt(frame.null_payload ? std::string_view("null") : frame.payload);
-  frame.payload = held;
-  frame.null_payload = false;
-  frame.encrypted = true;
-}
-
-void append_item(machine::PushBatch& batch, const PushItem& item, const Uuid& id, ItemScratch& scratch) {
-  qlog::MessageFrame frame;
-  frame.message_id = id;
-  frame.null_payload = item.null_payload;
-  frame.payload = item.payload;
-  frame.trace_id = item.trace_id;
-  if (!scratch.producer_sub.empty()) frame.producer_sub = scratch.producer_sub;
-  if (item.transaction_id) {
-    frame.transaction_id = *item.transaction_id;
-  } else {
-    scratch.id_text.clear();
-    id.append_to(scratch.id_text);
-    frame.transaction_id = scratch.id_text;
-  }
-  if (batch.encrypted) encrypt_payload(*scratch.encryptor, frame, scratch.envelope);
-  qlog::append_frame(batch.frames, frame);
-  batch.hashes.append(xxh3_128(frame.transaction_id).view());
-  batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
-}
-
-void store_batch(machine::PushBatch& batch, const EncodeOptions& options) {
-  auto stored = std::make_shared<machine::StoredPayload>();
-  stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-  stored->settled = true;
-  auto compressed = options.compressors.compress(batch.frames, options.zstd_level);
-  stored->compressed = compressed.has_value();
-  stored->bytes = compressed ? *std::move(compressed) : batch.frames;
-  batch.stored = std::move(stored);
-}
 
 // Generates ascending message ids that are above those of all earlier pushes, because readers order the
 // messages of one millisecond by id. The bits after the milliseconds hold the sub-millisecond fraction (RFC
@@ -140,29 +37,160 @@ class MessageIds {
   Uuid next_;
 };
 
+// Groups and measures the items first, so that one buffer of the exact size takes all batches.
+class PushEncoder {
+ public:
+  PushEncoder(std::span<const PushItem> items, const EncodeOptions& options)
+      : items_(items), options_(options), slots_(std::bit_ceil(2 * items.size())) {}
+
+  void run(EncodedPush& out) {
+    MessageIds ids(options_.wall_us, options_.random);
+    out.places.reserve(items_.size());
+    std::uint32_t batch = 0;
+    for (std::size_t i = 0; i < items_.size(); ++i) {
+      const PushItem& item = items_[i];
+      if (i == 0 || !same_partition(item, items_[i - 1])) batch = batch_of(item);
+      out.places.push_back({batch, layouts_[batch].items, item.message_id ? *item.message_id : ids.next()});
+      measure(i, layouts_[batch]);
+    }
+    SharedBuffer buffer(bytes_);
+    auto& batches = out.command.batches;
+    batches.reserve(layouts_.size());
+    for (Layout& layout : layouts_) add_batch(layout, buffer, batches);
+    for (std::size_t i = 0; i < items_.size(); ++i) write(i, out.places[i], batches[out.places[i].batch]);
+  }
+
+ private:
+  struct Layout {
+    const PushItem* first = nullptr;
+    bool new_queue = false;  // the previous batch has another queue
+    bool encrypted = false;
+    std::uint32_t items = 0;
+    std::size_t frame_bytes = 0;
+    char *hashes = nullptr, *frames = nullptr;  // in the buffer
+  };
+
+  static bool same_partition(const PushItem& a, const PushItem& b) {
+    return a.partition == b.partition && a.queue == b.queue;
+  }
+
+  std::uint32_t batch_of(const PushItem& item) {
+    const std::size_t mask = slots_.size() - 1;
+    std::size_t at = table_hash(item.queue, item.partition) & mask;
+    while (slots_[at] != 0 && !same_partition(item, *layouts_[slots_[at] - 1].first)) at = (at + 1) & mask;
+    if (slots_[at] == 0) {
+      add_layout(item);
+      slots_[at] = static_cast<std::uint32_t>(layouts_.size());
+    }
+    return slots_[at] - 1;
+  }
+
+  void add_layout(const PushItem& item) {
+    if (layouts_.size() == layouts_.capacity()) layouts_.reserve(items_.size());
+    const bool new_queue = layouts_.empty() || layouts_.back().first->queue != item.queue;
+    const bool encrypted =
+        new_queue ? options_.encryptor != nullptr && options_.encryptor->should_encrypt(item.queue)
+                  : layouts_.back().encrypted;
+    layouts_.push_back({&item, new_queue, encrypted});
+    bytes_ += item.partition.size() + (new_queue ? item.queue.size() : 0);
+  }
+
+  // A null payload is encrypted as the text `null`, to hide that it is null.
+  void measure(std::size_t index, Layout& layout) {
+    if (layout.encrypted) {
+      envelopes_.resize(items_.size());
+      envelopes_[index] =
+          options_.encryptor->encrypt(items_[index].null_payload ? "null" : items_[index].payload);
+    }
+    const std::size_t bytes = qlog::encoded_bytes(frame_of(index, layout));
+    ++layout.items;
+    layout.frame_bytes += bytes;
+    bytes_ += bytes + machine::kHashBytes;
+  }
+
+  // Leaves out the message id. Without a transactionId, the frame refers to id_text_.
+  qlog::MessageFrame frame_of(std::size_t index, const Layout& layout) const {
+    const PushItem& item = items_[index];
+    qlog::MessageFrame frame;
+    frame.encrypted = layout.encrypted;
+    frame.null_payload = item.null_payload && !layout.encrypted;
+    frame.payload = layout.encrypted ? BytesView(envelopes_[index]) : item.payload;
+    frame.transaction_id = item.transaction_id.value_or(BytesView(id_text_.data(), id_text_.size()));
+    frame.trace_id = item.trace_id;
+    if (!options_.producer_sub.empty()) frame.producer_sub = options_.producer_sub;
+    return frame;
+  }
+
+  static void add_batch(Layout& layout, SharedBuffer& buffer, std::vector<machine::PushBatch>& batches) {
+    SharedBytes queue = layout.new_queue ? buffer.copy(layout.first->queue) : batches.back().queue;
+    machine::PushBatch& batch = batches.emplace_back();
+    batch.queue = std::move(queue);
+    batch.partition = buffer.copy(layout.first->partition);
+    batch.encrypted = layout.encrypted;
+    batch.frame_ends.reserve(layout.items);
+    layout.hashes = buffer.rest().data();
+    batch.hashes = buffer.take(layout.items * machine::kHashBytes);
+    layout.frames = buffer.rest().data();
+    batch.frames = buffer.take(layout.frame_bytes);
+  }
+
+  void write(std::size_t index, const PushItemRef& place, machine::PushBatch& batch) {
+    const Layout& layout = layouts_[place.batch];
+    if (!items_[index].transaction_id) id_text_ = place.id.text();
+    qlog::MessageFrame frame = frame_of(index, layout);
+    frame.message_id = place.id;
+    const std::size_t begin = place.index == 0 ? 0 : batch.frame_ends.back();
+    const std::size_t bytes = qlog::write_frame({layout.frames + begin, layout.frame_bytes - begin}, frame);
+    batch.frame_ends.push_back(static_cast<std::uint32_t>(begin + bytes));
+    xxh3_128(frame.transaction_id)
+        .view()
+        .copy(layout.hashes + place.index * machine::kHashBytes, machine::kHashBytes);
+  }
+
+  const std::span<const PushItem> items_;
+  const EncodeOptions& options_;
+  SmallVector<std::uint32_t, 2>
+      slots_;                       // a hash table by name, of 1 + the index of a batch; at most half full
+  SmallVector<Layout, 1> layouts_;  // by batch
+  std::vector<Bytes> envelopes_;    // by item; empty if no batch is encrypted
+  std::size_t bytes_ = 0;           // of the buffer
+  Uuid::Text id_text_{};
+};
+
+void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions& options) {
+  std::size_t room = 0;
+  for (const machine::PushBatch& batch : batches)
+    if (qlog::PayloadCompressor::attempts(batch.frames, options.zstd_level)) room += batch.frames.size();
+  SharedBuffer buffer(room);
+  for (machine::PushBatch& batch : batches) {
+    const auto size = options.compressors.compress_into(buffer.rest(), batch.frames, options.zstd_level);
+    batch.stored = machine::StoredPayload{.bytes = size ? buffer.take(*size) : batch.frames,
+                                          .compressed = size.has_value(),
+                                          .settled = true,
+                                          .raw_bytes = static_cast<std::uint32_t>(batch.frames.size())};
+  }
+  // An entry is charged with the compressed size, so it must not keep the raw frames.
+  if (buffer.rest().size() < room) repack_for_entry(batches);
+}
+
 }  // namespace
 
 EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& options) {
   EncodedPush out;
   out.command.batch_bytes_max = options.batch_bytes_max;
-  out.places.resize(items.size());
-  BatchIndex index(out.command.batches);
-  for (std::size_t i = 0; i < items.size(); ++i) out.places[i].batch = index.of(items[i]);
-  for (machine::PushBatch& batch : out.command.batches)
-    batch.encrypted = options.encryptor != nullptr && options.encryptor->should_encrypt(batch.queue);
-  reserve_frames(items, options.producer_sub.size(), out);
-  ItemScratch scratch{options.encryptor, {}, {}};
-  scratch.producer_sub = options.producer_sub;
-  MessageIds ids(options.wall_us, options.random);
-  for (std::size_t i = 0; i < items.size(); ++i) {
-    PushItemRef& ref = out.places[i];
-    machine::PushBatch& batch = out.command.batches[ref.batch];
-    ref.index = static_cast<std::uint32_t>(batch.items());
-    ref.id = items[i].message_id ? *items[i].message_id : ids.next();
-    append_item(batch, items[i], ref.id, scratch);
-  }
-  for (machine::PushBatch& batch : out.command.batches) store_batch(batch, options);
+  PushEncoder(items, options).run(out);
+  compress_batches(out.command.batches, options);
   return out;
+}
+
+void repack_for_entry(std::span<machine::PushBatch> batches) {
+  SmallVector<SharedBytes*, 2> kept;
+  kept.reserve(2 * batches.size());
+  for (machine::PushBatch& batch : batches) {
+    kept.push_back(&batch.hashes);
+    if (batch.stored) kept.push_back(&batch.stored->bytes);
+  }
+  repack(kept);
 }
 
 bool PayloadEncryptor::should_encrypt(std::string_view queue) const {

@@ -60,10 +60,15 @@ struct EncodeOptions {
   const PayloadEncryptor* encryptor = nullptr;  // null = no encryption
   std::string producer_sub{};                   // recorded in every message, unless empty
 };
+using PushPlaces = SmallVector<PushItemRef, 1>;
 struct EncodedPush {
   machine::PushCommand command;
-  std::vector<PushItemRef> places;  // aligned with the items
+  PushPlaces places;  // aligned with the items
 };
+// The batches share their buffers and borrow nothing from `items`.
 EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& options);
+
+// Moves what a log entry keeps of the batches into a buffer of its own, so that it keeps nothing else alive.
+void repack_for_entry(std::span<machine::PushBatch> batches);
 
 }  // namespace queen::broker

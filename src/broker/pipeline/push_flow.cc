@@ -3,10 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 #include <set>
 
-#include "machine/model/row_lookup.h"
+#include "broker/pipeline/push_encoder.h"
 
 namespace queen::broker {
 namespace {
@@ -32,17 +31,27 @@ std::span<machine::PushBatch> limit_fan_out(const store::Store& store, std::stri
   if (batches.size() < 2) return batches;
   const auto store_lock = store.read_lock();
   if (store.rows(store::Keyspace::groups) * batches.size() <= kSliceFanOutMax) return batches;
-  std::map<std::string_view, std::size_t> groups;  // by queue
   std::size_t fan_out = 0, count = 0;
   for (; count < batches.size(); ++count) {
-    const auto [at, fresh] = groups.try_emplace(batches[count].queue);
-    if (fresh)
-      at->second = machine::detail::count_rows(store, store::Keyspace::groups,
-                                               store::groups_prefix(tenant, at->first));
-    fan_out += at->second;
+    if (const store::Queue* queue = store.find_queue(tenant, batches[count].queue))
+      fan_out += static_cast<std::size_t>(store.counters(queue->id).groups);
     if (fan_out > kSliceFanOutMax) break;
   }
   return batches.first(std::max<std::size_t>(count, 1));
+}
+
+// Moves the next slice out of `command`, of which `done` batches are committed.
+machine::Command take_slice(machine::Command& command, std::size_t done, const Submitter& submitter,
+                            const store::Store& store) {
+  auto& push = std::get<machine::PushCommand>(command.body);
+  const auto batches =
+      limit_fan_out(store, command.tenant, first_slice(std::span(push.batches).subspan(done)));
+  if (batches.size() == push.batches.size()) return std::move(command);
+  repack_for_entry(batches);
+  machine::PushCommand body{{std::move_iterator(batches.begin()), std::move_iterator(batches.end())},
+                            push.batch_bytes_max};
+  return {command.tenant, done == 0 ? command.request_id : submitter.new_request_id(), std::move(body),
+          command.deadline_mono_us};
 }
 
 bool has_duplicate(const machine::PushBatchOutcome& batch) {
@@ -54,6 +63,7 @@ bool has_duplicate(const machine::PushBatchOutcome& batch) {
 RequestResult<PushResponse> push_response(Reads& reads, std::span<const machine::PushBatchOutcome> batches) {
   using enum PushItemResponse::Status;
   PushResponse response;
+  response.batches.reserve(batches.size());
   for (const auto& batch : batches) {
     auto& items = response.batches.emplace_back();
     items.reserve(batch.items.size());
@@ -81,26 +91,24 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, Rea
   auto& push = std::get<machine::PushCommand>(command.body);
   if (auto error = machine::check_width(push, kPushWidthMax))
     co_return RequestError{ErrorCode::too_large, std::move(*error)};
-  std::vector<machine::PushBatchOutcome> committed;
+  const std::size_t total = push.batches.size();
+  decltype(machine::PushOutcome::batches) committed;
   do {
-    const auto batches = limit_fan_out(reads.store(), command.tenant,
-                                       first_slice(std::span(push.batches).subspan(committed.size())));
-    machine::PushCommand body{{std::move_iterator(batches.begin()), std::move_iterator(batches.end())},
-                              push.batch_bytes_max};
-    machine::Command slice{command.tenant,
-                           committed.empty() ? command.request_id : submitter.new_request_id(),
-                           std::move(body), command.deadline_mono_us};
+    machine::Command slice = take_slice(command, committed.size(), submitter, reads.store());
     auto result = co_await submitter.run_once(std::move(slice));
     if (auto failure = failure_of(result)) {
       if (committed.empty()) co_return *std::move(failure);
-      co_return RequestError{
-          ErrorCode::outcome_unknown,
-          fmt::format("the push was stored for {} of {} partitions, then failed with "
-                      "{} ({}); retry with the same transactionIds",
-                      committed.size(), push.batches.size(), failure->code, failure->error)};
+      co_return RequestError{ErrorCode::outcome_unknown,
+                             fmt::format("the push was stored for {} of {} partitions, then failed with "
+                                         "{} ({}); retry with the same transactionIds",
+                                         committed.size(), total, failure->code, failure->error)};
     }
-    std::ranges::move(std::get<machine::PushOutcome>(result->body).batches, std::back_inserter(committed));
-  } while (committed.size() < push.batches.size());
+    auto& outcomes = std::get<machine::PushOutcome>(result->body).batches;
+    if (committed.empty())
+      committed = std::move(outcomes);
+    else
+      std::ranges::move(outcomes, std::back_inserter(committed));
+  } while (committed.size() < total);
   if (std::ranges::any_of(committed, has_duplicate)) co_await resume_on(*submitter.node().threads.readers);
   co_return push_response(reads, committed);
 }

@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "base/reuse.h"
+#include "base/small_vector.h"
 #include "broker/pipeline/growth.h"
 #include "broker/pipeline/placement.h"
 #include "broker/quota/tenant_memory.h"
@@ -225,12 +227,20 @@ void Sequencer::fail(std::vector<Waiter> waiters, const RequestError& error) {
   for (auto& waiter : waiters) waiter.done(tl::unexpected(error));
 }
 
+// Requires the mutex. A single node cannot sync an entry before the running sync ends. Planning a few
+// commands meanwhile would gain less time than it costs to wake a thread, so they are left to the thread that
+// syncs. In a cluster they would wait for a round trip.
+bool Sequencer::has_batch_to_plan() const {
+  if (applier_.stalled() || queue_.empty() || in_flight_.size() >= settings_.pipeline) return false;
+  return in_flight_.empty() || settings_.raft ||
+         queue_.size() >= std::min(settings_.batch_commands_max, settings_.command_queue_depth) ||
+         queue_.bytes() >= std::min(settings_.pipelined_bytes_min, settings_.batch_bytes_max);
+}
+
 // Requires the mutex.
 void Sequencer::wake_planner() {
   if (planning_ || !cause_.empty() || !epoch_) return;
-  const bool ready = lost_from_
-                         ? applied_.load() + 1 >= lost_from_->value
-                         : !applier_.stalled() && !queue_.empty() && in_flight_.size() < settings_.pipeline;
+  const bool ready = lost_from_ ? applied_.load() + 1 >= lost_from_->value : has_batch_to_plan();
   if (!ready) return;
   planning_ = true;
   threads_.apply->post([this] { run_planner(); });
@@ -238,40 +248,40 @@ void Sequencer::wake_planner() {
 
 // One step of the planner; `planning_` is set.
 void Sequencer::run_planner() {
-  std::vector<Pending> batch;
   replica::Epoch epoch;
   bool lost = false;
   {
     std::lock_guard lock(mutex_);
     // After a loss, wait until all entries before the lost ones have been applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
-    if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) batch = take_batch();
+    if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) take_batch();
     epoch = epoch_.value_or(epoch);
   }
-  if (hooks_.planning(batch)) {
+  if (hooks_.planning(batch_)) {
     std::lock_guard lock(mutex_);
-    queue_.requeue(std::move(batch));
-    batch = take_batch();
+    queue_.requeue(batch_);
+    batch_.clear();
+    take_batch();
   }
   if (lost) {
     discard_lost_entries();
-  } else if (!batch.empty()) {
+  } else if (!batch_.empty()) {
     reach_point(settings_.crash_points, CrashPoint::batcher_drained);
-    plan(std::move(batch), epoch);
+    plan(epoch);
   }
+  clear_for_reuse(batch_);  // not under the lock: releasing a permit may submit another command
   std::lock_guard lock(mutex_);
   planning_ = false;
   wake_planner();
 }
 
 // Requires the mutex.
-std::vector<Pending> Sequencer::take_batch() {
-  auto batch = queue_.take_batch(settings_.batch_commands_max, settings_.batch_bytes_max,
-                                 threads_.apply->clock().mono_us());
+void Sequencer::take_batch() {
+  auto skipped = queue_.take_batch(batch_, settings_.batch_commands_max, settings_.batch_bytes_max,
+                                   threads_.apply->clock().mono_us());
   // The callbacks must not run under the lock.
-  for (Pending& late : batch.late)
+  for (Pending& late : skipped)
     threads_.apply->post([late = std::move(late)]() mutable { reject(std::move(late), deadline_error()); });
-  return std::move(batch.commands);
 }
 
 void Sequencer::enter_epoch(const replica::Epoch& epoch) {
@@ -282,26 +292,26 @@ void Sequencer::enter_epoch(const replica::Epoch& epoch) {
 }
 
 // Charges the work of the planned commands to their tenants, and moves the others back to the queue.
-void Sequencer::end_step(std::vector<Pending>& batch, std::span<const std::uint64_t> work) {
-  const auto unplanned = batch.begin() + std::ssize(work);
+void Sequencer::end_step(std::span<const std::uint64_t> work) {
+  const auto unplanned = batch_.begin() + std::ssize(work);
   const std::lock_guard lock(mutex_);
-  for (std::size_t i = 0; i < work.size(); ++i) queue_.charge(batch[i].command, work[i]);
-  queue_.requeue({std::make_move_iterator(unplanned), std::make_move_iterator(batch.end())});
-  batch.erase(unplanned, batch.end());
+  for (std::size_t i = 0; i < work.size(); ++i) queue_.charge(batch_[i], work[i]);
+  queue_.requeue({unplanned, batch_.end()});
+  batch_.erase(unplanned, batch_.end());
 }
 
-void Sequencer::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
+void Sequencer::plan(const replica::Epoch& epoch) {
   enter_epoch(epoch);
-  std::vector<const machine::Command*> commands;
-  commands.reserve(batch.size());
-  for (const auto& pending : batch) commands.push_back(&pending.command);
-  auto cycle = planner_.plan(commands, replicator_->next_index(),
+  SmallVector<const machine::Command*, 128> commands;
+  commands.reserve(batch_.size());
+  for (const auto& pending : batch_) commands.push_back(&pending.command);
+  auto cycle = planner_.plan({commands.data(), commands.size()}, replicator_->next_index(),
                              clock_.now_us(replicator_->clock_limit_us()), step_limits());
-  end_step(batch, cycle.work);
+  end_step(cycle.work);
   std::vector<Waiter> waiters;
-  waiters.reserve(batch.size());
-  for (std::size_t i = 0; i < batch.size(); ++i) {
-    auto& call = batch[i];
+  waiters.reserve(batch_.size());
+  for (std::size_t i = 0; i < batch_.size(); ++i) {
+    auto& call = batch_[i];
     if (!cycle.outcomes[i].id_lookups.empty()) {
       look_up_ids(std::move(call), std::move(cycle.outcomes[i].id_lookups));
       continue;
@@ -322,7 +332,7 @@ void Sequencer::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
   if (cycle.entry) {
     reach_point(settings_.crash_points, CrashPoint::planner_planned);
     clock_.raise(cycle.entry->now_us);
-    propose(std::move(cycle), std::move(waiters), epoch);
+    propose(std::move(*cycle.entry), std::move(waiters), epoch);
   } else {
     respond_after_in_flight(std::move(waiters), epoch.term);
   }
@@ -337,21 +347,20 @@ void Sequencer::look_up_ids(Pending pending, std::vector<machine::IdLookup> look
   });
 }
 
-void Sequencer::propose(machine::PlannedCycle cycle, std::vector<Waiter> waiters,
-                        const replica::Epoch& epoch) {
-  auto shared = std::make_shared<const machine::Entry>(std::move(*cycle.entry));
-  auto compressed = compress_unsettled(*shared, compressors_, settings_.zstd_level);
+void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const replica::Epoch& epoch) {
+  settle_payloads(entry, compressors_, settings_.zstd_level);
   std::shared_ptr<replica::LogEntry> proposal;
   {
     const auto store_lock = store_.read_lock();
     const LogExists exists = [this](LogId log) { return logs_.exists(log); };
-    proposal = make_proposal(shared, std::move(compressed), {logs_.layout(), store_, exists});
+    proposal = make_proposal(std::make_shared<const machine::Entry>(std::move(entry)),
+                             {logs_.layout(), store_, exists});
   }
   const EntryIndex index = replicator_->next_index();
   {
     // Register first: the entry may commit before propose() returns.
     std::lock_guard lock(mutex_);
-    in_flight_.push_back({index, epoch.term, std::move(cycle.writes), std::move(waiters)});
+    in_flight_.push_back({index, epoch.term, std::move(waiters)});
   }
   const auto proposed = replicator_->propose(std::move(proposal), epoch);
   if (proposed) {
@@ -397,7 +406,7 @@ void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64
 }
 
 void Sequencer::on_committed(const std::vector<replica::EntryPtr>& entries) {
-  committed_.insert(committed_.end(), entries.begin(), entries.end());
+  std::ranges::copy(entries, std::back_inserter(committed_));
   apply_committed();
 }
 
@@ -414,28 +423,23 @@ void Sequencer::apply_committed() {
   replicator_->applied(applied());
 }
 
-// Returns null unless this node planned the entry. An index and a term identify it and all before it.
-std::shared_ptr<const store::WriteSet> Sequencer::planned_writes(const replica::LogEntry& entry) const {
-  const std::lock_guard lock(mutex_);
-  if (in_flight_.empty()) return nullptr;
-  const InFlight& oldest = in_flight_.front();
-  return oldest.index == entry.index && oldest.term == entry.term ? oldest.writes : nullptr;
-}
-
 bool Sequencer::apply_one(const replica::LogEntry& entry) {
-  const auto decoded = applier_.apply(entry, planned_writes(entry).get());
+  const auto decoded = applier_.apply(entry);
   if (!decoded) {
     poison(decoded.error());
     fail_all({ErrorCode::outcome_unknown, "apply failed on this node"});
     return false;
   }
   std::vector<Waiter> waiters;
-  std::deque<InFlight> overwritten;
+  std::vector<InFlight> overwritten;
   {
     std::lock_guard lock(mutex_);
     applied_.store(entry.index.value, std::memory_order_release);
     // No entry of an earlier term can follow this one.
-    if (!in_flight_.empty() && in_flight_.front().term < entry.term) overwritten.swap(in_flight_);
+    if (!in_flight_.empty() && in_flight_.front().term < entry.term) {
+      std::move(in_flight_.begin(), in_flight_.end(), std::back_inserter(overwritten));
+      in_flight_.clear();
+    }
     if (!in_flight_.empty() && in_flight_.front().index == entry.index) {
       waiters = std::move(in_flight_.front().waiters);
       in_flight_.pop_front();
@@ -531,7 +535,7 @@ void Sequencer::retry_or_fail(std::vector<Waiter> lost) {
   }
   {
     std::lock_guard lock(mutex_);
-    queue_.requeue(std::move(retried));
+    queue_.requeue(retried);
   }
   fail(std::move(rejected), write_loss_error());
 }

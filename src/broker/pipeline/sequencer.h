@@ -78,17 +78,17 @@ class Sequencer {
   struct InFlight {
     EntryIndex index;
     std::uint64_t term = 0;
-    std::shared_ptr<const store::WriteSet> writes;
     std::vector<Waiter> waiters;
   };
 
+  bool has_batch_to_plan() const;
   void wake_planner();
   void run_planner();
-  std::vector<Pending> take_batch();
+  void take_batch();
   void enter_epoch(const replica::Epoch& epoch);
-  void plan(std::vector<Pending> batch, const replica::Epoch& epoch);
+  void plan(const replica::Epoch& epoch);
   void look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups);
-  void propose(machine::PlannedCycle cycle, std::vector<Waiter> waiters, const replica::Epoch& epoch);
+  void propose(machine::Entry entry, std::vector<Waiter> waiters, const replica::Epoch& epoch);
   void respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term);
   void discard_lost_entries();
   void retry_or_fail(std::vector<Waiter> lost);
@@ -101,13 +101,12 @@ class Sequencer {
   void on_epoch(std::optional<replica::Epoch> epoch);
   void on_committed(const std::vector<replica::EntryPtr>& entries);
   void apply_committed();
-  std::shared_ptr<const store::WriteSet> planned_writes(const replica::LogEntry& entry) const;
   bool apply_one(const replica::LogEntry& entry);
   void checkpoint_if_due();
   void tick_checkpoint();
   bool apply_is_stalled() const;
   machine::StepLimits step_limits() const;
-  void end_step(std::vector<Pending>& batch, std::span<const std::uint64_t> work);
+  void end_step(std::span<const std::uint64_t> work);
   void fail_all(const RequestError& error);
   void respond(std::vector<Waiter> waiters, std::uint64_t term);
   static void fail(std::vector<Waiter> waiters, const RequestError& error);
@@ -127,6 +126,7 @@ class Sequencer {
   LogClock clock_;                           // apply thread
   machine::Planner planner_;                 // apply thread
   std::uint64_t planned_epoch_ = 0;          // apply thread
+  std::vector<Pending> batch_;               // apply thread; the commands of the running step
   std::deque<replica::EntryPtr> committed_;  // apply thread; not applied yet, because of a stall
   std::unique_ptr<replica::Replicator> replicator_;
 

@@ -1,30 +1,17 @@
 #include "broker/query/append_index.h"
 
-#include "broker/query/store_scan.h"
+#include "store/typed/lookups.h"
 
 namespace queen::broker {
-
-using store::Keyspace;
-
-std::optional<AppendSpan> append_row_at(const store::Store& store, Pid pid, std::int64_t offset) {
-  const auto found =
-      store.last_at_or_below(Keyspace::txns, store::txns_prefix(pid), store::txns_key(pid, offset));
-  if (!found) return std::nullopt;
-  const auto key = store::parse_txns_key(found->key);
-  const auto row = store::AppendRowView::decode(found->value);
-  INVARIANT(key.has_value() && row.has_value(), "an append row of partition {} does not decode", pid.value);
-  if (row->end < offset) return std::nullopt;
-  return AppendSpan{key->base_offset, row->end, row->created_at};
-}
 
 std::vector<AppendSpan> AppendIndex::rows_down(Pid pid, std::int64_t offset, std::int64_t log_start,
                                                std::size_t max_count) {
   std::vector<AppendSpan> out;
   const auto store_lock = store_.read_lock();
   while (offset >= log_start && out.size() < max_count) {
-    const auto row = append_row_at(store_, pid, offset);
+    const auto row = store::append_at(store_, pid, offset);
     if (!row) break;
-    out.push_back(*row);
+    out.push_back({row->base, row->end, row->created_at});
     offset = row->base - 1;
   }
   return out;
@@ -57,8 +44,8 @@ Result<std::vector<AppendSpan>> AppendIndex::down_from(Pid pid, std::uint64_t qu
 
 Result<std::optional<std::int64_t>> AppendIndex::timestamp(Pid pid, std::uint64_t queue_id,
                                                            std::int64_t offset) {
-  const auto rows = rows_down(pid, offset, offset, 1);
-  if (!rows.empty()) return std::optional(rows.front().created_at);
+  if (const auto store_lock = store_.read_lock(); const auto append = store::append_at(store_, pid, offset))
+    return std::optional(append->created_at);
   const auto found = in_log(pid, queue_id, offset);
   if (!found) return found.error();
   return *found ? std::optional((*found)->created_at) : std::nullopt;

@@ -17,9 +17,6 @@ struct AppendSpan {
   std::int64_t created_at = 0;
 };
 
-// Returns the append that contains `offset`, or nullopt if its row was evicted. Requires the read lock.
-std::optional<AppendSpan> append_row_at(const store::Store& store, Pid pid, std::int64_t offset);
-
 // Thread-safe. Methods take the store's read lock, and release it before blocking on the disk. `queue_id` is
 // Layout::queue_id(). Errors: as QueueLogs::locate().
 class AppendIndex {

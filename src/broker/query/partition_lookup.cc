@@ -3,31 +3,24 @@
 #include <charconv>
 
 #include "broker/query/store_scan.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
 
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
-std::optional<Pid> by_number(const store::Store& store, const std::string& tenant, Pid pid) {
-  const auto store_lock = store.read_lock();
-  const auto bytes = store.get(Keyspace::partitions, store::partition_key(pid));
-  if (!bytes) return std::nullopt;
-  return decode_row<store::PartitionRow>(*bytes).tenant == tenant ? std::optional(pid) : std::nullopt;
+// Requires the store's read lock.
+bool is_partition_of(const store::Store& store, const std::string& tenant, Pid pid) {
+  const store::Queue* queue = queue_of_partition(store, pid);
+  return queue != nullptr && queue->tenant == tenant;
 }
 
 std::optional<Pid> by_uuid(const store::Store& store, const std::string& tenant, const Uuid& uuid) {
   std::optional<Pid> found;
-  each_row(store, Keyspace::partitions, {}, [&](BytesView key, BytesView value) {
-    // Skip most rows without decoding them.
-    if (value.find(uuid.view()) == BytesView::npos) return true;
-    const auto row = decode_row<store::PartitionRow>(value);
-    if (row.uuid != uuid || row.tenant != tenant) return true;
-    found = store::parse_partition_key(key);
-    return false;
-  });
+  const auto visit = [&](Pid pid, const store::Partition& partition) {
+    if (partition.uuid == uuid && is_partition_of(store, tenant, pid)) found = pid;
+    return !found;
+  };
+  for (PartitionScan scan(store); scan.step(visit);) {
+  }
   return found;
 }
 
@@ -39,7 +32,8 @@ std::optional<Pid> find_partition(const store::Store& store, const std::string& 
   Pid pid;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
   if (text.empty() || error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return by_number(store, tenant, pid);
+  const auto store_lock = store.read_lock();
+  return is_partition_of(store, tenant, pid) ? std::optional(pid) : std::nullopt;
 }
 
 }  // namespace queen::broker

@@ -5,28 +5,22 @@
 #include "base/invariant.h"
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
-#include "store/schema/keys.h"
 
 namespace queen::broker {
 
-using store::Keyspace;
-
 bool Queries::queue_exists(const std::string& tenant, const std::string& queue) const {
-  return store_.get(Keyspace::queues, store::queue_key(tenant, queue)).has_value();
+  const store::Queue* found = store_.find_queue(tenant, queue);
+  return found != nullptr && found->row;
 }
 
 // Requires the store's read lock.
 std::optional<Queries::PartitionBounds> Queries::bounds_of(const std::string& tenant,
                                                            const std::string& queue,
                                                            const std::string& partition) const {
-  const auto pid_row =
-      store_.get(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, partition));
-  if (!pid_row) return std::nullopt;
-  const auto pid = intact(store::decode_pid_row(*pid_row));
-  const auto row = row_of_partition(store_, pid);
+  const auto pid = store::pid_of(store_, tenant, queue, partition);
+  const auto row = pid ? store_.partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
-  return PartitionBounds{pid, qlog::Layout::queue_id(tenant, queue).value,
-                         static_cast<std::uint64_t>(row->log_start),
+  return PartitionBounds{*pid, store_.queue(row->queue)->hash, static_cast<std::uint64_t>(row->log_start),
                          static_cast<std::uint64_t>(row->last_offset + 1), row->uuid};
 }
 
@@ -132,29 +126,17 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
       return out;
     }
   }
-  constexpr std::size_t kScannedPerLock = 1024;  // limits how long apply can be blocked
-  const auto prefix = store::queue_partitions_prefix(tenant, entry.queue);
-  bool more = true;
-  while (more && out.partitions.size() < entry.limit) {
-    std::size_t scanned = 0;
-    more = false;
-    const auto store_lock = store_.read_lock();
-    const auto from = store::queue_partition_key(tenant, entry.queue, Pid{after + 1});
-    store_.scan(Keyspace::queue_partitions, prefix, from, [&](BytesView key, BytesView) {
-      if (scanned++ >= kScannedPerLock || out.partitions.size() >= entry.limit) {
-        more = true;
-        return false;
-      }
-      const auto pid = intact(store::parse_queue_partition_key(key));
-      after = pid.value;
-      const auto row = row_of_partition(store_, pid);
-      if (!row) return true;
-      if (entry.since_us && row->last_write_at < *entry.since_us) return true;
-      out.partitions.push_back({row->partition, row->uuid, row->last_offset,
-                                static_cast<std::uint64_t>(row->log_start), row->last_write_at,
-                                row->created_at});
-      return true;
-    });
+  const auto visit = [&](Pid pid, const store::Partition& row) {
+    if (out.partitions.size() == entry.limit) return false;
+    after = pid.value;
+    if (entry.since_us && row.last_write_at < *entry.since_us) return true;
+    out.partitions.push_back({std::string(store_.partition_name(pid)), row.uuid, row.last_offset,
+                              static_cast<std::uint64_t>(row.log_start), row.last_write_at, row.created_at});
+    return true;
+  };
+  PartitionScan scan(store_, tenant, entry.queue);
+  scan.start_at(Pid{after + 1});
+  while (scan.step(visit)) {
   }
   if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
   return out;

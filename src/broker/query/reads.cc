@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 
-#include "base/invariant.h"
 #include "broker/pipeline/placement.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
@@ -14,7 +13,6 @@
 namespace queen::broker {
 namespace {
 
-using store::Counter;
 using store::Keyspace;
 
 // A record is decoded whole, so a few messages of a large push would keep all of it in memory. If they need
@@ -43,23 +41,19 @@ void shrink_buffers(qlog::ReadBatch& batch) {
 
 }  // namespace
 
+void append_message(Messages& to, const qlog::ReadMessage& read) {
+  const qlog::MessageFrame& frame = read.frame;
+  to.messages.push_back({read.offset, read.created_at, frame.message_id, frame.transaction_id, frame.trace_id,
+                         frame.producer_sub, frame.null_payload, frame.encrypted, frame.payload});
+  if (!frame.payload_zstd) return;
+  if (auto raw = qlog::decompress_payload(frame.payload))
+    to.messages.back().payload = *to.buffers.emplace_back(std::make_shared<const Bytes>(std::move(*raw)));
+}
+
 void append_messages(Messages& to, qlog::ReadBatch batch) {
   shrink_buffers(batch);
   to.messages.reserve(to.messages.size() + batch.messages.size());
-  for (const auto& read : batch.messages) {
-    Message message{
-        read.offset,         read.created_at,         read.frame.message_id,   read.frame.transaction_id,
-        read.frame.trace_id, read.frame.producer_sub, read.frame.null_payload, read.frame.encrypted,
-        read.frame.payload};
-    if (read.frame.payload_zstd) {
-      auto raw = qlog::decompress_payload(read.frame.payload);
-      if (raw) {
-        to.buffers.push_back(std::make_shared<const Bytes>(std::move(*raw)));
-        message.payload = *to.buffers.back();
-      }
-    }
-    to.messages.push_back(message);
-  }
+  for (const auto& read : batch.messages) append_message(to, read);
   to.buffers.insert(to.buffers.end(), batch.buffers.begin(), batch.buffers.end());
 }
 
@@ -88,9 +82,8 @@ Result<std::optional<Uuid>> Reads::id_of(Pid pid, std::uint64_t queue_id, std::u
   if (batch) return std::optional<Uuid>();
   // A read error below log_start is harmless: the message has expired and may be being reclaimed.
   const auto store_lock = store_.read_lock();
-  const auto row = store_.get(Keyspace::partitions, store::partition_key(pid));
-  if (row && decode_row<store::PartitionRow>(*row).log_start <= static_cast<std::int64_t>(offset))
-    return batch.error();
+  const auto partition = store_.partition(pid);
+  if (partition && partition->log_start <= static_cast<std::int64_t>(offset)) return batch.error();
   return std::optional<Uuid>();
 }
 
@@ -140,13 +133,8 @@ void Reads::each_hash(Pid pid, Span span, const machine::ColdData& cold,
     if (!visit_append(at->first.base, at->second.hashes)) return;
     next = at->second.end + 1;
   }
-  const auto prefix = store::txns_prefix(pid);
-  const auto start = store_.last_at_or_below(Keyspace::txns, prefix, store::txns_key(pid, next));
-  store_.scan(Keyspace::txns, prefix, start ? start->key : prefix, [&](BytesView key, BytesView value) {
-    const auto row = store::AppendRowView::decode(value);
-    const auto at = store::parse_txns_key(key);
-    INVARIANT(row.has_value() && at.has_value(), "an append row does not decode");
-    return at->base_offset <= span.to && visit_append(at->base_offset, row->hashes);
+  store::each_append(store_, pid, next, [&](const store::AppendView& append) {
+    return append.base <= span.to && visit_append(append.base, append.hashes);
   });
 }
 
@@ -176,18 +164,16 @@ std::vector<std::optional<std::uint64_t>> Reads::offsets_of(Pid pid, Span span, 
 }
 
 // Requires the store's read lock.
-Reads::Span Reads::ack_span(const std::string& tenant, const store::PartitionRow& partition,
-                            const std::string& group, ResolvedAcks& resolved) const {
+Reads::Span Reads::ack_span(const store::Queue& queue, const std::string& group,
+                            ResolvedAcks& resolved) const {
   // Dead-lettering requires a lease, but one may be in flight, so search a bounded range anyway.
   constexpr std::int64_t kSearchMessages = 65'536;
-  const auto cursor = row_of_cursor(store_, resolved.pid, group);
+  const auto cursor = store::cursor_of(store_, resolved.pid, group);
   if (!cursor) return {0, kSearchMessages};
-  const auto queue = store_.get(Keyspace::queues, store::queue_key(tenant, partition.queue));
-  if (queue) {
-    const auto options = decode_row<store::QueueRow>(*queue);
+  if (queue.row) {
     // An ack in flight may use the last retry.
     resolved.keeps_failed =
-        machine::keeps_dead_letters(options) && machine::retries_left(options, *cursor) <= 1;
+        machine::keeps_dead_letters(*queue.row) && machine::retries_left(*queue.row, *cursor) <= 1;
   }
   Span span{cursor->committed + 1, 0};
   span.to = cursor->batch_end.value_or(span.from + kSearchMessages);
@@ -204,11 +190,12 @@ Result<std::optional<Reads::ResolvedAcks>> Reads::resolve_acks(const std::string
     machine::ColdRead lookup;
     {
       const auto store_lock = store_.read_lock();
-      const auto partition = row_of_partition(store_, pid);
+      const auto partition = store_.partition(pid);
       if (!partition) return std::optional<ResolvedAcks>();
-      if (partition->tenant != tenant) return std::optional<ResolvedAcks>();
-      out.queue_id = qlog::Layout::queue_id(tenant, partition->queue).value;
-      const Span span = ack_span(tenant, *partition, group, out);
+      const store::Queue& queue = *store_.queue(partition->queue);
+      if (queue.tenant != tenant) return std::optional<ResolvedAcks>();
+      out.queue_id = queue.hash;
+      const Span span = ack_span(queue, group, out);
       lookup.pid = pid;
       lookup.queue_id = out.queue_id;
       lookup.from = std::max(span.from, partition->txns_start);
@@ -228,21 +215,17 @@ void Reads::count(const std::string& tenant, QueueSummary& summary) {
   const LogId queue_id = qlog::Layout::queue_id(tenant, summary.name);
   QueueSegments segments(logs_);
   MessageStats sum;
-  PartitionScan scan(store_, tenant, summary.name);
-  bool more = true;
-  while (more) {
-    std::optional<std::int64_t> now;
-    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
-      if (!now) now = lease_now_us(store_, clock_);
-      sum += message_stats(row, cursors_of(store_, pid, *now));
-      ++summary.partitions;
-      segments.add(queue_id, pid);
-      return true;
-    });
-  }
+  CursorScan scan(store_, clock_, tenant, summary.name);
+  scan.run([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+    sum += message_stats(row, cursors);
+    ++summary.partitions;
+    segments.add(queue_id, pid);
+    return true;
+  });
   const auto store_lock = store_.read_lock();
-  sum.dead_letter = queue_counter_of(store_, tenant, summary.name, Counter::dlq_count);
-  summary.retained_bytes = queue_counter_of(store_, tenant, summary.name, Counter::retained_bytes);
+  const store::QueueCounters counters = counters_of(store_, tenant, summary.name);
+  sum.dead_letter = counters.dead_letters;
+  summary.retained_bytes = counters.retained_bytes;
   summary.segments = segments.count();
   summary.total = sum.total;
   summary.pending = sum.waiting();
@@ -281,11 +264,8 @@ QueuesResponse Reads::queues(const std::string& tenant, QueueDetail detail) {
     if (detail == QueueDetail::counts || detail == QueueDetail::stats) {
       count(tenant, queue);
     } else if (detail == QueueDetail::partitions) {
-      each_row(store_, Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue.name),
-               [&](BytesView, BytesView) {
-                 ++queue.partitions;
-                 return true;
-               });
+      const auto store_lock = store_.read_lock();
+      queue.partitions = static_cast<std::uint64_t>(counters_of(store_, tenant, queue.name).partitions);
     }
   }
   return out;

@@ -16,7 +16,8 @@ namespace queen::broker {
 
 inline constexpr std::uint32_t kFetchRecordsMax = 10'000;  // in one read of the log
 
-// Appends `batch` to `to`, decompressing payloads as needed.
+// These append to `to`, decompressing payloads as needed. The first borrows the bytes of `read`.
+void append_message(Messages& to, const qlog::ReadMessage& read);
 void append_messages(Messages& to, qlog::ReadBatch batch);
 
 // Thread-safe. Methods that return messages block on the disk, without holding the store lock.
@@ -65,8 +66,7 @@ class Reads {
   struct Span {
     std::int64_t from = 0, to = 0;
   };
-  Span ack_span(const std::string& tenant, const store::PartitionRow& partition, const std::string& group,
-                ResolvedAcks& resolved) const;
+  Span ack_span(const store::Queue& queue, const std::string& group, ResolvedAcks& resolved) const;
   void each_hash(Pid pid, Span span, const machine::ColdData& cold,
                  const std::function<bool(std::int64_t offset, const Hash128& hash)>& visit) const;
   std::vector<std::optional<std::uint64_t>> offsets_of(Pid pid, Span span, const machine::ColdData& cold,

@@ -10,6 +10,7 @@
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
+#include "store/typed/lookups.h"
 
 namespace queen::broker {
 
@@ -36,21 +37,24 @@ std::optional<Row> find_row(const store::Store& store, store::Keyspace keyspace,
   const auto bytes = store.find(keyspace, key);
   return bytes ? std::optional(decode_row<Row>(*bytes)) : std::nullopt;
 }
-inline auto row_of_queue(const store::Store& store, std::string_view tenant, std::string_view queue) {
-  return find_row<store::QueueRow>(store, store::Keyspace::queues, store::queue_key(tenant, queue));
+inline std::optional<store::QueueRow> row_of_queue(const store::Store& store, std::string_view tenant,
+                                                   std::string_view queue) {
+  const store::Queue* found = store.find_queue(tenant, queue);
+  return found != nullptr ? found->row : std::nullopt;
 }
-inline auto row_of_group(const store::Store& store, std::string_view tenant, std::string_view queue,
-                         std::string_view group) {
-  return find_row<store::GroupRow>(store, store::Keyspace::groups, store::group_key(tenant, queue, group));
-}
-inline auto row_of_partition(const store::Store& store, Pid pid) {
-  return find_row<store::PartitionRow>(store, store::Keyspace::partitions, store::partition_key(pid));
-}
-inline auto row_of_cursor(const store::Store& store, Pid pid, std::string_view group) {
-  return find_row<store::CursorRow>(store, store::Keyspace::cursors, store::cursor_key(pid, group));
+inline std::optional<store::GroupRow> row_of_group(const store::Store& store, std::string_view tenant,
+                                                   std::string_view queue, std::string_view group) {
+  const store::Group* found = store::group_of(store, tenant, queue, group);
+  return found != nullptr ? found->row : std::nullopt;
 }
 
-// Scans a keyspace in key order. Rows that are added or removed during the scan may or may not be seen.
+// Returns null for a deleted partition. Requires the store's read lock.
+inline const store::Queue* queue_of_partition(const store::Store& store, Pid pid) {
+  const auto partition = store.partition(pid);
+  return partition ? store.queue(partition->queue) : nullptr;
+}
+
+// Scans an ordered table. Rows that are added or removed during the scan may or may not be seen.
 class RowScan {
  public:
   RowScan(const store::Store& store, store::Keyspace keyspace, BytesView prefix, std::size_t rows_per_step)
@@ -84,27 +88,37 @@ class RowScan {
   Bytes from_;
 };
 
-// Scans the partitions of a queue in creation order.
+// Scans partitions in creation order: those of all queues, or of one.
 class PartitionScan {
  public:
-  PartitionScan(const store::Store& store, std::string_view tenant, std::string_view queue)
-      : store_(store),
-        rows_(store, store::Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue),
-              kPartitionsPerStep) {}
+  explicit PartitionScan(const store::Store& store) : store_(store) {}
+  PartitionScan(const store::Store& store, store::QueueId queue) : store_(store), queue_(queue) {}
+  // Takes the read lock. The scan ends if the queue is deleted, even if another gets its name.
+  PartitionScan(const store::Store& store, std::string_view tenant, std::string_view queue) : store_(store) {
+    const auto store_lock = store.read_lock();
+    const store::Queue* found = store.find_queue(tenant, queue);
+    queue_ = found != nullptr ? found->id : store::QueueId{};
+  }
 
-  // As RowScan::step(), with `visit(pid, row)`.
+  // The first partition is at or above `from`.
+  void start_at(Pid from) { from_ = from; }
+
+  // As RowScan::step(), with `visit(pid, partition)`.
   template <class Visit>
   bool step(const Visit& visit) {
-    return rows_.step([&](BytesView key, BytesView) {
-      const auto pid = intact(store::parse_queue_partition_key(key));
-      const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(pid));
-      return !bytes || visit(pid, decode_row<store::PartitionRow>(*bytes));
-    });
+    const auto store_lock = store_.read_lock();
+    for (std::size_t scanned = 0;; ++scanned) {
+      const auto pid = queue_ ? store_.next_partition(*queue_, from_) : store_.next_pid(from_);
+      if (!pid || scanned == kPartitionsPerStep) return pid.has_value();
+      from_ = Pid{pid->value + 1};
+      if (const auto partition = store_.partition(*pid); partition && !visit(*pid, *partition)) return false;
+    }
   }
 
  private:
   const store::Store& store_;
-  RowScan rows_;
+  std::optional<store::QueueId> queue_;
+  Pid from_;
 };
 
 // Returns the first key above all keys that start with `prefix`, which must end with an encoded name.

@@ -23,15 +23,14 @@ TenantFootprint measure_footprint(const StateReads& state, const std::string& te
   });
   each_row(rows, store::Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView) {
     const auto name = intact(store::parse_queue_key(key));
-    out.bytes +=
-        std::max<std::int64_t>(queue_counter_of(rows, tenant, name.queue, store::Counter::retained_bytes), 0);
+    out.bytes += std::max<std::int64_t>(counters_of(rows, tenant, name.queue).retained_bytes, 0);
     if (detail != NameDetail::none) out.names.try_emplace(name.queue);
     return true;
   });
   if (detail != NameDetail::partitions) return out;
   for (auto& named : out.names) {
-    each_partition(rows, tenant, named.first, [&named](Pid, store::PartitionRow row) {
-      named.second.insert(std::move(row.partition));
+    each_partition(rows, tenant, named.first, [&](Pid pid, const store::Partition&) {
+      named.second.emplace(rows.partition_name(pid));
       return true;
     });
   }
@@ -42,9 +41,11 @@ bool has_group(const StateReads& state, std::string_view tenant, std::string_vie
                std::string_view group) {
   const store::Store& rows = state.rows();
   const auto store_lock = rows.read_lock();
-  if (group == machine::kQueueMode)
-    return rows.get(store::Keyspace::queues, store::queue_key(tenant, queue)).has_value();
-  return rows.get(store::Keyspace::groups, store::group_key(tenant, queue, group)).has_value();
+  const store::Queue* found = rows.find_queue(tenant, queue);
+  if (found == nullptr) return false;
+  if (group == machine::kQueueMode) return found->row.has_value();
+  const store::Group* reader = rows.find_group(found->id, group);
+  return reader != nullptr && reader->row;
 }
 
 bool has_streams_query(const StateReads& state, std::string_view tenant, std::string_view name) {

@@ -104,5 +104,14 @@ TEST(Admission, CloseRejectsWaiters) {
   EXPECT_EQ(fixture.admission.stats().held_bytes, 0U);
 }
 
+TEST(Admission, TryEnterDoesNotOvertakeWaitingCommands) {
+  Fixture fixture(100);
+  const auto first = fixture.admission.try_enter(60);
+  EXPECT_TRUE(first);
+  EXPECT_FALSE(fixture.admission.try_enter(50));
+  fixture.enter(1, 50);
+  EXPECT_FALSE(fixture.admission.try_enter(1));
+}
+
 }  // namespace
 }  // namespace queen::broker::admission_test

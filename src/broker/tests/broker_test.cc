@@ -50,20 +50,21 @@ class BrokerTest : public ::testing::Test {
     machine::PushBatch batch;
     batch.queue = "orders";
     batch.partition = partition;
-    auto stored = std::make_shared<machine::StoredPayload>();
+    Bytes hashes, frames;
     for (const auto& id : ids) {
-      batch.hashes += xxh3_128(id).view();
+      hashes += xxh3_128(id).view();
       qlog::MessageFrame frame;
       frame.message_id = make_uuid_v7(clock_.wall_us(), random_);
       frame.transaction_id = id;
       const std::string payload = "{\"id\":\"" + id + "\",\"total\":42.00}";
       frame.payload = payload;
-      qlog::append_frame(batch.frames, frame);
-      batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+      qlog::append_frame(frames, frame);
+      batch.frame_ends.push_back(static_cast<std::uint32_t>(frames.size()));
     }
-    stored->bytes = batch.frames;
-    stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-    batch.stored = std::move(stored);
+    batch.hashes = std::move(hashes);
+    batch.frames = std::move(frames);
+    batch.stored.emplace().bytes = batch.frames;
+    batch.stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
     machine::PushCommand push;
     push.batches.push_back(std::move(batch));
     return command(std::move(push));
@@ -99,7 +100,7 @@ class BrokerTest : public ::testing::Test {
   static std::vector<std::string> ids_of(const PopResponse& response) {
     std::vector<std::string> out;
     for (const auto& part : response.parts) {
-      for (const auto& message : part.messages.messages) out.emplace_back(message.transaction_id);
+      for (const auto& message : part.messages) out.emplace_back(message.transaction_id);
     }
     return out;
   }
@@ -108,7 +109,7 @@ class BrokerTest : public ::testing::Test {
     machine::AckCommand body;
     body.group = group;
     for (const auto& part : response.parts) {
-      for (const auto& message : part.messages.messages) {
+      for (const auto& message : part.messages) {
         machine::AckItem item;
         item.partition_id = std::to_string(part.claim.pid.value);
         item.transaction_id = message.transaction_id;
@@ -333,9 +334,9 @@ TEST_F(BrokerTest, FindsOffsetsByTimestamp) {
 TEST_F(BrokerTest, CancelledPopReturnsEmptyAndLeavesNoLease) {
   ResultWaiter<RequestResult<PopResponse>> waiting;
   std::stop_source client;
-  queen::start(
-      broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, client.get_token()),
-      waiting.callback());
+  queen::start(broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000,
+                                     {client.get_token()}),
+               waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
   client.request_stop();
   EXPECT_TRUE(ids_of(*waiting.get()).empty());

@@ -21,7 +21,6 @@ using store::Keyspace;
 // Records writes, and fails while `fails_with` is set.
 class RecordingFile final : public store::CheckpointFile {
  public:
-  Status load(store::Store& store) override { return held_->load(store); }
   Status scan(const RowVisitor& visit) override { return held_->scan(visit); }
   Status write(const store::Delta& delta) override {
     ++tries;
@@ -29,12 +28,16 @@ class RecordingFile final : public store::CheckpointFile {
     last_rows = delta.count();
     return held_->write(delta);
   }
+  Result<bool> fold(Fold) override {
+    if (fold_fails_with) return Error{*fold_fails_with, "injected fold error"};
+    return fold_steps_left > 0 && fold_steps_left-- > 0;
+  }
   bool fresh() const override { return held_->fresh(); }
   Usage usage() const override { return {}; }
 
-  int tries = 0;
+  int tries = 0, fold_steps_left = 0;
   std::size_t last_rows = 0;
-  std::optional<Errc> fails_with;
+  std::optional<Errc> fails_with, fold_fails_with;
 
  private:
   std::unique_ptr<store::CheckpointFile> held_ = store::make_memory_checkpoint();
@@ -212,6 +215,36 @@ TEST_F(CheckpointerTest, AnyOtherFailureStopsTheNodeAndReportsNoIndex) {
   run_both();
   EXPECT_THAT(failures_, ::testing::ElementsAre(::testing::HasSubstr("injected write error")));
   EXPECT_EQ(checkpointer_->durable().value, 0U);
+}
+
+TEST_F(CheckpointerTest, FoldsToTheEndAfterACheckpointButNotAtAStop) {
+  file_.fold_steps_left = 100;
+  entry(1, "a", "1");
+  checkpointer_->begin();
+  run_both();
+  EXPECT_EQ(std::exchange(file_.fold_steps_left, 100), 0);
+  ASSERT_TRUE(checkpointer_->finish());
+  EXPECT_EQ(file_.fold_steps_left, 92);
+}
+
+TEST_F(CheckpointerTest, WritesNothingAfterAFailedFoldUnlessTheVolumeWasFull) {
+  std::uint64_t index = 0;
+  for (const Errc code : {Errc::full, Errc::unavailable, Errc::full}) {
+    file_.fold_fails_with = code;
+    entry(++index, "a", "1");
+    checkpointer_->begin();
+    run_both();
+  }
+  EXPECT_EQ(file_.tries, 2);
+  EXPECT_THAT(failures_, ::testing::ElementsAre("injected fold error"));
+}
+
+TEST_F(CheckpointerTest, ManyChangesAreDueWithoutAMemoryBudget) {
+  entry(1, "a", "1");
+  EXPECT_FALSE(checkpointer_->due());
+  entry(2, "b", std::string(16 << 20, 'x'));
+  EXPECT_TRUE(checkpointer_->due());
+  EXPECT_FALSE(checkpointer_->over_budget());
 }
 
 TEST_F(CheckpointerTest, FinishWritesPendingDelta) {

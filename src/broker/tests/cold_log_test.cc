@@ -91,12 +91,12 @@ class TestNode {
     frame.transaction_id = id;
     const std::string payload = "{\"id\":\"" + id + "\"}";
     frame.payload = payload;
-    qlog::append_frame(batch.frames, frame);
+    Bytes frames;
+    qlog::append_frame(frames, frame);
+    batch.frames = frames;
     batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
-    auto stored = std::make_shared<machine::StoredPayload>();
-    stored->bytes = batch.frames;
-    stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-    batch.stored = std::move(stored);
+    batch.stored.emplace().bytes = batch.frames;
+    batch.stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
     ResultWaiter<RequestResult<PushResponse>> waiting;
@@ -128,7 +128,7 @@ class TestNode {
   static std::vector<std::string> ids_of(const PopResponse& response) {
     std::vector<std::string> out;
     for (const auto& part : response.parts)
-      for (const auto& message : part.messages.messages) out.emplace_back(message.transaction_id);
+      for (const auto& message : part.messages) out.emplace_back(message.transaction_id);
     return out;
   }
   machine::AckItemOutcome ack(const std::string& group, const std::string& id, machine::AckStatus status) {
@@ -191,7 +191,7 @@ class TestNode {
     const std::vector<PositionRequest> requested = {{"orders", "a"}};
     return broker_->admin().groups().positions(std::string(kDefaultTenant), group, requested).at(0).offset;
   }
-  std::uint64_t cold_claims() { return broker_->admin().health().cold_claims; }
+  std::uint64_t cold_claims() { return broker_->admin().health().claims.cold; }
   std::int64_t wall() { return clock_.wall_us(); }
 
  private:

@@ -14,12 +14,12 @@ void push_named(CommandQueue& queue, const std::string& name) {
 std::string run_steps(CommandQueue& queue, int steps) {
   std::string order;
   for (; steps > 0; --steps) {
-    std::vector<Pending> batch = queue.take_batch(100, UINT64_MAX, 0).commands;
+    std::vector<Pending> batch;
+    queue.take_batch(batch, 100, UINT64_MAX, 0);
     const machine::Command& first = batch.at(0).command;
     order += std::get<machine::QueueDeleteCommand>(first.body).queue + ' ';
-    queue.charge(first, first.tenant == "a" ? 1'000'000 : 0);
-    batch.erase(batch.begin());
-    queue.requeue(std::move(batch));
+    queue.charge(batch[0], first.tenant == "a" ? 1'000'000 : 0);
+    queue.requeue(std::span(batch).subspan(1));
   }
   return order;
 }
@@ -29,6 +29,17 @@ TEST(CommandQueue, ATenantWithCheapCommandsOvertakesOneWithCostlyOnes) {
   for (const char* name : {"a1", "a2", "a3", "b1", "b2", "b3"}) push_named(queue, name);
   EXPECT_EQ(run_steps(queue, 6), "a1 b1 b2 b3 a2 a3 ");
   EXPECT_TRUE(queue.empty());
+}
+
+TEST(CommandQueue, KeepsOrderAndCountsBytesWhenLateCommandsAreTaken) {
+  CommandQueue queue;
+  for (int i = 0; i < 8; ++i)
+    queue.push({{"a", {}, machine::QueueDeleteCommand{std::to_string(i), 0}, i % 2}, nullptr});
+  const std::uint64_t bytes = queue.bytes();
+  EXPECT_EQ(queue.take_late(2).size(), 4U);
+  EXPECT_EQ(queue.bytes(), bytes / 2);
+  EXPECT_EQ(run_steps(queue, 4), "0 2 4 6 ");
+  EXPECT_EQ(queue.bytes(), 0U);
 }
 
 TEST(CommandQueue, AnIdleTenantSavesUpNoWork) {

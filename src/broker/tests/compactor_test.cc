@@ -21,7 +21,6 @@ constexpr std::string_view kQueue = "orders";
 // A checkpoint file that fails on demand.
 class FlakyCheckpoint final : public store::CheckpointFile {
  public:
-  Status load(store::Store& store) override { return file_->load(store); }
   Status scan(const RowVisitor& visit) override { return file_->scan(visit); }
   Status write(const store::Delta& delta) override {
     ++writes;
@@ -107,12 +106,16 @@ class CompactorTest : public ::testing::Test {
     return qlog::Layout{}.of_partition(qlog::Layout::queue_id(kDefaultTenant, kQueue), pid);
   }
   void put_partition(Pid pid, std::int64_t txns_start) {
-    store::PartitionRow row;
-    row.tenant = std::string(kDefaultTenant);
-    row.queue = std::string(kQueue);
-    row.log_start = row.txns_start = txns_start;
     const auto store_lock = store_->write_lock();
-    store_->put(store::Keyspace::partitions, store::partition_key(pid), row.encode());
+    if (store_->find_queue(kDefaultTenant, kQueue) == nullptr)
+      store_->put_queue({store::QueueId{store_->next_id()}, std::string(kDefaultTenant), std::string(kQueue),
+                         store::queue_hash(kDefaultTenant, kQueue), std::nullopt});
+    store::Partition row;
+    row.queue = store_->find_queue(kDefaultTenant, kQueue)->id;
+    row.log_start = row.txns_start = row.rows_start = txns_start;
+    row.last_offset = 1'000;
+    if (store_->partition(pid)) return store_->put_partition(pid, row);
+    store_->add_partition(pid, std::to_string(pid.value), row);
   }
 
   Status write(const std::vector<LogId>& touched, std::vector<qlog::MessageToWrite> messages = {}) {
@@ -123,7 +126,7 @@ class CompactorTest : public ::testing::Test {
                                  .term = 0,
                                  .now_us = clock_.wall_us(),
                                  .entry = bytes,
-                                 .messages = std::move(messages),
+                                 .messages = messages,
                                  .touched = touched};
     auto group = logs_->write_group({&out, 1});
     if (!group) return std::move(group).error();
@@ -198,6 +201,97 @@ TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {
   EXPECT_EQ(kept(), (std::vector<std::uint64_t>{3, 90, 91, 199}));
 }
 
+// The compactor is the host of a second compaction, whose passes the tests run and count.
+class TrackedCompaction : public CompactorTest {
+ protected:
+  TrackedCompaction() {
+    put_partition({7}, 0);
+    for (std::uint64_t i = 0; i < 200; ++i, clock_.advance(1)) EXPECT_TRUE(append({7}, i));
+    run(3);
+    compaction_->set_releases(releases_);
+    settings_.clock = &clock_;
+    passes_ = logs_->make_compaction(*compaction_, settings_);
+    files_ = pass().examined;
+    EXPECT_GT(files_, 2U);
+  }
+  ~TrackedCompaction() override { passes_.reset(); }
+
+  qlog::ReclaimReport pass() {
+    clock_.advance(10 * kSecond);
+    return passes_->reclaim_pass();
+  }
+  void announce(machine::Effect effect) {
+    machine::Entry entry;
+    entry.effects.push_back(std::move(effect));
+    releases_.before_apply(entry);
+  }
+  static machine::Watermark watermark(std::int64_t txns_start) {
+    machine::Watermark mark;
+    mark.pid = {7};
+    mark.txns_start = txns_start;
+    return mark;
+  }
+
+  ReleaseTracker releases_{*store_, logs_->layout()};
+  std::unique_ptr<qlog::LogCompaction> passes_;
+  std::uint32_t files_ = 0;
+};
+
+TEST_F(TrackedCompaction, ScansOnlyTheFileOfAReleasedRecord) {
+  EXPECT_EQ(pass().lookups, 0U);
+  announce(watermark(1));
+  EXPECT_EQ(pass().lookups, 0U) << "it is not applied yet";
+  put_partition({7}, 1);
+  releases_.after_apply();
+  const auto report = pass();
+  EXPECT_EQ(report.examined, 1U);
+  EXPECT_EQ(report.rewritten, 1U);
+}
+
+TEST_F(TrackedCompaction, ScansAllFilesOfTheLogAfterADeletion) {
+  const std::string tenant(kDefaultTenant);
+  for (const auto& effect : std::vector<machine::Effect>{
+           machine::PartitionDelete{{7}, 0}, machine::GarbageAdd{{}, 0, {Pid{7}}},
+           machine::QueueDelete{tenant, std::string(kQueue)}, machine::TenantPurge{}}) {
+    announce(effect);
+    releases_.after_apply();
+    EXPECT_EQ(pass().examined, files_) << effect.index();
+    EXPECT_EQ(pass().examined, 0U);
+  }
+}
+
+TEST_F(TrackedCompaction, ScansAllFilesAfterTooManyReleases) {
+  for (std::size_t i = 0; i <= ReleaseTracker::kReleasesMax; ++i) {
+    announce(watermark(i % 2 == 0 ? 1 : 2));
+    releases_.after_apply();
+  }
+  EXPECT_EQ(pass().examined, files_);
+}
+
+TEST_F(TrackedCompaction, FindsAnUnreportedReleaseAfterSixHours) {
+  put_partition({7}, 1);
+  EXPECT_EQ(pass().rewritten, 0U);
+  clock_.advance(6 * 3'600 * kSecond);
+  EXPECT_EQ(pass().rewritten, 1U);
+}
+
+TEST_F(TrackedCompaction, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
+  const Bytes key = store::dlq_by_pos_key({7}, "g", 0);
+  {
+    const auto store_lock = store_->write_lock();
+    store_->put(store::Keyspace::dlq_by_pos, key, store::encode_uuids_row({Uuid{}}));
+  }
+  announce(watermark(1));
+  put_partition({7}, 1);
+  releases_.after_apply();
+  EXPECT_EQ(pass().rewritten, 0U);
+  {
+    const auto store_lock = store_->write_lock();
+    store_->erase(store::Keyspace::dlq_by_pos, key);
+  }
+  EXPECT_EQ(pass().rewritten, 1U);
+}
+
 TEST_F(CompactorTest, ReclaimsDataBelowWatermark) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
@@ -221,7 +315,7 @@ TEST_F(CompactorTest, RemovesLogOfDeletedQueueAndRecreatesItOnPush) {
   EXPECT_EQ(durable_state().files.count(log_of({7})), 1u);
   {
     const auto store_lock = store_->write_lock();
-    store_->erase(store::Keyspace::partitions, store::partition_key({7}));
+    store_->erase_partition({7});
   }
   for (int i = 0; i < 30; ++i) {
     ASSERT_TRUE(write({kSystemLog}));

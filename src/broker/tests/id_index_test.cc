@@ -33,7 +33,7 @@ class EvictedIds : public testing::NodeContextFixture {
     auto cycle = machine::Planner(store_).plan(commands, next_, now_);
     if (!cycle.entry) return cycle.outcomes.at(0);
     const Bytes encoded = machine::encode_entry(*cycle.entry);
-    qlog::EntryToWrite entry{next_, 0, cycle.entry->now_us, encoded, {}, {LogId{0}}};
+    qlog::StoredEntry entry{next_, 0, cycle.entry->now_us, encoded, {}, {LogId{0}}, {}};
     for (const machine::Effect& effect : cycle.entry->effects) {
       const auto* append = std::get_if<machine::Append>(&effect);
       if (append == nullptr) continue;
@@ -41,7 +41,7 @@ class EvictedIds : public testing::NodeContextFixture {
       entry.messages.push_back({entry.touched[0], append->pid, append->base_offset, append->count,
                                 append->created_at, append->hashes, append->payload->bytes, false});
     }
-    EXPECT_TRUE(logs_->sync(logs_->write_group({&entry, 1}).value()));
+    EXPECT_TRUE(logs_->sync(logs_->write_group(std::array{entry.to_write()}).value()));
     EXPECT_TRUE(machine::apply_entry(store_, next_, 0, *cycle.entry));
     ++next_.value;
     return cycle.outcomes.at(0);
@@ -180,6 +180,19 @@ TEST_F(EvictedIds, ExpireWithTheWindowOfTheirOwnQueue) {
   EXPECT_EQ(ids_after(2), 10U);
   expect_ids_below(10);
   EXPECT_EQ(ids_after(86'400), 0U);
+}
+
+TEST_F(EvictedIds, AreFoundInMorePartitionsAndAppendsThanOneLockCovers) {
+  for (int id = 0; id < 1'500; id += 100) push(id, 100);
+  machine::PushCommand wide;
+  for (int id = 2; id <= 600; ++id)
+    wide.batches.push_back(machine::testing::batch_of("q", std::to_string(id), {std::to_string(id)}));
+  run(std::move(wide));
+  ASSERT_TRUE(index_->extend(applied_us()));
+  EXPECT_EQ(index_->stats().ids, 1'500U + 599U);
+  expect_ids_below(1'500);
+  for (int id = 2; id <= 600; ++id)
+    ASSERT_EQ(offset_of(id, 0, Pid{static_cast<std::uint64_t>(id)}).value(), 0U);
 }
 
 class Evictor : public EvictedIds {

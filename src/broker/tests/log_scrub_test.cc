@@ -40,8 +40,9 @@ struct Logs {
     const Bytes entry(10'000, 'e');
     for (std::uint64_t i = 1; i <= files + 1; ++i) {
       if (i == files + 1) sealed_bytes = logs->bytes_on_disk();
+      const std::array touched{LogId{7}};
       const std::vector<qlog::EntryToWrite> group{
-          {.index = {i}, .term = 0, .now_us = 1, .entry = entry, .messages = {}, .touched = {LogId{7}}}};
+          {.index = {i}, .term = 0, .now_us = 1, .entry = entry, .messages = {}, .touched = touched}};
       const auto written = logs->write_group(group);
       EXPECT_TRUE(written);
       EXPECT_TRUE(logs->sync(*written));

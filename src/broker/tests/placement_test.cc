@@ -5,7 +5,6 @@
 
 #include <algorithm>
 
-#include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
 
@@ -17,11 +16,11 @@ constexpr std::string_view kTenant = kDefaultTenant;
 class Placement : public ::testing::Test {
  protected:
   Placement() {
-    store::PartitionRow row;
-    row.tenant = kTenant;
-    row.queue = "q";
-    row.partition = "p";
-    store_.put(store::Keyspace::partitions, store::partition_key(Pid{1}), row.encode());
+    const store::QueueId queue{store_.next_id()};
+    store_.put_queue({queue, std::string(kTenant), "q", log_.value, store::QueueRow{}});
+    store::Partition row;
+    row.queue = queue;
+    store_.add_partition(Pid{1}, "p", row);
   }
   std::vector<LogId> touched(machine::Effect effect) const {
     machine::Entry entry;

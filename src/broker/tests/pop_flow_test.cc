@@ -15,15 +15,41 @@ class PopFlowTest : public testing::NodeContextFixture {
     body.group = "workers";
     machine::Command& command = commands_.emplace_back(internal_command(std::move(body), clock_, random_));
     command.deadline_mono_us = clock_.mono_us() + 60'000'000;
-    start(flow_.pop(command, true, std::move(cancelled)));
+    const auto post = [this](UniqueFunction<void()> work) { timers().post(std::move(work)); };
+    start(flow_.pop(command, true, {std::move(cancelled), post}), [this](RequestResult<PopResponse> result) {
+      if (result) response_ = *std::move(result);
+    });
   }
   // Completes the commands that have been submitted so far.
   void respond(const RequestResult<machine::Outcome>& result) {
     for (Submitted& call : std::exchange(submitted_, {})) call.done(result);
   }
+  void add_group() {
+    queue_.value = store_.next_id();
+    store_.put_queue({queue_, name_.tenant, name_.queue, 1, store::QueueRow{}});
+    group_.value = store_.next_id();
+    store_.put_group({group_, queue_, name_.tenant, "workers", store::GroupRow{}});
+  }
+  // Adds a partition whose one message is leased until `ready_at`.
+  void add_ready(std::uint64_t pid, std::int64_t ready_at) {
+    store::Partition partition;
+    partition.queue = queue_;
+    store_.add_partition(Pid{pid}, std::to_string(pid), partition);
+    store_.add_append(Pid{pid}, {0, 0, 1, 1, Bytes(16, 'h')});
+    partition.last_offset = 0;
+    store_.put_partition(Pid{pid}, partition);
+    store::CursorRow cursor;
+    cursor.worker = store::LeaseId{make_uuid_v7(1, random_)};
+    cursor.batch_end = 0;
+    cursor.lease_expires = ready_at;
+    store_.put_cursor(Pid{pid}, group_, cursor);
+  }
 
+  store::QueueId queue_;
+  store::GroupId group_;
   const machine::Outcome empty_{{}, {}, machine::PopOutcome{}};
   const QueueName name_{std::string(kDefaultTenant), "orders"};
+  PopResponse response_;  // of the last pop that succeeded
   Reads reads_{store_, *logs_, clock_};
   std::deque<machine::Command> commands_;
   AckFlow acks_{submitter_, reads_};
@@ -83,18 +109,13 @@ TEST_F(PopFlowTest, APushThatIsAboutToBePlannedWakesOnePopPerPartition) {
 }
 
 TEST_F(PopFlowTest, AnEntryWakesOnePopPerReadyPartitionAndTheOthersWhenALeaseEnds) {
-  const auto pending = [&](std::uint64_t pid, std::int64_t ready_at) {
-    store_.put(store::Keyspace::pending, store::pending_key(name_.tenant, name_.queue, "workers", Pid{pid}),
-               store::encode_i64_row(ready_at));
-  };
-  store_.put(store::Keyspace::groups, store::group_key(name_.tenant, name_.queue, "workers"),
-             store::GroupRow{}.encode());
+  add_group();
   for (int i = 0; i < 3; ++i) start_long_poll();
   respond(empty_);
-  pending(1, clock_.wall_us() + 5'000'000);
+  add_ready(1, clock_.wall_us() + 5'000'000);
   flow_.wake(name_);
   EXPECT_EQ(submitted_.size(), 0U);
-  pending(2, clock_.wall_us());
+  add_ready(2, clock_.wall_us());
   flow_.wake(name_);
   EXPECT_EQ(submitted_.size(), 1U);
   timers().run_for(5'000'000);
@@ -104,14 +125,59 @@ TEST_F(PopFlowTest, AnEntryWakesOnePopPerReadyPartitionAndTheOthersWhenALeaseEnd
 TEST_F(PopFlowTest, AnAppliedMessageWakesAPopAlthoughThisNodesClockIsBehind) {
   const std::int64_t log_time = clock_.wall_us() + 5'000'000;
   store_.put(store::Keyspace::meta, store::kMetaLastNowUs, store::encode_meta_i64(log_time));
-  store_.put(store::Keyspace::groups, store::group_key(name_.tenant, name_.queue, "workers"),
-             store::GroupRow{}.encode());
+  add_group();
   start_long_poll();
   respond(empty_);
-  store_.put(store::Keyspace::pending, store::pending_key(name_.tenant, name_.queue, "workers", Pid{1}),
-             store::encode_i64_row(log_time));
+  add_ready(1, log_time);
   flow_.wake(name_);
   EXPECT_EQ(submitted_.size(), 1U);
+}
+
+TEST_F(PopFlowTest, APopWaitsBrieflyBehindParkedOnesUnlessAPartitionIsReady) {
+  add_group();
+  start_long_poll();
+  respond(empty_);
+  start_long_poll();
+  EXPECT_EQ(submitted_.size(), 0U);
+  timers().run_for(100'000);
+  EXPECT_EQ(submitted_.size(), 1U);
+  add_ready(1, clock_.wall_us());
+  start_long_poll();
+  EXPECT_EQ(submitted_.size(), 2U);
+}
+
+TEST_F(PopFlowTest, EachParkedPopEndsAtItsOwnDeadline) {
+  for (int i = 0; i < 2; ++i) {
+    start_long_poll();
+    respond(empty_);
+    timers().run_for(30'000'000);
+  }
+  respond(empty_);
+  EXPECT_EQ(flow_.waiting(), 1U);
+  timers().run_for(30'000'000);
+  EXPECT_EQ(flow_.waiting(), 0U);
+}
+
+// The log is empty, so the message can only come from memory.
+TEST_F(PopFlowTest, KeepsMessagesOnlyForPopsAndReadsThemOnTheClientsThread) {
+  qlog::MessageFrame frame;
+  frame.payload = "42";
+  Bytes frames;
+  qlog::append_frame(frames, frame);
+  const qlog::MessageToWrite record{{}, Pid{1}, 0, 1, 1, {}, frames};
+  flow_.on_appended({&record, 1});
+  EXPECT_EQ(flow_.recent_bytes(), 0U);
+
+  start_long_poll();
+  flow_.on_appended({&record, 1});
+  machine::PopOutcome outcome;
+  outcome.claims.emplace_back().pid = record.pid;
+  respond(machine::Outcome{{}, {}, outcome});
+  EXPECT_EQ(flow_.claims().from_memory, 0U);
+  timers().run_for(1);
+  EXPECT_EQ(flow_.claims().from_memory, 1U);
+  ASSERT_EQ(response_.parts.size(), 1U);
+  EXPECT_EQ(response_.parts[0].messages[0].payload, "42");
 }
 
 }  // namespace

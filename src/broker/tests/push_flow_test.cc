@@ -27,7 +27,7 @@ class PushFlowTest : public testing::NodeContextFixture {
     Submitted call = std::move(std::exchange(submitted_, {}).at(0));
     machine::PushOutcome outcome;
     for (const auto& batch : std::get<machine::PushCommand>(call.command.body).batches)
-      outcome.batches.emplace_back().items.emplace_back().offset = std::stoul(batch.partition);
+      outcome.batches.emplace_back().items.emplace_back().offset = std::stoul(batch.partition.str());
     call.done(machine::Outcome{{}, {}, outcome});
     return outcome.batches.size();
   }

@@ -17,8 +17,8 @@ class ReadsRange : public testing::NodeContextFixture {
     qlog::append_frame(frames, frame);
     const Bytes hash(16, 'h');
     const LogId log = logs_->layout().of_partition(kQueue, kPid);
-    const qlog::EntryToWrite entry{next_, 0, 1, "entry", {{log, kPid, offset, 1, 1, hash, frames}}, {log}};
-    ASSERT_TRUE(logs_->sync(logs_->write_group({&entry, 1}).value()));
+    const qlog::StoredEntry entry{next_, 0, 1, "entry", {{log, kPid, offset, 1, 1, hash, frames}}, {log}, {}};
+    ASSERT_TRUE(logs_->sync(logs_->write_group(std::array{entry.to_write()}).value()));
     ++next_.value;
   }
   std::string range(std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max = 1 << 20) {

@@ -86,14 +86,11 @@ class RetentionScan : public ::testing::Test {
         push(std::exchange(names, {}));  // the limit of one command
     }
   }
-  store::PartitionRow partition(std::uint64_t pid) {
-    return *store::PartitionRow::decode(
-        *store_.get(store::Keyspace::partitions, store::partition_key(Pid{pid})));
-  }
-  std::int64_t counter(store::CounterScope scope, BytesView id) {
-    const auto bytes =
-        store_.get(store::Keyspace::counters, store::counter_key(scope, id, store::Counter::retained_bytes));
-    return bytes ? *store::decode_i64_row(*bytes) : 0;
+  store::Partition partition(std::uint64_t pid) { return store_.partition(Pid{pid}).value(); }
+  std::uint64_t visits_in(std::int64_t duration_us) {
+    const std::uint64_t before = scanner_->visits();
+    executor_.run_for(duration_us);
+    return scanner_->visits() - before;
   }
   std::size_t moves() const {
     std::size_t out = 0;
@@ -139,8 +136,74 @@ TEST_F(RetentionScan, RemovesWholeExpiredAppends) {
   executor_.run_for(6 * kSecond);
   EXPECT_EQ(partition(1).log_start, 1);
   EXPECT_EQ(partition(1).oldest_live_at, partition(1).last_created_at);
-  EXPECT_EQ(counter(store::CounterScope::partition, store::counter_id(Pid{1})), 10);
-  EXPECT_EQ(counter(store::CounterScope::queue, store::counter_id(kDefaultTenant, "q")), 10);
+  EXPECT_EQ(partition(1).retained_bytes, 10);
+  EXPECT_EQ(store_.counters(partition(1).queue).retained_bytes, 10);
+}
+
+TEST_F(RetentionScan, VisitsOnlyPartitionsThatAreNewOrDue) {
+  configure({{"retentionEnabled", 1}, {"retentionSeconds", 1'002}});
+  push({"old"});
+  clock_.advance(500 * kSecond);
+  push_numbered(3'000);
+  begin();
+  EXPECT_EQ(visits_in(10 * kSecond), 3'001U);
+  push_numbered(3'010);
+  EXPECT_EQ(visits_in(490 * kSecond), 10U);
+  EXPECT_EQ(visits_in(5 * kSecond), 1U);
+  EXPECT_EQ(partition(1).log_start, 1);
+  EXPECT_EQ(visits_in(400 * kSecond), 1U) << "to schedule it again";
+}
+
+TEST_F(RetentionScan, VisitsEveryPartitionOnceAnHour) {
+  configure({{"dedupWindowSeconds", 86'400}});
+  push_numbered(100);
+  begin();
+  EXPECT_EQ(visits_in(10 * kSecond), 100U);
+  EXPECT_EQ(visits_in(2 * RetentionSchedule::kWaitUsMax), 200U);
+}
+
+TEST_F(RetentionScan, RemovesAPushToAnEmptyPartitionOnTime) {
+  configure({{"retentionEnabled", 1}, {"retentionSeconds", 100}});
+  push({"a"});
+  begin();
+  executor_.run_for(150 * kSecond);
+  push({"a"});
+  executor_.run_for(100 * kSecond + settings_.interval_us);
+  EXPECT_EQ(partition(1).log_start, 2);
+}
+
+TEST_F(RetentionScan, NewRetentionOptionsApplyInTheNextRound) {
+  push_numbered(600);
+  begin();
+  executor_.run_for(20 * kSecond);
+  configure({{"leaseTime", 7}});
+  EXPECT_EQ(visits_in(settings_.interval_us), 0U);
+  configure({{"retentionEnabled", 1}, {"retentionSeconds", 10}});
+  executor_.run_for(settings_.interval_us);
+  EXPECT_EQ(moves(), 600U);
+}
+
+TEST_F(RetentionScan, ForgetsTimesFromAClockThatWasAhead) {
+  configure({{"retentionEnabled", 1}, {"retentionSeconds", 10}});
+  push({"a"});
+  begin();
+  executor_.run_for(30 * kSecond);
+  clock_lead_us_ = 600 * kSecond;  // no entry records this time
+  EXPECT_EQ(visits_in(settings_.interval_us), 1U);
+  clock_lead_us_ = 0;
+  push({"a"});
+  executor_.run_for(20 * kSecond);
+  EXPECT_EQ(partition(1).log_start, 2);
+}
+
+TEST_F(RetentionScan, ForgetsADeletedPartition) {
+  settings_.cleanup_us = 1'000 * kSecond;
+  configure({{"retentionEnabled", 1}, {"retentionSeconds", 600}, {"dedupWindowSeconds", 0}});
+  push({"a"});
+  begin();
+  executor_.run_for(1'020 * kSecond);
+  ASSERT_FALSE(store_.partition(Pid{1}));
+  EXPECT_EQ(visits_in(2 * RetentionSchedule::kWaitUsMax), 0U);
 }
 
 TEST_F(RetentionScan, ARoundBeginsNoMoreOftenThanTheInterval) {

@@ -115,6 +115,20 @@ TEST_F(SequencerTest, BatchesQueuedCommandsIntoOneEntry) {
   EXPECT_EQ(broker_->admin().health().applied, before + 2);
 }
 
+TEST_F(SequencerTest, PlansDuringASyncOnlyOnceEnoughIsQueued) {
+  settings_.pipelined_bytes_min = 20 * machine::kCommandBytes;
+  open();
+  put("a");
+  ASSERT_TRUE(controller_.wait_for_writes(written_ + 1));
+  put("b");
+  std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  EXPECT_EQ(controller_.writes(), written_ + 1);
+  for (int i = 0; i < 20; ++i) put("k" + std::to_string(i));
+  EXPECT_TRUE(controller_.wait_for_writes(written_ + 2));
+  controller_.unblock();
+  EXPECT_TRUE(eventually([this] { return completed_ == 23; }));
+}
+
 TEST_F(SequencerTest, AFullCommandQueueMakesCallersWait) {
   settings_.pipeline = 1;
   settings_.batch_commands_max = 1;

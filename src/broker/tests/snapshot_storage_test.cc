@@ -26,7 +26,6 @@ constexpr std::int64_t kStepUs = 500'000;
 class HookedCheckpoint final : public store::CheckpointFile {
  public:
   explicit HookedCheckpoint(store::CheckpointFile& file) : file_(file) {}
-  Status load(store::Store& store) override { return file_.load(store); }
   Status scan(const RowVisitor& visit) override {
     Status scanned = file_.scan(visit);
     if (after_scan) after_scan();
@@ -104,7 +103,7 @@ std::string payload_at(const std::string& queue, std::uint64_t offset) {
 // Checks every message that the store retains, and returns their number.
 std::uint64_t check_messages(const store::Store& store, qlog::QueueLogs& logs) {
   std::uint64_t count = 0;
-  store.scan(store::Keyspace::partitions, {}, {}, [&](BytesView key, BytesView value) {
+  store.scan_stored(store::Keyspace::partitions, [&](BytesView key, BytesView value) {
     const auto row = store::PartitionRow::decode(value).value();
     const Pid pid{load_be<std::uint64_t>(key.data())};
     const auto end = static_cast<std::uint64_t>(row.last_offset + 1);
@@ -124,7 +123,7 @@ std::uint64_t check_messages(const store::Store& store, qlog::QueueLogs& logs) {
 class SnapshotStorageTest : public ::testing::Test {
  protected:
   SnapshotStorageTest() {
-    pipeline_.start(opened_, executors_);
+    pipeline_.start(opened_, executors_, executors_);
     maintenance_.start();
     leader_.start();
     configure("short", 4);
@@ -164,12 +163,12 @@ class SnapshotStorageTest : public ::testing::Test {
     batch.queue = queue;
     batch.partition = "p";
     batch.hashes = xxh3_128(payload).view();
-    qlog::append_frame(batch.frames, frame);
+    Bytes frames;
+    qlog::append_frame(frames, frame);
+    batch.frames = frames;
     batch.frame_ends = {static_cast<std::uint32_t>(batch.frames.size())};
-    auto stored = std::make_shared<machine::StoredPayload>();
-    stored->bytes = batch.frames;
-    stored->raw_bytes = batch.frame_ends.back();
-    batch.stored = std::move(stored);
+    batch.stored.emplace().bytes = batch.frames;
+    batch.stored->raw_bytes = batch.frame_ends.back();
     submit(std::move(body));
   }
 
@@ -228,8 +227,7 @@ class SnapshotStorageTest : public ::testing::Test {
   }
   void put_received_row(store::Keyspace keyspace, BytesView key, BytesView value) {
     store::Delta delta;
-    delta.rows[static_cast<std::size_t>(keyspace)].push_back(
-        {Bytes(key), Bytes(value), store::row_checksum(keyspace, key, value)});
+    delta.put(keyspace, key, value, store::row_checksum(keyspace, key, value));
     ASSERT_TRUE(store::open_lmdb_checkpoint(received_ + "/store", 0, log_).value()->write(delta));
   }
 
@@ -251,10 +249,12 @@ class SnapshotStorageTest : public ::testing::Test {
   std::map<std::string, std::uint64_t> pushed_;
   Pipeline pipeline_{node_,
                      {[](std::span<const Pending>) { return false; },
-                      {[](const machine::Entry&) {},
+                      {[this](const machine::Entry& entry) { maintenance_.releases().before_apply(entry); },
                        [this](const machine::Applied&) {
+                         maintenance_.releases().after_apply();
                          digests_[machine::applied_index(node_.store)] = node_.store.digest();
-                       }},
+                       },
+                       [](std::span<const qlog::MessageToWrite>) {}},
                       nullptr}};
   LeaderTasks leader_{
       node_,
@@ -306,15 +306,14 @@ TEST_F(SnapshotStorageTest, CopiesAStoreThatNeedsSeveralBatches) {
   const auto keyspace = store::Keyspace::meta;
   for (const char* key : {"large/a", "large/b", "large/c"}) {
     const Bytes value(9 << 20, key[6]);
-    delta.rows[static_cast<std::size_t>(keyspace)].push_back(
-        {key, value, store::row_checksum(keyspace, key, value)});
+    delta.put(keyspace, key, value, store::row_checksum(keyspace, key, value));
   }
   ASSERT_TRUE(checkpoint_.write(delta));
   ASSERT_TRUE(create(position.index));
   store::Store copy;
   ASSERT_TRUE(store::open_lmdb_checkpoint(outgoing_ + "/store", 0, log_).value()->load(copy));
-  for (const auto& row : delta.rows[static_cast<std::size_t>(keyspace)])
-    EXPECT_TRUE(copy.get(keyspace, row.key) == row.value);
+  EXPECT_TRUE(
+      delta.each([&](const store::DeltaRow& row) { return copy.find(keyspace, row.key) == row.value; }));
   EXPECT_EQ(copy.rows(store::Keyspace::queues), 3u);
 }
 
@@ -325,7 +324,7 @@ TEST_F(SnapshotStorageTest, GivesUpIfNoCheckpointReachesTheIndex) {
 TEST_F(SnapshotStorageTest, SendsNothingAfterFindingDamage) {
   const LogId log = qlog::Layout::queue_id(kDefaultTenant, "long");
   damage(fmt::format("{}/qlog/q{}/r00000001.qlog", settings_.directory, log.value), payload_at("long", 0));
-  node_.store.scan(store::Keyspace::partitions, {}, {}, [&](BytesView key, BytesView) {
+  node_.store.scan_stored(store::Keyspace::partitions, [&](BytesView key, BytesView) {
     const Pid pid{load_be<std::uint64_t>(key.data())};
     ignore(node_.logs.read(log, pid, 0, {.end_offset = 1, .messages_max = 1, .payload_bytes_max = 100}),
            "it finds the damage");
@@ -340,8 +339,7 @@ TEST_F(SnapshotStorageTest, ADamagedRowOfItsOwnEndsTheProcess) {
   const auto keyspace = store::Keyspace::meta;
   const Bytes value = "a value to damage";
   store::Delta delta;
-  delta.rows[static_cast<std::size_t>(keyspace)].push_back(
-      {"probe", value, store::row_checksum(keyspace, "probe", value)});
+  delta.put(keyspace, "probe", value, store::row_checksum(keyspace, "probe", value));
   ASSERT_TRUE(checkpoint_.write(delta));
   damage(settings_.directory + "/store/data.mdb", value);
   storage_->create(outgoing_, EntryIndex{1}, [](const Result<Position>&) {});

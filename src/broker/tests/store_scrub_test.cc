@@ -90,7 +90,7 @@ TEST_F(StoreScrubTest, IsOffWithoutAPeriod) {
 }
 
 TEST_F(StoreScrubTest, ReportsCorruptRowAndStops) {
-  store_.load(Keyspace::timers, "k", "wrong", 1);
+  ASSERT_TRUE(store_.load(Keyspace::timers, "k", "wrong", 1));
   FixedRandom random(0);
   scrub({60 * kSecondUs, 1'000'000});
   scrub_->start(random);
@@ -105,7 +105,7 @@ TEST_F(StoreScrubTest, ADamagedStoreEndsTheProcess) {
 
 TEST_F(StoreScrubTest, WholeStoreIsVerifiedAtOnce) {
   EXPECT_TRUE(verify_store(store_, *file_, clock_, quiet()));
-  store_.load(Keyspace::timers, "k", "wrong", 1);
+  ASSERT_TRUE(store_.load(Keyspace::timers, "k", "wrong", 1));
   const Status damaged = verify_store(store_, *file_, clock_, quiet());
   ASSERT_FALSE(damaged);
   EXPECT_EQ(damaged.error().code, Errc::corrupt);

@@ -80,20 +80,21 @@ class TestBroker {
     machine::PushBatch batch;
     batch.queue = queue;
     batch.partition = partition;
+    Bytes hashes, frames;
     for (const auto& id : ids) {
-      batch.hashes += xxh3_128(id).view();
+      hashes += xxh3_128(id).view();
       qlog::MessageFrame frame;
       frame.message_id = make_uuid_v7(clock_.wall_us(), random_);
       frame.transaction_id = id;
       const std::string payload = "{\"id\":\"" + id + "\"}";
       frame.payload = payload;
-      qlog::append_frame(batch.frames, frame);
-      batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+      qlog::append_frame(frames, frame);
+      batch.frame_ends.push_back(static_cast<std::uint32_t>(frames.size()));
     }
-    auto stored = std::make_shared<machine::StoredPayload>();
-    stored->bytes = batch.frames;
-    stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-    batch.stored = std::move(stored);
+    batch.hashes = std::move(hashes);
+    batch.frames = std::move(frames);
+    batch.stored.emplace().bytes = batch.frames;
+    batch.stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
     ResultWaiter<RequestResult<PushResponse>> waiting;
@@ -128,7 +129,7 @@ class TestBroker {
     machine::AckCommand body;
     body.group = group;
     for (const auto& part : response.parts) {
-      for (const auto& message : part.messages.messages) {
+      for (const auto& message : part.messages) {
         machine::AckItem item;
         item.partition_id = std::to_string(part.claim.pid.value);
         item.transaction_id = message.transaction_id;

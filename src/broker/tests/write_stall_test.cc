@@ -36,7 +36,6 @@ class BlockedCheckpoints final : public store::CheckpointFactory {
   class File final : public store::CheckpointFile {
    public:
     explicit File(const std::atomic<bool>& blocked) : blocked_(blocked) {}
-    Status load(store::Store& store) override { return file_->load(store); }
     Status scan(const RowVisitor& visit) override { return file_->scan(visit); }
     Status write(const store::Delta& delta) override {
       blocked_.wait(true);

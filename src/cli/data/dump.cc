@@ -51,7 +51,6 @@ class RowPrinter {
     return object<store::CounterKey>(key);
   }
   JsonObject object(std::int64_t number) const { return JsonObject().add("value", number); }
-  JsonObject object(Pid pid) const { return JsonObject().add("pid", pid.value); }
   JsonObject object(const std::vector<Uuid>& ids) const { return JsonObject().raw("ids", json(ids)); }
   JsonObject object(const Bytes& bytes) const {
     JsonObject out;
@@ -81,6 +80,7 @@ class RowPrinter {
   std::string json(const Bytes& bytes) const { return json_bytes(bytes); }
   std::string json(Pid pid) const { return json(pid.value); }
   std::string json(const Uuid& id) const { return json(id.str()); }
+  std::string json(const store::LeaseId& id) const { return json(id.str()); }
   std::string json(const Hash128& hash) const { return json(hex_lower(hash.view())); }
   template <class T>
   std::string json(const std::optional<T>& value) const {
@@ -111,6 +111,8 @@ std::string term_starts(BytesView value) {
 
 std::string meta(BytesView key, BytesView value) {
   if (key == store::kMetaMembership) return hex_of(value);
+  if (const auto bounds = store::decode_meta_u64_list(value); bounds && key == store::kMetaJournal)
+    return JsonObject().raw("blocks", fmt::format("[{}]", fmt::join(*bounds, ","))).str();
   if (key == store::kMetaTermStarts) return term_starts(value);
   if (const auto one = store::decode_meta_u64(value)) return JsonObject().add("value", *one).str();
   const auto list = store::decode_meta_u32_list(value);

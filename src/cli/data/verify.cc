@@ -83,9 +83,7 @@ Coverage::Partition& Coverage::partition_of(Pid pid) {
   const auto [found, made] = partitions_.try_emplace(pid);
   Partition& partition = found->second;
   if (!made) return partition;
-  const auto bytes = input_.store.get(Keyspace::partitions, store::partition_key(pid));
-  const auto row = bytes ? store::PartitionRow::decode(*bytes)
-                         : Result<store::PartitionRow>(Error{Errc::not_found, "deleted"});
+  const auto row = input_.store.partition(pid);
   if (!row) return partition;
   partition.known = true;
   partition.log_start = row->log_start;
@@ -143,12 +141,11 @@ void Coverage::compare_row(const qlog::RecordLocation& place, const qlog::Record
                            const Partition& partition) {
   const auto base = static_cast<std::int64_t>(record.base_offset);
   const std::int64_t last = base + record.count - 1;
-  const auto bytes = input_.store.get(Keyspace::txns, store::txns_key(Pid{record.pid}, base));
-  if (!bytes && (last < partition.rows_start || !input_.store_complete)) return;
+  const auto row = input_.store.next_append(Pid{record.pid}, base);
+  const bool found = row && row->base == base;
+  if (!found && (last < partition.rows_start || !input_.store_complete)) return;
   const auto name = fmt::format("the append row of partition {} at offset {}", record.pid, base);
-  if (!bytes) return add_finding(FindingKind::consistency, place, name + " is missing from the store");
-  const auto row = store::AppendRowView::decode(*bytes);
-  if (!row) return;
+  if (!found) return add_finding(FindingKind::consistency, place, name + " is missing from the store");
   if (row->end == last && row->created_at == record.created_at && row->hashes == record.hashes()) return;
   add_finding(FindingKind::consistency, place,
               name + " differs from this record in end offset, timestamp or hashes");
@@ -156,14 +153,11 @@ void Coverage::compare_row(const qlog::RecordLocation& place, const qlog::Record
 
 void Coverage::finish() {
   if (!input_.store_known) return;
-  input_.store.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView) {
-    const auto pid = store::parse_partition_key(key);
-    if (!pid) return true;
+  for (auto pid = input_.store.next_pid({}); pid; pid = input_.store.next_pid(Pid{pid->value + 1})) {
     const Partition& partition = partition_of(*pid);
     if (partition.known && partition.next <= partition.last_offset)
       gap(*pid, partition, partition.next, partition.last_offset);
-    return true;
-  });
+  }
   // The retained ones have been reported as gaps.
   for (const auto& [pid, offset] : pinned_) {
     const Partition& partition = partition_of(pid);
@@ -345,13 +339,18 @@ class DataVerification {
 
   Status check_store() {
     const auto store_lock = store_.write_lock();
+    Status loaded;
     auto facts = store::verify_store_file(directory_ + "/store", findings_, [&](const store::StoredRow& row) {
-      const bool of_file = row.keyspace == Keyspace::meta && (row.key == store::kMetaStoreFormat ||
-                                                              row.key.starts_with(store::kMetaRowsPrefix));
-      if (!of_file) store_.load(row.keyspace, row.key, row.value, row.checksum);
+      if (row.of_file) return;
+      Status status = store_.load(row.keyspace, row.key, row.value, row.checksum);
+      if (loaded) loaded = std::move(status);
     });
     if (!facts) return std::move(facts).error();
+    store_.end_load();
     report_.store = *facts;
+    // In a damaged file, a row may fail to load only because another one is missing.
+    if (!loaded && std::exchange(report_.store.complete, false))
+      add_fatal(FindingKind::invalid_row, directory_ + "/store/data.mdb", loaded.error().what);
     if (!facts->exists)
       note(FindingKind::no_checkpoint, directory_ + "/store/data.mdb",
            "there is no checkpoint: the logs alone must be complete");

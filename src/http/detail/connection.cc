@@ -136,7 +136,7 @@ bool Connection::step() {
       return start_read(), false;
     }
     state_ = State::receiving;
-    parser_.reset();
+    parser_.reset(worker_.spare().take_request());
     deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
   }
   if (parser_.state() == ParseState::head && !receive_head()) return state_ == State::idle;
@@ -401,8 +401,11 @@ bool Connection::write(Response response) {
   if (!sent) return close(), false;
   if (*sent == head.size() + response.body.size()) {
     mark_delivered(response.undelivered);
+    worker_.spare().put_response_body(response.body);
     return finish_response();
   }
+  // A client that does not read must not hold a spare buffer, which no budget counts.
+  if (response.body.capacity() <= SpareBuffers::kResponseBytesMax) response.body.shrink_to_fit();
   pending_write_ = std::make_unique<PendingWrite>(
       PendingWrite{head, std::move(response.body), *sent, std::move(response.undelivered)});
   state_ = State::writing;

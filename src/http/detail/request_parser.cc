@@ -144,9 +144,9 @@ std::size_t HeadParser::on_chunk_body_impl(std::uint64_t, text body, error_code&
 
 RequestParser::RequestParser(ParserLimits limits) : limits_(limits), body_bytes_max_(limits.body_bytes_max) {}
 
-void RequestParser::reset() {
+void RequestParser::reset(Request empty) {
   state_ = ParseState::head;
-  request_ = Request{};
+  request_ = std::move(empty);
   head_.reset();
   body_bytes_max_ = limits_.body_bytes_max;
   head_bytes_ = 0;

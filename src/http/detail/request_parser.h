@@ -77,8 +77,8 @@ class RequestParser {
   RequestParser(const RequestParser&) = delete;
   RequestParser& operator=(const RequestParser&) = delete;
 
-  // Discards the current request. The next feed() starts a new one.
-  void reset();
+  // Discards the current request. The next feed() starts a new one, in the memory of `empty`.
+  void reset(Request empty = {});
   // Returns the number of bytes consumed. Pass the remainder again when more data arrives. Consumes nothing
   // once state() is done or failed.
   std::size_t feed(std::string_view bytes);

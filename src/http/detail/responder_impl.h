@@ -6,8 +6,8 @@
 #include <mutex>
 #include <optional>
 #include <thread>
-#include <vector>
 
+#include "base/small_vector.h"
 #include "http/detail/body_budget.h"
 #include "http/server.h"
 
@@ -30,7 +30,7 @@ struct Responder::Impl {
   // Set instead of `worker` for a request made within the process.
   UniqueFunction<void(Response)> done;
   // Used by the holder of the Responder, then by the thread that takes the response.
-  std::vector<ResponseFilter> filters;
+  SmallVector<ResponseFilter, 1> filters;
 
   // Only the worker's thread uses the next three. `connection` is null after the response or a close.
   detail::Connection* connection = nullptr;

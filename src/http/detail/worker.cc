@@ -1,6 +1,7 @@
 #include "http/detail/worker.h"
 
 #include <pthread.h>
+#include <sys/eventfd.h>
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
@@ -15,6 +16,8 @@ namespace {
 
 // Limits write-timeout log lines per sweep and worker.
 constexpr int kTimeoutLinesPerSweep = 10;
+// The mailbox keeps memory for this many messages.
+constexpr std::size_t kKeptMessagesMax = 1024;
 
 // Deadlines are checked periodically because per-request timers are too costly. They fire up to this late.
 std::chrono::microseconds sweep_period(const ServerSettings& settings) {
@@ -52,8 +55,12 @@ Worker::Worker(std::shared_ptr<Shared> shared)
 
 Worker::~Worker() = default;
 
+Worker::Mailbox::Mailbox(asio::io_context& context)
+    : wake_fd(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)), wake(context, wake_fd) {}
+
 void Worker::start(int number) {
   arm_sweep();
+  await_mail();
   // `this` outlives the thread because the server joins it before releasing the worker.
   thread_ = std::jthread([this, number] {
     const std::string name = "http-" + std::to_string(number);
@@ -66,6 +73,22 @@ void Worker::start(int number) {
 
 void Worker::Message::run_filters() {
   if (response) impl->run_filters(*response);
+}
+
+void Worker::Message::deliver() {
+  run_filters();
+  if (work) {
+    impl->dispatching = true;
+    work();
+    impl->dispatching = false;
+    response = std::exchange(impl->inline_response, std::nullopt);
+    if (!response) return;
+  }
+  if (!response) {
+    if (Connection::notify_disconnect(*impl) && impl->connection != nullptr) impl->connection->close();
+  } else if (impl->connection != nullptr) {
+    impl->connection->send_deferred(std::move(*response));
+  }
 }
 
 void Worker::Message::abandon() {
@@ -87,7 +110,7 @@ void Worker::post_disconnect(std::shared_ptr<Responder::Impl> impl) {
 
 // Responses posted together, as after a group commit, share one wake-up. Messages posted after close_all()
 // are dropped, because they would form a reference cycle with the worker.
-void Worker::post(Message message) {
+void Worker::post(Message&& message) {
   std::unique_lock lock(mailbox_.mutex);
   if (mailbox_.closed) {
     lock.unlock();
@@ -96,31 +119,30 @@ void Worker::post(Message message) {
   const bool first = mailbox_.messages.empty();
   mailbox_.messages.push_back(std::move(message));
   lock.unlock();
-  if (first) asio::post(context_, [this] { drain_mailbox(); });
+  if (!first) return;
+  if (on_own_thread()) return asio::post(context_, [this] { drain_mailbox(); });
+  // asio::post() would allocate, and wake the worker while it holds a mutex that the worker needs at once.
+  ::eventfd_write(mailbox_.wake_fd, 1);
+}
+
+void Worker::await_mail() {
+  mailbox_.wake.async_read_some(asio::buffer(&mailbox_.wake_count, sizeof mailbox_.wake_count),
+                                [this](const boost::system::error_code&, std::size_t) {
+                                  if (mailbox_.closed) return;
+                                  drain_mailbox();
+                                  await_mail();
+                                });
 }
 
 void Worker::drain_mailbox() {
-  std::vector<Message> messages;
+  std::vector<Message>& messages = mailbox_.delivering;
   {
     const std::lock_guard lock(mailbox_.mutex);
     messages.swap(mailbox_.messages);
   }
-  for (Message& message : messages) {
-    message.run_filters();
-    if (message.work) {
-      message.impl->dispatching = true;
-      message.work();
-      message.impl->dispatching = false;
-      message.response = std::exchange(message.impl->inline_response, std::nullopt);
-      if (!message.response) continue;
-    }
-    if (!message.response) {
-      if (Connection::notify_disconnect(*message.impl) && message.impl->connection != nullptr)
-        message.impl->connection->close();
-    } else if (message.impl->connection != nullptr) {
-      message.impl->connection->send_deferred(std::move(*message.response));
-    }
-  }
+  for (Message& message : messages) message.deliver();
+  messages.clear();
+  if (messages.capacity() > kKeptMessagesMax) messages.shrink_to_fit();
 }
 
 void Worker::post_connection(Socket socket) {
@@ -159,6 +181,7 @@ void Worker::post_close() {
 }
 
 void Worker::close_all() {
+  drain_mailbox();  // the wake-up for earlier responses may come after this call
   std::vector<Message> unread;
   {
     const std::lock_guard lock(mailbox_.mutex);
@@ -171,6 +194,7 @@ void Worker::close_all() {
     connection->close();
   }
   sweep_timer_.cancel();
+  mailbox_.wake.cancel();
   work_.reset();
 }
 

@@ -6,6 +6,7 @@
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/posix/basic_stream_descriptor.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <list>
 #include <memory>
@@ -17,6 +18,7 @@
 #include <vector>
 
 #include "http/detail/responder_impl.h"
+#include "http/detail/spare_buffers.h"
 #include "http/detail/tls_certificate.h"
 #include "http/server.h"
 
@@ -82,6 +84,7 @@ class Worker : public std::enable_shared_from_this<Worker> {
   std::int64_t now_us() const { return shared_->clock.mono_us(); }
   std::string_view date() const { return date_; }
   std::string& scratch() { return scratch_; }
+  SpareBuffers& spare() { return spare_; }
   void remove(std::list<std::shared_ptr<Connection>>::iterator handle);
   void log_write_timeout(const std::string& peer, const std::string& path, std::size_t unsent_bytes);
 
@@ -91,9 +94,11 @@ class Worker : public std::enable_shared_from_this<Worker> {
     std::optional<Response> response;
     UniqueFunction<void()> work{};  // without either of these, the disconnect callback runs
     void run_filters();
+    void deliver();
     void abandon();  // once the mailbox is closed: lets the handler and the filters finish
   };
-  void post(Message message);
+  void post(Message&& message);
+  void await_mail();
   void drain_mailbox();
   void adopt(Socket socket);
   void arm_sweep();
@@ -109,10 +114,17 @@ class Worker : public std::enable_shared_from_this<Worker> {
   std::atomic<std::thread::id> thread_id_;
 
   struct Mailbox {
-    std::mutex mutex;  // guards both
+    explicit Mailbox(asio::io_context& context);
+
+    std::mutex mutex;  // guards the next two
     std::vector<Message> messages;
     bool closed = false;
-  } mailbox_;
+    // An eventfd that any thread may write to. Only the worker's thread uses the members after it.
+    const int wake_fd;
+    asio::posix::basic_stream_descriptor<asio::io_context::executor_type> wake;  // owns wake_fd
+    std::uint64_t wake_count = 0;
+    std::vector<Message> delivering;  // trades its memory with `messages`
+  } mailbox_{context_};
 
   // Only the worker's thread uses the remaining members.
   std::list<std::shared_ptr<Connection>> connections_;
@@ -122,6 +134,7 @@ class Worker : public std::enable_shared_from_this<Worker> {
   } routes_;
   std::string date_;
   std::string scratch_;
+  SpareBuffers spare_;
   int timeout_lines_left_ = 0;
   std::optional<std::int64_t> drain_deadline_us_;
 };

@@ -17,7 +17,7 @@ namespace queen::machine {
 struct Applied {
   struct QueueTouched {
     std::string tenant, queue;
-    bool operator==(const QueueTouched&) const = default;
+    auto operator<=>(const QueueTouched&) const = default;
   };
   std::vector<QueueTouched> queues;  // queues that may have new messages to read; sorted, unique
   // A queue in which a lease, delay or window ends at time `at`.
@@ -35,14 +35,12 @@ struct Applied {
 // Validates the entry, executes its effects in order and updates the metadata, the applied index last. Takes
 // the store's write lock. Errors: corrupt (an index gap or violated invariant). After an error the store may
 // be partly updated and the node must stop; a restart replays from the checkpoint.
-// `planned` is PlannedCycle::writes, if this node planned the entry. Those rows are then written instead of
-// executing the effects a second time, with the same result.
 Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry,
-                            CrashPoints* crash_points = nullptr, const store::WriteSet* planned = nullptr);
+                            CrashPoints* crash_points = nullptr);
 
 EntryIndex applied_index(const store::Store& store);
-// Returns the rolling digest of all changes to replicated rows. It is equal on nodes that applied the same
-// entries, regardless of batching or restarts.
+// Returns the rolling digest of all changes to replicated rows. It is equal on nodes of one version that
+// applied the same entries, regardless of batching or restarts.
 std::uint64_t digest_chain(const store::Store& store);
 // Returns the greatest applied entry or message timestamp, which the API reports as `safeTime`.
 std::int64_t safe_time_us(const store::Store& store);

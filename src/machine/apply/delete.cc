@@ -10,8 +10,6 @@
 namespace queen::machine::detail {
 namespace {
 
-constexpr std::uint16_t kCounters = 9;  // counter ids are below this
-
 // Returns the first `limit` keys with `prefix`.
 std::vector<Bytes> front(const View& view, Keyspace keyspace, BytesView prefix, std::size_t limit) {
   std::vector<Bytes> keys;
@@ -37,22 +35,33 @@ std::size_t erase_streams_state(View& view, Pid pid, std::size_t limit) {
   return keys.size();
 }
 
-void erase_counters(View& view, CounterScope scope, BytesView id) {
-  for (std::uint16_t number = 0; number < kCounters; ++number)
-    view.erase(Keyspace::counters, store::counter_key(scope, id, static_cast<Counter>(number)));
+void erase_group_if_unused(View& view, store::GroupId id) {
+  if (!view.group(id)->row && view.cursor_count(id) == 0) view.erase_group(id);
 }
 
-Result<std::size_t> erase_cursors(View& view, Pid pid, std::size_t limit) {
-  const std::vector<Bytes> keys = front(view, Keyspace::cursors, store::cursors_prefix(pid), limit);
-  for (const Bytes& key : keys) {
-    const auto name = store::parse_cursor_key(key);
-    const auto row = read_row<store::CursorRow>(view, Keyspace::cursors, key);
-    if (!name || !row || !*row) return fatal(fmt::format("a cursor of partition {} is damaged", pid.value));
-    if ((*row)->worker)
-      view.erase(Keyspace::leases_by_worker, store::lease_by_worker_key(*(*row)->worker, pid, name->group));
-    view.erase(Keyspace::cursors, key);
+// Erases the partition's first `limit` cursors, and returns their number.
+std::size_t erase_cursors(View& view, Pid pid, std::size_t limit) {
+  std::vector<store::GroupId> groups;
+  view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow&) {
+    groups.push_back(group.id);
+    return groups.size() < limit;
+  });
+  for (auto group = groups.rbegin(); group != groups.rend(); ++group) {
+    view.erase_cursor(pid, *group);
+    erase_group_if_unused(view, *group);
   }
-  return keys.size();
+  return groups.size();
+}
+
+std::size_t erase_appends(View& view, Pid pid, std::size_t limit) {
+  std::size_t count = 0;
+  std::int64_t below = 0;
+  store::each_append(view, pid, 0, [&](const store::AppendView& append) {
+    below = append.end + 1;
+    return ++count < limit;
+  });
+  if (count > 0) view.drop_appends(pid, below);
+  return count;
 }
 
 std::vector<std::string> group_names(const View& view, std::string_view tenant, std::string_view queue) {
@@ -64,18 +73,20 @@ std::vector<std::string> group_names(const View& view, std::string_view tenant, 
   return names;
 }
 
-// Erases the partition row and its index entries.
-void erase_names(View& view, Pid pid, const store::PartitionRow& row) {
-  view.erase(Keyspace::partitions_by_key, store::partition_by_key(row.tenant, row.queue, row.partition));
-  view.erase(Keyspace::queue_partitions, store::queue_partition_key(row.tenant, row.queue, pid));
-  view.erase(Keyspace::partitions, store::partition_key(pid));
+// Leaves its cursors and appends.
+void erase_partition(View& view, Pid pid) {
+  const store::Partition partition = view.partition(pid).value();
+  add_to_counter(view, partition.queue, &store::QueueCounters::retained_bytes, -partition.retained_bytes);
+  add_to_counter(view, partition.queue, &store::QueueCounters::partitions, -1);
+  view.erase_partition(pid);
 }
 
-void put_garbage(View& view, Pid pid, const Uuid& queue_uuid, std::int64_t deleted_at) {
+void make_garbage(View& view, Pid pid, const Uuid& queue_uuid, std::int64_t deleted_at) {
   store::GarbageRow row;
   row.deleted_at = deleted_at;
   row.queue_uuid = queue_uuid;
   view.put(Keyspace::garbage, store::garbage_key(pid), row.encode());
+  erase_partition(view, pid);
 }
 
 // The stages of garbage collection, in order. The values are persisted in GarbageRow::resume.
@@ -96,9 +107,7 @@ class Chunk {
     store::GarbageRow row = **found;
     auto stage = static_cast<Stage>(row.resume && !row.resume->empty() ? row.resume->front() : '\0');
     for (; stage < Stage::last; stage = static_cast<Stage>(static_cast<int>(stage) + 1)) {
-      const auto erased = run(stage, pid);
-      if (!erased) return erased.error();
-      left_ -= *erased;
+      left_ -= run(stage, pid);
       if (spent()) break;  // this stage may have more rows
     }
     if (spent()) {
@@ -106,19 +115,18 @@ class Chunk {
       view_.put(Keyspace::garbage, key, row.encode());
       return {};
     }
-    erase_counters(view_, CounterScope::partition, store::counter_id(pid));
     view_.erase(Keyspace::garbage, key);
     --left_;
     return {};
   }
 
  private:
-  Result<std::size_t> run(Stage stage, Pid pid) {
+  std::size_t run(Stage stage, Pid pid) {
     if (stage == Stage::cursors) return erase_cursors(view_, pid, left_);
     if (stage == Stage::dead_letters)
       return erase_front(view_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), left_);
     if (stage == Stage::streams) return erase_streams_state(view_, pid, left_);
-    return erase_front(view_, Keyspace::txns, store::txns_prefix(pid), left_);
+    return erase_appends(view_, pid, left_);
   }
 
   View& view_;
@@ -149,29 +157,11 @@ Status erase_position(const EffectContext& context, const store::DeadLetterRow& 
   if (ids->empty())
     context.view.erase(Keyspace::dlq_by_pos, key);
   else
-    context.view.put(Keyspace::dlq_by_pos, key, store::encode_uuids_row(*ids));
+    context.put(Keyspace::dlq_by_pos, key, store::encode_uuids_row(*ids));
   return {};
 }
 
 }  // namespace
-
-Status subtract_retained(const EffectContext& context, const store::PartitionRow& partition, Pid pid,
-                         std::uint64_t bytes, Remaining left) {
-  const Bytes own =
-      store::counter_key(CounterScope::partition, store::counter_id(pid), Counter::retained_bytes);
-  const auto held = number_row(context.view, Keyspace::counters, own);
-  if (!held) return held.error();
-  const std::int64_t before = held->value_or(0);
-  const auto limit = static_cast<std::uint64_t>(std::max<std::int64_t>(before, 0));
-  const std::int64_t decrease =
-      left == Remaining::nothing ? before : static_cast<std::int64_t>(std::min(bytes, limit));
-  if (left == Remaining::nothing)
-    context.view.erase(Keyspace::counters, own);
-  else
-    context.view.put(Keyspace::counters, own, store::encode_i64_row(before - decrease));
-  return count(context.view, CounterScope::queue, store::counter_id(partition.tenant, partition.queue),
-               Counter::retained_bytes, -decrease, CounterOp::add);
-}
 
 Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
                          const Uuid& dlq_id) {
@@ -181,85 +171,61 @@ Status erase_dead_letter(const EffectContext& context, std::string_view tenant, 
   if (!*dead_letter) return {};
   context.view.erase(Keyspace::dlq, key);
   if (Status status = erase_position(context, **dead_letter, dlq_id); !status) return status;
-  return count(context.view, CounterScope::queue, store::counter_id(tenant, queue), Counter::dlq_count, -1,
-               CounterOp::add);
+  if (const store::Queue* owner = context.view.find_queue(tenant, queue))
+    add_to_counter(context.view, owner->id, &store::QueueCounters::dead_letters, -1);
+  return {};
 }
 
 Status run(const EffectContext& context, const QueueDelete& effect) {
-  const auto queue = queue_row(context.view, effect.tenant, effect.queue);
-  if (!queue) return queue.error();
-  if (!*queue) return {};
-  for (const Bytes& key : front(context.view, Keyspace::queue_partitions,
-                                store::queue_partitions_prefix(effect.tenant, effect.queue), kAll)) {
-    const auto pid = store::parse_queue_partition_key(key);
-    if (!pid) return fatal(fmt::format("a partition key of queue {} is damaged", effect.queue));
-    const auto partition = partition_row(context.view, *pid);
-    if (!partition) return partition.error();
-    if (!*partition) return fatal(fmt::format("partition {} has no row", pid->value));
-    erase_names(context.view, *pid, **partition);
-    put_garbage(context.view, *pid, (*queue)->uuid, context.now_us);
-  }
-  for (const std::string& group : group_names(context.view, effect.tenant, effect.queue)) {
-    context.view.erase(Keyspace::groups, store::group_key(effect.tenant, effect.queue, group));
-    erase_counters(context.view, CounterScope::group, store::counter_id(effect.tenant, effect.queue, group));
-  }
-  erase_front(context.view, Keyspace::pending, store::pending_prefix(effect.tenant, effect.queue), kAll);
+  const store::Queue* queue = context.view.find_queue(effect.tenant, effect.queue);
+  if (queue == nullptr || !queue->row) return {};
+  for (const std::string& group : group_names(context.view, effect.tenant, effect.queue))
+    if (Status status = run(context, GroupDelete{effect.tenant, effect.queue, group}); !status) return status;
+  store::each_pid(context.view, queue->id, {}, [&](Pid pid) {
+    make_garbage(context.view, pid, queue->row->uuid, context.now_us);
+    return true;
+  });
   erase_front(context.view, Keyspace::dlq, store::dlq_prefix(effect.tenant, effect.queue), kAll);
-  erase_counters(context.view, CounterScope::queue, store::counter_id(effect.tenant, effect.queue));
   context.view.erase(Keyspace::queues, store::queue_key(effect.tenant, effect.queue));
+  context.view.erase_queue(queue->id);
   return {};
 }
 
 Status run(const EffectContext& context, const GroupDelete& effect) {
+  const store::Group* found = store::group_of(context.view, effect.tenant, effect.queue, effect.group);
+  if (found == nullptr || !found->row) return {};
+  store::Group group = *found;
+  group.row.reset();
   context.view.erase(Keyspace::groups, store::group_key(effect.tenant, effect.queue, effect.group));
-  erase_front(context.view, Keyspace::pending,
-              store::pending_prefix(effect.tenant, effect.queue, effect.group), kAll);
-  erase_counters(context.view, CounterScope::group,
-                 store::counter_id(effect.tenant, effect.queue, effect.group));
+  context.view.put_group(group);
+  add_to_counter(context.view, group.queue, &store::QueueCounters::groups, -1);
+  erase_group_if_unused(context.view, group.id);
   return {};
 }
 
 Status run(const EffectContext& context, const PartitionDelete& effect) {
-  const auto found = partition_row(context.view, effect.pid);
-  if (!found) return found.error();
-  if (!*found) return {};
-  const store::PartitionRow& partition = **found;
-  for (const std::string& group : group_names(context.view, partition.tenant, partition.queue))
-    context.view.erase(Keyspace::pending,
-                       store::pending_key(partition.tenant, partition.queue, group, effect.pid));
+  const auto partition = context.view.partition(effect.pid);
+  if (!partition) return {};
+  const store::Queue& queue = *context.view.queue(partition->queue);
   const auto dead_letters = dead_letters_of(context.view, effect.pid);
   if (!dead_letters) return dead_letters.error();
   for (const Uuid& dead_letter : *dead_letters)
-    if (Status status = erase_dead_letter(context, partition.tenant, partition.queue, dead_letter); !status)
+    if (Status status = erase_dead_letter(context, queue.tenant, queue.name, dead_letter); !status)
       return status;
-  if (Status status = subtract_retained(context, partition, effect.pid, 0, Remaining::nothing); !status)
-    return status;
-  if (const auto cursors = erase_cursors(context.view, effect.pid, kAll); !cursors) return cursors.error();
-  erase_front(context.view, Keyspace::txns, store::txns_prefix(effect.pid), kAll);
+  erase_partition(context.view, effect.pid);
+  erase_cursors(context.view, effect.pid, kAll);
+  erase_appends(context.view, effect.pid, kAll);
   erase_streams_state(context.view, effect.pid, kAll);
-  erase_counters(context.view, CounterScope::partition, store::counter_id(effect.pid));
-  erase_names(context.view, effect.pid, partition);
   return {};
 }
 
 Status run(const EffectContext& context, const CursorDelete& effect) {
-  const Bytes key = store::cursor_key(effect.pid, effect.group);
-  const auto cursor = read_row<store::CursorRow>(context.view, Keyspace::cursors, key);
-  if (!cursor) return cursor.error();
-  if (!*cursor) return {};
-  if ((*cursor)->worker)
-    context.view.erase(Keyspace::leases_by_worker,
-                       store::lease_by_worker_key(*(*cursor)->worker, effect.pid, effect.group));
-  context.view.erase(Keyspace::cursors, key);
-  const auto partition = partition_row(context.view, effect.pid);
-  if (!partition) return partition.error();
-  if (!*partition) return {};
-  const GroupName name{(*partition)->tenant, (*partition)->queue, effect.group};
-  context.view.erase(Keyspace::pending, store::pending_key(name.tenant, name.queue, name.group, effect.pid));
-  const auto group = group_row(context.view, name.tenant, name.queue, name.group);
-  if (!group) return group.error();
-  // A group that is still registered restarts in the partition.
-  return *group ? mark_pending(context, name, effect.pid, subscription_start_us(**group)) : Status{};
+  const auto partition = context.view.partition(effect.pid);
+  const store::Group* group = partition ? context.view.find_group(partition->queue, effect.group) : nullptr;
+  if (group == nullptr || !context.view.cursor(effect.pid, group->id)) return {};
+  context.view.erase_cursor(effect.pid, group->id);
+  erase_group_if_unused(context.view, group->id);
+  return {};
 }
 
 Status run(const EffectContext& context, const DlqDelete& effect) {
@@ -267,25 +233,8 @@ Status run(const EffectContext& context, const DlqDelete& effect) {
 }
 
 Status run(const EffectContext& context, const GarbageAdd& effect) {
-  std::vector<std::string> groups;
-  std::string loaded_queue;  // the queue for which `groups` was loaded
-  for (const Pid pid : effect.pids) {
-    const auto found = partition_row(context.view, pid);
-    if (!found) return found.error();
-    if (!*found) continue;
-    const store::PartitionRow& partition = **found;
-    if (loaded_queue != partition.tenant + partition.queue) {
-      groups = group_names(context.view, partition.tenant, partition.queue);
-      loaded_queue = partition.tenant + partition.queue;
-    }
-    for (const std::string& group : groups)
-      context.view.erase(Keyspace::pending,
-                         store::pending_key(partition.tenant, partition.queue, group, pid));
-    if (Status status = subtract_retained(context, partition, pid, 0, Remaining::nothing); !status)
-      return status;
-    erase_names(context.view, pid, partition);
-    put_garbage(context.view, pid, effect.queue_uuid, effect.deleted_at);
-  }
+  for (const Pid pid : effect.pids)
+    if (context.view.partition(pid)) make_garbage(context.view, pid, effect.queue_uuid, effect.deleted_at);
   return {};
 }
 

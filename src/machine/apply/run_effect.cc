@@ -1,5 +1,5 @@
-// Executes effects. The planner runs this code on its overlay; followers and recovery run it on the store, so
-// all produce the same rows.
+// Executes effects. The planner runs this code on its overlay and apply on the store, so both get the same
+// rows.
 #include "machine/apply/run_effect.h"
 
 #include <fmt/format.h>
@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <limits>
 
-#include "machine/model/lease_expiry.h"
 #include "machine/plan/planner.h"
 
 namespace queen::machine {
@@ -15,227 +14,108 @@ namespace {
 
 using namespace detail;
 
-std::int64_t hold_us(const store::QueueRow& queue) {
-  return std::int64_t{std::max({queue.delayed_processing, queue.window_hold_seconds(), 0})} * kSecondUs;
+using store::QueueCounters;
+
+// Names must also fit the keys of the index tables of store format 1, which other nodes may still use.
+std::size_t key_bytes(std::initializer_list<std::string_view> names) {
+  std::size_t bytes = 0;
+  for (const std::string_view name : names)
+    bytes += name.size() + static_cast<std::size_t>(std::ranges::count(name, '\0')) + 2;
+  return bytes;
+}
+constexpr std::size_t kLeaseKeyBytes = 38;
+
+// These give the name an id if it has none.
+const store::Queue& queue_named(View& view, const std::string& tenant, const std::string& name) {
+  if (const store::Queue* found = view.find_queue(tenant, name)) return *found;
+  const store::QueueId id{view.next_id()};
+  view.put_queue({id, tenant, name, store::queue_hash(tenant, name), std::nullopt});
+  return *view.queue(id);
 }
 
-// Resets the ready time of pending rows after a delay or window was shortened. Pops recheck readiness, so a
-// time that is too early only costs a check, while one that is too late would delay messages.
-Status reset_delayed_pending(const EffectContext& context, const QueueUpsert& effect) {
-  std::vector<std::pair<Bytes, store::PendingKey>> held;
-  context.view.scan(Keyspace::pending, store::pending_prefix(effect.tenant, effect.queue), {},
-                    [&](BytesView key, BytesView value) {
-                      const auto ready_at = store::decode_i64_row(value);
-                      auto parsed = store::parse_pending_key(key);
-                      if (parsed && ready_at && *ready_at > context.now_us)
-                        held.emplace_back(Bytes(key), std::move(*parsed));
-                      return true;
-                    });
-  for (const auto& [key, row] : held) {
-    const auto cursor = cursor_row(context.view, row.pid, row.group);
-    if (!cursor) return cursor.error();
-    put_pending(context.view, key, ready_after_lease(*cursor, context.now_us));
-  }
-  return {};
+const store::Group& group_named(View& view, store::QueueId queue, std::string_view name) {
+  if (const store::Group* found = view.find_group(queue, name)) return *found;
+  const store::GroupId id{view.next_id()};
+  view.put_group({id, queue, view.queue(queue)->tenant, name, std::nullopt});
+  return *view.group(id);
 }
 
 Status run(const EffectContext& context, const QueueUpsert& effect) {
-  const auto old = queue_row(context.view, effect.tenant, effect.queue);
-  if (!old) return old.error();
-  context.view.put(Keyspace::queues, store::queue_key(effect.tenant, effect.queue), effect.row.encode());
-  if (*old && hold_us(effect.row) < hold_us(**old)) return reset_delayed_pending(context, effect);
-  return {};
-}
-
-Status mark_all_pending(const EffectContext& context, const GroupUpsert& effect) {
-  std::vector<Pid> pids;
-  context.view.scan(Keyspace::queue_partitions, store::queue_partitions_prefix(effect.tenant, effect.queue),
-                    {}, [&](BytesView key, BytesView) {
-                      if (const auto pid = store::parse_queue_partition_key(key)) pids.push_back(*pid);
-                      return true;
-                    });
-  // If the queue's newest message predates the subscription, only partitions with a cursor from an earlier
-  // pinned pop can be pending, so the other partition rows need not be read.
-  const auto newest =
-      number_row(context.view, Keyspace::counters,
-                 store::counter_key(CounterScope::queue, store::counter_id(effect.tenant, effect.queue),
-                                    Counter::last_push_us));
-  if (!newest) return newest.error();
-  std::int64_t wanted_us = subscription_start_us(effect.row);
-  if (newest->value_or(0) < wanted_us) wanted_us = std::numeric_limits<std::int64_t>::max();
-  for (const Pid pid : pids)
-    if (Status status = mark_pending(context, {effect.tenant, effect.queue, effect.group}, pid, wanted_us);
-        !status)
-      return status;
-  return {};
-}
-
-// Recomputes the pending rows of partitions without a cursor after the subscription start changed.
-Status recompute_unread_pending(const EffectContext& context, const GroupUpsert& effect) {
-  const std::int64_t wanted_us = subscription_start_us(effect.row);
-  std::vector<Pid> pids;
-  context.view.scan(Keyspace::queue_partitions, store::queue_partitions_prefix(effect.tenant, effect.queue),
-                    {}, [&](BytesView key, BytesView) {
-                      if (const auto pid = store::parse_queue_partition_key(key)) pids.push_back(*pid);
-                      return true;
-                    });
-  for (const Pid pid : pids) {
-    if (context.view.get(Keyspace::cursors, store::cursor_key(pid, effect.group))) continue;
-    context.view.erase(Keyspace::pending, store::pending_key(effect.tenant, effect.queue, effect.group, pid));
-    if (Status status = mark_pending(context, {effect.tenant, effect.queue, effect.group}, pid, wanted_us);
-        !status)
-      return status;
-  }
+  context.put(Keyspace::queues, store::queue_key(effect.tenant, effect.queue), effect.row.encode());
+  store::Queue queue = queue_named(context.view, effect.tenant, effect.queue);
+  queue.row = effect.row;
+  context.view.put_queue(std::move(queue));
   return {};
 }
 
 Status run(const EffectContext& context, const GroupUpsert& effect) {
-  const auto old = group_row(context.view, effect.tenant, effect.queue, effect.group);
-  if (!old) return old.error();
-  store::GroupRow row = effect.row;
-  row.reg_index = *old ? (*old)->reg_index : context.index.value;
-  row.reg_effect = *old ? (*old)->reg_effect : context.ordinal;
-  context.view.put(Keyspace::groups, store::group_key(effect.tenant, effect.queue, effect.group),
-                   row.encode());
-  if (!*old) return mark_all_pending(context, effect);
-  return subscription_start_us(**old) == subscription_start_us(row)
-             ? Status{}
-             : recompute_unread_pending(context, effect);
+  const store::QueueId queue = queue_named(context.view, effect.tenant, effect.queue).id;
+  store::Group group = group_named(context.view, queue, effect.group);
+  const auto old = std::exchange(group.row, effect.row);
+  group.row->reg_index = old ? old->reg_index : context.index.value;
+  group.row->reg_effect = old ? old->reg_effect : context.ordinal;
+  const Bytes key = store::group_key(effect.tenant, effect.queue, effect.group);
+  context.put(Keyspace::groups, key, group.row->encode());
+  context.check_key(Keyspace::pending, key.size() + sizeof(Pid));
+  context.view.put_group(std::move(group));
+  if (!old) add_to_counter(context.view, queue, &QueueCounters::groups, 1);
+  return {};
 }
 
 Status run(const EffectContext& context, const PartitionCreate& effect) {
-  const Bytes key = store::partition_key(effect.pid);
-  if (context.view.get(Keyspace::partitions, key))
+  if (context.view.partition(effect.pid))
     return fatal(fmt::format("partition {} exists already", effect.pid.value));
-  const Bytes by_key = store::partition_by_key(effect.tenant, effect.queue, effect.partition);
-  if (context.view.get(Keyspace::partitions_by_key, by_key))
+  store::Partition partition;
+  partition.uuid = effect.uuid;
+  partition.queue = queue_named(context.view, effect.tenant, effect.queue).id;
+  partition.created_at = effect.created_at;
+  partition.last_write_at = effect.created_at;
+  if (context.view.find_partition(partition.queue, effect.partition))
     return fatal(fmt::format("partition {} has the same name as an existing partition", effect.pid.value));
-  store::PartitionRow row;
-  row.uuid = effect.uuid;
-  row.tenant = effect.tenant;
-  row.queue = effect.queue;
-  row.partition = effect.partition;
-  row.created_at = effect.created_at;
-  row.last_write_at = effect.created_at;
-  context.view.put(Keyspace::partitions, key, row.encode());
-  context.view.put(Keyspace::partitions_by_key, by_key, store::encode_pid_row(effect.pid));
-  context.view.put(Keyspace::queue_partitions,
-                   store::queue_partition_key(effect.tenant, effect.queue, effect.pid), {});
-  return {};
-}
-
-struct NewMessages {
-  Pid pid;
-  std::int64_t created_at = 0;
-  std::int64_t ready_at = 0;
-};
-
-// Creates the group's pending row for new messages, or moves its ready time earlier.
-Status mark_group_pending(const EffectContext& context, const store::PartitionRow& partition,
-                          const QueueState::Group& group, const NewMessages& messages) {
-  const Bytes key = store::pending_key_under(group.pending_prefix, messages.pid);
-  const auto present = number_row(context.view, Keyspace::pending, key);
-  if (!present) return present.error();
-  if (*present && **present <= messages.ready_at) return {};
-  const auto cursor = cursor_row(context.view, messages.pid, group.name);
-  if (!cursor) return cursor.error();
-  // A transaction may have set the position beyond the end.
-  if (*cursor && (*cursor)->committed >= partition.last_offset) return {};
-  if (!*cursor && messages.created_at < group.subscription_start_us) return {};
-  std::int64_t ready_at = messages.ready_at;
-  if (*cursor && lease_live(**cursor, context.now_us))
-    ready_at = std::max(ready_at, *(*cursor)->lease_expires);
-  if (*cursor) ready_at = std::max(ready_at, (*cursor)->retry_at.value_or(0));
-  if (!*present || **present > ready_at) put_pending(context.view, key, ready_at);
-  return {};
-}
-
-Status mark_groups_pending(const EffectContext& context, const QueueState& queue,
-                           const store::PartitionRow& partition, const Append& effect) {
-  const auto groups = queue.groups(context.view);
-  if (!groups) return groups.error();
-  const NewMessages messages{effect.pid, effect.created_at,
-                             effect.created_at + (queue.row ? hold_us(*queue.row) : 0)};
-  for (const QueueState::Group& group : **groups)
-    if (Status status = mark_group_pending(context, partition, group, messages); !status) return status;
-  return {};
-}
-
-Status update_counter(View& view, BytesView key, std::int64_t value, CounterOp op) {
-  const auto old = number_row(view, Keyspace::counters, key);
-  if (!old) return old.error();
-  const std::int64_t before = old->value_or(0);
-  view.put(Keyspace::counters, key,
-           store::encode_i64_row(op == CounterOp::add ? before + value : std::max(before, value)));
-  return {};
-}
-
-Status count_append(View& view, const QueueState::CounterKeys& queue, const Append& effect) {
-  for (const Status& status :
-       {update_counter(view, queue.pushed, effect.count, CounterOp::add),
-        update_counter(view, queue.retained_bytes, effect.payload_bytes, CounterOp::add),
-        update_counter(view, queue.last_push_us, effect.created_at, CounterOp::greatest),
-        count(view, CounterScope::partition, store::counter_id(effect.pid), Counter::retained_bytes,
-              effect.payload_bytes, CounterOp::add)})
-    if (!status) return status;
+  context.check_key(Keyspace::partitions_by_key, key_bytes({effect.tenant, effect.queue, effect.partition}));
+  context.check_key(Keyspace::queue_partitions, key_bytes({effect.tenant, effect.queue}) + sizeof(Pid));
+  context.view.add_partition(effect.pid, effect.partition, partition);
+  add_to_counter(context.view, partition.queue, &QueueCounters::partitions, 1);
   return {};
 }
 
 Status run(const EffectContext& context, const Append& effect) {
-  auto found = partition_row(context.view, effect.pid);
-  if (!found) return found.error();
-  if (!*found) return fatal(fmt::format("append to partition {}, which does not exist", effect.pid.value));
-  store::PartitionRow& partition = **found;
+  auto partition = context.view.partition(effect.pid);
+  if (!partition) return fatal(fmt::format("append to partition {}, which does not exist", effect.pid.value));
   const auto base = static_cast<std::int64_t>(effect.base_offset);
-  if (effect.count == 0 || base != partition.last_offset + 1)
+  if (effect.count == 0 || base != partition->last_offset + 1 || effect.payload_bytes == UINT32_MAX)
     return fatal(fmt::format("cannot append {} messages at offset {} to partition {} (last offset {})",
-                             effect.count, base, effect.pid.value, partition.last_offset));
-  partition.last_offset = base + effect.count - 1;
-  partition.last_write_at = effect.created_at;
-  partition.last_created_at = effect.created_at;
-  if (!partition.oldest_live_at) partition.oldest_live_at = effect.created_at;
-  context.view.put(Keyspace::partitions, store::partition_key(effect.pid), partition.encode());
-  context.view.put(Keyspace::txns, store::txns_key(effect.pid, base),
-                   store::encode_append_row(partition.last_offset, effect.created_at, effect.hashes,
-                                            effect.payload_bytes));
-  const auto queue = context.view.queue(partition.tenant, partition.queue);
-  if (!queue) return queue.error();
-  if (Status status = count_append(context.view, (*queue)->counters, effect); !status) return status;
-  return mark_groups_pending(context, **queue, partition, effect);
-}
+                             effect.count, base, effect.pid.value, partition->last_offset));
+  partition->last_offset = base + effect.count - 1;
+  partition->last_write_at = effect.created_at;
+  partition->last_created_at = effect.created_at;
+  partition->retained_bytes += effect.payload_bytes;
+  if (!partition->oldest_live_at) partition->oldest_live_at = effect.created_at;
+  context.view.add_append(
+      effect.pid, {base, partition->last_offset, effect.created_at, effect.payload_bytes, effect.hashes});
+  context.view.put_partition(effect.pid, *partition);
 
-Status set_pending(const EffectContext& context, const store::PartitionRow& partition,
-                   const CursorSet& effect) {
-  const Bytes group = store::group_key(partition.tenant, partition.queue, effect.group);
-  if (!context.view.find(Keyspace::groups, group)) return {};
-  const Bytes key = store::pending_key_under(group, effect.pid);
-  if (effect.row.committed >= partition.last_offset)
-    context.view.erase(Keyspace::pending, key);
-  else
-    put_pending(context.view, key, ready_after_lease(effect.row, context.now_us));
+  QueueCounters counters = context.view.counters(partition->queue);
+  counters.pushed += effect.count;
+  counters.retained_bytes += effect.payload_bytes;
+  counters.last_push_us = std::max(counters.last_push_us, effect.created_at);
+  context.view.put_counters(partition->queue, counters);
   return {};
 }
 
 Status run(const EffectContext& context, const CursorSet& effect) {
-  const auto partition = partition_row(context.view, effect.pid);
-  if (!partition) return partition.error();
-  if (!*partition) return {};  // the partition was deleted
-  const auto old = cursor_row(context.view, effect.pid, effect.group);
-  if (!old) return old.error();
-  if (*old && (*old)->worker && (*old)->worker != effect.row.worker)
-    context.view.erase(Keyspace::leases_by_worker,
-                       store::lease_by_worker_key(*(*old)->worker, effect.pid, effect.group));
-  if (effect.row.worker)
-    context.view.put(Keyspace::leases_by_worker,
-                     store::lease_by_worker_key(*effect.row.worker, effect.pid, effect.group),
-                     store::encode_i64_row(effect.row.lease_expires.value_or(0)));
-  context.view.put(Keyspace::cursors, store::cursor_key(effect.pid, effect.group), effect.row.encode());
-  return set_pending(context, **partition, effect);
+  const auto partition = context.view.partition(effect.pid);
+  if (!partition) return {};  // it was deleted
+  const std::size_t bytes = sizeof(Pid) + key_bytes({effect.group});
+  if (effect.row.worker) context.check_key(Keyspace::leases_by_worker, kLeaseKeyBytes + bytes);
+  context.check_key(Keyspace::cursors, bytes);
+  context.view.put_cursor(effect.pid, group_named(context.view, partition->queue, effect.group).id,
+                          effect.row);
+  return {};
 }
 
 Status run(const EffectContext& context, const DlqInsert& effect) {
-  context.view.put(Keyspace::dlq, store::dlq_key(effect.tenant, effect.queue, effect.dlq_id),
-                   effect.row.encode());
+  context.put(Keyspace::dlq, store::dlq_key(effect.tenant, effect.queue, effect.dlq_id), effect.row.encode());
   const Bytes key = store::dlq_by_pos_key(effect.row.pid, effect.row.group, effect.row.offset);
   std::vector<Uuid> ids;
   if (const auto bytes = context.view.get(Keyspace::dlq_by_pos, key)) {
@@ -244,9 +124,10 @@ Status run(const EffectContext& context, const DlqInsert& effect) {
     ids = std::move(*old);
   }
   ids.push_back(effect.dlq_id);
-  context.view.put(Keyspace::dlq_by_pos, key, store::encode_uuids_row(ids));
-  return count(context.view, CounterScope::queue, store::counter_id(effect.tenant, effect.queue),
-               Counter::dlq_count, 1, CounterOp::add);
+  context.put(Keyspace::dlq_by_pos, key, store::encode_uuids_row(ids));
+  add_to_counter(context.view, queue_named(context.view, effect.tenant, effect.queue).id,
+                 &QueueCounters::dead_letters, 1);
+  return {};
 }
 
 Status drop_expiry(const EffectContext& context, BytesView key) {
@@ -260,10 +141,10 @@ Status drop_expiry(const EffectContext& context, BytesView key) {
 Status run(const EffectContext& context, const KvPut& effect) {
   const Bytes key = store::kv_key(effect.tenant, effect.ns, effect.key);
   if (Status status = drop_expiry(context, key); !status) return status;
-  context.view.put(Keyspace::kv, key, effect.row.encode());
+  context.put(Keyspace::kv, key, effect.row.encode());
   if (effect.row.expires_at)
-    context.view.put(Keyspace::kv_expiry, store::kv_expiry_key(*effect.row.expires_at, effect.row.version),
-                     store::encode_bytes_row(key));
+    context.put(Keyspace::kv_expiry, store::kv_expiry_key(*effect.row.expires_at, effect.row.version),
+                store::encode_bytes_row(key));
   return {};
 }
 
@@ -291,53 +172,35 @@ Error fatal(std::string what) {
   return {Errc::corrupt, std::move(what)};
 }
 
-Status count(View& view, CounterScope scope, BytesView id, Counter counter, std::int64_t value,
-             CounterOp op) {
-  return update_counter(view, store::counter_key(scope, id, counter), value, op);
+bool EffectContext::check_key(Keyspace keyspace, std::size_t bytes) const {
+  if (bytes > 0 && bytes <= store::kKeyBytesMax) return true;
+  invalid_key = InvalidKey{keyspace, bytes};
+  return false;
 }
 
-void put_pending(View& view, BytesView key, std::int64_t ready_at) {
-  view.put(Keyspace::pending, key, store::encode_i64_row(ready_at));
+void add_to_counter(View& view, store::QueueId queue, std::int64_t QueueCounters::* counter,
+                    std::int64_t amount) {
+  QueueCounters counters = view.counters(queue);
+  counters.*counter += amount;
+  view.put_counters(queue, counters);
 }
 
-std::int64_t ready_after_lease(const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
-  if (!cursor) return now_us;
-  return lease_live(*cursor, now_us) ? *cursor->lease_expires
-                                     : std::max(now_us, cursor->retry_at.value_or(0));
-}
-
-Status mark_pending(const EffectContext& context, const GroupName& group, Pid pid, std::int64_t wanted_us) {
-  const auto cursor = cursor_row(context.view, pid, group.group);
-  if (!cursor) return cursor.error();
-  if (!*cursor && wanted_us == std::numeric_limits<std::int64_t>::max()) return {};
-  const auto partition = partition_row(context.view, pid);
-  if (!partition) return partition.error();
-  if (!*partition || (*partition)->last_offset < 0) return {};
-  const bool wanted =
-      *cursor ? (*cursor)->committed < (*partition)->last_offset : (*partition)->last_created_at >= wanted_us;
-  if (wanted)
-    put_pending(context.view, store::pending_key(group.tenant, group.queue, group.group, pid),
-                ready_after_lease(*cursor, context.now_us));
-  return {};
-}
-
-Status run_effect(CoalescingView& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
-                  std::int64_t now_us) {
-  const EffectContext context{view, index, ordinal, now_us};
+Status run_effect(const EffectContext& context, const Effect& effect) {
   Status status = std::visit([&](const auto& one) { return run_any(context, one); }, effect);
   if (status) return status;
-  return Error{Errc::corrupt,
-               fmt::format("entry {} effect {}: {}", index.value, ordinal, status.error().what)};
+  return fatal(
+      fmt::format("entry {} effect {}: {}", context.index.value, context.ordinal, status.error().what));
 }
 
 }  // namespace detail
 
 Status run_effect(store::View& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
                   std::int64_t now_us) {
-  CoalescingView coalescing(view);
-  Status status = detail::run_effect(coalescing, effect, index, ordinal, now_us);
-  coalescing.flush();
-  return status;
+  const EffectContext context{view, index, ordinal, now_us};
+  Status status = detail::run_effect(context, effect);
+  if (!status || !context.invalid_key) return status;
+  return fatal(fmt::format("entry {} cannot be applied: key of {} bytes in {}", index.value,
+                           context.invalid_key->bytes, name_of(context.invalid_key->keyspace)));
 }
 
 }  // namespace queen::machine

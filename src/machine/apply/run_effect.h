@@ -6,48 +6,40 @@
 #include <string>
 #include <string_view>
 
-#include "machine/model/coalescing_view.h"
 #include "machine/model/effects.h"
 #include "machine/model/row_lookup.h"
 
 namespace queen::machine::detail {
 
-using store::Counter;
-using store::CounterScope;
+struct InvalidKey {
+  Keyspace keyspace{};
+  std::size_t bytes = 0;
+};
 
 struct EffectContext {
-  CoalescingView& view;
+  View& view;
   EntryIndex index;
   std::uint32_t ordinal = 0;
   std::int64_t now_us = 0;
+  // The last key that a checkpoint could not hold. The effect must then be undone.
+  mutable std::optional<InvalidKey> invalid_key = {};
+
+  // Returns false, and sets `invalid_key`, unless a key may have this size.
+  bool check_key(Keyspace keyspace, std::size_t bytes) const;
+  void put(Keyspace keyspace, BytesView key, BytesView value) const {
+    if (check_key(keyspace, key.size())) view.put(keyspace, key, value);
+  }
 };
 
-// Like machine::run_effect(), within an entry whose effects share `view`.
-Status run_effect(CoalescingView& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
-                  std::int64_t now_us);
+// Like machine::run_effect(), but leaves an invalid key to the caller.
+Status run_effect(const EffectContext& context, const Effect& effect);
 
 // Returns the error for an effect that contradicts the store. During apply, it stops the node.
 Error fatal(std::string what);
 
-enum class CounterOp : std::uint8_t { add, greatest };
-Status count(View& view, CounterScope scope, BytesView id, Counter counter, std::int64_t value, CounterOp op);
+void add_to_counter(View& view, store::QueueId queue, std::int64_t store::QueueCounters::* counter,
+                    std::int64_t amount);
 
-void put_pending(View& view, BytesView key, std::int64_t ready_at);
-// Returns when the cursor's live lease or retry delay ends, or `now_us` if it has neither.
-std::int64_t ready_after_lease(const std::optional<store::CursorRow>& cursor, std::int64_t now_us);
-
-struct GroupName {
-  std::string_view tenant, queue, group;
-};
-// Marks the partition as pending if it has messages for the group. `wanted_us` is the group's subscription
-// start, which applies only if it has no cursor.
-Status mark_pending(const EffectContext& context, const GroupName& group, Pid pid, std::int64_t wanted_us);
-
-// subtract_retained() lowers the retained-bytes counters by `bytes`, or by the partition's total if it is
-// empty.
-enum class Remaining : std::uint8_t { something, nothing };
-Status subtract_retained(const EffectContext& context, const store::PartitionRow& partition, Pid pid,
-                         std::uint64_t bytes, Remaining left);
 // Erases a dead letter and its `dlq_by_pos` entry, and updates the queue's counter.
 Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
                          const Uuid& dlq_id);

@@ -9,7 +9,7 @@ Status run(const EffectContext& context, const StreamsQueryUpsert& effect) {
   const Bytes key = store::streams_query_key(effect.tenant, effect.id);
   const auto old = read_row<store::StreamsQueryRow>(context.view, Keyspace::streams_queries, key);
   if (!old) return old.error();
-  context.view.put(Keyspace::streams_queries, key, effect.row.encode());
+  context.put(Keyspace::streams_queries, key, effect.row.encode());
   if (!*old || (*old)->config_hash == effect.row.config_hash) return {};
   std::vector<Bytes> state;
   context.view.scan(Keyspace::streams_state, store::streams_state_prefix(effect.id), {},
@@ -22,8 +22,8 @@ Status run(const EffectContext& context, const StreamsQueryUpsert& effect) {
 }
 
 Status run(const EffectContext& context, const StreamsStatePut& effect) {
-  context.view.put(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key),
-                   effect.row.encode());
+  context.put(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key),
+              effect.row.encode());
   return {};
 }
 
@@ -35,7 +35,7 @@ Status run(const EffectContext& context, const StreamsStateDelete& effect) {
 Status run(const EffectContext& context, const FlagSet& effect) {
   const Bytes key = store::flag_key(effect.name);
   if (effect.value)
-    context.view.put(Keyspace::flags, key, store::encode_bytes_row(*effect.value));
+    context.put(Keyspace::flags, key, store::encode_bytes_row(*effect.value));
   else
     context.view.erase(Keyspace::flags, key);
   return {};
@@ -44,15 +44,14 @@ Status run(const EffectContext& context, const FlagSet& effect) {
 Status run(const EffectContext& context, const QuotaSet& effect) {
   const Bytes key = store::quota_key(effect.kind, effect.tenant);
   if (effect.row)
-    context.view.put(Keyspace::quotas, key, effect.row->encode());
+    context.put(Keyspace::quotas, key, effect.row->encode());
   else
     context.view.erase(Keyspace::quotas, key);
   return {};
 }
 
 Status run(const EffectContext& context, const EphemeralConfigSet& effect) {
-  context.view.put(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue),
-                   effect.row.encode());
+  context.put(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue), effect.row.encode());
   return {};
 }
 
@@ -62,8 +61,8 @@ Status run(const EffectContext& context, const EphemeralConfigDelete& effect) {
 }
 
 Status run(const EffectContext& context, const MembershipSet& effect) {
-  context.view.put(Keyspace::meta, store::kMetaMembership, effect.membership);
-  context.view.put(Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(effect.data_version));
+  context.put(Keyspace::meta, store::kMetaMembership, effect.membership);
+  context.put(Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(effect.data_version));
   return {};
 }
 

@@ -21,8 +21,8 @@ Result<std::optional<store::TimerRow>> take(const EffectContext& context, const 
 }
 
 void put(const EffectContext& context, const TimerAt& timer, const store::TimerRow& row) {
-  context.view.put(Keyspace::timers, store::timer_key(timer.tenant, timer.queue, timer.key), row.encode());
-  context.view.put(Keyspace::timers_due, due_key(timer, row), {});
+  context.put(Keyspace::timers, store::timer_key(timer.tenant, timer.queue, timer.key), row.encode());
+  context.put(Keyspace::timers_due, due_key(timer, row), {});
 }
 
 }  // namespace

@@ -52,13 +52,12 @@ Status run(const EffectContext& context, const TraceAppend& effect) {
   if (!sequence) return sequence.error();
   const store::TraceRow& row = effect.row;
   const Bytes key = store::trace_key(effect.tenant, effect.pid, effect.transaction_id, *sequence);
-  context.view.put(Keyspace::traces, key, row.encode());
+  context.put(Keyspace::traces, key, row.encode());
   for (const std::string& name : row.names)
-    context.view.put(Keyspace::trace_names,
-                     store::trace_name_key(effect.tenant, name, row.created_at, row.id),
-                     store::encode_bytes_row(key));
-  context.view.put(Keyspace::trace_expiry, store::trace_expiry_key(row.created_at, row.id),
-                   store::encode_bytes_row(key));
+    context.put(Keyspace::trace_names, store::trace_name_key(effect.tenant, name, row.created_at, row.id),
+                store::encode_bytes_row(key));
+  context.put(Keyspace::trace_expiry, store::trace_expiry_key(row.created_at, row.id),
+              store::encode_bytes_row(key));
   return {};
 }
 

@@ -2,11 +2,8 @@
 #include "machine/commands/ack.h"
 
 #include <algorithm>
-#include <map>
-#include <set>
 
 #include "machine/model/lease_expiry.h"
-#include "machine/model/lease_group.h"
 #include "machine/plan/consume/ack.h"
 #include "machine/plan/cycle.h"
 
@@ -38,7 +35,7 @@ struct AckContext {
   std::string_view default_error = common_error(ack);
   mutable std::size_t cursors_searched = 0;
 
-  void fail(const std::vector<std::size_t>& items, std::string_view text) const {
+  void fail(std::span<const std::size_t> items, std::string_view text) const {
     for (const std::size_t item : items) out.items[item].error = text;
   }
 };
@@ -65,9 +62,9 @@ int precedence(AckStatus status) {
 std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   const bool live = lease_live(cursor, context.cycle.now);
-  if (!target.lease_id.empty() && !(live && *cursor.worker == target.lease_id)) {
+  if (target.fenced && !(live && *cursor.worker == target.lease)) {
     const auto& released = cursor.released;
-    if (context.retries == AckRetries::rejected || !released || released->worker != target.lease_id)
+    if (context.retries == AckRetries::rejected || !released || released->worker != target.lease)
       return std::nullopt;
     return cold_part(target, released->first, released->last);
   }
@@ -79,14 +76,13 @@ std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& t
 }
 
 // Resolves the target's items to offsets above the committed offset.
-std::vector<std::optional<std::int64_t>> resolve_ahead(const AckContext& context, const AckTarget& target,
-                                                       bool leased) {
+ItemOffsets resolve_ahead(const AckContext& context, const AckTarget& target, bool leased) {
   const store::CursorRow& cursor = target.cursor;
   const std::int64_t from = cursor.committed + 1;
   if (!leased) return resolve_between(context.cycle, target, from, target.partition.last_offset);
   if (!cursor.lease_conflated) return resolve_between(context.cycle, target, from, *cursor.batch_end);
   // A conflated lease delivered only its last message.
-  std::vector<std::optional<std::int64_t>> offsets(target.items.size());
+  ItemOffsets offsets(target.items.size());
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (std::find(cursor.delivered.begin(), cursor.delivered.end(),
                   context.ack.items[target.items[i]].hash) != cursor.delivered.end())
@@ -94,9 +90,9 @@ std::vector<std::optional<std::int64_t>> resolve_ahead(const AckContext& context
   return offsets;
 }
 
-std::vector<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget& target,
-                                         const std::vector<std::optional<std::int64_t>>& offsets) {
-  std::vector<ResolvedAck> resolved;
+PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget& target,
+                                     const ItemOffsets& offsets) {
+  PerItem<ResolvedAck> resolved;
   resolved.reserve(offsets.size());
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     const AckItem& item = context.ack.items[target.items[i]];
@@ -115,10 +111,10 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   if (context.cycle.rejection) return;
   DlqInsert effect;
   effect.dlq_id = message.item->dlq_id;
-  effect.tenant = target.partition.tenant;
-  effect.queue = target.partition.queue;
+  effect.tenant = target.queue.tenant;
+  effect.queue = target.queue.name;
   effect.row.pid = target.pid;
-  effect.row.group = target.group;
+  effect.row.group = target.group.name;
   effect.row.offset = message.offset;
   effect.row.transaction_id = message.item->transaction_id;
   effect.row.in_log = data_version(context.cycle.view) >= kDeadLetterInLogVersion;
@@ -141,20 +137,19 @@ void sample_drain(const AckContext& context, const AckTarget& target, const Sett
   const std::int64_t held = context.cycle.now - target.cursor.lease_acquired.value_or(context.cycle.now);
   const std::int64_t moved = settlement.cursor.committed - target.cursor.committed;
   if (!settlement.released || moved <= 0 || held <= 0 || held > kSampleLeaseUs) return;
-  context.cycle.hints.record_throughput(target.tenant, target.partition.queue, target.group,
-                                        static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
+  context.cycle.hints.of(target.group.id)
+      .record_throughput(static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
 }
 
 void write(const AckContext& context, const AckTarget& target, const Settlement& settlement) {
   for (const ResolvedAck* message : settlement.dead_lettered) add_dead_letter(context, target, *message);
   if (settlement.changed)
-    context.cycle.emit(CursorSet{target.pid, target.group, settlement.cursor, settlement.failed,
-                                 queue_id(target.tenant, target.partition.queue)});
+    context.cycle.emit(
+        CursorSet{target.pid, target.group.name, settlement.cursor, settlement.failed, target.queue.hash});
 }
 
 // Sets the item outcomes. Resolved items succeed, duplicates succeed as no-ops, and the rest fail.
-void set_item_outcomes(const AckContext& context, const AckTarget& target,
-                       const std::vector<std::optional<std::int64_t>>& offsets,
+void set_item_outcomes(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
                        const Settlement& settlement) {
   const auto dead_lettered = [&](std::int64_t offset) {
     const auto at = std::lower_bound(
@@ -166,8 +161,8 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target,
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (!offsets[i] && context.ack.items[target.items[i]].status == AckStatus::completed)
       unresolved.push_back(i);
-  const std::vector<bool> finished = unresolved.empty() ? std::vector<bool>(offsets.size())
-                                                        : finished_before(context.cycle, target, unresolved);
+  const std::vector<bool> finished =
+      unresolved.empty() ? std::vector<bool>() : finished_before(context.cycle, target, unresolved);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     const AckItem& item = context.ack.items[target.items[i]];
     AckItemOutcome& out = context.out.items[target.items[i]];
@@ -175,7 +170,7 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target,
     out.success = offsets[i].has_value();
     if (out.success)
       out.dlq = item.status != AckStatus::completed && dead_lettered(*offsets[i]);
-    else if (finished[i])
+    else if (!finished.empty() && finished[i])
       out.success = out.noop = true;
     if (!out.success) out.error = kUnresolvable;
   }
@@ -191,8 +186,7 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target,
 // Returns false if the ack is not such a retry, or retries are not accepted.
 bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto& released = target.cursor.released;
-  if (context.retries == AckRetries::rejected || !released || released->worker != target.lease_id)
-    return false;
+  if (context.retries == AckRetries::rejected || !released || released->worker != target.lease) return false;
   const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     AckItemOutcome& out = context.out.items[target.items[i]];
@@ -218,13 +212,12 @@ void ack_target(const AckContext& context, AckTarget& target) {
   if (context.cycle.budget->searched_ids() > CommandBudget::kSearchedIdsMax)
     return context.fail(target.items, kSearchTooLong);
   const bool live = lease_live(target.cursor, context.cycle.now);
-  const bool fenced = !target.lease_id.empty();
-  if (fenced && !(live && *target.cursor.worker == target.lease_id)) {
+  if (target.fenced && !(live && *target.cursor.worker == target.lease)) {
     if (!accept_retried_ack(context, target)) context.fail(target.items, kBadLease);
     return;
   }
   const auto offsets = resolve_ahead(context, target, live);
-  const std::vector<ResolvedAck> resolved = merge_by_offset(context, target, offsets);
+  const PerItem<ResolvedAck> resolved = merge_by_offset(context, target, offsets);
   Settlement settlement{target.cursor, {}, false, false, 0};
   if (!resolved.empty())
     settlement =
@@ -237,80 +230,110 @@ void ack_target(const AckContext& context, AckTarget& target) {
   write(context, target, settlement);
 }
 
-struct TargetKey {
-  Pid pid;
-  std::string_view lease_id;
-  bool operator==(const TargetKey&) const = default;
+bool knows_lease(const store::CursorRow& cursor, const store::LeaseId& lease) {
+  return cursor.worker == lease || (cursor.released && cursor.released->worker == lease);
+}
+
+// For an ack that names no group. Returns the one that holds the lease or, for a retried ack, released it
+// last.
+const store::Group* group_of_lease(const AckContext& context, Pid pid, const store::LeaseId& lease) {
+  const View& view = context.cycle.view;
+  if (const auto claim = view.next_claim(lease, pid); claim && claim->pid == pid)
+    return view.group(claim->group);
+  if (context.retries == AckRetries::rejected) return nullptr;
+  const store::Group* found = nullptr;
+  view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
+    if (++context.cursors_searched > kCursorsSearchedMax) return false;
+    if (knows_lease(cursor, lease)) found = &group;
+    return found == nullptr;
+  });
+  return found;
+}
+
+// Loads the rows of targets. It resolves the queue, group and lease only when they differ from the last
+// target's.
+class TargetLoader {
+ public:
+  explicit TargetLoader(const AckContext& context) : context_(context), view_(context.cycle.view) {}
+
+  // If a row is missing, fails the items and returns nullopt.
+  std::optional<AckTarget> load(Pid pid, std::span<const std::size_t> items) {
+    const AckItem& first = context_.ack.items[items.front()];
+    const auto partition = view_.partition(pid);
+    if (!partition || !resolve_queue(partition->queue)) {
+      context_.fail(items, "no partition " + first.partition_id.str());
+      return std::nullopt;
+    }
+    if (std::exchange(lease_text_, first.lease_id.view()) != first.lease_id.view())
+      lease_ = store::LeaseId::parse(lease_text_);
+    const store::Group* group = group_;
+    auto cursor = cursor_of(pid, group);
+    if (context_.ack.group == kQueueMode && lease_ && !(cursor && knows_lease(*cursor, *lease_))) {
+      group = group_of_lease(context_, pid, *lease_);
+      cursor = cursor_of(pid, group);
+    }
+    if (!cursor) {
+      context_.fail(items, lease_text_.empty() ? kUnresolvable : kBadLease);
+      return std::nullopt;
+    }
+    return AckTarget{context_.ack, pid,     items,  !lease_text_.empty(), lease_,
+                     *partition,   *queue_, *group, std::move(*cursor)};
+  }
+
+ private:
+  // Returns whether the queue is the tenant's.
+  bool resolve_queue(store::QueueId id) {
+    if (queue_ == nullptr || queue_->id != id) {
+      queue_ = view_.queue(id);
+      group_ = view_.find_group(id, context_.ack.group);
+    }
+    return queue_->row && queue_->tenant == context_.command.tenant;
+  }
+  std::optional<store::CursorRow> cursor_of(Pid pid, const store::Group* group) const {
+    return group != nullptr ? view_.cursor(pid, group->id) : std::nullopt;
+  }
+
+  const AckContext& context_;
+  const View& view_;
+  const store::Queue* queue_ = nullptr;
+  const store::Group* group_ = nullptr;
+  std::string_view lease_text_;
+  std::optional<store::LeaseId> lease_;
 };
 
-bool knows_lease(const store::CursorRow& cursor, std::string_view lease_id) {
-  return cursor.worker == lease_id || (cursor.released && cursor.released->worker == lease_id);
-}
+struct ItemRun {
+  Pid pid;
+  std::span<const std::size_t> items;
+};
 
-// Returns the group that holds the lease or, for a retried ack, released it last.
-std::optional<std::string> group_of_lease(const AckContext& context, const TargetKey& key) {
-  auto group = group_with_lease(context.cycle.view, key.pid, key.lease_id);
-  if (group || context.retries == AckRetries::rejected) return group;
-  context.cycle.view.scan(Keyspace::cursors, store::cursors_prefix(key.pid), {},
-                          [&](BytesView name, BytesView row) {
-                            if (++context.cursors_searched > kCursorsSearchedMax) return false;
-                            if (knows_lease(must(store::CursorRow::decode(row)), key.lease_id))
-                              group = store::parse_cursor_key(name).value().group;
-                            return !group;
-                          });
-  return group;
-}
-
-// Loads the target's rows. If one is missing, fails the items and returns nullopt.
-std::optional<AckTarget> load_target(const AckContext& context, const TargetKey& key,
-                                     const std::vector<std::size_t>& items) {
-  auto partition = must(partition_row(context.cycle.view, key.pid));
-  std::optional<store::QueueRow> queue;
-  if (partition && partition->tenant == context.command.tenant)
-    queue = must(context.cycle.view.queue(partition->tenant, partition->queue))->row;
-  if (!queue) {
-    context.fail(items, "no partition " + context.ack.items[items.front()].partition_id);
-    return std::nullopt;
-  }
-  std::string group = context.ack.group;
-  auto cursor = must(cursor_row(context.cycle.view, key.pid, group));
-  if (group == kQueueMode && !key.lease_id.empty() && !(cursor && knows_lease(*cursor, key.lease_id))) {
-    group = group_of_lease(context, key).value_or(group);
-    cursor = must(cursor_row(context.cycle.view, key.pid, group));
-  }
-  if (!cursor) {
-    context.fail(items, key.lease_id.empty() ? kUnresolvable : kBadLease);
-    return std::nullopt;
-  }
-  return AckTarget{context.ack,     context.command.tenant, key.pid,           key.lease_id,
-                   items,           std::move(*partition),  std::move(*queue), std::move(*cursor),
-                   std::move(group)};
-}
-
-// Groups the items by partition and lease, in order of first appearance. Fails items with an invalid id.
-std::vector<std::pair<TargetKey, std::vector<std::size_t>>> group_items(const AckContext& context) {
-  std::vector<std::pair<TargetKey, std::vector<std::size_t>>> targets;
-  std::map<std::pair<std::uint64_t, std::string_view>, std::size_t> known;
-  for (std::size_t i = 0; i < context.ack.items.size(); ++i) {
-    const AckItem& item = context.ack.items[i];
-    if (!is_number(item.partition_id)) {
+// Groups the items by partition and lease, in order of first appearance. The result borrows from `order`,
+// which must be empty. Fails items with an invalid id.
+std::vector<ItemRun> group_items(const AckContext& context, std::vector<std::size_t>& order) {
+  const std::vector<AckItem>& items = context.ack.items;
+  PerItem<Pid> pids(items.size());
+  order.reserve(items.size());
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    if (!is_number(items[i].partition_id)) {
       context.out.items[i].error = "partitionId is not a partition id";
-      continue;
+    } else if (const auto pid = parse_pid(items[i].partition_id)) {
+      pids[i] = *pid;
+      order.push_back(i);
+    } else {
+      context.out.items[i].error = "no partition " + items[i].partition_id.str();
     }
-    const auto pid = parse_pid(item.partition_id);
-    if (!pid) {
-      context.out.items[i].error = "no partition " + item.partition_id;
-      continue;
-    }
-    if (!targets.empty() && targets.back().first == TargetKey{*pid, item.lease_id}) {
-      targets.back().second.push_back(i);
-      continue;
-    }
-    const auto [at, fresh] = known.try_emplace({pid->value, item.lease_id}, targets.size());
-    if (fresh) targets.push_back({{*pid, item.lease_id}, {}});
-    targets[at->second].second.push_back(i);
   }
-  return targets;
+  const auto key_of = [&](std::size_t i) { return std::pair(pids[i], items[i].lease_id.view()); };
+  if (!std::ranges::is_sorted(order, {}, key_of)) std::ranges::stable_sort(order, {}, key_of);
+  std::vector<ItemRun> runs;
+  runs.reserve(order.size());
+  for (auto begin = order.begin(); begin != order.end();) {
+    const auto end =
+        std::find_if(begin + 1, order.end(), [&](std::size_t i) { return key_of(i) != key_of(*begin); });
+    runs.push_back({pids[*begin], {begin, end}});
+    begin = end;
+  }
+  std::ranges::sort(runs, {}, [](const ItemRun& run) { return run.items.front(); });
+  return runs;
 }
 
 }  // namespace
@@ -326,10 +349,12 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
   out.items.resize(ack.items.size());
   const AckContext context{cycle, command, ack, retries, out};
   std::vector<AckTarget> targets;
-  const auto groups = group_items(context);
-  targets.reserve(groups.size());
-  for (const auto& [key, items] : groups) {
-    auto target = load_target(context, key, items);
+  std::vector<std::size_t> order;
+  const std::vector<ItemRun> runs = group_items(context, order);
+  targets.reserve(runs.size());
+  TargetLoader loader(context);
+  for (const auto& [pid, items] : runs) {
+    auto target = loader.load(pid, items);
     if (!target) continue;
     const auto range = cold_ahead(context, *target);
     if (range && !ack.cold.covers(range->pid, range->from, range->to)) out.cold_reads.push_back(*range);
@@ -337,11 +362,9 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
   }
   // Change nothing until the cold data of every target is available.
   if (!out.cold_reads.empty()) return out;
-  std::set<std::uint64_t> moved;
   for (AckTarget& target : targets) {
-    // Reload the cursor if an earlier target in the same partition may have moved it.
-    if (!moved.insert(target.pid.value).second)
-      target.cursor = must(cursor_row(cycle.view, target.pid, target.group)).value();
+    // An earlier target in the same partition may have moved the cursor.
+    target.cursor = cycle.view.cursor(target.pid, target.group.id).value();
     ack_target(context, target);
   }
   return out;

@@ -1,6 +1,7 @@
 // Acknowledging leased messages.
 #pragma once
 
+#include "base/shared_bytes.h"
 #include "machine/commands/command.h"
 
 namespace queen::machine {
@@ -9,10 +10,10 @@ enum class AckStatus : std::uint8_t { completed, failed, retry, dlq };
 BOOST_DESCRIBE_ENUM(AckStatus, completed, failed, retry, dlq)
 
 struct AckItem {
-  std::string partition_id;  // as sent; decimal digits
-  std::string lease_id;      // as sent, empty = none
+  SharedBytes partition_id;  // as sent; decimal digits
+  SharedBytes lease_id;      // as sent, empty = none
   Hash128 hash;              // xxh3_128 of the transactionId
-  std::string transaction_id;
+  SharedBytes transaction_id;
   AckStatus status = AckStatus::completed;
   std::optional<std::string> error;
   Uuid dlq_id;  // generated for every item that is not completed

@@ -106,7 +106,7 @@ std::string set_all(store::QueueRow& row, const ConfigureCommand& configure) {
 
 RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
                                      const ConfigureCommand& configure) {
-  const auto old = must(queue_row(cycle.view, command.tenant, configure.queue));
+  const auto* old = queue_row(cycle.view, command.tenant, configure.queue);
   store::QueueRow row = old && !configure.replace ? *old : store::QueueRow::configure_defaults();
   row.uuid = old ? old->uuid : configure.queue_uuid;
   row.created_at = old ? old->created_at : cycle.now;

@@ -28,7 +28,7 @@ std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std
 void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids) {
   std::vector<store::PartitionRow> partitions;
   for (const Pid pid : pids) {
-    auto row = must(partition_row(cycle.view, pid));
+    auto row = store::named_partition(cycle.view, pid);
     if (!row) continue;
     cycle.dedup.removed(pid, row->last_offset + 1 - row->rows_start);
     partitions.push_back(std::move(*row));
@@ -92,7 +92,7 @@ class PurgeStep {
       const auto pids = partitions_of(cycle_.view, name.tenant, name.queue, 0, ~0ULL, kDeleteChunkRowsMax);
       plan(cycle_, command_, QueueDeleteCommand{name.queue, 0});
       for (const Pid pid : pids)
-        if (!cycle_.view.get(Keyspace::partitions, store::partition_key(pid))) ++out_.partitions;
+        if (!cycle_.view.partition(pid)) ++out_.partitions;
     });
   }
 
@@ -106,32 +106,30 @@ class PurgeStep {
 std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,
                                std::uint64_t from, std::uint64_t end, std::size_t limit) {
   std::vector<Pid> pids;
-  view.scan(Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue),
-            store::queue_partition_key(tenant, queue, Pid{from}), [&](BytesView key, BytesView) {
-              const auto pid = store::parse_queue_partition_key(key);
-              INVARIANT(pid.has_value(), "a partition key of queue {} is damaged", queue);
-              if (pids.size() == limit || pid->value >= end) return false;
-              pids.push_back(*pid);
-              return true;
-            });
+  const store::Queue* found = view.find_queue(tenant, queue);
+  if (found == nullptr) return pids;
+  store::each_pid(view, found->id, Pid{from}, [&](Pid pid) {
+    if (pids.size() == limit || pid.value >= end) return false;
+    pids.push_back(pid);
+    return true;
+  });
   return pids;
 }
 
 // A large queue is emptied in steps: dead letters first, then partitions, oldest first. Partitions created
 // after the first step are deleted with the queue itself, so concurrent pushes cannot prolong the deletion.
 QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteCommand& body) {
-  const auto row = must(queue_row(cycle.view, command.tenant, body.queue));
+  const auto* row = queue_row(cycle.view, command.tenant, body.queue);
   if (!row) return {body.pid_end != 0, true, body.pid_end};
   QueueDeleteOutcome out{true, true, body.pid_end == 0 ? cycle.log.next_pid : body.pid_end};
   const auto dead_letters = dead_letters_of(cycle.view, command.tenant, body.queue, kStep + 1);
-  // Each partition has a pending row for each group.
+  // Each partition may be in the ready set of each group.
   const std::size_t groups = std::max<std::size_t>(fan_out_of(cycle, command.tenant, body.queue), 1);
   const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, kStep);
   auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, out.pid_end, pids_max + 1);
   if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= kStep) {
     prepare_removal(cycle, partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, ~std::size_t{0}));
     cycle.emit(QueueDelete{command.tenant, body.queue});
-    cycle.hints.forget(command.tenant, body.queue);
     return out;
   }
   out.done = false;
@@ -150,17 +148,15 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
 GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteCommand& body) {
   GroupDeleteOutcome out;
   const bool first = body.from_pid == 0;
-  if (first && !body.keep_registration &&
-      must(group_row(cycle.view, command.tenant, body.queue, body.group))) {
+  if (first && !body.keep_registration && group_row(cycle.view, command.tenant, body.queue, body.group)) {
     cycle.emit(GroupDelete{command.tenant, body.queue, body.group});
-    cycle.hints.forget(command.tenant, body.queue);
     out.registration_deleted = true;
   }
   const auto pids = partitions_of(cycle.view, command.tenant, body.queue, body.from_pid, ~0ULL, kStep + 1);
   const std::size_t now = std::min(pids.size(), kStep);
   for (std::size_t i = 0; i < now; ++i) {
-    if (!cycle.view.get(Keyspace::cursors, store::cursor_key(pids[i], body.group))) continue;
-    cycle.emit(CursorDelete{pids[i], body.group, queue_id(command.tenant, body.queue)});
+    if (!store::cursor_of(cycle.view, pids[i], body.group)) continue;
+    cycle.emit(CursorDelete{pids[i], body.group, store::queue_hash(command.tenant, body.queue)});
     ++out.cursors;
   }
   if (pids.size() > kStep) out.resume_from = pids[kStep].value;

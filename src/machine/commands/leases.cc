@@ -10,20 +10,6 @@ namespace queen::machine {
 namespace detail {
 namespace {
 
-// A cursor that still holds the command's lease.
-struct Claimed {
-  store::CursorRow cursor;
-  std::uint64_t queue_id = 0;
-};
-std::optional<Claimed> claimed(Cycle& cycle, const Command& command, const ReleaseCommand& release, Pid pid) {
-  const auto partition = must(partition_row(cycle.view, pid));
-  auto cursor = must(cursor_row(cycle.view, pid, release.group));
-  if (!partition || partition->tenant != command.tenant || !cursor ||
-      cursor->worker != release.lease_id.str())
-    return std::nullopt;
-  return Claimed{std::move(*cursor), queue_id(partition->tenant, partition->queue)};
-}
-
 // Commits up to and including `last` and ends the lease.
 void settle(store::CursorRow& row, std::int64_t last) {
   row.total_consumed += static_cast<std::uint64_t>(last - row.committed);
@@ -45,9 +31,12 @@ void release_undelivered(store::CursorRow& row) {
 ReleaseOutcome plan(Cycle& cycle, const Command& command, const ReleaseCommand& release) {
   ReleaseOutcome out;
   const auto change = [&](Pid pid, const auto& update) {
-    auto claim = claimed(cycle, command, release, pid);
-    if (!claim || !update(claim->cursor)) return claim.has_value();
-    cycle.emit(CursorSet{pid, release.group, claim->cursor, 0, claim->queue_id});
+    const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, pid);
+    const store::Group* group = queue != nullptr ? cycle.view.find_group(queue->id, release.group) : nullptr;
+    if (group == nullptr) return false;
+    auto cursor = cycle.view.cursor(pid, group->id);
+    if (!cursor || cursor->worker != store::LeaseId{release.lease_id}) return false;
+    if (update(*cursor)) cycle.emit(CursorSet{pid, group->name, *cursor, 0, queue->hash});
     return true;
   };
   for (const auto& partial : release.truncated)
@@ -75,28 +64,21 @@ ReleaseOutcome plan(Cycle& cycle, const Command& command, const ReleaseCommand& 
 }
 
 RenewOutcome plan(Cycle& cycle, const Command& command, const RenewCommand& renew) {
-  std::vector<store::LeaseByWorkerKey> leases;
-  cycle.view.scan(Keyspace::leases_by_worker, store::leases_by_worker_prefix(renew.lease_id), {},
-                  [&](BytesView key, BytesView) {
-                    auto lease = store::parse_lease_by_worker_key(key);
-                    INVARIANT(lease.has_value(), "a lease key is damaged");
-                    leases.push_back(std::move(*lease));
-                    return true;
-                  });
   RenewOutcome out;
-  for (const store::LeaseByWorkerKey& lease : leases) {
-    const auto partition = must(partition_row(cycle.view, lease.pid));
-    // Skip deleted partitions and those of other tenants.
-    if (!partition || partition->tenant != command.tenant) continue;
-    auto cursor = must(cursor_row(cycle.view, lease.pid, lease.group));
-    if (!cursor || cursor->worker != renew.lease_id || !lease_live(*cursor, cycle.now)) continue;
+  const auto lease = store::LeaseId::parse(renew.lease_id);
+  if (!lease) return out;
+  for (auto claim = cycle.view.next_claim(*lease, {}); claim;
+       claim = cycle.view.next_claim(*lease, Pid{claim->pid.value + 1})) {
+    const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, claim->pid);
+    auto cursor = cycle.view.cursor(claim->pid, claim->group);
+    if (queue == nullptr || !lease_live(cursor.value(), cycle.now)) continue;
     const std::int64_t expires = std::max(*cursor->lease_expires, cycle.now + renew.seconds * kSecondUs);
     ++out.renewed;
     out.expires_at = std::min(out.expires_at.value_or(expires), expires);
     if (expires == *cursor->lease_expires) continue;
     cursor->lease_expires = expires;
-    cycle.emit(CursorSet{lease.pid, lease.group, std::move(*cursor), 0,
-                         queue_id(partition->tenant, partition->queue)});
+    cycle.emit(
+        CursorSet{claim->pid, cycle.view.group(claim->group)->name, std::move(*cursor), 0, queue->hash});
   }
   return out;
 }

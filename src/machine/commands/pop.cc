@@ -16,85 +16,18 @@ constexpr std::uint32_t kPartitionsMax = 64;
 constexpr double kDrainSeconds = 0.2;
 constexpr double kBatchMin = 100;
 constexpr double kBatchMax = 1000;
-// The number of ready partitions fetched per scan.
-constexpr std::size_t kLookAhead = 16;
-constexpr std::uint64_t kPidEnd = ~0ULL;
 
-struct Range {
-  std::uint64_t from = 0;
-  std::uint64_t end = 0;  // exclusive
-};
-
-// Scans pending rows from `range.from` up to the next cached run and advances `range.from`. Appends ready
-// partitions to `pids` and caches the ranges between them.
-void scan_pending(PopContext& pop, ReadyRuns& runs, Range& range, std::size_t limit, std::vector<Pid>& pids) {
-  const PopTarget& target = pop.target;
-  const std::uint64_t end = runs.next_run(range.from, range.end);
-  std::uint64_t reached = end;
-  std::size_t read = 0;
-  struct {
-    std::uint64_t from = 0;
-    std::int64_t earliest = ReadyRuns::kNever;
-    std::size_t rows = 0;
-  } not_ready{range.from};
-  const auto cache_run = [&](std::uint64_t to) {
-    runs.record(not_ready.from, to, not_ready.earliest, not_ready.rows);
-  };
-  const Bytes start = store::pending_key(target.tenant, target.name, target.pop.group, Pid{range.from});
-  const Bytes prefix = store::pending_prefix(target.tenant, target.name, target.pop.group);
-  pop.cycle.view.scan(Keyspace::pending, prefix, start, [&](BytesView key, BytesView value) {
-    const auto pid = store::pending_pid(key);
-    INVARIANT(pid.has_value(), "a pending row of queue {} has a malformed key", target.name);
-    if (pid->value >= end) return false;
-    if (read == ReadyRuns::kRowsMax || pids.size() == limit) {
-      reached = pid->value;
-      return false;
-    }
-    ++read;
-    const std::int64_t ready_at = must(store::decode_i64_row(value));
-    if (ready_at <= pop.cycle.now) {
-      cache_run(pid->value);
-      not_ready = {pid->value + 1, ReadyRuns::kNever, 0};
-      pids.push_back(*pid);
-      return true;
-    }
-    pop.schedule_recheck(ready_at);
-    not_ready.earliest = std::min(not_ready.earliest, ready_at);
-    ++not_ready.rows;
-    return true;
-  });
-  cache_run(reached);
-  range.from = reached;
-}
-
-// Fills `pids` with up to `limit` ready partitions, skipping cached runs. Returns false once `range` is
-// exhausted.
-bool next_ready(PopContext& pop, ReadyRuns& runs, Range& range, std::size_t limit, std::vector<Pid>& pids) {
-  pids.clear();
-  std::int64_t earliest = ReadyRuns::kNever;
-  while (pids.size() < limit) {
-    range.from = runs.skip_not_ready(range.from, range.end, pop.cycle.now, earliest);
-    if (range.from >= range.end) break;
-    scan_pending(pop, runs, range, limit, pids);
-  }
-  if (earliest != ReadyRuns::kNever) pop.schedule_recheck(earliest);
-  return range.from < range.end;
-}
-
-// Visits the group's pending partitions round-robin, starting where the previous pop stopped.
+// Visits the group's ready partitions round-robin, starting where the previous pop stopped.
 void collect(PopContext& pop, GroupHint& hint) {
-  const std::uint64_t start = hint.next_pid;
-  std::vector<Pid> pids;
-  for (Range range : {Range{start, kPidEnd}, Range{0, start}}) {
-    bool more = range.from < range.end;
-    while (more && !pop.full()) {
-      more = next_ready(pop, hint.runs, range, kLookAhead, pids);
-      for (std::size_t i = 0; i < pids.size() && !pop.full(); ++i) {
-        // A pending row can be ready while a newer message or a queue setting still delays the partition.
-        if (const auto until = try_claim(pop, pids[i]))
-          hint.runs.record(pids[i].value, pids[i].value + 1, *until, 1);
-        hint.next_pid = pids[i].value + (pop.budget.stopped_early ? 0 : 1);
-      }
+  const Pid start = hint.next_pid;
+  for (auto [from, end] : {std::pair(start, store::kPidEnd), std::pair(Pid{}, start)}) {
+    while (!pop.full()) {
+      const store::NextDue ready = pop.cycle.view.next_ready(pop.target.group_id(), from, end, pop.cycle.now);
+      pop.schedule_recheck(ready.later_us);
+      if (!ready.pid) break;
+      try_claim(pop, *ready.pid);
+      from = Pid{ready.pid->value + 1};
+      hint.next_pid = pop.budget.stopped_early ? *ready.pid : from;
     }
   }
   if (!pop.out.cold_reads.empty()) hint.next_pid = start;
@@ -110,10 +43,9 @@ void collect_cold(PopContext& pop, GroupHint& hint) {
   for (const ColdData::Range& range : pop.target.pop.cold.covered) add(range.pid);
   for (const Pid pid : pids) {
     if (pop.full()) return;
-    const Bytes key = store::queue_partition_key(pop.target.tenant, pop.target.name, pid);
-    if (!pop.cycle.view.get(Keyspace::queue_partitions, key)) continue;
+    if (tenants_queue_of(pop.cycle.view, pop.target.tenant, pid) != pop.target.queue) continue;
     try_claim(pop, pid);
-    hint.next_pid = pid.value + 1;
+    hint.next_pid = Pid{pid.value + 1};
   }
 }
 
@@ -122,10 +54,9 @@ std::size_t concurrent_pops(Cycle& cycle, const PopTarget& target) {
   if (cycle.pops_by_group.empty()) {
     for (const Command* command : cycle.commands)
       if (const auto* pop = std::get_if<PopCommand>(&command->body))
-        ++cycle.pops_by_group[store::group_key(command->tenant, pop->queue, pop->group)];
+        ++cycle.pops_by_group[{command->tenant, pop->queue, pop->group}];
   }
-  return std::max<std::size_t>(
-      cycle.pops_by_group[store::group_key(target.tenant, target.name, target.pop.group)], 1);
+  return std::max<std::size_t>(cycle.pops_by_group[{target.tenant, target.name, target.pop.group}], 1);
 }
 
 void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, PopOutcome& out) {
@@ -139,13 +70,13 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
         std::lround(std::clamp(hint.drained_per_second.value_or(0) * kDrainSeconds, kBatchMin, kBatchMax)));
   if (!command.autopilot_partitions) return;
   const std::size_t pops = concurrent_pops(cycle, target);
-  std::vector<Pid> ready;
-  Range all{0, kPidEnd};
-  PopOutcome scratch;  // counting must not change the pop's outcome
-  PopBudget none;
-  PopContext counting{cycle, target, scratch, none};
-  next_ready(counting, hint.runs, all, pops * kPartitionsMax, ready);
-  const std::size_t share = (ready.size() + pops - 1) / pops;
+  std::size_t ready = 0;
+  for (Pid from; ready < pops * kPartitionsMax; ++ready) {
+    const auto pid = cycle.view.next_ready(target.group_id(), from, store::kPidEnd, cycle.now).pid;
+    if (!pid) break;
+    from = Pid{pid->value + 1};
+  }
+  const std::size_t share = (ready + pops - 1) / pops;
   out.partitions_max = std::clamp<std::uint32_t>(static_cast<std::uint32_t>(share), 1, kPartitionsMax);
 }
 
@@ -170,40 +101,38 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
   PopOutcome out;
   out.batch = std::max<std::uint32_t>(pop.batch, 1);
   out.partitions_max = std::clamp<std::uint32_t>(pop.partitions_max, 1, kPartitionsMax);
-  const std::string from = cycle.hints.of(command.tenant, "", pop.group).next_queue;
+  const std::string from = cycle.hints.next_queue(command.tenant, pop.group);
   PopBudget budget{out.batch};
   std::optional<std::string> last;  // the last queue that yielded a claim
   std::size_t claims = 0;
   const auto names = labelled_queues(cycle, command.tenant, *pop.labels, from);
   for (const std::string& name : names) {
-    PopTarget target{command.tenant, pop, name, queue_id(command.tenant, name), {}, {}, {}};
+    PopTarget target{command.tenant, pop, name};
     prepare_target(cycle, target, out);
     PopContext context{cycle, target, out, budget};
     if (context.full()) continue;
-    GroupHint& hint = cycle.hints.of(command.tenant, name, pop.group);
+    GroupHint& hint = cycle.hints.of(target.group_id());
     collect_cold(context, hint);
     collect(context, hint);
-    if (out.claims.size() > claims) last = name;
-    claims = out.claims.size();
+    if (out.claims.size() == claims) continue;
+    last = name;
+    for (const SharedBytes shared = name; claims < out.claims.size(); ++claims)
+      out.claims[claims].queue = shared;
   }
   // If no queue matches, report the conflation setting that registration would store.
   const bool named = pop.group != kQueueMode;
   if (names.empty()) out.conflation = named && pop.conflation.value_or(false);
   // The next discovery pop starts after this queue.
-  if (last) cycle.hints.of(command.tenant, "", pop.group).next_queue = *last + '\0';
+  if (last) cycle.hints.next_queue(command.tenant, pop.group) = *last + '\0';
   return out;
 }
 
-}  // namespace
-
-PopOutcome plan(Cycle& cycle, const Command& command, const PopCommand& pop) {
-  if (pop.labels) return discover(cycle, command, pop);
-  PopTarget target{command.tenant, pop, pop.queue, queue_id(command.tenant, pop.queue), {}, {}, {}};
+PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop) {
+  PopTarget target{command.tenant, pop, pop.queue};
   PopOutcome out;
   prepare_target(cycle, target, out);
   if (!out.cold_reads.empty()) return out;
-  GroupHint none;
-  GroupHint& hint = target.queue ? cycle.hints.of(command.tenant, pop.queue, pop.group) : none;
+  GroupHint& hint = cycle.hints.of(target.group_id());
   choose_dimensions(cycle, target, hint, out);
   if (!target.queue) return out;
   PopBudget budget{out.batch};
@@ -214,6 +143,22 @@ PopOutcome plan(Cycle& cycle, const Command& command, const PopCommand& pop) {
   } else if (target.pinned) {
     try_claim(context, *target.pinned);
   }
+  return out;
+}
+
+// The names share one buffer.
+void name_partitions(const View& view, std::vector<PopClaim>& claims) {
+  std::size_t bytes = 0;
+  for (const PopClaim& claim : claims) bytes += view.partition_name(claim.pid).size();
+  SharedBuffer names(bytes);
+  for (PopClaim& claim : claims) claim.partition = names.copy(view.partition_name(claim.pid));
+}
+
+}  // namespace
+
+PopOutcome plan(Cycle& cycle, const Command& command, const PopCommand& pop) {
+  PopOutcome out = pop.labels ? discover(cycle, command, pop) : pop_queue(cycle, command, pop);
+  name_partitions(cycle.view, out.claims);
   return out;
 }
 

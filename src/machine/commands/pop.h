@@ -1,6 +1,7 @@
 // Leasing messages to a consumer group.
 #pragma once
 
+#include "base/shared_bytes.h"
 #include "machine/commands/command.h"
 
 namespace queen::machine {
@@ -55,8 +56,8 @@ BOOST_DESCRIBE_STRUCT(PopCommand, (),
 struct PopClaim {
   Pid pid;
   std::uint64_t queue_id = 0;
-  std::string queue;  // set for discovery pops only
-  std::string partition;
+  SharedBytes queue;  // set for discovery pops only
+  SharedBytes partition;
   std::uint64_t first = 0, last = 0;  // offsets leased, inclusive
   std::uint64_t deliver_from = 0;     // first offset to deliver: `first`, or `last` when conflating
   std::uint32_t delivery_attempt = 1;

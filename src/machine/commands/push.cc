@@ -10,6 +10,7 @@
 #include "base/table_hash.h"
 #include "machine/model/effects.h"
 #include "machine/plan/cycle.h"
+#include "store/typed/lookups.h"
 
 namespace queen::machine {
 namespace detail {
@@ -19,22 +20,39 @@ constexpr std::uint32_t kBuckets = 256;
 
 using ItemStatus = PushItemOutcome::Status;
 
+// What a push needs of a queue. A run of batches for one queue looks it up once.
+struct PushQueue {
+  store::QueueId id;  // 0 if there is none
+  std::uint64_t hash = 0;
+  bool has_row = false, encrypted = false;
+  std::int64_t dedup_window_us = 0;
+};
+
+PushQueue push_queue(const Cycle& cycle, std::string_view tenant, std::string_view name) {
+  const store::Queue* queue = cycle.view.find_queue(tenant, name);
+  if (queue == nullptr) return {{}, store::queue_hash(tenant, name)};
+  if (!queue->row) return {queue->id, queue->hash};
+  return {queue->id, queue->hash, true, queue->row->encryption_enabled,
+          queue->row->dedup_window_seconds * kSecondUs};
+}
+
 // A batch and the rows of its destination.
 struct Target {
   const Command& command;
   const PushBatch& batch;
   std::size_t ordinal = 0;  // index of the batch in its command
-  bool queue_exists = false;
-  std::int64_t dedup_window_us = 0;
+  const PushQueue& queue;
   std::optional<Pid> pid = {};
-  std::optional<store::PartitionRow> partition = {};
+  std::optional<store::Partition> partition = {};
 };
 
 std::uint16_t bucket_of(std::string_view tenant, const PushBatch& batch) {
-  Bytes name;
-  name.reserve(tenant.size() + batch.queue.size() + batch.partition.size() + 2);
-  name.append(tenant).append(1, '\x1F').append(batch.queue).append(1, '\x1F').append(batch.partition);
-  return static_cast<std::uint16_t>(xxh3_64(name) % kBuckets);
+  constexpr std::string_view kSeparator = "\x1F";
+  fmt::memory_buffer name;  // valid names fit without an allocation
+  for (const std::string_view part :
+       {tenant, kSeparator, batch.queue.view(), kSeparator, batch.partition.view()})
+    name.append(part);
+  return static_cast<std::uint16_t>(xxh3_64(BytesView(name.data(), name.size())) % kBuckets);
 }
 
 // Marks items that duplicate a stored message or an earlier item. Returns the number of items to store.
@@ -42,9 +60,9 @@ std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome
   const PushBatch& batch = target.batch;
   auto& stored = cycle.push.stored;
   stored.assign(batch.items(), std::nullopt);
-  if (target.partition && target.dedup_window_us > 0) {
+  if (target.partition && target.queue.dedup_window_us > 0) {
     const IdQuery query{cycle.view, *target.pid, *target.partition, batch.hashes,
-                        cycle.now - target.dedup_window_us};
+                        cycle.now - target.queue.dedup_window_us};
     cycle.dedup.find(query, stored);
     cycle.push.evicted.find(query, target.command.evicted_ids, stored);
   }
@@ -65,52 +83,66 @@ std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome
   return kept;
 }
 
-std::shared_ptr<const StoredPayload> payload_of(const PushBatch& batch, const PushBatchOutcome& out,
-                                                std::size_t kept) {
-  if (kept == batch.items() && batch.stored) return batch.stored;
-  auto payload = std::make_shared<StoredPayload>();
-  payload->bytes.reserve(batch.frames.size());
-  std::uint32_t begin = 0;
-  for (std::size_t i = 0; i < batch.items(); ++i) {
-    const std::uint32_t end = batch.frame_ends[i];
-    if (out.items[i].status == ItemStatus::queued) payload->bytes.append(batch.frames, begin, end - begin);
-    begin = end;
-  }
-  payload->raw_bytes = static_cast<std::uint32_t>(payload->bytes.size());
-  return payload;
+StoredPayload raw_payload(SharedBytes frames) {
+  const auto bytes = static_cast<std::uint32_t>(frames.size());
+  return {.bytes = std::move(frames), .raw_bytes = bytes};
 }
 
-Bytes hashes_of(const PushBatch& batch, const PushBatchOutcome& out, std::size_t kept) {
-  if (kept == batch.items()) return batch.hashes;
-  Bytes hashes;
-  hashes.reserve(kept * kHashBytes);
-  for (std::size_t i = 0; i < batch.items(); ++i)
-    if (out.items[i].status == ItemStatus::queued) hashes.append(batch.hashes, i * kHashBytes, kHashBytes);
-  return hashes;
+// Gives the append copies of the items that are not duplicates.
+void copy_queued_items(const PushBatch& batch, const PushBatchOutcome& out, Append& append) {
+  Bytes hashes, frames;
+  hashes.reserve(append.count * kHashBytes);
+  frames.reserve(batch.frames.size());
+  for (std::size_t i = 0, begin = 0; i < batch.items(); begin = batch.frame_ends[i++]) {
+    if (out.items[i].status != ItemStatus::queued) continue;
+    hashes.append(batch.hashes.view(), i * kHashBytes, kHashBytes);
+    frames.append(batch.frames.view(), begin, batch.frame_ends[i] - begin);
+  }
+  if (frames.size() < batch.frames.size() / 2) frames.shrink_to_fit();
+  append.hashes = std::move(hashes);
+  append.payload = raw_payload(std::move(frames));
+}
+
+// The appends of whole batches share a buffer with the other batches, for which the entry is not charged. If
+// those are most of it, the appends get a buffer of their own.
+void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std::span<Effect> emitted) {
+  std::size_t shared = 0, dropped = 0;
+  for (std::size_t i = 0; i < push.batches.size(); ++i) {
+    const PushBatch& batch = push.batches[i];
+    const bool whole = std::ranges::all_of(
+        out.batches[i].items, [](const auto& item) { return item.status == ItemStatus::queued; });
+    if (batch.stored) (whole ? shared : dropped) += batch.hashes.size() + batch.stored->bytes.size();
+  }
+  if (shared == 0 || shared >= dropped) return;
+  std::vector<SharedBytes*> slices;
+  for (Effect& effect : emitted)
+    if (auto* append = std::get_if<Append>(&effect); append != nullptr && append->payload->settled)
+      slices.insert(slices.end(), {&append->hashes, &append->payload->bytes});
+  repack(slices);
 }
 
 struct Destination {
-  std::string queue, partition;
+  std::string_view queue, partition;
   std::size_t ordinal = 0;  // index in the command
 };
 void create_queue(Cycle& cycle, const Command& command, const Destination& destination) {
   const Uuid uuid = derived_uuid(command.request_id, "queue", destination.ordinal);
-  cycle.emit(
-      QueueUpsert{command.tenant, destination.queue, implicit_queue(destination.queue, uuid, cycle.now)});
+  cycle.emit(QueueUpsert{command.tenant, std::string(destination.queue),
+                         implicit_queue(destination.queue, uuid, cycle.now)});
 }
 Pid create_partition(Cycle& cycle, const Command& command, const Destination& destination) {
   const Pid pid{cycle.log.next_pid++};
   cycle.emit(PartitionCreate{pid, derived_uuid(command.request_id, "partition", destination.ordinal),
-                             command.tenant, destination.queue, destination.partition,
+                             command.tenant, std::string(destination.queue),
+                             std::string(destination.partition),
                              std::max(cycle.now, cycle.partition_created_min)});
   return pid;
 }
 
 // Creates the queue and partition in the same entry as their first message.
 void create_missing(Cycle& cycle, Target& target) {
-  if (target.queue_exists && target.partition) return;
   const Destination destination{target.batch.queue, target.batch.partition, target.ordinal};
-  if (!target.queue_exists) create_queue(cycle, target.command, destination);
+  if (!target.queue.has_row) create_queue(cycle, target.command, destination);
   if (target.partition) return;
   target.pid = create_partition(cycle, target.command, destination);
   target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
@@ -125,8 +157,12 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
   append.count = static_cast<std::uint32_t>(kept);
   append.created_at =
       std::max({cycle.now, target.partition->created_at, target.partition->last_created_at + 1});
-  append.hashes = hashes_of(target.batch, out, kept);
-  append.payload = payload_of(target.batch, out, kept);
+  if (const PushBatch& batch = target.batch; kept == batch.items()) {
+    append.hashes = batch.hashes;
+    append.payload = batch.stored ? *batch.stored : raw_payload(batch.frames);
+  } else {
+    copy_queued_items(batch, out, append);
+  }
   append.payload_bytes = append.payload->raw_bytes;
   append.queue_id = out.queue_id;
   std::uint64_t offset = append.base_offset;
@@ -135,20 +171,16 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
   cycle.emit(std::move(append));
 }
 
-PushBatchOutcome plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max) {
+void plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max, PushBatchOutcome& out) {
   const PushBatch& batch = target.batch;
   INVARIANT(batch.hashes.size() == batch.items() * kHashBytes && batch.items() > 0,
             "a batch of {} items with {} bytes of hashes", batch.items(), batch.hashes.size());
   INVARIANT(batch.frame_ends.back() == batch.frames.size(), "frames end at {} of {}", batch.frame_ends.back(),
             batch.frames.size());
-  PushBatchOutcome out;
   out.items.resize(batch.items());
-  const QueueState& queue = *must(cycle.view.queue(target.command.tenant, batch.queue));
-  out.queue_id = queue.id;
-  target.queue_exists = queue.row.has_value();
-  if (queue.row) target.dedup_window_us = queue.row->dedup_window_seconds * kSecondUs;
-  target.pid = must(pid_of(cycle.view, target.command.tenant, batch.queue, batch.partition));
-  if (target.pid) target.partition = must(partition_row(cycle.view, *target.pid));
+  out.queue_id = target.queue.hash;
+  target.pid = cycle.view.find_partition(target.queue.id, batch.partition);
+  if (target.pid) target.partition = cycle.view.partition(*target.pid);
   if (batch.weight() > bytes_max) {
     for (PushItemOutcome& item : out.items) item.status = ItemStatus::too_large;
   } else if (const std::size_t kept = mark_duplicates(cycle, target, out); kept > 0) {
@@ -158,7 +190,6 @@ PushBatchOutcome plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max
   for (PushItemOutcome& item : out.items)
     if (item.first_in_batch) item.offset = out.items[*item.first_in_batch].offset;
   out.pid = target.pid.value_or(Pid{});
-  return out;
 }
 
 }  // namespace
@@ -189,27 +220,36 @@ const std::vector<std::optional<std::uint32_t>>& BatchDuplicateFinder::find(Byte
 
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal) {
-  const Destination destination{std::string(queue), std::string(partition), ordinal};
-  if (!must(queue_row(cycle.view, command.tenant, queue))) create_queue(cycle, command, destination);
-  if (const auto pid = must(pid_of(cycle.view, command.tenant, queue, partition))) return *pid;
+  const Destination destination{queue, partition, ordinal};
+  if (!push_queue(cycle, command.tenant, queue).has_row) create_queue(cycle, command, destination);
+  if (const auto pid = store::pid_of(cycle.view, command.tenant, queue, partition)) return *pid;
   return create_partition(cycle, command, destination);
 }
 
 RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const PushCommand& push) {
+  PushQueue queue;
+  std::string_view resolved;
+  const auto resolve = [&](const PushBatch& batch) -> const PushQueue& {
+    // An earlier batch may have created a queue that was missing.
+    if (!queue.has_row || batch.queue != resolved) queue = push_queue(cycle, command.tenant, batch.queue);
+    resolved = batch.queue;
+    return queue;
+  };
   // Reject the whole push rather than store plaintext in an encrypted queue.
   for (const PushBatch& batch : push.batches) {
-    if (batch.encrypted) continue;
-    const auto& queue = must(cycle.view.queue(command.tenant, batch.queue))->row;
-    if (queue && queue->encryption_enabled)
+    if (!batch.encrypted && resolve(batch).encrypted)
       return RequestError{
           ErrorCode::encryption_required,
-          "queue " + batch.queue +
+          "queue " + batch.queue.str() +
               " is encrypted, and the payloads are not: the node has no encryption key, or it failed"};
   }
   PushOutcome out;
-  out.batches.reserve(push.batches.size());
+  out.batches.resize(push.batches.size());
+  const std::size_t first_effect = cycle.entry.effects.size();
   for (std::size_t i = 0; i < push.batches.size(); ++i)
-    out.batches.push_back(plan_batch(cycle, {command, push.batches[i], i}, push.batch_bytes_max));
+    plan_batch(cycle, {command, push.batches[i], i, resolve(push.batches[i])}, push.batch_bytes_max,
+               out.batches[i]);
+  release_dropped_bytes(push, out, std::span(cycle.entry.effects).subspan(first_effect));
   return out;
 }
 
@@ -220,13 +260,15 @@ std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const Pus
   if (!pushed) return Rollback{std::string(name_of(pushed.error().code)), std::move(pushed.error().error)};
   out = std::move(*pushed);
   for (std::size_t i = 0; i < out.batches.size(); ++i) {
-    const std::string where = push.batches[i].partition + " of queue " + push.batches[i].queue;
+    const auto where = [&batch = push.batches[i]] {
+      return batch.partition.str() + " of queue " + batch.queue.str();
+    };
     for (const PushItemOutcome& item : out.batches[i].items) {
       if (item.status == Status::too_large)
-        return Rollback{"too_large", entry_limit_error("the push to partition " + where,
+        return Rollback{"too_large", entry_limit_error("the push to partition " + where(),
                                                        push.batches[i].weight(), push.batch_bytes_max)};
       if (item.status == Status::duplicate && !item.first_in_batch)
-        return Rollback{"duplicate", "partition " + where + " already contains a pushed transactionId"};
+        return Rollback{"duplicate", "partition " + where() + " already contains a pushed transactionId"};
     }
   }
   return std::nullopt;

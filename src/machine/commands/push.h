@@ -1,18 +1,23 @@
 // Appending messages to partitions.
 #pragma once
 
+#include "base/small_vector.h"
 #include "machine/commands/command.h"
 
 namespace queen::machine {
 
-// The items of one push that go to one partition, in request order.
+// A batch of up to this many items needs no allocation of its own, and neither does its outcome.
+inline constexpr std::size_t kInlineBatchItems = 4;
+
+// The items of one push that go to one partition, in request order. The batches of a command may share
+// buffers. The entry keeps `hashes` and `stored`, so theirs must hold little else.
 struct PushBatch {
-  std::string queue, partition;
-  Bytes hashes;                                 // 16 bytes per item: xxh3_128 of its transactionId
-  Bytes frames;                                 // message frames, concatenated
-  std::vector<std::uint32_t> frame_ends;        // end of each item's frame in `frames`
-  bool encrypted = false;                       // payloads are encrypted if the queue requires it
-  std::shared_ptr<const StoredPayload> stored;  // all frames in log form; used if no item is dropped
+  SharedBytes queue, partition;
+  SharedBytes hashes;  // 16 bytes per item: xxh3_128 of its transactionId
+  SharedBytes frames;  // message frames, concatenated
+  SmallVector<std::uint32_t, kInlineBatchItems> frame_ends;  // end of each item's frame in `frames`
+  bool encrypted = false;               // payloads are encrypted if the queue requires it
+  std::optional<StoredPayload> stored;  // all frames in log form; used if no item is dropped
   std::size_t items() const { return frame_ends.size(); }
   // weight() is the size that is compared with PushCommand::batch_bytes_max.
   static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
@@ -56,13 +61,13 @@ BOOST_DESCRIBE_STRUCT(PushItemOutcome, (), (status, offset, first_in_batch))
 struct PushBatchOutcome {
   Pid pid;  // 0 if the partition does not exist
   std::uint64_t queue_id = 0;
-  std::vector<PushItemOutcome> items;
+  SmallVector<PushItemOutcome, kInlineBatchItems> items;
 };
 BOOST_DESCRIBE_STRUCT(PushBatchOutcome, (), (pid, queue_id, items))
 
 struct PushOutcome {
   static constexpr std::size_t kOutcomeId = 1;
-  std::vector<PushBatchOutcome> batches;  // in the command's order
+  SmallVector<PushBatchOutcome, 1> batches;  // in the command's order
 };
 BOOST_DESCRIBE_STRUCT(PushOutcome, (), (batches))
 

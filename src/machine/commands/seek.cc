@@ -13,7 +13,7 @@ namespace {
 std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekCommand& seek,
                          SeekOutcome& out) {
   if (seek.partition) {
-    const auto pid = must(pid_of(cycle.view, command.tenant, seek.queue, *seek.partition));
+    const auto pid = store::pid_of(cycle.view, command.tenant, seek.queue, *seek.partition);
     return pid ? std::vector<Pid>{*pid} : std::vector<Pid>{};
   }
   auto pids = partitions_of(cycle.view, command.tenant, seek.queue, seek.from_pid, out.pid_end,
@@ -38,14 +38,15 @@ std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t c
 SeekOutcome plan(Cycle& cycle, const Command& command, const SeekCommand& seek) {
   SeekOutcome out;
   out.pid_end = seek.pid_end == 0 ? cycle.log.next_pid : seek.pid_end;
-  if (!must(queue_row(cycle.view, command.tenant, seek.queue))) return out;
+  if (!queue_row(cycle.view, command.tenant, seek.queue)) return out;
   const std::vector<Pid> pids = targets(cycle, command, seek, out);
   out.found = !pids.empty();
   out.partitions = static_cast<std::uint32_t>(pids.size());
-  const std::uint64_t queue = queue_id(command.tenant, seek.queue);
+  const std::uint64_t queue = store::queue_hash(command.tenant, seek.queue);
+  const SharedBytes group = seek.group;
   std::vector<CursorSet> moves;
   for (const Pid pid : pids) {
-    const auto partition = must(partition_row(cycle.view, pid));
+    const auto partition = cycle.view.partition(pid);
     INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, seek.queue);
     std::int64_t committed = partition->last_offset;
     if (seek.since_us) {
@@ -58,10 +59,10 @@ SeekOutcome plan(Cycle& cycle, const Command& command, const SeekCommand& seek) 
       }
       committed = *first - 1;
     }
-    const auto cursor = must(cursor_row(cycle.view, pid, seek.group));
+    const auto cursor = store::cursor_of(cycle.view, pid, seek.group);
     store::CursorRow row = moved_to(cursor, committed, cycle.now);
     if (cursor) row.total_consumed = consumed_after_seek(*cursor, committed, partition->log_start);
-    if (cursor != row) moves.push_back({pid, seek.group, std::move(row), 0, queue});
+    if (cursor != row) moves.push_back({pid, group, std::move(row), 0, queue});
   }
   if (!out.cold_reads.empty()) return out;
   for (CursorSet& move : moves) cycle.emit(std::move(move));
@@ -85,7 +86,7 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
                     return false;
                   });
   for (std::size_t i = 0; i < queues.size(); ++i) {
-    const auto registered = must(group_row(cycle.view, command.tenant, queues[i], subscribe.group));
+    const auto* registered = group_row(cycle.view, command.tenant, queues[i], subscribe.group);
     if (!registered) continue;
     ++out.rows;
     store::GroupRow row = *registered;

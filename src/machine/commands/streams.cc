@@ -40,7 +40,7 @@ struct StreamsCyclePlanner {
   Cycle& cycle;  // tentative
   const Command& command;
   const StreamsCycleCommand& body;
-  const store::PartitionRow& partition;
+  const store::Queue& queue;
   StreamsCycleOutcome& out;
 
   std::optional<Rollback> ack();
@@ -72,18 +72,18 @@ void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
 }
 
 void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
-  const auto queue = must(queue_row(cycle.view, partition.tenant, partition.queue));
-  if (queue && queue->retry_delay > 0) row.retry_at = cycle.now + queue->retry_delay * kMsUs;
+  if (queue.row && queue.row->retry_delay > 0) row.retry_at = cycle.now + queue.row->retry_delay * kMsUs;
 }
 
 std::optional<Rollback> StreamsCyclePlanner::ack() {
   if (!body.ack) return std::nullopt;
   const StreamsCycleCommand::Ack& ack = *body.ack;
-  const std::string group = body.group == kQueueMode
-                                ? group_with_lease(cycle.view, body.pid, ack.lease_id).value_or(body.group)
-                                : body.group;
-  auto cursor = must(cursor_row(cycle.view, body.pid, group));
-  if (!ack.lease_id.empty() && (!cursor || cursor->worker != ack.lease_id || !lease_live(*cursor, cycle.now)))
+  const store::Group* holder =
+      body.group == kQueueMode ? group_with_lease(cycle.view, body.pid, ack.lease_id) : nullptr;
+  const SharedBytes group = holder != nullptr ? holder->name : SharedBytes(body.group);
+  auto cursor = store::cursor_of(cycle.view, body.pid, group);
+  if (!ack.lease_id.empty() &&
+      (!cursor || cursor->worker != store::LeaseId::parse(ack.lease_id) || !lease_live(*cursor, cycle.now)))
     return Rollback{"bad_lease", "invalid or expired lease"};
   if (ack.completed && !(cursor && cursor->batch_end))
     return Rollback{"no_batch", "the group has no leased batch in this partition"};
@@ -106,7 +106,7 @@ std::optional<Rollback> StreamsCyclePlanner::ack() {
     if (ack.failed && cursor->batch_end >= first) delay_retry(*cursor);
     end_lease(*cursor, first);
   }
-  cycle.emit(CursorSet{body.pid, group, std::move(*cursor), 0, queue_id(partition.tenant, partition.queue)});
+  cycle.emit(CursorSet{body.pid, group, std::move(*cursor), 0, queue.hash});
   return std::nullopt;
 }
 
@@ -120,7 +120,7 @@ void StreamsCyclePlanner::state() {
   }
 }
 
-StreamsClaimOutcome::Status claim_status(const store::PartitionRow& partition,
+StreamsClaimOutcome::Status claim_status(const store::Partition& partition,
                                          const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
   using Status = StreamsClaimOutcome::Status;
   if (cursor && lease_live(*cursor, now_us)) return Status::busy;
@@ -156,14 +156,13 @@ StreamsRegisterOutcome plan(Cycle& cycle, const Command& command, const StreamsR
 
 StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycleCommand& body) {
   StreamsCycleOutcome out;
-  const auto partition = must(partition_row(cycle.view, body.pid));
+  const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, body.pid);
   const Bytes query = store::streams_query_key(command.tenant, body.query_id);
-  out.found = partition && partition->tenant == command.tenant &&
-              cycle.view.get(Keyspace::streams_queries, query).has_value();
+  out.found = queue != nullptr && cycle.view.get(Keyspace::streams_queries, query).has_value();
   if (!out.found) return out;
-  out.queue = partition->queue;
+  out.queue = queue->name;
   TentativeCycle tentative(cycle);
-  StreamsCyclePlanner planner{tentative.cycle(), command, body, *partition, out};
+  StreamsCyclePlanner planner{tentative.cycle(), command, body, *queue, out};
   std::optional<Rollback> failure = planner.ack();
   if (!failure) failure = planner.push();
   if (failure) {
@@ -182,23 +181,23 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
       cycle.view.get(Keyspace::streams_queries, store::streams_query_key(command.tenant, body.query_id));
   if (!stored) return {};
   const auto query = must(store::StreamsQueryRow::decode(*stored));
-  const std::string group = body.group.empty() ? "streams." + query.name : body.group;
+  const SharedBytes group = body.group.empty() ? "streams." + query.name : body.group;
   StreamsClaimOutcome out{true, cycle.now, cycle.now + body.lease_seconds * kSecondUs, {}};
   for (const Pid pid : body.pids) {
     StreamsClaimOutcome::Partition& result = out.partitions.emplace_back();
     result.pid = pid;
-    const auto partition = must(partition_row(cycle.view, pid));
-    if (!partition || partition->tenant != command.tenant || partition->queue != query.source) continue;
-    result.name = partition->partition;
-    auto cursor = must(cursor_row(cycle.view, pid, group));
-    result.status = claim_status(*partition, cursor, cycle.now);
+    const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, pid);
+    if (queue == nullptr || queue->name != query.source) continue;
+    result.name = cycle.view.partition_name(pid);
+    auto cursor = store::cursor_of(cycle.view, pid, group);
+    result.status = claim_status(cycle.view.partition(pid).value(), cursor, cycle.now);
     if (result.status != StreamsClaimOutcome::Status::claimed) continue;
     clear_lease(*cursor);
     cursor->batch_end = cursor->committed;
-    cursor->worker = body.lease_id.str();
+    cursor->worker = store::LeaseId{body.lease_id};
     cursor->lease_acquired = cycle.now;
     cursor->lease_expires = out.expires_us;
-    cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue_id(command.tenant, partition->queue)});
+    cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue->hash});
   }
   return out;
 }

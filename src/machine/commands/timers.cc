@@ -108,12 +108,15 @@ class TimerFirePlanner {
     }
   }
 
-  // A timer that fires frees its rows, but may add a pending row for each group. This is not an attempt.
+  // A timer that fires frees its rows, but may add a partition to the ready set of each group. This is not an
+  // attempt.
   bool postpone_if_full(const TimerFireCommand::Timer& timer, const store::TimerRow& row,
                         std::size_t groups) {
     constexpr std::int64_t kTimerRowsBytes = 200;  // at least, without the payload
     if (!cycle_.budget->reserve_is_spent() ||
-        static_cast<std::int64_t>(groups) * kPendingRowBytes <= kTimerRowsBytes + std::ssize(row.payload))
+        store::pid_of(cycle_.view, command_.tenant, timer.queue, row.partition) ||
+        static_cast<std::int64_t>(groups) * store::kReadyEntryBytes <=
+            kTimerRowsBytes + std::ssize(row.payload))
       return false;
     cycle_.emit(TimerBackoff{command_.tenant, timer.queue, timer.key,
                              saturating_add(cycle_.now, fire_.backoff_max_us), row.attempts,
@@ -131,16 +134,19 @@ class TimerFirePlanner {
     batch.partition = from.partition;
     batch.encrypted = true;  // encryption was checked when the timer was scheduled
     std::uint32_t begin = 0;
+    Bytes hashes, frames;
     for (std::size_t i = 0; i < selected.size(); ++i) {
       const std::uint32_t end = from.frame_ends[i];
       if (selected[i]) {
         indexes[i] = static_cast<std::uint32_t>(batch.items());
-        batch.hashes.append(from.hashes, i * kHashBytes, kHashBytes);
-        batch.frames.append(from.frames, begin, end - begin);
-        batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+        hashes.append(from.hashes, i * kHashBytes, kHashBytes);
+        frames.append(from.frames, begin, end - begin);
+        batch.frame_ends.push_back(static_cast<std::uint32_t>(frames.size()));
       }
       begin = end;
     }
+    batch.hashes = std::move(hashes);
+    batch.frames = std::move(frames);
     if (batch.items() == from.items()) batch.stored = from.stored;
     return indexes;
   }
@@ -164,7 +170,7 @@ class TimerFirePlanner {
   }
 
   bool has_window(const Due& due) const {
-    const auto queue = must(queue_row(cycle_.view, command_.tenant, due.timer->queue));
+    const auto* queue = queue_row(cycle_.view, command_.tenant, due.timer->queue);
     return queue && queue->dedup_window_seconds > 0;
   }
 
@@ -214,7 +220,7 @@ class TimerFirePlanner {
 RequestResult<TimersOutcome> plan(Cycle& cycle, const Command& command, const TimersCommand& timers) {
   for (const TimerOp& op : timers.ops) {
     if (op.kind != TimerOp::Kind::schedule || op.encrypted) continue;
-    const auto queue = must(queue_row(cycle.view, command.tenant, op.queue));
+    const auto* queue = queue_row(cycle.view, command.tenant, op.queue);
     if (queue && queue->encryption_enabled)
       return RequestError{
           ErrorCode::encryption_required,

@@ -6,10 +6,7 @@ namespace queen::machine {
 namespace detail {
 
 TraceOutcome plan(Cycle& cycle, const Command& command, const TraceCommand& body) {
-  if (body.pid) {
-    const auto partition = must(partition_row(cycle.view, *body.pid));
-    if (!partition || partition->tenant != command.tenant) return {false};
-  }
+  if (body.pid && tenants_queue_of(cycle.view, command.tenant, *body.pid) == nullptr) return {false};
   TraceAppend append{command.tenant, body.pid, body.transaction_id, body.row};
   append.row.created_at = cycle.now;
   cycle.emit(std::move(append));

@@ -9,8 +9,8 @@ struct CommandFormat {
   static constexpr wire::MsgpackType kStrings = wire::MsgpackType::bin;
 
   // This is a second copy of a batch's frames, which the planner can do without.
-  static void write(auto& out, const std::shared_ptr<const StoredPayload>&) { out.nil(); }
-  static void read(auto& in, std::shared_ptr<const StoredPayload>&) { in.nil(); }
+  static void write(auto& out, const std::optional<StoredPayload>&) { out.nil(); }
+  static void read(auto& in, std::optional<StoredPayload>&) { in.nil(); }
 
   // Push and ack outcomes go to disk, one per message, so their usual forms are written as a single integer:
   // the offset of a queued message, and flags for an ack without an error. The structured bindings stop the

@@ -53,6 +53,7 @@ constexpr std::size_t kBodyBytesMax = 256ULL << 20;
 constexpr std::size_t kFrameBytes = 4 + 8;
 constexpr std::size_t kEncodedCommandBytes = 16 + 4 + 4 + 2 + 2 + 4;
 constexpr std::size_t kEffectHeadBytes = 2 + 2 + 4;
+constexpr std::size_t kEffectBytesExpected = 256;  // most effects are smaller
 constexpr std::size_t kCommandCountAt = kFrameBytes + 2 + 4 + 8 + 8 + 8;
 constexpr std::uint16_t kOutcomeNone = 0, kOutcomeRecorded = 1;
 constexpr std::uint16_t kOutcomeRecordedVersion = 1;
@@ -80,6 +81,14 @@ struct EffectFormat {
 
   // A row is nested as the store encodes it.
   static void write(auto& out, const StoreRow auto& row) { out(row.encode()); }
+  // Every claim and ack has a cursor, so it is encoded in place.
+  static void write(auto& out, const store::CursorRow& row) {
+    out(std::uint32_t{0});
+    Bytes& bytes = out.bytes();
+    const std::size_t row_at = bytes.size();
+    row.append_to(bytes);
+    store_le(bytes.data() + row_at - 4, static_cast<std::uint32_t>(bytes.size() - row_at));
+  }
   template <StoreRow Row>
   static void read(auto& in, Row& row) {
     auto decoded = Row::decode(in.bytes().sized32());
@@ -137,7 +146,8 @@ std::uint32_t lowest_data_version(const Entry& entry) {
 }
 
 std::size_t expected_bytes(const Entry& entry) {
-  std::size_t bytes = 64 + entry.commands.size() * kEncodedCommandBytes + entry.effects.size() * 192;
+  std::size_t bytes =
+      64 + entry.commands.size() * kEncodedCommandBytes + entry.effects.size() * kEffectBytesExpected;
   for (const Effect& effect : entry.effects)
     if (const auto* append = std::get_if<Append>(&effect)) bytes += append->hashes.size();
   for (const EntryCommand& command : entry.commands)
@@ -229,10 +239,11 @@ Result<EffectBytes> read_effect_bytes(EntryReader& in, std::uint32_t data_versio
   return effect;
 }
 
-bool decode_effect(const EffectBytes& bytes, Effect& effect) {
+bool decode_effect(const EffectBytes& bytes, const std::shared_ptr<const void>& owner, Effect& effect) {
   boost::mp11::mp_with_index<kKinds.size()>(bytes.index, [&effect](auto index) { effect.emplace<index>(); });
   if (auto* dead_letter = std::get_if<DlqInsert>(&effect)) dead_letter->row.in_log = bytes.version == 2;
   EntryReader in(bytes.body);
+  in.share_input(owner);
   std::visit(in, effect);
   return in.done() && version_of(effect) == bytes.version;
 }
@@ -286,14 +297,14 @@ std::uint32_t data_version_of(const Effect& effect) {
                   empty_lease ? kEmptyLeaseDataVersion : 1);
 }
 
-std::size_t encoded_bytes(std::span<const Effect> effects) {
+std::size_t encoded_bytes(std::span<const Effect> effects, Bytes& scratch) {
   std::size_t bytes = 0;
-  Bytes encoded;
-  EntryWriter out(encoded);
+  scratch.reserve(kEffectBytesExpected);
+  EntryWriter out(scratch);
   for (const Effect& effect : effects) {
-    encoded.clear();
+    scratch.clear();
     write_effect(out, effect);
-    bytes += encoded.size();
+    bytes += scratch.size();
   }
   return bytes;
 }
@@ -316,10 +327,12 @@ Bytes encode_entry(const Entry& entry) {
 }
 
 Result<Entry> decode_entry(BytesView bytes) {
+  const auto copy = std::make_shared<const Bytes>(bytes);
+  const std::shared_ptr<const void> owner = copy;
   Entry entry;
   // Does not reserve from the untrusted count: an effect is far larger in memory than its smallest encoding.
-  const Status status = read_entry(bytes, Commands::kept, entry, [&entry](const EffectBytes& effect) {
-    return decode_effect(effect, entry.effects.emplace_back());
+  const Status status = read_entry(*copy, Commands::kept, entry, [&](const EffectBytes& effect) {
+    return decode_effect(effect, owner, entry.effects.emplace_back());
   });
   if (!status) return status.error();
   return entry;

@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "base/shared_bytes.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -36,7 +37,7 @@ inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
 
 // The payload of one append, in the form written to the log.
 struct StoredPayload {
-  Bytes bytes;  // message frames, or their zstd form
+  SharedBytes bytes;  // message frames, or their zstd form
   bool compressed = false;
   bool settled = false;         // compression was already attempted; `bytes` is final
   std::uint32_t raw_bytes = 0;  // size before compression
@@ -50,7 +51,7 @@ struct QueueUpsert {
   std::string tenant, queue;
   store::QueueRow row;
 };
-// Removes a queue with its groups, partition names, pending rows, dead letters and counters. Its partitions
+// Removes a queue with its groups, partition names, dead letters and counters. Its partitions
 // are marked as garbage, and DeleteChunk removes their remaining rows later.
 struct QueueDelete {
   static constexpr EffectKind kKind{2, {2}};
@@ -61,7 +62,7 @@ struct GroupUpsert {
   std::string tenant, queue, group;
   store::GroupRow row;
 };
-// Removes a group's registration, pending rows and counters. CursorDelete removes its cursors.
+// Removes a group's registration. CursorDelete removes its cursors.
 struct GroupDelete {
   static constexpr EffectKind kKind{4, {2}};
   std::string tenant, queue, group;
@@ -86,16 +87,16 @@ struct Append {
   std::uint64_t base_offset = 0;
   std::uint32_t count = 0;
   std::int64_t created_at = 0;
-  Bytes hashes;                                  // kHashBytes per message
-  std::uint32_t payload_bytes = 0;               // uncompressed size; encoded in place of the payload
-  std::shared_ptr<const StoredPayload> payload;  // not encoded; null after decoding
-  std::uint64_t queue_id = 0;                    // not encoded; selects the queue log; 0 = look it up
+  SharedBytes hashes;                    // kHashBytes per message
+  std::uint32_t payload_bytes = 0;       // uncompressed size; encoded in place of the payload
+  std::optional<StoredPayload> payload;  // not encoded; absent after decoding
+  std::uint64_t queue_id = 0;            // not encoded; selects the queue log; 0 = look it up
 };
 
 struct CursorSet {
   static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5}};
   Pid pid;
-  std::string group;
+  SharedBytes group;
   store::CursorRow row;
   std::uint32_t failed_delta = 0;
   std::uint64_t queue_id = 0;  // not encoded
@@ -140,7 +141,7 @@ struct KvDelete {
   static constexpr EffectKind kKind{14, {1}};
   std::string tenant, ns, key;
 };
-// Detaches partitions from a queue that is being deleted. Removes their names and pending rows, and marks
+// Detaches partitions from a queue that is being deleted. Removes their names, and marks
 // their other rows as garbage.
 struct GarbageAdd {
   static constexpr EffectKind kKind{27, {2}};
@@ -149,7 +150,7 @@ struct GarbageAdd {
   std::vector<Pid> pids;
 };
 // Removes up to `limit` rows of garbage partitions, in this order: cursors and leases, dead-letter positions,
-// append rows, streams state, counters, and the garbage row, which records the progress.
+// append rows, streams state, and the garbage row, which records the progress.
 struct DeleteChunk {
   static constexpr EffectKind kKind{28, {2}};
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
@@ -256,8 +257,8 @@ using Effect =
 std::uint16_t kind_of(const Effect& effect);
 // Returns the lowest data version that includes the effect.
 std::uint32_t data_version_of(const Effect& effect);
-// Returns what the effects add to an encoded entry.
-std::size_t encoded_bytes(std::span<const Effect> effects);
+// Returns what the effects add to an encoded entry. Overwrites `scratch`.
+std::size_t encoded_bytes(std::span<const Effect> effects, Bytes& scratch);
 
 // The outcome of a forwarded command. The forwarding node reads it when it applies the entry.
 struct RecordedOutcome {
@@ -287,6 +288,7 @@ struct Entry {
 Bytes encode_entry(const Entry& entry);
 // Errors: corrupt for malformed input; invalid for a format, effect kind or version that this build does not
 // support, in which case the node must stop. Allocation is proportional to the input size.
+// The SharedBytes of all effects are slices of one copy of `bytes`.
 Result<Entry> decode_entry(BytesView bytes);
 // For recovery, appends_of() decodes only the position of each append. It fails like decode_entry().
 struct AppendRef {

@@ -4,7 +4,7 @@
 // Expiry is lazy: no timer or log entry ends the lease. It stays in the row, and lease_live() returns false
 // once log time reaches `lease_expires`. The code that acts on this, relative to src/:
 //
-//   machine/apply/run_effect.cc            sets the partition's `pending` row to become ready at the expiry.
+//   store/typed/lookups.cc                 makes the partition ready at the expiry.
 //   broker/consume/pop_flow.cc             retries parked pops at that time.
 //   machine/plan/consume/pop_claim.cc      replaces the expired lease, redelivers the unacked messages and
 //                                          counts the expiry towards the queue's maxDeliveries.

@@ -9,19 +9,12 @@
 
 namespace queen::machine {
 
-// Returns the group whose cursor in the partition holds the lease, which may have expired. `lease_id` may be
-// any input.
-inline std::optional<std::string> group_with_lease(const store::View& view, Pid pid,
-                                                   std::string_view lease_id) {
-  if (!Uuid::parse(lease_id)) return std::nullopt;
-  std::optional<std::string> group;
-  view.scan(store::Keyspace::leases_by_worker, store::leases_by_worker_prefix(lease_id),
-            store::lease_by_worker_key(lease_id, pid, ""), [&](BytesView key, BytesView) {
-              auto lease = store::parse_lease_by_worker_key(key);
-              if (lease && lease->pid == pid) group = std::move(lease->group);
-              return false;
-            });
-  return group;
+// Returns the group whose cursor in the partition holds the lease, which may have expired, or null.
+// `lease_id` may be any input.
+inline const store::Group* group_with_lease(const store::View& view, Pid pid, std::string_view lease_id) {
+  const auto lease = store::LeaseId::parse(lease_id);
+  const auto claim = lease ? view.next_claim(*lease, pid) : std::nullopt;
+  return claim && claim->pid == pid ? view.group(claim->group) : nullptr;
 }
 
 }  // namespace queen::machine

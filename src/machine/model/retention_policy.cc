@@ -1,8 +1,10 @@
 #include "machine/model/retention_policy.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
 
 #include "machine/model/row_lookup.h"
+#include "store/typed/lookups.h"
 
 namespace queen::machine {
 
@@ -34,15 +36,6 @@ bool cursor_idle(const store::CursorRow& cursor, std::int64_t before_us) {
          cursor.lease_expires.value_or(0) < before_us;
 }
 
-bool has_row(const View& view, Keyspace keyspace, BytesView prefix) {
-  bool found = false;
-  view.scan(keyspace, prefix, {}, [&](BytesView, BytesView) {
-    found = true;
-    return false;
-  });
-  return found;
-}
-
 }  // namespace
 
 std::int64_t Cutoffs::furthest() const {
@@ -51,13 +44,20 @@ std::int64_t Cutoffs::furthest() const {
 
 Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optional<std::int64_t> sink_end,
                    std::int64_t txn_window_min_us) {
+  Cutoffs out = cutoffs_without_hold(queue, now_us, txn_window_min_us);
+  if (queue.retention_sink_hold.empty()) return out;
+  const std::int64_t floor = hold_floor(queue, now_us, sink_end);
+  out.all = std::min(out.all, floor);
+  out.completed = std::min(out.completed, floor);
+  return out;
+}
+
+Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
+                             std::int64_t txn_window_min_us) {
   Cutoffs out;
-  const std::int64_t floor = queue.retention_sink_hold.empty() ? std::numeric_limits<std::int64_t>::max()
-                                                               : hold_floor(queue, now_us, sink_end);
-  if (queue.retention_enabled && queue.retention_seconds > 0)
-    out.all = std::min(ago(now_us, queue.retention_seconds), floor);
+  if (queue.retention_enabled && queue.retention_seconds > 0) out.all = ago(now_us, queue.retention_seconds);
   if (queue.retention_enabled && queue.completed_retention_seconds > 0)
-    out.completed = std::min(ago(now_us, queue.completed_retention_seconds), floor);
+    out.completed = ago(now_us, queue.completed_retention_seconds);
   if (queue.max_wait_time_seconds > 0) out.wait = ago(now_us, queue.max_wait_time_seconds);
   const std::int64_t window = std::max({queue.dedup_window_seconds, queue.completed_retention_seconds, 0});
   out.txns = now_us - std::max(window * kSecondUs, txn_window_min_us);
@@ -71,50 +71,42 @@ std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us)
 }
 
 std::int64_t evicted_before_us(const View& view) {
-  const auto row = view.get(Keyspace::flags, store::flag_key(kEvictedBeforeFlag));
+  static const Bytes key = store::flag_key(kEvictedBeforeFlag);
+  const auto row = view.find(Keyspace::flags, key);
   return row ? must(store::decode_i64_row(must(store::decode_bytes_row(*row)))) : 0;
 }
 
-Result<std::vector<RegisteredGroup>> registered_groups(const View& view, std::string_view tenant,
-                                                       std::string_view queue) {
+std::vector<RegisteredGroup> registered_groups(const View& view, const store::Queue& queue) {
   std::vector<RegisteredGroup> out;
-  bool corrupt = false;
-  view.scan(Keyspace::groups, store::groups_prefix(tenant, queue), {}, [&](BytesView key, BytesView value) {
-    auto name = store::parse_group_key(key);
-    const auto row = store::GroupRow::decode(value);
-    corrupt = !name || !row;
-    if (!corrupt) out.push_back({std::move(name->group), subscription_start_us(*row)});
-    return !corrupt;
-  });
-  if (corrupt) return Error{Errc::corrupt, "a group row does not decode"};
+  view.scan(
+      Keyspace::groups, store::groups_prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
+        const auto name = store::parse_group_key(key);
+        const store::Group* group = name ? view.find_group(queue.id, name->group) : nullptr;
+        INVARIANT(group != nullptr && group->row, "a group row of queue {} does not decode", queue.name);
+        out.push_back({group->id, store::subscription_start_us(*group->row)});
+        return true;
+      });
   return out;
 }
 
-Result<Completion> completion_of(const View& view, Pid pid, std::int64_t log_start,
-                                 const std::vector<RegisteredGroup>& groups) {
+Completion completion_of(const View& view, Pid pid, std::int64_t log_start,
+                         const std::vector<RegisteredGroup>& groups) {
   Completion out;
-  std::vector<std::string> with_cursor;
-  std::vector<std::pair<std::int64_t, std::int64_t>> acknowledged;  // (after, last] of each cursor
-  bool corrupt = false;
-  view.scan(Keyspace::cursors, store::cursors_prefix(pid), {}, [&](BytesView key, BytesView value) {
-    auto name = store::parse_cursor_key(key);
-    const auto row = store::CursorRow::decode(value);
-    corrupt = !name || !row;
-    if (corrupt) return false;
-    out.committed = std::min(out.committed.value_or(row->committed), row->committed);
-    with_cursor.push_back(std::move(name->group));
-    if (row->total_consumed > 0)
-      acknowledged.emplace_back(row->committed - static_cast<std::int64_t>(row->total_consumed),
-                                row->committed);
+  // (after, last] of each cursor
+  boost::container::small_vector<std::array<std::int64_t, 2>, 16> acknowledged;
+  view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
+    out.committed = std::min(out.committed.value_or(cursor.committed), cursor.committed);
+    if (cursor.total_consumed > 0)
+      acknowledged.push_back(
+          {cursor.committed - static_cast<std::int64_t>(cursor.total_consumed), cursor.committed});
     return true;
   });
-  if (corrupt) return Error{Errc::corrupt, "a cursor row does not decode"};
-  std::ranges::sort(acknowledged);
+  std::sort(acknowledged.begin(), acknowledged.end());
   out.acknowledged = log_start - 1;
   for (const auto& [after, last] : acknowledged)
     if (after <= out.acknowledged) out.acknowledged = std::max(out.acknowledged, last);
   for (const RegisteredGroup& group : groups)
-    if (!std::ranges::binary_search(with_cursor, group.group))
+    if (!view.cursor(pid, group.group))
       out.wanted_us = std::min(out.wanted_us.value_or(group.wanted_us), group.wanted_us);
   return out;
 }
@@ -131,22 +123,18 @@ bool message_due(const Cutoffs& cutoffs, const Completion& completion, std::int6
          (timestamp < cutoffs.completed && completed(completion, last_offset, timestamp));
 }
 
-Result<bool> partition_dead(const View& view, Pid pid, const store::PartitionRow& partition,
-                            std::int64_t now_us, std::int64_t cleanup_us) {
+bool partition_dead(const View& view, Pid pid, const store::Partition& partition, std::int64_t now_us,
+                    std::int64_t cleanup_us) {
   const std::int64_t before = now_us - cleanup_us;
   if (partition.created_at >= before || partition.last_write_at >= before) return false;
   if (std::min({partition.log_start, partition.txns_start, partition.rows_start}) <= partition.last_offset)
     return false;
-  if (has_row(view, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid))) return false;
+  if (count_rows(view, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), 1) > 0) return false;
   bool idle = true;
-  bool corrupt = false;
-  view.scan(Keyspace::cursors, store::cursors_prefix(pid), {}, [&](BytesView, BytesView value) {
-    const auto row = store::CursorRow::decode(value);
-    corrupt = !row;
-    idle = !corrupt && cursor_idle(*row, before);
+  view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
+    idle = cursor_idle(cursor, before);
     return idle;
   });
-  if (corrupt) return Error{Errc::corrupt, "a cursor row does not decode"};
   // Streams state keeps the partition alive: open windows wait indefinitely for its next message.
   return idle && detail::streams_state_of(view, pid, 1).empty();
 }

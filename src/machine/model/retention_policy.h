@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "base/ids.h"
-#include "base/result.h"
 #include "store/schema/rows.h"
 #include "store/view.h"
 
@@ -36,6 +35,10 @@ struct Cutoffs {
 Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optional<std::int64_t> sink_end_us,
                    std::int64_t txn_window_min_us);
 
+// Like cutoffs_of(), as if the queue had no retention hold.
+Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
+                             std::int64_t txn_window_min_us);
+
 // Returns the timestamp from which pops need the append rows in memory, to evaluate a delay or window buffer.
 std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us);
 
@@ -55,14 +58,12 @@ struct Completion {
   std::int64_t acknowledged = -1;
 };
 struct RegisteredGroup {
-  std::string group;
+  store::GroupId group;
   std::int64_t wanted_us = 0;
 };
-// Both functions fail with Errc::corrupt if a row cannot be decoded.
-Result<std::vector<RegisteredGroup>> registered_groups(const store::View& view, std::string_view tenant,
-                                                       std::string_view queue);
-Result<Completion> completion_of(const store::View& view, Pid pid, std::int64_t log_start,
-                                 const std::vector<RegisteredGroup>& groups);
+std::vector<RegisteredGroup> registered_groups(const store::View& view, const store::Queue& queue);
+Completion completion_of(const store::View& view, Pid pid, std::int64_t log_start,
+                         const std::vector<RegisteredGroup>& groups);
 // Returns whether the retained messages up to the append that ends at `last_offset` were acknowledged, and no
 // group still wants them.
 bool completed(const Completion& completion, std::int64_t last_offset, std::int64_t timestamp);
@@ -72,8 +73,8 @@ bool message_due(const Cutoffs& cutoffs, const Completion& completion, std::int6
                  std::int64_t timestamp);
 
 // Returns whether the partition is empty and has been idle for `cleanup_us`. Its hashes and append rows must
-// be gone too, because a recreated partition could not deduplicate against them. Errors: corrupt.
-Result<bool> partition_dead(const store::View& view, Pid pid, const store::PartitionRow& partition,
-                            std::int64_t now_us, std::int64_t cleanup_us);
+// be gone too, because a recreated partition could not deduplicate against them.
+bool partition_dead(const store::View& view, Pid pid, const store::Partition& partition, std::int64_t now_us,
+                    std::int64_t cleanup_us);
 
 }  // namespace queen::machine

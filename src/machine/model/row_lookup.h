@@ -1,4 +1,4 @@
-// Typed row lookups shared by planning and apply.
+// Lookups in the ordered tables, shared by planning and apply. See also store/typed/lookups.h.
 #pragma once
 
 #include <cstddef>
@@ -14,9 +14,9 @@
 #include "base/invariant.h"
 #include "base/result.h"
 #include "base/time_units.h"
-#include "machine/model/subscription.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/typed/lookups.h"
 #include "store/view.h"
 
 namespace queen::machine::detail {
@@ -41,41 +41,12 @@ T must(Result<T> result) {
   return std::move(*result);
 }
 
-Result<std::optional<store::QueueRow>> queue_row(const View& view, std::string_view tenant,
-                                                 std::string_view queue);
-Result<std::optional<store::GroupRow>> group_row(const View& view, std::string_view tenant,
-                                                 std::string_view queue, std::string_view group);
-Result<std::optional<store::PartitionRow>> partition_row(const View& view, Pid pid);
-Result<std::optional<store::CursorRow>> cursor_row(const View& view, Pid pid, std::string_view group);
-Result<std::optional<Pid>> pid_of(const View& view, std::string_view tenant, std::string_view queue,
-                                  std::string_view partition);
-// Reads a `counters`, `pending` or `leases_by_worker` row.
-Result<std::optional<std::int64_t>> number_row(const View& view, Keyspace keyspace, BytesView key);
-
-// append_at() returns the append row that contains `offset`, or nullopt if it is not in the store.
-struct FoundAppend {
-  std::int64_t base = 0;
-  Bytes bytes;
-  store::AppendRowView row;  // borrows from `bytes`
-};
-std::optional<FoundAppend> append_at(const View& view, Pid pid, std::int64_t offset);
-
-// Returns the first offset >= `oldest` whose timestamp is >= `since`, or last_offset + 1 if there is none.
-// Requires oldest >= rows_start. Uses binary search, since timestamps increase with offsets.
-std::int64_t first_offset_since(const View& view, Pid pid, const store::PartitionRow& partition,
-                                std::int64_t oldest, std::int64_t since);
-
-// Like first_offset_since(), but `oldest` may be below rows_start. If `cold` is set, the offset lies in
-// [oldest, rows_start] and must be looked up in the log.
-struct TimestampSearch {
-  std::int64_t offset = 0;
-  bool cold = false;
-};
-TimestampSearch search_timestamp(const View& view, Pid pid, const store::PartitionRow& partition,
-                                 std::int64_t oldest, std::int64_t since);
-
-// Returns xxh3_64(tenant 0x1F queue), with 0 mapped to 1.
-std::uint64_t queue_id(std::string_view tenant, std::string_view queue);
+// These return null if the queue does not exist or the group is not registered. See TypedView for lifetimes.
+const store::QueueRow* queue_row(const View& view, std::string_view tenant, std::string_view queue);
+const store::GroupRow* group_row(const View& view, std::string_view tenant, std::string_view queue,
+                                 std::string_view group);
+// Returns the partition's queue, or null if the tenant has no such partition.
+const store::Queue* tenants_queue_of(const View& view, std::string_view tenant, Pid pid);
 
 // The id allocators and timestamps that carry over from one entry to the next.
 struct LogState {

@@ -3,10 +3,13 @@
 
 #include <algorithm>
 
+#include "base/small_vector.h"
 #include "machine/model/effects.h"
 
 namespace queen::machine {
 namespace {
+
+constexpr std::size_t kSortedInline = 128;  // values that a check sorts without allocating
 
 Error invalid_entry(std::string what) {
   return {Errc::corrupt, "entry: " + std::move(what)};
@@ -21,7 +24,7 @@ Status check_spans(const Entry& entry) {
     if (entry.commands.empty() && entry.effects.size() == 1) return {};
     return invalid_entry("a membership shares its entry with commands or other effects");
   }
-  std::vector<std::pair<std::uint64_t, std::uint64_t>> spans;
+  SmallVector<std::pair<std::uint64_t, std::uint64_t>, kSortedInline> spans;
   spans.reserve(entry.commands.size());
   for (const EntryCommand& command : entry.commands) {
     if (command.effect_count == 0) return invalid_entry("a command has no effects");
@@ -40,7 +43,7 @@ Status check_spans(const Entry& entry) {
 }
 
 Status check_request_ids(const Entry& entry) {
-  std::vector<Uuid> ids;
+  SmallVector<Uuid, kSortedInline> ids;
   ids.reserve(entry.commands.size());
   for (const EntryCommand& command : entry.commands) ids.push_back(command.request_id);
   std::sort(ids.begin(), ids.end());
@@ -50,7 +53,7 @@ Status check_request_ids(const Entry& entry) {
 }
 
 Status check_numbers(const Entry& entry) {
-  std::vector<std::uint64_t> pids;
+  SmallVector<std::uint64_t, kSortedInline> pids;
   std::uint64_t kv_version = entry.kv_version_base;
   for (const Effect& effect : entry.effects) {
     if (const auto* create = std::get_if<PartitionCreate>(&effect)) pids.push_back(create->pid.value);

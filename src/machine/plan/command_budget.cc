@@ -9,8 +9,7 @@
 namespace queen::machine::detail {
 namespace {
 
-// A new row is also in the overlay, in the entry and in the checkpoint. Measured for pending rows: 280 B
-// each.
+// A new row is also in the overlay, in the entry and in the checkpoint.
 constexpr std::int64_t kCopies = 4;
 // Less than this is left to the memory watermark, so that consumers go on under memory pressure.
 constexpr std::int64_t kSmallGrowthBytes = 256 << 10;
@@ -39,8 +38,7 @@ bool may_use_reserve(const Effect& effect) {
 bool only_moves_cursors(const Command& command, std::span<const Effect> effects,
                         const store::Overlay::Growth& growth) {
   const auto* transaction = std::get_if<TransactionCommand>(&command.body);
-  return (transaction == nullptr || transaction->positions.empty()) &&
-         !growth.inserted.test(static_cast<std::size_t>(store::Keyspace::cursors)) &&
+  return (transaction == nullptr || transaction->positions.empty()) && !growth.adds_cursor &&
          std::ranges::all_of(effects, [](const Effect& effect) { return is_one_of<CursorSet>(effect); });
 }
 
@@ -61,7 +59,11 @@ std::optional<RequestError> CommandBudget::reserve_group(std::size_t partitions)
                         fmt::format("the new consumer groups of the request read more than {} "
                                     "partitions in total; split it into smaller requests",
                                     kFanOutMax)};
-  return reserve(static_cast<std::int64_t>(partitions) * kPendingRowBytes);
+  return reserve(static_cast<std::int64_t>(partitions) * store::kReadyEntryBytes);
+}
+
+std::optional<RequestError> CommandBudget::reserve_cursors(std::size_t count) {
+  return reserve(static_cast<std::int64_t>(count) * store::charged_bytes(store::CursorRow{}));
 }
 
 std::optional<RequestError> CommandBudget::reserve_dead_letter(std::size_t row_bytes) {

@@ -11,9 +11,6 @@
 
 namespace queen::machine::detail {
 
-// About what a pending row is charged with.
-inline constexpr std::int64_t kPendingRowBytes = 100;
-
 // New data must fit below the tenant's limit. The rows of consumers (groups, cursors and dead letters) may
 // use a reserve of half as much again. Deletions and updates of existing cursors always fit.
 class CommandBudget {
@@ -24,6 +21,7 @@ class CommandBudget {
   // These check rows before they are written, because one small command can add very many. The calls of a
   // command add up. Codes: those of check(), and too_large.
   std::optional<RequestError> reserve_group(std::size_t partitions);
+  std::optional<RequestError> reserve_cursors(std::size_t count);
   std::optional<RequestError> reserve_dead_letter(std::size_t row_bytes);
   // Checks the planned command, whose writes follow the savepoint of `overlay`. Codes: memory_quota_exceeded,
   // memory_pressure.

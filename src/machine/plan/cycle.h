@@ -10,46 +10,15 @@
 #include <vector>
 
 #include "base/table_hash.h"
-#include "machine/model/coalescing_view.h"
 #include "machine/model/commands.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/command_budget.h"
-#include "machine/plan/consume/ready_runs.h"
+#include "machine/plan/consume/pop_hints.h"
 #include "machine/plan/dedup/dedup_index.h"
 #include "machine/plan/dedup/evicted_id_check.h"
 #include "machine/plan/planner.h"
 
 namespace queen::machine::detail {
-
-// Scheduling hints for one (tenant, queue, group). They affect the order in which pops visit partitions and
-// the autopilot's batch size, but not correctness, so they may be dropped at any time.
-struct GroupHint {
-  std::uint64_t next_pid = 0;                // round-robin position of the next pop
-  std::optional<double> drained_per_second;  // smoothed: messages acked per second of lease
-  ReadyRuns runs;                            // partitions known not to be ready
-  std::string next_queue;                    // round-robin position of the next discovery pop
-};
-class GroupHints final : public PendingWatch {
- public:
-  // Finds or creates a hint. The reference is valid until the next call.
-  GroupHint& of(std::string_view tenant, std::string_view queue, std::string_view group);
-  // Records a throughput sample, in messages per second of lease time.
-  void record_throughput(std::string_view tenant, std::string_view queue, std::string_view group,
-                         double per_second);
-  // Records each rate in `other` as one sample.
-  void merge_rates(const GroupHints& other);
-  // Drops the hints of all groups of a queue.
-  void forget(std::string_view tenant, std::string_view queue);
-  // Invalidates cached runs. Required when planned effects are discarded or a delay is shortened.
-  void invalidate_runs();
-  void invalidate_runs(std::string_view tenant, std::string_view queue, std::string_view group);
-  void pending(BytesView key, std::int64_t ready_at) override;
-
- private:
-  GroupHint& at(const Bytes& key);
-  static void smooth(GroupHint& hint, double per_second);
-  std::unordered_map<Bytes, GroupHint, TableHash, std::equal_to<>> hints_;
-};
 
 // Finds duplicates within one batch. Reuses its buffers to avoid allocation.
 class BatchDuplicateFinder {
@@ -79,16 +48,17 @@ struct PushScratch {
 enum class CycleMode : std::uint8_t { final, tentative };
 
 struct Cycle {
-  CoalescingView& view;
+  View& view;
   std::int64_t now = 0;
   EntryIndex index;
   std::span<const Command* const> commands;
   LogState& log;
   DedupIndex& dedup;
-  GroupHints& hints;
+  PopHints& hints;
   PushScratch& push;
   Entry& entry;
-  std::unordered_map<Bytes, std::size_t> pops_by_group;  // by group key; computed lazily
+  // By tenant, queue and group; computed lazily.
+  std::map<std::array<std::string_view, 3>, std::size_t> pops_by_group;
   CycleMode mode = CycleMode::final;
   // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
   std::optional<RequestError> rejection = {};
@@ -115,9 +85,11 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 // Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
-// Returns the number of groups of a queue, which is how many rows a write to one of its partitions updates.
+// Returns the number of groups of a queue, which is how many ready sets a write to one of its partitions
+// updates.
 std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue);
-// Emits the registration of a new group. Returns false, and rejects the command, if it exceeds a limit.
+// Emits the registration of a new group of an existing queue. Returns false, and rejects the command, if it
+// exceeds a limit.
 bool register_group(Cycle& cycle, GroupUpsert group);
 // Returns the error message for `what`, whose size `bytes` exceeds the entry size limit `bytes_max`.
 std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max);

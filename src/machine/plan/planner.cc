@@ -1,8 +1,8 @@
 #include "machine/plan/planner.h"
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <map>
-#include <unordered_set>
 #include <utility>
 
 #include "base/response_budget.h"
@@ -16,11 +16,6 @@ namespace {
 
 using namespace detail;
 
-// When this many groups have hints, all hints are dropped. That only makes a few pops less fair.
-constexpr std::size_t kHintsMax = 65'536;
-// The weight of a new sample in the moving average of a group's throughput.
-constexpr double kSampleWeight = 0.25;
-
 struct UuidHash {
   std::size_t operator()(const Uuid& id) const { return load_le<std::uint64_t>(id.view().data() + 8); }
 };
@@ -32,6 +27,17 @@ Outcome plan_body(Cycle& cycle, const Command& command) {
     return {planned.error().code, std::move(planned.error().error), {}};
   };
   return std::visit(plan_one, command.body);
+}
+
+// A guess. Most commands have one effect, and a push has one for each partition.
+std::size_t expected_effects(std::span<const Command* const> commands) {
+  constexpr std::size_t kExpectedMax = 1024;
+  std::size_t count = 0;
+  for (const Command* command : commands) {
+    const PushCommand* push = client_push_of(*command);
+    count += push != nullptr ? push->batches.size() : 1;
+  }
+  return std::min(count, kExpectedMax);
 }
 
 // Limits one command, because all other clients wait while it is planned and applied.
@@ -61,7 +67,8 @@ class EntryLimits {
   // Charges a command's effects and recorded outcome, or returns why the entry cannot take them.
   std::optional<RequestError> charge(std::span<const Effect> effects, const EntryCommand& command) {
     if (auto rejection = check_version(effects)) return rejection;
-    const std::size_t bytes = encoded_bytes(effects) + (command.recorded ? command.recorded->bytes() : 0);
+    const std::size_t bytes =
+        encoded_bytes(effects, scratch_) + (command.recorded ? command.recorded->bytes() : 0);
     if (bytes > bytes_left_) return does_not_fit(bytes);
     bytes_left_ -= bytes;
     return std::nullopt;
@@ -92,6 +99,7 @@ class EntryLimits {
   const std::size_t bytes_max_;
   std::size_t bytes_left_;
   const std::uint64_t data_version_;
+  Bytes scratch_;
 };
 
 // The request fields that the keys of a table are made of.
@@ -132,15 +140,10 @@ RequestError key_too_long(store::Keyspace keyspace, std::size_t bytes) {
 }
 
 // Keeps effects that apply would reject out of the log. Such an entry would stop every node that applies it,
-// and stop it again in every replay. The effect has just been run on `view` with the result `ran`. Codes:
+// and stop it again in every replay. The effect has just been run with the result `ran`. Codes:
 // name_too_long, or internal for a bug in the planner.
-std::optional<RequestError> check_effect(const Effect& effect, const Status& ran, CoalescingView& view) {
-  const auto invalid_key = view.take_invalid_key();
-  // Later pushes write the group's pending rows. If those did not fit, no push to the queue could succeed.
-  if (const auto* group = std::get_if<GroupUpsert>(&effect)) {
-    const std::size_t bytes = store::pending_key(group->tenant, group->queue, group->group, Pid{}).size();
-    if (bytes > store::kKeyBytesMax) return key_too_long(store::Keyspace::pending, bytes);
-  }
+std::optional<RequestError> check_effect(const Effect& effect, const Status& ran,
+                                         const std::optional<InvalidKey>& invalid_key) {
   if (invalid_key && invalid_key->bytes > 0) return key_too_long(invalid_key->keyspace, invalid_key->bytes);
   if (ran && !invalid_key && is_well_formed(effect)) return std::nullopt;
   return RequestError{ErrorCode::internal,
@@ -155,74 +158,14 @@ std::optional<RecordedOutcome> record_outcome(const Command& command, const Outc
   return recorded;
 }
 
-std::vector<std::string> groups_of(const View& view, std::string_view tenant, std::string_view queue) {
-  std::vector<std::string> out;
-  view.scan(Keyspace::groups, store::groups_prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
-    if (auto name = store::parse_group_key(key)) out.push_back(std::move(name->group));
-    return true;
-  });
-  return out;
-}
-
 }  // namespace
 
 namespace detail {
 
-GroupHint& GroupHints::of(std::string_view tenant, std::string_view queue, std::string_view group) {
-  return at(store::group_key(tenant, queue, group));
-}
-
-GroupHint& GroupHints::at(const Bytes& key) {
-  if (const auto found = hints_.find(key); found != hints_.end()) return found->second;
-  if (hints_.size() >= kHintsMax) hints_.clear();
-  return hints_[key];
-}
-
-void GroupHints::invalidate_runs() {
-  for (auto& [key, hint] : hints_) hint.runs.clear();
-}
-
-void GroupHints::invalidate_runs(std::string_view tenant, std::string_view queue, std::string_view group) {
-  const auto found = hints_.find(store::group_key(tenant, queue, group));
-  if (found != hints_.end()) found->second.runs.clear();
-}
-
-void GroupHints::pending(BytesView key, std::int64_t ready_at) {
-  const auto group = store::pending_group(key);
-  INVARIANT(group.has_value(), "a pending row has a key of {} bytes", key.size());
-  const auto found = hints_.find(group->group_key);
-  if (found != hints_.end()) found->second.runs.on_pending_write(group->pid.value, ready_at);
-}
-
-void GroupHints::forget(std::string_view tenant, std::string_view queue) {
-  const Bytes prefix = store::groups_prefix(tenant, queue);
-  std::erase_if(hints_, [&](const auto& hint) { return hint.first.starts_with(prefix); });
-}
-
-void GroupHints::record_throughput(std::string_view tenant, std::string_view queue, std::string_view group,
-                                   double per_second) {
-  smooth(of(tenant, queue, group), per_second);
-}
-
-void GroupHints::merge_rates(const GroupHints& other) {
-  for (const auto& [key, hint] : other.hints_)
-    if (hint.drained_per_second) smooth(at(key), *hint.drained_per_second);
-}
-
-void GroupHints::smooth(GroupHint& hint, double per_second) {
-  auto& smoothed = hint.drained_per_second;
-  smoothed = smoothed ? *smoothed + kSampleWeight * (per_second - *smoothed) : per_second;
-}
-
 void Cycle::emit(Effect effect) {
-  const auto ordinal = static_cast<std::uint32_t>(entry.effects.size());
-  const Status status = detail::run_effect(view, effect, index, ordinal, now);
-  reject(check_effect(effect, status, view));
-  if (const auto* queue = std::get_if<QueueUpsert>(&effect)) {
-    // The new settings may shorten a delay or window.
-    for (const std::string& group : groups_of(view, queue->tenant, queue->queue))
-      hints.invalidate_runs(queue->tenant, queue->queue, group);
-  }
+  const EffectContext context{view, index, static_cast<std::uint32_t>(entry.effects.size()), now};
+  const Status status = detail::run_effect(context, effect);
+  reject(check_effect(effect, status, context.invalid_key));
   if (const auto* append = std::get_if<Append>(&effect)) {
     log.max_created_at_us = std::max(log.max_created_at_us, append->created_at);
     if (mode == CycleMode::final) dedup.appended(append->pid, append->base_offset, append->hashes);
@@ -231,7 +174,8 @@ void Cycle::emit(Effect effect) {
 }
 
 std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue) {
-  return must(must(cycle.view.queue(tenant, queue))->groups(cycle.view))->size();
+  const store::Queue* found = cycle.view.find_queue(tenant, queue);
+  return found != nullptr ? static_cast<std::size_t>(cycle.view.counters(found->id).groups) : 0;
 }
 
 std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max) {
@@ -239,10 +183,12 @@ std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::u
 }
 
 Uuid derived_uuid(const Uuid& request_id, std::string_view purpose, std::uint64_t number) {
-  Bytes seed(request_id.view());
-  seed.append(purpose);
-  append_le(seed, number);
-  const Hash128 hash = xxh3_128(seed);
+  char number_bytes[sizeof number];
+  store_le(number_bytes, number);
+  fmt::memory_buffer seed;
+  for (const BytesView part : {request_id.view(), purpose, BytesView(number_bytes, sizeof number)})
+    seed.append(part);
+  const Hash128 hash = xxh3_128({seed.data(), seed.size()});
   Uuid out{hash.canonical};
   std::copy_n(request_id.bytes.begin(), 6, out.bytes.begin());
   out.bytes[6] = static_cast<std::uint8_t>(0x70 | (out.bytes[6] & 0x0F));
@@ -273,11 +219,14 @@ struct Planner::State {
   const std::size_t effect_bytes_max;
   store::Overlay overlay;
   DedupIndex dedup;
-  GroupHints hints;
+  PopHints hints;
   PushScratch push;
   std::int64_t last_now_us = 0;    // includes cycles that produced no entry
   std::uint64_t searched_ids = 0;  // by all commands so far
   StepLimits left;                 // in the current cycle
+  // The last planned entry and the state after it, until it is applied.
+  std::optional<std::pair<EntryIndex, LogState>> in_flight;
+  boost::unordered_flat_set<Uuid, UuidHash> request_ids;  // in the current entry
   // What the entries in flight add to the accounts of their tenants.
   std::map<EntryIndex, std::map<std::string, std::int64_t>> growth;
 
@@ -323,7 +272,6 @@ struct Planner::State {
     const std::size_t first = effects.size();
     const LogState log_before = cycle.log;
     overlay.savepoint();
-    cycle.view.savepoint();
     Outcome outcome = plan_body(cycle, command);
     cycle.budget = nullptr;
     searched_ids += budget.searched_ids();
@@ -352,8 +300,6 @@ struct Planner::State {
     for (; effects.size() > first; effects.pop_back())
       if (const auto* append = std::get_if<Append>(&effects.back()))
         dedup.removed(append->pid, append->count);
-    hints.invalidate_runs();
-    cycle.view.rollback();
     overlay.rollback();
     cycle.log = log_before;
     return {rejection->code, std::move(rejection->error), {}, false, std::move(lookups)};
@@ -369,10 +315,12 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   const auto store_lock = state_->store.read_lock();
   state_->left = limits;
   state_->overlay.set_epoch(index.value);
-  CoalescingView view(state_->overlay, &state_->hints);
-  LogState log = must(LogState::load(view));
+  View& view = state_->overlay;
+  LogState log = state_->in_flight ? state_->in_flight->second : must(LogState::load(view));
   Entry entry;
   entry.now_us = state_->last_now_us = state_->next_now(log, wall_us);
+  entry.commands.reserve(commands.size());
+  entry.effects.reserve(expected_effects(commands));
   entry.pid_base = log.next_pid;
   entry.kv_version_base = log.kv_version_next;
   Cycle cycle{view,         entry.now_us, index, commands,        log, state_->dedup, state_->hints,
@@ -380,7 +328,8 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
 
   PlannedCycle out;
   out.outcomes.reserve(commands.size());
-  std::unordered_set<Uuid, UuidHash> logged;
+  auto& logged = state_->request_ids;
+  logged.clear();
   out.work.reserve(commands.size());
   EntryLimits entry_limits(state_->effect_bytes_max, data_version(view));
   const std::uint64_t work_begin = state_->work();
@@ -396,15 +345,14 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   }
   if (entry.effects.empty()) return out;
   log.last_now_us = entry.now_us;
-  view.flush();
-  log.save(state_->overlay);
+  state_->in_flight.emplace(index, log);
   out.entry = std::move(entry);
-  out.writes = state_->overlay.writes();
   return out;
 }
 
 void Planner::applied(EntryIndex index) {
   state_->overlay.prune(index.value);
+  if (state_->in_flight && state_->in_flight->first <= index) state_->in_flight.reset();
   state_->growth.erase(state_->growth.begin(), state_->growth.upper_bound(index));
 }
 
@@ -412,7 +360,7 @@ void Planner::reset() {
   state_->overlay.clear();
   state_->growth.clear();
   state_->dedup.clear();
-  state_->hints.invalidate_runs();
+  state_->in_flight.reset();
 }
 
 }  // namespace queen::machine

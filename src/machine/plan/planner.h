@@ -33,8 +33,6 @@ struct PlannedCycle {
   // In command order. The commands after them were not planned, because of StepLimits::work_max.
   std::vector<Outcome> outcomes;
   std::vector<std::uint64_t> work;  // the rows that each of those commands read and wrote
-  // The rows that the entry changes, for apply_entry(). Null without an entry.
-  std::shared_ptr<const store::WriteSet> writes;
 };
 
 // Executes one effect deterministically. Errors: corrupt, if the effect contradicts the rows.

@@ -15,9 +15,8 @@ class TentativeCycle {
   explicit TentativeCycle(Cycle& parent)
       : parent_(parent),
         rows_(parent.view),
-        view_(rows_),
         log_(parent.log),
-        cycle_{view_,       parent.now, parent.index, parent.commands,     log_, parent.dedup, hints_,
+        cycle_{rows_,       parent.now, parent.index, parent.commands,     log_, parent.dedup, hints_,
                parent.push, entry_,     {},           CycleMode::tentative} {
     cycle_.partition_created_min = parent.partition_created_min;
     cycle_.budget = parent.budget;
@@ -39,9 +38,8 @@ class TentativeCycle {
  private:
   Cycle& parent_;
   store::Overlay rows_;
-  CoalescingView view_;
   LogState log_;
-  GroupHints hints_;
+  PopHints hints_;
   Entry entry_;
   Cycle cycle_;
 };

@@ -2,6 +2,7 @@
 #include "machine/verify/check_state.h"
 
 #include "machine/tests/harness.h"
+#include "store/tests/typed_snapshot.h"
 
 namespace queen::machine::check_state_test {
 namespace {
@@ -9,9 +10,9 @@ namespace {
 using store::Keyspace;
 using testing::Node;
 
-std::vector<Finding> check(const Node& node) {
+std::vector<Finding> check(const store::Store& rows) {
   FindingList found;
-  check_state(node.store, "data.mdb", found);
+  check_state(rows, "data.mdb", found);
   return found.all;
 }
 
@@ -31,43 +32,63 @@ void use(Node& node) {
 TEST(CheckState, AcceptsValidState) {
   Node node;
   use(node);
-  const auto found = check(node);
+  const auto found = check(node.store);
   EXPECT_TRUE(found.empty()) << found.front().what;
-  EXPECT_GT(node.store.rows(Keyspace::leases_by_worker), 0u);
-  EXPECT_GT(node.store.rows(Keyspace::pending), 0u);
+  EXPECT_TRUE(node.has_claims(node.last_lease));
+  EXPECT_TRUE(node.pending(Pid{1}));
   EXPECT_GT(node.store.rows(Keyspace::dlq), 0u);
 }
 
 // Covers the keyspaces that others refer to.
 TEST(CheckState, DetectsMissingRows) {
-  for (const Keyspace keyspace :
-       {Keyspace::queues, Keyspace::groups, Keyspace::partitions, Keyspace::partitions_by_key,
-        Keyspace::queue_partitions, Keyspace::leases_by_worker, Keyspace::pending, Keyspace::txns,
-        Keyspace::dlq, Keyspace::dlq_by_pos}) {
+  Node node;
+  use(node);
+  for (const Keyspace lost : {Keyspace::queues, Keyspace::partitions, Keyspace::txns, Keyspace::counters,
+                              Keyspace::dlq, Keyspace::dlq_by_pos}) {
+    store::Store damaged;
+    int seen = 0;
+    ASSERT_TRUE(store::reload(node.store, damaged,
+                              [&](Keyspace keyspace) { return keyspace != lost || ++seen > 1; }));
+    EXPECT_FALSE(check(damaged).empty()) << name_of(lost);
+  }
+}
+
+TEST(CheckState, DetectsACachedQueueOrGroupWithoutItsRow) {
+  for (const Keyspace lost : {Keyspace::queues, Keyspace::groups}) {
     Node node;
     use(node);
-    std::optional<Bytes> first;
-    node.store.scan(keyspace, {}, {}, [&](BytesView key, BytesView) {
-      first = Bytes(key);
-      return false;
-    });
-    ASSERT_TRUE(first) << name_of(keyspace);
-    node.store.erase(keyspace, *first);
-    EXPECT_FALSE(check(node).empty()) << name_of(keyspace);
+    node.store.erase(lost, node.store.last_at_or_below(lost, {}, "\xFF").value().key);
+    EXPECT_FALSE(check(node.store).empty()) << name_of(lost);
   }
+}
+
+// Only put_partition() updates the ready sets after a change of the appends.
+TEST(CheckState, DetectsAStaleReadySet) {
+  Node node;
+  node.configure({{"delayedProcessing", 5}});
+  node.pop();
+  const Pid pid = node.push("p", {"a"}).pid;
+  node.store.drop_appends(pid, 1);
+  node.store.add_append(pid, {0, 0, node.now - testing::kSecond, 3, xxh3_128("a").view()});
+  const auto found = check(node.store);
+  ASSERT_FALSE(found.empty());
+  EXPECT_TRUE(found[0].what.starts_with("store index: ")) << found[0].what;
 }
 
 // The admin API reports these counters without scanning rows.
 TEST(CheckState, DetectsWrongQueueCounters) {
   const Bytes queue = store::counter_id(testing::kTenant, "q");
-  for (const store::Counter counter :
-       {store::Counter::dlq_count, store::Counter::retained_bytes, store::Counter::last_push_us}) {
+  for (const auto& [counter, field] :
+       {std::pair(store::Counter::dlq_count, &store::QueueCounters::dead_letters),
+        std::pair(store::Counter::retained_bytes, &store::QueueCounters::retained_bytes),
+        std::pair(store::Counter::last_push_us, &store::QueueCounters::last_push_us)}) {
     Node node;
     use(node);
     const Bytes key = store::counter_key(store::CounterScope::queue, queue, counter);
-    const auto value = store::decode_i64_row(*node.store.get(Keyspace::counters, key));
-    node.store.put(Keyspace::counters, key, store::encode_i64_row(*value - 1));
-    const auto found = check(node);
+    store::QueueCounters counters = node.counters();
+    --(counters.*field);
+    node.store.put_counters(node.store.find_queue(testing::kTenant, "q")->id, counters);
+    const auto found = check(node.store);
     ASSERT_EQ(found.size(), 1u);
     EXPECT_EQ(found[0].keyspace, "counters");
     EXPECT_EQ(found[0].key, key);
@@ -78,7 +99,7 @@ TEST(CheckState, ReportsKeyspaceAndKey) {
   Node node;
   use(node);
   node.store.put(Keyspace::meta, store::kMetaNextPid, store::encode_meta_u64(2));
-  const auto found = check(node);
+  const auto found = check(node.store);
   ASSERT_EQ(found.size(), 1u);
   EXPECT_EQ(found[0].keyspace, "partitions");
   EXPECT_EQ(found[0].key, store::partition_key(Pid{2}));

@@ -21,7 +21,7 @@ class ColdNode : public Node {
 
   // Copies all append rows into the simulated log.
   void copy_rows_to_log() {
-    store.scan(store::Keyspace::txns, {}, {}, [&](BytesView key, BytesView value) {
+    store.scan_stored(store::Keyspace::txns, [&](BytesView key, BytesView value) {
       const auto at = store::parse_txns_key(key);
       const auto row = *store::AppendRowView::decode(value);
       log[{at->pid, at->base_offset}] =
@@ -42,9 +42,7 @@ class ColdNode : public Node {
     command.txn_window_min_us = 60 * kSecond;
     return one<RetentionOutcome>(std::move(command)).moved;
   }
-  store::PartitionRow partition(Pid pid) {
-    return *store::PartitionRow::decode(*store.get(store::Keyspace::partitions, store::partition_key(pid)));
-  }
+  store::Partition partition(Pid pid) { return store.partition(pid).value(); }
 
   PopOutcome execute(PopCommand pop) {
     for (int round = 0; round < 20; ++round) {

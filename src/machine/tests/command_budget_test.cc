@@ -31,9 +31,10 @@ class Budget : public ::testing::Test {
     if (kind == KvKind::put) op.ttl_seconds = 60;
     return {{op}};
   }
-  static PushCommand push_to(int partitions, const std::string& id = "m") {
+  static PushCommand push_to(int partitions, const std::string& id = "m", int first = 0) {
     PushCommand push;
-    for (int i = 0; i < partitions; ++i) push.batches.push_back(batch_of("q", std::to_string(i), {id}));
+    for (int i = 0; i < partitions; ++i)
+      push.batches.push_back(batch_of("q", std::to_string(first + i), {id}));
     return push;
   }
   PopCommand pop(const std::string& group) {
@@ -55,7 +56,7 @@ class Budget : public ::testing::Test {
     TimerOp op;
     op.kind = TimerOp::Kind::schedule;
     op.queue = "q";
-    op.partition = "0";
+    op.partition = "1";
     op.key = op.transaction_id = "t";
     op.payload = "1";
     return op;
@@ -130,12 +131,12 @@ TEST_F(Budget, BeyondTheReserveExistingCursorsStillMove) {
   EXPECT_EQ(code_of(QueueDeleteCommand{"q", 0}), ErrorCode::none);
 }
 
-TEST_F(Budget, BeyondTheReserveATimerThatWouldAddRowsIsPostponed) {
+TEST_F(Budget, BeyondTheReserveATimerThatWouldAddAPartitionIsPostponed) {
   ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);
   ASSERT_EQ(code_of(TimersCommand{{timer()}}), ErrorCode::none);
   ASSERT_EQ(code_of(new_groups(10)), ErrorCode::none);
   TimerFireCommand fire;
-  fire.push = push_to(1, "t");
+  fire.push = push_to(1, "t", 1);
   fire.timers.emplace_back().queue = "q";
   fire.timers[0].key = "t";
   fire.backoff_max_us = kSecond;
@@ -147,7 +148,7 @@ TEST_F(Budget, BeyondTheReserveATimerThatWouldAddRowsIsPostponed) {
 }
 
 TEST_F(Budget, ALargeCommandOfAnyTenantMustFitInTheNodesMemory) {
-  ASSERT_EQ(code_of(push_to(5'000), kTenant), ErrorCode::none);
+  for (const int first : {0, 6'000}) ASSERT_EQ(code_of(push_to(6'000, "m", first), kTenant), ErrorCode::none);
   node.limits.free_bytes = 1 << 20;
   EXPECT_EQ(code_of(pop("g"), kTenant), ErrorCode::memory_pressure);
   EXPECT_EQ(code_of(kv(KvKind::put, "k", 300'000), kTenant), ErrorCode::memory_pressure);
@@ -167,7 +168,7 @@ TEST_F(Budget, AQueueHasALimitedNumberOfGroups) {
   EXPECT_EQ(code_of(pop("g0")), ErrorCode::none);
 }
 
-TEST_F(Budget, OneCommandUpdatesALimitedNumberOfPendingRows) {
+TEST_F(Budget, OneCommandUpdatesALimitedNumberOfReadyEntries) {
   ASSERT_EQ(code_of(push_to(101)), ErrorCode::none);
   EXPECT_EQ(code_of(new_groups(500)), ErrorCode::too_large);
   ASSERT_EQ(code_of(new_groups(400)), ErrorCode::none);

@@ -153,7 +153,8 @@ TEST(CommandCodec, SendsThePayloadOfAPushOnce) {
 TEST(CommandCodec, AQueuedMessageTakesFiveBytesAndAnAckOne) {
   const PushItemOutcome queued{PushItemOutcome::Status::queued, 4'000'000'000, {}};
   const auto push_of = [&](std::size_t items) {
-    return encoded(Outcome{{}, {}, PushOutcome{{{Pid{1}, 1, std::vector(items, queued)}}}});
+    return encoded(
+        Outcome{{}, {}, PushOutcome{{{Pid{1}, 1, decltype(PushBatchOutcome::items)(items, queued)}}}});
   };
   EXPECT_EQ(push_of(200).size() - push_of(100).size(), 500U);
   EXPECT_EQ(std::get<PushOutcome>(decode_outcome(push_of(1))->body).batches[0].items[0].offset,
@@ -186,10 +187,10 @@ std::string error_after(const std::function<void(Body&)>& change) {
 
 TEST(CommandCheck, RejectsAnInconsistentBatchInEveryCommandThatPushes) {
   const std::vector<std::function<void(PushBatch&)>> changes = {
-      [](PushBatch& batch) { batch = {}; }, [](PushBatch& batch) { batch.frames.pop_back(); },
-      [](PushBatch& batch) { batch.hashes.pop_back(); },
+      [](PushBatch& batch) { batch = {}; }, [](PushBatch& batch) { batch.frames = batch.frames.slice(1); },
+      [](PushBatch& batch) { batch.hashes = batch.hashes.slice(1); },
       [](PushBatch& batch) {
-        batch.hashes += batch.hashes;
+        batch.hashes = batch.hashes.str() + batch.hashes.str();
         batch.frame_ends.insert(batch.frame_ends.begin(), 1'000);
       }};
   for (const auto& change : changes) {

@@ -72,7 +72,7 @@ TEST(SkipMarker, AdvancesTheClockAndIdsAndRejectsAnEntryThatFollowsTheOriginal) 
   EXPECT_EQ(safe_time_us(skipping), node.entries[0].now_us);
   EXPECT_EQ(skipping.get(Keyspace::meta, store::kMetaNextPid),
             store::encode_meta_u64(node.entries[1].pid_base));
-  EXPECT_FALSE(skipping.get(Keyspace::partitions, store::partition_key(Pid{1})));
+  EXPECT_FALSE(skipping.partition(Pid{1}));
   const auto next = apply_next(skipping, 4, encode_entry(node.entries[1]));
   ASSERT_FALSE(next);
   EXPECT_THAT(next.error().what, ::testing::HasSubstr("KV version base"));

@@ -47,9 +47,10 @@ TEST(QueueDelete, RemovesQueueAndAllowsRecreation) {
   fill(node);
   const auto out = delete_queue(node);
   EXPECT_TRUE(out.existed);
-  for (const Keyspace gone : {Keyspace::queues, Keyspace::groups, Keyspace::partitions, Keyspace::dlq,
-                              Keyspace::partitions_by_key, Keyspace::queue_partitions, Keyspace::pending})
+  for (const Keyspace gone : {Keyspace::queues, Keyspace::groups, Keyspace::partitions, Keyspace::dlq})
     EXPECT_EQ(node.store.rows(gone), 0U) << store::name_of(gone);
+  EXPECT_EQ(node.store.find_queue(kTenant, "q"), nullptr);
+  EXPECT_TRUE(node.store.check_indexes().empty());
   AckCommand ack;
   ack.items.push_back(node.ack_item(Pid{1}, "b", AckStatus::completed, ""));
   EXPECT_EQ(node.one<AckOutcome>(ack).items[0].error, "no partition 1");
@@ -106,7 +107,7 @@ TEST(QueueDelete, RunsInBoundedStepsDuringPushes) {
   QueueDeleteCommand command{"q", 0};
   auto out = node.one<QueueDeleteOutcome>(command);
   EXPECT_FALSE(out.done);
-  EXPECT_EQ(node.store.rows(Keyspace::queue_partitions), 1'500U);
+  EXPECT_EQ(node.store.rows(Keyspace::partitions), 1'500U);
   node.push("late", {"a"});
   command.pid_end = out.pid_end;
   out = node.one<QueueDeleteOutcome>(command);

@@ -23,7 +23,7 @@ class Discovery : public ::testing::Test {
   PopOutcome run(PopCommand pop) { return node.one<PopOutcome>(std::move(pop)); }
   static std::multiset<std::string> queues_of(const PopOutcome& out) {
     std::multiset<std::string> names;
-    for (const PopClaim& claim : out.claims) names.insert(claim.queue);
+    for (const PopClaim& claim : out.claims) names.insert(claim.queue.str());
     return names;
   }
   Node node;
@@ -46,7 +46,7 @@ TEST_F(Discovery, SharesBatchAndPartitionsAndOneLease) {
   const auto two = run(by("ns", std::nullopt, 5, 3));
   ASSERT_EQ(two.claims.size(), 2U);
   EXPECT_EQ(two.claims[0].last + two.claims[1].last, 3U);  // three and two messages
-  for (const PopClaim& claim : two.claims) EXPECT_EQ(node.cursor(claim.pid)->worker, node.last_lease);
+  for (const PopClaim& claim : two.claims) EXPECT_EQ(node.lease_of(claim.pid), node.last_lease);
   EXPECT_EQ(run(by("ns", std::nullopt, 200, 1)).claims.size(), 1U);
 }
 
@@ -122,7 +122,7 @@ TEST_F(Discovery, EachQueueKeepsItsOwnConflation) {
   const auto out = run(std::move(both));
   ASSERT_EQ(out.claims.size(), 2U);
   for (const PopClaim& claim : out.claims)
-    EXPECT_EQ(claim.deliver_from, claim.queue == "ns.a" ? 1U : 0U) << claim.queue;
+    EXPECT_EQ(claim.deliver_from, claim.queue == "ns.a" ? 1U : 0U) << claim.queue.view();
   EXPECT_TRUE(out.conflation);
 }
 

@@ -31,15 +31,8 @@ DeadLetterReplayCommand replay_of(const Uuid& id, const std::string& queue = "q"
   replay.copy.batches.push_back(batch_of(queue, partition, {"dlq:" + id.str()}));
   return replay;
 }
-std::int64_t counted(const Node& node) {
-  const auto bytes = node.store.get(
-      Keyspace::counters, store::counter_key(store::CounterScope::queue, store::counter_id(kTenant, "q"),
-                                             store::Counter::dlq_count));
-  return bytes ? *store::decode_i64_row(*bytes) : 0;
-}
 std::int64_t last_offset(const Node& node, Pid pid) {
-  return store::PartitionRow::decode(*node.store.get(Keyspace::partitions, store::partition_key(pid)))
-      ->last_offset;
+  return node.store.partition(pid).value().last_offset;
 }
 
 TEST(DeadLetterDelete, RemovesAndCountsExistingIds) {
@@ -50,7 +43,7 @@ TEST(DeadLetterDelete, RemovesAndCountsExistingIds) {
   EXPECT_EQ(node.one<DeadLetterDeleteOutcome>(body).removed, 1U);
   EXPECT_EQ(node.dead_letters(), 1U);
   EXPECT_EQ(node.store.rows(Keyspace::dlq_by_pos), 1U);
-  EXPECT_EQ(counted(node), 1);
+  EXPECT_EQ(node.counters().dead_letters, 1);
   EXPECT_TRUE(node.store.get(Keyspace::dlq, store::dlq_key(kTenant, "q", second.id)).has_value());
   // The partition is unchanged.
   EXPECT_EQ(last_offset(node, first.pid), 1);
@@ -84,7 +77,7 @@ TEST(DeadLetterReplay, AppendsTheCopyAndRemovesTheDeadLetterInOneEntry) {
   EXPECT_TRUE(std::holds_alternative<DlqDelete>(effects[1]));
   EXPECT_EQ(node.dead_letters(), 0U);
   EXPECT_EQ(node.store.rows(Keyspace::dlq_by_pos), 0U);
-  EXPECT_EQ(counted(node), 0);
+  EXPECT_EQ(node.counters().dead_letters, 0);
   const auto again = node.pop();
   ASSERT_EQ(again.claims.size(), 1U);
   EXPECT_EQ(again.claims[0].first, 1U);

@@ -207,7 +207,7 @@ const std::vector<Broken> kBroken = {
     {"append_of_nothing",
      [](Entry& e) {
        for (Effect& effect : e.effects)
-         if (auto* append = std::get_if<Append>(&effect)) append->count = 0, append->hashes.clear();
+         if (auto* append = std::get_if<Append>(&effect)) append->count = 0, append->hashes = {};
      }},
     {"bucket_out_of_range",
      [](Entry& e) {

@@ -6,10 +6,10 @@
 #include <map>
 #include <set>
 
-#include "machine/model/coalescing_view.h"
 #include "machine/tests/harness.h"
 #include "machine/verify/check_state.h"
 #include "store/overlay.h"
+#include "store/tests/typed_snapshot.h"
 
 namespace queen::machine::everything_test {
 namespace {
@@ -17,15 +17,15 @@ namespace {
 using namespace testing;
 using store::Keyspace;
 
-// All rows except `meta`, parts of which only apply writes.
-using Rows = std::map<std::pair<std::size_t, Bytes>, Bytes>;
+// All rows and indexes except `meta`, parts of which only apply writes.
+using Rows = store::TypedSnapshot::Lines;
 Rows rows_of(const store::View& view) {
-  Rows rows;
+  Rows rows = store::TypedSnapshot::of(view);
   for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
     const auto keyspace = static_cast<Keyspace>(i);
-    if (keyspace == Keyspace::meta) continue;
+    if (keyspace == Keyspace::meta || kind_of(keyspace) != store::TableKind::ordered) continue;
     view.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
-      rows[{i, Bytes(key)}] = Bytes(value);
+      rows.insert(fmt::format("{} {} {}", name_of(keyspace), hex_lower(key), hex_lower(value)));
       return true;
     });
   }
@@ -33,21 +33,8 @@ Rows rows_of(const store::View& view) {
 }
 
 void run_first(store::View& view, const Entry& entry, EntryIndex index, std::size_t effects) {
-  detail::CoalescingView folding(view);
   for (std::uint32_t i = 0; i < effects; ++i)
-    RC_ASSERT(run_effect(folding, entry.effects[i], index, i, entry.now_us).has_value());
-  folding.flush();
-}
-
-// Simulates a checkpoint.
-void copy_rows(const store::Store& from, store::Store& to) {
-  for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
-    from.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
-      to.put(keyspace, key, value);
-      return true;
-    });
-  }
+    RC_ASSERT(run_effect(view, entry.effects[i], index, i, entry.now_us).has_value());
 }
 
 class Commands {
@@ -137,11 +124,11 @@ class Commands {
     ack.group = group();
     for (const Lease& lease : leases_) {
       if (lease.group != ack.group) continue;
-      const auto bytes = node_.store.get(
-          Keyspace::txns, store::txns_key(lease.claim.pid, static_cast<int>(lease.claim.first)));
+      const auto first = static_cast<std::int64_t>(lease.claim.first);
+      const auto append = store::append_at(node_.store, lease.claim.pid, first);
       AckItem item = node_.ack_item(lease.claim.pid, "?",
                                     *rc::gen::element(AckStatus::completed, AckStatus::dlq), lease.id);
-      if (bytes) item.hash = store::AppendRowView::decode(*bytes)->hash(0);
+      if (append) item.hash = append->hash_at(first);
       ack.items.push_back(std::move(item));
     }
     leases_.clear();
@@ -176,7 +163,7 @@ class Commands {
     command.cleanup_us = 30 * kSecond;
     command.rows_window = *rc::gen::arbitrary<bool>();
     command.dead_letters_max = *rc::gen::inRange<std::uint32_t>(0, 2);
-    node_.store.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView value) {
+    node_.store.scan_stored(Keyspace::partitions, [&](BytesView key, BytesView value) {
       command.moves.push_back(move_of(*store::parse_partition_key(key), *store::PartitionRow::decode(value)));
       return true;
     });
@@ -187,8 +174,7 @@ class Commands {
     move.pid = pid;
     move.remove = *rc::gen::inRange(0, 4) == 0;
     move.log_start_from = partition.log_start;
-    node_.store.scan(Keyspace::txns, store::txns_prefix(pid), {}, [&](BytesView, BytesView value) {
-      const auto row = *store::AppendRowView::decode(value);
+    store::each_append(node_.store, pid, 0, [&](const store::AppendView& row) {
       move.log_start = move.txns_start = move.rows_start = row.end + 1;
       move.log_timestamp = move.txns_timestamp = move.rows_timestamp = row.created_at;
       move.retained_bytes += row.retained_bytes.value_or(0);
@@ -228,32 +214,14 @@ void step(Node& node, Commands& commands) {
   const Rows foreseen = rows_of(overlay);
   node.apply(*cycle.entry);
   RC_ASSERT(foreseen == rows_of(node.store));
+  RC_ASSERT(node.store.check_indexes() == std::vector<std::string>());
 }
 
-// Checks that retained bytes add up per queue and are zero exactly for empty partitions.
+// Checks that retained bytes are zero exactly for empty partitions. check_state() adds them up.
 void check_gauges(const store::Store& store) {
-  std::map<Bytes, std::int64_t> by_queue;
-  const auto retained = [&](store::CounterScope scope, const Bytes& id) -> std::int64_t {
-    const auto bytes =
-        store.get(Keyspace::counters, store::counter_key(scope, id, store::Counter::retained_bytes));
-    return bytes ? *store::decode_i64_row(*bytes) : 0;
-  };
-  store.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView value) {
-    const auto row = *store::PartitionRow::decode(value);
-    RC_ASSERT(row.txns_start <= row.log_start && row.txns_start <= row.rows_start);
-    RC_ASSERT(row.log_start <= row.last_offset + 1 && row.rows_start <= row.last_offset + 1);
-    const auto own =
-        retained(store::CounterScope::partition, store::counter_id(*store::parse_partition_key(key)));
-    RC_ASSERT((own == 0) == (row.log_start > row.last_offset));
-    by_queue[store::counter_id(row.tenant, row.queue)] += own;
-    return true;
-  });
-  for (const auto& [queue, bytes] : by_queue) RC_ASSERT(retained(store::CounterScope::queue, queue) == bytes);
-  store.scan(Keyspace::pending, {}, {}, [&](BytesView key, BytesView) {
-    const auto pid = store::pending_pid(key);
-    RC_ASSERT(store.get(Keyspace::partitions, store::partition_key(*pid)).has_value());
-    return true;
-  });
+  for (auto pid = store.next_pid(Pid{}); pid; pid = store.next_pid(Pid{pid->value + 1}))
+    if (const auto row = store.partition(*pid))
+      RC_ASSERT((row->retained_bytes == 0) == (row->log_start > row->last_offset));
 }
 
 RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
@@ -274,7 +242,7 @@ RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
     if (i == crash) {
       // Crash in mid-entry and restart from a checkpoint taken before the entry.
       auto checkpoint = std::make_unique<store::Store>();
-      copy_rows(*replica, *checkpoint);
+      store::reload(*replica, *checkpoint);
       run_first(*replica, entry, EntryIndex{i + 1},
                 *rc::gen::inRange<std::size_t>(0, entry.effects.size() + 1));
       replica = std::move(checkpoint);
@@ -294,6 +262,8 @@ RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
   while (node.one<TraceExpireOutcome>(TraceExpireCommand{1, 7}).more) {
   }
   RC_ASSERT(rows_of(node.store).empty());
+  for (std::uint64_t id = 1; id < node.store.next_id(); ++id)
+    RC_ASSERT(!node.store.group(store::GroupId{id}));
 }
 
 // Passes the commands through the codec, as a follower does, and plans them.
@@ -312,21 +282,19 @@ PlannedCycle plan_forwarded(Node& node, Commands& commands) {
   return cycle;
 }
 
-// The leader applies the planner's entry and write set. A follower applies a decoded one, which lacks
+// The leader applies the planner's entry. A follower applies a decoded one, which lacks
 // payloads and queue ids.
 RC_GTEST_PROP(Everything, LeaderAndFollowerReachTheSameStateAndWakeTheSameQueues, ()) {
   Node follower;
   configure(follower);
   store::Store leader;
-  copy_rows(follower.store, leader);
+  store::reload(follower.store, leader);
   Commands commands(follower);
   for (int steps = *rc::gen::inRange(1, 50); steps > 0; --steps) {
     follower.now += *rc::gen::inRange<std::int64_t>(1, 20 * kSecond);
     const PlannedCycle cycle = plan_forwarded(follower, commands);
     if (!cycle.entry) continue;
-    const Applied planned =
-        apply_entry(leader, EntryIndex{follower.next_index}, 0, *cycle.entry, nullptr, cycle.writes.get())
-            .value();
+    const Applied planned = apply_entry(leader, EntryIndex{follower.next_index}, 0, *cycle.entry).value();
     const Applied decoded = follower.apply(*cycle.entry);
     RC_ASSERT(planned.queues == decoded.queues);
     RC_ASSERT(planned.later == decoded.later);

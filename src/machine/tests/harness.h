@@ -13,6 +13,7 @@
 #include "machine/plan/planner.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/typed/lookups.h"
 
 namespace queen::machine::testing {
 
@@ -31,15 +32,16 @@ inline PushBatch batch_of(const std::string& queue, const std::string& partition
   PushBatch batch;
   batch.queue = queue;
   batch.partition = partition;
+  Bytes hashes, frames;
   for (const std::string& id : ids) {
-    batch.hashes += xxh3_128(id).view();
-    batch.frames += "<" + id + ">";
-    batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+    hashes += xxh3_128(id).view();
+    frames += "<" + id + ">";
+    batch.frame_ends.push_back(static_cast<std::uint32_t>(frames.size()));
   }
-  auto stored = std::make_shared<StoredPayload>();
-  stored->bytes = batch.frames;
-  stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-  batch.stored = std::move(stored);
+  batch.hashes = std::move(hashes);
+  batch.frames = std::move(frames);
+  batch.stored.emplace().bytes = batch.frames;
+  batch.stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
   return batch;
 }
 
@@ -152,14 +154,26 @@ class Node {
     return one<ConfigureOutcome>(std::move(configure));
   }
   std::optional<store::CursorRow> cursor(Pid pid, const std::string& group = std::string(kQueueMode)) {
-    const auto bytes = store.get(store::Keyspace::cursors, store::cursor_key(pid, group));
-    if (!bytes) return std::nullopt;
-    return *store::CursorRow::decode(*bytes);
+    return store::cursor_of(store, pid, group);
   }
+  // Returns the id of the cursor's lease, or an empty string.
+  std::string lease_of(Pid pid, const std::string& group = std::string(kQueueMode)) {
+    const auto lease = cursor(pid, group).value().worker;
+    return lease ? lease->str() : "";
+  }
+  bool has_claims(const std::string& lease) const {
+    return store.next_claim(store::LeaseId::parse(lease).value(), Pid{}).has_value();
+  }
+  // Returns when the partition is ready, if it is in the group's ready set.
   std::optional<std::int64_t> pending(Pid pid, const std::string& group = std::string(kQueueMode)) {
-    const auto bytes = store.get(store::Keyspace::pending, store::pending_key(kTenant, "q", group, pid));
-    if (!bytes) return std::nullopt;
-    return *store::decode_i64_row(*bytes);
+    const store::Group* found = store::group_of(store, kTenant, "q", group);
+    if (found == nullptr || store.next_ready(found->id, pid, store::kPidEnd, store::kNever - 1).pid != pid)
+      return std::nullopt;
+    return store::ready_at(store, pid, *found);
+  }
+  store::QueueCounters counters() const {
+    const store::Queue* queue = store.find_queue(kTenant, "q");
+    return queue != nullptr ? store.counters(queue->id) : store::QueueCounters{};
   }
   std::size_t dead_letters() { return store.rows(store::Keyspace::dlq); }
 

@@ -69,7 +69,7 @@ TEST_F(PartialDelivery, LostLeaseIsNotCommitted) {
   pop(true, 3);
   EXPECT_EQ(settle(1, first).lost, std::vector<Pid>{pid});
   EXPECT_EQ(node.cursor(pid)->committed, -1);
-  EXPECT_EQ(node.cursor(pid)->worker, lease().str());
+  EXPECT_EQ(node.lease_of(pid), lease().str());
 }
 
 TEST_F(PartialDelivery, AckOfDeliveredPartReleasesLease) {

@@ -248,9 +248,7 @@ TEST_F(Pop, MaxSecondsOverridesLongerWindow) {
   node.configure({{"windowBuffer", 60}, {"windowBufferMaxSeconds", 3}});
   node.pop();
   const Pid pid = node.push("p", {"a"}).pid;
-  const auto timestamp =
-      *node.store.last_at_or_below(store::Keyspace::txns, store::txns_prefix(pid), store::txns_key(pid, 0));
-  const std::int64_t created = store::AppendRow::decode(timestamp.value)->created_at;
+  const std::int64_t created = store::append_at(node.store, pid, 0).value().created_at;
   EXPECT_EQ(node.pending(pid), created + 3 * kSecond);
   EXPECT_EQ(node.pop().recheck_at, created + 3 * kSecond);
   node.now = created + 3 * kSecond;
@@ -264,7 +262,7 @@ TEST_F(Pop, ServesPartitionsRoundRobin) {
   for (int i = 0; i < 6; ++i) {
     const auto out = node.pop(1);
     ASSERT_EQ(out.claims.size(), 1U);
-    order.push_back(out.claims[0].partition);
+    order.push_back(out.claims[0].partition.str());
     ack(out.claims[0].pid, std::string(1, static_cast<char>('a' + out.claims[0].first)));
   }
   EXPECT_EQ(order, (std::vector<std::string>{"p0", "p1", "p2", "p0", "p1", "p2"}));
@@ -321,7 +319,7 @@ TEST_F(Pop, ReleaseUndoesLeaseAndAttempt) {
   commands.push_back(node.command(back));
   node.run(commands);
   EXPECT_FALSE(node.cursor(pid)->worker);
-  EXPECT_EQ(node.store.rows(store::Keyspace::leases_by_worker), 0U);
+  EXPECT_FALSE(node.has_claims(node.last_lease));
   EXPECT_EQ(node.pop().claims.at(0).delivery_attempt, 1U);
 }
 
@@ -398,10 +396,9 @@ TEST_F(Pop, RetentionMovesTheStartAndAnEmptiedPartitionMovesTheCursor) {
   const Pid pid = node.push("p", {"a", "b", "c", "d"}).pid;
   const auto retain_from = [&](std::int64_t offset) {
     const auto store_lock = node.store.write_lock();
-    const Bytes key = store::partition_key(pid);
-    auto row = *store::PartitionRow::decode(*node.store.get(store::Keyspace::partitions, key));
+    auto row = node.store.partition(pid).value();
     row.log_start = offset;
-    node.store.put(store::Keyspace::partitions, key, row.encode());
+    node.store.put_partition(pid, row);
   };
   retain_from(2);
   EXPECT_EQ(node.pop(1).claims.at(0).first, 2U);

@@ -30,8 +30,11 @@ class Populator {
   void fill(Uuid& value, std::string_view) { value.bytes.fill(++count_); }
   void fill(Hash128& value, std::string_view) { value.canonical.fill(++count_); }
   void fill(Pid& value, std::string_view) { value = Pid{1}; }
-  void fill(std::shared_ptr<const StoredPayload>& value, std::string_view) {
-    value = std::make_shared<StoredPayload>();
+  void fill(SharedBytes& value, std::string_view name) { value = name; }
+  void fill(StoredPayload&, std::string_view) {}
+  template <class T, std::size_t N>
+  void fill(SmallVector<T, N>& values, std::string_view name) {
+    fill(values.emplace_back(), name);
   }
   template <class T>
   void fill(std::optional<T>& value, std::string_view name) {
@@ -64,7 +67,7 @@ class Populator {
 
   static void make_consistent(auto&) {}
   static void make_consistent(PushBatch& batch) {
-    batch.hashes.resize(kHashBytes, '#');
+    batch.hashes = batch.hashes.str() + Bytes(kHashBytes - batch.hashes.size(), '#');
     batch.frame_ends = {static_cast<std::uint32_t>(batch.frames.size())};
   }
   static void make_consistent(PushCommand& push) { push.batch_bytes_max = 1U << 20; }

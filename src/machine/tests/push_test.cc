@@ -26,8 +26,7 @@ TEST(Push, CreatesQueueAndPartitionInTheEntryOfTheMessage) {
   EXPECT_EQ(row.namespace_name, "acme");
   EXPECT_EQ(row.task, "bill");
   EXPECT_EQ(row.lease_time, 60);
-  const auto partition = *store::PartitionRow::decode(
-      *node.store.get(store::Keyspace::partitions, store::partition_key(Pid{1})));
+  const auto partition = node.store.partition(Pid{1}).value();
   EXPECT_EQ(partition.created_at, partition.last_created_at);
   EXPECT_EQ(node.push("p", {"a"}, "orders").pid, Pid{2});
   const auto plain =
@@ -41,17 +40,10 @@ TEST(Push, UpdatesQueueAndPartitionCounters) {
   PushCommand push;
   push.batches = {batch_of("q", "p1", {"a", "b"}), batch_of("q", "p2", {"c"})};
   const auto out = node.one<PushOutcome>(std::move(push));
-  const auto counter = [&](store::CounterScope scope, const Bytes& id, store::Counter which) {
-    return *store::decode_i64_row(
-        *node.store.get(store::Keyspace::counters, store::counter_key(scope, id, which)));
-  };
-  const Bytes queue = store::counter_id(kTenant, "q");
-  EXPECT_EQ(counter(store::CounterScope::queue, queue, store::Counter::pushed), 3);
-  EXPECT_EQ(counter(store::CounterScope::queue, queue, store::Counter::retained_bytes), 9);
-  EXPECT_EQ(counter(store::CounterScope::queue, queue, store::Counter::last_push_us), node.entries[0].now_us);
-  EXPECT_EQ(counter(store::CounterScope::partition, store::counter_id(out.batches[0].pid),
-                    store::Counter::retained_bytes),
-            6);
+  EXPECT_EQ(node.counters().pushed, 3);
+  EXPECT_EQ(node.counters().retained_bytes, 9);
+  EXPECT_EQ(node.counters().last_push_us, node.entries[0].now_us);
+  EXPECT_EQ(node.store.partition(out.batches[0].pid).value().retained_bytes, 6);
 }
 
 TEST(Push, TimestampsIncreaseWhenClockGoesBack) {
@@ -107,7 +99,7 @@ TEST(Push, ReusesPreparedPayload) {
   std::vector<Command> commands;
   commands.push_back(node.command(std::move(push)));
   const auto cycle = node.plan(commands);
-  EXPECT_EQ(std::get<Append>(cycle.entry->effects.back()).payload, stored);
+  EXPECT_TRUE(std::get<Append>(cycle.entry->effects.back()).payload->bytes.data() == stored->bytes.data());
 }
 
 TEST(Push, OnlyDuplicatesMakeNoEntry) {
@@ -248,12 +240,18 @@ TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
   store::Store rows;
   const auto store_lock = rows.write_lock();
   DedupIndex index;
-  store::PartitionRow partitions[2];
+  store::Partition partitions[2];
+  const store::QueueId queue{rows.next_id()};
+  rows.put_queue({queue, kTenant, "q", store::queue_hash(kTenant, "q"), store::QueueRow{}});
+  for (const std::uint64_t pid : {1, 2}) {
+    partitions[pid - 1].queue = queue;
+    rows.add_partition(Pid{pid}, std::to_string(pid), partitions[pid - 1]);
+  }
   std::vector<std::optional<std::uint64_t>> found;
   constexpr std::int64_t kWindow = 500;
   for (std::int64_t at = 1; at <= 4'000; ++at) {
     for (int p = 0; p < 2; ++p) {
-      store::PartitionRow& partition = partitions[p];
+      store::Partition& partition = partitions[p];
       const Pid pid{static_cast<std::uint64_t>(p) + 1};
       const std::int64_t base = partition.last_offset + 1;
       Bytes hashes;
@@ -271,18 +269,31 @@ TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
         ASSERT_FALSE(found[6]) << at;
       }
       index.appended(pid, static_cast<std::uint64_t>(base), hashes);
-      rows.put(store::Keyspace::txns, store::txns_key(pid, base),
-               store::encode_append_row(base + 3, at, hashes, 1));
+      rows.add_append(pid, {base, base + 3, at, 1, hashes});
       partition.last_offset = base + 3;
       partition.last_created_at = at;
       if (base == 0) partition.created_at = at;
       if (at <= kWindow + 1) continue;
-      rows.erase(store::Keyspace::txns, store::txns_key(pid, partition.rows_start));
       partition.rows_start += 4;
+      rows.drop_appends(pid, partition.rows_start);
       index.removed(pid, 4);
     }
   }
   EXPECT_LE(index.bytes(), 2U * 4 * kWindow * 24);
+}
+
+TEST(Push, AnEntryDoesNotKeepTheBytesOfManyDuplicates) {
+  Node node;
+  const std::string large(300, 'x');
+  node.push("p1", {large}, "q");
+  PushCommand push;
+  push.batches = {batch_of("q", "p2", {"a"}), batch_of("q", "p1", {large})};
+  const auto buffer = std::make_shared<const Bytes>("<a>");
+  push.batches[0].stored = StoredPayload{.bytes = {buffer, *buffer}, .settled = true, .raw_bytes = 3};
+  const auto cycle = node.plan({node.command(std::move(push))});
+  const SharedBytes& kept = std::get<Append>(cycle.entry->effects.back()).payload->bytes;
+  EXPECT_EQ(kept, "<a>");
+  EXPECT_TRUE(kept.data() != buffer->data());
 }
 
 }  // namespace

@@ -123,7 +123,7 @@ class Workload {
     std::uint32_t begin = 0;
     for (std::size_t i = 0; i < batch.items(); ++i) {
       RC_ASSERT(out.batches[0].items[i].offset == ids.size());  // gapless, in order
-      ids.push_back(batch.frames.substr(begin + 1, batch.frame_ends[i] - begin - 2));
+      ids.push_back(batch.frames.str().substr(begin + 1, batch.frame_ends[i] - begin - 2));
       begin = batch.frame_ends[i];
     }
   }
@@ -140,7 +140,7 @@ class Workload {
   void acked(const AckCommand& ack, const AckOutcome& out) {
     for (std::size_t i = 0; i < ack.items.size(); ++i) {
       const AckItem& item = ack.items[i];
-      const Pid pid{std::stoull(item.partition_id)};
+      const Pid pid{std::stoull(item.partition_id.str())};
       const std::int64_t committed = node_.cursor(pid, ack.group)->committed;
       RC_ASSERT(committed >= done(ack.group, pid));
       done_[{ack.group, pid.value}] = committed;

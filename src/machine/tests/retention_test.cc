@@ -86,15 +86,8 @@ class Retention : public ::testing::Test {
       node.now += kMinute;
     }
   }
-  store::PartitionRow partition() const {
-    return *store::PartitionRow::decode(*node.store.get(Keyspace::partitions, store::partition_key(pid)));
-  }
-  std::int64_t retained() const {
-    const auto bytes = node.store.get(
-        Keyspace::counters, store::counter_key(store::CounterScope::queue, store::counter_id(kTenant, "q"),
-                                               store::Counter::retained_bytes));
-    return bytes ? *store::decode_i64_row(*bytes) : 0;
-  }
+  store::Partition partition() const { return node.store.partition(pid).value(); }
+  std::int64_t retained() const { return node.counters().retained_bytes; }
   // Returns a proposal to delete the first `n` appends.
   RetentionMove below(std::size_t n) const {
     RetentionMove move;
@@ -272,10 +265,9 @@ TEST_F(Retention, RemovesOnlyEmptyIdlePartitions) {
   EXPECT_EQ(run(remove).dropped, 1U);  // a cursor was used recently
   node.now += 60 * kMinute;
   EXPECT_EQ(run(remove).removed, 1U);
-  for (const Keyspace gone :
-       {Keyspace::partitions, Keyspace::partitions_by_key, Keyspace::queue_partitions, Keyspace::cursors,
-        Keyspace::leases_by_worker, Keyspace::pending, Keyspace::txns})
+  for (const Keyspace gone : {Keyspace::partitions, Keyspace::cursors, Keyspace::txns})
     EXPECT_EQ(node.store.rows(gone), 0U) << store::name_of(gone);
+  EXPECT_TRUE(node.store.check_indexes().empty());
   EXPECT_EQ(run(remove).dropped, 1U);
   const auto again = node.push("p", {"a0"});
   EXPECT_NE(again.pid, pid);

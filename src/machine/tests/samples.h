@@ -25,12 +25,12 @@ inline Entry sample_entry_of_version_1() {
   store::CursorRow cursor;
   cursor.committed = 4;
   cursor.batch_end = 8;
-  cursor.worker = "lease";
+  cursor.worker = store::LeaseId{numbered_uuid(21)};
   cursor.lease_expires = 1'700'000'060'000'001;
   cursor.lease_acquired = 1'700'000'000'000'001;
   cursor.attempt_offset = 5;
   cursor.attempt_count = 1;
-  cursor.released = store::ReleasedLease{"before", 1, 4};
+  cursor.released = store::ReleasedLease{store::LeaseId{numbered_uuid(20)}, 1, 4};
   store::DeadLetterRow dead_letter;
   dead_letter.pid = Pid{41};
   dead_letter.group = "g";
@@ -106,7 +106,7 @@ inline Entry sample_entry_of_rows_3() {
   store::CursorRow cursor;
   cursor.committed = 5;
   cursor.batch_end = 8;
-  cursor.worker = "lease";
+  cursor.worker = store::LeaseId{numbered_uuid(21)};
   cursor.lease_expires = 1'700'000'060'000'001;
   cursor.lease_acquired = 1'700'000'000'000'001;
   cursor.batch_start = 4;

@@ -116,7 +116,7 @@ TEST(Seek, EndsLeasesAndMarksPartitionsPending) {
   ASSERT_TRUE(ack(node, Pid{1}, "b", lease).success);
   node.one<SeekOutcome>(seek_to(timestamps[0] - 1));
   EXPECT_FALSE(node.cursor(Pid{1}, "g")->worker);
-  EXPECT_EQ(node.store.rows(store::Keyspace::leases_by_worker), 0U);
+  EXPECT_FALSE(node.has_claims(node.last_lease));
   EXPECT_EQ(ack(node, Pid{1}, "c", lease).error, "invalid or expired lease");
   EXPECT_LE(node.pending(Pid{1}, "g").value_or(node.now + kSecond), node.now + 1'000);
   const auto out = node.one<PopOutcome>(pop_of(node, "g"));

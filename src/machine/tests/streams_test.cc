@@ -221,7 +221,7 @@ TEST(StreamsCycle, MovesByCountAndKeepsTheLease) {
   EXPECT_EQ(out.ack->count, 3);
   EXPECT_FALSE(out.ack->lease_released);
   EXPECT_EQ(node.cursor(at.pid, kGroup)->committed, 2);
-  EXPECT_EQ(node.cursor(at.pid, kGroup)->worker, at.lease);
+  EXPECT_EQ(node.lease_of(at.pid, kGroup), at.lease);
   EXPECT_EQ(findings_of(node), "");
   // The remainder is redelivered only after the lease expires.
   PopCommand pop = node.pop_command();
@@ -286,7 +286,7 @@ TEST(StreamsCycle, ADuplicateRollsEverythingBack) {
   EXPECT_FALSE(out.ack.has_value());
   EXPECT_EQ(node.entries.size(), entries);
   EXPECT_EQ(state_of(node, query, at.pid), "");
-  EXPECT_EQ(node.cursor(at.pid, kGroup)->worker, at.lease);
+  EXPECT_EQ(node.lease_of(at.pid, kGroup), at.lease);
 }
 
 TEST(StreamsCycle, EncryptedSinkRejectsPlaintext) {
@@ -342,10 +342,10 @@ TEST(StreamsState, PreventsIdlePartitionCleanup) {
   Node node;
   const Uuid query = registered(node);
   const Pid pid = node.push("p", {"x"}).pid;
-  node.store.erase(Keyspace::txns, store::txns_key(pid, 0));
-  auto row = *store::PartitionRow::decode(*node.store.get(Keyspace::partitions, store::partition_key(pid)));
+  node.store.drop_appends(pid, 1);
+  auto row = node.store.partition(pid).value();
   row.log_start = row.txns_start = row.rows_start = row.last_offset + 1;
-  const auto dead = [&] { return *partition_dead(node.store, pid, row, node.now + 100 * kSecond, kSecond); };
+  const auto dead = [&] { return partition_dead(node.store, pid, row, node.now + 100 * kSecond, kSecond); };
   EXPECT_TRUE(dead());
   StreamsCycleCommand cycle = cycle_of(query, pid);
   cycle.push = {};

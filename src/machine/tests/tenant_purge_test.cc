@@ -26,13 +26,13 @@ const std::set<Keyspace> kNotOfTenants = {
     Keyspace::request_expiry, Keyspace::partition_files, Keyspace::seg_loc, Keyspace::files};
 
 using Rows = std::map<Bytes, Bytes>;
-std::map<Keyspace, Rows> rows_by_keyspace(const store::View& view) {
+std::map<Keyspace, Rows> rows_by_keyspace(const store::Store& all) {
   std::map<Keyspace, Rows> out;
   for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
     const auto keyspace = static_cast<Keyspace>(i);
-    if (keyspace == Keyspace::meta) continue;
+    if (keyspace == Keyspace::meta || kind_of(keyspace) == store::TableKind::derived) continue;
     Rows& rows = out[keyspace];
-    view.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
+    all.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       rows.emplace(key, value);
       return true;
     });

@@ -68,8 +68,8 @@ class Timers : public ::testing::Test {
           "q", key, timer.message_id, at->second, static_cast<std::uint32_t>(batch.items()), std::nullopt};
       if (!dead_letter.empty()) one.dead_letter_payload = dead_letter;
       fire.timers.push_back(one);
-      batch.hashes += xxh3_128(timer.transaction_id).view();
-      batch.frames += "<" + timer.transaction_id + ">";
+      batch.hashes = batch.hashes.str().append(xxh3_128(timer.transaction_id).view());
+      batch.frames = batch.frames.str() + "<" + timer.transaction_id + ">";
       batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
     }
     return fire;
@@ -78,15 +78,12 @@ class Timers : public ::testing::Test {
     return node.one<TimerFireOutcome>(fire_of(keys));
   }
   std::optional<Pid> pid_of(const std::string& partition = "p") {
-    const auto row =
-        node.store.get(store::Keyspace::partitions_by_key, store::partition_by_key(kTenant, "q", partition));
-    return row ? std::optional(*store::decode_pid_row(*row)) : std::nullopt;
+    return store::pid_of(node.store, kTenant, "q", partition);
   }
   std::int64_t last_offset(const std::string& partition = "p") {
     const auto pid = pid_of(partition);
     if (!pid) return -2;
-    const auto row = node.store.get(store::Keyspace::partitions, store::partition_key(*pid));
-    return store::PartitionRow::decode(*row)->last_offset;
+    return node.store.partition(*pid).value().last_offset;
   }
   void pass(std::int64_t us) { node.now += us; }
 
@@ -259,10 +256,10 @@ TEST_F(Timers, KeepTheirOrderWithinAPartition) {
   pass(3 * kSecond);
   fire({"early", "late"});
   EXPECT_EQ(last_offset(), 1);
-  const auto first = node.store.get(store::Keyspace::txns, store::txns_key(pid_of().value(), 0));
-  ASSERT_TRUE(first);
-  const auto append = store::AppendRow::decode(*first).value();
-  EXPECT_THAT(append.hashes, ElementsAre(xxh3_128("1"), xxh3_128("2")));
+  const auto append = store::append_at(node.store, pid_of().value(), 0).value();
+  ASSERT_EQ(append.count(), 2U);
+  EXPECT_EQ(append.hash_at(0), xxh3_128("1"));
+  EXPECT_EQ(append.hash_at(1), xxh3_128("2"));
 }
 
 TEST_F(Timers, FailedFireBacksOffExponentially) {

@@ -26,10 +26,7 @@ class Tombstones : public ::testing::Test {
     list.limit = 100;
     return node.one<KvOutcome>(KvCommand{.ops = {list}}).ops.at(0).rows;
   }
-  store::PartitionRow partition(Pid pid) const {
-    return *store::PartitionRow::decode(
-        *node.store.get(store::Keyspace::partitions, store::partition_key(pid)));
-  }
+  store::Partition partition(Pid pid) const { return node.store.partition(pid).value(); }
   Node node;
 };
 

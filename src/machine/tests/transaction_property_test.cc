@@ -94,11 +94,11 @@ class Script {
     ack.group = *rc::gen::elementOf(kGroups);
     for (const Lease& lease : leases_) {
       if (lease.group != ack.group || *rc::gen::inRange(0, 2) == 0) continue;
-      const auto bytes = node_.store.get(store::Keyspace::txns, store::txns_key(lease.pid, lease.first));
+      const auto append = store::append_at(node_.store, lease.pid, lease.first);
       AckItem item = node_.ack_item(
           lease.pid, "?", *rc::gen::element(AckStatus::completed, AckStatus::failed, AckStatus::dlq),
           *rc::gen::inRange(0, 4) == 0 ? "" : lease.id);
-      if (bytes) item.hash = store::AppendRowView::decode(*bytes)->hash(0);
+      if (append) item.hash = append->hash_at(lease.first);
       ack.items.push_back(std::move(item));
     }
     return ack;

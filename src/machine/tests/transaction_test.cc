@@ -66,12 +66,8 @@ class Transaction : public ::testing::Test {
     return out.reason;
   }
   std::int64_t last_offset(const std::string& queue, const std::string& partition) {
-    const auto pid = node.store.get(store::Keyspace::partitions_by_key,
-                                    store::partition_by_key(kTenant, queue, partition));
-    if (!pid) return -2;
-    return store::PartitionRow::decode(*node.store.get(store::Keyspace::partitions,
-                                                       store::partition_key(*store::decode_pid_row(*pid))))
-        ->last_offset;
+    const auto pid = store::pid_of(node.store, kTenant, queue, partition);
+    return pid ? node.store.partition(*pid).value().last_offset : -2;
   }
   Node node;
 };
@@ -152,7 +148,7 @@ TEST_F(Transaction, SettlesAcksPerGroupAndLease) {
   EXPECT_TRUE(out.acks[0].items[0].dlq && out.acks[0].items[1].dlq && !out.acks[0].items[2].dlq);
   EXPECT_EQ(node.cursor(pid)->committed, 2);
   EXPECT_EQ(node.cursor(pid, "g")->committed, 1);
-  EXPECT_EQ(node.cursor(pid, "g")->worker, other_lease);
+  EXPECT_EQ(node.lease_of(pid, "g"), other_lease);
   EXPECT_EQ(node.dead_letters(), 2U);
 }
 
@@ -284,7 +280,7 @@ TEST_F(Transaction, APositionMovesTheCursorEndsTheLeaseAndRegisters) {
   EXPECT_FALSE(cursor->worker || cursor->attempt_offset);
   EXPECT_EQ(cursor->batch_retry_count, 0U);
   EXPECT_EQ(cursor->metadata, "m");
-  EXPECT_EQ(node.store.rows(store::Keyspace::leases_by_worker), 0U);
+  EXPECT_FALSE(node.has_claims(node.last_lease));
   EXPECT_TRUE(node.store.get(store::Keyspace::groups, store::group_key(kTenant, "q", "audit")));
   EXPECT_TRUE(node.pending(pid, "audit"));
   // The previous lease holder can no longer ack.

@@ -10,6 +10,7 @@
 #include "machine/model/effects.h"
 #include "machine/model/row_lookup.h"
 #include "store/checkpoint/checkpoint_file.h"
+#include "store/typed/lookups.h"
 
 namespace queen::machine {
 namespace {
@@ -22,49 +23,40 @@ using store::CounterScope;
 struct Sums {
   std::int64_t dead_letters = 0, retained_bytes = 0, last_push_us = 0;
 };
-using SumsByQueue = std::map<Bytes, Sums>;  // by counter id
+using SumsByQueue = std::map<std::pair<std::string, std::string>, Sums>;  // by tenant and name
 
 // Skips rows that cannot be decoded; the row check reports them.
 SumsByQueue sums_of(const View& view) {
   SumsByQueue out;
   view.scan(Keyspace::queues, {}, {}, [&](BytesView key, BytesView) {
-    if (const auto name = store::parse_queue_key(key)) out[store::counter_id(name->tenant, name->queue)];
+    if (const auto name = store::parse_queue_key(key)) out[{name->tenant, name->queue}];
     return true;
   });
   view.scan(Keyspace::dlq, {}, {}, [&](BytesView key, BytesView) {
-    if (const auto name = store::parse_dlq_key(key))
-      ++out[store::counter_id(name->tenant, name->queue)].dead_letters;
+    if (const auto name = store::parse_dlq_key(key)) ++out[{name->tenant, name->queue}].dead_letters;
     return true;
   });
-  view.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView value) {
-    const auto pid = store::parse_partition_key(key);
-    const auto row = store::PartitionRow::decode(value);
-    if (!pid || !row) return true;
-    Sums& sums = out[store::counter_id(row->tenant, row->queue)];
-    const Bytes retained =
-        store::counter_key(CounterScope::partition, store::counter_id(*pid), Counter::retained_bytes);
-    if (const auto bytes = number_row(view, Keyspace::counters, retained))
-      sums.retained_bytes += bytes->value_or(0);
-    sums.last_push_us = std::max(sums.last_push_us, row->last_created_at);
-    return true;
-  });
+  for (auto pid = view.next_pid(Pid{}); pid; pid = view.next_pid(Pid{pid->value + 1})) {
+    const auto partition = view.partition(*pid);
+    if (!partition) continue;
+    const store::Queue& queue = *view.queue(partition->queue);
+    Sums& sums = out[{queue.tenant, queue.name}];
+    sums.retained_bytes += partition->retained_bytes;
+    sums.last_push_us = std::max(sums.last_push_us, partition->last_created_at);
+  }
   return out;
 }
 
 class StateCheck {
  public:
-  StateCheck(const View& view, const std::string& path, Findings& findings)
+  StateCheck(const store::Store& view, const std::string& path, Findings& findings)
       : view_(view), path_(path), findings_(findings) {}
 
   void run() {
     each(Keyspace::meta, [&](BytesView key, BytesView value) { meta(key, value); });
     each(Keyspace::partitions, [&](BytesView key, BytesView value) { partition(key, value); });
-    each(Keyspace::partitions_by_key, [&](BytesView key, BytesView value) { by_key(key, value); });
-    each(Keyspace::queue_partitions, [&](BytesView key, BytesView) { queue_partition(key); });
     each(Keyspace::groups, [&](BytesView key, BytesView) { group(key); });
-    each(Keyspace::cursors, [&](BytesView key, BytesView value) { cursor(key, value); });
-    each(Keyspace::leases_by_worker, [&](BytesView key, BytesView value) { lease(key, value); });
-    each(Keyspace::pending, [&](BytesView key, BytesView) { pending(key); });
+    each(Keyspace::cursors, [&](BytesView key, BytesView) { cursor(key); });
     append_rows();
     each(Keyspace::dlq, [&](BytesView key, BytesView value) { dead_letter(key, value); });
     each(Keyspace::dlq_by_pos, [&](BytesView key, BytesView value) { dead_letters_at(key, value); });
@@ -79,27 +71,34 @@ class StateCheck {
     each(Keyspace::streams_state, [&](BytesView key, BytesView) { streams_state(key); });
     each(Keyspace::request_ids, [&](BytesView key, BytesView value) { request(key, value); });
     each(Keyspace::request_expiry, [&](BytesView key, BytesView) { request_expiry(key); });
-    for (const auto& [queue, sums] : sums_of(view_)) counters(queue, sums);
+    for (const auto& [queue, sums] : sums_of(view_)) counters(queue.first, queue.second, sums);
+    for (const std::string& difference : view_.check_indexes())
+      findings_.add(finding_of("store index: " + difference));
   }
 
  private:
   template <class Each>
   void each(Keyspace keyspace, Each one) {
-    view_.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
+    view_.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       keyspace_ = keyspace;
       one(key, value);
       return true;
     });
   }
 
-  void report(BytesView key, std::string_view what) {
+  Finding finding_of(std::string what) const {
     Finding finding;
     finding.kind = FindingKind::consistency;
     finding.path = path_;
+    finding.what = std::move(what);
+    return finding;
+  }
+
+  void report(BytesView key, std::string_view what) {
+    Finding finding = finding_of(
+        fmt::format("store keyspace {}, key {}: {}", name_of(keyspace_), store::describe_key(key), what));
     finding.keyspace = std::string(name_of(keyspace_));
     finding.key = Bytes(key);
-    finding.what =
-        fmt::format("store keyspace {}, key {}: {}", finding.keyspace, store::describe_key(key), what);
     findings_.add(std::move(finding));
   }
   void expect(bool holds, BytesView key, std::string_view what) {
@@ -109,8 +108,7 @@ class StateCheck {
   bool has(Keyspace keyspace, BytesView key) const { return view_.find(keyspace, key).has_value(); }
   bool is_garbage(Pid pid) const { return has(Keyspace::garbage, store::garbage_key(pid)); }
   std::optional<store::PartitionRow> partition_of(Pid pid) const {
-    auto row = partition_row(view_, pid);
-    return row ? std::move(*row) : std::nullopt;
+    return store::named_partition(view_, pid);
   }
 
   void term_starts(BytesView key) {
@@ -147,29 +145,7 @@ class StateCheck {
     expect(row->last_created_at <= max_created_at_us_, key,
            fmt::format("its newest message has timestamp {}, later than max_created_at_us {}",
                        row->last_created_at, max_created_at_us_));
-    const auto named = pid_of(view_, row->tenant, row->queue, row->partition);
-    expect(named && *named && **named == *pid, key, "partitions_by_key does not map its name to this pid");
-    expect(has(Keyspace::queue_partitions, store::queue_partition_key(row->tenant, row->queue, *pid)), key,
-           "queue_partitions has no row for it");
     expect(has(Keyspace::queues, store::queue_key(row->tenant, row->queue)), key, "its queue does not exist");
-  }
-
-  void by_key(BytesView key, BytesView value) {
-    const auto pid = store::decode_pid_row(value);
-    if (!pid || is_garbage(*pid)) return;
-    const auto row = partition_of(*pid);
-    if (!row) return report(key, fmt::format("partition {} does not exist", pid->value));
-    expect(store::partition_by_key(row->tenant, row->queue, row->partition) == key, key,
-           fmt::format("partition {} has another name", pid->value));
-  }
-
-  void queue_partition(BytesView key) {
-    const auto pid = store::parse_queue_partition_key(key);
-    if (!pid || is_garbage(*pid)) return;
-    const auto row = partition_of(*pid);
-    if (!row) return report(key, fmt::format("partition {} does not exist", pid->value));
-    expect(store::queue_partition_key(row->tenant, row->queue, *pid) == key, key,
-           fmt::format("partition {} belongs to another queue", pid->value));
   }
 
   void group(BytesView key) {
@@ -179,44 +155,10 @@ class StateCheck {
            "its queue does not exist");
   }
 
-  void cursor(BytesView key, BytesView value) {
+  void cursor(BytesView key) {
     const auto name = store::parse_cursor_key(key);
-    const auto row = store::CursorRow::decode(value);
-    if (!name || !row || is_garbage(name->pid)) return;
-    const auto partition = partition_of(name->pid);
-    if (!partition) return report(key, "its partition does not exist");
-    if (row->worker) {
-      const auto lease = number_row(view_, Keyspace::leases_by_worker,
-                                    store::lease_by_worker_key(*row->worker, name->pid, name->group));
-      expect(lease && *lease && **lease == row->lease_expires.value_or(0), key,
-             "leases_by_worker has no row for its lease, or a different expiry");
-    }
-    const bool registered =
-        has(Keyspace::groups, store::group_key(partition->tenant, partition->queue, name->group));
-    if (!registered || std::max(row->committed, partition->log_start - 1) >= partition->last_offset) return;
-    expect(has(Keyspace::pending,
-               store::pending_key(partition->tenant, partition->queue, name->group, name->pid)),
-           key, "the group has unconsumed messages but no pending row, so they would not be delivered");
-  }
-
-  void lease(BytesView key, BytesView value) {
-    const auto name = store::parse_lease_by_worker_key(key);
-    const auto expires = store::decode_i64_row(value);
-    if (!name || !expires || is_garbage(name->pid)) return;
-    const auto row = cursor_row(view_, name->pid, name->group);
-    if (!row) return;
-    expect(*row && (*row)->worker == name->worker && (*row)->lease_expires.value_or(0) == *expires, key,
-           "the cursor does not hold this lease");
-  }
-
-  void pending(BytesView key) {
-    const auto name = store::parse_pending_key(key);
     if (!name || is_garbage(name->pid)) return;
-    const auto row = partition_of(name->pid);
-    expect(row && row->tenant == name->tenant && row->queue == name->queue, key,
-           "its partition does not exist or belongs to another queue");
-    expect(has(Keyspace::groups, store::group_key(name->tenant, name->queue, name->group)), key,
-           "its group is not registered");
+    expect(view_.partition(name->pid).has_value(), key, "its partition does not exist");
   }
 
   // Checks that each partition's append rows are contiguous from rows_start to last_offset.
@@ -398,25 +340,27 @@ class StateCheck {
   }
 
   // Consumer statistics are computed from cursors and have no counters.
-  void counters(BytesView queue, const Sums& sums) {
+  void counters(std::string_view tenant, std::string_view name, const Sums& sums) {
     keyspace_ = Keyspace::counters;
-    const auto counted = [&](Counter counter) {
-      const Bytes key = store::counter_key(CounterScope::queue, queue, counter);
-      const auto value = number_row(view_, Keyspace::counters, key);
-      return std::pair(key, value ? value->value_or(0) : 0);
+    const store::Queue* queue = view_.find_queue(tenant, name);
+    const store::QueueCounters counted =
+        queue != nullptr ? view_.counters(queue->id) : store::QueueCounters{};
+    const auto key = [&](Counter counter) {
+      return store::counter_key(CounterScope::queue, store::counter_id(tenant, name), counter);
     };
-    if (const auto [key, value] = counted(Counter::dlq_count); value != sums.dead_letters)
-      report(key, fmt::format("the counter is {} but there are {} dead letters", value, sums.dead_letters));
-    if (const auto [key, value] = counted(Counter::retained_bytes); value != sums.retained_bytes)
-      report(key,
-             fmt::format("the counter is {} but the partitions retain {} bytes", value, sums.retained_bytes));
+    expect(counted.dead_letters == sums.dead_letters, key(Counter::dlq_count),
+           fmt::format("the counter is {} but there are {} dead letters", counted.dead_letters,
+                       sums.dead_letters));
+    expect(counted.retained_bytes == sums.retained_bytes, key(Counter::retained_bytes),
+           fmt::format("the counter is {} but the partitions retain {} bytes", counted.retained_bytes,
+                       sums.retained_bytes));
     // The counter may be later if the most recently written partition was deleted.
-    if (const auto [key, value] = counted(Counter::last_push_us); value < sums.last_push_us)
-      report(key, fmt::format("the last push time is {} but a partition was written at {}", value,
-                              sums.last_push_us));
+    expect(counted.last_push_us >= sums.last_push_us, key(Counter::last_push_us),
+           fmt::format("the last push time is {} but a partition was written at {}", counted.last_push_us,
+                       sums.last_push_us));
   }
 
-  const View& view_;
+  const store::Store& view_;
   const std::string& path_;
   Findings& findings_;
   Keyspace keyspace_ = Keyspace::meta;
@@ -427,8 +371,8 @@ class StateCheck {
 
 }  // namespace
 
-void check_state(const store::View& view, const std::string& path, Findings& findings) {
-  StateCheck(view, path, findings).run();
+void check_state(const store::Store& rows, const std::string& path, Findings& findings) {
+  StateCheck(rows, path, findings).run();
 }
 
 }  // namespace queen::machine

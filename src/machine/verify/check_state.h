@@ -1,17 +1,18 @@
-// Checks consistency between the store's keyspaces. Effects update related rows together, so a mismatch means
-// a lost row or a bug. Used by `queenctl data verify` and by replay tests.
+// Checks consistency between the store's keyspaces, and between its rows and its derived indexes. Effects
+// update related rows together, so a mismatch means a lost row or a bug. Used by `queenctl data verify` and
+// by replay tests.
 #pragma once
 
 #include <string>
 
 #include "base/finding.h"
-#include "store/view.h"
+#include "store/store.h"
 
 namespace queen::machine {
 
 // Adds each inconsistency to `findings`, attributed to the file `path`. Skips garbage partitions, and rows
-// that cannot be decoded (store/schema/tables.h reports those). Requires the store's read lock, or a view
+// that cannot be decoded (store/schema/tables.h reports those). Requires the store's read lock, or a store
 // without concurrent writers.
-void check_state(const store::View& view, const std::string& path, Findings& findings);
+void check_state(const store::Store& rows, const std::string& path, Findings& findings);
 
 }  // namespace queen::machine

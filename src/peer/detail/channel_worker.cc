@@ -33,7 +33,19 @@ void ChannelWorker::post_wake(NodeId to) {
   asio::post(thread_.context(), [this, to] { wake(to); });
 }
 
+bool ChannelWorker::try_write(NodeId to) {
+  const std::lock_guard lock(mutex_);
+  const auto found = writable_.find(to);
+  return found != writable_.end() && found->second->try_flush();
+}
+
+void ChannelWorker::remove_writable(NodeId to) {
+  const std::lock_guard lock(mutex_);
+  writable_.erase(to);
+}
+
 void ChannelWorker::post_reconnect(NodeId to) {
+  remove_writable(to);  // the next message must go to the new address
   asio::post(thread_.context(), [this, to] {
     if (close_outgoing(to)) shared_.handlers.on_unreachable(to, channel_);
     wake(to);
@@ -61,11 +73,14 @@ void ChannelWorker::on_dialed(NodeId to, std::uint64_t attempt, DialResult resul
   if (entry == outgoing_.end() || entry->second.attempt != attempt) return;  // the address has changed
   if (!result) return on_outgoing_failure(to, result.error());
   shared_.peers.connected(to, channel_);
-  entry->second.connection = resume(std::move(*result), kOutgoingReadLimits);
-  entry->second.connection->start(
+  const auto connection = entry->second.connection = resume(std::move(*result), kOutgoingReadLimits);
+  connection->start(
       {.on_frame = [](const Frame& frame) -> OrRefusal<void> { return refuse_unexpected(frame); },
        .on_failure = [this, to](const Failure& failure) { on_outgoing_failure(to, failure); },
        .next_messages = [this, to] { return shared_.peers.take(to, channel_, kWriteBytes); }});
+  if (!outgoing_.contains(to)) return;  // it has failed already
+  const std::lock_guard lock(mutex_);
+  writable_[to] = connection;
 }
 
 void ChannelWorker::on_outgoing_failure(NodeId to, const Failure& failure) {
@@ -76,6 +91,7 @@ void ChannelWorker::on_outgoing_failure(NodeId to, const Failure& failure) {
 }
 
 bool ChannelWorker::close_outgoing(NodeId to) {
+  remove_writable(to);
   const auto entry = outgoing_.extract(to);
   if (entry.empty() || !entry.mapped().connection) return false;
   entry.mapped().connection->close();

@@ -4,6 +4,7 @@
 
 #include <map>
 #include <memory>
+#include <mutex>
 #include <string>
 
 #include "peer/detail/dialer.h"
@@ -33,6 +34,8 @@ class ChannelWorker {
   void stop();
   // Writes the messages that are queued for `to`, and connects first if necessary.
   void post_wake(NodeId to);
+  // Writes them on this thread, without blocking. Returns false if post_wake() is needed instead.
+  bool try_write(NodeId to);
   // Closes the connection to `to`, whose address has changed.
   void post_reconnect(NodeId to);
   // Takes over a connection from the listener. Call it on the handshake thread.
@@ -46,6 +49,7 @@ class ChannelWorker {
   };
 
   void wake(NodeId to);
+  void remove_writable(NodeId to);
   void on_dialed(NodeId to, std::uint64_t attempt, DialResult result);
   void on_outgoing_failure(NodeId to, const Failure& failure);
   // Returns true if a connection was open.
@@ -56,6 +60,9 @@ class ChannelWorker {
   const Channel channel_;
   const WorkerContext shared_;
   IoThread thread_;
+  std::mutex mutex_;  // guards writable_
+  std::map<NodeId, std::shared_ptr<Connection>>
+      writable_;  // the outgoing connections that try_write() may use
   // Only the worker's thread uses the remaining members.
   std::map<NodeId, Outgoing> outgoing_;
   std::map<NodeId, std::shared_ptr<Connection>> incoming_;

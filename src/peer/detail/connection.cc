@@ -1,6 +1,7 @@
 #include "peer/detail/connection.h"
 
 #include <netinet/tcp.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 namespace queen::peer::detail {
@@ -56,6 +57,7 @@ Connection::Connection(Socket socket, FrameStream stream, ReadLimits limits)
 
 void Connection::start(Handlers handlers) {
   const auto self = shared_from_this();  // a handler may drop the owner's reference
+  const std::lock_guard lock(mutex_);
   handlers_ = std::move(handlers);
   deliver_frames();  // those that arrived together with the end of the handshake
   flush();
@@ -77,6 +79,7 @@ void Connection::read() {
 }
 
 void Connection::on_read(const IoError& error, std::size_t bytes) {
+  const std::lock_guard lock(mutex_);
   if (error) return fail(Failure::lost(error == asio::error::eof ? "closed by the peer" : error.message()));
   if (bytes > read_bytes_left_) return fail(Failure::lost("the handshake is too long"));
   read_bytes_left_ -= bytes;
@@ -102,20 +105,42 @@ void Connection::deliver_frames() {
   }
 }
 
-void Connection::flush() {
-  if (is_closed() || !write_buffer_.empty()) return;
+void Connection::fill_write_buffer() {
   if (state_ == State::open && handlers_.next_messages && !stream_.has_unsent_frames()) {
     for (Bytes& message : handlers_.next_messages()) stream_.send({FrameType::message, std::move(message)});
   }
-  if (auto taken = stream_.take_output(write_buffer_); !taken) return fail(Failure::lost(taken.error().text));
+  if (auto taken = stream_.take_output(write_buffer_); !taken)
+    asio::post(socket_.get_executor(),
+               [self = shared_from_this(), text = taken.error().text] { self->fail(Failure::lost(text)); });
+}
+
+void Connection::flush() {
+  const std::lock_guard lock(mutex_);
+  if (is_closed() || !write_buffer_.empty()) return;
+  fill_write_buffer();
   if (!write_buffer_.empty()) return write();
   IoError ignored;
   if (state_ == State::refusing) socket_.shutdown(Socket::shutdown_send, ignored);
 }
 
+// Asio would wake the connection's thread to report even a write that succeeds at once. It gets what the
+// socket does not take, and then also reports an error.
+bool Connection::try_flush() {
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!lock || state_ != State::open || !write_buffer_.empty()) return false;
+  fill_write_buffer();
+  const ssize_t sent = ::send(socket_.native_handle(), write_buffer_.data(), write_buffer_.size(),
+                              MSG_DONTWAIT | MSG_NOSIGNAL);
+  if (sent > 0) write_buffer_.erase(0, static_cast<std::size_t>(sent));
+  if (write_buffer_.empty()) fill_write_buffer();
+  if (!write_buffer_.empty()) write();
+  return true;
+}
+
 void Connection::write() {
   socket_.async_write_some(asio::buffer(write_buffer_) + written_bytes_,
                            [this, self = shared_from_this()](const IoError& error, std::size_t bytes) {
+                             const std::lock_guard lock(mutex_);
                              if (error || is_closed()) return fail(Failure::lost(error.message()));
                              written_bytes_ += bytes;
                              if (written_bytes_ < write_buffer_.size()) return write();
@@ -155,6 +180,7 @@ Result<Established> Connection::release(asio::io_context& context) {
 }
 
 void Connection::close() {
+  const std::lock_guard lock(mutex_);
   state_ = State::closed;
   IoError ignored;
   socket_.close(ignored);

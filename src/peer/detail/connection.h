@@ -1,5 +1,5 @@
 // A socket that carries frames. It reads and writes on the thread of the socket's io_context, and all its
-// methods must be called there.
+// methods but try_flush() must be called there.
 #pragma once
 
 #include <chrono>
@@ -96,6 +96,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void send(Frame frame) { stream_.send(std::move(frame)); }
   // Starts to write, unless a write is in progress.
   void flush();
+  // Like flush(), but from any thread, on which it calls next_messages and no other handler. Never blocks.
+  // Returns false, having done nothing, if the connection is in use or not open.
+  bool try_flush();
 
   // Moves the socket to `context`, together with unwritten frames. Call it only from on_frame.
   Result<Established> release(asio::io_context& context);
@@ -108,10 +111,14 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void read();
   void on_read(const IoError& error, std::size_t bytes);
   void deliver_frames();
+  void fill_write_buffer();
   void write();
   void refuse(Refusal refusal);
   void fail(const Failure& failure);
 
+  // Keeps try_flush() out while the connection's own thread uses any member. Recursive, because handlers call
+  // the public methods.
+  std::recursive_mutex mutex_;
   Socket socket_;
   asio::steady_timer timer_;
   FrameStream stream_;

@@ -78,6 +78,26 @@ TEST_P(PeerTransport, ALargeMessageWithABlockedHandlerDoesNotDelayTheControlChan
   EXPECT_TRUE(two.received()[1].message == large);
 }
 
+// The sender writes these itself until the socket is full, and the channel's thread then continues.
+TEST_P(PeerTransport, KeepsSmallMessagesWholeAndInOrderWhenTheSocketFills) {
+  constexpr std::size_t kMessages = 800;
+  const auto message = [](std::size_t i) { return std::to_string(i) + patterned(10'000); };
+  two.inspect = [this](Channel, const Bytes& bytes) {
+    if (bytes != "block") return Status();
+    blocked.set_value();
+    unblock.get_future().wait_for(30s);
+    return Status();
+  };
+  start_pair(one, two);
+  ASSERT_TRUE(send("block"));
+  ASSERT_EQ(blocked.get_future().wait_for(60s), std::future_status::ready);
+  for (std::size_t i = 1; i <= kMessages; ++i) EXPECT_TRUE(send(message(i)));
+  unblock.set_value();
+  ASSERT_TRUE(two.wait_for_messages(kMessages + 1));
+  const auto received = two.received();
+  for (std::size_t i = 1; i <= kMessages; ++i) ASSERT_TRUE(received[i].message == message(i)) << i;
+}
+
 TEST_P(PeerTransport, RespondsToTheAnnouncedAddress) {
   one.start();
   two.start();

@@ -33,6 +33,17 @@ class CompactionHost {
     return {};
   }
 
+  // The records of a partition that end at or below `end` have died, unless they are pinned.
+  struct Release {
+    static constexpr std::uint64_t kWholeLog = UINT64_MAX;  // as `end`: any record of the log may have died
+    LogId log;
+    Pid pid;
+    std::uint64_t end = 0;  // at least 1
+    bool operator==(const Release&) const = default;
+  };
+  // Returns what was released since the last call, or nullopt if that is unknown. look_up() must already show
+  // it. Removed pins need not be reported.
+  virtual std::optional<std::vector<Release>> take_releases() { return std::nullopt; }
   // Returns the highest index that recovery no longer needs to replay. Never decreases.
   virtual EntryIndex recovery_floor() = 0;
   // Checkpoints are numbered from 1 in the order they begin. If this returns n, every checkpoint numbered

@@ -69,6 +69,8 @@ constexpr std::int64_t kRecheckUs = 5'000'000;
 // Each live partition costs a lookup of about a microsecond, so this keeps the scans of a file to 1% of a
 // core.
 constexpr std::int64_t kRecheckUsPerPartition = 100;
+// In case the host failed to report a release.
+constexpr std::int64_t kRecheckUnchangedUs = 6 * 3'600'000'000LL;
 constexpr std::int64_t kRecheckAfterFailureUs = 60'000'000;
 // Limits the average rewrite rate. Otherwise retention that expires a large file one message at a time would
 // copy the remainder after every message.
@@ -168,7 +170,10 @@ void LivenessScan::classify(CompactionHost& host, Run run,
   any_dead_ = any_dead_ || run.dead_to - run.from > pins.size();
   if (dead_prefix_ == run.from) dead_prefix_ = pins.empty() ? run.dead_to : pins.front().from;
   alive_.insert(alive_.end(), pins.begin(), pins.end());
-  if (run.dead_to < run.to) alive_.push_back(run);
+  any_pinned_ = any_pinned_ || !pins.empty();
+  if (run.dead_to == run.to) return;
+  alive_.push_back(run);
+  oldest_live_us_ = std::min(oldest_live_us_, index_->at(run.dead_to).created_at);
 }
 
 double LivenessScan::dead_pct() const {
@@ -257,6 +262,7 @@ ReclaimReport Reclaimer::pass() {
   unlink_obsolete();
   finish_copy();
   if (finish_scan()) {
+    apply_releases();
     examine_unlisted();
     walk();
   }
@@ -339,6 +345,32 @@ void Reclaimer::finish_copy() {
   copy_.reset();
 }
 
+// No scan may be in progress, because it could have passed a record that was released since.
+void Reclaimer::apply_releases() {
+  const auto releases = host_.take_releases();
+  if (!releases) {
+    for (auto& [key, state] : file_states_) state.live_from_us.reset();
+    return;
+  }
+  if (releases->empty()) return;
+  std::unordered_map<LogId, std::int64_t> newest_us;  // of the logs that have a file to wake up
+  for (const auto& [key, state] : file_states_)
+    if (state.live_from_us) newest_us.emplace(key.log, INT64_MIN);
+  for (const auto& release : *releases)
+    if (const auto log = newest_us.find(release.log); log != newest_us.end())
+      log->second = std::max(log->second, newest_released_us(release));
+  for (auto& [key, state] : file_states_)
+    if (state.live_from_us && *state.live_from_us <= newest_us[key.log]) state.live_from_us.reset();
+}
+
+// Returns an upper bound of the timestamps of the released records.
+std::int64_t Reclaimer::newest_released_us(const CompactionHost::Release& release) {
+  if (release.end == CompactionHost::Release::kWholeLog) return INT64_MAX;
+  if (now() >= budget_.deadline_us - kPassUs / 2) return INT64_MAX;  // the rest of the pass is for scans
+  const auto last = logs_.locate(release.log, release.pid, release.end - 1, 1);
+  return last && !last->empty() ? last->front().created_at : INT64_MAX;
+}
+
 // Re-examines files that were obsolete but not yet unlinked when the node last stopped. A file that turns out
 // to have live records is kept.
 void Reclaimer::examine_unlisted() {
@@ -395,13 +427,16 @@ bool Reclaimer::walk_log(Log& log) {
 bool Reclaimer::is_candidate(const FileKey& key) {
   if (copy_ && copy_->rewrite.log == key.log && copy_->rewrite.old.id == key.file_id) return false;
   const auto known = file_states_.find(key);
-  return known == file_states_.end() || known->second.recheck_at_us <= now();
+  if (known == file_states_.end()) return true;
+  const FileState& state = known->second;
+  return state.recheck_at_us + (state.live_from_us ? kRecheckUnchangedUs : 0) <= now();
 }
 
 bool Reclaimer::examine(Log& log, const SealedFile& file) {
   ++report_.examined;
   FileState& state = file_states_[log.key_of(file)];
   state.recheck_at_us = now() + kRecheckUs;
+  state.live_from_us.reset();
   auto index = log.load_index(file);
   if (!index) {
     state.recheck_at_us = now() + kRecheckAfterFailureUs;
@@ -438,8 +473,10 @@ void Reclaimer::decide(const LivenessScan& scan) {
   const auto log = logs_.find(scan.log());
   if (!log) return;
   if (scan.all_dead()) return mark_obsolete(*log, scan.file());
-  if (!scan.any_dead()) return;
-  if (min_dead_pct() > 0 && scan.dead_pct() < min_dead_pct()) return;
+  if (!scan.any_dead() || (min_dead_pct() > 0 && scan.dead_pct() < min_dead_pct())) {
+    if (!scan.any_pinned()) file_states_[log->key_of(scan.file())].live_from_us = scan.oldest_live_us();
+    return;
+  }
   if (may_rewrite()) return rewrite(*log, scan);
   file_states_[log->key_of(scan.file())].recheck_at_us = 0;
 }

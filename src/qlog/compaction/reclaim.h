@@ -40,6 +40,9 @@ class LivenessScan {
   const SealedFile& file() const { return file_; }
   std::size_t dead_prefix() const { return dead_prefix_; }
   bool any_dead() const { return any_dead_; }
+  bool any_pinned() const { return any_pinned_; }
+  // The timestamp of the oldest record that has not expired. Requires a complete scan.
+  std::int64_t oldest_live_us() const { return oldest_live_us_; }
   std::size_t live_partitions() const { return alive_.size(); }
   bool all_dead() const { return dead_prefix_ == index_->count(); }
   // Returns the percentage of message bytes that are dead. Requires a complete scan.
@@ -69,6 +72,8 @@ class LivenessScan {
   std::size_t dead_prefix_;
   std::size_t at_;  // the next index record to examine
   bool any_dead_;
+  bool any_pinned_ = false;
+  std::int64_t oldest_live_us_ = INT64_MAX;
   std::vector<Run> alive_;  // runs with live records, which are [dead_to, to)
 };
 
@@ -122,6 +127,8 @@ class Reclaimer {
   struct FileState {
     std::size_t dead_prefix = 0;
     std::int64_t recheck_at_us = 0;  // monotonic
+    // Set while a scan would find nothing new: until a record of the log from this time on is released.
+    std::optional<std::int64_t> live_from_us;
   };
 
   bool stopped() { return logs_.poisoned() || !host_.should_continue(); }
@@ -134,6 +141,8 @@ class Reclaimer {
   void finish_copy();
   void drop(const FileKey& key);
 
+  void apply_releases();
+  std::int64_t newest_released_us(const CompactionHost::Release& release);
   void examine_unlisted();
   void walk();
   bool walk_log(Log& log);

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <zstd.h>
 
+#include <algorithm>
 #include <memory>
 
 #include "base/invariant.h"
@@ -12,15 +13,6 @@ namespace {
 
 ZSTD_CCtx* context_of(void* held) {
   return static_cast<ZSTD_CCtx*>(held);
-}
-
-Result<std::uint64_t> content_size(BytesView stored) {
-  const auto size = ZSTD_getFrameContentSize(stored.data(), stored.size());
-  if (size == ZSTD_CONTENTSIZE_ERROR) return Error{Errc::corrupt, "payload is not a zstd frame"};
-  if (size == ZSTD_CONTENTSIZE_UNKNOWN) return Error{Errc::corrupt, "zstd frame without a content size"};
-  if (size > kRecordBytesMax)
-    return Error{Errc::corrupt, fmt::format("zstd content size {} is above {}", size, kRecordBytesMax)};
-  return std::uint64_t{size};
 }
 
 // Each thread keeps a context, because creating one costs more than decompressing a payload.
@@ -41,32 +33,53 @@ PayloadCompressor::~PayloadCompressor() {
   ZSTD_freeCCtx(context_of(context_));
 }
 
-std::optional<Bytes> PayloadCompressor::compress(BytesView raw, int level) {
-  if (level == 0 || raw.size() < kCompressFromBytes) return std::nullopt;
-  // The buffer is 90% of the input, so zstd fails if compression would save less than 10%.
-  Bytes stored(raw.size() / 10 * 9 + raw.size() % 10 * 9 / 10, '\0');
+std::optional<std::size_t> PayloadCompressor::compress_into(std::span<char> out, BytesView raw, int level) {
+  if (!attempts(raw, level)) return std::nullopt;
+  // zstd gets 90% of the input's size, so it fails if compression would save less than 10%.
+  const std::size_t room = std::min(out.size(), raw.size() / 10 * 9 + raw.size() % 10 * 9 / 10);
   const std::size_t size =
-      ZSTD_compressCCtx(context_of(context_), stored.data(), stored.size(), raw.data(), raw.size(), level);
+      ZSTD_compressCCtx(context_of(context_), out.data(), room, raw.data(), raw.size(), level);
   if (ZSTD_isError(size) != 0) return std::nullopt;
-  stored.resize(size);
-  return stored;
+  return size;
+}
+
+std::optional<Bytes> PayloadCompressor::compress(BytesView raw, int level) {
+  if (!attempts(raw, level)) return std::nullopt;
+  const auto out = std::make_unique_for_overwrite<char[]>(raw.size());
+  const auto size = compress_into({out.get(), raw.size()}, raw, level);
+  if (!size) return std::nullopt;
+  return Bytes(out.get(), *size);
+}
+
+Result<std::uint64_t> decompressed_size(BytesView stored) {
+  const auto size = ZSTD_getFrameContentSize(stored.data(), stored.size());
+  if (size == ZSTD_CONTENTSIZE_ERROR) return Error{Errc::corrupt, "payload is not a zstd frame"};
+  if (size == ZSTD_CONTENTSIZE_UNKNOWN) return Error{Errc::corrupt, "zstd frame without a content size"};
+  if (size > kRecordBytesMax)
+    return Error{Errc::corrupt, fmt::format("zstd content size {} is above {}", size, kRecordBytesMax)};
+  return std::uint64_t{size};
 }
 
 Result<std::uint64_t> raw_payload_bytes(const Record& record) {
   if (!record.compressed) return std::uint64_t{record.payload().size()};
-  return content_size(record.payload());
+  return decompressed_size(record.payload());
 }
 
 Result<Bytes> decompress_payload(BytesView stored) {
-  const auto size = content_size(stored);
+  const auto size = decompressed_size(stored);
   if (!size) return size.error();
+  Bytes raw(*size, '\0');
+  if (Status status = decompress_payload(stored, raw); !status) return status.error();
+  return raw;
+}
+
+Status decompress_payload(BytesView stored, std::span<char> raw) {
   if (ZSTD_findFrameCompressedSize(stored.data(), stored.size()) != stored.size())
     return Error{Errc::corrupt, "payload is not exactly one zstd frame"};
-  Bytes raw(*size, '\0');
   const std::size_t got =
       ZSTD_decompressDCtx(decompressor(), raw.data(), raw.size(), stored.data(), stored.size());
-  if (ZSTD_isError(got) != 0 || got != *size) return Error{Errc::corrupt, "zstd frame is damaged"};
-  return raw;
+  if (ZSTD_isError(got) != 0 || got != raw.size()) return Error{Errc::corrupt, "zstd frame is damaged"};
+  return {};
 }
 
 Result<Bytes> decompress_client_data(BytesView compressed, std::uint64_t bytes_max) {

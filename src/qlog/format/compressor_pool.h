@@ -12,17 +12,27 @@ namespace queen::qlog {
 // Grows to the peak number of concurrent calls. Thread-safe.
 class CompressorPool {
  public:
-  // Calls PayloadCompressor::compress with an idle context.
+  // These call the methods of an idle PayloadCompressor.
   std::optional<Bytes> compress(BytesView raw, int level) {
-    if (level == 0 || raw.size() < kCompressFromBytes) return std::nullopt;
+    if (!PayloadCompressor::attempts(raw, level)) return std::nullopt;
     auto compressor = take();
     auto out = compressor->compress(raw, level);
-    std::lock_guard lock(mutex_);
-    free_.push_back(std::move(compressor));
+    put_back(std::move(compressor));
     return out;
+  }
+  std::optional<std::size_t> compress_into(std::span<char> out, BytesView raw, int level) {
+    if (!PayloadCompressor::attempts(raw, level)) return std::nullopt;
+    auto compressor = take();
+    const auto size = compressor->compress_into(out, raw, level);
+    put_back(std::move(compressor));
+    return size;
   }
 
  private:
+  void put_back(std::unique_ptr<PayloadCompressor> compressor) {
+    std::lock_guard lock(mutex_);
+    free_.push_back(std::move(compressor));
+  }
   std::unique_ptr<PayloadCompressor> take() {
     std::lock_guard lock(mutex_);
     if (free_.empty()) return std::make_unique<PayloadCompressor>();

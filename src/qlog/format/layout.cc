@@ -24,10 +24,11 @@ std::uint64_t never_zero(std::uint64_t id) {
 }  // namespace
 
 LogId Layout::queue_id(std::string_view tenant, std::string_view queue) {
-  Bytes key(tenant);
+  fmt::memory_buffer key;
+  key.append(tenant);
   key.push_back('\x1F');
   key.append(queue);
-  return {never_zero(xxh3_64(key))};
+  return {never_zero(xxh3_64({key.data(), key.size()}))};
 }
 
 LogId Layout::of_queue(std::string_view tenant, std::string_view queue) const {

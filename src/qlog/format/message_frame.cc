@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/invariant.h"
 #include "qlog/format/record.h"
@@ -40,21 +41,45 @@ bool decode_frame(BytesView bytes, MessageFrame& frame) {
 
 }  // namespace
 
+std::size_t encoded_bytes(const MessageFrame& frame) {
+  return kFrameBytesMin + frame.transaction_id.size() + (frame.trace_id ? sizeof(Uuid) : 0) +
+         (frame.producer_sub ? sizeof(std::uint16_t) + frame.producer_sub->size() : 0) + frame.payload.size();
+}
+
 void append_frame(Bytes& to, const MessageFrame& frame) {
+  const std::size_t at = to.size();
+  to.resize(at + encoded_bytes(frame));
+  write_frame(std::span(to).subspan(at), frame);
+}
+
+std::size_t write_frame(std::span<char> to, const MessageFrame& frame) {
   INVARIANT(frame.transaction_id.size() <= kTextMax, "transactionId of {} bytes",
             frame.transaction_id.size());
   INVARIANT(!frame.producer_sub || frame.producer_sub->size() <= kTextMax, "producer subject of {} bytes",
             frame.producer_sub->size());
   INVARIANT(!frame.null_payload || frame.payload.empty(), "null payload with {} bytes", frame.payload.size());
-  const std::size_t at = to.size();
-  append_le(to, std::uint32_t{0});
-  append_le(to, flags_of(frame));
-  to.append(frame.message_id.view());
-  append_sized16(to, frame.transaction_id);
-  if (frame.trace_id) to.append(frame.trace_id->view());
-  if (frame.producer_sub) append_sized16(to, *frame.producer_sub);
-  to.append(frame.payload);
-  store_le(to.data() + at, static_cast<std::uint32_t>(to.size() - at - sizeof(std::uint32_t)));
+  const std::size_t size = encoded_bytes(frame);
+  INVARIANT(size <= to.size(), "a frame of {} bytes, with room for {}", size, to.size());
+  char* at = to.data();
+  const auto number = [&at](auto value) { store_le(std::exchange(at, at + sizeof value), value); };
+  const auto bytes = [&at](BytesView value) { at += value.copy(at, value.size()); };
+  const auto sized16 = [&](BytesView value) {
+    number(static_cast<std::uint16_t>(value.size()));
+    bytes(value);
+  };
+  number(static_cast<std::uint32_t>(size - sizeof(std::uint32_t)));
+  number(flags_of(frame));
+  bytes(frame.message_id.view());
+  sized16(frame.transaction_id);
+  if (frame.trace_id) bytes(frame.trace_id->view());
+  if (frame.producer_sub) sized16(*frame.producer_sub);
+  bytes(frame.payload);
+  return size;
+}
+
+bool read_frame(ByteReader& frames, MessageFrame& frame) {
+  const BytesView bytes = frames.sized32();
+  return frames.ok() && decode_frame(bytes, frame);
 }
 
 Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count) {
@@ -63,9 +88,8 @@ Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t
   frames.reserve(std::min<std::size_t>(count, payload.size() / kFrameBytesMin));
   ByteReader reader(payload);
   for (std::uint32_t i = 0; i < count; ++i) {
-    const BytesView bytes = reader.sized32();
     MessageFrame frame;
-    if (!reader.ok() || !decode_frame(bytes, frame))
+    if (!read_frame(reader, frame))
       return Error{Errc::corrupt, fmt::format("message frame {} of {} is damaged", i, count)};
     frames.push_back(frame);
   }

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "base/bytes.h"
@@ -98,6 +99,11 @@ struct MessageFrame {
   BytesView payload;  // borrowed
 };
 void append_frame(Bytes& to, const MessageFrame& frame);
+std::size_t encoded_bytes(const MessageFrame& frame);
+// Writes the frame at the start of `to`, which must have room for it. Returns encoded_bytes().
+std::size_t write_frame(std::span<char> to, const MessageFrame& frame);
+// Decodes the next frame into a new `frame`. Returns false if it is damaged or missing.
+bool read_frame(ByteReader& frames, MessageFrame& frame);
 // Errors: corrupt unless `payload` consists of exactly `count` valid frames.
 Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count);
 
@@ -111,6 +117,9 @@ class PayloadCompressor {
   // Compresses `raw` into one zstd frame that records its content size. Returns nullopt if `raw` is smaller
   // than kCompressFromBytes, `level` is 0, or less than 10% would be saved.
   std::optional<Bytes> compress(BytesView raw, int level);
+  // The same into `out`, which must have room for `raw`. Returns the size of the frame.
+  std::optional<std::size_t> compress_into(std::span<char> out, BytesView raw, int level);
+  static bool attempts(BytesView raw, int level) { return level != 0 && raw.size() >= kCompressFromBytes; }
 
  private:
   void* context_;
@@ -121,6 +130,9 @@ Result<std::uint64_t> raw_payload_bytes(const Record& record);
 
 // Reverses PayloadCompressor. Errors: corrupt (invalid frame; content size missing or too large).
 Result<Bytes> decompress_payload(BytesView stored);
+// The same in two steps, for a caller that has a buffer. `raw` must have exactly decompressed_size() bytes.
+Result<std::uint64_t> decompressed_size(BytesView stored);
+Status decompress_payload(BytesView stored, std::span<char> raw);
 // Decompresses client-supplied data: one or more zstd frames, with or without a content size. Errors:
 // corrupt, full (the output would exceed `bytes_max`).
 Result<Bytes> decompress_client_data(BytesView compressed, std::uint64_t bytes_max);

@@ -155,13 +155,13 @@ ActiveIndex ActiveIndex::before(std::uint64_t end) const {
 }
 
 Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const {
-  std::vector<const Node*> order(size_);
-  for (std::size_t i = 0; i < size_; ++i) order[i] = &at(i);
-  std::ranges::sort(order, [](const Node* a, const Node* b) {
-    return std::tie(a->pid, a->base_offset) < std::tie(b->pid, b->base_offset);
-  });
+  // The keys are copied, because comparing through pointers misses the cache, and all writes wait for this.
+  std::vector<std::tuple<std::uint64_t, std::uint64_t, const Node*>> order;
+  order.reserve(size_);
+  for (std::size_t i = 0; i < size_; ++i) order.emplace_back(at(i).pid, at(i).base_offset, &at(i));
+  std::ranges::sort(order);
   IndexEncoder encoder(size_);
-  for (const Node* node : order) encoder.add(record_of(*node));
+  for (const auto& [pid, base_offset, node] : order) encoder.add(record_of(*node));
   return std::move(encoder).finish(file_id, file_bytes);
 }
 

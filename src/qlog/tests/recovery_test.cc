@@ -100,8 +100,9 @@ TEST(Recovery, AMissingMessageRecordMakesItsEntryIncomplete) {
   append_le(entry, std::uint32_t{1});
   append_le(entry, std::uint64_t{7});
   append_le(entry, std::uint64_t{0});
+  const std::array touched{LogId{3}};
   const EntryToWrite lying{
-      .index = {2}, .term = 0, .now_us = 2, .entry = entry, .messages = {}, .touched = {LogId{3}}};
+      .index = {2}, .term = 0, .now_us = 2, .entry = entry, .messages = {}, .touched = touched};
   ASSERT_TRUE(node.logs->sync(*node.logs->write_group({&lying, 1})));
   node.must_open();
   EXPECT_EQ(node.replayed(), (Indexes{1}));

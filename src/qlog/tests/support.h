@@ -84,12 +84,11 @@ class TestGroup {
 
  private:
   void add(const TestEntry& entry) {
-    EntryToWrite out{.index = {entry.index},
-                     .term = entry.term,
-                     .now_us = 1'000'000 + static_cast<std::int64_t>(entry.index),
-                     .entry = keep(entry_bytes(entry)),
-                     .messages = {},
-                     .touched = {}};
+    StoredEntry& out = stored_.emplace_back();
+    out.index = {entry.index};
+    out.term = entry.term;
+    out.now_us = 1'000'000 + static_cast<std::int64_t>(entry.index);
+    out.entry = entry_bytes(entry);
     std::set<LogId> touched(entry.touched.begin(), entry.touched.end());
     for (const auto& messages : entry.messages) {
       touched.insert(messages.log);
@@ -97,7 +96,7 @@ class TestGroup {
     }
     if (touched.empty()) touched.insert(kSystemLog);
     out.touched.assign(touched.begin(), touched.end());
-    entries_.push_back(std::move(out));
+    entries_.push_back(out.to_write());
   }
   MessageToWrite records_of(const TestMessages& messages, std::int64_t now_us) {
     Bytes hashes, frames;
@@ -123,6 +122,7 @@ class TestGroup {
   BytesView keep(Bytes bytes) { return kept_.emplace_back(std::move(bytes)); }
 
   std::deque<Bytes> kept_;
+  std::deque<StoredEntry> stored_;
   std::vector<EntryToWrite> entries_;
 };
 

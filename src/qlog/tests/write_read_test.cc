@@ -308,7 +308,7 @@ TEST(Failures, RecordsAboveTheLimitAreInvalidAndChangeNothing) {
   node.must_open();
   const Bytes huge(kRecordBytesMax, 'x');
   const EntryToWrite entry{
-      .index = {1}, .term = 0, .now_us = 1, .entry = huge, .messages = {}, .touched = {kSystemLog}};
+      .index = {1}, .term = 0, .now_us = 1, .entry = huge, .messages = {}, .touched = {&kSystemLog, 1}};
   EXPECT_EQ(node.logs->write_group({&entry, 1}).error().code, Errc::invalid);
   node.must_write({push(1, 5, 1, 0, {"a"})});
 }

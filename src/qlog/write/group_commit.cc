@@ -4,6 +4,8 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "base/reuse.h"
+#include "base/small_vector.h"
 #include "qlog/queue_logs_impl.h"
 
 namespace queen::qlog::detail {
@@ -17,6 +19,18 @@ constexpr std::size_t kSliceMin = 16, kSliceUncached = 128;
 
 std::size_t slice_of(std::uint32_t fd_cache) {
   return fd_cache == 0 ? kSliceUncached : std::max<std::size_t>(fd_cache / 2, kSliceMin);
+}
+
+constexpr std::size_t kLogsInline = 4;  // most groups touch one
+
+// Calls `run` for all items in parallel, and waits.
+void run_each(ParallelRunner& runner, auto& items, const auto& run) {
+  if (items.empty()) return;
+  if (items.size() == 1) return run(items.front());
+  std::vector<UniqueFunction<void()>> tasks;
+  tasks.reserve(items.size());
+  for (auto& item : items) tasks.emplace_back([&run, &item] { run(item); });
+  runner.run_all(std::move(tasks));
 }
 
 // Returns whether the logs remain writable after this error.
@@ -112,26 +126,20 @@ Status QueueLogsImpl::check_group(std::span<const EntryToWrite> group) const {
 }
 
 QueueLogsImpl::LogBatch& QueueLogsImpl::batch_for(LogId log) {
-  // Fast path: most groups touch a single log.
-  if (batches_used_ == 1) return batches_.front();
-  return batches_[batch_by_log_.find(log)->second];
+  return batches_[static_cast<std::size_t>(std::ranges::lower_bound(group_logs_, log) - group_logs_.begin())];
 }
 
 // Locks, creates and rolls the logs of a group before anything is written.
 Status QueueLogsImpl::prepare_logs(std::span<const EntryToWrite> group) {
   batches_used_ = 0;
-  batch_by_log_.clear();
-  for (const auto& entry : group) {
-    for (const LogId id : entry.touched) {
-      if (batches_used_ > 0 && batches_[batches_used_ - 1].log->id() == id) continue;
-      if (!batch_by_log_.emplace(id, batches_used_).second) continue;
-      if (batches_used_ == batches_.size()) batches_.emplace_back();
-      LogBatch& batch = batches_[batches_used_++];
-      batch.bytes.clear();
-      batch.index.clear();
-      batch.written = {};
-      if (auto done = lock_log(batch, id, group.front()); !done) return done;
-    }
+  clear_for_reuse(group_logs_);
+  for (const auto& entry : group)
+    group_logs_.insert(group_logs_.end(), entry.touched.begin(), entry.touched.end());
+  std::ranges::sort(group_logs_);
+  group_logs_.erase(std::ranges::unique(group_logs_).begin(), group_logs_.end());
+  for (const LogId id : group_logs_) {
+    if (batches_used_ == batches_.size()) batches_.emplace_back();
+    if (auto done = lock_log(batches_[batches_used_++], id, group.front()); !done) return done;
   }
   return roll_full_logs(group.front());
 }
@@ -217,10 +225,7 @@ Status QueueLogsImpl::write_batches() {
 
 Status QueueLogsImpl::sync_early(std::span<LogBatch> batches) {
   const std::lock_guard guard(sync_mutex_);
-  std::vector<UniqueFunction<void()>> tasks;
-  tasks.reserve(batches.size());
-  for (LogBatch& batch : batches) tasks.emplace_back([&batch] { batch.written = batch.log->sync_written(); });
-  runner_.run_all(std::move(tasks));
+  run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.log->sync_written(); });
   for (LogBatch& batch : batches)
     if (!batch.written) return batch.written;
   return {};
@@ -230,15 +235,7 @@ Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
   // Open all files first, so that running out of descriptors does not leave the slice half written.
   for (LogBatch& batch : batches)
     if (auto done = batch.log->open_to_write(); !done) return done;
-  if (batches.size() == 1) {
-    batches.front().written = batches.front().log->write(batches.front().bytes);
-  } else {
-    std::vector<UniqueFunction<void()>> tasks;
-    tasks.reserve(batches.size());
-    for (LogBatch& batch : batches)
-      tasks.emplace_back([&batch] { batch.written = batch.log->write(batch.bytes); });
-    runner_.run_all(std::move(tasks));
-  }
+  run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.log->write(batch.bytes); });
   // A fatal error takes precedence over a full volume.
   Status worst;
   for (LogBatch& batch : batches)
@@ -255,11 +252,6 @@ Error QueueLogsImpl::undo(Error cause) {
   return cause;
 }
 
-void QueueLogsImpl::release_large_buffers() {
-  for (LogBatch& batch : std::span(batches_).first(batches_used_))
-    if (batch.bytes.capacity() > kBufferKeptBytes) Bytes().swap(batch.bytes);
-}
-
 Result<WrittenGroup> QueueLogsImpl::write_group(std::span<const EntryToWrite> group) {
   if (auto done = check_not_poisoned(); !done) return std::move(done).error();
   if (unfinished_truncation_)
@@ -271,6 +263,9 @@ Result<WrittenGroup> QueueLogsImpl::write_group(std::span<const EntryToWrite> gr
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
     if (batch.log_lock.owns_lock()) batch.log_lock.unlock();
     batch.log.reset();
+    batch.written = {};
+    clear_for_reuse(batch.bytes, kBufferKeptBytes);
+    clear_for_reuse(batch.index);
   }
   return written;
 }
@@ -286,45 +281,40 @@ Result<WrittenGroup> QueueLogsImpl::lock_and_write(std::span<const EntryToWrite>
     return undo(std::move(done).error());
   }
   reach_point(shared_->options.crash_points, CrashPoint::log_appended);
-  WrittenGroup written;
+  WrittenGroup written{.logs = group_logs_};
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
     batch.log->publish({.index = batch.index, .last_seq = batch.last_seq, .now_us = group.front().now_us});
-    written.logs.push_back(batch.log->id());
     written.bytes += batch.bytes.size();
   }
   last_index_ = group.back().index.value;
   written.last_index = group.back().index.value;
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) batch.log->precreate();
-  release_large_buffers();
   return written;
 }
 
-Status QueueLogsImpl::sync_logs(std::vector<std::shared_ptr<Log>> logs) {
+Status QueueLogsImpl::sync_logs(std::span<const std::shared_ptr<Log>> logs) {
   const std::lock_guard guard(sync_mutex_);
   if (auto done = check_not_poisoned(); !done) return done;
-  std::erase_if(logs, [](const auto& log) { return !log->has_unsynced(); });
-  std::vector<Status> results(logs.size());
-  if (logs.size() == 1) {
-    results[0] = logs[0]->sync();
-  } else if (!logs.empty()) {
-    std::vector<UniqueFunction<void()>> tasks;
-    tasks.reserve(logs.size());
-    for (std::size_t i = 0; i < logs.size(); ++i)
-      tasks.emplace_back([&result = results[i], log = logs[i]] { result = log->sync(); });
-    runner_.run_all(std::move(tasks));
-  }
-  for (auto& result : results)
-    if (!result) return poison(std::move(result).error());
+  struct Sync {
+    Log* log;
+    Status result;
+  };
+  SmallVector<Sync, kLogsInline> syncs;
+  for (const auto& log : logs)
+    if (log->has_unsynced()) syncs.push_back({log.get(), {}});
+  run_each(runner_, syncs, [](Sync& one) { one.result = one.log->sync(); });
+  for (Sync& one : syncs)
+    if (!one.result) return poison(std::move(one.result).error());
   return {};
 }
 
 Status QueueLogsImpl::sync(const WrittenGroup& group) {
-  std::vector<std::shared_ptr<Log>> logs;
+  SmallVector<std::shared_ptr<Log>, kLogsInline> logs;
   for (const LogId id : group.logs)
     if (auto log = find(id)) logs.push_back(std::move(log));
   Clock* const clock = shared_->options.clock;
   const std::int64_t started_us = clock != nullptr ? clock->mono_us() : 0;
-  if (auto done = sync_logs(std::move(logs)); !done) return done;
+  if (auto done = sync_logs({logs.data(), logs.size()}); !done) return done;
   if (clock != nullptr) sync_us_ += static_cast<std::uint64_t>(clock->mono_us() - started_us);
   ++syncs_;
   synced_index_.store(group.last_index, std::memory_order_release);

@@ -72,9 +72,7 @@ Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::
 Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, qlog::QueueLogs& logs) {
   if (auto truncated = logs.truncate(suffix.front()->index); !truncated) return truncated;
   std::vector<qlog::EntryToWrite> group;
-  for (const EntryPtr& entry : suffix)
-    group.push_back(
-        {entry->index, entry->term, entry->now_us, entry->entry, entry->messages, entry->touched});
+  for (const EntryPtr& entry : suffix) group.push_back(entry->to_write());
   const auto written = logs.write_group(group);
   if (!written) return written.error();
   if (auto synced = logs.sync(*written); !synced) return synced;

@@ -16,7 +16,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   RaftReplicator(Host host, RaftParts parts)
       : host_(std::move(host)),
         parts_(std::move(parts)),
-        thread_(parts_.executors.thread("queen-raft")),
+        thread_(parts_.stages.thread("queen-raft")),
         loader_(parts_.executors.thread("queen-raft-read")),
         snapshot_thread_(parts_.executors.thread("queen-snapshot")),
         links_(parts_.settings, thread_->clock()),
@@ -43,7 +43,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   Result<EntryIndex> propose(std::shared_ptr<LogEntry> entry, Epoch epoch) override {
     const auto queued = node_.leadership().enqueue(std::move(entry), epoch);
     if (!queued) return queued.error();
-    if (queued->first) thread_->post([this] { node_.flush(); });
+    if (queued->first) thread_->defer([this] { node_.flush(); });
     return queued->index;
   }
   EntryIndex next_index() const override { return node_.leadership().next_index(); }

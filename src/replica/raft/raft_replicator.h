@@ -20,6 +20,7 @@ struct RaftParts {
   disk::Disk& disk;
   std::string directory;
   Executors& executors;  // used only during the call
+  Executors& stages;     // likewise; made the executors of Host, with which Raft shares threads
   Random& random;
   SnapshotStorage& snapshot_storage;
   EntryIndex applied;                      // at startup

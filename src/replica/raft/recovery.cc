@@ -139,7 +139,7 @@ Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueL
   const auto entry = make_membership_entry(sole_voter_membership(directory.settings, raft.state, raft.log),
                                            raft.state.hard.term, clock.wall_us());
   if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved) return saved;
-  const qlog::EntryToWrite record{entry->index, entry->term, entry->now_us, entry->entry, {}, entry->touched};
+  const qlog::EntryToWrite record = entry->to_write();
   const auto written = logs.write_group({&record, 1});
   if (!written) return written.error();
   if (auto synced = logs.sync(*written); !synced) return synced;

@@ -58,8 +58,7 @@ class ApplySkip : public ::testing::Test {
   }
 
   static void write(qlog::QueueLogs& logs, const qlog::StoredEntry& entry) {
-    const qlog::EntryToWrite record{entry.index, entry.term,     entry.now_us,
-                                    entry.entry, entry.messages, entry.touched};
+    const qlog::EntryToWrite record = entry.to_write();
     EXPECT_TRUE(logs.sync(logs.write_group({&record, 1}).value()));
   }
   static void write_append(qlog::QueueLogs& logs, EntryIndex index, std::uint64_t term,

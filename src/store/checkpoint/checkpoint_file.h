@@ -16,19 +16,27 @@ namespace queen::store {
 class CheckpointFile {
  public:
   virtual ~CheckpointFile() = default;
-  // Loads all rows into `store`, verifying checksums, key order and the row counts in meta `rows/<table>`.
-  // Never modifies the file. After Errc::corrupt, `store` is partially loaded and must be discarded.
-  virtual Status load(Store& store) = 0;
   // The views are valid only during the call. An error ends the scan.
   using RowVisitor = std::function<Status(Keyspace, BytesView key, BytesView value, std::uint64_t checksum)>;
-  // Like load(), but passes each row to `visit`, table by table in key order. Errors: those of `visit` too.
+  // Passes each row of the last checkpoint to `visit`, in the order of Keyspace and of the keys. Verifies
+  // checksums, key order and counts, and never modifies the file. Errors: corrupt, those of `visit`.
   virtual Status scan(const RowVisitor& visit) = 0;
+  // Scans into an empty store and calls end_load(). `check`, if set, sees each row first. After an error,
+  // `store` is partially loaded and must be discarded.
+  Status load(Store& store, const RowVisitor& check = {});
+
   // Verifies the checksums of `delta` and writes it in one transaction, which is durable on return. On error
-  // the file is unchanged. Errors: corrupt (memory corruption; abort the process), full (map or volume), busy
-  // (no descriptors to reopen the file), unavailable.
+  // the file keeps its state. Errors: corrupt (memory corruption; abort the process), full (map or volume),
+  // busy (no descriptors to reopen the file), unavailable.
   virtual Status write(const Delta& delta) = 0;
-  // Verifies up to `rows_max` stored rows after `from` in one read transaction. The default does nothing.
-  // Errors: corrupt (names the keyspace, key and cause), unavailable.
+  // write() puts scattered rows into a journal. This moves some megabytes of it into the tables, in one
+  // synced transaction that does not change what scan() returns. Returns false if there was nothing to do.
+  // Call it until then after a write(); other calls may come in between. Errors: as for write().
+  enum class Fold : bool { if_due, now };
+  virtual Result<bool> fold(Fold) { return false; }
+
+  // Verifies up to `rows_max` stored rows or journal blocks after `from` in one read transaction. The default
+  // does nothing. Errors: corrupt (names the keyspace, key and cause), unavailable.
   virtual Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) {
     static_cast<void>(from);
     static_cast<void>(rows_max);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "store/checkpoint/journal.h"
 #include "store/schema/keyspace.h"
 
 // Layout of LMDB 0.9 on a 64-bit little-endian machine, from mdb.c (MDB_page, MDB_meta, MDB_db, MDB_node).
@@ -73,6 +74,16 @@ struct Node {
 // The kind of values that a B-tree holds.
 enum class TreeKind : std::uint8_t { rows, trees, free_pages };
 
+struct NamedTree {
+  Bytes name;
+  Tree tree;
+  std::uint64_t page = 0;  // that has its header
+
+  std::ptrdiff_t rank() const {
+    return name == kJournalTable ? 1 : 2 * (std::ranges::find(kKeyspaceNames, name) - kKeyspaceNames.begin());
+  }
+};
+
 class FileChecker {
  public:
   FileChecker(std::string path, LmdbVisitor* visitor) : path_(std::move(path)), visitor_(visitor) {}
@@ -99,14 +110,14 @@ class FileChecker {
   Result<Bytes> read_page(std::uint64_t number);
   Result<Node> read_node(BytesView page, std::size_t index, bool leaf, std::uint64_t number) const;
   Status walk(const Tree& tree, TreeKind kind);
-  Status walk_table(const Tree& tree);
+  Status walk_tables();
   Status walk_page(std::uint64_t number, std::uint16_t levels, TreeKind kind, std::uint64_t& entries);
   bool separates(BytesView key, TreeKind kind);
   Result<std::vector<Node>> read_nodes(BytesView page, bool leaf, std::uint64_t number) const;
   Status walk_branch(const std::vector<Node>& nodes, std::uint64_t number, std::uint16_t levels,
                      TreeKind kind, std::uint64_t& entries);
-  Status walk_leaf(const Node& node, TreeKind kind);
-  Result<Bytes> value_of(const Node& node);
+  Status walk_leaf(const Node& node, TreeKind kind, std::uint64_t page);
+  Result<Bytes> value_of(const Node& node, TreeKind kind);
   Status check_free_pages() const;
   // Passes an error to the visitor, if any, which decides whether the walk continues.
   Status report(Status found, std::uint64_t page);
@@ -121,6 +132,7 @@ class FileChecker {
   std::uint64_t last_page_ = 0;
   Bytes last_key_;   // last key seen in the current tree
   Bytes lower_key_;  // lower bound for subsequent keys
+  std::vector<NamedTree> tables_;
   std::vector<bool> seen_;
   std::vector<std::uint64_t> free_;
 };
@@ -242,15 +254,18 @@ Result<Node> FileChecker::read_node(BytesView page, std::size_t index, bool leaf
 }
 
 // Reads the value, following overflow pages.
-Result<Bytes> FileChecker::value_of(const Node& node) {
+Result<Bytes> FileChecker::value_of(const Node& node, TreeKind kind) {
   if ((node.flags & kNodeBig) == 0) return Bytes(node.data);
   const auto first = load_le<std::uint64_t>(node.data.data());
   const std::uint64_t pages = (kPageHeaderBytes + node.data_bytes + page_bytes_ - 1) / page_bytes_;
   if (auto claimed = claim(first, pages); !claimed) return claimed.error();
   Bytes head;
   if (auto read = read_at(first * page_bytes_, kPageHeaderBytes, head); !read) return read.error();
+  // LMDB reserves space for a list of free pages first, and keeps it all if the list turns out shorter.
+  const std::uint64_t held = load_le<std::uint32_t>(head.data() + 12);
+  const bool spare = kind == TreeKind::free_pages && held > pages && claim(first + pages, held - pages);
   if (load_le<std::uint64_t>(head.data()) != first || load_le<std::uint16_t>(head.data() + 10) != kOverflow ||
-      load_le<std::uint32_t>(head.data() + 12) != pages)
+      (held != pages && !spare))
     return corruption(fmt::format("overflow page {} is damaged", first));
   Bytes value;
   if (auto read = read_at(first * page_bytes_ + kPageHeaderBytes, node.data_bytes, value); !read)
@@ -258,14 +273,14 @@ Result<Bytes> FileChecker::value_of(const Node& node) {
   return value;
 }
 
-Status FileChecker::walk_leaf(const Node& node, TreeKind kind) {
+Status FileChecker::walk_leaf(const Node& node, TreeKind kind, std::uint64_t page) {
   if (((node.flags & kNodeTree) != 0) != (kind == TreeKind::trees))
     return corruption("a node has the wrong type for its tree");
   if (kind == TreeKind::rows && (node.flags & kNodeBig) == 0) {
     if (visitor_ != nullptr) visitor_->row(table_, node.key, node.data);
     return {};
   }
-  auto value = value_of(node);
+  auto value = value_of(node, kind);
   if (!value) return value.error();
   if (kind == TreeKind::rows) {
     if (visitor_ != nullptr) visitor_->row(table_, node.key, *value);
@@ -275,8 +290,8 @@ Status FileChecker::walk_leaf(const Node& node, TreeKind kind) {
     if (value->size() != kTreeBytes) return corruption("a table's root is damaged");
     const Tree tree = read_tree(*value);
     if (tree.flags != 0) return corruption(fmt::format("a table has flags {:#x}", tree.flags));
-    table_ = node.key;
-    return walk_table(tree);
+    tables_.push_back({Bytes(node.key), tree, page});
+    return {};
   }
   ByteReader reader(*value);
   const auto count = reader.le<std::uint64_t>();
@@ -337,7 +352,7 @@ Status FileChecker::walk_page(std::uint64_t number, std::uint16_t levels, TreeKi
     last_key_.assign(nodes->back().key);
   }
   for (const Node& node : *nodes)
-    if (Status walked = report(walk_leaf(node, kind), number); !walked) return walked;
+    if (Status walked = report(walk_leaf(node, kind, number), number); !walked) return walked;
   entries += nodes->size();
   return {};
 }
@@ -374,15 +389,16 @@ Status FileChecker::walk(const Tree& tree, TreeKind kind) {
   return {};
 }
 
-// Walks a named table, preserving the key bounds of the enclosing walk.
-Status FileChecker::walk_table(const Tree& tree) {
-  const Bytes last = std::exchange(last_key_, {});
-  const Bytes lower = std::exchange(lower_key_, {});
-  const Status walked = walk(tree, TreeKind::rows);
-  last_key_ = last;
-  lower_key_ = lower;
+Status FileChecker::walk_tables() {
+  std::ranges::stable_sort(tables_, {}, &NamedTree::rank);
+  for (const NamedTree& table : tables_) {
+    table_ = table.name;
+    last_key_.clear();
+    lower_key_.clear();
+    if (auto walked = report(walk(table.tree, TreeKind::rows), table.page); !walked) return walked;
+  }
   table_.clear();
-  return walked;
+  return {};
 }
 
 Status FileChecker::report(Status found, std::uint64_t page) {
@@ -410,6 +426,7 @@ Result<LmdbFileInfo> FileChecker::run() {
   if (auto walked = report(walk(meta->free_pages, TreeKind::free_pages), meta_page); !walked)
     return walked.error();
   if (auto walked = report(walk(meta->main, TreeKind::trees), meta_page); !walked) return walked.error();
+  if (auto walked = walk_tables(); !walked) return walked.error();
   if (auto checked = report(check_free_pages(), meta_page); !checked) return checked.error();
   return LmdbFileInfo{page_bytes_, last_page_, meta->transaction};
 }

@@ -21,7 +21,8 @@ struct LmdbFileInfo {
 class LmdbVisitor {
  public:
   virtual ~LmdbVisitor() = default;
-  // Called for each row in stored order. The arguments are valid only during the call.
+  // Called for each row in stored order: of `meta`, the journal, the tables in the order of Keyspace, and
+  // then unknown ones. The arguments are valid only during the call.
   virtual void row(BytesView table, BytesView key, BytesView stored) = 0;
   // Called for corruption at byte `position`. Return an error to stop, or success to continue.
   virtual Status on_corruption(Error error, std::uint64_t position) = 0;

@@ -12,7 +12,8 @@
 
 namespace queen::store::detail {
 
-inline constexpr std::uint64_t kStoreFormat = 1;
+inline constexpr std::uint64_t kStoreFormatMin = 1, kStoreFormat = 2;
+inline constexpr std::uint64_t kJournalFormat = 2;  // the first one with a journal
 // Advice appended to errors about a file written by another version of Queen.
 inline constexpr std::string_view kIncompatibleVersionAdvice =
     "start the version of Queen that wrote it, or restore a backup that this one made; in a cluster, empty "
@@ -23,8 +24,22 @@ struct MapSizePolicy {
   bool grows = true;  // grow to four times the used size when more than half full
 };
 
+struct JournalLimits {
+  // A delta goes to the journal once the pages that it changes exceed twice its bytes by this much.
+  std::uint64_t slack_bytes = 1 << 20;
+  // A fold is due when the journal is as large as both the tables and this, or has this many runs.
+  std::uint64_t fold_bytes_min = 32 << 20;
+  std::size_t fold_runs = 128;
+  // What one transaction of a fold or a scan reads and changes. Must be positive.
+  std::uint64_t step_bytes = 8 << 20;
+};
+
 Result<std::unique_ptr<CheckpointFile>> open_lmdb(const std::string& directory, MapSizePolicy policy,
-                                                  Logger log);
+                                                  Logger log, JournalLimits limits = {});
+
+// These fail with Errc::corrupt. `format` is 0 for a file that has rows and no format.
+Status check_store_format(std::uint64_t format, const std::string& path);
+Status check_row_count(Keyspace keyspace, std::uint64_t recorded, std::uint64_t found);
 
 // Encoding of a row in the LMDB file: the value followed by an 8-byte checksum.
 // Borrows from the file's pages.
@@ -42,7 +57,9 @@ bool is_file_metadata(Keyspace keyspace, BytesView key);
 // Checks that the keys of a table have valid lengths and strictly ascend. Errors: corrupt.
 class KeyOrderChecker {
  public:
+  explicit KeyOrderChecker(BytesView after = {}) : previous_(after) {}
   Status next(Keyspace keyspace, BytesView key);
+  BytesView previous() const { return previous_; }
 
  private:
   Bytes previous_;

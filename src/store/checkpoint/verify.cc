@@ -7,6 +7,7 @@
 #include <map>
 
 #include "store/checkpoint/checkpoint_file.h"
+#include "store/checkpoint/journal.h"
 #include "store/checkpoint/lmdb_check.h"
 #include "store/checkpoint/lmdb_checkpoint.h"
 #include "store/schema/keys.h"
@@ -16,25 +17,70 @@
 namespace queen::store {
 namespace {
 
+// The journal as a walk finds it. A damaged block hides only its own rows.
+class FoundJournal {
+ public:
+  void set_runs(BytesView value) { runs_ = detail::JournalRuns::decode(value); }
+
+  Status add(BytesView key, BytesView stored) {
+    ++count_;
+    const std::uint64_t block = key.size() == 8 ? load_be<std::uint64_t>(key.data()) : 0;
+    if (const auto rows = detail::open_journal_block(block, stored); !rows) return rows.error();
+    if (!runs_) return {};
+    if (block < runs_->first_block() || block >= runs_->end_block())
+      return Error{Errc::corrupt, fmt::format("journal block {} belongs to no run", block)};
+    if (!blocks_.empty() && block <= blocks_.rbegin()->first)
+      return Error{Errc::corrupt, fmt::format("journal block {} is out of order", block)};
+    blocks_.emplace(block, stored);
+    if (pieces_.empty() || pieces_.back().end_block != block ||
+        std::ranges::binary_search(runs_->bounds, block))
+      pieces_.push_back({block, block, 0});
+    ++pieces_.back().end_block;
+    return {};
+  }
+
+  // Call these after the last add().
+  detail::JournalMerge& merge() {
+    if (!merge_)
+      merge_ = std::make_unique<detail::JournalMerge>(
+          pieces_, [this](std::uint64_t block) { return BytesView(blocks_.at(block)); });
+    return *merge_;
+  }
+  Status check_count(std::uint64_t format) const {
+    if (format < detail::kJournalFormat) return detail::JournalRuns().check_count(count_);
+    return runs_ ? runs_->check_count(count_) : Status(runs_.error());
+  }
+
+ private:
+  Result<detail::JournalRuns> runs_ = detail::JournalRuns::decode({});
+  std::uint64_t count_ = 0;
+  std::map<std::uint64_t, Bytes> blocks_;
+  std::vector<detail::RunPosition> pieces_;  // of runs, between damaged blocks
+  std::unique_ptr<detail::JournalMerge> merge_;
+};
+
 class RowChecker final : public detail::LmdbVisitor {
  public:
   RowChecker(std::string path, Findings& findings, const std::function<void(const StoredRow&)>& good_row)
       : path_(std::move(path)), findings_(findings), good_row_(good_row) {}
 
   void row(BytesView table, BytesView key, BytesView stored) override {
+    if (table == detail::kJournalTable) {
+      table_ = table;
+      return add_journal(journal_.add(key, stored));
+    }
     const auto keyspace = keyspace_of(table);
     if (!keyspace) return;
-    auto& rows = info.rows[static_cast<std::size_t>(*keyspace)];
+    auto& rows = stored_rows_[static_cast<std::size_t>(*keyspace)];
     if (!detail::is_file_metadata(*keyspace, key)) ++rows;
     if (const auto ordered = order_.next(*keyspace, key); !ordered)
       return add_row(FindingKind::damaged_row, Boot::refused, *keyspace, key, ordered.error().what);
     const auto good = detail::decode_stored(*keyspace, key, stored);
     if (!good) return add_row(FindingKind::damaged_row, Boot::refused, *keyspace, key, good.error().what);
     if (*keyspace == Keyspace::meta) keep_meta(key, good->value);
-    if (const auto fits = check_row(*keyspace, key, good->value); !fits)
-      return add_row(FindingKind::invalid_row, Boot::starts, *keyspace, key,
-                     row_corruption(*keyspace, key, fits.error().what).what);
-    good_row_({*keyspace, key, good->value, good->checksum});
+    if (kind_of(*keyspace) == TableKind::derived) return;
+    if (*keyspace == Keyspace::meta || !pass_journal_through(*keyspace, key))
+      pass({*keyspace, key, good->value, good->checksum, detail::is_file_metadata(*keyspace, key)});
   }
 
   Status on_corruption(Error error, std::uint64_t position) override {
@@ -52,19 +98,54 @@ class RowChecker final : public detail::LmdbVisitor {
 
   // Runs the checks that need the whole file.
   void finish() {
+    while (journal_.merge().row() != nullptr) pass_journal_row();
+    add_journal(journal_.merge().status());
     check_format();
     // Row counts cannot match if a corrupt page was skipped.
     if (pages_damaged_) return;
+    add_journal(journal_.check_count(numbers_[Bytes(kMetaStoreFormat)]));
     for (std::size_t i = 0; i < kKeyspaceCount; ++i) check_count(static_cast<Keyspace>(i));
   }
 
   StoreFileInfo info;
 
  private:
+  void pass(const StoredRow& found) {
+    if (!found.of_file) ++info.rows[static_cast<std::size_t>(found.keyspace)];
+    const auto fits = check_row(found.keyspace, found.key, found.value);
+    if (fits) return good_row_(found);
+    // A boot decodes every typed row.
+    add_row(FindingKind::invalid_row,
+            kind_of(found.keyspace) == TableKind::typed ? Boot::refused : Boot::starts, found.keyspace,
+            found.key, row_corruption(found.keyspace, found.key, fits.error().what).what);
+  }
+
+  void pass_journal_row() {
+    const DeltaRow& newer = *journal_.merge().row();
+    if (newer.value) pass({newer.keyspace, newer.key, *newer.value, newer.checksum});
+    journal_.merge().next();
+  }
+
+  // Returns whether the journal replaces or erases the row with that key.
+  bool pass_journal_through(Keyspace keyspace, BytesView key) {
+    while (const DeltaRow* newer = journal_.merge().row()) {
+      const auto order = std::tie(newer->keyspace, newer->key) <=> std::tie(keyspace, key);
+      if (order > 0) break;
+      pass_journal_row();
+      if (order == 0) return true;
+    }
+    return false;
+  }
+
+  void add_journal(const Status& status) {
+    if (!status)
+      add_row(FindingKind::damaged_row, Boot::refused, Keyspace::meta, kMetaJournal, status.error().what);
+  }
+
   std::optional<Keyspace> keyspace_of(BytesView table) {
     if (table != table_) {
       table_ = table;
-      order_ = {};
+      order_ = detail::KeyOrderChecker();
       const auto found = std::ranges::find(kKeyspaceNames, table);
       known_ = found != kKeyspaceNames.end();
       at_ = static_cast<Keyspace>(found - kKeyspaceNames.begin());
@@ -93,31 +174,24 @@ class RowChecker final : public detail::LmdbVisitor {
   }
 
   void keep_meta(BytesView key, BytesView value) {
-    const auto number = decode_meta_u64(value);
-    if (!number) return;
-    if (key == kMetaStoreFormat) format_ = *number;
-    if (key.starts_with(kMetaRowsPrefix)) counts_[Bytes(key)] = *number;
+    if (key == kMetaJournal) return journal_.set_runs(value);
+    if (detail::is_file_metadata(Keyspace::meta, key))
+      numbers_[Bytes(key)] = decode_meta_u64(value).value_or(0);
   }
 
   void check_format() {
-    if (format_ == detail::kStoreFormat) return;
-    if (!format_ && std::ranges::all_of(info.rows, [](auto rows) { return rows == 0; })) return;
-    add_row(FindingKind::unsupported_version, Boot::refused, Keyspace::meta, kMetaStoreFormat,
-            fmt::format("{} has store_format {}; this build supports {}", path_,
-                        format_ ? std::to_string(*format_) : "none", detail::kStoreFormat));
+    const std::uint64_t format = numbers_[Bytes(kMetaStoreFormat)];
+    if (format == 0 && std::ranges::all_of(stored_rows_, [](auto rows) { return rows == 0; })) return;
+    if (const auto known = detail::check_store_format(format, path_); !known)
+      add_row(FindingKind::unsupported_version, Boot::refused, Keyspace::meta, kMetaStoreFormat,
+              known.error().what);
   }
 
   void check_count(Keyspace keyspace) {
     const Bytes key = meta_rows(keyspace);
-    const auto found = counts_.find(key);
-    const std::uint64_t recorded = found == counts_.end() ? 0 : found->second;
-    const std::uint64_t rows = info.rows[static_cast<std::size_t>(keyspace)];
-    if (recorded == rows) return;
-    add_row(FindingKind::damaged_row, Boot::refused, Keyspace::meta, key,
-            row_corruption(
-                Keyspace::meta, key,
-                fmt::format("table {} should have {} rows and has {}", name_of(keyspace), recorded, rows))
-                .what);
+    const auto counted =
+        detail::check_row_count(keyspace, numbers_[key], stored_rows_[static_cast<std::size_t>(keyspace)]);
+    if (!counted) add_row(FindingKind::damaged_row, Boot::refused, Keyspace::meta, key, counted.error().what);
   }
 
   const std::string path_;
@@ -128,8 +202,9 @@ class RowChecker final : public detail::LmdbVisitor {
   Keyspace at_ = Keyspace::meta;
   detail::KeyOrderChecker order_;
   bool pages_damaged_ = false;
-  std::optional<std::uint64_t> format_;
-  std::map<Bytes, std::uint64_t> counts_;
+  std::map<Bytes, std::uint64_t> numbers_;  // of the file metadata
+  std::array<std::uint64_t, kKeyspaceCount> stored_rows_{};
+  FoundJournal journal_;
 };
 
 }  // namespace

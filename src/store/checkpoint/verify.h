@@ -17,6 +17,7 @@ struct StoredRow {
   Keyspace keyspace = Keyspace::meta;
   BytesView key, value;  // valid only during the callback
   std::uint64_t checksum = 0;
+  bool of_file = false;  // it describes the file, and is not part of the state
 };
 struct StoreFileInfo {
   bool exists = false;    // data.mdb exists and is not empty
@@ -24,12 +25,12 @@ struct StoreFileInfo {
   bool written = false;   // at least one checkpoint was written
   bool complete = false;  // no corruption was found, so every row was visited
   std::uint64_t bytes = 0, transaction = 0;
-  std::array<std::uint64_t, kKeyspaceCount> rows{};  // excludes file metadata rows
+  std::array<std::uint64_t, kKeyspaceCount> rows{};  // with the journal applied; excludes file metadata
 };
 
-// Checks page structure, checksums, key order, row counts, the format version and row encodings, and reports
-// problems to `findings`. Passes each valid row, including file metadata, to `good_row`, table by table in
-// key order. Errors: unavailable.
+// Checks page structure, checksums, key order, row counts, the journal, the format version and row encodings,
+// and reports problems to `findings`. Passes each valid row of the state, and the file metadata, to
+// `good_row`, in the order of Keyspace and of the keys. Holds the journal in memory. Errors: unavailable.
 Result<StoreFileInfo> verify_store_file(const std::string& directory, Findings& findings,
                                         const std::function<void(const StoredRow&)>& good_row);
 

@@ -41,21 +41,8 @@ std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key) {
 
 bool meta_is_node_local(BytesView key) {
   return key == kMetaDurableIndex || key == kMetaQlogDurableIndex || key == kMetaStoreFormat ||
-         key == kMetaQlogLayout || key.starts_with(kMetaQlogTailPrefix) ||
+         key == kMetaJournal || key == kMetaQlogLayout || key.starts_with(kMetaQlogTailPrefix) ||
          key.starts_with(kMetaQlogFilesPrefix) || key.starts_with(kMetaRowsPrefix);
-}
-
-Bytes pending_key_under(BytesView group_prefix, Pid pid) {
-  Bytes out;
-  out.reserve(group_prefix.size() + sizeof pid.value);
-  append_be(out.append(group_prefix), pid.value);
-  return out;
-}
-
-std::optional<PendingGroup> pending_group(BytesView key) {
-  if (key.size() < sizeof(Pid)) return std::nullopt;
-  const std::size_t split = key.size() - sizeof(Pid);
-  return PendingGroup{key.substr(0, split), Pid{KeyReader(key.substr(split)).u64()}};
 }
 
 std::optional<CounterKey> parse_counter_key(BytesView key) {

@@ -26,6 +26,7 @@ inline constexpr std::string_view kMetaQlogDurableIndex = "qlog_durable_index";
 inline constexpr std::string_view kMetaQlogTailPrefix = "qlog_tail/";
 inline constexpr std::string_view kMetaQlogFilesPrefix = "qlog_files/";
 inline constexpr std::string_view kMetaQlogLayout = "qlog_layout";
+inline constexpr std::string_view kMetaJournal = "journal";           // in the LMDB file only
 inline constexpr std::string_view kMetaRowsPrefix = "rows/";          // in the LMDB file only
 inline constexpr std::string_view kMetaStoreFormat = "store_format";  // in the LMDB file only
 
@@ -36,7 +37,7 @@ Bytes meta_rows(Keyspace keyspace);
 // Parses the log id after `prefix` in a `qlog_tail/` or `qlog_files/` key.
 std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key);
 // True for rows that differ between nodes at one applied index: durable_index, qlog_durable_index,
-// qlog_tail/, qlog_files/, qlog_layout, rows/, store_format.
+// qlog_tail/, qlog_files/, qlog_layout, journal, rows/, store_format.
 bool meta_is_node_local(BytesView key);
 
 struct QueueKey {
@@ -62,58 +63,13 @@ BOOST_DESCRIBE_STRUCT(PidKey, (), (pid))
 inline constexpr KeyBuilder<PidKey> partition_key, garbage_key;
 inline constexpr LastPartParser<PidKey> parse_partition_key, parse_garbage_key;
 
-struct PartitionNameKey {
-  std::string tenant, queue, partition;
-};
-BOOST_DESCRIBE_STRUCT(PartitionNameKey, (), (tenant, queue, partition))
-inline constexpr KeyBuilder<PartitionNameKey> partition_by_key;
-inline constexpr LastPartParser<PartitionNameKey> parse_partition_by_key;
-
-struct QueuePartitionKey {
-  std::string tenant, queue;
-  Pid pid;
-};
-BOOST_DESCRIBE_STRUCT(QueuePartitionKey, (), (tenant, queue, pid))
-inline constexpr KeyBuilder<QueuePartitionKey> queue_partition_key;
-inline constexpr PrefixBuilder<QueuePartitionKey> queue_partitions_prefix;
-inline constexpr LastPartParser<QueuePartitionKey> parse_queue_partition_key;
-
 struct CursorKey {
   Pid pid;
   std::string group;
 };
 BOOST_DESCRIBE_STRUCT(CursorKey, (), (pid, group))
 inline constexpr KeyBuilder<CursorKey> cursor_key;
-inline constexpr PrefixBuilder<CursorKey> cursors_prefix;
 inline constexpr KeyParser<CursorKey> parse_cursor_key;
-
-struct LeaseByWorkerKey {
-  std::string worker;
-  Pid pid;
-  std::string group;
-};
-BOOST_DESCRIBE_STRUCT(LeaseByWorkerKey, (), (worker, pid, group))
-inline constexpr KeyBuilder<LeaseByWorkerKey> lease_by_worker_key;
-inline constexpr PrefixBuilder<LeaseByWorkerKey> leases_by_worker_prefix;
-inline constexpr KeyParser<LeaseByWorkerKey> parse_lease_by_worker_key;
-
-struct PendingKey {
-  std::string tenant, queue, group;
-  Pid pid;
-};
-BOOST_DESCRIBE_STRUCT(PendingKey, (), (tenant, queue, group, pid))
-inline constexpr KeyBuilder<PendingKey> pending_key;
-inline constexpr PrefixBuilder<PendingKey> pending_prefix;
-inline constexpr KeyParser<PendingKey> parse_pending_key;
-inline constexpr LastPartParser<PendingKey> pending_pid;
-// Completes pending_prefix(tenant, queue, group).
-Bytes pending_key_under(BytesView group_prefix, Pid pid);
-// A pending key split into its group key (borrowed, not validated) and pid.
-struct PendingGroup {
-  BytesView group_key;
-  Pid pid;
-};
-std::optional<PendingGroup> pending_group(BytesView key);
 
 struct TxnsKey {
   Pid pid;
@@ -123,7 +79,6 @@ BOOST_DESCRIBE_STRUCT(TxnsKey, (), (pid, base_offset))
 template <>
 inline constexpr KeyEncoding kKeyEncoding<&TxnsKey::base_offset> = KeyEncoding::count;
 inline constexpr KeyBuilder<TxnsKey> txns_key;
-inline constexpr PrefixBuilder<TxnsKey> txns_prefix;
 inline constexpr KeyParser<TxnsKey> parse_txns_key;
 
 struct DlqKey {

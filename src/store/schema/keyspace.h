@@ -27,6 +27,29 @@ constexpr std::string_view name_of(Keyspace keyspace) {
   return kKeyspaceNames[static_cast<std::size_t>(keyspace)];
 }
 
+enum class TableKind : std::uint8_t {
+  ordered,  // has the same keys and values in memory as in a checkpoint
+  typed,    // has keys and values only in a checkpoint; see store/typed/
+  derived,  // an index that is built at boot; only store format 1 has its rows
+};
+constexpr TableKind kind_of(Keyspace keyspace) {
+  using enum Keyspace;
+  switch (keyspace) {
+    case partitions:
+    case cursors:
+    case txns:
+    case counters:
+      return TableKind::typed;
+    case partitions_by_key:
+    case queue_partitions:
+    case leases_by_worker:
+    case pending:
+      return TableKind::derived;
+    default:
+      return TableKind::ordered;
+  }
+}
+
 inline constexpr std::size_t kKeyBytesMax = 511;
 
 }  // namespace queen::store

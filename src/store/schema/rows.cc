@@ -7,8 +7,21 @@
 namespace queen::store {
 namespace {
 
-using RowWriter = wire::BinaryWriter<>;
-using RowReader = wire::BinaryReader<>;
+struct RowFormat {
+  static constexpr std::uint32_t kUuidTextBytes = 36;
+
+  static void write(auto& out, const LeaseId& lease) {
+    out(kUuidTextBytes);
+    lease.uuid.append_to(out.bytes());
+  }
+  static void read(auto& in, LeaseId& lease) {
+    const auto parsed = LeaseId::parse(in.bytes().sized32());
+    in.require(parsed.has_value());
+    if (parsed) lease = *parsed;
+  }
+};
+using RowWriter = wire::BinaryWriter<RowFormat>;
+using RowReader = wire::BinaryReader<RowFormat>;
 using wire::Is;
 
 Error undecodable_row(std::string_view row) {
@@ -107,8 +120,8 @@ void as_text(auto& io, auto& text) {
   io.raw(text, size);
 }
 
-// A UUID in canonical form is stored as 16 bytes. This is the one that this thread converted last: a push
-// codes its partition's row several times, and converting the tenant each time took 2% of the broker's CPU.
+// A UUID in canonical form is stored as 16 bytes. This is the one that this thread converted last,
+// because consecutive partitions of a checkpoint mostly have the same tenant.
 struct ConvertedUuid {
   Uuid uuid;
   std::string text = uuid.str();
@@ -227,18 +240,17 @@ void row_layout(auto& io, Is<std::int64_t> auto& number) {
   as_delta(io, number, 0);
 }
 
-void row_layout(auto& io, Is<Pid> auto& pid) {
-  io.constant(kCompactVersion);
-  as_varint(io, pid.value);
-}
-
 constexpr std::size_t kUsualRowBytes = 190;  // fits a cursor with a lease
+
+void append_row(Bytes& bytes, const auto& row) {
+  RowWriter out(bytes);
+  row_layout(out, row);
+}
 
 Bytes encode_row(const auto& row, std::size_t reserved_bytes = kUsualRowBytes) {
   Bytes bytes;
   bytes.reserve(reserved_bytes);
-  RowWriter out(bytes);
-  row_layout(out, row);
+  append_row(bytes, row);
   return bytes;
 }
 
@@ -291,8 +303,17 @@ Result<GroupRow> GroupRow::decode(BytesView bytes) {
 Bytes PartitionRow::encode() const {
   return encode_row(*this, 64 + tenant.size() + queue.size() + partition.size());
 }
+void PartitionRow::append_to(Bytes& out) const {
+  append_row(out, *this);
+}
 Result<PartitionRow> PartitionRow::decode(BytesView bytes) {
   return decode_row<PartitionRow>(bytes, "partition");
+}
+
+std::optional<LeaseId> LeaseId::parse(std::string_view text) {
+  const auto uuid = Uuid::parse(text);
+  if (!uuid || std::ranges::any_of(text, [](char c) { return c >= 'A' && c <= 'F'; })) return std::nullopt;
+  return LeaseId{*uuid};
 }
 
 std::uint8_t CursorRow::version() const {
@@ -304,19 +325,17 @@ std::uint8_t CursorRow::version() const {
 Bytes CursorRow::encode() const {
   return encode_row(*this);
 }
+void CursorRow::append_to(Bytes& out) const {
+  append_row(out, *this);
+}
 Result<CursorRow> CursorRow::decode(BytesView bytes) {
   return decode_row<CursorRow>(bytes, "cursor");
 }
 
-Bytes encode_append_row(std::int64_t end, std::int64_t created_at, BytesView hashes,
-                        std::optional<std::uint32_t> retained_bytes) {
-  INVARIANT(hashes.size() % 16 == 0, "hashes of {} bytes", hashes.size());
-  return encode_row(AppendRowView{end, created_at, hashes, retained_bytes}, 28 + hashes.size());
-}
 Bytes AppendRow::encode() const {
   static_assert(sizeof(Hash128) == 16);
   const BytesView raw(reinterpret_cast<const char*>(hashes.data()), hashes.size() * sizeof(Hash128));
-  return encode_append_row(end, created_at, raw, retained_bytes);
+  return encode_row(AppendRowView{end, created_at, raw, retained_bytes});
 }
 Result<AppendRow> AppendRow::decode(BytesView bytes) {
   const auto view = AppendRowView::decode(bytes);
@@ -333,10 +352,8 @@ Hash128 AppendRowView::hash(std::size_t index) const {
   std::memcpy(out.canonical.data(), hashes.data() + index * 16, 16);
   return out;
 }
-std::optional<std::size_t> AppendRowView::find(const Hash128& wanted) const {
-  for (std::size_t at = 0; at < hashes.size(); at += 16)
-    if (std::memcmp(hashes.data() + at, wanted.canonical.data(), 16) == 0) return at / 16;
-  return std::nullopt;
+void AppendRowView::append_to(Bytes& out) const {
+  append_row(out, *this);
 }
 Result<AppendRowView> AppendRowView::decode(BytesView bytes) {
   return decode_row<AppendRowView>(bytes, "append row");
@@ -422,12 +439,6 @@ Bytes encode_i64_row(std::int64_t value) {
 }
 Result<std::int64_t> decode_i64_row(BytesView bytes) {
   return decode_row<std::int64_t>(bytes, "a number");
-}
-Bytes encode_pid_row(Pid pid) {
-  return encode_row(pid, 0);
-}
-Result<Pid> decode_pid_row(BytesView bytes) {
-  return decode_row<Pid>(bytes, "a pid");
 }
 Bytes encode_uuids_row(const std::vector<Uuid>& ids) {
   return encode_row(ids);

@@ -94,6 +94,7 @@ BOOST_DESCRIBE_STRUCT(GroupRow, (),
                       (uuid, partition_name, namespace_name, task, mode, subscription_ts, conflation, seeded,
                        registered_at, reg_index, reg_effect))
 
+// A partition with its names. In memory it is a Partition (store/typed/rows.h).
 struct PartitionRow {
   Uuid uuid;
   std::string tenant;
@@ -110,15 +111,26 @@ struct PartitionRow {
 
   bool operator==(const PartitionRow&) const = default;
   Bytes encode() const;
+  void append_to(Bytes& out) const;
   static Result<PartitionRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(PartitionRow, (),
                       (uuid, tenant, queue, partition, last_offset, log_start, txns_start, rows_start,
                        last_write_at, oldest_live_at, created_at, last_created_at))
 
+// Identifies the claims of one pop. It is encoded as the text that clients see.
+struct LeaseId {
+  Uuid uuid;
+  auto operator<=>(const LeaseId&) const = default;
+  std::string str() const { return uuid.str(); }
+  // Accepts only what str() returns.
+  static std::optional<LeaseId> parse(std::string_view text);
+};
+BOOST_DESCRIBE_STRUCT(LeaseId, (), (uuid))
+
 // A lease whose whole batch was acknowledged. Kept so that a retried ack gets the same result.
 struct ReleasedLease {
-  std::string worker;      // the lease id
+  LeaseId worker;
   std::int64_t first = 0;  // offsets of the settled batch, both inclusive
   std::int64_t last = 0;
   bool operator==(const ReleasedLease&) const = default;
@@ -137,7 +149,7 @@ BOOST_DESCRIBE_STRUCT(LeaseExpiries, (), (first, last, count, alone))
 struct CursorRow {
   std::int64_t committed = -1;            // last settled offset
   std::optional<std::int64_t> batch_end;  // last leased offset
-  std::optional<std::string> worker;      // the lease id
+  std::optional<LeaseId> worker;
   std::optional<std::int64_t> lease_expires;
   std::optional<std::int64_t> lease_acquired;
   std::uint32_t batch_retry_count = 0;
@@ -160,6 +172,7 @@ struct CursorRow {
   // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
   Bytes encode() const;
+  void append_to(Bytes& out) const;
   static Result<CursorRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(CursorRow, (),
@@ -189,14 +202,10 @@ struct AppendRowView {
 
   std::size_t count() const { return hashes.size() / 16; }
   Hash128 hash(std::size_t index) const;  // index < count()
-  // Returns the index of the first occurrence of `hash`.
-  std::optional<std::size_t> find(const Hash128& hash) const;
+  void append_to(Bytes& out) const;
   // Does not allocate on success.
   static Result<AppendRowView> decode(BytesView bytes);
 };
-// Equivalent to AppendRow::encode(), for concatenated 16-byte hashes.
-Bytes encode_append_row(std::int64_t end, std::int64_t created_at, BytesView hashes,
-                        std::optional<std::uint32_t> retained_bytes);
 
 struct DeadLetterRow {
   Pid pid;
@@ -380,10 +389,8 @@ struct RequestIdRow {
 };
 BOOST_DESCRIBE_STRUCT(RequestIdRow, (), (now, outcome))
 
-Bytes encode_i64_row(std::int64_t value);  // counters, pending (ready_at), leases_by_worker (expiry)
+Bytes encode_i64_row(std::int64_t value);  // counters
 Result<std::int64_t> decode_i64_row(BytesView bytes);
-Bytes encode_pid_row(Pid pid);  // partitions_by_key
-Result<Pid> decode_pid_row(BytesView bytes);
 Bytes encode_uuids_row(const std::vector<Uuid>& ids);  // dlq_by_pos
 Result<std::vector<Uuid>> decode_uuids_row(BytesView bytes);
 Bytes encode_bytes_row(BytesView value);  // kv_expiry, trace_names, trace_expiry (a key); flags

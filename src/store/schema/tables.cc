@@ -8,7 +8,6 @@
 
 #include "store/checkpoint/lmdb_checkpoint.h"
 #include "store/integrity.h"
-#include "store/store.h"
 
 namespace queen::store {
 namespace {
@@ -91,22 +90,13 @@ Status check_row(Keyspace keyspace, BytesView key, BytesView value) {
   });
 }
 
-Status check_row_versions(const Store& store, const std::string& path) {
-  Status status;
-  for (std::size_t i = 0; i < kKeyspaceCount && status; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
-    std::bitset<256> seen;
-    store.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
-      if (!has_version(keyspace, value)) return true;
-      const auto version = static_cast<unsigned char>(value.front());
-      if (seen.test(version)) return true;
-      seen.set(version);
-      const auto fits = check_row(keyspace, key, value);
-      if (!fits) status = version_error(path, keyspace, key, value, fits.error());
-      return fits.has_value();
-    });
-  }
-  return status;
+Status RowVersionCheck::operator()(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t) {
+  if (!has_version(keyspace, value)) return {};
+  auto seen = seen_[static_cast<std::size_t>(keyspace)][static_cast<unsigned char>(value.front())];
+  if (seen) return {};
+  seen = true;
+  const auto fits = check_row(keyspace, key, value);
+  return fits ? Status() : version_error(path_, keyspace, key, value, fits.error());
 }
 
 }  // namespace queen::store

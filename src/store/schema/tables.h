@@ -1,12 +1,12 @@
 // The key and row type of each table, and the checks that follow from them.
 #pragma once
 
+#include <bitset>
+
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
 namespace queen::store {
-
-class Store;
 
 // The value in a table that is only an index.
 struct EmptyRow {
@@ -25,16 +25,8 @@ auto visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& vi
       return visit(parse_group_key(key), GroupRow::decode(value));
     case Keyspace::partitions:
       return visit(KeyParser<PidKey>()(key), PartitionRow::decode(value));
-    case Keyspace::partitions_by_key:
-      return visit(KeyParser<PartitionNameKey>()(key), decode_pid_row(value));
-    case Keyspace::queue_partitions:
-      return visit(KeyParser<QueuePartitionKey>()(key), EmptyRow::decode(value));
     case Keyspace::cursors:
       return visit(parse_cursor_key(key), CursorRow::decode(value));
-    case Keyspace::leases_by_worker:
-      return visit(parse_lease_by_worker_key(key), decode_i64_row(value));
-    case Keyspace::pending:
-      return visit(parse_pending_key(key), decode_i64_row(value));
     case Keyspace::txns:
       return visit(parse_txns_key(key), AppendRow::decode(value));
     case Keyspace::dlq:
@@ -74,6 +66,10 @@ auto visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& vi
     case Keyspace::garbage:
       return visit(KeyParser<PidKey>()(key), GarbageRow::decode(value));
     case Keyspace::meta:
+    case Keyspace::partitions_by_key:
+    case Keyspace::queue_partitions:
+    case Keyspace::leases_by_worker:
+    case Keyspace::pending:
     case Keyspace::dedup:
     case Keyspace::partition_files:
     case Keyspace::seg_loc:
@@ -86,9 +82,17 @@ auto visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& vi
 // Fails with Errc::corrupt if the key does not parse or the value does not decode.
 Status check_row(Keyspace keyspace, BytesView key, BytesView value);
 
-// Detects rows of an incompatible build before they are used.
-// Decodes one row per table and version byte. `path` is used in error messages. The store must not change
-// during the call. Errors: corrupt (names the table, key, version and remedy).
-Status check_row_versions(const Store& store, const std::string& path);
+// Detects rows of an incompatible build before they are used, by decoding one per table and version byte.
+class RowVersionCheck {
+ public:
+  // `path` is used in error messages.
+  explicit RowVersionCheck(std::string path) : path_(std::move(path)) {}
+  // Is a CheckpointFile::RowVisitor. Errors: corrupt (names the table, key, version and remedy).
+  Status operator()(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
+
+ private:
+  std::string path_;
+  std::array<std::bitset<256>, kKeyspaceCount> seen_;
+};
 
 }  // namespace queen::store

@@ -19,6 +19,18 @@ inline int compare(BytesView a, BytesView b) {
     if (a[at] != b[at]) return static_cast<unsigned char>(a[at]) - static_cast<unsigned char>(b[at]);
   return a.size() < b.size() ? -1 : a.size() > b.size();
 }
+// The first 16 bytes of a key as numbers. If the heads of two keys differ, they have the order of the keys.
+struct KeyHead {
+  std::uint64_t high = 0, low = 0;
+
+  static KeyHead of(BytesView key) {
+    char padded[16] = {};
+    key.copy(padded, sizeof padded);
+    return {load_be<std::uint64_t>(padded), load_be<std::uint64_t>(padded + 8)};
+  }
+  auto operator<=>(const KeyHead&) const = default;
+};
+
 std::size_t common_prefix(BytesView a, BytesView b);
 // Returns the smallest key greater than all keys with `prefix`, or nullopt if there is none.
 std::optional<Bytes> prefix_successor(BytesView prefix);

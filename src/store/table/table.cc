@@ -365,15 +365,6 @@ std::optional<Table::RowRef> Table::take_changed(BytesView key) {
   return RowRef{block.value_at(position.index), block.checksum_at(position.index)};
 }
 
-void Table::mark_dirty(BytesView key) {
-  Block& block = blocks_.block(blocks_.find(key));
-  const auto position = block.find(key);
-  if (position.exact)
-    record_change(block, position.index, key);
-  else
-    dirty_.add(key);
-}
-
 std::size_t Table::block_bytes() const {
   std::size_t out = 0;
   Location at = BlockIndex::first();

@@ -129,8 +129,6 @@ class Table {
   std::size_t dirty() const { return dirty_.size(); }
   // Estimates the size of those keys and their values.
   std::size_t dirty_bytes() const { return dirty_.bytes() + dirty_value_bytes_; }
-  // Marks `key` as changed in this generation, even if it has no row.
-  void mark_dirty(BytesView key);
 
   // Bytes allocated for rows, without the allocator's own overhead.
   std::size_t block_bytes() const;

@@ -53,13 +53,7 @@ void fill(Store& store) {
     store.put(Keyspace::queues, queue_key("tenant", "queue-" + std::to_string(i)), Bytes(60, 'q'));
   store.put(Keyspace::kv, kv_key("tenant", "ns", "big"), Bytes(9000, 'b'));
   store.put(Keyspace::kv, kv_key("tenant", "ns", "small"), "s");
-  store.put(Keyspace::queue_partitions, queue_partition_key("tenant", "queue-1", Pid{1}), {});
-}
-
-Bytes with_checksum(Keyspace keyspace, BytesView key, BytesView value) {
-  Bytes out(value);
-  append_le(out, row_checksum(keyspace, key, value));
-  return out;
+  store.put(Keyspace::timers_due, timer_due_key(1, "tenant", "queue-1", "k"), {});
 }
 
 class CheckpointOnDisk : public ::testing::Test {
@@ -167,9 +161,10 @@ TEST_F(CheckpointOnDisk, UnrecordedRowIsRejected) {
 
 TEST_F(CheckpointOnDisk, NewerFormatNamesFoundAndSupported) {
   change_table(folder_, "meta", [&](MDB_txn* txn, MDB_dbi dbi) {
-    raw_put(txn, dbi, "store_format", with_checksum(Keyspace::meta, "store_format", encode_meta_u64(2)));
+    raw_put(txn, dbi, "store_format", with_checksum(Keyspace::meta, "store_format", encode_meta_u64(3)));
   });
-  expect_rejected(AllOf(HasSubstr("store_format 2"), HasSubstr("supports 1"), HasSubstr("restore a backup")));
+  expect_rejected(
+      AllOf(HasSubstr("store_format 3"), HasSubstr("supports 1 to 2"), HasSubstr("restore a backup")));
 }
 
 TEST_F(CheckpointOnDisk, RowsWithoutFormatAreRejected) {
@@ -178,7 +173,7 @@ TEST_F(CheckpointOnDisk, RowsWithoutFormatAreRejected) {
     MDB_val name = val(key);
     EXPECT_EQ(mdb_del(txn, dbi, &name, nullptr), 0);
   });
-  expect_rejected(AllOf(HasSubstr("no store_format"), HasSubstr("supports 1")));
+  expect_rejected(AllOf(HasSubstr("no store_format"), HasSubstr("supports 1 to 2")));
 }
 
 TEST_F(CheckpointOnDisk, ForeignFileIsRejectedByPath) {
@@ -297,7 +292,7 @@ TEST_F(CheckpointOnDisk, CorruptRowAbortsWholeWrite) {
   changed.put(Keyspace::queues, queue_, "new");
   changed.put(Keyspace::kv, "k", "v");
   Delta delta = changed.take_delta();
-  delta.rows[static_cast<std::size_t>(Keyspace::kv)][0].value->at(0) ^= 1;
+  delta.put(Keyspace::kv, "k", "w", row_checksum(Keyspace::kv, "k", "v"));
   const Status written = (*file)->write(delta);
   ASSERT_FALSE(written);
   EXPECT_EQ(written.error().code, Errc::corrupt);

@@ -31,7 +31,6 @@ TEST(Keys, EncodeExactlyAsGolden) {
   for (std::size_t i = 0; i < 16; ++i) id.bytes[i] = static_cast<std::uint8_t>(i);
   EXPECT_EQ(hex_lower(queue_key("t", "q")), golden("key-queue"));
   EXPECT_EQ(hex_lower(queue_key("t", zero)), golden("key-queue-zero"));
-  EXPECT_EQ(hex_lower(pending_key("t", "q", "g", Pid{258})), golden("key-pending"));
   EXPECT_EQ(hex_lower(dlq_by_pos_key(Pid{7}, "g", -1)), golden("key-dlq-by-pos"));
   EXPECT_EQ(hex_lower(kv_key("t", "n", zero)), golden("key-kv"));
   EXPECT_EQ(hex_lower(counter_key(CounterScope::queue, counter_id("t", "q"), Counter::consumed)),
@@ -79,8 +78,8 @@ TEST(Keys, MetaLogIdRejectsNonCanonicalForms) {
 }
 
 TEST(Keys, ClassifiesNodeLocalMetaKeys) {
-  for (const char* local :
-       {"durable_index", "qlog_durable_index", "qlog_tail/1", "qlog_files/1", "rows/kv", "store_format"})
+  for (const char* local : {"durable_index", "qlog_durable_index", "qlog_tail/1", "qlog_files/1", "rows/kv",
+                            "store_format", "journal"})
     EXPECT_TRUE(meta_is_node_local(local)) << local;
   for (const char* shared :
        {"applied_index", "applied_term", "next_pid", "kv_version_next", "last_now_us", "max_created_at_us",
@@ -130,16 +129,6 @@ TEST(Keys, OffsetEncodingIsCanonical) {
     EXPECT_FALSE(parse_txns_key(pid + bad)) << hex_lower(bad);
 }
 
-RC_GTEST_PROP(Keys, LeaseKeysSortAsTheirTuples, ()) {
-  const auto part = rc::gen::tuple(names(), rc::gen::arbitrary<std::uint64_t>(), names());
-  const auto a = *part;
-  const auto b = *part;
-  const auto key = [](const auto& of) {
-    return lease_by_worker_key(std::get<0>(of), Pid{std::get<1>(of)}, std::get<2>(of));
-  };
-  RC_ASSERT((key(a) < key(b)) == (a < b));
-}
-
 RC_GTEST_PROP(Keys, KvKeysSortAsTheirTuplesAndKeepTheRawTail, ()) {
   const auto a = *rc::gen::tuple(names(), names(), names());
   const auto b = *rc::gen::tuple(names(), names(), names());
@@ -160,9 +149,9 @@ RC_GTEST_PROP(Keys, PrefixHoldsExactlyTheKeysOfItsNames, ()) {
   const auto queue = *names();
   const auto other_tenant = *names();
   const auto other_queue = *names();
-  const Bytes key = queue_partition_key(other_tenant, other_queue, Pid{5});
+  const Bytes key = group_key(other_tenant, other_queue, "g");
   const bool same = tenant == other_tenant && queue == other_queue;
-  RC_ASSERT(key.starts_with(queue_partitions_prefix(tenant, queue)) == same);
+  RC_ASSERT(key.starts_with(groups_prefix(tenant, queue)) == same);
 }
 
 RC_GTEST_PROP(Keys, MessagingKeysRoundTrip, (std::uint64_t number, std::int64_t time)) {
@@ -176,16 +165,8 @@ RC_GTEST_PROP(Keys, MessagingKeysRoundTrip, (std::uint64_t number, std::int64_t 
   const auto group = parse_group_key(group_key(a, b, c));
   RC_ASSERT(group && group->tenant == a && group->queue == b && group->group == c);
   RC_ASSERT(parse_partition_key(partition_key(pid)) == pid);
-  RC_ASSERT(parse_partition_by_key(partition_by_key(a, b, c)) == c);
-  RC_ASSERT(parse_queue_partition_key(queue_partition_key(a, b, pid)) == pid);
   const auto cursor = parse_cursor_key(cursor_key(pid, a));
   RC_ASSERT(cursor && cursor->pid == pid && cursor->group == a);
-  const auto lease = parse_lease_by_worker_key(lease_by_worker_key(a, pid, b));
-  RC_ASSERT(lease && lease->worker == a && lease->pid == pid && lease->group == b);
-  const auto pending = parse_pending_key(pending_key(a, b, c, pid));
-  RC_ASSERT(pending && pending->tenant == a && pending->queue == b && pending->group == c &&
-            pending->pid == pid);
-  RC_ASSERT(pending_pid(pending_key(a, b, c, pid)) == pid);
   const auto txns = parse_txns_key(txns_key(pid, time & INT64_MAX));
   RC_ASSERT(txns && txns->pid == pid && txns->base_offset == (time & INT64_MAX));
   const auto dlq = parse_dlq_key(dlq_key(a, b, id));
@@ -237,14 +218,10 @@ TEST(Keys, ParsersRejectEveryTruncationAndALeftoverByte) {
   for (std::size_t n = 0; n < group.size(); ++n)
     EXPECT_FALSE(parse_group_key(BytesView(group).substr(0, n))) << n;
   EXPECT_FALSE(parse_group_key(group + "x"));
-  const Bytes pending = pending_key("t", zero, "g", Pid{1});
-  for (std::size_t n = 0; n < pending.size(); ++n)
-    EXPECT_FALSE(pending_pid(BytesView(pending).substr(0, n))) << n;
-  EXPECT_FALSE(pending_pid(pending + "x"));
-  const Bytes lease = lease_by_worker_key("w", Pid{1}, zero);
-  for (std::size_t n = 0; n < lease.size(); ++n)
-    EXPECT_FALSE(parse_lease_by_worker_key(BytesView(lease).substr(0, n))) << n;
-  EXPECT_FALSE(parse_lease_by_worker_key(lease + "x"));
+  const Bytes position = dlq_by_pos_key(Pid{1}, zero, 2);
+  for (std::size_t n = 0; n < position.size(); ++n)
+    EXPECT_FALSE(parse_dlq_by_pos_key(BytesView(position).substr(0, n))) << n;
+  EXPECT_FALSE(parse_dlq_by_pos_key(position + "x"));
 }
 
 TEST(Keys, ParsersRejectInvalidEscapes) {

@@ -50,6 +50,12 @@ void change_table(const TempCheckpointDir& folder, const char* table, Change cha
   ASSERT_EQ(mdb_txn_commit(txn), 0);
   mdb_env_close(env);
 }
+inline Bytes with_checksum(Keyspace keyspace, BytesView key, BytesView value) {
+  Bytes out(value);
+  append_le(out, row_checksum(keyspace, key, value));
+  return out;
+}
+
 inline MDB_val val(const Bytes& bytes) {
   return {bytes.size(), const_cast<char*>(bytes.data())};
 }

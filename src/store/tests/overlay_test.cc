@@ -116,7 +116,7 @@ TEST(Overlay, ClearRestoresBaseAndAllowsEarlierEpoch) {
   EXPECT_EQ(overlay.changes(), 0U);
 }
 
-TEST(Overlay, WriteSetHasTheEpochsChangesInOrderWithoutThoseRolledBack) {
+TEST(Overlay, RollbackUndoesOnlyTheChangesSinceTheSavepoint) {
   Store base;
   Overlay overlay(base);
   overlay.set_epoch(1);
@@ -133,12 +133,9 @@ TEST(Overlay, WriteSetHasTheEpochsChangesInOrderWithoutThoseRolledBack) {
   EXPECT_EQ(overlay.get(kSpace, "a"), "1");
   EXPECT_EQ(overlay.get(kSpace, "b"), "2");
   overlay.erase(kSpace, "a");
-  const auto writes = overlay.writes();
+  EXPECT_EQ(scan_of(overlay, kSpace, {}, {}, 9), (Rows{{"b", "2"}}));
   overlay.prune(2);
-  ASSERT_EQ(writes->all().size(), 2U);
-  EXPECT_EQ(writes->all().at(0).value, "2");
-  EXPECT_EQ(writes->all().at(1).key, "a");
-  EXPECT_EQ(writes->all().at(1).value, std::nullopt);
+  EXPECT_EQ(overlay.changes(), 0U);
 }
 
 TEST(Overlay, ScanStopsWhenVisitorReturnsFalse) {

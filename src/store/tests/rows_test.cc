@@ -61,7 +61,7 @@ CursorRow sample_cursor() {
   CursorRow row;
   row.committed = 4;
   row.batch_end = 7;
-  row.worker = "w";
+  row.worker = LeaseId{uuid_from(0)};
   row.lease_expires = 1'000;
   row.lease_acquired = 900;
   row.batch_retry_count = 1;
@@ -85,7 +85,7 @@ CursorRow sample_cursor_v2() {
 }
 CursorRow sample_cursor_v3() {
   CursorRow row = sample_cursor_v2();
-  row.released = ReleasedLease{"w", 5, 7};
+  row.released = ReleasedLease{LeaseId{uuid_from(0)}, 5, 7};
   return row;
 }
 CursorRow sample_cursor_v4() {
@@ -310,18 +310,14 @@ TEST(Rows, RejectsHugeCountsBeforeAllocating) {
   EXPECT_FALSE(decode_meta_u32_list(list));
 }
 
-RC_GTEST_PROP(Rows, AppendViewFindsTheFirstPositionOfAHash,
-              (std::vector<std::uint8_t> seeds, std::uint8_t wanted)) {
+RC_GTEST_PROP(Rows, AppendViewHasTheHashesOfTheRow, (std::vector<std::uint8_t> seeds)) {
   AppendRow row;
   for (const std::uint8_t seed : seeds) row.hashes.push_back(hash_from(seed % 8));
   const Bytes bytes = row.encode();
   const auto view = AppendRowView::decode(bytes);
   RC_ASSERT(view.has_value());
   RC_ASSERT(view->count() == row.hashes.size());
-  const auto at = std::find(row.hashes.begin(), row.hashes.end(), hash_from(wanted % 8));
-  const auto found = view->find(hash_from(wanted % 8));
-  RC_ASSERT(found.has_value() == (at != row.hashes.end()));
-  if (found) RC_ASSERT(*found == static_cast<std::size_t>(at - row.hashes.begin()));
+  for (std::size_t i = 0; i < seeds.size(); ++i) RC_ASSERT(view->hash(i) == row.hashes[i]);
 }
 
 RC_GTEST_PROP(Rows, PartitionsRoundTrip, (std::array<std::int64_t, 8> numbers, std::string text, bool flag)) {
@@ -372,14 +368,21 @@ TEST(Rows, TenantEncodingIsCanonical) {
   EXPECT_FALSE(PartitionRow::decode(as_uuid));
 }
 
-RC_GTEST_PROP(Rows, CursorsRoundTrip, (std::int64_t number, std::string text, bool flag)) {
+TEST(Rows, ALeaseIdHasOnlyOneSpelling) {
+  Bytes bytes = sample_cursor().encode();
+  bytes[bytes.find("0a0b") + 1] = 'A';
+  EXPECT_FALSE(CursorRow::decode(bytes));
+}
+
+RC_GTEST_PROP(Rows, CursorsRoundTrip, (std::int64_t number, std::uint8_t seed, bool flag)) {
+  const LeaseId lease{uuid_from(seed)};
   CursorRow row;
   row.committed = number;
-  row.worker = flag ? std::optional(text) : std::nullopt;
+  row.worker = flag ? std::optional(lease) : std::nullopt;
   row.lease_expires = flag ? std::nullopt : std::optional(number);
   row.lease_conflated = flag;
   row.metadata = *rc::gen::arbitrary<std::string>();
-  if (*rc::gen::arbitrary<bool>()) row.released = ReleasedLease{text, number, number};
+  if (*rc::gen::arbitrary<bool>()) row.released = ReleasedLease{lease, number, number};
   if (*rc::gen::arbitrary<bool>()) row.batch_start = number;
   row.delivered.resize(*rc::gen::inRange<std::size_t>(0, 5));
   RC_ASSERT(CursorRow::decode(row.encode()).value() == row);
@@ -402,8 +405,6 @@ TEST(Rows, KvRowIsLiveOnlyBeforeItsExpiry) {
 RC_GTEST_PROP(Rows, SmallRowsRoundTrip,
               (std::int64_t number, std::string text, std::vector<std::uint32_t> list)) {
   RC_ASSERT(decode_i64_row(encode_i64_row(number)).value() == number);
-  RC_ASSERT(decode_pid_row(encode_pid_row(Pid{static_cast<std::uint64_t>(number)})).value().value ==
-            static_cast<std::uint64_t>(number));
   RC_ASSERT(decode_bytes_row(encode_bytes_row(text)).value() == text);
   RC_ASSERT(decode_meta_u64(encode_meta_i64(number)).value() == static_cast<std::uint64_t>(number));
   RC_ASSERT(decode_meta_u64(encode_meta_u64(static_cast<std::uint64_t>(number))).value() ==
@@ -417,7 +418,6 @@ TEST(Rows, MetaNumbersHaveNoVersionByteAndRowsDo) {
   EXPECT_EQ(hex_lower(encode_meta_u64(258)), "0201000000000000");
   EXPECT_EQ(hex_lower(encode_i64_row(258)), "028404");
   EXPECT_EQ(hex_lower(encode_i64_row(-1)), "0201");
-  EXPECT_EQ(hex_lower(encode_pid_row(Pid{258})), "028202");
   EXPECT_EQ(hex_lower(encode_meta_u32_list({1, 2})), "020000000100000002000000");
   EXPECT_FALSE(decode_meta_u64("1234567"));
   EXPECT_FALSE(decode_meta_u64("123456789"));

@@ -51,9 +51,9 @@ class ScrubTest : public ::testing::Test {
 
 TEST_F(ScrubTest, CoversTheFileAndThenRamInStepsOfAnySize) {
   Scrub scrub(store_, *file_);
-  // The file also holds its format version and the row counts of four tables.
+  // The file also holds its format version, its list of runs and the row counts of three tables.
   constexpr std::size_t kRows = kQueues + 2;
-  constexpr std::size_t kMetadataRows = 1 + 4;
+  constexpr std::size_t kMetadataRows = 2 + 3;
   for (const std::size_t rows_max : {std::size_t{1}, std::size_t{7}, kQueues, std::size_t{100'000}}) {
     const auto rows = pass(scrub, rows_max);
     ASSERT_TRUE(rows) << rows.error().what;
@@ -90,8 +90,8 @@ TEST_F(ScrubTest, ReportsCorruptValueInFile) {
 TEST_F(ScrubTest, ReportsCorruptValueInMemory) {
   Store damaged;
   fill(damaged);
-  damaged.load(Keyspace::timers, "a", "right", row_checksum(Keyspace::timers, "a", "right"));
-  damaged.load(Keyspace::timers, "k", "wrong", row_checksum(Keyspace::timers, "k", "right"));
+  ASSERT_TRUE(damaged.load(Keyspace::timers, "a", "right", row_checksum(Keyspace::timers, "a", "right")));
+  ASSERT_TRUE(damaged.load(Keyspace::timers, "k", "wrong", row_checksum(Keyspace::timers, "k", "right")));
   Scrub scrub(damaged, *file_);
   const auto found = pass(scrub, 50);
   ASSERT_FALSE(found);
@@ -118,16 +118,16 @@ TEST_F(ScrubTest, ToleratesChangesBetweenSteps) {
 }
 
 TEST(VerifyReads, AbortsOnCorruptRow) {
-  Store store(Store::VerifyReads::yes);
-  store.load(Keyspace::kv, "good", "v", row_checksum(Keyspace::kv, "good", "v"));
-  store.load(Keyspace::kv, "k", "wrong", row_checksum(Keyspace::kv, "k", "right"));
+  Store store(VerifyReads::yes);
+  ASSERT_TRUE(store.load(Keyspace::kv, "good", "v", row_checksum(Keyspace::kv, "good", "v")));
+  ASSERT_TRUE(store.load(Keyspace::kv, "k", "wrong", row_checksum(Keyspace::kv, "k", "right")));
   EXPECT_EQ(store.get(Keyspace::kv, "good"), "v");
   // The message goes to stdout, which death tests do not capture.
   EXPECT_DEATH(store.get(Keyspace::kv, "k"), "");
   EXPECT_DEATH(store.scan(Keyspace::kv, {}, {}, [](BytesView, BytesView) { return true; }), "");
   EXPECT_DEATH(store.last_at_or_below(Keyspace::kv, {}, "z"), "");
   Store trusting;
-  trusting.load(Keyspace::kv, "k", "wrong", 1);
+  ASSERT_TRUE(trusting.load(Keyspace::kv, "k", "wrong", 1));
   EXPECT_EQ(trusting.get(Keyspace::kv, "k"), "wrong");
 }
 

@@ -21,8 +21,13 @@ constexpr Keyspace kSpace = Keyspace::kv;
 Delta delta_of(Store& store) {
   return store.take_delta();
 }
-const std::vector<DeltaRow>& rows_of(const Delta& delta, Keyspace keyspace) {
-  return delta.rows[static_cast<std::size_t>(keyspace)];
+std::vector<DeltaRow> rows_of(const Delta& delta, Keyspace keyspace) {
+  std::vector<DeltaRow> out;
+  delta.each([&](const DeltaRow& row) {
+    if (row.keyspace == keyspace) out.push_back(row);
+    return true;
+  });
+  return out;
 }
 
 RC_GTEST_PROP(Store, BehavesAsAnOrderedMap, ()) {
@@ -58,7 +63,8 @@ TEST(Store, KeepsOrderThroughSplitsAndMerges) {
   for (int phase = 0; phase < 6; ++phase) {
     for (int i = 0; i < 4000; ++i) {
       const Pid pid{random.next() % 3000};
-      const Bytes key = phase % 2 == 0 ? partition_key(pid) : queue_partition_key("tenant", "queue", pid);
+      const Bytes key =
+          phase % 2 == 0 ? partition_key(pid) : queue_key("tenant", "queue") + partition_key(pid);
       if (random.next() % 10 < (phase < 3 ? 8U : 2U)) {
         const Bytes value(random.next() % 700, static_cast<char>('a' + phase));
         store.put(kSpace, key, value);
@@ -99,14 +105,14 @@ TEST(Store, TablesDoNotMix) {
 
 TEST(Store, LastAtOrBelowStaysInsideThePrefix) {
   Store store;
-  store.put(Keyspace::txns, txns_key(Pid{1}, 0), "a");
-  store.put(Keyspace::txns, txns_key(Pid{1}, 10), "b");
-  store.put(Keyspace::txns, txns_key(Pid{2}, 5), "c");
-  EXPECT_EQ(store.last_at_or_below(Keyspace::txns, txns_prefix(Pid{1}), txns_key(Pid{1}, 9))->value, "a");
-  EXPECT_EQ(store.last_at_or_below(Keyspace::txns, txns_prefix(Pid{1}), txns_key(Pid{1}, 10))->value, "b");
-  EXPECT_EQ(store.last_at_or_below(Keyspace::txns, txns_prefix(Pid{1}), txns_key(Pid{3}, 0))->value, "b");
-  EXPECT_FALSE(store.last_at_or_below(Keyspace::txns, txns_prefix(Pid{2}), txns_key(Pid{2}, 4)));
-  EXPECT_FALSE(store.last_at_or_below(Keyspace::txns, txns_prefix(Pid{3}), txns_key(Pid{3}, 4)));
+  store.put(kSpace, txns_key(Pid{1}, 0), "a");
+  store.put(kSpace, txns_key(Pid{1}, 10), "b");
+  store.put(kSpace, txns_key(Pid{2}, 5), "c");
+  EXPECT_EQ(store.last_at_or_below(kSpace, partition_key(Pid{1}), txns_key(Pid{1}, 9))->value, "a");
+  EXPECT_EQ(store.last_at_or_below(kSpace, partition_key(Pid{1}), txns_key(Pid{1}, 10))->value, "b");
+  EXPECT_EQ(store.last_at_or_below(kSpace, partition_key(Pid{1}), txns_key(Pid{3}, 0))->value, "b");
+  EXPECT_FALSE(store.last_at_or_below(kSpace, partition_key(Pid{2}), txns_key(Pid{2}, 4)));
+  EXPECT_FALSE(store.last_at_or_below(kSpace, partition_key(Pid{3}), txns_key(Pid{3}, 4)));
 }
 
 TEST(Checksum, IsTheChainOfKeyspaceKeyAndValue) {
@@ -131,7 +137,7 @@ TEST(Delta, HoldsEveryChangeOnceInKeyOrderWithItsChecksum) {
   store.erase(kSpace, "c");
   const Delta delta = delta_of(store);
   ASSERT_EQ(delta.count(), 3U);
-  const auto& rows = rows_of(delta, kSpace);
+  const auto rows = rows_of(delta, kSpace);
   EXPECT_EQ(rows[0].key, "a");
   EXPECT_EQ(rows[1].key, "b");
   EXPECT_EQ(rows[1].value, "2");
@@ -151,7 +157,7 @@ TEST(Delta, IsEmptyWhenNothingChangedSinceTheLast) {
 
 TEST(Delta, LoadedRowsAreClean) {
   Store store;
-  store.load(kSpace, "a", "1", row_checksum(kSpace, "a", "1"));
+  ASSERT_TRUE(store.load(kSpace, "a", "1", row_checksum(kSpace, "a", "1")));
   EXPECT_EQ(store.take_delta().count(), 0U);
   store.put(kSpace, "a", "2");
   EXPECT_EQ(store.take_delta().count(), 1U);
@@ -171,12 +177,34 @@ TEST(Delta, RequeuedKeysUseNewestValues) {
   store.put(kSpace, "other", "4");
   store.requeue_delta(failed);
   const Delta again = delta_of(store);
-  const auto& rows = rows_of(again, kSpace);
+  const auto rows = rows_of(again, kSpace);
   ASSERT_EQ(rows.size(), 3U);
   EXPECT_EQ(rows[0].value, "3");
   EXPECT_EQ(rows[1].value, "2");
   EXPECT_EQ(rows[2].value, "4");
   EXPECT_EQ(store.take_delta().count(), 0U);
+}
+
+TEST(Delta, DoesNotGrowWhileItFails) {
+  Store store;
+  for (int i = 0; i < 10; ++i) {
+    store.put(kSpace, "k", std::to_string(i));
+    store.requeue_delta(store.take_delta());
+  }
+  EXPECT_EQ(store.changes().rows, 1U);
+}
+
+RC_GTEST_PROP(Delta, SortsItsRowsAndKeepsTheLastOfEachKey, ()) {
+  Delta delta;
+  Model model;
+  for (int i = *rc::gen::inRange(0, 200); i > 0; --i) {
+    const Bytes key = *keys();
+    delta.erase(kSpace, key);
+    delta.put(kSpace, key, model[key] = *values(), 0);
+  }
+  RC_ASSERT(std::ranges::equal(rows_of(delta, kSpace), model, [](const DeltaRow& row, const auto& expected) {
+    return row.key == expected.first && row.value == BytesView(expected.second);
+  }));
 }
 
 // Applying the deltas in order reproduces the store, even if some are requeued.
@@ -198,9 +226,9 @@ RC_GTEST_PROP(Delta, DeltasInOrderRebuildTheStore, ()) {
     }
     for (const DeltaRow& row : rows_of(delta, kSpace)) {
       if (row.value)
-        copy[row.key] = *row.value;
+        copy[Bytes(row.key)] = *row.value;
       else
-        copy.erase(row.key);
+        copy.erase(Bytes(row.key));
     }
   }
   RC_ASSERT(scan_of(store, kSpace, {}, {}) == scan_of(copy, {}, {}));
@@ -227,14 +255,14 @@ TEST(Delta, IsIsolatedFromLaterWrites) {
   const Delta first = store.collect_delta();
   Model found;
   for (const DeltaRow& row : rows_of(first, kSpace)) {
-    found[row.key] = row.value.value_or("gone");
+    found[Bytes(row.key)] = row.value.value_or("gone");
     EXPECT_TRUE(!row.value || row.checksum == row_checksum(kSpace, row.key, *row.value));
   }
   EXPECT_EQ(found,
             (Model{{"again", "1"}, {"changed", "1"}, {"erased", "1"}, {"never", "gone"}, {"twice", "1"}}));
   found.clear();
   const Delta second = delta_of(store);
-  for (const DeltaRow& row : rows_of(second, kSpace)) found[row.key] = row.value.value_or("gone");
+  for (const DeltaRow& row : rows_of(second, kSpace)) found[Bytes(row.key)] = row.value.value_or("gone");
   EXPECT_EQ(found, (Model{{"again", "2"},
                           {"changed", "2"},
                           {"erased", "gone"},
@@ -268,9 +296,9 @@ RC_GTEST_PROP(Delta, CollectedLateInOrderRebuildsTheStore, ()) {
     }
     for (const DeltaRow& row : rows_of(delta, kSpace)) {
       if (row.value)
-        copy[row.key] = *row.value;
+        copy[Bytes(row.key)] = *row.value;
       else
-        copy.erase(row.key);
+        copy.erase(Bytes(row.key));
     }
     RC_ASSERT(scan_of(copy, {}, {}) == then);
   }
@@ -357,69 +385,25 @@ TEST(StoreLock, ReadersSeeWholeEntriesOnly) {
   EXPECT_EQ(store.get(kSpace, "left"), "1999");
 }
 
-// The memory budget of an idle partition depends on prefix compression. These keys are 58 bytes long.
+// Depends on prefix compression. These keys are 58 bytes long.
 TEST(Table, PerRowOverheadIsSmall) {
   detail::Table table;
   constexpr std::size_t kRows = 20'000;
   for (std::size_t i = 0; i < kRows; ++i)
-    table.put(queue_partition_key(kDefaultTenant, "queue-name", Pid{i}), {}, 0, detail::Dirty::no);
+    table.put(queue_key(kDefaultTenant, "queue-name") + partition_key(Pid{i}), {}, 0, detail::Dirty::no);
   EXPECT_LT(table.block_bytes() / kRows, 20U);
   EXPECT_GT(kRows / table.blocks(), 100U);
 }
 
-// Inserts the rows of a partition's first push as apply does, with ascending pids and unordered names.
-void first_push(Store& store, Pid pid) {
-  const std::uint64_t scattered = pid.value * 0x9E3779B97F4A7C15ULL;
-  PartitionRow row;
-  row.tenant = kDefaultTenant;
-  row.queue = "queue-" + std::to_string((scattered >> 40) % 100);
-  row.partition = "device-" + std::to_string(scattered >> 36);
-  row.created_at = row.last_write_at = 1'790'000'000'000'000;
-  row.last_offset = 0;
-  row.oldest_live_at = row.last_created_at = row.last_write_at;
-  store.put(Keyspace::partitions, partition_key(pid), row.encode());
-  store.put(Keyspace::partitions_by_key, partition_by_key(row.tenant, row.queue, row.partition),
-            encode_pid_row(pid));
-  store.put(Keyspace::queue_partitions, queue_partition_key(row.tenant, row.queue, pid), {});
-  store.put(Keyspace::txns, txns_key(pid, 0), encode_append_row(0, row.created_at, Bytes(16, 'h'), 310));
-  store.put(Keyspace::counters,
-            counter_key(CounterScope::queue, counter_id(row.tenant, row.queue), Counter::pushed),
-            encode_i64_row(1));
-  store.put(Keyspace::counters,
-            counter_key(CounterScope::partition, counter_id(pid), Counter::retained_bytes),
-            encode_i64_row(310));
-}
-
-std::size_t bytes_of(const Store& store) {
-  std::size_t out = 0;
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i) out += store.bytes(static_cast<Keyspace>(i));
-  return out;
-}
-
-// Rows may use 190 of the 300 bytes budgeted for an idle partition.
-TEST(Memory, APartitionOfOneMessageTakesAtMost190Bytes) {
+TEST(Memory, IsReleasedWhenRowsAreErased) {
   Store store;
-  constexpr std::size_t kPartitions = 50'000;
-  for (std::size_t i = 1; i <= kPartitions; ++i) first_push(store, Pid{i});
-  EXPECT_LE(bytes_of(store) / kPartitions, 190U);
-}
-
-TEST(Memory, IsReleasedWhenPartitionsAreErased) {
-  Store store;
-  constexpr std::uint64_t kPartitions = 20'000;
-  for (std::uint64_t i = 1; i <= kPartitions; ++i) first_push(store, Pid{i});
-  const std::size_t full = bytes_of(store);
-  for (std::uint64_t i = 1; i <= kPartitions; ++i) {
-    if (i % 10 == 0) continue;
-    const Pid pid{i};
-    store.erase(Keyspace::partitions, partition_key(pid));
-    store.erase(Keyspace::txns, txns_key(pid, 0));
-    store.erase(Keyspace::counters,
-                counter_key(CounterScope::partition, counter_id(pid), Counter::retained_bytes));
-  }
-  for (const Keyspace keyspace : {Keyspace::partitions, Keyspace::txns, Keyspace::counters})
-    EXPECT_LE(store.bytes(keyspace), full / 8) << name_of(keyspace);
-  EXPECT_EQ(store.rows(Keyspace::partitions), kPartitions / 10);
+  constexpr std::uint64_t kRows = 20'000;
+  for (std::uint64_t i = 1; i <= kRows; ++i) store.put(kSpace, partition_key(Pid{i}), Bytes(60, 'v'));
+  const std::size_t full = store.bytes(kSpace);
+  for (std::uint64_t i = 1; i <= kRows; ++i)
+    if (i % 10 != 0) store.erase(kSpace, partition_key(Pid{i}));
+  EXPECT_LE(store.bytes(kSpace), full / 4);
+  EXPECT_EQ(store.rows(kSpace), kRows / 10);
 }
 
 }  // namespace

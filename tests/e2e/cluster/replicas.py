@@ -11,7 +11,7 @@ from waiting import wait_until
 # With these, a node that is away for a few seconds needs a snapshot.
 SHORT_HOLD = {"QUEEN_RAFT_PURGE_HOLD_S": "5", "QUEEN_RAFT_LOG_KEEP": "16"}
 # The rows of the table `meta` that describe a node's own files.
-NODE_LOCAL = ("durable_index", "qlog_durable_index", "qlog_tail/", "qlog_files/", "qlog_layout", "rows/", "store_format")
+NODE_LOCAL = ("durable_index", "qlog_durable_index", "qlog_tail/", "qlog_files/", "qlog_layout", "journal", "rows/", "store_format")
 
 
 def purged_index(node: Node) -> int:

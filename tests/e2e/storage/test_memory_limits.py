@@ -173,14 +173,16 @@ def test_dead_letters_can_be_replayed_but_not_created_under_memory_pressure(make
 def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
     broker = make_broker().start()
     assert broker.post("/api/v1/configure", {"queue": "q", "namespace": "shop"}).status_code == 200
-    broker.push([{"queue": "q", "partition": str(number), "payload": 1} for number in range(5000)])
+    broker.push([{"queue": "q", "partition": str(number), "payload": 1} for number in range(12_000)])
     assert broker.pop("q", consumerGroup="old", subscriptionMode="all")
     restart_under_pressure(broker)
 
-    for path, query in (("pop/queue/q", {}), ("pop", {"namespace": "shop"}), ("pop/queue/q/partition/1", {"conflation": "true"})):
+    ready_set, cursors = 4 * 12_000 * 24, 4 * 12_000 * 96
+    for path, query, needed in (("pop/queue/q", {}, ready_set), ("pop", {"namespace": "shop"}, ready_set),
+                                ("pop/queue/q/partition/1", {"conflation": "true"}, cursors)):
         response = broker.get(f"/api/v1/{path}", consumerGroup="new", subscriptionMode="all", **query)
         assert (response.status_code, response.json()["code"]) == (503, "memory_pressure")
-        assert "the request needs 2000000 bytes of memory" in response.json()["error"]
+        assert f"the request needs {needed} bytes of memory" in response.json()["error"]
     assert broker.pop("q", consumerGroup="old")
     assert broker.pop("q", "1", consumerGroup="new", subscriptionMode="all")
     assert broker.pop("q", "1", consumerGroup="new", conflation="true")["success"]  # has a cursor, so it registers nothing

@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "base/invariant.h"
+#include "store/checkpoint/lmdb_checkpoint.h"
 
 namespace queen::sim {
 namespace {
@@ -24,13 +25,16 @@ class PowerAwareFile final : public store::CheckpointFile {
   PowerAwareFile(disk::RamDisk& disk, std::string directory, std::unique_ptr<store::CheckpointFile> file)
       : disk_(disk), directory_(std::move(directory)), file_(std::move(file)) {}
 
-  Status load(store::Store& store) override { return file_->load(store); }
   Status scan(const RowVisitor& visit) override { return file_->scan(visit); }
   // The disk operations around the commit let the power fail just before or after it.
   Status write(const store::Delta& delta) override {
     if (auto on = disk_.make_dirs(directory_); !on) return on;
     if (auto done = file_->write(delta); !done) return done;
     return disk_.make_dirs(directory_);
+  }
+  Result<bool> fold(Fold when) override {
+    if (auto on = disk_.make_dirs(directory_); !on) return on.error();
+    return file_->fold(when);
   }
   Result<store::VerifyProgress> verify(const store::ScanPosition& from, std::size_t rows_max) override {
     return file_->verify(from, rows_max);
@@ -69,7 +73,10 @@ Result<bool> LmdbDirectory::exists(const std::string& directory) {
 Result<std::unique_ptr<store::CheckpointFile>> LmdbDirectory::open(const std::string& directory) {
   if (auto on = powered(); !on) return on.error();
   std::filesystem::create_directories(std::filesystem::path(real(directory)).parent_path());
-  auto file = store::open_lmdb_checkpoint(real(directory), 0, log_);
+  // So small that a short history has a journal, and folds of several steps.
+  const store::detail::JournalLimits limits{
+      .slack_bytes = 0, .fold_bytes_min = 0, .fold_runs = 4, .step_bytes = 1024};
+  auto file = store::detail::open_lmdb(real(directory), {}, log_, limits);
   if (!file) return std::move(file).error();
   return std::unique_ptr<store::CheckpointFile>(
       std::make_unique<PowerAwareFile>(disk_, directory, std::move(*file)));

@@ -184,14 +184,14 @@ machine::PopCommand ColdReadsWorkload::draw_pop(Client& client, const Reader& re
 Claim ColdReadsWorkload::record_response(const Reader& reader, const machine::PopCommand& sent,
                                          const broker::PopPart& part, std::int64_t after_us) {
   Claim claim{reader.group,
-              part.claim.partition,
+              part.claim.partition.str(),
               sent.lease_id.str(),
               part.claim.pid.value,
               static_cast<std::int64_t>(part.claim.first),
               static_cast<std::int64_t>(part.claim.last),
               {},
               false};
-  for (const auto& message : part.messages.messages) {
+  for (const auto& message : part.messages) {
     claim.last_id = message.transaction_id;
     harness_.messages.seen({plan_.queue, claim.partition},
                            {message.offset, message.ts_us, claim.last_id, std::string(message.payload)});
@@ -202,9 +202,8 @@ Claim ColdReadsWorkload::record_response(const Reader& reader, const machine::Po
   harness_.trace.note("client", "group {} received {}/{} {}..{}", reader.group, plan_.queue, claim.partition,
                       claim.first, claim.last);
   model_.delivered(reader.group, claim.partition, claim.first);
-  const std::int64_t read = part.messages.messages.empty()
-                                ? claim.first - 1
-                                : static_cast<std::int64_t>(part.messages.messages.back().offset);
+  const std::int64_t read =
+      part.messages.empty() ? claim.first - 1 : static_cast<std::int64_t>(part.messages.back().offset);
   if (read != claim.last)
     harness_.trace.violate("claims can be read", "{}/{} {}..{}: read to {}", plan_.queue, claim.partition,
                            claim.first, claim.last, read);

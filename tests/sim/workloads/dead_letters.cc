@@ -128,7 +128,7 @@ Task<void> DeadLettersWorkload::ack(Client& client, ObservedClaim claim, bool al
   for (std::size_t i = 0; i < sent.items.size(); ++i) {
     const auto& item = sent.items[i];
     if (item.status != AckStatus::failed && item.status != AckStatus::dlq) continue;
-    model_.may_create(item.dlq_id, {claim.where, claim.group, offsets[i], item.transaction_id});
+    model_.may_create(item.dlq_id, {claim.where, claim.group, offsets[i], item.transaction_id.str()});
     ids_.push_back(item.dlq_id);
   }
   harness_.cursors.acking(claim, claim.last, true);
@@ -159,11 +159,11 @@ void DeadLettersWorkload::record_response(const ObservedClaim& claim, const mach
                         dlq ? fmt::format(", dead-lettered as {}", item.dlq_id.str()) : "");
     if (item.status == AckStatus::failed || item.status == AckStatus::dlq) model_.created(item.dlq_id, dlq);
     if (dlq && !signal)
-      harness_.trace.violate("only failed messages are dead-lettered", "{}", item.transaction_id);
+      harness_.trace.violate("only failed messages are dead-lettered", "{}", item.transaction_id.view());
     if (advancing && success && signalled && offsets[i] == settled + 1 && item.status == AckStatus::dlq &&
         !dlq)
       harness_.trace.violate("a dlq ack creates a dead letter", "{}, directly after a dead-lettered message",
-                             item.transaction_id);
+                             item.transaction_id.view());
     // The cursor passes everything before the first status other than `completed`, and from there only
     // consecutive dead-lettered messages.
     advancing =

@@ -165,8 +165,8 @@ Task<std::optional<std::vector<Claimed>>> RecreateWorkload::pop(Client& client, 
   if (!reply || !reply->value) co_return std::nullopt;
   ++harness_.responses;
   for (const auto& part : reply->value->parts) {
-    Claimed claim{part.claim.partition, group, body.lease_id.str(), part.claim.pid.value, {}};
-    for (const auto& message : part.messages.messages) {
+    Claimed claim{part.claim.partition.str(), group, body.lease_id.str(), part.claim.pid.value, {}};
+    for (const auto& message : part.messages) {
       claim.ids.emplace_back(message.transaction_id);
       harness_.trace.note("client", "{} received {} offset {} {} timestamp {} in ({}, {}]", group,
                           claim.partition, message.offset, claim.ids.back(), message.ts_us, reply->before_us,

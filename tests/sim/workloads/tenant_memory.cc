@@ -105,7 +105,7 @@ Task<void> TenantMemoryWorkload::consume(Client& client, std::string group) {
     machine::AckCommand body;
     body.group = group;
     for (const broker::PopPart& part : reply->value->parts) {
-      for (const broker::Message& message : part.messages.messages) {
+      for (const broker::Message& message : part.messages) {
         machine::AckItem& item = body.items.emplace_back();
         item.partition_id = std::to_string(part.claim.pid.value);
         item.lease_id = pop.lease_id.str();

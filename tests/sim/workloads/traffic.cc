@@ -33,7 +33,7 @@ bool record_delivery(Harness& harness, const broker::PopPart& part, ObservedClai
   claim.pid = part.claim.pid.value;
   claim.first = static_cast<std::int64_t>(part.claim.first);
   std::int64_t next = claim.first;
-  for (const auto& message : part.messages.messages) {
+  for (const auto& message : part.messages) {
     if (static_cast<std::int64_t>(message.offset) != next++) {
       harness.trace.violate("delivered in order", "{}/{} offset {}: not the next", claim.where.queue,
                             claim.where.partition, message.offset);
@@ -115,7 +115,7 @@ Task<std::optional<std::vector<ObservedClaim>>> tracked_pop(Harness& harness, Cl
   std::vector<ObservedClaim> claims;
   for (const auto& part : reply->value->parts) {
     ObservedClaim claim;
-    claim.where = {body.queue, part.claim.partition};
+    claim.where = {body.queue, part.claim.partition.str()};
     claim.group = body.group;
     claim.lease_id = body.lease_id.str();
     claim.lease_us = body.lease_seconds * kSecondUs;

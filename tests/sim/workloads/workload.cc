@@ -51,6 +51,7 @@ machine::PushBatch batch_of(Client& client, const PartitionName& where, const st
   batch.queue = where.queue;
   batch.partition = where.partition;
   batch.encrypted = cipher != nullptr;
+  Bytes hashes, frames;
   for (const auto& id : ids) {
     const Bytes text = maybe_encrypt(client, payload_of(id), cipher);
     qlog::MessageFrame frame;
@@ -58,17 +59,17 @@ machine::PushBatch batch_of(Client& client, const PartitionName& where, const st
     frame.message_id = client.uuid();
     frame.transaction_id = id;
     frame.payload = text;
-    qlog::append_frame(batch.frames, frame);
-    batch.hashes += xxh3_128(id).view();
-    batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+    qlog::append_frame(frames, frame);
+    hashes += xxh3_128(id).view();
+    batch.frame_ends.push_back(static_cast<std::uint32_t>(frames.size()));
   }
-  auto stored = std::make_shared<machine::StoredPayload>();
-  stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
+  batch.hashes = std::move(hashes);
+  batch.frames = std::move(frames);
+  batch.stored.emplace().raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
   static thread_local qlog::PayloadCompressor compressor;  // expensive to construct
   auto small = batch.frames.size() >= kCompressFrom ? compressor.compress(batch.frames, 1) : std::nullopt;
-  stored->compressed = small.has_value();
-  stored->bytes = small ? std::move(*small) : batch.frames;
-  batch.stored = std::move(stored);
+  batch.stored->compressed = small.has_value();
+  batch.stored->bytes = small ? SharedBytes(std::move(*small)) : batch.frames;
   return batch;
 }
 

@@ -96,8 +96,8 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
     const auto bytes = store_.get(Keyspace::dlq, key);
     if (!bytes) return std::nullopt;
     dead_letter.row = decode_row<store::DeadLetterRow>(*bytes);
-    if (const auto at = store_.get(Keyspace::partitions, store::partition_key(dead_letter.row.pid)))
-      dead_letter.partition = decode_row<store::PartitionRow>(*at).partition;
+    if (const Pid pid = dead_letter.row.pid; store_.partition(pid))
+      dead_letter.partition = store_.partition_name(pid);
   }
   if (dead_letter.row.in_log && !read_message(name, dead_letter.row, last)) {
     const auto store_lock = store_.read_lock();
@@ -129,10 +129,9 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
     if ((filter.from_us && head.failed_at < *filter.from_us) ||
         (filter.to_us && head.failed_at > *filter.to_us))
       return true;
-    if (filter.partition) {
-      const auto row = store_.get(Keyspace::partitions, store::partition_key(head.pid));
-      if (!row || decode_row<store::PartitionRow>(*row).partition != *filter.partition) return true;
-    }
+    if (filter.partition &&
+        (!store_.partition(head.pid) || store_.partition_name(head.pid) != *filter.partition))
+      return true;
     if (filter.error && !filter.error(decode_row<store::DeadLetterRow>(value).error)) return true;
     ++out.total;
     newest.add(head, key);
@@ -179,12 +178,9 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
   std::vector<std::tuple<Pid, std::uint64_t, std::uint64_t>> pinned;  // with the offset and the queue id
   each_row(store_, Keyspace::dlq, store::dlq_prefix(tenant), [&](BytesView, BytesView value) {
     const auto head = head_of(value);
-    const auto row =
-        head.in_log ? store_.find(Keyspace::partitions, store::partition_key(head.pid)) : std::nullopt;
-    if (!row) return true;
-    const auto partition = decode_row<store::PartitionRow>(*row);
-    if (head.offset < partition.log_start)
-      pinned.emplace_back(head.pid, head.offset, qlog::Layout::queue_id(tenant, partition.queue).value);
+    const auto partition = head.in_log ? store_.partition(head.pid) : std::nullopt;
+    if (partition && head.offset < partition->log_start)
+      pinned.emplace_back(head.pid, head.offset, store_.queue(partition->queue)->hash);
     return true;
   });
   std::ranges::sort(pinned);
@@ -218,9 +214,9 @@ std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string&
   OfMessage out;
   {
     const auto store_lock = store_.read_lock();
-    const auto bytes = store_.get(Keyspace::partitions, store::partition_key(*pid));
-    if (!bytes) return std::nullopt;
-    out.queue = decode_row<store::PartitionRow>(*bytes).queue;
+    const store::Queue* queue = queue_of_partition(store_, *pid);
+    if (queue == nullptr) return std::nullopt;
+    out.queue = queue->name;
   }
   each_row(store_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(*pid), [&](BytesView, BytesView value) {
     const auto ids = intact(store::decode_uuids_row(value));

@@ -145,7 +145,7 @@ Status MessageReads::collect_range(const Partition& partition, const MessageQuer
 }
 
 Status MessageReads::collect(const Partition& partition, const MessageQuery& query, Newest& newest) {
-  const store::PartitionRow& row = partition.row;
+  const store::Partition& row = partition.row;
   OffsetRange wanted{row.log_start, row.last_offset};
   if (row.last_created_at >= query.to_us) {
     const auto end = appends_.first_at_or_after(partition.pid, partition.queue_id, row.log_start,
@@ -175,9 +175,9 @@ Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery
                                    const std::string& queue, Newest& newest) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   std::vector<Partition> found;
-  const auto take = [&](Pid pid, store::PartitionRow row) {
+  const auto take = [&](Pid pid, const store::Partition& row) {
     const bool some = row.log_start <= row.last_offset && row.last_created_at >= query.from_us;
-    if (some && newest.wants(row.last_created_at)) found.push_back({pid, queue_id, std::move(row)});
+    if (some && newest.wants(row.last_created_at)) found.push_back({pid, queue_id, row});
     return true;
   };
   const auto collect_found = [&]() -> Status {
@@ -189,12 +189,8 @@ Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery
   if (query.partition) {
     {
       const auto store_lock = store_.read_lock();
-      const auto bytes =
-          store_.get(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, *query.partition));
-      if (!bytes) return {};
-      const auto pid = intact(store::decode_pid_row(*bytes));
-      if (const auto row = store_.get(Keyspace::partitions, store::partition_key(pid)))
-        take(pid, decode_row<store::PartitionRow>(*row));
+      if (const auto pid = store::pid_of(store_, tenant, queue, *query.partition))
+        take(*pid, *store_.partition(*pid));
     }
     return collect_found();
   }
@@ -222,20 +218,22 @@ RequestResult<MessagesView> MessageReads::messages(const std::string& tenant, co
   return out;
 }
 
-std::optional<MessageReads::Partition> MessageReads::partition_of(const std::string& tenant, Pid pid) const {
+std::optional<MessageReads::NamedPartition> MessageReads::partition_of(const std::string& tenant,
+                                                                       Pid pid) const {
   const auto store_lock = store_.read_lock();
-  auto row = row_of_partition(store_, pid);
-  if (!row) return std::nullopt;
-  if (row->tenant != tenant) return std::nullopt;
-  const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, row->queue).value;
-  return Partition{pid, queue_id, std::move(*row)};
+  const store::Queue* queue = queue_of_partition(store_, pid);
+  if (queue == nullptr || queue->tenant != tenant) return std::nullopt;
+  return NamedPartition{{pid, queue->hash, *store_.partition(pid)},
+                        tenant,
+                        queue->name,
+                        std::string(store_.partition_name(pid))};
 }
 
-MessageView MessageReads::view_of(const Partition& partition, std::shared_ptr<const QueueInfo> queue,
+MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_ptr<const QueueInfo> queue,
                                   const Location& location, const MessageStatuses& statuses) const {
   MessageView out;
   out.queue = std::move(queue);
-  out.partition = partition.row.partition;
+  out.partition = partition.name;
   out.partition_id = partition.row.uuid;
   out.offset = static_cast<std::uint64_t>(location.offset);
   out.append_base = out.offset - location.in_append;
@@ -251,7 +249,7 @@ MessageView MessageReads::view_of(const Partition& partition, std::shared_ptr<co
 }
 
 // A message that cannot be read is left without an id, and one whose key is missing without a payload.
-void MessageReads::read_into(const Partition& partition, const std::vector<MessageView*>& ascending,
+void MessageReads::read_into(const NamedPartition& partition, const std::vector<MessageView*>& ascending,
                              std::uint64_t& payload_left) {
   std::size_t next = 0;
   while (next < ascending.size()) {
@@ -271,7 +269,7 @@ void MessageReads::read_into(const Partition& partition, const std::vector<Messa
       if (message.producer_sub) view.producer_sub = std::string(*message.producer_sub);
       view.encrypted = message.encrypted;
       view.null_payload = message.null_payload;
-      auto payload = message.encrypted ? reads_.decryptor().decrypt(partition.row.tenant, message.payload)
+      auto payload = message.encrypted ? reads_.decryptor().decrypt(partition.tenant, message.payload)
                                        : Bytes(message.payload);
       view.payload_available = payload && payload->size() <= payload_left;
       if (!view.payload_available) continue;
@@ -290,12 +288,12 @@ void MessageReads::fill_page(const std::string& tenant, const Queues& queues, co
   std::uint64_t payload_left = query.payload_bytes_max;
   for (auto& [number, newest_first] : by_partition) {
     const auto partition = partition_of(tenant, Pid{number});
-    const auto queue = partition ? queues.find(partition->row.queue) : queues.end();
+    const auto queue = partition ? queues.find(partition->queue) : queues.end();
     if (queue == queues.end()) continue;
     const std::int64_t first = locations[newest_first.back()].offset;
     const MessageStatuses statuses(store_, clock_, partition->pid, first,
                                    locations[newest_first.front()].offset);
-    for (const CursorState& cursor : statuses.cursors()) readers.add(cursor.group);
+    for (const CursorState& cursor : statuses.cursors()) readers.add(cursor.group.str());
     std::vector<MessageView*> ascending;
     for (auto at = newest_first.rbegin(); at != newest_first.rend(); ++at) {
       page[*at] = view_of(*partition, queue->second, locations[*at], statuses);
@@ -315,38 +313,33 @@ void MessageReads::fill_page(const std::string& tenant, const Queues& queues, co
   std::erase_if(page, [](const MessageView& view) { return view.queue == nullptr; });
 }
 
-std::optional<MessageReads::Partition> MessageReads::resolve_partition(const std::string& tenant,
-                                                                       std::string_view text) const {
+std::optional<MessageReads::NamedPartition> MessageReads::resolve_partition(const std::string& tenant,
+                                                                            std::string_view text) const {
   const auto pid = find_partition(store_, tenant, text);
   return pid ? partition_of(tenant, *pid) : std::nullopt;
 }
 
 std::optional<std::int64_t> MessageReads::offset_in_rows(const Partition& partition,
                                                          const Hash128& hash) const {
-  std::optional<std::int64_t> found;
-  RowScan scan(store_, Keyspace::txns, store::txns_prefix(partition.pid), kAppendRowsPerStep);
   // Rows below log_start remain only for deduplication.
-  scan.start_at(store::txns_key(partition.pid, partition.row.log_start));
-  bool more = true;
-  while (more) {
-    more = scan.step([&](BytesView key, BytesView value) {
-      const auto at = store::parse_txns_key(key);
-      const auto row = store::AppendRowView::decode(value);
-      INVARIANT(at.has_value() && row.has_value(), "an append row does not decode");
-      if (const auto number = find_hash(row->hashes, hash))
-        found = at->base_offset + static_cast<std::int64_t>(*number);
-      return !found;
-    });
+  for (std::int64_t next = partition.row.log_start;;) {
+    const auto store_lock = store_.read_lock();
+    for (std::size_t i = 0; i < kAppendRowsPerStep; ++i) {
+      const auto append = store_.next_append(partition.pid, next);
+      if (!append) return std::nullopt;
+      if (const auto number = find_hash(append->hashes, hash))
+        return append->base + static_cast<std::int64_t>(*number);
+      next = append->end + 1;
+    }
   }
-  return found;
 }
 
-RequestResult<std::optional<std::int64_t>> MessageReads::offset_of(const Partition& partition,
+RequestResult<std::optional<std::int64_t>> MessageReads::offset_of(const NamedPartition& partition,
                                                                    const Hash128& hash,
                                                                    std::int64_t deadline_mono_us) {
   if (const auto found = offset_in_rows(partition, hash)) return found;
   // Rows may have been evicted since the partition was read.
-  const auto now = partition_of(partition.row.tenant, partition.pid);
+  const auto now = partition_of(partition.tenant, partition.pid);
   if (!now) return std::optional<std::int64_t>();
   const LogId log = logs_.layout().of_partition(LogId{partition.queue_id}, partition.pid);
   std::int64_t next = now->row.log_start;
@@ -371,7 +364,7 @@ RequestResult<std::optional<std::int64_t>> MessageReads::offset_of(const Partiti
   return std::optional<std::int64_t>();
 }
 
-void MessageReads::add_failures(const std::string& tenant, const Partition& partition,
+void MessageReads::add_failures(const std::string& tenant, const NamedPartition& partition,
                                 const MessageStatuses& statuses, MessageDetail& out) const {
   const auto offset = static_cast<std::int64_t>(out.message.offset);
   for (const CursorState& cursor : statuses.cursors()) {
@@ -387,7 +380,7 @@ void MessageReads::add_failures(const std::string& tenant, const Partition& part
              if (!location || location->offset != offset) return true;
              const auto ids = intact(store::decode_uuids_row(value));
              for (const Uuid& id : ids) {
-               const auto bytes = store_.get(Keyspace::dlq, store::dlq_key(tenant, partition.row.queue, id));
+               const auto bytes = store_.get(Keyspace::dlq, store::dlq_key(tenant, partition.queue, id));
                if (!bytes) continue;
                auto dead_letter = decode_row<store::DeadLetterRow>(*bytes);
                if (dead_letter.failed_at <= latest) continue;
@@ -410,7 +403,7 @@ RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::str
   if (!offset) return tl::unexpected(offset.error());
   if (!*offset) return none;
   MessageQuery query;
-  query.queue = partition->row.queue;
+  query.queue = partition->queue;
   const Queues queues = queues_of(tenant, query);
   if (queues.empty()) return none;
   const auto spans = appends_.down_from(partition->pid, partition->queue_id, **offset, **offset, 1);
@@ -428,11 +421,11 @@ RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::str
   if (!out.message.id)
     return RequestError{ErrorCode::internal, "the message cannot be read: its record is damaged"};
   Readers readers;
-  add_registered(tenant, partition->row.queue, readers);
+  add_registered(tenant, partition->queue, readers);
   for (const CursorState& cursor : statuses.cursors()) {
-    readers.add(cursor.group);
+    readers.add(cursor.group.str());
     out.groups.push_back(
-        {cursor.group, cursor.committed, cursor.committed >= **offset, cursor.lease_expires});
+        {cursor.group.str(), cursor.committed, cursor.committed >= **offset, cursor.lease_expires});
   }
   out.mode = readers.mode();
   add_failures(tenant, *partition, statuses, out);
@@ -443,7 +436,7 @@ MessageStatuses::MessageStatuses(const store::Store& store, Clock& clock, Pid pi
                                  std::int64_t to) {
   {
     const auto store_lock = store.read_lock();
-    cursors_ = cursors_of(store, pid, lease_now_us(store, clock));
+    read_cursors(store, pid, lease_now_us(store, clock), cursors_);
   }
   completed_to_ = consumed_to(cursors_);
   for (const CursorState& cursor : cursors_)

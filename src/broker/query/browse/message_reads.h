@@ -32,10 +32,10 @@ class MessageStatuses {
   // Returns the dead-lettered offsets in the range, sorted and distinct.
   const std::vector<std::int64_t>& dead() const { return dead_; }
   bool is_dead(std::int64_t offset) const;
-  const std::vector<CursorState>& cursors() const { return cursors_; }
+  const CursorStates& cursors() const { return cursors_; }
 
  private:
-  std::vector<CursorState> cursors_;
+  CursorStates cursors_;
   std::int64_t completed_to_ = -1;
   std::optional<std::int64_t> leased_until_;
   std::vector<std::int64_t> dead_;
@@ -66,7 +66,10 @@ class MessageReads {
   struct Partition {
     Pid pid;
     std::uint64_t queue_id = 0;
-    store::PartitionRow row;
+    store::Partition row;
+  };
+  struct NamedPartition : Partition {
+    std::string tenant, queue, name;
   };
   struct OffsetRange {
     std::int64_t first = 0, last = 0;  // offsets, both inclusive
@@ -92,18 +95,18 @@ class MessageReads {
                       Newest& newest);
   void fill_page(const std::string& tenant, const Queues& queues, const MessageQuery& query,
                  const std::vector<Location>& locations, Readers& readers, std::vector<MessageView>& page);
-  std::optional<Partition> partition_of(const std::string& tenant, Pid pid) const;
-  MessageView view_of(const Partition& partition, std::shared_ptr<const QueueInfo> queue,
+  std::optional<NamedPartition> partition_of(const std::string& tenant, Pid pid) const;
+  MessageView view_of(const NamedPartition& partition, std::shared_ptr<const QueueInfo> queue,
                       const Location& location, const MessageStatuses& statuses) const;
-  void read_into(const Partition& partition, const std::vector<MessageView*>& ascending,
+  void read_into(const NamedPartition& partition, const std::vector<MessageView*>& ascending,
                  std::uint64_t& payload_left);
 
-  std::optional<Partition> resolve_partition(const std::string& tenant, std::string_view text) const;
-  RequestResult<std::optional<std::int64_t>> offset_of(const Partition& partition, const Hash128& hash,
+  std::optional<NamedPartition> resolve_partition(const std::string& tenant, std::string_view text) const;
+  RequestResult<std::optional<std::int64_t>> offset_of(const NamedPartition& partition, const Hash128& hash,
                                                        std::int64_t deadline_mono_us);
   std::optional<std::int64_t> offset_in_rows(const Partition& partition, const Hash128& hash) const;
-  void add_failures(const std::string& tenant, const Partition& partition, const MessageStatuses& statuses,
-                    MessageDetail& out) const;
+  void add_failures(const std::string& tenant, const NamedPartition& partition,
+                    const MessageStatuses& statuses, MessageDetail& out) const;
 
   const store::Store& store_;
   qlog::QueueLogs& logs_;

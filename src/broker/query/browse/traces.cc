@@ -61,10 +61,9 @@ std::optional<TraceEvent> Traces::read(BytesView key) const {
   TraceEvent event{name.pid, std::nullopt, std::nullopt, name.transaction_id,
                    decode_row<store::TraceRow>(*bytes)};
   if (!event.pid) return event;
-  if (const auto at = store_.get(Keyspace::partitions, store::partition_key(*event.pid))) {
-    auto partition = decode_row<store::PartitionRow>(*at);
-    event.queue = std::move(partition.queue);
-    event.partition = std::move(partition.partition);
+  if (const store::Queue* queue = queue_of_partition(store_, *event.pid)) {
+    event.queue = queue->name;
+    event.partition = store_.partition_name(*event.pid);
   }
   return event;
 }

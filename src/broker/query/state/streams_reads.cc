@@ -15,8 +15,8 @@ using store::Keyspace;
 // Requires the store's read lock.
 bool StreamsReads::tenant_owns(const std::string& tenant, const Uuid& query, Pid pid) const {
   if (!store_.get(Keyspace::streams_queries, store::streams_query_key(tenant, query))) return false;
-  const auto partition = store_.get(Keyspace::partitions, store::partition_key(pid));
-  return partition && decode_row<store::PartitionRow>(*partition).tenant == tenant;
+  const store::Queue* queue = queue_of_partition(store_, pid);
+  return queue != nullptr && queue->tenant == tenant;
 }
 
 std::optional<Pid> StreamsReads::resolve_partition(const std::string& tenant, const Uuid& query,
@@ -78,7 +78,7 @@ std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& 
     if (page.partitions.empty() || page.partitions.back().pid != pid) {
       page.more = page.partitions.size() == filter.limit;
       if (page.more) return false;
-      auto row = row_of_partition(store_, pid);
+      auto row = store::named_partition(store_, pid);
       if (!row) return true;  // its queue is being deleted
       page.partitions.push_back({pid, std::move(row->queue), std::move(row->partition), 0});
     }

@@ -9,8 +9,6 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
 void add(GroupOnQueue& sums, const GroupCursor& cursor) {
   ++sums.partitions;
   sums.partitions_behind += cursor.lag > 0 ? 1 : 0;
@@ -37,43 +35,42 @@ std::optional<store::GroupRow> GroupReads::registration(const std::string& tenan
 }
 
 // Requires the store's read lock.
-void GroupReads::add_cursor(const PartitionRef& partition, const std::string& group, BytesView bytes,
-                            CursorBatch& batch) const {
-  const auto row = decode_row<store::CursorRow>(bytes);
-  GroupCursor cursor;
-  cursor.queue = partition.row.queue;
+void GroupReads::add_cursor(const PartitionRef& partition, std::string_view group,
+                            const store::CursorRow& row, CursorBatch& batch) const {
+  if (batch.count == batch.cursors.size()) batch.cursors.emplace_back();
+  GroupCursor& cursor = batch.cursors[batch.count++];
+  cursor.queue = store_.queue(partition.row.queue)->name;
   cursor.group = group;
-  cursor.partition = partition.row.partition;
+  cursor.partition = store_.partition_name(partition.pid);
   cursor.partition_id = partition.row.uuid;
   cursor.total_consumed = row.total_consumed;
-  if (row.worker && row.lease_expires.value_or(0) > batch.now) cursor.lease_id = row.worker;
+  cursor.lease_id = row.lease_expires.value_or(0) > batch.now ? row.worker : std::nullopt;
+  cursor.lag = 0;
+  cursor.oldest_us = cursor.lag_us = 0;
   const std::int64_t first = std::max(row.committed + 1, partition.row.log_start);
   if (first <= partition.row.last_offset) {
     cursor.lag = static_cast<std::uint64_t>(partition.row.last_offset - first + 1);
     // Fall back on the partition's oldest message if the exact time cannot be found.
     cursor.oldest_us = partition.row.oldest_live_at.value_or(partition.row.created_at);
-    if (const auto append = append_row_at(store_, partition.pid, first))
+    if (const auto append = store::append_at(store_, partition.pid, first))
       cursor.oldest_us = append->created_at;
     else
-      batch.cold.push_back({batch.cursors.size(), partition.pid, first});
+      batch.cold.push_back({batch.count - 1, partition.pid, first});
   }
-  batch.cursors.push_back(std::move(cursor));
 }
 
 // Requires the store's read lock.
 void GroupReads::add_cursors(const PartitionRef& partition, const std::optional<std::string>& group,
                              CursorBatch& batch) const {
   if (group) {
-    const auto cursor = store_.get(Keyspace::cursors, store::cursor_key(partition.pid, *group));
+    const auto cursor = store::cursor_of(store_, partition.pid, *group);
     if (cursor) add_cursor(partition, *group, *cursor, batch);
     return;
   }
-  store_.scan(Keyspace::cursors, store::cursors_prefix(partition.pid), {},
-              [&](BytesView key, BytesView value) {
-                const auto name = intact(store::parse_cursor_key(key));
-                add_cursor(partition, name.group, value, batch);
-                return true;
-              });
+  store_.each_cursor(partition.pid, [&](const store::Group& reader, const store::CursorRow& row) {
+    add_cursor(partition, reader.name, row, batch);
+    return true;
+  });
 }
 
 // Computes the time lags, using the log index for evicted rows. The store lock must not be held.
@@ -82,7 +79,7 @@ void GroupReads::compute_lags(std::uint64_t queue_id, CursorBatch& batch) {
     const auto timestamp = appends_.timestamp(cold.pid, queue_id, cold.offset);
     if (timestamp && *timestamp) batch.cursors[cold.index].oldest_us = **timestamp;
   }
-  for (GroupCursor& cursor : batch.cursors)
+  for (GroupCursor& cursor : batch.used())
     if (cursor.lag > 0) cursor.lag_us = std::max<std::int64_t>(0, batch.now - cursor.oldest_us);
 }
 
@@ -91,30 +88,34 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
                              const std::optional<std::string>& group, const Visit& visit) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   PartitionScan scan(store_, tenant, queue);
-  bool more = true;
-  while (more) {
-    CursorBatch batch;
-    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
+  CursorBatch batch;
+  for (bool more = true; more;) {
+    batch.count = 0;
+    batch.cold.clear();
+    batch.now = 0;
+    more = scan.step([&](Pid pid, const store::Partition& row) {
       if (batch.now == 0) batch.now = lease_now_us(store_, clock_);
       add_cursors({pid, row}, group, batch);
       return true;
     });
     compute_lags(queue_id, batch);
-    for (GroupCursor& cursor : batch.cursors) visit(std::move(cursor));
+    for (GroupCursor& cursor : batch.used()) visit(cursor);
   }
 }
 
 std::vector<GroupOnQueue> GroupReads::all(const std::string& tenant) {
-  std::map<std::pair<std::string, std::string>, GroupOnQueue> found;  // by group, then queue
+  std::map<std::string, std::map<std::string, GroupOnQueue>> found;  // by group, then queue
   for (const std::string& queue : queue_names(tenant))
     each_cursor(tenant, queue, std::nullopt,
-                [&](const GroupCursor& cursor) { add(found[{cursor.group, queue}], cursor); });
+                [&](const GroupCursor& cursor) { add(found[cursor.group][queue], cursor); });
   std::vector<GroupOnQueue> out;
-  out.reserve(found.size());
-  for (auto& [name, sums] : found) {
-    std::tie(sums.group, sums.queue) = name;
-    sums.registration = registration(tenant, sums.queue, sums.group);
-    out.push_back(std::move(sums));
+  for (auto& [group, queues] : found) {
+    for (auto& [queue, sums] : queues) {
+      sums.group = group;
+      sums.queue = queue;
+      sums.registration = registration(tenant, queue, group);
+      out.push_back(std::move(sums));
+    }
   }
   return out;
 }
@@ -123,9 +124,9 @@ std::vector<GroupOnQueue> GroupReads::one(const std::string& tenant, const std::
   std::vector<GroupOnQueue> out;
   for (const std::string& queue : queue_names(tenant)) {
     GroupOnQueue on{queue, group, {}, {}, 0, 0, 0, 0, false};
-    each_cursor(tenant, queue, group, [&](GroupCursor cursor) {
+    each_cursor(tenant, queue, group, [&](const GroupCursor& cursor) {
       add(on, cursor);
-      on.cursors.push_back(std::move(cursor));
+      on.cursors.push_back(cursor);
     });
     if (on.cursors.empty()) continue;
     on.registration = registration(tenant, queue, group);
@@ -137,8 +138,8 @@ std::vector<GroupOnQueue> GroupReads::one(const std::string& tenant, const std::
 std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int64_t longer_than_us) {
   std::vector<GroupCursor> out;
   for (const std::string& queue : queue_names(tenant))
-    each_cursor(tenant, queue, std::nullopt, [&](GroupCursor cursor) {
-      if (cursor.lag > 0 && cursor.lag_us > longer_than_us) out.push_back(std::move(cursor));
+    each_cursor(tenant, queue, std::nullopt, [&](const GroupCursor& cursor) {
+      if (cursor.lag > 0 && cursor.lag_us > longer_than_us) out.push_back(cursor);
     });
   std::stable_sort(out.begin(), out.end(),
                    [](const GroupCursor& a, const GroupCursor& b) { return a.lag_us > b.lag_us; });
@@ -147,7 +148,7 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
 
 // Requires the store's read lock. Returns nullopt for a cursor that was never advanced or set.
 std::optional<PositionResponse> GroupReads::position_at(Pid pid, const std::string& group) const {
-  auto cursor = row_of_cursor(store_, pid, group);
+  auto cursor = store::cursor_of(store_, pid, group);
   if (!cursor) return std::nullopt;
   if (cursor->committed < 0 && !cursor->set_to_start && cursor->metadata.empty()) return std::nullopt;
   return PositionResponse{
@@ -163,10 +164,8 @@ std::vector<PositionResponse> GroupReads::requested_positions(
     const std::size_t end = std::min(requested.size(), out.size() + kRowsPerStep);
     const auto store_lock = store_.read_lock();
     for (std::size_t i = out.size(); i < end; ++i) {
-      const auto pid =
-          store_.get(Keyspace::partitions_by_key,
-                     store::partition_by_key(tenant, requested[i].queue, requested[i].partition));
-      auto found = pid ? position_at(store::decode_pid_row(*pid).value_or(Pid{}), group) : std::nullopt;
+      const auto pid = store::pid_of(store_, tenant, requested[i].queue, requested[i].partition);
+      auto found = pid ? position_at(*pid, group) : std::nullopt;
       PositionResponse response = std::move(found).value_or(PositionResponse{});
       response.queue = requested[i].queue;
       response.partition = requested[i].partition;
@@ -183,11 +182,11 @@ std::vector<PositionResponse> GroupReads::positions(
   std::vector<PositionResponse> out;
   for (const std::string& queue : queue_names(tenant)) {
     if (!registration(tenant, queue, group)) continue;
-    each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow& row) {
+    each_partition(store_, tenant, queue, [&](Pid pid, const store::Partition&) {
       auto response = position_at(pid, group);
       if (!response) return true;
       response->queue = queue;
-      response->partition = row.partition;
+      response->partition = store_.partition_name(pid);
       out.push_back(std::move(*response));
       return true;
     });
@@ -198,13 +197,8 @@ std::vector<PositionResponse> GroupReads::positions(
 std::vector<std::string> GroupReads::queues_of(const std::string& tenant, const std::string& group) {
   std::vector<std::string> out;
   for (const std::string& queue : queue_names(tenant)) {
-    bool present = registration(tenant, queue, group).has_value();
-    if (!present)
-      each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow&) {
-        present = store_.get(Keyspace::cursors, store::cursor_key(pid, group)).has_value();
-        return !present;
-      });
-    if (present) out.push_back(queue);
+    const auto store_lock = store_.read_lock();
+    if (store::group_of(store_, tenant, queue, group) != nullptr) out.push_back(queue);
   }
   return out;
 }

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -34,15 +35,17 @@ class GroupReads final : public Groups {
     std::int64_t offset = 0;
   };
   struct CursorBatch {
-    std::vector<GroupCursor> cursors;
+    std::vector<GroupCursor> cursors;  // the first `count` are used; the others keep their strings' memory
+    std::size_t count = 0;
     std::vector<Cold> cold;
     std::int64_t now = 0;
+    std::span<GroupCursor> used() { return std::span(cursors).first(count); }
   };
   struct PartitionRef {
     Pid pid;
-    const store::PartitionRow& row;
+    const store::Partition& row;
   };
-  using Visit = std::function<void(GroupCursor cursor)>;
+  using Visit = std::function<void(const GroupCursor& cursor)>;
 
   std::vector<std::string> queue_names(const std::string& tenant) const;
   std::optional<store::GroupRow> registration(const std::string& tenant, const std::string& queue,
@@ -51,7 +54,7 @@ class GroupReads final : public Groups {
                    const std::optional<std::string>& group, const Visit& visit);
   void add_cursors(const PartitionRef& partition, const std::optional<std::string>& group,
                    CursorBatch& batch) const;
-  void add_cursor(const PartitionRef& partition, const std::string& group, BytesView cursor,
+  void add_cursor(const PartitionRef& partition, std::string_view group, const store::CursorRow& row,
                   CursorBatch& batch) const;
   void compute_lags(std::uint64_t queue_id, CursorBatch& batch);
   std::optional<PositionResponse> position_at(Pid pid, const std::string& group) const;

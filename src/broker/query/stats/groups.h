@@ -15,11 +15,11 @@ namespace queen::broker {
 struct GroupCursor {
   std::string queue, group, partition;
   Uuid partition_id;
-  std::optional<std::string> lease_id;  // of the live lease
-  std::uint64_t total_consumed = 0;     // messages
-  std::uint64_t lag = 0;                // retained messages after the cursor
-  std::int64_t oldest_us = 0;           // timestamp of the first of them, if any
-  std::int64_t lag_us = 0;              // its age
+  std::optional<store::LeaseId> lease_id;  // of the live lease
+  std::uint64_t total_consumed = 0;        // messages
+  std::uint64_t lag = 0;                   // retained messages after the cursor
+  std::int64_t oldest_us = 0;              // timestamp of the first of them, if any
+  std::int64_t lag_us = 0;                 // its age
 };
 // A group on one queue.
 struct GroupOnQueue {

@@ -11,7 +11,7 @@ namespace {
 
 using store::Keyspace;
 
-CursorState state_of(std::string group, const store::CursorRow& row, std::int64_t now_us) {
+CursorState state_of(SharedBytes group, const store::CursorRow& row, std::int64_t now_us) {
   CursorState out{std::move(group), row.committed, {}, -1, row.total_consumed, row.batch_retry_count};
   if (row.worker && row.batch_end && row.lease_expires.value_or(0) > now_us) {
     out.lease_expires = row.lease_expires;
@@ -35,21 +35,32 @@ MessageStats& MessageStats::operator+=(const MessageStats& other) {
   return *this;
 }
 
-std::vector<CursorState> cursors_of(const store::Store& store, Pid pid, std::int64_t now_us) {
-  std::vector<CursorState> out;
-  store.scan(Keyspace::cursors, store::cursors_prefix(pid), {}, [&](BytesView key, BytesView value) {
-    auto name = intact(store::parse_cursor_key(key));
-    out.push_back(state_of(std::move(name.group), decode_row<store::CursorRow>(value), now_us));
+void read_cursors(const store::Store& store, Pid pid, std::int64_t now_us, CursorStates& out) {
+  out.clear();
+  store.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
+    out.push_back(state_of(group.name, row, now_us));
     return true;
   });
-  return out;
 }
 
-std::optional<CursorState> cursor_of(const store::Store& store, Pid pid, std::string_view group,
-                                     std::int64_t now_us) {
-  const auto bytes = store.get(Keyspace::cursors, store::cursor_key(pid, group));
-  if (!bytes) return std::nullopt;
-  return state_of(std::string(group), decode_row<store::CursorRow>(*bytes), now_us);
+const CursorState* find_cursor(const CursorStates& cursors, std::string_view group) {
+  const auto found =
+      std::ranges::lower_bound(cursors, group, {}, [](const CursorState& one) { return one.group.view(); });
+  return found != cursors.end() && found->group == group ? &*found : nullptr;
+}
+
+bool CursorScan::step(Visit visit) {
+  now_us_ = 0;
+  return partitions_.step([&](Pid pid, const store::Partition& partition) {
+    if (now_us_ == 0) now_us_ = lease_now_us(store_, clock_);
+    read_cursors(store_, pid, now_us_, cursors_);
+    return visit(pid, partition, cursors_);
+  });
+}
+
+void CursorScan::run(Visit visit) {
+  while (step(visit)) {
+  }
 }
 
 void QueueSegments::add(LogId queue_id, Pid pid) {
@@ -60,7 +71,7 @@ void QueueSegments::add(LogId queue_id, Pid pid) {
   count_ += found == files_.end() ? 0 : found->second.size();
 }
 
-std::int64_t consumed_to(const std::vector<CursorState>& cursors) {
+std::int64_t consumed_to(const CursorStates& cursors) {
   std::optional<std::int64_t> named, queue_mode;
   for (const CursorState& cursor : cursors) {
     if (cursor.queue_mode())
@@ -71,7 +82,7 @@ std::int64_t consumed_to(const std::vector<CursorState>& cursors) {
   return named.value_or(queue_mode.value_or(-1));
 }
 
-MessageStats message_stats(const store::PartitionRow& row, const std::vector<CursorState>& cursors) {
+MessageStats message_stats(const store::Partition& row, const CursorStates& cursors) {
   MessageStats out;
   out.total = row.last_offset + 1 - row.log_start;
   // A position may be beyond the end.
@@ -95,21 +106,9 @@ std::int64_t dead_letters_of(const store::Store& store, Pid pid) {
   return count;
 }
 
-std::int64_t counter_of(const store::Store& store, BytesView key) {
-  const auto bytes = store.get(Keyspace::counters, key);
-  if (!bytes) return 0;
-  return intact(store::decode_i64_row(*bytes));
-}
-
-std::int64_t queue_counter_of(const store::Store& store, std::string_view tenant, std::string_view queue,
-                              store::Counter counter) {
-  return counter_of(
-      store, store::counter_key(store::CounterScope::queue, store::counter_id(tenant, queue), counter));
-}
-
-std::int64_t retained_bytes_of(const store::Store& store, Pid pid) {
-  return counter_of(store, store::counter_key(store::CounterScope::partition, store::counter_id(pid),
-                                              store::Counter::retained_bytes));
+store::QueueCounters counters_of(const store::Store& store, std::string_view tenant, std::string_view queue) {
+  const store::Queue* found = store.find_queue(tenant, queue);
+  return found != nullptr ? store.counters(found->id) : store::QueueCounters{};
 }
 
 std::int64_t lease_now_us(const store::Store& store, Clock& clock) {

@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "broker/query/append_index.h"
+#include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/resources.h"
-#include "broker/query/store_scan.h"
 
 namespace queen::broker {
 
@@ -15,35 +15,39 @@ namespace queen::broker {
 class QueueCounter {
  public:
   // The references must outlive it.
-  QueueCounter(const store::Store& store, AppendIndex& appends, std::string tenant, std::string queue);
+  QueueCounter(const store::Store& store, AppendIndex& appends, Clock& clock, std::string tenant,
+               std::string queue);
 
   // Counts the next batch of partitions. Returns the result after the last; do not call it again then.
-  std::optional<QueueCounts> step(Clock& clock);
+  std::optional<QueueCounts> step();
 
  private:
   struct Registration {
-    std::string group;
+    store::GroupId group;
+    Backlog* backlog;
     std::optional<std::int64_t> since_us;  // empty if the group reads every message
   };
   // A backlog whose start or age is known only to the log index, which is read outside the store lock.
   struct Deferred {
     Backlog* backlog;
     Pid pid;
-    std::string partition;
     std::int64_t first = 0, end = 0;
     std::optional<std::int64_t> since_us;  // if set, the backlog starts at this time and is not yet counted
   };
 
-  void add_partition(Pid pid, const store::PartitionRow& row, std::int64_t now_us);
-  void add_unread(const Registration& registration, Pid pid, const store::PartitionRow& row);
-  void add_backlog(Backlog& backlog, Pid pid, const store::PartitionRow& row, std::int64_t first);
+  void add_partition(Pid pid, const store::Partition& row, const CursorStates& cursors);
+  Backlog& backlog_of(std::string_view group);
+  void add_unread(const Registration& registration, Pid pid, const store::Partition& row);
+  void add_backlog(Backlog& backlog, Pid pid, const store::Partition& row, std::int64_t first);
+  void keep_oldest(Backlog& backlog, std::int64_t timestamp, Pid pid) const;
   void resolve(Deferred& deferred);
 
   const store::Store& store_;
   AppendIndex& appends_;
+  Clock& clock_;
   const std::string tenant_, queue_;
   const std::uint64_t queue_id_;
-  PartitionScan scan_;
+  CursorScan scan_;
   std::vector<Registration> registrations_;
   std::vector<Deferred> deferred_;
   QueueCounts counts_;

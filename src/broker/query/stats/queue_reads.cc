@@ -8,13 +8,11 @@
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/commands.h"
-#include "machine/model/subscription.h"
 #include "store/schema/keys.h"
 
 namespace queen::broker {
 namespace {
 
-using store::Counter;
 using store::Keyspace;
 
 struct Busy {
@@ -29,10 +27,9 @@ bool busier(const Busy& a, const Busy& b) {
   return a.pid < b.pid;
 }
 
-// Keeps the `limit` busiest.
+// Replaces the least busy partition if the heap has `limit` of them.
 void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
   if (heap.size() == limit) {
-    if (!busier(busy, heap.front())) return;
     std::pop_heap(heap.begin(), heap.end(), busier);
     heap.pop_back();
   }
@@ -40,10 +37,10 @@ void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
   std::push_heap(heap.begin(), heap.end(), busier);
 }
 
-// Returns the backlog after a cursor, including leased messages.
-DepthView::Partition depth_at(const store::PartitionRow& row, std::int64_t committed,
+// Returns the backlog after a cursor, including leased messages, without the partition's name.
+DepthView::Partition depth_at(const store::Partition& row, std::int64_t committed,
                               const CursorState* cursor) {
-  DepthView::Partition out{row.partition, 0, 0};
+  DepthView::Partition out{{}, 0, 0};
   const std::int64_t first = std::max(committed + 1, row.log_start);
   out.pending = std::max<std::int64_t>(0, row.last_offset + 1 - first);  // a position may be beyond the end
   if (cursor != nullptr && cursor->lease_expires)
@@ -52,12 +49,9 @@ DepthView::Partition depth_at(const store::PartitionRow& row, std::int64_t commi
 }
 
 // Returns the backlog of the slowest named group, else that of queue mode, else the whole partition.
-DepthView::Partition slowest_depth(const store::PartitionRow& row, const std::vector<CursorState>& cursors,
+DepthView::Partition slowest_depth(const store::Partition& row, const CursorStates& cursors,
                                    const std::vector<std::string>& registered) {
-  const auto has_cursor = [&](const std::string& group) {
-    return std::any_of(cursors.begin(), cursors.end(),
-                       [&](const CursorState& cursor) { return cursor.group == group; });
-  };
+  const auto has_cursor = [&](const std::string& group) { return find_cursor(cursors, group) != nullptr; };
   const bool at_start = !std::all_of(registered.begin(), registered.end(), has_cursor);
   std::optional<DepthView::Partition> named, queue_mode;
   if (at_start) named = depth_at(row, -1, nullptr);
@@ -74,7 +68,7 @@ DepthView::Partition slowest_depth(const store::PartitionRow& row, const std::ve
   return queue_mode ? *std::move(queue_mode) : depth_at(row, -1, nullptr);
 }
 
-void add_write_times(const store::PartitionRow& row, std::int64_t now_us, QueueActivity& queue) {
+void add_write_times(const store::Partition& row, std::int64_t now_us, QueueActivity& queue) {
   queue.created_in_day += now_us - row.created_at <= kDayUs ? 1 : 0;
   if (row.last_offset < 0) return;
   const std::int64_t idle_us = now_us - row.last_write_at;
@@ -106,13 +100,12 @@ std::vector<QueueReads::NamedQueue> QueueReads::queues_of(const std::string& ten
   return out;
 }
 
-// Requires the store's read lock.
-PartitionView QueueReads::view_of(Pid pid, const store::PartitionRow& row, std::int64_t now) const {
-  PartitionView out{row.partition, row.uuid, row.created_at, {}, 0, row.last_write_at, {}, {}};
-  const auto cursors = cursors_of(store_, pid, now);
+// Leaves out the name. Requires the store's read lock.
+PartitionView QueueReads::view_of(Pid pid, const store::Partition& row, const CursorStates& cursors) const {
+  PartitionView out{{}, row.uuid, row.created_at, {}, 0, row.last_write_at, {}, {}};
   out.stats = message_stats(row, cursors);
   out.stats.dead_letter = dead_letters_of(store_, pid);
-  out.stats.retained_bytes = retained_bytes_of(store_, pid);
+  out.stats.retained_bytes = row.retained_bytes;
   for (const CursorState& cursor : cursors) out.consumed += static_cast<std::int64_t>(cursor.consumed);
   if (out.stats.total > 0) {
     out.oldest_at = row.oldest_live_at;
@@ -129,14 +122,13 @@ std::optional<QueueView> QueueReads::queue(const std::string& tenant, const std:
   out.row = std::move(*row);
   QueueSegments segments(logs_);
   const LogId queue_id = qlog::Layout::queue_id(tenant, queue);
-  each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow& partition) {
-    PartitionView view = view_of(pid, partition, lease_now_us(store_, clock_));
+  CursorScan scan(store_, clock_, tenant, queue);
+  scan.run([&](Pid pid, const store::Partition& partition, const CursorStates& cursors) {
+    const PartitionView view = view_of(pid, partition, cursors);
     out.totals += view.stats;
     segments.add(queue_id, pid);
-    if (out.partitions.size() < partitions_max)
-      out.partitions.push_back(std::move(view));
-    else
-      out.truncated = true;
+    out.truncated = out.partitions.size() == partitions_max;
+    if (!out.truncated) out.partitions.emplace_back(view).name = store_.partition_name(pid);
     return true;
   });
   out.segments = segments.count();
@@ -149,9 +141,9 @@ std::optional<SizesView> QueueReads::sizes(const std::string& tenant, const std:
                                            std::size_t partitions_max) {
   if (!row_of(tenant, queue)) return std::nullopt;
   SizesView out;
-  each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow& row) {
+  each_partition(store_, tenant, queue, [&](Pid pid, const store::Partition& row) {
     out.truncated = out.partitions.size() == partitions_max;
-    if (!out.truncated) out.partitions.emplace_back(row.partition, retained_bytes_of(store_, pid));
+    if (!out.truncated) out.partitions.emplace_back(store_.partition_name(pid), row.retained_bytes);
     return !out.truncated;
   });
   return out;
@@ -173,18 +165,21 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   std::size_t scanned = 0;
   for (const NamedQueue& one : queues) {
     const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, one.name).value;
-    each_partition(store_, tenant, one.name, [&](Pid pid, const store::PartitionRow& row) {
+    CursorScan scan(store_, clock_, tenant, one.name);
+    scan.run([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
       out.truncated = scanned == partitions_max;
       if (out.truncated) return false;
       ++scanned;
-      out.now_us = lease_now_us(store_, clock_);
-      const MessageStats stats = message_stats(row, cursors_of(store_, pid, out.now_us));
-      keep(heap,
-           {{one.name, row.partition, row.uuid, stats.unconsumed, stats.processing, {}},
-            pid,
-            queue_id,
-            row.last_offset + 1 - stats.unconsumed},
-           limit);
+      out.now_us = scan.now_us();
+      const MessageStats stats = message_stats(row, cursors);
+      Busy busy{{{}, {}, row.uuid, stats.unconsumed, stats.processing, {}},
+                pid,
+                queue_id,
+                row.last_offset + 1 - stats.unconsumed};
+      if (heap.size() == limit && !busier(busy, heap.front())) return true;
+      busy.view.queue = one.name;
+      busy.view.name = store_.partition_name(pid);
+      keep(heap, std::move(busy), limit);
       return true;
     });
     if (out.truncated) break;
@@ -214,12 +209,12 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     out.time_us.max = std::max(out.time_us.max, age);
   };
   std::vector<Lagging> cold;  // evicted rows, looked up in the log outside the store lock
-  PartitionScan scan(store_, tenant, queue);
+  CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
   while (more) {
-    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
-      out.now_us = lease_now_us(store_, clock_);
-      const MessageStats stats = message_stats(row, cursors_of(store_, pid, out.now_us));
+    more = scan.step([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+      out.now_us = scan.now_us();
+      const MessageStats stats = message_stats(row, cursors);
       out.totals += stats;
       ++out.partitions;
       if (stats.unconsumed == 0) return true;
@@ -229,7 +224,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
       const std::int64_t first = row.last_offset + 1 - stats.unconsumed;
       if (first == row.log_start && row.oldest_live_at)
         add_age(*row.oldest_live_at);
-      else if (const auto append = append_row_at(store_, pid, first))
+      else if (const auto append = store::append_at(store_, pid, first))
         add_age(append->created_at);
       else
         cold.push_back({pid, first});
@@ -243,7 +238,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     cold.clear();
   }
   const auto store_lock = store_.read_lock();
-  out.totals.dead_letter += queue_counter_of(store_, tenant, queue, Counter::dlq_count);
+  out.totals.dead_letter += counters_of(store_, tenant, queue).dead_letters;
   return {};
 }
 
@@ -271,9 +266,9 @@ DepthView QueueReads::depth_of_slowest(const std::string& tenant, const std::str
     return true;
   });
   DepthView out;
-  each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow& row) {
-    const auto cursors = cursors_of(store_, pid, lease_now_us(store_, clock_));
-    out.partitions.push_back(slowest_depth(row, cursors, registered));
+  CursorScan scan(store_, clock_, tenant, queue);
+  scan.run([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+    out.partitions.emplace_back(slowest_depth(row, cursors, registered)).name = store_.partition_name(pid);
     return true;
   });
   return out;
@@ -284,10 +279,11 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
                                                                    const std::string& group) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   std::optional<store::GroupRow> registration;
-  {
-    const auto store_lock = store_.read_lock();
-    if (const auto bytes = store_.get(Keyspace::groups, store::group_key(tenant, queue, group)))
-      registration = decode_row<store::GroupRow>(*bytes);
+  store::GroupId group_id;
+  if (const auto store_lock = store_.read_lock();
+      const auto* found = store::group_of(store_, tenant, queue, group)) {
+    registration = found->row;
+    group_id = found->id;
   }
   const bool wants_all = !registration || registration->mode == store::GroupMode::all;
   DepthView out;
@@ -299,23 +295,23 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
     std::int64_t log_start = 0, end = 0;
   };
   std::vector<Unread> unread;
-  PartitionScan scan(store_, tenant, queue);
+  CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
   while (more) {
-    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
-      const auto cursor = cursor_of(store_, pid, group, lease_now_us(store_, clock_));
-      // A registered group has a pending row for each partition that has messages for it.
-      const bool waits = cursor || !registration ||
-                         store_.get(Keyspace::pending, store::pending_key(tenant, queue, group, pid));
+    more = scan.step([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+      const CursorState* cursor = find_cursor(cursors, group);
+      const store::Group* reader = store_.group(group_id);
+      const bool waits =
+          cursor || !registration || (reader && store::ready_at(store_, pid, *reader) != store::kNever);
       const std::int64_t committed = cursor ? cursor->committed : waits ? -1 : row.last_offset;
-      out.partitions.push_back(depth_at(row, committed, cursor ? &*cursor : nullptr));
+      out.partitions.emplace_back(depth_at(row, committed, cursor)).name = store_.partition_name(pid);
       if (!cursor && waits && !wants_all)
         unread.push_back({pid, out.partitions.size() - 1, row.log_start, row.last_offset + 1});
       return true;
     });
     for (const Unread& one : unread) {
       const auto first = appends_.first_at_or_after(one.pid, queue_id, one.log_start, one.end,
-                                                    machine::subscription_start_us(*registration));
+                                                    store::subscription_start_us(*registration));
       if (!first) return RequestError{ErrorCode::internal, first.error().what};
       out.partitions[one.at].pending = one.end - *first;
     }
@@ -338,20 +334,19 @@ bool QueueFilter::matches(std::string_view name, const store::QueueRow& row) con
 }
 
 void QueueReads::add_partitions(const std::string& tenant, QueueActivity& queue) {
-  std::set<std::string> groups;
+  std::set<std::string, std::less<>> groups;
   each_group(store_, tenant, queue.name, [&](const std::string& name, BytesView) {
     groups.insert(name);
     return true;
   });
-  each_partition(store_, tenant, queue.name, [&](Pid pid, const store::PartitionRow& row) {
-    const std::int64_t now_us = lease_now_us(store_, clock_);
-    const auto cursors = cursors_of(store_, pid, now_us);
-    add_write_times(row, now_us, queue);
+  CursorScan scan(store_, clock_, tenant, queue.name);
+  scan.run([&](Pid, const store::Partition& row, const CursorStates& cursors) {
+    add_write_times(row, scan.now_us(), queue);
     queue.stats += message_stats(row, cursors);
     ++queue.partitions;
     bool leased = false;
     for (const CursorState& cursor : cursors) {
-      groups.insert(cursor.group);
+      if (!groups.contains(cursor.group.view())) groups.insert(cursor.group.str());
       queue.consumed += static_cast<std::int64_t>(cursor.consumed);
       if (!cursor.lease_expires) continue;
       leased = true;
@@ -392,8 +387,9 @@ std::vector<QueueActivity> QueueReads::activity(const std::string& tenant, const
   for (QueueActivity& queue : queues) {
     add_partitions(tenant, queue);
     const auto store_lock = store_.read_lock();
-    queue.stats.dead_letter = queue_counter_of(store_, tenant, queue.name, store::Counter::dlq_count);
-    queue.stats.retained_bytes = queue_counter_of(store_, tenant, queue.name, store::Counter::retained_bytes);
+    const store::QueueCounters counters = counters_of(store_, tenant, queue.name);
+    queue.stats.dead_letter = counters.dead_letters;
+    queue.stats.retained_bytes = counters.retained_bytes;
   }
   return queues;
 }

@@ -53,7 +53,7 @@ class QueueReads final : public Resources {
   struct Lagging;
   std::optional<store::QueueRow> row_of(const std::string& tenant, const std::string& queue) const;
   std::vector<NamedQueue> queues_of(const std::string& tenant) const;
-  PartitionView view_of(Pid pid, const store::PartitionRow& row, std::int64_t now) const;
+  PartitionView view_of(Pid pid, const store::Partition& row, const CursorStates& cursors) const;
   RequestResult<std::optional<DepthView>> depth_of_group(const std::string& tenant, const std::string& queue,
                                                          const std::string& group);
   DepthView depth_of_slowest(const std::string& tenant, const std::string& queue);

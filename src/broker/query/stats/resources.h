@@ -30,7 +30,7 @@ struct QueueCounts {
   std::int64_t retained = 0;              // messages
   std::int64_t pushed = 0, consumed = 0;  // since the queue was created; `consumed` sums all cursors
   Backlog backlog;                        // as MessageStats::unconsumed
-  std::map<std::string, Backlog> groups;  // as Resources::depth()
+  std::map<std::string, Backlog, std::less<>> groups;  // as Resources::depth()
 };
 
 // Messages per second between two passes, over all nodes.

@@ -94,8 +94,9 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
     QueueSummaryView& view = views.emplace_back();
     view.name = std::move(name.queue);
     view.row = decode_row<store::QueueRow>(value);
-    view.dead_letters = queue_counter_of(store_, tenant, view.name, store::Counter::dlq_count);
-    view.retained_bytes = queue_counter_of(store_, tenant, view.name, store::Counter::retained_bytes);
+    const store::QueueCounters counters = counters_of(store_, tenant, view.name);
+    view.dead_letters = counters.dead_letters;
+    view.retained_bytes = counters.retained_bytes;
     return true;
   });
   return views;
@@ -126,9 +127,9 @@ void SummaryCache::count(Tenant& tenant, std::vector<Queue*> queues) {
     const std::int64_t until_us = start_us + (queue->overdue(start_us) ? kCallUsMax : credit_us);
     if (now_us >= until_us) break;
     if (!queue->pass)
-      queue->pass = std::make_unique<QueueCounter>(store_, appends_, tenant.name, queue->name);
+      queue->pass = std::make_unique<QueueCounter>(store_, appends_, clock_, tenant.name, queue->name);
     while (queue->pass && now_us < until_us) {
-      auto result = queue->pass->step(clock_);
+      auto result = queue->pass->step();
       now_us = clock_.mono_us();
       if (result) queue->finish_pass(*std::move(result), now_us);
     }

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/small_vector.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -15,15 +16,22 @@ namespace queen::machine::detail {
 // The items of one command that share a partition and lease.
 struct AckTarget {
   const AckCommand& command;
-  std::string_view tenant;
   Pid pid;
-  std::string_view lease_id;
-  std::vector<std::size_t> items;  // indexes into the command, in request order
-  store::PartitionRow partition;
-  store::QueueRow queue;
+  std::span<const std::size_t> items;   // indexes into the command, in request order
+  bool fenced = false;                  // the items have a lease id
+  std::optional<store::LeaseId> lease;  // if it is well-formed
+  store::Partition partition;
+  const store::Queue& queue;
+  const store::Group& group;  // the command's or, if that names none, the lease's
   store::CursorRow cursor;
-  std::string group;  // the command's or, if that names none, the lease's
+
+  const store::QueueRow& options() const { return *queue.row; }
 };
+
+// A value for each item of a target. Among many partitions, most targets have few.
+template <class T>
+using PerItem = SmallVector<T, 8>;
+using ItemOffsets = PerItem<std::optional<std::int64_t>>;
 
 // Returns a read for the cold part of [from, to], or nullopt if no part is cold.
 std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to);
@@ -32,8 +40,7 @@ std::optional<ColdRead> cold_look_back(const AckTarget& target);
 
 // Returns each item's offset within [from, to], or nullopt if not found. The k-th item with the same id
 // resolves to the k-th message with that id, or to the last one if there are fewer.
-std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, const AckTarget& target,
-                                                         std::int64_t from, std::int64_t to);
+ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to);
 // Returns, for each item, whether the group recently committed a message with its id. Checks only the items
 // at `positions`, and only against append rows in the store.
 std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
@@ -55,8 +62,7 @@ struct Settlement {
   std::uint32_t failed = 0;  // number of messages acked as `failed`
 };
 // `resolved` must be sorted by offset, without duplicates, and above the committed offset.
-Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>& resolved,
-                         std::int64_t now_us);
-Settlement settle_unleased(const AckTarget& target, const std::vector<ResolvedAck>& resolved);
+Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& resolved, std::int64_t now_us);
+Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& resolved);
 
 }  // namespace queen::machine::detail

@@ -23,13 +23,14 @@ template <class Visit>
 void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to,
                    const Visit& visit) {
   std::uint64_t searched = 0;
-  for_each_append(cycle.view, target.command.cold, target.pid, from, to, [&](const AppendInfo& append) {
-    const auto known = static_cast<std::int64_t>(append.hashes.size() / 16);
-    const std::int64_t last = std::min({to, append.end, append.base + known - 1});
-    for (std::int64_t offset = std::max(from, append.base); offset <= last; ++offset, ++searched)
-      if (!visit(offset, append.hash(offset), append.created_at)) return false;
-    return true;
-  });
+  for_each_append(
+      cycle.view, target.command.cold, target.pid, from, to, [&](const store::AppendView& append) {
+        const auto known = static_cast<std::int64_t>(append.hashes.size() / 16);
+        const std::int64_t last = std::min({to, append.end, append.base + known - 1});
+        for (std::int64_t offset = std::max(from, append.base); offset <= last; ++offset, ++searched)
+          if (!visit(offset, append.hash_at(offset), append.created_at)) return false;
+        return true;
+      });
   cycle.budget->add_searched_ids(searched);
 }
 
@@ -38,16 +39,15 @@ void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t fro
 std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to) {
   ColdRead cold_read;
   cold_read.pid = target.pid;
-  cold_read.queue_id = queue_id(target.tenant, target.partition.queue);
+  cold_read.queue_id = target.queue.hash;
   cold_read.from = std::max(from, target.partition.txns_start);
   cold_read.to = std::min(to, target.partition.rows_start - 1);
   if (cold_read.from > cold_read.to) return std::nullopt;
   return cold_read;
 }
 
-std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, const AckTarget& target,
-                                                         std::int64_t from, std::int64_t to) {
-  std::vector<std::optional<std::int64_t>> out(target.items.size());
+ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to) {
+  ItemOffsets out(target.items.size());
   // Usually the items are the first messages of the range, in order.
   std::size_t in_order = 0;
   for_each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& hash, std::int64_t) {
@@ -86,7 +86,7 @@ std::optional<ColdRead> cold_look_back(const AckTarget& target) {
 
 std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
                                   const std::vector<std::size_t>& positions) {
-  const store::QueueRow& queue = target.queue;
+  const store::QueueRow& queue = target.options();
   const std::int64_t seconds = std::max<std::int64_t>(
       {queue.dedup_window_seconds, queue.completed_retention_seconds, kDuplicateAckSecondsMin});
   const std::int64_t since = cycle.now - seconds * kSecondUs;

@@ -38,11 +38,11 @@ void release(Settlement& out, std::int64_t first) {
 
 struct BatchSettler {
   const AckTarget& target;
-  const std::vector<ResolvedAck>& resolved;
+  const PerItem<ResolvedAck>& resolved;
   bool retries_exhausted = false;  // evaluated before this ack
 
   void add_dead_letter(Settlement& out, const ResolvedAck& message) const {
-    if (message.status == AckStatus::dlq || keeps_dead_letters(target.queue))
+    if (message.status == AckStatus::dlq || keeps_dead_letters(target.options()))
       out.dead_lettered.push_back(&message);
   }
 
@@ -68,11 +68,10 @@ struct BatchSettler {
 
 }  // namespace
 
-Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>& resolved,
-                         std::int64_t now_us) {
+Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& resolved, std::int64_t now_us) {
   Settlement out{target.cursor, {}, false, true, 0};
   const std::int64_t first = target.cursor.committed + 1;
-  const BatchSettler settler{target, resolved, retries_left(target.queue, target.cursor) == 0};
+  const BatchSettler settler{target, resolved, retries_left(target.options(), target.cursor) == 0};
   for (const ResolvedAck& message : resolved) out.failed += message.status == AckStatus::failed ? 1 : 0;
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head != resolved.begin()) advance(out.cursor, std::prev(head)->offset);
@@ -89,8 +88,8 @@ Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>
       head->status == AckStatus::retry || (head->status == AckStatus::failed && !settler.retries_exhausted);
   if (redeliver) {
     if (head->status == AckStatus::failed) ++out.cursor.batch_retry_count;
-    if (head->status == AckStatus::failed && target.queue.retry_delay > 0)
-      out.cursor.retry_at = now_us + target.queue.retry_delay * kMsUs;
+    if (head->status == AckStatus::failed && target.options().retry_delay > 0)
+      out.cursor.retry_at = now_us + target.options().retry_delay * kMsUs;
     release(out, first);
     return out;
   }
@@ -102,7 +101,7 @@ Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>
 }
 
 // Without a lease, `completed` items advance the cursor. The first nack and all later items are ignored.
-Settlement settle_unleased(const AckTarget& target, const std::vector<ResolvedAck>& resolved) {
+Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& resolved) {
   Settlement out{target.cursor, {}, false, false, 0};
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head == resolved.begin()) return out;

@@ -17,51 +17,56 @@ store::GroupRow registration(const Cycle& cycle, const PopTarget& target) {
   return row;
 }
 
-bool register_target(Cycle& cycle, const PopTarget& target) {
-  return register_group(
-      cycle, {std::string(target.tenant), std::string(target.name), target.pop.group, *target.group});
+void resolve_names(const View& view, PopTarget& target) {
+  const store::Queue* queue = view.find_queue(target.tenant, target.name);
+  if (queue == nullptr || !queue->row) return;
+  target.queue = queue;
+  target.group = view.find_group(queue->id, target.pop.group);
+  if (target.group != nullptr && target.group->row) target.registration = &*target.group->row;
+  if (target.pop.partition) target.pinned = view.find_partition(queue->id, *target.pop.partition);
+}
+
+bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row) {
+  if (!register_group(cycle, {target.queue->tenant, target.queue->name, target.pop.group, row})) return false;
+  resolve_names(cycle.view, target);
+  return true;
 }
 
 // A conflating pinned pop registers its group and creates a cursor in every existing partition. It emits
 // nothing if any partition needs a cold read.
 void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
-  target.group = registration(cycle, target);
-  target.group->seeded = true;
-  std::vector<Pid> pids;
-  cycle.view.scan(Keyspace::queue_partitions, store::queue_partitions_prefix(target.tenant, target.name), {},
-                  [&](BytesView key, BytesView) {
-                    if (const auto pid = store::parse_queue_partition_key(key)) pids.push_back(*pid);
-                    return true;
-                  });
-  std::vector<CursorSet> cursors;
-  for (const Pid pid : pids) {
-    if (must(cursor_row(cycle.view, pid, target.pop.group))) continue;
-    const auto partition = must(partition_row(cycle.view, pid));
-    INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, target.name);
+  store::GroupRow row = registration(cycle, target);
+  row.seeded = true;
+  PopTarget registered = target;
+  registered.registration = &row;
+  std::vector<std::pair<Pid, store::CursorRow>> cursors;
+  store::each_pid(cycle.view, target.queue->id, {}, [&](Pid pid) {
+    if (cycle.view.cursor(pid, target.group_id())) return true;
     ColdRead cold_read;
-    const auto cursor = first_cursor(cycle, target, pid, *partition, cold_read);
-    if (cursor)
-      cursors.push_back({pid, target.pop.group, *cursor, 0, target.queue_id});
+    if (const auto cursor =
+            first_cursor(cycle, registered, pid, cycle.view.partition(pid).value(), cold_read))
+      cursors.emplace_back(pid, *cursor);
     else
       out.cold_reads.push_back(cold_read);
-  }
-  if (!out.cold_reads.empty()) return target.group.reset();
-  if (!register_target(cycle, target)) return;
-  for (CursorSet& cursor : cursors) cycle.emit(std::move(cursor));
+    return true;
+  });
+  if (!out.cold_reads.empty() || cycle.reject(cycle.budget->reserve_cursors(cursors.size()))) return;
+  if (!register_target(cycle, target, row)) return;
+  for (const auto& [pid, cursor] : cursors) cycle.emit(target.set_cursor(pid, cursor));
 }
 
 bool pinned_registers(const Cycle& cycle, const PopTarget& target) {
   const PopCommand& pop = target.pop;
-  if (target.group || !target.queue || pop.group == kQueueMode || !pop.conflation.value_or(false))
+  if (target.registration || !target.queue || pop.group == kQueueMode || !pop.conflation.value_or(false))
     return false;
-  return !target.pinned || !must(cursor_row(cycle.view, *target.pinned, pop.group));
+  return !target.pinned || !cycle.view.cursor(*target.pinned, target.group_id());
 }
 
 void decide_policy(PopTarget& target, PopOutcome& out) {
   const bool named = target.pop.group != kQueueMode;
   const bool requested = target.pop.conflation.value_or(false);
   // If the queue does not exist, report the setting that registration would store.
-  const bool effective = target.group ? target.group->conflation : requested && !target.queue;
+  const bool effective = target.registration ? target.registration->conflation : requested && !target.queue;
   target.conflation = named && effective;
   out.conflation = out.conflation || target.conflation;
   const bool conflict = target.pop.conflation.has_value() && requested != target.conflation;
@@ -82,54 +87,50 @@ store::GroupRow new_group(const Cycle& cycle, std::string_view group, const Uuid
   return row;
 }
 
-// The group may get a pending row for every partition at once, so their memory is checked beforehand.
+// The ready set of the group may get every partition at once, so its memory is checked beforehand.
 bool register_group(Cycle& cycle, GroupUpsert group) {
   if (cycle.rejection) return false;
   const std::size_t groups_max = cycle.budget->groups_max();
-  const Bytes queue = store::queue_key(group.tenant, group.queue);
-  if (count_rows(cycle.view, Keyspace::groups, queue, groups_max) >= groups_max)
+  const store::QueueCounters queue =
+      cycle.view.counters(cycle.view.find_queue(group.tenant, group.queue)->id);
+  if (std::cmp_greater_equal(queue.groups, groups_max))
     return !cycle.reject(
         RequestError{ErrorCode::too_many_groups,
                      fmt::format("queue {} has reached QUEEN_GROUPS_PER_QUEUE_MAX ({}); use one of its "
                                  "consumer groups, or delete one",
                                  group.queue, groups_max)});
-  if (cycle.reject(cycle.budget->reserve_group(count_rows(cycle.view, Keyspace::queue_partitions, queue))))
-    return false;
+  if (cycle.reject(cycle.budget->reserve_group(static_cast<std::size_t>(queue.partitions)))) return false;
   cycle.emit(std::move(group));
   return true;
 }
 
 void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   const PopCommand& pop = target.pop;
-  target.queue = must(queue_row(cycle.view, target.tenant, target.name));
-  target.group = must(group_row(cycle.view, target.tenant, target.name, pop.group));
+  resolve_names(cycle.view, target);
   if (pop.partition) {
-    target.pinned = must(pid_of(cycle.view, target.tenant, target.name, *pop.partition));
     if (pinned_registers(cycle, target)) register_pinned(cycle, target, out);
   } else {
     if (!target.queue) {
-      target.queue = implicit_queue(pop.queue, pop.queue_uuid, cycle.now);
-      cycle.emit(QueueUpsert{std::string(target.tenant), pop.queue, *target.queue});
+      cycle.emit(QueueUpsert{std::string(target.tenant), pop.queue,
+                             implicit_queue(pop.queue, pop.queue_uuid, cycle.now)});
+      resolve_names(cycle.view, target);
     }
-    if (!target.group) {
-      target.group = registration(cycle, target);
-      register_target(cycle, target);
-    }
+    if (!target.registration) register_target(cycle, target, registration(cycle, target));
   }
   decide_policy(target, out);
 }
 
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,
-                                             const store::PartitionRow& partition, ColdRead& cold_read) {
+                                             const store::Partition& partition, ColdRead& cold_read) {
   store::CursorRow row;
   row.created_at = cycle.now;
-  const store::GroupRow group = target.group ? *target.group : registration(cycle, target);
+  const store::GroupRow group = target.registration ? *target.registration : registration(cycle, target);
   row.committed = partition.log_start - 1;
   if (target.pop.group == kQueueMode || group.mode == store::GroupMode::all) return row;
   row.committed = partition.last_offset;
-  if (!target.group && group.mode == store::GroupMode::from_now) return row;
-  const auto first = first_retained_since(cycle.view, target.pop.cold, {pid, target.queue_id, partition},
-                                          subscription_start_us(group), cold_read);
+  if (!target.registration && group.mode == store::GroupMode::from_now) return row;
+  const auto first = first_retained_since(cycle.view, target.pop.cold, {pid, target.queue->hash, partition},
+                                          store::subscription_start_us(group), cold_read);
   if (!first) return std::nullopt;
   row.committed = *first - 1;
   return row;
@@ -138,8 +139,9 @@ std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget
 std::optional<std::int64_t> first_retained_since(const View& view, const ColdData& known,
                                                  const PartitionAt& at, std::int64_t since,
                                                  ColdRead& cold_read) {
-  const store::PartitionRow& partition = at.row;
-  const TimestampSearch found = search_timestamp(view, at.pid, partition, partition.log_start, since);
+  const store::Partition& partition = at.row;
+  const store::TimestampSearch found =
+      store::search_timestamp(view, at.pid, partition, partition.log_start, since);
   if (!found.cold) return found.offset;
   cold_read = {
       ColdRead::Kind::start, at.pid, at.queue_id, partition.log_start, partition.rows_start - 1, since, 0};

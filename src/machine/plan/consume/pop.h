@@ -12,12 +12,18 @@ namespace queen::machine::detail {
 struct PopTarget {
   std::string_view tenant;
   const PopCommand& pop;
-  std::string_view name;  // queue name
-  std::uint64_t queue_id = 0;
-  std::optional<store::QueueRow> queue;
-  std::optional<store::GroupRow> group;  // nullopt if not registered
-  std::optional<Pid> pinned;             // the partition of a pinned pop, when it exists
-  bool conflation = false;               // effective policy
+  std::string_view name;                // queue name
+  const store::Queue* queue = nullptr;  // null if it does not exist
+  const store::Group* group = nullptr;  // null if it has no registration and no cursor
+  const store::GroupRow* registration = nullptr;
+  std::optional<Pid> pinned = {};  // the partition of a pinned pop, when it exists
+  bool conflation = false;         // effective policy
+
+  const store::QueueRow& options() const { return *queue->row; }
+  store::GroupId group_id() const { return group != nullptr ? group->id : store::GroupId{}; }
+  CursorSet set_cursor(Pid pid, const store::CursorRow& row) const {
+    return {pid, group != nullptr ? group->name : SharedBytes(pop.group), row, 0, queue->hash};
+  }
 };
 
 // Loads the queue, group and pinned partition into `target`, creates the queue and group where the pop
@@ -27,12 +33,12 @@ void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 // Returns the group's initial cursor in a partition, without writing it. Returns nullopt and sets `cold_read`
 // if the start must be looked up in the log.
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,
-                                             const store::PartitionRow& partition, ColdRead& cold_read);
+                                             const store::Partition& partition, ColdRead& cold_read);
 
 struct PartitionAt {
   Pid pid;
   std::uint64_t queue_id = 0;
-  const store::PartitionRow& row;
+  const store::Partition& row;
 };
 // Returns the first retained offset whose timestamp is >= `since`, or last_offset + 1 if there is none.
 // Returns nullopt and sets `cold_read` if that needs cold data that `known` lacks.
@@ -78,13 +84,13 @@ struct PopContext {
       budget.stopped_early = true;
   }
   void schedule_recheck(std::int64_t at) {
-    if (!out.recheck_at || *out.recheck_at > at) out.recheck_at = at;
+    if (at < out.recheck_at.value_or(store::kNever)) out.recheck_at = at;
   }
 };
 
-// Leases the partition's available messages. If a lease, delay or window blocks the partition, returns the
-// time at which the block ends.
-std::optional<std::int64_t> try_claim(PopContext& pop, Pid pid);
+// Leases the partition's available messages. If a lease, delay or window blocks the partition, schedules a
+// recheck for its end. The claim has no names yet.
+void try_claim(PopContext& pop, Pid pid);
 
 // Clears the lease fields. The committed offset and retry state are unchanged.
 void clear_lease(store::CursorRow& row);

@@ -16,7 +16,7 @@ std::int64_t lease_us(const PopCommand& pop, const store::QueueRow& queue) {
 
 struct Candidate {
   Pid pid;
-  store::PartitionRow partition;
+  store::Partition partition;
   std::optional<store::CursorRow> cursor;
   std::int64_t first = 0;                      // first offset to deliver
   std::optional<std::int64_t> head_timestamp;  // created_at of `first`, if known from a cold read
@@ -27,31 +27,34 @@ struct Candidate {
 // Returns the last offset whose delay has elapsed, or first - 1 if there is none. Returns nullopt if a cold
 // read is needed, which happens only if the delay was raised after rows were evicted.
 std::optional<std::int64_t> newest_due(PopContext& pop, Candidate& candidate) {
-  const std::int64_t delay = std::int64_t{std::max(pop.target.queue->delayed_processing, 0)} * kSecondUs;
+  const std::int64_t delay = std::int64_t{std::max(pop.target.options().delayed_processing, 0)} * kSecondUs;
   const std::int64_t held_from = pop.cycle.now - delay + 1;  // messages from this time on are delayed
   if (delay == 0 || candidate.partition.last_created_at < held_from) return candidate.partition.last_offset;
-  const TimestampSearch found =
-      search_timestamp(pop.cycle.view, candidate.pid, candidate.partition, candidate.first, held_from);
+  const store::TimestampSearch found =
+      store::search_timestamp(pop.cycle.view, candidate.pid, candidate.partition, candidate.first, held_from);
   if (!found.cold) return found.offset - 1;
+  auto& remembered = pop.cycle.hints.cold_timestamp(candidate.pid, candidate.first);
+  candidate.head_timestamp = remembered;
+  if (remembered >= held_from) return candidate.first - 1;
   // An earlier cold read is still usable: messages that were due then are due now.
   for (const ColdStart& known : pop.target.pop.cold.starts) {
     if (known.cold_read.kind != ColdRead::Kind::due || known.cold_read.pid != candidate.pid ||
         known.cold_read.from != candidate.first)
       continue;
-    if (known.offset == candidate.first) candidate.head_timestamp = known.timestamp;
+    if (known.offset == candidate.first) candidate.head_timestamp = remembered = known.timestamp;
     return known.offset - 1;
   }
-  pop.request_read({ColdRead::Kind::due, candidate.pid, pop.target.queue_id, candidate.first,
+  pop.request_read({ColdRead::Kind::due, candidate.pid, pop.target.queue->hash, candidate.first,
                     candidate.partition.rows_start - 1, held_from, 0});
   return std::nullopt;
 }
 
 std::int64_t due_at(const PopContext& pop, const Candidate& candidate) {
-  const auto head = append_at(pop.cycle.view, candidate.pid, candidate.first);
+  const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
   const std::int64_t timestamp = candidate.head_timestamp ? *candidate.head_timestamp
-                                 : head                   ? head->row.created_at
+                                 : head                   ? head->created_at
                                                           : candidate.partition.last_created_at;
-  return timestamp + std::int64_t{pop.target.queue->delayed_processing} * kSecondUs;
+  return timestamp + std::int64_t{pop.target.options().delayed_processing} * kSecondUs;
 }
 
 void count_attempt(store::CursorRow& row, std::int64_t first) {
@@ -65,40 +68,41 @@ void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candid
   row.retry_at.reset();
   row.batch_end = last;
   row.batch_start.reset();
-  row.worker = command.lease_id.str();
+  row.worker = store::LeaseId{command.lease_id};
   row.lease_acquired = pop.cycle.now;
-  row.lease_expires = pop.cycle.now + lease_us(command, *pop.target.queue);
+  row.lease_expires = pop.cycle.now + lease_us(command, pop.target.options());
   row.lease_conflated = pop.target.conflation;
   row.delivered.clear();
   if (!pop.target.conflation) return;
-  for_each_append(pop.cycle.view, command.cold, candidate.pid, last, last, [&](const AppendInfo& append) {
-    if (!append.hashes.empty()) row.delivered.push_back(append.hash(last));
-    return false;
-  });
+  for_each_append(pop.cycle.view, command.cold, candidate.pid, last, last,
+                  [&](const store::AppendView& append) {
+                    if (!append.hashes.empty()) row.delivered.push_back(append.hash_at(last));
+                    return false;
+                  });
 }
 
 // Returns the highest offset up to `last` that fits the byte budget, and charges the budget. Each message
 // counts as the average size within its append.
 std::int64_t within_bytes(PopContext& pop, const Candidate& candidate, std::int64_t last) {
   std::optional<std::int64_t> fits;
-  for_each_append(pop.cycle.view, pop.target.pop.cold, candidate.pid, candidate.first, last,
-                  [&](const AppendInfo& append) {
-                    const auto count = static_cast<std::uint64_t>(append.end - append.base + 1);
-                    const std::uint64_t each = std::max<std::uint64_t>(1, append.raw_bytes / count);
-                    const std::int64_t from = std::max(candidate.first, append.base);
-                    const std::int64_t end = std::min(last, append.end);
-                    const auto requested =
-                        static_cast<std::uint64_t>(std::max<std::int64_t>(end - from + 1, 0));
-                    if (!fits) fits = candidate.first - 1;
-                    // The first message of a pop is delivered regardless of its size.
-                    const bool first_of_all = pop.out.claims.empty() && from == candidate.first;
-                    std::uint64_t& left = pop.budget.bytes;
-                    const std::uint64_t taken =
-                        std::min(requested, std::max<std::uint64_t>(left / each, first_of_all ? 1 : 0));
-                    if (taken > 0) fits = from + static_cast<std::int64_t>(taken) - 1;
-                    left -= taken < requested ? left : std::min(taken * each, left);
-                    return taken == requested && append.end < last;
-                  });
+  for_each_append(
+      pop.cycle.view, pop.target.pop.cold, candidate.pid, candidate.first, last,
+      [&](const store::AppendView& append) {
+        const auto count = static_cast<std::uint64_t>(append.end - append.base + 1);
+        const std::uint64_t each = std::max<std::uint64_t>(1, append.retained_bytes.value_or(0) / count);
+        const std::int64_t from = std::max(candidate.first, append.base);
+        const std::int64_t end = std::min(last, append.end);
+        const auto requested = static_cast<std::uint64_t>(std::max<std::int64_t>(end - from + 1, 0));
+        if (!fits) fits = candidate.first - 1;
+        // The first message of a pop is delivered regardless of its size.
+        const bool first_of_all = pop.out.claims.empty() && from == candidate.first;
+        std::uint64_t& left = pop.budget.bytes;
+        const std::uint64_t taken =
+            std::min(requested, std::max<std::uint64_t>(left / each, first_of_all ? 1 : 0));
+        if (taken > 0) fits = from + static_cast<std::int64_t>(taken) - 1;
+        left -= taken < requested ? left : std::min(taken * each, left);
+        return taken == requested && append.end < last;
+      });
   return fits.value_or(last);  // if no append was found, reading the claim reports the error
 }
 
@@ -115,8 +119,8 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
     return within_bytes(pop, candidate, known->to < cold_end ? known->to : last);
   // A single message is delivered regardless of its size.
   if (pop.budget.messages == 1 && pop.out.claims.empty()) return last;
-  pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue_id, candidate.first, cold_end, 0,
-                    kPopBytesMax});
+  pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, candidate.first, cold_end,
+                    0, kPopBytesMax});
   pop.budget.messages -=
       std::min<std::uint64_t>(pop.budget.messages, static_cast<std::uint64_t>(last - candidate.first + 1));
   return std::nullopt;
@@ -128,7 +132,7 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
     const bool known =
         newest >= candidate.partition.rows_start || pop.target.pop.cold.covers(candidate.pid, newest, newest);
     if (known) return newest;
-    pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue_id, newest, newest, 0, 0});
+    pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, newest, newest, 0, 0});
     return std::nullopt;
   }
   const std::int64_t capacity =
@@ -153,7 +157,7 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const bool conflating = pop.target.conflation;
   const std::int64_t head = conflating ? newest : candidate.first;
   const auto expiries = expiries_from(*candidate.cursor, head);
-  const std::int64_t max_deliveries = pop.target.queue->max_deliveries;
+  const std::int64_t max_deliveries = pop.target.options().max_deliveries;
   // An expired batch does not show which message stopped its worker, so they are redelivered one at a time.
   const bool isolating = expiries && max_deliveries > 0;
   const auto taken = last_to_claim(pop, candidate, isolating ? head : newest);
@@ -170,9 +174,7 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   row.expiries = expiries;
   PopClaim out;
   out.pid = candidate.pid;
-  out.queue_id = pop.target.queue_id;
-  if (pop.target.pop.labels) out.queue = pop.target.name;
-  out.partition = candidate.partition.partition;
+  out.queue_id = pop.target.queue->hash;
   out.first = static_cast<std::uint64_t>(candidate.first);
   out.last = static_cast<std::uint64_t>(last);
   out.deliver_from = conflating ? out.last : out.first;
@@ -182,13 +184,14 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   out.expiries = expiries ? expiries->count : 0;
   out.exhausted = isolating && expiries->alone && expiries->count >= max_deliveries;
   pop.budget.messages -= conflating ? 1 : out.last - out.first + 1;
+  pop.out.claims.reserve(pop.out.partitions_max);
   pop.out.claims.push_back(std::move(out));
-  pop.cycle.emit(CursorSet{candidate.pid, pop.target.pop.group, row, 0, pop.target.queue_id});
+  pop.cycle.emit(pop.target.set_cursor(candidate.pid, row));
 }
 
 // Returns whether an unregistered group (a pinned pop) subscribes to new messages only.
 bool starts_at_end(const PopContext& pop) {
-  return !pop.target.group && pop.target.pop.group != kQueueMode &&
+  return !pop.target.registration && pop.target.pop.group != kQueueMode &&
          pop.target.pop.subscription.mode == Subscription::Mode::fresh;
 }
 
@@ -200,61 +203,50 @@ void skip_to_end(PopContext& pop, Candidate& candidate, bool is_new_cursor) {
   if (!emptied && !(is_new_cursor && starts_at_end(pop))) return;
   candidate.cursor->committed = std::max(candidate.cursor->committed, candidate.partition.last_offset);
   clear_lease(*candidate.cursor);
-  pop.cycle.emit(CursorSet{candidate.pid, pop.target.pop.group, *candidate.cursor, 0, pop.target.queue_id});
+  pop.cycle.emit(pop.target.set_cursor(candidate.pid, *candidate.cursor));
 }
 
 // Returns the latest time to which the window buffer can delay the first message. Append rows are kept at
 // least that long, unless the window was set after their eviction, so a cold message is ready now.
 std::int64_t window_limit(const PopContext& pop, const Candidate& candidate) {
-  const auto head = append_at(pop.cycle.view, candidate.pid, candidate.first);
+  const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
   if (!head) return pop.cycle.now;
-  const store::QueueRow& queue = *pop.target.queue;
+  const store::QueueRow& queue = pop.target.options();
   const std::int64_t seconds =
       queue.window_buffer_max_seconds > 0 ? queue.window_buffer_max_seconds : queue.window_buffer;
-  return head->row.created_at + seconds * kSecondUs;
-}
-
-std::optional<std::int64_t> blocked_until(PopContext& pop, std::int64_t until) {
-  pop.schedule_recheck(until);
-  return until;
+  return head->created_at + seconds * kSecondUs;
 }
 
 }  // namespace
 
-std::optional<std::int64_t> try_claim(PopContext& pop, Pid pid) {
-  auto partition = must(partition_row(pop.cycle.view, pid));
-  if (!partition || partition->last_offset < 0) return std::nullopt;
-  Candidate candidate{pid, std::move(*partition), must(cursor_row(pop.cycle.view, pid, pop.target.pop.group)),
-                      0, std::nullopt};
-  const store::QueueRow& queue = *pop.target.queue;
+void try_claim(PopContext& pop, Pid pid) {
+  const auto partition = pop.cycle.view.partition(pid);
+  if (!partition || partition->last_offset < 0) return;
+  Candidate candidate{pid, *partition, pop.cycle.view.cursor(pid, pop.target.group_id()), 0, std::nullopt};
+  const store::QueueRow& queue = pop.target.options();
   const std::int64_t quiet_at =
       candidate.partition.last_created_at + std::int64_t{std::max(queue.window_buffer, 0)} * kSecondUs;
   const bool in_window = queue.window_buffer > 0 && quiet_at > pop.cycle.now;
   if (candidate.cursor && lease_live(*candidate.cursor, pop.cycle.now))
-    return blocked_until(pop, *candidate.cursor->lease_expires);
+    return pop.schedule_recheck(*candidate.cursor->lease_expires);
   if (candidate.cursor && candidate.cursor->retry_at > pop.cycle.now)
-    return blocked_until(pop, *candidate.cursor->retry_at);
+    return pop.schedule_recheck(*candidate.cursor->retry_at);
   const bool is_new_cursor = !candidate.cursor;
   if (is_new_cursor) {
     ColdRead cold_read;
     candidate.cursor = first_cursor(pop.cycle, pop.target, pid, candidate.partition, cold_read);
-    if (!candidate.cursor) pop.request_read(cold_read);
-    if (!candidate.cursor) return std::nullopt;
+    if (!candidate.cursor) return pop.request_read(cold_read);
   }
   candidate.first = std::max(candidate.cursor->committed + 1, candidate.partition.log_start);
-  if (candidate.first > candidate.partition.last_offset) {
-    skip_to_end(pop, candidate, is_new_cursor);
-    return std::nullopt;
-  }
+  if (candidate.first > candidate.partition.last_offset) return skip_to_end(pop, candidate, is_new_cursor);
   if (in_window) {
     const std::int64_t ends = std::min(quiet_at, window_limit(pop, candidate));
-    if (ends > pop.cycle.now) return blocked_until(pop, ends);
+    if (ends > pop.cycle.now) return pop.schedule_recheck(ends);
   }
   const auto newest = newest_due(pop, candidate);
-  if (!newest) return std::nullopt;
-  if (*newest < candidate.first) return blocked_until(pop, due_at(pop, candidate));
+  if (!newest) return;
+  if (*newest < candidate.first) return pop.schedule_recheck(due_at(pop, candidate));
   claim(pop, candidate, *newest);
-  return std::nullopt;
 }
 
 void clear_lease(store::CursorRow& row) {

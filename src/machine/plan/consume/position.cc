@@ -9,7 +9,7 @@ namespace {
 constexpr std::uint64_t kPositionBytes = 256;
 
 bool ensure_group(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {
-  if (must(group_row(cycle.view, command.tenant, position.queue, position.group))) return true;
+  if (group_row(cycle.view, command.tenant, position.queue, position.group)) return true;
   const Uuid uuid = derived_uuid(command.request_id, "position group", ordinal);
   return register_group(cycle, {command.tenant, position.queue, position.group,
                                 new_group(cycle, position.group, uuid, position.subscription)});
@@ -39,10 +39,10 @@ std::uint64_t position_bytes(const Position& position) {
 }
 
 bool plan_position(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {
-  if (!must(queue_row(cycle.view, command.tenant, position.queue))) return false;
-  const std::uint64_t queue = queue_id(command.tenant, position.queue);
-  auto pid = must(pid_of(cycle.view, command.tenant, position.queue, position.partition));
-  auto cursor = pid ? must(cursor_row(cycle.view, *pid, position.group)) : std::nullopt;
+  if (!queue_row(cycle.view, command.tenant, position.queue)) return false;
+  const std::uint64_t queue = store::queue_hash(command.tenant, position.queue);
+  auto pid = store::pid_of(cycle.view, command.tenant, position.queue, position.partition);
+  auto cursor = pid ? store::cursor_of(cycle.view, *pid, position.group) : std::nullopt;
   if (!position.offset) {
     if (cursor) cycle.emit(CursorDelete{*pid, position.group, queue});
     return true;
@@ -56,7 +56,7 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
   // A position acknowledges every message before it, as a committed offset does in Kafka. One beyond the end
   // skips messages that are yet to be pushed.
-  const bool beyond_end = row.committed > must(partition_row(cycle.view, *pid)).value().last_offset;
+  const bool beyond_end = row.committed > cycle.view.partition(*pid).value().last_offset;
   row.total_consumed = beyond_end ? 0 : static_cast<std::uint64_t>(*position.offset);
   row.metadata = position.metadata;
   row.set_to_start = *position.offset == 0;

@@ -27,27 +27,28 @@ std::uint32_t fingerprint_of(Pid pid, BytesView hash) {
 // not. It is raised when an expired message is met, because a reused id can have many.
 bool holds(const IdQuery& query, std::int64_t offset, BytesView hash, std::int64_t& low) {
   if (offset < low) return false;
-  const auto append = append_at(query.view, query.pid, offset);
+  const auto append = store::append_at(query.view, query.pid, offset);
   if (!append) return false;
-  if (append->row.created_at < query.since_us) {
-    low = first_offset_since(query.view, query.pid, query.partition, offset, query.since_us);
+  if (append->created_at < query.since_us) {
+    low = store::first_offset_since(query.view, query.pid, query.partition, offset, query.since_us);
     return false;
   }
   const auto at = static_cast<std::size_t>(offset - append->base);
-  return append->row.hashes.substr(at * kHashBytes, kHashBytes) == hash;
+  return append->hashes.substr(at * kHashBytes, kHashBytes) == hash;
 }
 
 std::optional<std::uint64_t> search_rows(const IdQuery& query, BytesView hash) {
-  const store::PartitionRow& partition = query.partition;
+  const store::Partition& partition = query.partition;
   const std::int64_t first =
-      first_offset_since(query.view, query.pid, partition, partition.rows_start, query.since_us);
+      store::first_offset_since(query.view, query.pid, partition, partition.rows_start, query.since_us);
   std::optional<std::uint64_t> found;
-  for_each_append(query.view, {}, query.pid, first, partition.last_offset, [&](const AppendInfo& append) {
-    for (std::size_t i = 0; !found && i * kHashBytes < append.hashes.size(); ++i)
-      if (append.hashes.substr(i * kHashBytes, kHashBytes) == hash)
-        found = static_cast<std::uint64_t>(append.base) + i;
-    return !found;
-  });
+  for_each_append(query.view, {}, query.pid, first, partition.last_offset,
+                  [&](const store::AppendView& append) {
+                    for (std::size_t i = 0; !found && i * kHashBytes < append.hashes.size(); ++i)
+                      if (append.hashes.substr(i * kHashBytes, kHashBytes) == hash)
+                        found = static_cast<std::uint64_t>(append.base) + i;
+                    return !found;
+                  });
   return found;
 }
 
@@ -76,7 +77,7 @@ void DedupIndex::Shard::place(Slot slot) {
 
 void DedupIndex::find(const IdQuery& query, FoundOffsets& offsets) {
   offsets.assign(query.hashes.size() / kHashBytes, std::nullopt);
-  const store::PartitionRow& partition = query.partition;
+  const store::Partition& partition = query.partition;
   if (partition.last_offset < partition.rows_start || partition.last_created_at < query.since_us) return;
   if (!is_loaded(query.pid)) load(query);
   prepare(query.pid, query.hashes);
@@ -94,9 +95,8 @@ void DedupIndex::load(const IdQuery& query) {
       static_cast<std::size_t>(query.partition.last_offset + 1 - query.partition.rows_start);
   if (messages >= shards_.size())
     for (Shard& shard : shards_) shard.reserve(shard.used + messages / shards_.size());
-  query.view.scan(Keyspace::txns, store::txns_prefix(query.pid), {}, [&](BytesView key, BytesView value) {
-    insert(query.pid, static_cast<std::uint64_t>(store::parse_txns_key(key)->base_offset),
-           must(store::AppendRowView::decode(value)).hashes);
+  store::each_append(query.view, query.pid, 0, [&](const store::AppendView& append) {
+    insert(query.pid, static_cast<std::uint64_t>(append.base), append.hashes);
     return true;
   });
 }

@@ -21,7 +21,7 @@ namespace queen::machine {
 struct IdQuery {
   const store::View& view;  // includes every planned append
   Pid pid;
-  const store::PartitionRow& partition;
+  const store::Partition& partition;
   BytesView hashes;           // 16 bytes each
   std::int64_t since_us = 0;  // older messages do not count
 };

@@ -18,7 +18,7 @@ bool is_current(const IdAnswer& answer, std::int64_t since_us, std::int64_t evic
 }  // namespace
 
 void EvictedIdCheck::find(const IdQuery& query, const IdAnswers& answers, FoundOffsets& offsets) {
-  const store::PartitionRow& partition = query.partition;
+  const store::Partition& partition = query.partition;
   if (partition.rows_start == partition.txns_start || partition.last_created_at < query.since_us) return;
   const std::int64_t evicted_before = evicted_before_us(query.view);
   if (evicted_before <= std::max<std::int64_t>(query.since_us, 0)) return;
@@ -32,8 +32,7 @@ void EvictedIdCheck::find(const IdQuery& query, const IdAnswers& answers, FoundO
     const Hash128 hash{ByteReader(query.hashes.substr(i * kHashBytes)).array<kHashBytes>()};
     const auto known = answers.find({query.pid, hash});
     if (known == answers.end() || !is_current(known->second, query.since_us, evicted_before)) {
-      lookups_.push_back(
-          {query.pid, detail::queue_id(partition.tenant, partition.queue), hash, query.since_us});
+      lookups_.push_back({query.pid, query.view.queue(partition.queue)->hash, hash, query.since_us});
     } else if (known->second.offset) {
       offsets[i] = known->second.offset;
     }

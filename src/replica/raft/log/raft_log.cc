@@ -159,7 +159,7 @@ RaftLog::RaftLog(RaftContext& context, const PeerTracker& peers, Parts parts, Ev
 
 LogWriter::Events RaftLog::writer_events() {
   return {[this](const std::vector<EntryPtr>& entries) {
-            context_.thread.post([this, count = entries.size()] { on_written(count); });
+            context_.thread.defer([this, count = entries.size()] { on_written(count); });
           },
           [this](EntryIndex, const Error& cause) { on_blocked(cause); },
           [this](const Error& cause) { context_.thread.post([this, cause] { events_.on_failed(cause); }); }};

@@ -1,0 +1,193 @@
+#include "broker/consume/recent_messages.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "broker/query/reads.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::uint64_t kRecentBlockBytesMax = 256 << 10;
+// An append is indexed at its first offset and at each multiple of this, so that a claim that starts inside
+// it finds it in a few steps back.
+constexpr std::uint64_t kRecentKeyStride = 16;
+// The memory of a key when the index has just grown.
+constexpr std::uint64_t kRecentKeyBytes = 64;
+
+void each_indexed_offset(const auto& append, const auto& visit) {
+  const std::uint64_t end = append.base_offset + append.count;
+  for (std::uint64_t at = append.base_offset; at < end; at += kRecentKeyStride - at % kRecentKeyStride)
+    visit(at);
+}
+
+}  // namespace
+
+std::size_t expected_messages(std::span<const machine::PopClaim> claims) {
+  constexpr std::size_t kReservedMax = 1024;
+  std::size_t count = 0;
+  for (const machine::PopClaim& claim : claims) count += claim.last - claim.deliver_from + 1;
+  return std::min(count, kReservedMax);
+}
+
+RecentMessages::RecentMessages(std::uint64_t bytes_max, Executor& timers)
+    : bytes_max_(bytes_max), block_bytes_(std::min(bytes_max / 8, kRecentBlockBytesMax)), timers_(timers) {}
+
+void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
+  const std::int64_t now_us = timers_.clock().mono_us();
+  const std::lock_guard lock(mutex_);
+  for (const qlog::MessageToWrite& record : records) {
+    if (sizeof(Append) + record.payload.size() > block_bytes_) continue;
+    Append append{record.pid,
+                  record.base_offset,
+                  record.created_at,
+                  record.count,
+                  static_cast<std::uint32_t>(record.payload.size()),
+                  0};
+    if (record.compressed) {
+      const auto size = qlog::decompressed_size(record.payload);
+      if (!size || *size > kCopyBytesMax) continue;
+      append.decompressed_bytes = static_cast<std::uint32_t>(*size);
+    }
+    insert(append, record.payload, now_us);
+  }
+  schedule_expiry();
+}
+
+void RecentMessages::insert(const Append& append, BytesView stored, std::int64_t now_us) {
+  if (blocks_.empty() || blocks_.back().records.size() + sizeof append + stored.size() > block_bytes_) {
+    // Leave room for the keys of the new block too, so that a full ring reuses its blocks.
+    blocks_.push_back(used_bytes() + 2 * block_bytes_ > bytes_max_ ? take_oldest() : Block{});
+    blocks_.back().records.reserve(block_bytes_);
+  }
+  Block& block = blocks_.back();
+  const char* const record = block.records.data() + block.records.size();
+  block.records.append(reinterpret_cast<const char*>(&append), sizeof append).append(stored);
+  block.written_mono_us = now_us;
+  each_indexed_offset(append, [&](std::uint64_t offset) { index_[Key{append.pid.value, offset}] = record; });
+  while (used_bytes() > bytes_max_) take_oldest();
+}
+
+RecentMessages::Block RecentMessages::take_oldest() {
+  Block block = std::move(blocks_.front());
+  blocks_.pop_front();
+  for (std::size_t at = 0; at < block.records.size();) {
+    const Append append = part_at(&block.records[at]).append;
+    each_indexed_offset(append, [&](std::uint64_t offset) { index_.erase(Key{append.pid.value, offset}); });
+    at += sizeof append + append.stored_bytes;
+  }
+  block.records.clear();
+  return block;
+}
+
+void RecentMessages::schedule_expiry() {
+  if (blocks_.empty() || std::exchange(expiry_scheduled_, true)) return;
+  timers_.post_after(kKeepUs, [this] {
+    const std::int64_t before_us = timers_.clock().mono_us() - kKeepUs;
+    const std::lock_guard lock(mutex_);
+    while (!blocks_.empty() && blocks_.front().written_mono_us <= before_us) take_oldest();
+    if (index_.size() <= index_.bucket_count() / 8) index_.rehash(0);
+    expiry_scheduled_ = false;
+    schedule_expiry();
+  });
+}
+
+std::uint64_t RecentMessages::used_bytes() const {
+  return blocks_.size() * block_bytes_ + index_.size() * kRecentKeyBytes;
+}
+
+std::uint64_t RecentMessages::bytes() const {
+  const std::lock_guard lock(mutex_);
+  return used_bytes();
+}
+
+RecentMessages::Copy::Part RecentMessages::part_at(const char* record) {
+  Append append;
+  std::memcpy(&append, record, sizeof append);
+  return {append, {record + sizeof append, append.stored_bytes}};
+}
+
+std::optional<RecentMessages::Copy::Part> RecentMessages::find(Pid pid, std::uint64_t offset) const {
+  for (std::uint64_t back = 0; back <= offset % kRecentKeyStride; ++back) {
+    const auto found = index_.find(Key{pid.value, offset - back});
+    if (found == index_.end()) continue;
+    const Copy::Part part = part_at(found->second);
+    if (offset < part.append.base_offset + part.append.count) return part;
+    break;
+  }
+  return std::nullopt;
+}
+
+// Adds the claim's appends to `parts`, all or none, and returns the bytes that a copy of them needs.
+std::optional<std::size_t> RecentMessages::find_claim(const machine::PopClaim& claim, std::size_t bytes_max,
+                                                      std::vector<Copy::Part>& parts) const {
+  const std::size_t parts_before = parts.size();
+  std::size_t bytes = 0;
+  for (std::uint64_t next = claim.deliver_from; next <= claim.last;) {
+    const auto part = find(claim.pid, next);
+    if (part) bytes += part->append.stored_bytes + part->append.decompressed_bytes;
+    if (!part || bytes > bytes_max) {
+      parts.resize(parts_before);
+      return std::nullopt;
+    }
+    parts.push_back(*part);
+    next = part->append.base_offset + part->append.count;
+  }
+  return bytes;
+}
+
+RecentMessages::Copy RecentMessages::copy(std::span<const machine::PopClaim> claims) const {
+  Copy out;
+  out.parts_.reserve(expected_messages(claims));
+  std::size_t bytes = 0;
+  std::unique_lock lock(mutex_);
+  for (const machine::PopClaim& claim : claims) {
+    const auto found = find_claim(claim, kCopyBytesMax - bytes, out.parts_);
+    bytes += found.value_or(0);
+    out.claims_ += found ? 1U : 0U;
+  }
+  if (out.claims_ == 0) return out;
+  out.buffer_ = std::make_shared<Bytes>();
+  out.buffer_->reserve(bytes);  // so that appending does not move it
+  for (Copy::Part& part : out.parts_) {
+    const std::size_t at = out.buffer_->size();
+    part.frames = BytesView(out.buffer_->append(part.frames)).substr(at);
+  }
+  lock.unlock();
+  if (!out.decompress()) out = {};
+  return out;
+}
+
+bool RecentMessages::Copy::decompress() {
+  for (auto& [append, frames] : parts_) {
+    if (append.decompressed_bytes == 0) continue;
+    const std::size_t at = buffer_->size();
+    buffer_->resize(at + append.decompressed_bytes);
+    if (!qlog::decompress_payload(frames, std::span(*buffer_).subspan(at))) return false;
+    frames = BytesView(*buffer_).substr(at);
+  }
+  return true;
+}
+
+bool RecentMessages::Copy::read(Pid pid, std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max,
+                                Messages& out) const {
+  std::uint64_t bytes = 0;
+  const auto of_claim = [pid](const Part& part) { return part.append.pid == pid; };
+  for (auto part = std::ranges::find_if(parts_, of_claim); part != parts_.end() && of_claim(*part); ++part) {
+    ByteReader frames(part->frames);
+    for (std::uint32_t i = 0; i < part->append.count; ++i) {
+      qlog::ReadMessage message{part->append.base_offset + i, part->append.created_at, {}};
+      if (!qlog::read_frame(frames, message.frame)) {
+        out = {};
+        return false;
+      }
+      if (message.offset < first) continue;
+      bytes += message.frame.payload.size();
+      if (message.offset > last || (message.offset > first && bytes > bytes_max)) return true;
+      append_message(out, message);
+    }
+  }
+  return !out.messages.empty();
+}
+
+}  // namespace queen::broker

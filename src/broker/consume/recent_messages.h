@@ -1,0 +1,96 @@
+// A ring of the appends that were applied last, so that consumers that keep up do not read the log.
+//
+// Nothing is ever invalidated: an applied entry is never truncated, and neither a pid nor an offset is
+// reused. The planner decides which messages still exist when it claims them.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <deque>
+#include <mutex>
+#include <span>
+
+#include "base/async/executor.h"
+#include "broker/response.h"
+#include "machine/commands/pop.h"
+#include "qlog/queue_logs.h"
+
+namespace queen::broker {
+
+// Returns for how many messages a reader of `claims` should reserve room: all, up to a limit.
+std::size_t expected_messages(std::span<const machine::PopClaim> claims);
+
+// Thread-safe; never waits for the disk.
+class RecentMessages {
+ public:
+  // Appends are dropped after one to two of these periods, so that an idle node holds no memory for them.
+  static constexpr std::int64_t kKeepUs = 2'000'000;
+  // The most that one copy() returns. It bounds the time for which a pop holds the lock and an HTTP thread.
+  static constexpr std::size_t kCopyBytesMax = 1 << 20;
+
+  // The appends of some of a pop's claims. It shares no memory with the ring. Not thread-safe.
+  class Copy {
+   public:
+    std::size_t claims() const { return claims_; }  // how many it has
+    std::size_t bytes() const { return buffer_ ? buffer_->size() : 0; }
+    // Adds the messages `first`..`last` of a claim to the empty `out`, like Reads::range(). Their views point
+    // into buffer(). Returns false, and leaves `out` empty, if it lacks the claim or cannot decode it.
+    bool read(Pid pid, std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max, Messages& out) const;
+    std::shared_ptr<const Bytes> buffer() const { return buffer_; }  // null if it has no claim
+
+   private:
+    friend RecentMessages;
+    struct Append {
+      Pid pid;
+      std::uint64_t base_offset;
+      std::int64_t created_at;
+      std::uint32_t count, stored_bytes;
+      std::uint32_t decompressed_bytes;  // 0 unless it is compressed
+    };
+    struct Part {
+      Append append;
+      BytesView frames;
+    };
+    bool decompress();
+
+    std::vector<Part> parts_;  // those of a claim are adjacent and in order
+    std::shared_ptr<Bytes> buffer_;
+    std::size_t claims_ = 0;
+  };
+
+  // `bytes_max` includes the index; 0 keeps nothing. `timers` must be stopped before this is destroyed.
+  RecentMessages(std::uint64_t bytes_max, Executor& timers);
+
+  // Copies the records of an applied entry, except those above 256 KiB or an eighth of `bytes_max`.
+  void add(std::span<const qlog::MessageToWrite> records);
+  // Copies each claim whose messages are all here, as far as kCopyBytesMax allows.
+  Copy copy(std::span<const machine::PopClaim> claims) const;
+  std::uint64_t bytes() const;
+
+ private:
+  using Append = Copy::Append;
+  using Key = std::pair<std::uint64_t, std::uint64_t>;  // pid and offset
+  struct Block {
+    Bytes records;  // each is an Append followed by its stored bytes; never reallocated
+    std::int64_t written_mono_us = 0;
+  };
+
+  // These require the mutex.
+  static Copy::Part part_at(const char* record);
+  std::optional<Copy::Part> find(Pid pid, std::uint64_t offset) const;
+  std::optional<std::size_t> find_claim(const machine::PopClaim& claim, std::size_t bytes_max,
+                                        std::vector<Copy::Part>& parts) const;
+  void insert(const Append& append, BytesView stored, std::int64_t now_us);
+  Block take_oldest();
+  std::uint64_t used_bytes() const;
+  void schedule_expiry();
+
+  const std::uint64_t bytes_max_;
+  const std::size_t block_bytes_;
+  Executor& timers_;
+  mutable std::mutex mutex_;                           // guards everything below
+  std::deque<Block> blocks_;                           // oldest first
+  boost::unordered_flat_map<Key, const char*> index_;  // points into `blocks_`
+  bool expiry_scheduled_ = false;
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,106 @@
+#include "broker/dedup/id_reader.h"
+
+#include <algorithm>
+
+#include "broker/query/store_scan.h"
+#include "machine/model/commands.h"
+#include "machine/model/retention_policy.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::size_t kIdsPerLock = 1'024;  // and the rest of the last append
+constexpr std::size_t kAppendsPerRead = 256;
+
+}  // namespace
+
+Status IdReader::read() {
+  entries_.clear();
+  const auto evicted = read_rows();
+  return evicted ? read_log(*evicted) : Status();
+}
+
+// Stops early at a partition whose next appends may be evicted.
+std::optional<IdReader::Evicted> IdReader::read_rows() {
+  const store::Store& store = node_.store;
+  const auto store_lock = store.read_lock();
+  const std::int64_t evicted_before = machine::evicted_before_us(store);
+  for (std::size_t i = 0; i < kPartitionsPerStep; ++i, move_to(Pid{pid_.value + 1})) {
+    const auto pid = store.next_pid(pid_);
+    done_ = !pid;
+    if (done_) break;
+    if (*pid != pid_) move_to(*pid);
+    const auto partition = store.partition(pid_);
+    if (!partition) continue;
+    const LogId queue{store.queue(partition->queue)->hash};
+    const auto since_us = needed_since_us(*partition, queue);
+    if (!since_us) continue;
+    offset_ = std::max(offset_, partition->txns_start);
+    if (offset_ < partition->rows_start && evicted_before > *since_us)
+      return Evicted{queue, *since_us, static_cast<std::uint64_t>(partition->rows_start)};
+    offset_ = store::first_offset_since(store, pid_, *partition, std::max(offset_, partition->rows_start),
+                                        *since_us);
+    if (!read_appends(queue)) break;
+  }
+  return std::nullopt;
+}
+
+// Returns nullopt if the run needs no id of the partition.
+std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& partition, LogId queue) const {
+  const auto cutoff = cutoffs_.find(static_cast<QueueTag>(queue.value));
+  if (cutoff == cutoffs_.end()) return std::nullopt;
+  const std::int64_t since_us = std::max(run_.from_us, cutoff->second);
+  return partition.last_created_at >= since_us ? std::optional(since_us) : std::nullopt;
+}
+
+// Returns false if the partition has more ids than fit in this call.
+bool IdReader::read_appends(LogId queue) {
+  while (entries_.size() < kIdsPerLock) {
+    const auto append = node_.store.next_append(pid_, offset_);
+    if (!append || append->created_at >= run_.until_us) return true;
+    add(queue, static_cast<std::uint64_t>(append->base), append->hashes);
+    offset_ = append->end + 1;
+  }
+  return false;
+}
+
+Status IdReader::read_log(const Evicted& evicted) {
+  const LogId log = node_.logs.layout().of_partition(evicted.queue, pid_);
+  const auto first = node_.logs.offset_for_timestamp(log, pid_, static_cast<std::uint64_t>(offset_),
+                                                     evicted.end, evicted.since_us);
+  if (!first) return first.error();
+  const auto appends = node_.logs.locate(log, pid_, *first, kAppendsPerRead);
+  if (!appends) return appends.error();
+  offset_ =
+      static_cast<std::int64_t>(appends->empty() ? evicted.end : std::min(evicted.end, appends->back().end));
+  for (const qlog::AppendInfo& append : *appends) {
+    if (append.base_offset >= evicted.end) break;
+    if (append.created_at >= run_.until_us) {
+      move_to(Pid{pid_.value + 1});
+      break;
+    }
+    const auto record = node_.logs.hashes_at(log, pid_, append.base_offset);
+    if (!record && record.error().code != Errc::corrupt) return record.error();
+    if (!record && node_.settings.raft && node_.settings.raft->peers.size() > 1)
+      return Error{Errc::unavailable, record.error().what + "; waiting for its repair"};
+    if (!record)
+      Logger(node_.log).error("dedup_ids_lost", {{"partition", pid_.value}, {"reason", record.error().what}});
+    if (record && *record) add(evicted.queue, append.base_offset, (*record)->hashes);
+  }
+  return {};
+}
+
+void IdReader::add(LogId queue, std::uint64_t base_offset, BytesView hashes) {
+  for (std::size_t i = 0; i * machine::kHashBytes < hashes.size(); ++i) {
+    const BytesView hash = hashes.substr(i * machine::kHashBytes, machine::kHashBytes);
+    entries_.push_back(
+        IdEntry::of(id_key(run_.seed, pid_, hash), static_cast<QueueTag>(queue.value), base_offset + i));
+  }
+}
+
+void IdReader::move_to(Pid pid) {
+  pid_ = pid;
+  offset_ = 0;
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,53 @@
+// Collects the entries of a new run from the append rows, or from the logs if those are evicted.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "broker/dedup/run_chain.h"
+
+namespace queen::broker {
+
+// Reads in the order of pids and offsets. Rows may be evicted between any two calls. Use it on one thread,
+// without the store lock.
+class IdReader {
+ public:
+  // Reads the ids of the run's interval that a queue needs. All of them must have been applied. The arguments
+  // outlive it.
+  IdReader(const NodeContext& node, const RunInfo& run)
+      : node_(node), run_(run), cutoffs_(id_cutoffs(node)) {}
+
+  // Replaces entries() with the next ones, which may be none. Blocks on the disk, but not while it holds the
+  // store's lock. A damaged record is logged and skipped. Errors: corrupt or unavailable if a log's index
+  // cannot be read; unavailable while a record waits for its repair.
+  Status read();
+  std::span<const IdEntry> entries() const { return entries_; }
+  bool done() const { return done_; }
+
+ private:
+  // The part of the current partition that only the log has.
+  struct Evicted {
+    LogId queue;
+    std::int64_t since_us = 0;
+    std::uint64_t end = 0;  // offset, exclusive
+  };
+
+  std::optional<Evicted> read_rows();
+  std::optional<std::int64_t> needed_since_us(const store::Partition& partition, LogId queue) const;
+  bool read_appends(LogId queue);
+  Status read_log(const Evicted& evicted);
+  void add(LogId queue, std::uint64_t base_offset, BytesView hashes);
+  void move_to(Pid pid);
+
+  const NodeContext& node_;
+  const RunInfo& run_;
+  const IdCutoffs cutoffs_;
+  Pid pid_;
+  std::int64_t offset_ = 0;  // the next one in pid_
+  std::vector<IdEntry> entries_;
+  bool done_ = false;
+};
+
+}  // namespace queen::broker

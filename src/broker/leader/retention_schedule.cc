@@ -1,0 +1,125 @@
+#include "broker/leader/retention_schedule.h"
+
+#include <algorithm>
+
+#include "broker/query/store_scan.h"
+#include "machine/model/retention_policy.h"
+
+namespace queen::broker {
+namespace {
+
+std::uint32_t schedule_seconds(std::int64_t time_us) {
+  return static_cast<std::uint32_t>(std::clamp<std::int64_t>(time_us / kSecondUs, 1, UINT32_MAX));
+}
+
+}  // namespace
+
+void RetentionSchedule::begin_round(std::int64_t now_us) {
+  next_ = {};
+  if (now_us < latest_us_ - kSecondUs) {
+    blocks_.clear();
+    unseen_ = {};
+    latest_us_ = 0;
+  }
+  const auto make_due = [this](Pid pid, const store::Partition&) {
+    if (pid < unseen_) set(pid, 0);
+    return pid < unseen_;
+  };
+  for (const store::QueueId queue : take_changed_queues())
+    for (PartitionScan scan(store_, queue); scan.step(make_due);) {
+    }
+}
+
+std::vector<store::QueueId> RetentionSchedule::take_changed_queues() {
+  std::vector<store::QueueId> changed;
+  for (auto queue = queues_.begin(); queue != queues_.end();) {
+    const auto store_lock = store_.read_lock();
+    for (std::size_t i = 0; i < kRowsPerStep && queue != queues_.end(); ++i, ++queue)
+      if (lifetimes_of(queue->first) != queue->second) changed.push_back(queue->first);
+  }
+  for (const store::QueueId queue : changed) queues_.erase(queue);
+  return changed;
+}
+
+std::vector<Pid> RetentionSchedule::next_due(std::int64_t now_us, std::size_t count) {
+  std::vector<Pid> due;
+  const auto take = [&](Pid pid) {
+    due.push_back(pid);
+    next_ = Pid{pid.value + 1};
+    return due.size() < count;
+  };
+  const std::uint32_t now = schedule_seconds(now_us);
+  for (auto block = blocks_.lower_bound(next_.value / kBlockPids); block != blocks_.end(); ++block) {
+    for (std::size_t i = 0; i < kBlockPids; ++i) {
+      const Pid pid{block->first * kBlockPids + i};
+      if (block->second[i] > now || block->second[i] == 0 || pid < next_) continue;
+      if (!take(pid)) return due;
+    }
+  }
+  const auto take_new = [&](Pid pid, const store::Partition&) {
+    set(pid, 0);
+    unseen_ = Pid{pid.value + 1};
+    return take(pid);
+  };
+  PartitionScan scan(store_);
+  scan.start_at(unseen_);
+  while (scan.step(take_new)) {
+  }
+  return due;
+}
+
+void RetentionSchedule::postpone(Pid pid, std::int64_t now_us, std::optional<std::int64_t> hashes_at) {
+  if (pid >= unseen_) return;
+  const auto partition = store_.partition(pid);
+  if (!partition) return erase(pid);
+  auto queue = queues_.find(partition->queue);
+  if (queue == queues_.end()) {
+    const auto lifetimes = lifetimes_of(partition->queue);
+    if (!lifetimes) return;
+    queue = queues_.emplace(partition->queue, *lifetimes).first;
+  }
+  latest_us_ = std::max(latest_us_, now_us);
+  set(pid, expiry_us(pid, *partition, queue->second, now_us, hashes_at));
+}
+
+// Returns nullopt if the queue has no options.
+std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(store::QueueId id) const {
+  const store::Queue* queue = store_.queue(id);
+  if (queue == nullptr || !queue->row) return std::nullopt;
+  const machine::Cutoffs at_zero = machine::cutoffs_without_hold(*queue->row, 0, settings_.txn_window_min_us);
+  Lifetimes out{std::nullopt, -at_zero.txns, -at_zero.rows};
+  if (at_zero.furthest() != machine::Cutoffs::kNever) out.messages_us = -at_zero.furthest();
+  return out;
+}
+
+// Where the partition has nothing, the next push counts as happening now; one that is being committed expires
+// later by that delay at most. Hashes, and then the partition itself, can expire only after a removal, which
+// is followed by a visit.
+std::int64_t RetentionSchedule::expiry_us(Pid pid, const store::Partition& partition,
+                                          const Lifetimes& lifetimes, std::int64_t now_us,
+                                          std::optional<std::int64_t> hashes_at) const {
+  const auto first_row = store_.next_append(pid, partition.rows_start);
+  const std::int64_t rows_at = first_row ? first_row->created_at : now_us;
+  if (partition.txns_start >= partition.rows_start) hashes_at = rows_at;
+  std::int64_t due_us = now_us + kWaitUsMax;
+  if (lifetimes.messages_us)
+    due_us = std::min(due_us, partition.oldest_live_at.value_or(now_us) + *lifetimes.messages_us);
+  if (settings_.rows_window) due_us = std::min(due_us, rows_at + lifetimes.rows_us);
+  if (partition.txns_start < partition.log_start)
+    due_us = std::min(due_us, hashes_at ? *hashes_at + lifetimes.hashes_us : 0);
+  if (settings_.cleanup_us > 0 && partition.txns_start > partition.last_offset)
+    due_us = std::min(due_us, std::max(partition.created_at, partition.last_write_at) + settings_.cleanup_us);
+  return due_us;
+}
+
+void RetentionSchedule::set(Pid pid, std::int64_t due_us) {
+  blocks_[pid.value / kBlockPids][pid.value % kBlockPids] = schedule_seconds(due_us);
+}
+
+void RetentionSchedule::erase(Pid pid) {
+  Block& block = blocks_[pid.value / kBlockPids];
+  block[pid.value % kBlockPids] = 0;
+  if (block == Block{}) blocks_.erase(pid.value / kBlockPids);
+}
+
+}  // namespace queen::broker

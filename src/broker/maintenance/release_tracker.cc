@@ -1,0 +1,60 @@
+#include "broker/maintenance/release_tracker.h"
+
+#include <utility>
+
+#include "store/typed/lookups.h"
+
+namespace queen::broker {
+namespace {
+
+void add_release(ReleaseTracker::Releases& to, const ReleaseTracker::Release& release) {
+  if (!to || (!to->empty() && to->back() == release)) return;
+  if (to->size() == ReleaseTracker::kReleasesMax) return to.reset();
+  to->push_back(release);
+}
+
+}  // namespace
+
+void ReleaseTracker::before_apply(const machine::Entry& entry) {
+  const auto add_deleted = [this](Pid pid) {
+    add(pid, Release::kWholeLog);
+    return true;
+  };
+  for (const machine::Effect& effect : entry.effects) {
+    if (const auto* mark = std::get_if<machine::Watermark>(&effect)) {
+      if (mark->txns_start > 0) add(mark->pid, static_cast<std::uint64_t>(mark->txns_start));
+    } else if (const auto* partition = std::get_if<machine::PartitionDelete>(&effect)) {
+      add_deleted(partition->pid);
+    } else if (const auto* garbage = std::get_if<machine::GarbageAdd>(&effect)) {
+      for (const Pid pid : garbage->pids) add_deleted(pid);
+    } else if (const auto* deleted = std::get_if<machine::QueueDelete>(&effect)) {
+      if (const store::Queue* queue = store_.find_queue(deleted->tenant, deleted->queue))
+        store::each_pid(store_, queue->id, Pid{}, add_deleted);
+    } else if (std::holds_alternative<machine::TenantPurge>(effect)) {
+      applying_.reset();
+    }
+  }
+}
+
+void ReleaseTracker::add(Pid pid, std::uint64_t end) {
+  const auto partition = store_.partition(pid);
+  if (!partition || partition->txns_start > partition->last_offset) return;
+  if (end <= static_cast<std::uint64_t>(partition->txns_start)) return;
+  const LogId log = layout_.of_partition(LogId{store_.queue(partition->queue)->hash}, pid);
+  add_release(applying_, {log, end == Release::kWholeLog ? Pid{} : pid, end});
+}
+
+void ReleaseTracker::after_apply() {
+  if (applying_ && applying_->empty()) return;
+  const Releases releases = std::exchange(applying_, Releases(std::in_place));
+  const std::lock_guard lock(mutex_);
+  if (!releases) return applied_.reset();
+  for (const Release& release : *releases) add_release(applied_, release);
+}
+
+ReleaseTracker::Releases ReleaseTracker::take() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(applied_, Releases(std::in_place));
+}
+
+}  // namespace queen::broker

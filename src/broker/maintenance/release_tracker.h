@@ -1,0 +1,43 @@
+// Tells compaction which records the applied entries have made dead, so that it scans only files that may
+// have one.
+#pragma once
+
+#include <cstddef>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "machine/model/effects.h"
+#include "qlog/compaction/compaction.h"
+#include "qlog/queue_logs.h"
+#include "store/store.h"
+
+namespace queen::broker {
+
+class ReleaseTracker {
+ public:
+  using Release = qlog::CompactionHost::Release;
+  using Releases = std::optional<std::vector<Release>>;  // nullopt = any record may have died
+  static constexpr std::size_t kReleasesMax = 16'384;    // more become nullopt
+
+  // `store` outlives it.
+  ReleaseTracker(const store::Store& store, qlog::Layout layout) : store_(store), layout_(layout) {}
+
+  // Call both for each entry, on the apply thread and without the store lock.
+  void before_apply(const machine::Entry& entry);
+  void after_apply();
+
+  // Returns the releases of the entries that were applied since the last call. Thread-safe.
+  Releases take();
+
+ private:
+  void add(Pid pid, std::uint64_t end);
+
+  const store::Store& store_;
+  const qlog::Layout layout_;
+  Releases applying_{std::in_place};
+  std::mutex mutex_;  // guards applied_
+  Releases applied_{std::in_place};
+};
+
+}  // namespace queen::broker

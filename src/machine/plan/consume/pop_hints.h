@@ -1,0 +1,57 @@
+// What the planner remembers between pops. It affects the order in which they visit partitions, the
+// autopilot's batch size and the number of cold reads, but not correctness, so it may be dropped at any time.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "store/schema/keys.h"
+#include "store/typed/rows.h"
+
+namespace queen::machine::detail {
+
+struct GroupHint {
+  Pid next_pid;                              // round-robin position of the next pop
+  std::optional<double> drained_per_second;  // smoothed: messages acked per second of lease
+
+  void record_throughput(double per_second) {
+    constexpr double kSampleWeight = 0.25;
+    const double before = drained_per_second.value_or(per_second);
+    drained_per_second = before + kSampleWeight * (per_second - before);
+  }
+};
+
+// A reference is valid until the next call of the same method.
+class PopHints {
+ public:
+  GroupHint& of(store::GroupId group) { return at(groups_, group); }
+  // The round-robin position of the group's next discovery pop.
+  std::string& next_queue(std::string_view tenant, std::string_view group) {
+    return at(next_queues_, store::group_key(tenant, "", group));
+  }
+  // The timestamp of a delayed message whose append is evicted, once a cold read has found it.
+  std::optional<std::int64_t>& cold_timestamp(Pid pid, std::int64_t offset) {
+    return at(cold_timestamps_, std::pair(pid, offset));
+  }
+  // Records each rate in `other` as one sample.
+  void merge_rates(const PopHints& other) {
+    for (const auto& [group, hint] : other.groups_)
+      if (hint.drained_per_second) of(group).record_throughput(*hint.drained_per_second);
+  }
+
+ private:
+  static constexpr std::size_t kHintsMax = 65'536;  // of one kind; then all of them are dropped
+
+  template <class Key, class Hint>
+  static Hint& at(std::map<Key, Hint>& hints, const Key& key) {
+    if (hints.size() > kHintsMax) hints.clear();
+    return hints[key];
+  }
+
+  std::map<store::GroupId, GroupHint> groups_;
+  std::map<Bytes, std::string> next_queues_;
+  std::map<std::pair<Pid, std::int64_t>, std::optional<std::int64_t>> cold_timestamps_;
+};
+
+}  // namespace queen::machine::detail

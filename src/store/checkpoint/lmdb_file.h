@@ -1,0 +1,130 @@
+// The adapter for LMDB: a file whose map grows and whose resident memory is bounded, its transactions and its
+// tables. It does not know what the values mean.
+#pragma once
+
+#include <lmdb.h>
+
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/function_ref.h"
+#include "store/checkpoint/lmdb_checkpoint.h"
+
+namespace queen::store::detail {
+
+// Errors are sticky: after the first one, reads find nothing, writes do nothing, and nothing is committed.
+class LmdbTxn {
+ public:
+  bool ok() const { return status_.has_value(); }
+  void fail(Error error) {
+    if (ok()) status_ = std::move(error);
+  }
+  // Fails with the error of `result`, if it has one. Returns ok().
+  template <class T>
+  bool require(const Result<T>& result) {
+    if (!result) fail(result.error());
+    return ok();
+  }
+  // Ends it without its changes, and without an error.
+  void abandon() { abandoned_ = true; }
+  // Estimates the bytes of the pages that it has read or changed. They take memory until it ends.
+  std::uint64_t touched_bytes() const { return read_bytes_ + dirty_bytes_; }
+  std::uint64_t page_bytes() const { return page_bytes_; }
+  const std::string& path() const { return path_; }
+
+ private:
+  friend class LmdbFile;
+  friend class LmdbTable;
+  LmdbTxn(const std::string& path, std::uint64_t page_bytes) : path_(path), page_bytes_(page_bytes) {}
+  // Both return whether `code` is 0. For found(), MDB_NOTFOUND is not an error.
+  bool check(int code, std::string_view doing);
+  bool found(int code) { return code != MDB_NOTFOUND && check(code, "reading"); }
+
+  const std::string& path_;
+  const std::uint64_t page_bytes_;
+  MDB_txn* raw_ = nullptr;
+  Status status_;
+  bool abandoned_ = false, map_full_ = false;
+  std::uint64_t read_bytes_ = 0, dirty_bytes_ = 0;
+};
+
+// A cursor in a named table, which is empty if it does not exist. It must not outlive the transaction, and
+// neither must the bytes that it returns, which also end with a change of the table.
+class LmdbTable {
+ public:
+  enum class Create : bool { no, yes };
+  LmdbTable(LmdbTxn& txn, std::string_view name, Create create = Create::no);
+  ~LmdbTable();
+  LmdbTable(const LmdbTable&) = delete;
+  LmdbTable& operator=(const LmdbTable&) = delete;
+
+  struct Item {
+    BytesView key, value;
+  };
+  std::optional<BytesView> get(BytesView key);
+  // `key` may be empty.
+  std::optional<Item> first_after(BytesView key);
+  std::optional<Item> next() { return read(MDB_NEXT, {}); }
+  // Its rows, and the bytes of their pages.
+  TableSize size();
+
+  // LmdbTxn::touched_bytes() assumes that the keys of these ascend. put() requires Create::yes, and stores
+  // `value` followed by `suffix`. The key of erase() need not exist.
+  void put(BytesView key, BytesView value, BytesView suffix = {});
+  void erase(BytesView key);
+  // Deletes the table.
+  void drop();
+
+ private:
+  bool usable() const { return cursor_ != nullptr && txn_.ok(); }
+  std::optional<Item> move(MDB_cursor_op op, BytesView key);
+  std::optional<Item> read(MDB_cursor_op op, BytesView key);
+  void count_gap(BytesView key);
+
+  LmdbTxn& txn_;
+  MDB_dbi dbi_ = 0;
+  MDB_cursor* cursor_ = nullptr;
+  bool changed_ = false;  // the cursor is at the last change
+};
+
+// Not thread-safe, except for usage().
+class LmdbFile {
+ public:
+  LmdbFile(std::string directory, MapSizePolicy policy, Logger log);
+  // Call it once, first. See open_lmdb_checkpoint().
+  Status open();
+
+  // These run `body` in a transaction and return its error: one of `body`, full (map or volume), corrupt,
+  // busy (no descriptors to reopen the file) or unavailable. They must not nest.
+  using Body = FunctionRef<void(LmdbTxn& txn)>;
+  Status read(Body body);
+  // Durable on return. `added_bytes` is an estimate; if the map is too small, `body` runs again.
+  Status write(std::uint64_t added_bytes, Body body);
+
+  bool fresh() const { return transaction_ == 0; }
+  CheckpointFile::Usage usage() const { return {used_bytes_.load(), map_bytes_.load()}; }
+
+ private:
+  Status open_env();
+  Status reopen();
+  void run(LmdbTxn& txn, unsigned flags, Body body);
+  void commit(LmdbTxn& txn);
+  void release_memory(const LmdbTxn& txn);
+  int remap(std::uint64_t bytes);
+  bool grow_map(std::uint64_t need);
+  void update_usage();
+
+  const std::string directory_, path_;
+  const MapSizePolicy policy_;
+  Logger log_;
+  std::unique_ptr<MDB_env, void (*)(MDB_env*)> env_{nullptr, mdb_env_close};  // null while it is closed
+  bool nearly_full_ = false;                                                  // the warning was logged
+  std::uint64_t transaction_ = 0;  // id of the last committed transaction
+  std::uint64_t page_bytes_ = 0;
+  std::uint64_t touched_bytes_ = 0;  // since the file was mapped
+  std::atomic<std::uint64_t> used_bytes_{0}, map_bytes_{0};
+};
+
+}  // namespace queen::store::detail

@@ -1,0 +1,43 @@
+// The appends of one partition, in offset order. They are added at the back and dropped from the front.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <vector>
+
+#include "store/typed/rows.h"
+
+namespace queen::store::detail {
+
+struct StoredAppend {
+  AppendView view;
+  std::uint32_t checksum = 0;
+};
+
+// A chain of blocks of about 4 KiB. A partition with few appends has one block, of about their size.
+class AppendChain {
+ public:
+  bool empty() const { return !last_; }
+  // Returns the first append that ends at or after `offset`. It is valid until the chain changes.
+  std::optional<StoredAppend> next(std::int64_t offset) const;
+  // The offsets must be above all others.
+  void add(const StoredAppend& append);
+  // Drops the appends that end below `offset`.
+  void drop(std::int64_t offset);
+
+ private:
+  struct Block;
+  struct FreeBlock {
+    void operator()(Block* block) const;
+  };
+  using BlockPtr = std::unique_ptr<Block, FreeBlock>;
+
+  static BlockPtr make_block(std::int64_t base, std::size_t bytes);
+  // Returns a block with the appends of `block` from index `first` on, and `free_bytes` more.
+  static BlockPtr copy_block(const Block& block, std::size_t first, std::size_t free_bytes);
+
+  BlockPtr last_;
+  std::unique_ptr<std::vector<BlockPtr>> earlier_;  // null if there are none
+};
+
+}  // namespace queen::store::detail

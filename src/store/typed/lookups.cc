@@ -1,0 +1,157 @@
+#include "store/typed/lookups.h"
+
+#include <algorithm>
+
+#include "base/invariant.h"
+#include "base/time_units.h"
+
+namespace queen::store {
+namespace {
+
+// Returns nullopt if an append is missing.
+std::optional<std::int64_t> bisect_appends(const TypedView& view, Pid pid, const Partition& partition,
+                                           std::int64_t oldest, std::int64_t since) {
+  if (partition.last_offset < oldest || partition.last_created_at < since) return partition.last_offset + 1;
+  if (partition.created_at >= since) return oldest;
+  // Invariant: offsets below `low` are older than `since`; offsets from `high` on are not.
+  std::int64_t low = oldest;
+  std::int64_t high = partition.last_offset + 1;
+  while (low < high) {
+    const auto append = append_at(view, pid, low + (high - low) / 2);
+    if (!append) return std::nullopt;
+    if (append->created_at >= since)
+      high = std::max(append->base, low);
+    else
+      low = append->end + 1;
+  }
+  return low;
+}
+
+// The options of a queue that hold messages back.
+struct Hold {
+  std::int64_t delay_us = 0, window_us = 0, window_max_us = 0;
+  bool operator==(const Hold&) const = default;
+};
+
+Hold hold_of(const Queue* queue) {
+  if (queue == nullptr || !queue->row) return {};
+  const QueueRow& row = *queue->row;
+  Hold hold{std::max(row.delayed_processing, 0) * kSecondUs, std::max(row.window_buffer, 0) * kSecondUs, 0};
+  if (hold.window_us > 0)
+    hold.window_max_us =
+        row.window_buffer_max_seconds > 0 ? row.window_buffer_max_seconds * kSecondUs : hold.window_us;
+  return hold;
+}
+
+// Returns where a group without a cursor starts, or log_start if that may be among the evicted appends.
+std::int64_t first_unread(const TypedView& view, Pid pid, const Partition& partition, const GroupRow& group) {
+  const std::int64_t oldest = std::max(partition.log_start, partition.rows_start);
+  const auto found = bisect_appends(view, pid, partition, oldest, subscription_start_us(group));
+  return found > oldest ? *found : partition.log_start;
+}
+
+// Appends stay in memory for as long as a hold needs them, unless the hold was set after their eviction. A
+// window buffer then does not apply.
+std::int64_t held_until(const Hold& hold, const Partition& partition, const std::optional<AppendView>& head) {
+  if (!head) return hold.delay_us > 0 ? partition.oldest_live_at.value_or(0) + hold.delay_us : 0;
+  const std::int64_t window_ends =
+      std::min(partition.last_created_at + hold.window_us, head->created_at + hold.window_max_us);
+  return std::max(head->created_at + hold.delay_us, window_ends);
+}
+
+}  // namespace
+
+std::optional<Pid> pid_of(const TypedView& view, std::string_view tenant, std::string_view queue,
+                          std::string_view partition) {
+  const Queue* found = view.find_queue(tenant, queue);
+  return found != nullptr ? view.find_partition(found->id, partition) : std::nullopt;
+}
+
+const Group* group_of(const TypedView& view, std::string_view tenant, std::string_view queue,
+                      std::string_view group) {
+  const Queue* found = view.find_queue(tenant, queue);
+  return found != nullptr ? view.find_group(found->id, group) : nullptr;
+}
+
+std::optional<CursorRow> cursor_of(const TypedView& view, Pid pid, std::string_view group) {
+  const auto partition = view.partition(pid);
+  const Group* found = partition ? view.find_group(partition->queue, group) : nullptr;
+  return found != nullptr ? view.cursor(pid, found->id) : std::nullopt;
+}
+
+std::optional<PartitionRow> named_partition(const TypedView& view, Pid pid) {
+  const auto partition = view.partition(pid);
+  if (!partition) return std::nullopt;
+  PartitionRow row;
+  assign_row(row, *view.queue(partition->queue), view.partition_name(pid), *partition);
+  return row;
+}
+
+std::optional<AppendView> append_at(const TypedView& view, Pid pid, std::int64_t offset) {
+  const auto append = view.next_append(pid, offset);
+  return append && append->base <= offset ? append : std::nullopt;
+}
+
+std::int64_t first_offset_since(const TypedView& view, Pid pid, const Partition& partition,
+                                std::int64_t oldest, std::int64_t since) {
+  const auto found = bisect_appends(view, pid, partition, oldest, since);
+  INVARIANT(found.has_value(), "partition {} lacks an append row above offset {}", pid.value, oldest);
+  return *found;
+}
+
+TimestampSearch search_timestamp(const TypedView& view, Pid pid, const Partition& partition,
+                                 std::int64_t oldest, std::int64_t since) {
+  if (partition.last_offset < oldest || partition.last_created_at < since)
+    return {partition.last_offset + 1, false};
+  if (partition.created_at >= since) return {oldest, false};
+  const std::int64_t rows = std::max(oldest, partition.rows_start);
+  const std::int64_t found = first_offset_since(view, pid, partition, rows, since);
+  return {found, found == rows && oldest < rows};
+}
+
+std::int64_t subscription_start_us(const GroupRow& group) {
+  switch (group.mode) {
+    case GroupMode::from_now:
+      return group.registered_at;
+    case GroupMode::timestamp:
+      return group.subscription_ts.value_or(group.registered_at);
+    case GroupMode::all:
+      break;
+  }
+  return std::numeric_limits<std::int64_t>::min();
+}
+
+std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group) {
+  const auto partition = view.partition(pid);
+  if (!group.row || !partition || partition->queue != group.queue || partition->last_offset < 0)
+    return kNever;
+  const auto cursor = view.cursor(pid, group.id);
+  const bool unread = cursor ? cursor->committed < partition->last_offset
+                             : partition->last_created_at >= subscription_start_us(*group.row);
+  if (!unread) return kNever;
+  const std::int64_t free_at =
+      cursor ? std::max(cursor->lease_expires.value_or(0), cursor->retry_at.value_or(0)) : 0;
+  const Hold hold = hold_of(view.queue(group.queue));
+  // If retention has deleted the unread messages, a pop only moves the cursor.
+  if (hold == Hold{} || partition->log_start > partition->last_offset) return free_at;
+  const std::int64_t first = cursor ? std::max(cursor->committed + 1, partition->log_start)
+                                    : first_unread(view, pid, *partition, *group.row);
+  return std::max(free_at, held_until(hold, *partition, append_at(view, pid, first)));
+}
+
+bool changes_readiness(const Queue* before, const Queue& after) {
+  return hold_of(before) != hold_of(&after);
+}
+
+bool changes_readiness(const Group* before, const Group& after) {
+  const bool was_registered = before != nullptr && before->row;
+  if (was_registered != after.row.has_value()) return true;
+  return was_registered && subscription_start_us(*before->row) != subscription_start_us(*after.row);
+}
+
+bool may_have_ready(const TypedView& view, const Group& group) {
+  return group.row && (view.cursor_count(group.id) > 0 ||
+                       view.counters(group.queue).last_push_us >= subscription_start_us(*group.row));
+}
+
+}  // namespace queen::store

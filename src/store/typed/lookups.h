@@ -1,0 +1,62 @@
+// Searches over the typed rows, for the planner and for readers of the store alike.
+#pragma once
+
+#include "store/typed/typed_view.h"
+
+namespace queen::store {
+
+// For one lookup by name. A loop resolves the queue and the group first.
+std::optional<Pid> pid_of(const TypedView& view, std::string_view tenant, std::string_view queue,
+                          std::string_view partition);
+const Group* group_of(const TypedView& view, std::string_view tenant, std::string_view queue,
+                      std::string_view group);
+// Returns nullopt for a deleted partition.
+std::optional<CursorRow> cursor_of(const TypedView& view, Pid pid, std::string_view group);
+// Returns the partition with copies of its names, for use after the lock is released.
+std::optional<PartitionRow> named_partition(const TypedView& view, Pid pid);
+
+// Calls `visit(pid)` for the queue's partitions from `from` on, in creation order, until it returns false.
+// `visit` may change the view.
+void each_pid(const TypedView& view, QueueId queue, Pid from, const auto& visit) {
+  for (auto pid = view.next_partition(queue, from); pid && visit(*pid);)
+    pid = view.next_partition(queue, Pid{pid->value + 1});
+}
+
+// Returns the append that contains `offset`, or nullopt if it is not in the store.
+std::optional<AppendView> append_at(const TypedView& view, Pid pid, std::int64_t offset);
+// Calls `visit(append)` for the appends that end at or after `offset`, in order, until it returns false.
+void each_append(const TypedView& view, Pid pid, std::int64_t offset, const auto& visit) {
+  for (auto append = view.next_append(pid, offset); append && visit(*append);)
+    append = view.next_append(pid, append->end + 1);
+}
+
+// Returns the first offset >= `oldest` whose timestamp is >= `since`, or last_offset + 1 if there is none.
+// Requires oldest >= rows_start. Uses binary search, since timestamps increase with offsets.
+std::int64_t first_offset_since(const TypedView& view, Pid pid, const Partition& partition,
+                                std::int64_t oldest, std::int64_t since);
+
+// Like first_offset_since(), but `oldest` may be below rows_start. If `cold` is set, the offset lies in
+// [oldest, rows_start] and must be looked up in the log.
+struct TimestampSearch {
+  std::int64_t offset = 0;
+  bool cold = false;
+};
+TimestampSearch search_timestamp(const TypedView& view, Pid pid, const Partition& partition,
+                                 std::int64_t oldest, std::int64_t since);
+
+// Returns the time from which a group reads a partition in which it has no cursor.
+std::int64_t subscription_start_us(const GroupRow& group);
+
+// Returns when a pop by the group may next claim the partition: at the end of its lease, retry delay, delay
+// and window buffer, or 0 if it has none. Returns kNever if the group is not registered or has nothing to
+// read there. It may be too early only if the next message's append is evicted. The ready sets index this
+// function.
+std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group);
+
+// Return whether a change of the queue or group can change ready_at(). `before` may be null.
+bool changes_readiness(const Queue* before, const Queue& after);
+bool changes_readiness(const Group* before, const Group& after);
+// Returns false if ready_at() is kNever for all partitions. Takes constant time.
+bool may_have_ready(const TypedView& view, const Group& group);
+
+}  // namespace queen::store

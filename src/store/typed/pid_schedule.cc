@@ -1,0 +1,92 @@
+#include "store/typed/pid_schedule.h"
+
+#include <algorithm>
+
+namespace queen::store {
+
+// Most entries of a busy leaf have the same time, so the search usually ends at once.
+void PidSchedule::Leaf::find_earliest(std::int64_t at_least_us) {
+  earliest_us = kNever;
+  for (auto entry = entries.rbegin(); entry != entries.rend() && earliest_us > at_least_us; ++entry)
+    earliest_us = std::min(earliest_us, entry->due_us);
+}
+
+std::size_t PidSchedule::leaf_of(Pid pid) const {
+  return static_cast<std::size_t>(std::ranges::upper_bound(leaves_, pid, {}, &Leaf::from) - leaves_.begin()) -
+         1;
+}
+
+std::int64_t PidSchedule::due_us(Pid pid) const {
+  if (size_ == 0) return kNever;
+  const auto& entries = leaves_[leaf_of(pid)].entries;
+  const auto at = std::ranges::lower_bound(entries, pid, {}, &Entry::pid);
+  return at != entries.end() && at->pid == pid ? at->due_us : kNever;
+}
+
+std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
+  if (leaves_.empty()) leaves_.emplace_back();
+  const std::size_t index = leaf_of(pid);
+  Leaf& leaf = leaves_[index];
+  const auto at = std::ranges::lower_bound(leaf.entries, pid, {}, &Entry::pid);
+  const std::int64_t former_us = at != leaf.entries.end() && at->pid == pid ? at->due_us : kNever;
+  if (due_us == former_us) return former_us;
+  if (former_us == kNever) {
+    leaf.entries.insert(at, {pid, due_us});
+    ++size_;
+  } else if (due_us == kNever) {
+    leaf.entries.erase(at);
+    --size_;
+  } else {
+    at->due_us = due_us;
+  }
+  leaf.earliest_us = std::min(leaf.earliest_us, due_us);
+  if (former_us == leaf.earliest_us) leaf.find_earliest(former_us);
+  if (leaf.entries.size() == kLeafMax) split(index, pid);
+  if (due_us == kNever) {
+    merge(index + 1);
+    merge(index);
+  }
+  return former_us;
+}
+
+// New partitions arrive in ascending order, and leave full leaves behind.
+void PidSchedule::split(std::size_t index, Pid added) {
+  Leaf& left = leaves_[index];
+  const bool ascending = index + 1 == leaves_.size() && added == left.entries.back().pid;
+  const auto middle = left.entries.end() - (ascending ? 1 : kLeafMax / 2);
+  Leaf right{middle->pid, kNever, {}};
+  right.entries.reserve(kLeafMax);
+  right.entries.assign(middle, left.entries.end());
+  left.entries.erase(middle, left.entries.end());
+  right.find_earliest(left.earliest_us);
+  left.find_earliest(left.earliest_us);
+  leaves_.insert(leaves_.begin() + static_cast<std::ptrdiff_t>(index) + 1, std::move(right));
+}
+
+// Moves the leaf into its predecessor if that leaves room to spare.
+void PidSchedule::merge(std::size_t index) {
+  if (index == 0 || index >= leaves_.size()) return;
+  Leaf &left = leaves_[index - 1], &right = leaves_[index];
+  if (left.entries.size() + right.entries.size() > kLeafMax * 3 / 4) return;
+  left.entries.insert(left.entries.end(), right.entries.begin(), right.entries.end());
+  left.earliest_us = std::min(left.earliest_us, right.earliest_us);
+  leaves_.erase(leaves_.begin() + static_cast<std::ptrdiff_t>(index));
+}
+
+NextDue PidSchedule::next(Pid from, Pid end, std::int64_t now_us) const {
+  NextDue out;
+  if (size_ == 0 || from >= end) return out;
+  for (std::size_t index = leaf_of(from); index < leaves_.size() && leaves_[index].from < end; ++index) {
+    const Leaf& leaf = leaves_[index];
+    if (leaf.earliest_us > now_us) {
+      out.later_us = std::min(out.later_us, leaf.earliest_us);
+      continue;
+    }
+    auto at = std::ranges::lower_bound(leaf.entries, from, {}, &Entry::pid);
+    for (; at != leaf.entries.end() && at->pid < end; ++at)
+      if (out.take(at->pid, at->due_us, now_us)) return out;
+  }
+  return out;
+}
+
+}  // namespace queen::store

@@ -1,0 +1,119 @@
+// The planned rows of one typed table (internal).
+#pragma once
+
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+namespace queen::store::detail {
+
+template <class Row>
+struct Planned {
+  std::uint64_t epoch = 0;
+  Row row{};
+};
+
+// What is kept for reuse, so that a steady load allocates nothing and one large command leaves little behind.
+inline constexpr std::size_t kKeptRowsMax = 4096;
+
+void erase_front(auto& list, auto kept) {
+  list.erase(list.begin(), kept);
+  if (list.capacity() > 4 * std::max(kKeptRowsMax, list.size())) list.shrink_to_fit();
+}
+
+template <class Key, class Row>
+struct HashedRows {
+  boost::unordered_flat_map<Key, Planned<Row>> map;
+
+  auto insert(const Key& key) { return map.try_emplace(key); }
+  void erase(auto at) { map.erase(at); }
+  void shrink() {
+    if (map.bucket_count() > 4 * std::max(kKeptRowsMax, 2 * map.size())) map.rehash(0);
+  }
+};
+
+// Its rows do not move. A new one may have the contents of an erased one.
+template <class Key, class Row>
+struct SortedRows {
+  using Map = std::map<Key, Planned<Row>>;
+  Map map;
+  std::vector<typename Map::node_type> spare;
+
+  std::pair<typename Map::iterator, bool> insert(const Key& key) {
+    const auto at = map.lower_bound(key);
+    if (at != map.end() && at->first == key) return {at, false};
+    if (spare.empty()) return {map.try_emplace(at, key), true};
+    auto node = std::move(spare.back());
+    spare.pop_back();
+    node.key() = key;
+    return {map.insert(at, std::move(node)), true};
+  }
+  void erase(typename Map::iterator at) {
+    auto node = map.extract(at);
+    if constexpr (requires(Row row) { row.is_large(); })
+      if (node.mapped().row.is_large()) return;
+    if (spare.size() < kKeptRowsMax) spare.push_back(std::move(node));
+  }
+  void shrink() {}
+};
+
+// Keeps each row until the entry that last wrote it is applied. The methods are those of Overlay.
+template <class Key, class Row, template <class, class> class Rows>
+class Shadow {
+ public:
+  const auto& map() const { return rows_.map; }
+  std::size_t size() const { return rows_.map.size(); }
+  const Row* find(const Key& key) const {
+    if (rows_.map.empty()) return nullptr;
+    const auto found = rows_.map.find(key);
+    return found == rows_.map.end() ? nullptr : &found->second.row;
+  }
+
+  // The caller assigns all of the row.
+  Row& write(const Key& key, std::uint64_t epoch) {
+    const auto [at, is_new] = rows_.insert(key);
+    if (is_new || at->second.epoch != epoch) written_.emplace_back(epoch, key);
+    auto& former = undo_.emplace_back(key, std::nullopt).second;
+    if (!is_new) former.emplace(std::move(at->second));
+    at->second.epoch = epoch;
+    return at->second.row;
+  }
+
+  void savepoint() {
+    undo_.clear();
+    if (undo_.capacity() > kKeptRowsMax) undo_.shrink_to_fit();
+    written_before_ = written_.size();
+  }
+  void rollback() {
+    for (; !undo_.empty(); undo_.pop_back()) {
+      auto& [key, former] = undo_.back();
+      const auto at = rows_.map.find(key);
+      if (former)
+        at->second = std::move(*former);
+      else
+        rows_.erase(at);
+    }
+    written_.resize(written_before_);
+  }
+  void prune(std::uint64_t applied) {
+    auto kept = written_.begin();
+    for (; kept != written_.end() && kept->first <= applied; ++kept) {
+      const auto at = rows_.map.find(kept->second);
+      if (at->second.epoch == kept->first) rows_.erase(at);
+    }
+    erase_front(written_, kept);
+    rows_.shrink();
+    savepoint();
+  }
+
+ private:
+  Rows<Key, Row> rows_;
+  std::vector<std::pair<std::uint64_t, Key>> written_;  // each key once per epoch, oldest first
+  std::size_t written_before_ = 0;                      // the savepoint
+  std::vector<std::pair<Key, std::optional<Planned<Row>>>> undo_;
+};
+
+}  // namespace queen::store::detail

@@ -1,0 +1,79 @@
+// The typed half of Overlay (store/overlay.h).
+#pragma once
+
+#include <memory>
+
+#include "store/view.h"
+
+namespace queen::store {
+
+// Holds the changed rows by id. It does not copy or change the indexes of the base: a search takes candidates
+// from those and from the changed rows, and confirms each against the current row.
+class TypedOverlay : public View {
+ public:
+  ~TypedOverlay() override;
+
+  const Queue* queue(QueueId id) const final;
+  const Queue* find_queue(std::string_view tenant, std::string_view name) const final;
+  QueueCounters counters(QueueId id) const final;
+  const Group* group(GroupId id) const final;
+  const Group* find_group(QueueId queue, std::string_view name) const final;
+  std::size_t cursor_count(GroupId id) const final;
+  std::optional<Partition> partition(Pid pid) const final;
+  std::string_view partition_name(Pid pid) const final;
+  std::optional<Pid> find_partition(QueueId queue, std::string_view name) const final;
+  std::optional<Pid> next_pid(Pid from) const final;
+  std::optional<Pid> next_partition(QueueId queue, Pid from) const final;
+  std::optional<CursorRow> cursor(Pid pid, GroupId group) const final;
+  void each_cursor(Pid pid, VisitCursor visit) const final;
+  std::optional<Claim> next_claim(const LeaseId& lease, Pid from) const final;
+  std::optional<AppendView> next_append(Pid pid, std::int64_t offset) const final;
+  NextDue next_ready(GroupId group, Pid from, Pid end, std::int64_t now_us) const final;
+  std::uint64_t next_id() const final;
+  void put_queue(Queue queue) final;
+  void put_counters(QueueId id, const QueueCounters& counters) final;
+  void put_group(Group group) final;
+  void erase_queue(QueueId id) final;
+  void erase_group(GroupId id) final;
+  void add_partition(Pid pid, std::string_view name, const Partition& row) final;
+  void put_partition(Pid pid, const Partition& row) final;
+  void erase_partition(Pid pid) final;
+  void put_cursor(Pid pid, GroupId group, const CursorRow& row) final;
+  void erase_cursor(Pid pid, GroupId group) final;
+  void add_append(Pid pid, const AppendView& append) final;
+  void drop_appends(Pid pid, std::int64_t offset) final;
+
+  // What changes add to the store's accounts of memory.
+  struct Growth {
+    std::int64_t bytes = 0;  // negative if they free memory
+    bool adds_cursor = false;
+  };
+
+ protected:
+  explicit TypedOverlay(const View& base);
+
+  // As the methods of Overlay.
+  void set_typed_epoch(std::uint64_t epoch);
+  void prune_typed(std::uint64_t applied);
+  void clear_typed();
+  void typed_savepoint();
+  void rollback_typed();
+  std::size_t typed_changes() const;
+
+  const View& base_;
+  Growth typed_growth_;  // since the savepoint
+  mutable std::uint64_t operations_ = 0;
+
+ private:
+  struct Rows;
+
+  // Marks the partition as one whose place in the ready sets of the base may be out of date.
+  void touch(Pid pid);
+  NextDue scan_ready(const Group& group, Pid from, Pid end, std::int64_t now_us) const;
+
+  std::unique_ptr<Rows> rows_;
+  std::uint64_t epoch_ = 0;
+  std::uint64_t next_id_ = 0, saved_next_id_ = 0;
+};
+
+}  // namespace queen::store

@@ -1,0 +1,217 @@
+// The memory layout of TypedTables (internal).
+#pragma once
+
+#include <boost/intrusive/set.hpp>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <set>
+#include <tuple>
+
+#include "base/table_hash.h"
+#include "store/memory_accounts.h"
+#include "store/typed/append_chain.h"
+#include "store/typed/id_array.h"
+#include "store/typed/pid_schedule.h"
+#include "store/typed/typed_tables.h"
+
+namespace queen::store::detail {
+
+// Finds ids by the hash of a name. The caller has the names, and compares them.
+class NameIndex {
+ public:
+  void insert(std::uint64_t hash, std::uint64_t id) { entries_.insert(entry_of(hash, id)); }
+  void erase(std::uint64_t hash, std::uint64_t id) {
+    entries_.erase(entry_of(hash, id));
+    if (entries_.size() * 16 < entries_.bucket_count()) entries_.rehash(0);
+  }
+  // Returns 0 if no id has the name.
+  std::uint64_t find(std::uint64_t hash, FunctionRef<bool(std::uint64_t id)> has_name) const {
+    const auto found = entries_.find(Search{static_cast<std::uint32_t>(hash), has_name});
+    return found == entries_.end() ? 0 : found->id();
+  }
+  std::size_t size() const { return entries_.size(); }
+
+ private:
+  // It has the hash, so that the table grows without reading a name.
+  struct Entry {
+    std::uint32_t hash, id_low, id_high;
+    std::uint64_t id() const { return std::uint64_t{id_high} << 32 | id_low; }
+    bool operator==(const Entry&) const = default;
+  };
+  struct Search {
+    std::uint32_t hash;
+    FunctionRef<bool(std::uint64_t id)> has_name;
+    bool operator==(const Entry& entry) const { return hash == entry.hash && has_name(entry.id()); }
+  };
+  struct Hash {
+    using is_transparent = void;
+    std::size_t operator()(const auto& key) const { return key.hash; }
+  };
+  static Entry entry_of(std::uint64_t hash, std::uint64_t id) {
+    return {static_cast<std::uint32_t>(hash), static_cast<std::uint32_t>(id),
+            static_cast<std::uint32_t>(id >> 32)};
+  }
+
+  boost::unordered_flat_set<Entry, Hash, std::equal_to<>> entries_;
+};
+
+struct GroupSlot {
+  Group group;
+  std::size_t cursors = 0;
+  PidSchedule ready;  // by ready_at()
+};
+
+struct QueueSlot {
+  Queue queue;
+  QueueCounters counters;
+  std::uint64_t checksum = 0;  // of the counters
+  bool dirty = false;
+  IdSet pids;
+  NameIndex partition_names;
+  std::vector<GroupSlot*> registered;
+};
+
+// The whole row of a cursor that is not idle. It is in the index of leases while it has one.
+struct ActiveCursor : boost::intrusive::set_base_hook<> {
+  Pid pid;
+  GroupId group;
+  CursorRow row;
+
+  struct Key {
+    using type = std::pair<LeaseId, Pid>;
+    type operator()(const ActiveCursor& cursor) const { return {*cursor.row.worker, cursor.pid}; }
+  };
+};
+
+// Nearly all cursors are idle (see is_idle()), so only their fields are in the slot.
+struct CursorSlot {
+  GroupSlot* owner = nullptr;
+  std::int64_t committed = -1, created_at = 0;
+  std::uint64_t total_consumed = 0;
+  std::optional<ReleasedLease> released;
+  std::unique_ptr<ActiveCursor> active;
+  std::uint32_t checksum = 0;
+  bool dirty = false;
+
+  std::string_view name() const { return owner->group.name; }
+  CursorRow row() const;
+};
+
+// The changes between the starts of two deltas are a generation.
+enum class Generation : std::uint8_t { none, odd, even };
+
+// Everything of one partition, so that one lookup finds it all.
+struct PartitionSlot {
+  Partition row;
+  std::string name;
+  std::vector<CursorSlot> cursors;  // sorted by name
+  AppendChain appends;
+  std::int64_t unsaved_from = kNever;  // the appends from this offset on are in no delta yet
+  std::uint32_t checksum = 0;
+  Generation changed_in = Generation::none;
+  bool dirty = false;  // `row` has changed
+
+  // False if only cursors or appends are left.
+  bool exists() const { return row.queue != QueueId{}; }
+};
+
+// The keys that a generation has written or erased. No key is both.
+struct TypedChanges {
+  std::vector<Pid> partitions;
+  std::vector<QueueId> queues;
+  std::vector<Pid> erased_partitions;
+  std::vector<std::pair<Pid, std::int64_t>> erased_appends;
+  std::set<std::pair<Keyspace, Bytes>> erased_keys;  // of cursors and queues, which may be written again
+  TableSize size;
+
+  void count(std::size_t bytes) {
+    ++size.rows;
+    size.bytes += bytes;
+  }
+};
+
+// A checksum covers the names and fields of a row, and is the same on every node.
+std::uint32_t checksum_of(const QueueSlot& slot);
+std::uint32_t checksum_of(Pid pid, const Queue& queue, const PartitionSlot& slot);
+std::uint32_t checksum_of(Pid pid, std::string_view group, const CursorRow& cursor);
+std::uint32_t checksum_of(Pid pid, const AppendView& append);
+
+// The rows with their indexes, except that ready sets are left to the caller. Both writes and loading use it.
+class TypedRows {
+ public:
+  IdArray<std::unique_ptr<QueueSlot>> queues;
+  IdArray<std::unique_ptr<GroupSlot>> groups;
+  IdArray<PartitionSlot> partitions;
+  NameIndex queue_names, group_names;
+  boost::intrusive::multiset<ActiveCursor, boost::intrusive::key_of_value<ActiveCursor::Key>> leases;
+  std::uint64_t next_id = 1;
+
+  // These return null if there is none.
+  QueueSlot* queue(QueueId id) const;
+  GroupSlot* group(GroupId id) const;
+  const CursorSlot* cursor(const PartitionSlot& slot, GroupId id) const;
+  TableSize size(Keyspace keyspace) const { return sizes_[static_cast<std::size_t>(keyspace)]; }
+
+  QueueSlot& put_queue(Queue row);
+  GroupSlot& put_group(Group row);
+  void erase_queue(QueueId id);
+  void erase_group(GroupId id);
+  // These return the change of the bytes that the partition is charged with.
+  std::int64_t add_partition(Pid pid, PartitionSlot& slot, std::string_view name, const Partition& row);
+  std::int64_t erase_partition(Pid pid, PartitionSlot& slot);
+  std::pair<CursorSlot&, std::int64_t> put_cursor(Pid pid, PartitionSlot& slot, GroupSlot& owner,
+                                                  const CursorRow& row);
+  std::int64_t erase_cursor(PartitionSlot& slot, GroupSlot& owner);
+  std::int64_t add_append(PartitionSlot& slot, const StoredAppend& append);
+  std::int64_t drop_appends(PartitionSlot& slot, std::int64_t offset,
+                            FunctionRef<void(std::int64_t base)> dropped);
+
+ private:
+  static constexpr std::size_t kSpareCursorsMax = 4096;
+
+  std::int64_t resize(Keyspace keyspace, std::int64_t rows, std::int64_t bytes);
+  void activate(Pid pid, CursorSlot& slot, const CursorRow& row);
+  void deactivate(CursorSlot& slot);
+
+  std::array<TableSize, kKeyspaceCount> sizes_;
+  std::vector<std::unique_ptr<ActiveCursor>> spare_cursors_;
+};
+
+// A row as a checkpoint stores it. It is not `intact` if it fails its checksum in memory.
+using VisitEncoded =
+    FunctionRef<void(Keyspace keyspace, BytesView key, std::optional<BytesView> value, bool intact)>;
+
+// Gives rows their stored keys and values, in buffers that it reuses. A counter of zero has no value.
+class RowEncoder {
+ public:
+  void partition(Pid pid, const Queue& queue, const PartitionSlot& slot, VisitEncoded visit);
+  void cursor(Pid pid, const CursorSlot& slot, VisitEncoded visit);
+  void append(Pid pid, const StoredAppend& stored, VisitEncoded visit);
+  static void counters(const QueueSlot& slot, VisitEncoded visit);
+
+ private:
+  Bytes key_, value_;
+  PartitionRow named_;
+};
+
+struct TypedState {
+  VerifyReads verify_reads = VerifyReads::no;
+  TypedRows rows;
+  MemoryAccounts accounts;
+  std::uint64_t write_sum = 0;
+  std::vector<TypedTables::ReadyChange> ready_changes, taken_ready_changes;
+
+  Generation generation = Generation::odd;
+  TypedChanges changes;      // of this generation
+  TypedChanges uncollected;  // of the previous one
+  Delta* delta = nullptr;    // which receives those
+  RowEncoder encoder;
+
+  // Returns the slot, for a write. It must exist.
+  PartitionSlot& change(Pid pid);
+  // Adds the slot's changes of the previous generation, if any, to `delta`. Returns the number of rows.
+  std::size_t collect(Pid pid, PartitionSlot& slot);
+  void update_ready(const TypedView& view, Pid pid, GroupSlot& slot);
+  void build_ready(const TypedView& view, GroupSlot& slot);
+};
+
+}  // namespace queen::store::detail

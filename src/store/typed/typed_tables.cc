@@ -1,0 +1,340 @@
+// Reads and writes. typed_checkpoint.cc has deltas and loading, and typed_checks.cc verification.
+#include "store/typed/typed_tables.h"
+
+#include "base/invariant.h"
+#include "store/schema/keys.h"
+#include "store/typed/lookups.h"
+#include "store/typed/typed_state.h"
+
+namespace queen::store {
+namespace {
+
+using detail::CursorSlot;
+using detail::GroupSlot;
+using detail::PartitionSlot;
+using detail::QueueSlot;
+using detail::TypedState;
+
+// About what a row adds to a delta, besides names and hashes.
+constexpr std::size_t kEncodedPartitionBytes = 80, kEncodedCursorBytes = 120, kEncodedAppendBytes = 28,
+                      kEncodedKeyBytes = 12;
+
+void abort_unless_intact(Keyspace keyspace, BytesView key, std::optional<BytesView>, bool intact) {
+  INVARIANT(intact, "{}", row_corruption(keyspace, key, "checksum does not match in memory").what);
+}
+
+CursorRow read_cursor(const TypedState& state, Pid pid, const CursorSlot& slot) {
+  if (state.verify_reads == VerifyReads::yes) detail::RowEncoder().cursor(pid, slot, abort_unless_intact);
+  return slot.row();
+}
+
+// The options of a queue change when its partitions are ready, but not which have something to read.
+void retime_ready(const TypedView& view, GroupSlot& slot) {
+  for (Pid from; const auto pid = slot.ready.next(from, kPidEnd, kNever).pid; from = Pid{pid->value + 1})
+    slot.ready.set(*pid, ready_at(view, *pid, slot.group));
+}
+
+void erase_if_unused(TypedState& state, Pid pid, const PartitionSlot& slot) {
+  if (!slot.exists() && slot.cursors.empty() && slot.appends.empty()) state.rows.partitions.erase(pid.value);
+}
+
+}  // namespace
+
+void detail::TypedState::update_ready(const TypedView& view, Pid pid, GroupSlot& slot) {
+  if (!slot.group.row) return;
+  const TypedTables::ReadyChange ready{slot.group.queue, ready_at(view, pid, slot.group)};
+  if (slot.ready.set(pid, ready.at_us) == ready.at_us || ready.at_us == kNever) return;
+  if (ready_changes.empty() || ready_changes.back() != ready) ready_changes.push_back(ready);
+}
+
+// A pop that is woken now learns when the next partition is ready.
+void detail::TypedState::build_ready(const TypedView& view, GroupSlot& slot) {
+  slot.ready = {};
+  if (!may_have_ready(view, slot.group)) return;
+  each_pid(view, slot.group.queue, {}, [&](Pid pid) {
+    slot.ready.set(pid, ready_at(view, pid, slot.group));
+    return true;
+  });
+  ready_changes.push_back({slot.group.queue, 0});
+}
+
+TypedTables::TypedTables(VerifyReads verify_reads) : typed_(std::make_unique<TypedState>()) {
+  typed_->verify_reads = verify_reads;
+}
+TypedTables::~TypedTables() = default;
+
+const Queue* TypedTables::queue(QueueId id) const {
+  const QueueSlot* slot = typed_->rows.queue(id);
+  return slot != nullptr ? &slot->queue : nullptr;
+}
+
+const Queue* TypedTables::find_queue(std::string_view tenant, std::string_view name) const {
+  return queue({typed_->rows.queue_names.find(table_hash(tenant, name), [&](std::uint64_t id) {
+    const Queue& found = *queue({id});
+    return found.name == name && found.tenant == tenant;
+  })});
+}
+
+QueueCounters TypedTables::counters(QueueId id) const {
+  const QueueSlot* slot = typed_->rows.queue(id);
+  if (slot == nullptr) return {};
+  if (typed_->verify_reads == VerifyReads::yes) detail::RowEncoder::counters(*slot, abort_unless_intact);
+  return slot->counters;
+}
+
+const Group* TypedTables::group(GroupId id) const {
+  const GroupSlot* slot = typed_->rows.group(id);
+  return slot != nullptr ? &slot->group : nullptr;
+}
+
+const Group* TypedTables::find_group(QueueId queue, std::string_view name) const {
+  return group({typed_->rows.group_names.find(name_hash(queue, name), [&](std::uint64_t id) {
+    const Group& found = *group({id});
+    return found.queue == queue && found.name == name;
+  })});
+}
+
+std::size_t TypedTables::cursor_count(GroupId id) const {
+  const GroupSlot* slot = typed_->rows.group(id);
+  return slot != nullptr ? slot->cursors : 0;
+}
+
+std::optional<Partition> TypedTables::partition(Pid pid) const {
+  const PartitionSlot* slot = typed_->rows.partitions.find(pid.value);
+  if (slot == nullptr || !slot->exists()) return std::nullopt;
+  if (typed_->verify_reads == VerifyReads::yes)
+    detail::RowEncoder().partition(pid, *queue(slot->row.queue), *slot, abort_unless_intact);
+  return slot->row;
+}
+
+std::string_view TypedTables::partition_name(Pid pid) const {
+  const PartitionSlot* slot = typed_->rows.partitions.find(pid.value);
+  return slot != nullptr ? slot->name : std::string_view();
+}
+
+std::optional<Pid> TypedTables::find_partition(QueueId queue, std::string_view name) const {
+  const QueueSlot* slot = typed_->rows.queue(queue);
+  if (slot == nullptr) return std::nullopt;
+  const Pid pid{slot->partition_names.find(table_hash(name),
+                                           [&](std::uint64_t id) { return partition_name({id}) == name; })};
+  return pid != Pid{} ? std::optional(pid) : std::nullopt;
+}
+
+std::optional<Pid> TypedTables::next_partition(QueueId queue, Pid from) const {
+  const QueueSlot* slot = typed_->rows.queue(queue);
+  const auto id = slot != nullptr ? slot->pids.next(from.value) : std::nullopt;
+  return id ? std::optional(Pid{*id}) : std::nullopt;
+}
+
+std::optional<Pid> TypedTables::next_pid(Pid from) const {
+  std::optional<Pid> found;
+  typed_->rows.partitions.scan(from.value, [&](std::uint64_t id, const PartitionSlot&) {
+    found = Pid{id};
+    return false;
+  });
+  return found;
+}
+
+std::optional<CursorRow> TypedTables::cursor(Pid pid, GroupId group) const {
+  const PartitionSlot* slot = typed_->rows.partitions.find(pid.value);
+  const CursorSlot* found = slot != nullptr ? typed_->rows.cursor(*slot, group) : nullptr;
+  if (found == nullptr) return std::nullopt;
+  return read_cursor(*typed_, pid, *found);
+}
+
+void TypedTables::each_cursor(Pid pid, VisitCursor visit) const {
+  const PartitionSlot* slot = typed_->rows.partitions.find(pid.value);
+  if (slot == nullptr) return;
+  for (const CursorSlot& one : slot->cursors)
+    if (!visit(one.owner->group, read_cursor(*typed_, pid, one))) return;
+}
+
+std::optional<TypedView::Claim> TypedTables::next_claim(const LeaseId& lease, Pid from) const {
+  const auto found = typed_->rows.leases.lower_bound({lease, from});
+  if (found == typed_->rows.leases.end() || found->row.worker != lease) return std::nullopt;
+  return Claim{found->pid, found->group};
+}
+
+std::optional<AppendView> TypedTables::next_append(Pid pid, std::int64_t offset) const {
+  const PartitionSlot* slot = typed_->rows.partitions.find(pid.value);
+  if (slot == nullptr) return std::nullopt;
+  const auto found = slot->appends.next(offset);
+  if (!found) return std::nullopt;
+  if (typed_->verify_reads == VerifyReads::yes) detail::RowEncoder().append(pid, *found, abort_unless_intact);
+  return found->view;
+}
+
+NextDue TypedTables::next_ready(GroupId group, Pid from, Pid end, std::int64_t now_us) const {
+  const GroupSlot* slot = typed_->rows.group(group);
+  return slot != nullptr ? slot->ready.next(from, end, now_us) : NextDue{};
+}
+
+std::size_t TypedTables::pending_partitions(GroupId group) const {
+  const GroupSlot* slot = typed_->rows.group(group);
+  return slot != nullptr ? slot->ready.size() : 0;
+}
+
+std::uint64_t TypedTables::next_id() const {
+  return typed_->rows.next_id;
+}
+
+TableSize TypedTables::typed_size(Keyspace keyspace) const {
+  return typed_->rows.size(keyspace);
+}
+
+void TypedTables::put_queue(Queue row) {
+  const Queue* before = queue(row.id);
+  const bool rebuilds = changes_readiness(before, row);
+  accounts().charge(row.tenant, charged_bytes(row) - (before != nullptr ? charged_bytes(*before) : 0));
+  const QueueSlot& slot = typed_->rows.put_queue(std::move(row));
+  if (!rebuilds) return;
+  for (GroupSlot* registered : slot.registered) retime_ready(*this, *registered);
+  typed_->ready_changes.push_back({slot.queue.id, 0});
+}
+
+void TypedTables::put_counters(QueueId id, const QueueCounters& counters) {
+  QueueSlot& slot = *typed_->rows.queue(id);
+  accounts().charge(slot.queue.tenant, charged_bytes(counters) - charged_bytes(slot.counters));
+  slot.counters = counters;
+  slot.checksum = checksum_of(slot);
+  typed_->write_sum += slot.checksum;
+  if (std::exchange(slot.dirty, true)) return;
+  typed_->changes.queues.push_back(id);
+  typed_->changes.count(4 * (slot.queue.tenant.size() + slot.queue.name.size() + kEncodedKeyBytes));
+}
+
+void TypedTables::put_group(Group row) {
+  const Group* before = group(row.id);
+  const bool rebuilds = changes_readiness(before, row);
+  if (before == nullptr) accounts().charge(row.tenant, charged_bytes(row));
+  GroupSlot& slot = typed_->rows.put_group(std::move(row));
+  if (rebuilds) typed_->build_ready(*this, slot);
+}
+
+void TypedTables::erase_queue(QueueId id) {
+  const QueueSlot& slot = *typed_->rows.queue(id);
+  accounts().charge(slot.queue.tenant, -charged_bytes(slot.queue) - charged_bytes(slot.counters));
+  detail::RowEncoder::counters(slot, [&](Keyspace keyspace, BytesView key, std::optional<BytesView>, bool) {
+    typed_->changes.erased_keys.emplace(keyspace, key);
+    typed_->changes.count(key.size());
+  });
+  typed_->rows.erase_queue(id);
+}
+
+void TypedTables::erase_group(GroupId id) {
+  const Group& erased = *group(id);
+  accounts().charge(erased.tenant, -charged_bytes(erased));
+  typed_->rows.erase_group(id);
+}
+
+void TypedTables::add_partition(Pid pid, std::string_view name, const Partition& row) {
+  accounts().add_partition(pid, queue(row.queue)->tenant);
+  accounts().charge(pid, typed_->rows.add_partition(pid, typed_->rows.partitions[pid.value], name, row));
+  put_partition(pid, row);
+}
+
+void TypedTables::put_partition(Pid pid, const Partition& row) {
+  PartitionSlot& slot = typed_->change(pid);
+  const QueueSlot& owner = *typed_->rows.queue(row.queue);
+  slot.row = row;
+  slot.checksum = checksum_of(pid, owner.queue, slot);
+  typed_->write_sum += slot.checksum;
+  if (!std::exchange(slot.dirty, true))
+    typed_->changes.count(kEncodedPartitionBytes + owner.queue.name.size() + slot.name.size());
+  for (GroupSlot* registered : owner.registered) typed_->update_ready(*this, pid, *registered);
+}
+
+void TypedTables::erase_partition(Pid pid) {
+  PartitionSlot& slot = typed_->change(pid);
+  for (GroupSlot* registered : typed_->rows.queue(slot.row.queue)->registered)
+    registered->ready.set(pid, kNever);
+  accounts().charge(pid, typed_->rows.erase_partition(pid, slot));
+  slot.dirty = false;
+  typed_->write_sum -= slot.checksum;
+  typed_->changes.erased_partitions.push_back(pid);
+  typed_->changes.count(2 * kEncodedKeyBytes);
+  erase_if_unused(*typed_, pid, slot);
+}
+
+void TypedTables::put_cursor(Pid pid, GroupId group, const CursorRow& row) {
+  GroupSlot& owner = *typed_->rows.group(group);
+  const std::size_t cursors_before = owner.cursors;
+  const auto [slot, bytes] = typed_->rows.put_cursor(pid, typed_->change(pid), owner, row);
+  accounts().charge(pid, bytes);
+  typed_->write_sum += slot.checksum;
+  detail::TypedChanges& changes = typed_->changes;
+  if (!std::exchange(slot.dirty, true))
+    changes.count(kEncodedCursorBytes + slot.name().size() + row.metadata.size());
+  if (owner.cursors > cursors_before && !changes.erased_keys.empty())
+    changes.erased_keys.erase({Keyspace::cursors, cursor_key(pid, slot.name())});
+  typed_->update_ready(*this, pid, owner);
+}
+
+void TypedTables::erase_cursor(Pid pid, GroupId group) {
+  PartitionSlot& slot = typed_->change(pid);
+  GroupSlot& owner = *typed_->rows.group(group);
+  accounts().charge(pid, typed_->rows.erase_cursor(slot, owner));
+  Bytes key = cursor_key(pid, owner.group.name);
+  typed_->write_sum -= xxh3_64(key);
+  typed_->changes.count(key.size());
+  typed_->changes.erased_keys.emplace(Keyspace::cursors, std::move(key));
+  typed_->update_ready(*this, pid, owner);
+  erase_if_unused(*typed_, pid, slot);
+}
+
+void TypedTables::add_append(Pid pid, const AppendView& append) {
+  PartitionSlot& slot = typed_->change(pid);
+  const std::uint32_t checksum = detail::checksum_of(pid, append);
+  accounts().charge(pid, typed_->rows.add_append(slot, {append, checksum}));
+  slot.unsaved_from = std::min(slot.unsaved_from, append.base);
+  typed_->write_sum += checksum;
+  typed_->changes.count(kEncodedAppendBytes + append.hashes.size());
+}
+
+void TypedTables::drop_appends(Pid pid, std::int64_t offset) {
+  if (typed_->rows.partitions.find(pid.value) == nullptr) return;
+  PartitionSlot& slot = typed_->change(pid);
+  const std::int64_t bytes = typed_->rows.drop_appends(slot, offset, [&](std::int64_t base) {
+    if (base >= slot.unsaved_from) return;
+    typed_->changes.erased_appends.emplace_back(pid, base);
+    typed_->changes.count(kEncodedKeyBytes);
+  });
+  accounts().charge(pid, bytes);
+  typed_->write_sum += static_cast<std::uint64_t>(bytes);
+  erase_if_unused(*typed_, pid, slot);
+}
+
+std::vector<TypedTables::ReadyChange>& TypedTables::take_ready_changes() {
+  typed_->taken_ready_changes.swap(typed_->ready_changes);
+  typed_->ready_changes.clear();
+  return typed_->taken_ready_changes;
+}
+
+std::uint64_t TypedTables::take_typed_write_sum() {
+  return std::exchange(typed_->write_sum, 0);
+}
+
+detail::MemoryAccounts& TypedTables::accounts() {
+  return typed_->accounts;
+}
+const detail::MemoryAccounts& TypedTables::accounts() const {
+  return typed_->accounts;
+}
+
+void TypedTables::charge_typed(detail::MemoryAccounts& to) const {
+  typed_->rows.queues.each([&](std::uint64_t, const auto& slot) {
+    to.charge(slot->queue.tenant, charged_bytes(slot->queue) + charged_bytes(slot->counters));
+  });
+  typed_->rows.groups.each(
+      [&](std::uint64_t, const auto& slot) { to.charge(slot->group.tenant, charged_bytes(slot->group)); });
+  typed_->rows.partitions.each([&](std::uint64_t id, const PartitionSlot& slot) {
+    if (slot.exists()) to.add_partition({id}, queue(slot.row.queue)->tenant);
+    std::int64_t bytes = slot.exists() ? charged_partition_bytes(slot.name) : 0;
+    for (const CursorSlot& one : slot.cursors) bytes += charged_bytes(one.row());
+    for (auto at = slot.appends.next(0); at; at = slot.appends.next(at->view.end + 1))
+      bytes += charged_bytes(at->view);
+    to.charge(Pid{id}, bytes);
+  });
+}
+
+}  // namespace queen::store

@@ -1,0 +1,113 @@
+// The typed half of the store: partitions, cursors, appends and counters in arrays by id, and the indexes
+// that are derived from them (names, a queue's partitions, leases and ready sets). Store adds the ordered
+// tables and the lock, whose rules apply here too.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "store/integrity.h"
+#include "store/view.h"
+
+namespace queen::store {
+
+class Delta;
+namespace detail {
+class MemoryAccounts;
+struct TypedState;
+}  // namespace detail
+
+// With VerifyReads::yes, reading a corrupt row aborts the process.
+enum class VerifyReads : bool { no, yes };
+
+struct TableSize {
+  std::size_t rows = 0, bytes = 0;
+};
+
+class TypedTables : public View {
+ public:
+  ~TypedTables() override;
+
+  const Queue* queue(QueueId id) const final;
+  const Queue* find_queue(std::string_view tenant, std::string_view name) const final;
+  QueueCounters counters(QueueId id) const final;
+  const Group* group(GroupId id) const final;
+  const Group* find_group(QueueId queue, std::string_view name) const final;
+  std::size_t cursor_count(GroupId id) const final;
+  std::optional<Partition> partition(Pid pid) const final;
+  std::string_view partition_name(Pid pid) const final;
+  std::optional<Pid> find_partition(QueueId queue, std::string_view name) const final;
+  std::optional<Pid> next_pid(Pid from) const final;
+  std::optional<Pid> next_partition(QueueId queue, Pid from) const final;
+  std::optional<CursorRow> cursor(Pid pid, GroupId group) const final;
+  void each_cursor(Pid pid, VisitCursor visit) const final;
+  std::optional<Claim> next_claim(const LeaseId& lease, Pid from) const final;
+  std::optional<AppendView> next_append(Pid pid, std::int64_t offset) const final;
+  NextDue next_ready(GroupId group, Pid from, Pid end, std::int64_t now_us) const final;
+  std::uint64_t next_id() const final;
+  void put_queue(Queue queue) final;
+  void put_counters(QueueId id, const QueueCounters& counters) final;
+  void put_group(Group group) final;
+  void erase_queue(QueueId id) final;
+  void erase_group(GroupId id) final;
+  void add_partition(Pid pid, std::string_view name, const Partition& row) final;
+  void put_partition(Pid pid, const Partition& row) final;
+  void erase_partition(Pid pid) final;
+  void put_cursor(Pid pid, GroupId group, const CursorRow& row) final;
+  void erase_cursor(Pid pid, GroupId group) final;
+  void add_append(Pid pid, const AppendView& append) final;
+  void drop_appends(Pid pid, std::int64_t offset) final;
+
+  // Returns the number of partitions in which the group has something to read, now or later.
+  std::size_t pending_partitions(GroupId group) const;
+  // Returns the rows of `partitions`, `cursors` or `txns` and what they are charged with, in constant time.
+  TableSize typed_size(Keyspace keyspace) const;
+
+  // Returns the times that writes have put into ready sets since the last call, for waking up pops. The
+  // result is valid until the next call, and may have repeats. Requires the write lock.
+  struct ReadyChange {
+    QueueId queue;
+    std::int64_t at_us = 0;
+    auto operator<=>(const ReadyChange&) const = default;
+  };
+  std::vector<ReadyChange>& take_ready_changes();
+
+  // Compares every derived index and count with the rows. Returns a line for each that differs.
+  std::vector<std::string> check_indexes() const;
+
+ protected:
+  explicit TypedTables(VerifyReads verify_reads);
+
+  detail::MemoryAccounts& accounts();
+  const detail::MemoryAccounts& accounts() const;
+  // Charges all typed rows, and tells `to` the tenant of each partition, so call it first.
+  void charge_typed(detail::MemoryAccounts& to) const;
+  // Returns the sum of the checksums of the rows written since the last call.
+  std::uint64_t take_typed_write_sum();
+
+  // Decodes a row of a checkpoint. Tables must come in the order of Keyspace and keys in ascending order,
+  // from one thread. Errors: corrupt (names the keyspace, key and cause).
+  Status load_typed(Keyspace keyspace, BytesView key, BytesView value);
+  // Reads `queues` and `groups`, ignoring rows that do not decode, and builds the indexes.
+  void end_typed_load();
+  // Visits the rows of a typed keyspace as a checkpoint stores them, in key order.
+  void scan_typed(Keyspace keyspace, const Visit& visit) const;
+
+  // Estimates the rows and encoded bytes that have changed since begin_typed_delta().
+  TableSize typed_changes() const;
+  // Starts encoding the changed rows, as they are now, into `out`, which must stay in place until
+  // collect_typed() returns false. Until then a write adds its partition to `out` first, so `out` is guarded
+  // by the write lock. A row that fails its checksum is added with a wrong one, which fails the checkpoint.
+  void begin_typed_delta(Delta& out);
+  // Encodes about `rows` more rows. Returns whether some are left. Requires the write lock.
+  bool collect_typed(std::size_t rows);
+
+  // Like Store::verify(), for a typed keyspace, under the caller's lock. A step may exceed `rows_max` by the
+  // cursors of one partition.
+  Result<VerifyProgress> verify_typed(const ScanPosition& from, std::size_t rows_max) const;
+
+ private:
+  std::unique_ptr<detail::TypedState> typed_;
+};
+
+}  // namespace queen::store
