@@ -7,6 +7,7 @@ option(QUEEN_FUZZ "Build the libFuzzer targets (needs Clang)" OFF)
 option(QUEEN_COVERAGE "Instrument the storage engine and the sink for gcov" OFF)
 option(QUEEN_MUTATIONS "Build a copy of src/ with the patches in tests/mutations applied" OFF)
 option(QUEEN_PRECOMPILE_HEADERS "Parse the most common headers once for all modules" OFF)
+set(QUEEN_HOT_PATH_OPTIONS "" CACHE STRING "Further compiler options for the modules that handle every message")
 set(QUEEN_SANITIZE "" CACHE STRING "Value of -fsanitize, for example address,undefined")
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)

@@ -35,3 +35,8 @@ if(QUEEN_COVERAGE)
     target_compile_options(queen_${module} PRIVATE --coverage -fprofile-update=single)
   endforeach()
 endif()
+
+# The code that runs for every message is many small functions, which GCC inlines only at -O3.
+foreach(module base json store machine)
+  target_compile_options(queen_${module} PRIVATE ${QUEEN_HOT_PATH_OPTIONS})
+endforeach()

@@ -203,7 +203,7 @@ void Node::serve() {
   heap_executor_ = std::make_unique<ThreadExecutor>("queen-heap", clock_);
   heap_executor_->post([this] { watch_heap(); });
   api_timers_ = std::make_unique<ThreadExecutor>("queen-calls", clock_);
-  parsers_ = std::make_unique<ThreadPool>("queen-parse", settings_.http.threads);
+  parsers_ = std::make_unique<ThreadPool>("queen-parse", settings_.http.threads + 1);
   auto routes = std::make_shared<auth::RouteTable>();
   api::ApiSettings api = settings_.api;
   api.version = kVersion;

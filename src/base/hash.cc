@@ -5,7 +5,8 @@
 namespace queen {
 
 std::uint64_t xxh3_64(std::string_view bytes, std::uint64_t seed) {
-  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
+  return seed == 0 ? XXH3_64bits(bytes.data(), bytes.size())
+                   : XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }
 
 Hash128 xxh3_128(std::string_view bytes) {

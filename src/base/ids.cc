@@ -24,13 +24,18 @@ std::uint64_t split_mix(std::uint64_t& state) {
 }  // namespace
 
 Uuid::Text Uuid::text() const {
+  static constexpr auto kDigitPairs = [] {
+    std::array<std::array<char, 2>, 256> pairs{};
+    for (std::size_t i = 0; i < pairs.size(); ++i) pairs[i] = {kUuidDigits[i >> 4], kUuidDigits[i & 15]};
+    return pairs;
+  }();
   Text out;
   std::size_t at = 0;
 #pragma GCC unroll 16
   for (std::size_t i = 0; i < 16; ++i) {
     if (i == 4 || i == 6 || i == 8 || i == 10) out[at++] = '-';
-    out[at++] = kUuidDigits[bytes[i] >> 4];
-    out[at++] = kUuidDigits[bytes[i] & 15];
+    std::memcpy(&out[at], kDigitPairs[bytes[i]].data(), 2);
+    at += 2;
   }
   return out;
 }

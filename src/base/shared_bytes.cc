@@ -1,6 +1,7 @@
 #include "base/shared_bytes.h"
 
 #include "base/invariant.h"
+#include "base/prefetch.h"
 
 namespace queen {
 
@@ -14,6 +15,8 @@ void repack(std::span<SharedBytes* const> slices) {
 SharedBuffer::SharedBuffer(std::size_t bytes) {
   if (bytes == 0) return;
   auto memory = std::make_shared_for_overwrite<char[]>(bytes);
+  // Counting a slice waits for all earlier writes, so each of their cache misses would be a stall.
+  prefetch_bytes(memory.get(), std::min<std::size_t>(bytes, 64 << 10));
   rest_ = {memory.get(), bytes};
   owner_ = std::move(memory);
 }

@@ -78,7 +78,7 @@ std::optional<std::int64_t> take_time(std::string_view& text, std::size_t fracti
 
 }  // namespace
 
-void append_iso_micros(std::string& out, std::int64_t us) {
+[[gnu::flatten]] void append_iso_micros(std::string& out, std::int64_t us) {
   constexpr std::int64_t kUsPerDay = 86'400'000'000;
   // chrono::year has 16 bits, too few for `us`. The calendar repeats every 400 years.
   constexpr std::int64_t kDaysPer400Years = 146'097;
@@ -209,15 +209,20 @@ std::string percent_decode(std::string_view text, PlusIs plus) {
   return out;
 }
 
-void append_json_string(std::string& out, std::string_view text) {
+// Out of line, so that the common case needs no stack frame for the builder.
+[[gnu::noinline]] static void append_escaped(std::string& out, std::string_view text) {
+  simdjson::builder::string_builder escaped;
+  escaped.escape_and_append(text);
+  out += escaped.view().value();
+}
+
+[[gnu::flatten]] void append_json_string(std::string& out, std::string_view text) {
   out += '"';
   const char* end = text.data() + text.size();
   if (find_json_escape(text.data(), end) == end) {
     out += text;  // the common case, which avoids the builder's allocation
   } else {
-    simdjson::builder::string_builder escaped;
-    escaped.escape_and_append(text);
-    out += escaped.view().value();
+    append_escaped(out, text);
   }
   out += '"';
 }

@@ -79,7 +79,7 @@ struct Settings {
   std::size_t groups_per_queue_max = 1'000;
   std::size_t pipeline = 8;  // entries in flight
   // On a single node, commands that total less than this wait until no entry is in flight.
-  std::uint64_t pipelined_bytes_min = 16 << 10;
+  std::uint64_t pipelined_bytes_min = 256 << 10;
   std::size_t command_queue_depth = 16384;
   std::uint64_t entry_bytes_max = 96ULL << 20;
   int zstd_level = 1;

@@ -2,10 +2,11 @@
 // hashing, this spreads even a few keep-alive connections evenly.
 #include "http/server.h"
 
+#include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <exception>
+#include <thread>
 
 #include "base/text.h"
 #include "http/detail/worker.h"
@@ -14,12 +15,10 @@ namespace queen::http {
 
 namespace {
 
+using boost::asio::ip::tcp;
 using detail::Shared;
-using detail::Socket;
-using detail::tcp;
 using detail::Worker;
 using IoError = boost::system::error_code;
-using Acceptor = boost::asio::basic_socket_acceptor<tcp, boost::asio::io_context::executor_type>;
 
 // Delay before accepting again when out of descriptors or memory.
 constexpr std::chrono::milliseconds kAcceptRetry{100};
@@ -37,6 +36,20 @@ Error bind_error(const ServerSettings& settings, const IoError& error) {
       Errc::unavailable,
       "cannot listen on " + settings.bind_address + " port " + std::to_string(settings.port) + ": " + cause,
       error.category() == boost::system::system_category() ? error.value() : 0};
+}
+
+// Takes the socket out of Asio. Returns nullopt if the client has already gone.
+std::optional<detail::Socket> prepare_socket(tcp::socket& socket) {
+  IoError error;
+  const tcp::endpoint peer = socket.remote_endpoint(error);
+  if (!error) socket.set_option(tcp::no_delay(true), error);
+  if (!error) socket.non_blocking(true, error);
+  if (error) return std::nullopt;
+  // A listener on `::` sees IPv4 clients as `::ffff:a.b.c.d`.
+  auto address = peer.address();
+  if (address.is_v6() && address.to_v6().is_v4_mapped())
+    address = make_address_v4(boost::asio::ip::v4_mapped, address.to_v6());
+  return detail::Socket{detail::Descriptor(socket.release()), address.to_string(), peer.port()};
 }
 
 class BeastServer final : public Server {
@@ -58,7 +71,7 @@ class BeastServer final : public Server {
 
  private:
   void accept_next();
-  void on_accept(const IoError& error, Socket socket);
+  void on_accept(const IoError& error, tcp::socket socket);
   void accept_later(std::string_view cause);
   void close_acceptor();
 
@@ -68,9 +81,11 @@ class BeastServer final : public Server {
   std::uint16_t port_ = 0;
   bool stopped_ = false;
 
-  // After start(), only the first worker's thread uses the remaining members.
-  std::unique_ptr<Acceptor> acceptor_;
-  std::unique_ptr<boost::asio::steady_timer> accept_timer_;
+  std::jthread accept_thread_;
+  // While that runs, only it uses the remaining members.
+  boost::asio::io_context context_{1};
+  tcp::acceptor acceptor_{context_};
+  boost::asio::steady_timer accept_timer_{context_};
   std::size_t next_worker_ = 0;
   bool accept_paused_ = false;
 };
@@ -79,8 +94,6 @@ BeastServer::BeastServer(ServerSettings settings, Clock& clock, Logger log)
     : shared_(std::make_shared<Shared>(std::move(settings), clock, std::move(log))) {
   const int threads = std::max(shared_->settings.threads, 1);
   for (int i = 0; i < threads; ++i) workers_.push_back(std::make_shared<Worker>(shared_));
-  acceptor_ = std::make_unique<Acceptor>(workers_.front()->context());
-  accept_timer_ = std::make_unique<boost::asio::steady_timer>(workers_.front()->context());
 }
 
 Status BeastServer::load_certificate() {
@@ -94,42 +107,44 @@ Status BeastServer::load_certificate() {
 IoError BeastServer::bind() {
   const ServerSettings& settings = shared_->settings;
   IoError error;
-  tcp::resolver resolver(workers_.front()->context());
+  tcp::resolver resolver(context_);
   const auto found =
       resolver.resolve(settings.bind_address, std::to_string(settings.port), tcp::resolver::passive, error);
   if (error) return error;
   const tcp::endpoint endpoint = found.begin()->endpoint();
-  acceptor_->open(endpoint.protocol(), error);
-  if (!error) acceptor_->set_option(tcp::acceptor::reuse_address(true), error);
-  if (!error) acceptor_->bind(endpoint, error);
+  acceptor_.open(endpoint.protocol(), error);
+  if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
+  if (!error) acceptor_.bind(endpoint, error);
   // The kernel lowers this to net.core.somaxconn. SOMAXCONN is 128 in the headers of older C libraries.
   constexpr int kBacklog = 65'535;
-  if (!error) acceptor_->listen(kBacklog, error);
-  if (!error) port_ = acceptor_->local_endpoint(error).port();
+  if (!error) acceptor_.listen(kBacklog, error);
+  if (!error) port_ = acceptor_.local_endpoint(error).port();
   return error;
 }
 
 void BeastServer::start() {
   accept_next();
   for (std::size_t i = 0; i < workers_.size(); ++i) workers_[i]->start(static_cast<int>(i));
+  accept_thread_ = std::jthread([this] {
+    ::pthread_setname_np(::pthread_self(), "http-accept");
+    context_.run();
+  });
 }
 
 void BeastServer::accept_next() {
   if (shared_->connections.load() >= shared_->settings.connections_max)
     return accept_later("connection limit");
-  Worker& worker = *workers_[next_worker_];
-  acceptor_->async_accept(
-      worker.context(), [this](const IoError& error, Socket socket) { on_accept(error, std::move(socket)); });
+  acceptor_.async_accept(
+      [this](const IoError& error, tcp::socket socket) { on_accept(error, std::move(socket)); });
 }
 
-void BeastServer::on_accept(const IoError& error, Socket socket) {
-  if (!acceptor_->is_open()) return;
+void BeastServer::on_accept(const IoError& error, tcp::socket socket) {
   if (is_resource_exhausted(error)) return accept_later(error.message());
   // Other errors mean that the client disconnected before the accept.
-  if (!error) {
+  if (auto prepared = error ? std::nullopt : prepare_socket(socket)) {
     accept_paused_ = false;
     shared_->connections.fetch_add(1);
-    workers_[next_worker_]->post_connection(std::move(socket));
+    workers_[next_worker_]->post_connection(*std::move(prepared));
     next_worker_ = (next_worker_ + 1) % workers_.size();
   }
   accept_next();
@@ -139,16 +154,17 @@ void BeastServer::on_accept(const IoError& error, Socket socket) {
 void BeastServer::accept_later(std::string_view cause) {
   if (!accept_paused_) shared_->log.warn("http_accept_paused", {{"cause", cause}});
   accept_paused_ = true;
-  accept_timer_->expires_after(kAcceptRetry);
-  accept_timer_->async_wait([this](const IoError& cancelled) {
-    if (!cancelled && acceptor_->is_open()) accept_next();
+  accept_timer_.expires_after(kAcceptRetry);
+  accept_timer_.async_wait([this](const IoError& cancelled) {
+    if (!cancelled) accept_next();
   });
 }
 
 void BeastServer::close_acceptor() {
+  context_.stop();
+  if (accept_thread_.joinable()) accept_thread_.join();
   IoError error;
-  acceptor_->close(error);
-  accept_timer_->cancel();
+  acceptor_.close(error);
 }
 
 void BeastServer::set_routes(std::shared_ptr<const Routes> routes) {
@@ -166,22 +182,17 @@ void BeastServer::drain(std::int64_t grace_us, UniqueFunction<void()> drained) {
     shared_->drained = std::move(drained);
   }
   const std::int64_t deadline_us = shared_->clock.mono_us() + grace_us;
-  boost::asio::post(workers_.front()->context(), [this, deadline_us] {
-    // Close the acceptor first, so that a connection count of zero is final.
-    close_acceptor();
-    shared_->draining.store(true);
-    for (const auto& worker : workers_) worker->post_drain(deadline_us);
-  });
+  // Close the acceptor first, so that a connection count of zero is final.
+  close_acceptor();
+  shared_->draining.store(true);
+  for (const auto& worker : workers_) worker->post_drain(deadline_us);
 }
 
 void BeastServer::stop() {
   if (std::exchange(stopped_, true)) return;
-  boost::asio::post(workers_.front()->context(), [this] { close_acceptor(); });
+  close_acceptor();
   for (const auto& worker : workers_) worker->post_close();
   for (const auto& worker : workers_) worker->join();
-  // Both refer to the first worker's context.
-  acceptor_.reset();
-  accept_timer_.reset();
   shared_->certificate.reset();
   shared_->maybe_drained(Shared::Force::yes);
 }

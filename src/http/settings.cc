@@ -5,7 +5,7 @@ namespace queen::http {
 
 ServerSettings read_settings(config::Reader& in, unsigned cores, std::uint64_t memory_bytes) {
   ServerSettings out;
-  out.threads = static_cast<int>(std::clamp(cores, 1U, 8U));
+  out.threads = static_cast<int>(std::clamp(cores, 2U, 9U)) - 1;  // one core is left to the planner
   in.section("Server");
   in.integer(out.port, "PORT", {0, 65535}, "HTTP port; 0 lets the system choose one.");
   const auto& bind = in.text(out.bind_address, "QUEEN_BIND_ADDR",

@@ -15,7 +15,7 @@ namespace queen {
 namespace {
 
 bool is_whitespace(char c) {
-  return c == ' ' || c == '\n' || c == '\r' || c == '\t';
+  return c <= ' ' && (c == ' ' || c == '\n' || c == '\r' || c == '\t');
 }
 
 // Validates one value without recursion. Each method returns the position after the input it consumed, or
@@ -42,7 +42,7 @@ class Validator {
   }
 
   // Consumes one value. The caller must skip leading whitespace.
-  const char* value(const char* at) {
+  [[gnu::noinline, gnu::flatten]] const char* value(const char* at) {
     depth_ = 0;
     at = begin_value(at);
     while (at != nullptr && depth_ > 0) at = after_value(at);
@@ -50,7 +50,7 @@ class Validator {
   }
 
  private:
-  const char* escape(const char* at) const {
+  [[gnu::noinline]] const char* escape(const char* at) const {
     if (at == end_) return nullptr;
     if (*at == 'u') {
       if (end_ - at < 5) return nullptr;

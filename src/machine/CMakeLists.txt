@@ -39,6 +39,7 @@ queen_add_module(machine
   plan/dedup/dedup_index.cc
   plan/dedup/evicted_id_check.cc
   plan/planner.cc
+  plan/prefetch.cc
   plan/tombstones.cc
   verify/check_state.cc)
 target_link_libraries(queen_machine

@@ -33,6 +33,7 @@ target_link_libraries(queen_store
 if(BUILD_TESTING)
   queen_add_unit_tests(store
     tests/checkpoint_test.cc
+    tests/id_array_test.cc
     tests/journal_test.cc
     tests/keys_test.cc
     tests/overlay_test.cc

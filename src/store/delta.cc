@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/invariant.h"
+#include "base/prefetch.h"
 #include "store/table/key_order.h"
 
 namespace queen::store {
@@ -23,7 +24,7 @@ std::size_t DeltaRow::encoded_bytes() const {
   return kDeltaRowHeaderBytes + key.size() + (value ? value->size() + sizeof checksum : 0);
 }
 
-void DeltaRow::append_to(Bytes& out) const {
+[[gnu::flatten]] void DeltaRow::append_to(Bytes& out) const {
   char header[kDeltaRowHeaderBytes] = {static_cast<char>(keyspace)};
   store_le(header + 1, static_cast<std::uint16_t>(key.size()));
   store_le(header + 3, static_cast<std::uint32_t>(value ? value->size() + 1 : 0));
@@ -89,8 +90,12 @@ bool Delta::Table::each(Visit visit) const {
   };
   if (!std::ranges::is_sorted(places, before)) std::ranges::sort(places, before);
   BytesView previous;
-  for (const DeltaPlace& place : places) {
-    const DeltaRow row = row_at(place);
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    constexpr std::size_t kAhead = 16;
+    const DeltaPlace& later = places[std::min(i + kAhead, places.size() - 1)];
+    const BytesView start = BytesView(chunks[later.chunk]).substr(later.offset, 2 * kCacheLineBytes);
+    prefetch_bytes(start.data(), start.size());
+    const DeltaRow row = row_at(places[i]);
     if (row.key != previous && !visit(row)) return false;
     previous = row.key;
   }

@@ -168,8 +168,8 @@ struct AckResult {
 BOOST_DESCRIBE_STRUCT(AckResult, (), (index, transaction_id, success, error, lease_released, dlq, noop))
 
 // Writes an array of AckResult to the empty `text`.
-std::string render_ack(const std::vector<SharedBytes>& transaction_ids, const machine::AckOutcome& outcome,
-                       std::string text) {
+[[gnu::flatten]] std::string render_ack(const std::vector<SharedBytes>& transaction_ids,
+                                        const machine::AckOutcome& outcome, std::string text) {
   text.reserve(2 + 192 * outcome.items.size());
   text += '[';
   // Runs once per message, so it appends a few large fragments instead of one field at a time.

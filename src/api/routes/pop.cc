@@ -206,7 +206,8 @@ void append_message_head(std::string& text, const broker::Message& message) {
   JsonWriter(text).instant(message.ts_us);
 }
 
-void render_popped_messages(std::string& text, const PopEcho& echo, const broker::PopResponse& result) {
+[[gnu::flatten]] void render_popped_messages(std::string& text, const PopEcho& echo,
+                                             const broker::PopResponse& result) {
   bool first = true;
   for (const broker::PopPart& part : result.parts) {
     std::size_t tail_at = 0, tail_bytes = 0;  // in `text`, once the first message has it

@@ -135,8 +135,8 @@ BOOST_DESCRIBE_STRUCT(PushResult, (), (index, message_id, transaction_id, queue_
 
 // Writes a PushResult. Runs once per message, so it appends a few large fragments instead of one field at a
 // time.
-void render_item(std::string& text, const broker::PushItem& item, std::size_t position,
-                 const Uuid& generated_id, const broker::PushItemResponse& result) {
+[[gnu::flatten]] void render_item(std::string& text, const broker::PushItem& item, std::size_t position,
+                                  const Uuid& generated_id, const broker::PushItemResponse& result) {
   using Status = broker::PushItemResponse::Status;
   text += position == 0 ? R"({"index":)" : R"(,{"index":)";
   JsonWriter(text).number(position);

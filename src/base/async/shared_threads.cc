@@ -2,11 +2,36 @@
 
 #include <fmt/format.h>
 #include <pthread.h>
+#include <semaphore.h>
 
 #include <list>
 #include <utility>
 
+#include "base/async/wake_batch.h"
+
 namespace queen {
+
+namespace {
+
+// A thread that a condition variable wakes makes a second system call to unlock the mutex, and
+// std::counting_semaphore spins.
+class Semaphore {
+ public:
+  Semaphore() { ::sem_init(&count_, 0, 0); }
+  ~Semaphore() { ::sem_destroy(&count_); }
+  Semaphore(const Semaphore&) = delete;
+  Semaphore& operator=(const Semaphore&) = delete;
+
+  void release() { ::sem_post(&count_); }
+  void acquire() {
+    while (::sem_wait(&count_) != 0) continue;  // a signal interrupted it
+  }
+
+ private:
+  sem_t count_;
+};
+
+}  // namespace
 
 class SharedThreads::Scheduler {
  public:
@@ -28,7 +53,7 @@ class SharedThreads::Scheduler {
       const std::lock_guard lock(mutex_);
       stopping_ = true;
     }
-    for (Worker& worker : workers_) worker.wake.notify_one();
+    for (Worker& worker : workers_) worker.wake->release();
     for (Worker& worker : workers_) worker.thread.join();
   }
 
@@ -86,8 +111,8 @@ class SharedThreads::Scheduler {
   struct Worker {
     const Scheduler* scheduler = nullptr;
     Lane* deferred = nullptr;  // a turn that its running task has reserved for it
-    bool idle = false;
-    std::condition_variable wake;
+    // Shared with delayed wake-ups, which may outlive the scheduler.
+    const std::shared_ptr<Semaphore> wake = std::make_shared<Semaphore>();
     std::thread thread;
   };
 
@@ -103,9 +128,8 @@ class SharedThreads::Scheduler {
     if (idle_.empty()) return lock.unlock();
     Worker& worker = *idle_.back();
     idle_.pop_back();
-    worker.idle = false;
     lock.unlock();
-    worker.wake.notify_one();
+    WakeBatch::add([wake = worker.wake] { wake->release(); });
   }
 
   void wait(std::unique_lock<std::mutex>& lock, const std::function<bool()>& done) {
@@ -117,9 +141,10 @@ class SharedThreads::Scheduler {
   // Returns null when the scheduler stops.
   Lane* take_offered(Worker& worker, std::unique_lock<std::mutex>& lock) {
     while (offered_.empty() && !stopping_) {
-      worker.idle = true;
       idle_.push_back(&worker);
-      worker.wake.wait(lock, [&] { return !worker.idle || stopping_; });
+      lock.unlock();
+      worker.wake->acquire();
+      lock.lock();
     }
     if (stopping_) return nullptr;
     Lane* lane = offered_.front();

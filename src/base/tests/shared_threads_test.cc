@@ -6,6 +6,8 @@
 #include <future>
 #include <latch>
 
+#include "base/async/wake_batch.h"
+
 namespace queen::shared_threads_test {
 namespace {
 
@@ -16,6 +18,25 @@ class SharedThreadsTest : public ::testing::Test {
   const std::unique_ptr<Executor> first_ = threads_.thread("first"), second_ = threads_.thread("second");
   const std::unique_ptr<Pool> pool_ = threads_.pool("pool", 2);
 };
+
+TEST(WakeBatch, DelaysWakeUpsUntilTheInnermostBatchEnds) {
+  std::string woken;
+  const auto wake = [&](char who) { WakeBatch::add([&woken, who] { woken += who; }); };
+  {
+    WakeBatch outer;
+    wake('b');
+    {
+      WakeBatch inner;
+      wake('a');
+      EXPECT_EQ(woken, "");
+    }
+    outer.flush();
+    wake('c');
+    EXPECT_EQ(woken, "ab");
+  }
+  wake('d');
+  EXPECT_EQ(woken, "abcd");
+}
 
 TEST_F(SharedThreadsTest, DeferredWorkContinuesOnTheCallersThread) {
   std::thread::id started;

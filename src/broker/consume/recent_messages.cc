@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "base/prefetch.h"
 #include "broker/query/reads.h"
 
 namespace queen::broker {
@@ -12,8 +13,16 @@ constexpr std::uint64_t kRecentBlockBytesMax = 256 << 10;
 // An append is indexed at its first offset and at each multiple of this, so that a claim that starts inside
 // it finds it in a few steps back.
 constexpr std::uint64_t kRecentKeyStride = 16;
-// The memory of a key when the index has just grown.
-constexpr std::uint64_t kRecentKeyBytes = 64;
+// The index takes this part of the memory, which is a key for every 128 bytes.
+constexpr std::uint64_t kRecentIndexShare = 16;
+// A position has 56 bits, which last for 64 PiB. After that nothing is found.
+constexpr unsigned kRecentTagBits = 8;
+
+// Two consecutive offsets share a set.
+std::uint64_t recent_hash(Pid pid, std::uint64_t offset) {
+  const std::uint64_t mixed = (pid.value * 0xD6E8'FEB8'6659'FD93ULL + offset / 2) * 0x9E37'79B9'7F4A'7C15ULL;
+  return mixed ^ mixed >> 32 ^ offset % 2;
+}
 
 void each_indexed_offset(const auto& append, const auto& visit) {
   const std::uint64_t end = append.base_offset + append.count;
@@ -36,6 +45,10 @@ RecentMessages::RecentMessages(std::uint64_t bytes_max, Executor& timers)
 void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
   const std::int64_t now_us = timers_.clock().mono_us();
   const std::lock_guard lock(mutex_);
+  index_.resize(bytes_max_ / kRecentIndexShare / sizeof(Set));
+  if (index_.empty()) return;
+  for (const qlog::MessageToWrite& record : records)
+    prefetch_bytes(&index_[set_of(recent_hash(record.pid, record.base_offset))], 1);
   for (const qlog::MessageToWrite& record : records) {
     if (sizeof(Append) + record.payload.size() > block_bytes_) continue;
     Append append{record.pid,
@@ -56,44 +69,44 @@ void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
 
 void RecentMessages::insert(const Append& append, BytesView stored, std::int64_t now_us) {
   if (blocks_.empty() || blocks_.back().records.size() + sizeof append + stored.size() > block_bytes_) {
-    // Leave room for the keys of the new block too, so that a full ring reuses its blocks.
-    blocks_.push_back(used_bytes() + 2 * block_bytes_ > bytes_max_ ? take_oldest() : Block{});
+    blocks_.push_back(used_bytes() + block_bytes_ > bytes_max_ ? take_oldest() : Block{});
     blocks_.back().records.reserve(block_bytes_);
   }
   Block& block = blocks_.back();
-  const char* const record = block.records.data() + block.records.size();
+  const std::uint64_t position =
+      (first_block_ + blocks_.size() - 1) * kRecentBlockBytesMax + block.records.size();
   block.records.append(reinterpret_cast<const char*>(&append), sizeof append).append(stored);
   block.written_mono_us = now_us;
-  each_indexed_offset(append, [&](std::uint64_t offset) { index_[Key{append.pid.value, offset}] = record; });
-  while (used_bytes() > bytes_max_) take_oldest();
+  each_indexed_offset(append, [&](std::uint64_t offset) {
+    const std::uint64_t hash = recent_hash(append.pid, offset);
+    auto& keys = index_[set_of(hash)].keys;
+    std::shift_right(keys.begin(), keys.end(), 1);
+    keys.front() = position << kRecentTagBits | static_cast<std::uint8_t>(hash);
+  });
 }
 
 RecentMessages::Block RecentMessages::take_oldest() {
   Block block = std::move(blocks_.front());
   blocks_.pop_front();
-  for (std::size_t at = 0; at < block.records.size();) {
-    const Append append = part_at(&block.records[at]).append;
-    each_indexed_offset(append, [&](std::uint64_t offset) { index_.erase(Key{append.pid.value, offset}); });
-    at += sizeof append + append.stored_bytes;
-  }
+  ++first_block_;
   block.records.clear();
   return block;
 }
 
 void RecentMessages::schedule_expiry() {
-  if (blocks_.empty() || std::exchange(expiry_scheduled_, true)) return;
+  if (index_.empty() || std::exchange(expiry_scheduled_, true)) return;
   timers_.post_after(kKeepUs, [this] {
     const std::int64_t before_us = timers_.clock().mono_us() - kKeepUs;
     const std::lock_guard lock(mutex_);
     while (!blocks_.empty() && blocks_.front().written_mono_us <= before_us) take_oldest();
-    if (index_.size() <= index_.bucket_count() / 8) index_.rehash(0);
+    if (blocks_.empty()) index_ = std::vector<Set>();
     expiry_scheduled_ = false;
     schedule_expiry();
   });
 }
 
 std::uint64_t RecentMessages::used_bytes() const {
-  return blocks_.size() * block_bytes_ + index_.size() * kRecentKeyBytes;
+  return blocks_.size() * block_bytes_ + index_.size() * sizeof(Set);
 }
 
 std::uint64_t RecentMessages::bytes() const {
@@ -107,15 +120,47 @@ RecentMessages::Copy::Part RecentMessages::part_at(const char* record) {
   return {append, {record + sizeof append, append.stored_bytes}};
 }
 
-std::optional<RecentMessages::Copy::Part> RecentMessages::find(Pid pid, std::uint64_t offset) const {
-  for (std::uint64_t back = 0; back <= offset % kRecentKeyStride; ++back) {
-    const auto found = index_.find(Key{pid.value, offset - back});
-    if (found == index_.end()) continue;
-    const Copy::Part part = part_at(found->second);
-    if (offset < part.append.base_offset + part.append.count) return part;
-    break;
+std::size_t RecentMessages::set_of(std::uint64_t hash) const {
+  return (hash >> 32) * index_.size() >> 32;
+}
+
+// Visits the records that may be indexed at the offset, without reading them.
+void RecentMessages::each_candidate(Pid pid, std::uint64_t offset, const auto& visit) const {
+  const std::uint64_t hash = recent_hash(pid, offset);
+  for (const std::uint64_t key : index_[set_of(hash)].keys) {
+    if (static_cast<std::uint8_t>(key ^ hash) != 0) continue;
+    const std::uint64_t position = key >> kRecentTagBits, block = position / kRecentBlockBytesMax;
+    if (block >= first_block_)
+      visit(BytesView(blocks_[block - first_block_].records).substr(position % kRecentBlockBytesMax));
   }
-  return std::nullopt;
+}
+
+void RecentMessages::prefetch(std::span<const machine::PopClaim> claims) const {
+  constexpr std::size_t kMessagesPerClaim = 8, kBytesPerRecord = 384;
+  const auto each_message = [claims](const auto& visit) {
+    for (const machine::PopClaim& claim : claims)
+      for (std::uint64_t at = claim.deliver_from;
+           at <= claim.last && at < claim.deliver_from + kMessagesPerClaim; ++at)
+        visit(claim.pid, at);
+  };
+  each_message(
+      [this](Pid pid, std::uint64_t at) { prefetch_bytes(&index_[set_of(recent_hash(pid, at))], 1); });
+  each_message([&](Pid pid, std::uint64_t at) {
+    each_candidate(pid, at, [&](BytesView record) {
+      prefetch_bytes(record.data(), std::min(record.size(), kBytesPerRecord));
+    });
+  });
+}
+
+std::optional<RecentMessages::Copy::Part> RecentMessages::find(Pid pid, std::uint64_t offset) const {
+  std::optional<Copy::Part> found;
+  for (std::uint64_t back = 0; !found && back <= offset % kRecentKeyStride; ++back) {
+    each_candidate(pid, offset - back, [&](BytesView record) {
+      const Copy::Part part = part_at(record.data());
+      if (part.append.pid == pid && offset - part.append.base_offset < part.append.count) found = part;
+    });
+  }
+  return found;
 }
 
 // Adds the claim's appends to `parts`, all or none, and returns the bytes that a copy of them needs.
@@ -141,6 +186,8 @@ RecentMessages::Copy RecentMessages::copy(std::span<const machine::PopClaim> cla
   out.parts_.reserve(expected_messages(claims));
   std::size_t bytes = 0;
   std::unique_lock lock(mutex_);
+  if (blocks_.empty()) return out;
+  prefetch(claims);
   for (const machine::PopClaim& claim : claims) {
     const auto found = find_claim(claim, kCopyBytesMax - bytes, out.parts_);
     bytes += found.value_or(0);

@@ -4,7 +4,7 @@
 // reused. The planner decides which messages still exist when it claims them.
 #pragma once
 
-#include <boost/unordered/unordered_flat_map.hpp>
+#include <array>
 #include <deque>
 #include <mutex>
 #include <span>
@@ -68,7 +68,12 @@ class RecentMessages {
 
  private:
   using Append = Copy::Append;
-  using Key = std::pair<std::uint64_t, std::uint64_t>;  // pid and offset
+  // The index is a set-associative cache by pid and offset, so that a search has one address to prefetch and
+  // dropping a block costs nothing. A full set loses its oldest key, and that append is read from the log.
+  struct alignas(64) Set {
+    static constexpr std::size_t kWays = 8;
+    std::array<std::uint64_t, kWays> keys{};  // newest first: a position, then 8 bits of the hash; 0 = free
+  };
   struct Block {
     Bytes records;  // each is an Append followed by its stored bytes; never reallocated
     std::int64_t written_mono_us = 0;
@@ -76,6 +81,9 @@ class RecentMessages {
 
   // These require the mutex.
   static Copy::Part part_at(const char* record);
+  std::size_t set_of(std::uint64_t hash) const;
+  void each_candidate(Pid pid, std::uint64_t offset, const auto& visit) const;
+  void prefetch(std::span<const machine::PopClaim> claims) const;
   std::optional<Copy::Part> find(Pid pid, std::uint64_t offset) const;
   std::optional<std::size_t> find_claim(const machine::PopClaim& claim, std::size_t bytes_max,
                                         std::vector<Copy::Part>& parts) const;
@@ -87,9 +95,10 @@ class RecentMessages {
   const std::uint64_t bytes_max_;
   const std::size_t block_bytes_;
   Executor& timers_;
-  mutable std::mutex mutex_;                           // guards everything below
-  std::deque<Block> blocks_;                           // oldest first
-  boost::unordered_flat_map<Key, const char*> index_;  // points into `blocks_`
+  mutable std::mutex mutex_;       // guards everything below
+  std::deque<Block> blocks_;       // oldest first
+  std::uint64_t first_block_ = 1;  // the number of the oldest; a position is a block's number and an offset
+  std::vector<Set> index_;         // empty while there are no blocks
   bool expiry_scheduled_ = false;
 };
 

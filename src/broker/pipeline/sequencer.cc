@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/async/wake_batch.h"
 #include "base/invariant.h"
 #include "base/reuse.h"
 #include "base/small_vector.h"
@@ -204,6 +205,7 @@ void Sequencer::fail_all(const RequestError& error) {
 
 // A deposed leader may not know it yet. Outcomes that it computed without an entry would be stale.
 void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
+  WakeBatch wakes;
   std::vector<Waiter> unconfirmed;
   for (auto& waiter : waiters) {
     if (std::exchange(waiter.unconfirmed, false)) {

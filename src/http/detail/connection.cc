@@ -1,4 +1,3 @@
-// The part of Connection that reads requests and enforces timeouts.
 #include "http/detail/connection.h"
 
 #include <fmt/format.h>
@@ -15,7 +14,8 @@ constexpr std::size_t kReadBytesMin = 1U << 10;
 constexpr std::int64_t kKeepBufferUs = 5'000'000;
 // A body that holds memory which others are waiting for must arrive this fast.
 constexpr MinimumRate kContendedRate{.bytes_per_s = 1 << 20, .grace_us = 2 * kSecondUs};
-constexpr std::chrono::milliseconds kBudgetPollInterval{10};
+// A body up to this size is copied behind its head, and waits for the end of the turn.
+constexpr std::size_t kCopiedBodyBytesMax = 2U << 10;
 
 ParserLimits limits_of(const ServerSettings& settings) {
   return {settings.body_bytes_max, settings.header_bytes_max};
@@ -32,67 +32,59 @@ Connection::~Connection() = default;
 
 void Connection::start(Handle handle) {
   handle_ = handle;
-  if (!stream_.open()) return close();
+  if (!worker_.poller().watch(stream_.descriptor(), this)) return close();
   active_us_ = worker_.now_us();
   deadline_us_ = active_us_ + worker_.shared().settings.idle_timeout_us;
-  wait_readable();
+  start_read();
 }
 
-// Waits without holding a buffer, at the cost of an extra system call. Used for idle connections.
-void Connection::wait_readable() {
-  reading_ = Reading::waiting;
-  stream_.async_wait_readable([self = shared_from_this()](const IoError& error) {
-    self->reading_ = Reading::none;
-    if (self->state_ == State::closed) return;
-    if (error) return self->on_read_error(error);
-    self->start_read();
-  });
+void Connection::schedule() {
+  if (!std::exchange(scheduled_, true)) worker_.run_soon(shared_from_this());
+}
+
+void Connection::on_events(std::uint32_t events) {
+  stream_.on_events(events);
+  if (state_ == State::writing || (reading_ && stream_.may_read())) schedule();
 }
 
 void Connection::start_read() {
-  if (reading_ != Reading::none || peer_closed_) return;
-  auto handler = [self = shared_from_this()](const IoError& error, std::size_t bytes) {
-    self->on_read(error, bytes);
-  };
-  const std::span<char> space = state_ == State::receiving ? parser_.body_buffer() : std::span<char>{};
-  if (!space.empty()) {
-    reading_ = Reading::into_body;
-    stream_.async_read_some(space, std::move(handler));
-    return;
-  }
-  reading_ = Reading::into_buffer;
-  stream_.async_read_some(buffer_.prepare(kReadBytesMin, kReadBytes), std::move(handler));
+  reading_ = !peer_closed_;
+  if (reading_ && stream_.may_read()) schedule();
 }
 
-void Connection::on_read(const IoError& error, std::size_t bytes) {
-  const Reading was = std::exchange(reading_, Reading::none);
-  if (state_ == State::closed) return;
-  if (error == asio::error::operation_aborted) {
-    // sweep() cancelled the read to release the buffer.
-    buffer_.release();
-    return wait_readable();
-  }
-  if (error) return on_read_error(error);
+void Connection::receive() {
+  scheduled_ = false;
+  if (state_ == State::closed || !reading_ || !stream_.may_read()) return;
+  const std::span<char> body = state_ == State::receiving ? parser_.body_buffer() : std::span<char>{};
+  const auto [bytes, input] =
+      stream_.read_some(body.empty() ? buffer_.prepare(kReadBytesMin, kReadBytes) : body);
+  if (input != Received::Input::open) return on_input_closed(input);
+  if (bytes == 0) return;
+  reading_ = false;
   active_us_ = worker_.now_us();
   if (state_ == State::receiving && parser_.state() == ParseState::body) note_body_progress(bytes);
-  if (was == Reading::into_body) {
-    parser_.commit_body(bytes);
-  } else {
+  if (body.empty()) {
     buffer_.commit(bytes);
+  } else {
+    parser_.commit_body(bytes);
   }
+}
+
+void Connection::process() {
   switch (state_) {
     case State::idle:
     case State::receiving:
-      return process();
+      return parse();
     case State::parked:
       // Keep reading to detect a disconnect. Up to one buffer of pipelined data is retained.
       if (buffer_.size() < kReadBytes) start_read();
       return;
+    case State::writing:
+      return worker_.send_soon(shared_from_this());
     case State::lingering:
       return discard_input();
     case State::deferred:
     case State::throttled:
-    case State::writing:
     case State::closed:
       return;
   }
@@ -100,11 +92,12 @@ void Connection::on_read(const IoError& error, std::size_t bytes) {
 
 // A half-closed client still gets its response, unless the handler registered on_disconnect(). In that case
 // the request is abandoned so that a long poll does not leave a lease behind.
-void Connection::on_read_error(const IoError& error) {
+void Connection::on_input_closed(Received::Input how) {
   peer_closed_ = true;
-  const bool end = error == asio::error::eof;
-  if (end && (state_ == State::writing || state_ == State::deferred)) return;
-  if (!end || state_ != State::parked) return close();
+  reading_ = false;
+  if (how == Received::Input::broken || state_ == State::throttled || state_ == State::lingering)
+    return close();
+  if (state_ != State::parked) return;
   responder_->disconnected.store(true);
   if (notify_disconnect(*responder_)) close();
 }
@@ -121,35 +114,22 @@ bool Connection::notify_disconnect(Responder::Impl& impl) {
   return true;
 }
 
-void Connection::process() {
-  const auto self = shared_from_this();
-  while (step()) {
-  }
-}
-
-// Parses buffered input. Returns true if it can make more progress without waiting.
-bool Connection::step() {
-  if (state_ != State::idle && state_ != State::receiving) return false;
+void Connection::parse() {
   if (state_ == State::idle) {
-    if (buffer_.size() == 0) {
-      if (peer_closed_) return close(), false;
-      return start_read(), false;
-    }
+    if (buffer_.size() == 0) return peer_closed_ ? close() : start_read();
     state_ = State::receiving;
     parser_.reset(worker_.spare().take_request());
     deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
   }
-  if (parser_.state() == ParseState::head && !receive_head()) return state_ == State::idle;
+  if (parser_.state() == ParseState::head && !receive_head()) return;
   if (parser_.state() == ParseState::body) buffer_.consume(parser_.feed(buffer_.view()));
   if (parser_.state() == ParseState::failed)
-    return reject_body(plain_text_response(parser_.failure().status, parser_.failure().text)), false;
+    return reject_body(plain_text_response(parser_.failure().status, parser_.failure().text));
   if (parser_.state() == ParseState::done) return dispatch();
-  if (peer_closed_) return close(), false;
-  if (parser_.state() == ParseState::body && !reserve_body())
-    return retry_body_later(worker_.now_us() + worker_.shared().settings.body_budget_wait_us), false;
-  if (buffer_.size() == 0 && !send_continue()) return close(), false;
+  if (peer_closed_) return close();
+  if (parser_.state() == ParseState::body && !reserve_body()) return throttle();
+  if (buffer_.size() == 0 && !send_continue()) return close();
   start_read();
-  return false;
 }
 
 // Returns false if the request was rejected or is waiting for the guard.
@@ -188,21 +168,23 @@ bool Connection::reserve_body() {
 }
 
 // Polls instead of queueing, so that a body which needs little is not held up by one which needs much.
-void Connection::retry_body_later(std::int64_t give_up_us) {
+void Connection::throttle() {
   state_ = State::throttled;
   deadline_us_ = kNever;
-  const auto timer = std::make_shared<asio::steady_timer>(worker_.context(), kBudgetPollInterval);
-  timer->async_wait([this, self = shared_from_this(), timer, give_up_us](const IoError&) {
-    if (state_ != State::throttled) return;
-    if (reserve_body()) {
-      state_ = State::receiving;
-      restart_body_deadlines();
-      return process();
-    }
-    if (worker_.now_us() < give_up_us) return retry_body_later(give_up_us);
-    parser_.discard_body();
-    reject_body(body_budget_exhausted(worker_.shared().settings));
-  });
+  throttled_until_us_ = worker_.now_us() + worker_.shared().settings.body_budget_wait_us;
+  worker_.retry_soon(shared_from_this());
+}
+
+void Connection::retry_body() {
+  if (state_ != State::throttled) return;
+  if (reserve_body()) {
+    state_ = State::receiving;
+    restart_body_deadlines();
+    return parse();
+  }
+  if (worker_.now_us() < throttled_until_us_) return worker_.retry_soon(shared_from_this());
+  parser_.discard_body();
+  reject_body(body_budget_exhausted(worker_.shared().settings));
 }
 
 bool Connection::body_too_slow(std::int64_t now_us) const {
@@ -224,7 +206,8 @@ void Connection::sweep(std::int64_t now_us) {
   if (body_too_slow(now_us)) {
     reject_body(body_timed_out(now_us >= deadline_us_ ? worker_.shared().settings.body_bytes_per_s_min
                                                       : kContendedRate.bytes_per_s));
-    return close();  // no lingering: the pending read keeps the body's memory in use
+    send();
+    return close();  // no lingering, which would keep the body's memory in use
   }
   // Until the handshake is complete, active_us_ is the time of the accept.
   if (stream_.handshaking() && now_us >= active_us_ + worker_.shared().settings.header_timeout_us)
@@ -232,13 +215,14 @@ void Connection::sweep(std::int64_t now_us) {
   if (now_us >= deadline_us_) {
     if (state_ == State::writing) {
       worker_.log_write_timeout(fmt::format("{}:{}", stream_.peer_address(), stream_.peer_port()), path_,
-                                pending_write_->left());
+                                output_.left());
     }
     return close();
   }
   const bool quiet = state_ == State::idle || state_ == State::parked;
-  if (!quiet || reading_ != Reading::into_buffer || now_us < active_us_ + kKeepBufferUs) return;
-  if (buffer_.size() == 0) stream_.cancel();
+  if (!quiet || buffer_.size() > 0 || now_us < active_us_ + kKeepBufferUs) return;
+  buffer_.release();
+  output_.head.shrink_to_fit();
 }
 
 void Connection::close_if_idle() {
@@ -249,9 +233,10 @@ void Connection::close() {
   if (state_ == State::closed) return;
   const auto self = shared_from_this();
   state_ = State::closed;
+  worker_.poller().forget(stream_.descriptor());
   stream_.close();
   route_ = {};
-  pending_write_.reset();
+  output_ = {};
   if (const std::shared_ptr<Responder::Impl> impl = responder_) {
     detach_responder();
     impl->disconnected.store(true);
@@ -288,7 +273,7 @@ void Connection::wait_for_guard(Verdict verdict) {
   deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
   // The callback may outlive the connection and the server.
   verdict.wait([worker = worker_.shared_from_this(), weak = weak_from_this()] {
-    asio::post(worker->context(), [weak] {
+    worker->post_task([weak] {
       if (const auto self = weak.lock()) self->retry_guard();
     });
   });
@@ -297,8 +282,9 @@ void Connection::wait_for_guard(Verdict verdict) {
 void Connection::retry_guard() {
   if (state_ != State::deferred) return;
   state_ = State::receiving;
-  if (ask_guard(Retried::yes)) restart_body_deadlines();
-  process();
+  if (!ask_guard(Retried::yes)) return;
+  restart_body_deadlines();
+  parse();
 }
 
 // The connection stays open only if the whole body has already arrived.
@@ -324,14 +310,13 @@ void Connection::reject_body(Response response) {
 }
 
 // Like write(), for a response that does not come from a handler.
-bool Connection::write_own(Response response) {
+void Connection::write_own(Response response) {
   MatchedRoute route = std::exchange(route_, {});
   if (route.filter) route.filter(response);
-  return write(std::move(response));
+  write(std::move(response));
 }
 
-// Runs the handler. Returns true if the response was fully written and the connection can be reused.
-bool Connection::dispatch() {
+void Connection::dispatch() {
   Request request = take_request();
   std::unique_ptr<BodyCharge> charge = std::move(body_charge_);
   if (!route_.table) return write_own(not_ready_response());
@@ -353,15 +338,9 @@ bool Connection::dispatch() {
   if (peer_closed_) {
     impl->disconnected.store(true);
     if (notify_disconnect(*impl)) close();
-    return false;
+  } else if (buffer_.size() < kReadBytes) {
+    start_read();
   }
-  if (buffer_.size() < kReadBytes) start_read();
-  return false;
-}
-
-void Connection::send_deferred(Response response) {
-  const auto self = shared_from_this();
-  if (write(std::move(response))) process();
 }
 
 namespace {
@@ -370,72 +349,60 @@ namespace {
 // which can make the client lose the response.
 constexpr std::int64_t kLingerUs = 3'000'000;
 
-void mark_delivered(const std::shared_ptr<Undelivered>& guard) {
-  if (guard) guard->run = nullptr;
-}
-
 }  // namespace
-
-WriteBuffers Connection::PendingWrite::buffers() const {
-  const std::size_t head_sent = std::min(sent, head.size());
-  return {asio::buffer(head) + head_sent, asio::buffer(body) + (sent - head_sent)};
-}
 
 bool Connection::send_continue() {
   if (!parser_.take_expects_continue()) return true;
   // Earlier responses have been written, so this line normally fits. If not, the connection is closed.
   constexpr std::string_view kLine = "HTTP/1.1 100 Continue\r\n\r\n";
-  return stream_.write_some({asio::buffer(kLine), {}}) == kLine.size();
+  return stream_.write_some({kLine, {}}) == kLine.size();
 }
 
-// Tries a synchronous write first. Returns true if it completed and the connection can be reused.
-bool Connection::write(Response response) {
+void Connection::write(Response response) {
   detach_responder();
   if (worker_.shared().draining.load(std::memory_order_relaxed)) keep_alive_ = false;
-  std::string& head = worker_.scratch();
-  head.clear();
-  append_response_head(head, response, {worker_.date(), keep_alive_, parser_.is_http_10()});
-  if (status_has_no_body(response.status) || parser_.is_head_method()) response.body.clear();
-
-  const auto sent = stream_.write_some({asio::buffer(head), asio::buffer(response.body)});
-  if (!sent) return close(), false;
-  if (*sent == head.size() + response.body.size()) {
-    mark_delivered(response.undelivered);
-    worker_.spare().put_response_body(response.body);
-    return finish_response();
-  }
-  // A client that does not read must not hold a spare buffer, which no budget counts.
-  if (response.body.capacity() <= SpareBuffers::kResponseBytesMax) response.body.shrink_to_fit();
-  pending_write_ = std::make_unique<PendingWrite>(
-      PendingWrite{head, std::move(response.body), *sent, std::move(response.undelivered)});
   state_ = State::writing;
-  continue_write();
-  return false;
+  deadline_us_ = worker_.now_us() + worker_.shared().settings.write_timeout_us;
+  append_response_head(output_.head, response, {worker_.date(), keep_alive_, parser_.is_http_10()});
+  if (status_has_no_body(response.status) || parser_.is_head_method()) response.body.clear();
+  output_.undelivered = std::move(response.undelivered);
+  auto self = shared_from_this();
+  if (response.body.size() <= kCopiedBodyBytesMax) {
+    output_.head += response.body;
+    worker_.spare().put_response_body(response.body);
+    return worker_.send_soon(std::move(self));
+  }
+  output_.body = std::move(response.body);
+  send();
+  // A client that does not read must not hold a spare buffer, which no budget counts.
+  if (output_.body.capacity() <= SpareBuffers::kResponseBytesMax) output_.body.shrink_to_fit();
 }
 
 // Each partial write extends the deadline.
-void Connection::continue_write() {
+void Connection::send() {
+  if (state_ != State::writing) return;
+  const auto sent = stream_.write_some(skip_bytes({output_.head, output_.body}, output_.sent));
+  if (!sent) return close();
+  if (*sent == 0) return;
+  output_.sent += *sent;
+  if (output_.left() == 0) return finish_response();
   deadline_us_ = worker_.now_us() + worker_.shared().settings.write_timeout_us;
-  stream_.async_wait_writable([this, self = shared_from_this()](const IoError& error) {
-    if (state_ == State::closed) return;
-    const auto sent = error ? std::nullopt : stream_.write_some(pending_write_->buffers());
-    if (!sent) return close();
-    pending_write_->sent += *sent;
-    if (pending_write_->left() > 0) return continue_write();
-    mark_delivered(pending_write_->undelivered);
-    pending_write_.reset();
-    if (finish_response()) process();
-  });
+  schedule();
 }
 
-bool Connection::finish_response() {
-  if (!keep_alive_) {
-    linger();
-    return false;
-  }
+void Connection::finish_response() {
+  if (const auto delivered = std::move(output_.undelivered)) delivered->run = nullptr;
+  std::string body = std::move(output_.body);
+  worker_.spare().put_response_body(body);
+  output_.head.clear();
+  output_.body.clear();
+  output_.sent = 0;
+  if (!keep_alive_) return linger();
   state_ = State::idle;
   deadline_us_ = worker_.now_us() + worker_.shared().settings.idle_timeout_us;
-  return true;
+  if (buffer_.size() > 0) return schedule();
+  if (peer_closed_ || worker_.shared().draining.load(std::memory_order_relaxed)) return close();
+  start_read();
 }
 
 void Connection::linger() {

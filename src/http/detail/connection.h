@@ -26,8 +26,16 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   // `handle` is this connection's position in the worker's list.
   void start(Handle handle);
-  // Sends a response that was not produced inline by the handler.
-  void send_deferred(Response response);
+  // Takes the events of the Poller. It closes no connection, so the owners of the other events stay valid.
+  void on_events(std::uint32_t events);
+  // The steps of a worker's turn: one read, at most one request, and one write.
+  void receive();
+  void process();
+  void send();
+  // Tries again to get memory for the body.
+  void retry_body();
+  // Takes the response to the current request.
+  void write(Response response);
   // Enforces timeouts and releases the buffer of an idle connection.
   void sweep(std::int64_t now_us);
   void close_if_idle();
@@ -43,28 +51,25 @@ class Connection : public std::enable_shared_from_this<Connection> {
     deferred,   // the guard has not decided yet; nothing is read
     throttled,  // the body waits for memory; nothing is read
     parked,     // waiting for the handler's response
-    writing,    // the peer's window is full
+    writing,    // the response is not yet in the socket
     lingering,  // discarding input after the final response
     closed,
   };
-  enum class Reading : std::uint8_t { none, into_buffer, into_body, waiting };
   enum class Retried : bool { no, yes };
 
   static constexpr std::size_t kReadBytes = 8U << 10;
   static constexpr std::size_t kLoggedPathBytesMax = 256;
   static constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
 
-  void wait_readable();
+  void schedule();
   void start_read();
-  void on_read(const IoError& error, std::size_t bytes);
-  void on_read_error(const IoError& error);
-  void process();
-  bool step();
+  void on_input_closed(Received::Input how);
+  void parse();
   bool receive_head();
   void restart_body_deadlines();
   void note_body_progress(std::size_t bytes);
   bool reserve_body();
-  void retry_body_later(std::int64_t give_up_us);
+  void throttle();
   bool body_too_slow(std::int64_t now_us) const;
   void detach_responder();
 
@@ -76,14 +81,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void reject_head(Response response);
   void reject_body(Response response);
   Request take_request();
-  bool write_own(Response response);
-  bool dispatch();
+  void write_own(Response response);
+  void dispatch();
 
   // Writing the response.
   bool send_continue();
-  bool write(Response response);
-  void continue_write();
-  bool finish_response();
+  void finish_response();
   void linger();
   void discard_input();
 
@@ -91,11 +94,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
   Stream stream_;
   Handle handle_;
   State state_ = State::idle;
-  Reading reading_ = Reading::none;
+  bool scheduled_ = false;  // for the next turn
+  bool reading_ = false;    // input is wanted
   bool keep_alive_ = true;
   bool peer_closed_ = false;
   std::unique_ptr<BodyCharge> body_charge_;  // null while the incoming body is small
   std::int64_t contended_deadline_us_ = 0;   // body deadline while the budget is contended
+  std::int64_t throttled_until_us_ = 0;      // when it gives up
   std::int64_t deadline_us_ = 0;
   std::int64_t active_us_ = 0;         // time of the last read
   std::uint64_t discarded_bytes_ = 0;  // while lingering
@@ -109,16 +114,14 @@ class Connection : public std::enable_shared_from_this<Connection> {
   } route_;
   std::string path_;  // truncated request path, for logging
   std::shared_ptr<Responder::Impl> responder_;
-  // A partially written response. Allocated only when the socket buffer is full.
-  struct PendingWrite {
-    std::string head;
+  struct Output {
+    std::string head;  // followed by the body, if that is small
     std::string body;
     std::size_t sent = 0;  // bytes of head and body written
     std::shared_ptr<Undelivered> undelivered;
+
     std::size_t left() const { return head.size() + body.size() - sent; }
-    WriteBuffers buffers() const;
-  };
-  std::unique_ptr<PendingWrite> pending_write_;
+  } output_;
 };
 
 }  // namespace queen::http::detail

@@ -1,5 +1,4 @@
-// Buffers unparsed input. Unlike in Beast's flat_buffer, consume() never moves the write position, so it is
-// safe while a read is pending. Only prepare() moves data.
+// Buffers unparsed input. Only prepare() moves data.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +16,7 @@ class ReadBuffer {
   std::size_t size() const { return end_ - begin_; }
 
   // Returns at least `space_min` writable bytes, valid until the next prepare() or release(). The capacity
-  // starts at `capacity_min` and doubles. No read may be pending.
+  // starts at `capacity_min` and doubles.
   std::span<char> prepare(std::size_t space_min, std::size_t capacity_min) {
     const std::size_t size = this->size();
     if (capacity_ - size < space_min) {

@@ -36,7 +36,8 @@ bool status_has_no_body(int status) {
   return status < 200 || status == 204 || status == 304;
 }
 
-void append_response_head(std::string& out, const Response& response, const HeadOptions& options) {
+[[gnu::flatten]] void append_response_head(std::string& out, const Response& response,
+                                           const HeadOptions& options) {
   out.append("HTTP/1.1 ");
   const fmt::format_int status(response.status);
   out.append(status.data(), status.size());

@@ -1,8 +1,11 @@
 #include "http/detail/stream.h"
 
+#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 
@@ -13,17 +16,11 @@ namespace {
 // Limits the time for which one large response keeps the thread from other connections.
 constexpr std::size_t kEncryptedBytesPerWriteMax = 256U << 10;
 
-// A listener on `::` sees IPv4 clients as `::ffff:a.b.c.d`.
-asio::ip::address unmapped(const asio::ip::address& address) {
-  if (!address.is_v6() || !address.to_v6().is_v4_mapped()) return address;
-  return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6());
-}
-
 // The client sends the last message of a TLS 1.3 handshake. If it uses Nagle's algorithm, its request would
 // wait 40 ms for our delayed acknowledgement.
-void acknowledge_now(Socket& socket) {
+void acknowledge_now(int socket) {
   const int on = 1;
-  ::setsockopt(socket.native_handle(), IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
+  ::setsockopt(socket, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
 }
 
 // OpenSSL forbids sending close_notify after a fatal error.
@@ -33,70 +30,85 @@ void mark_failed(SSL* session) {
 
 }  // namespace
 
+WriteBuffers skip_bytes(WriteBuffers buffers, std::size_t bytes) {
+  const std::size_t of_first = std::min(bytes, buffers[0].size());
+  return {buffers[0].substr(of_first), buffers[1].substr(bytes - of_first)};
+}
+
 Stream::Stream(Socket socket, const TlsCertificate* certificate)
     : socket_(std::move(socket)),
       certificate_(certificate),
       session_(nullptr, SSL_free),
       handshaking_(certificate != nullptr) {}
 
-bool Stream::open() {
-  IoError error;
-  const tcp::endpoint peer = socket_.remote_endpoint(error);
-  if (!error) socket_.set_option(tcp::no_delay(true), error);
-  if (!error) socket_.non_blocking(true, error);
-  peer_address_ = unmapped(peer.address()).to_string();
-  peer_port_ = peer.port();
-  return !error;
-}
-
 bool Stream::has_input() const {
-  IoError error;
-  return socket_.available(error) > 0 || (session_ && SSL_pending(session_.get()) > 0);
+  int bytes = 0;
+  ::ioctl(descriptor(), FIONREAD, &bytes);
+  return bytes > 0 || (session_ && SSL_pending(session_.get()) > 0);
 }
 
-void Stream::detect_tls(IoError& error) {
-  char first = 0;
-  socket_.receive(asio::buffer(&first, 1), Socket::message_peek, error);
-  if (error) return;
-  const TlsCertificate* certificate = std::exchange(certificate_, nullptr);
-  handshaking_ = first == SSL3_RT_HANDSHAKE;
-  if (!handshaking_) return;
-  session_.reset(SSL_new(certificate->context().get()));
-  if (session_ && SSL_set_fd(session_.get(), socket_.native_handle()) == 1) {
-    SSL_set_accept_state(session_.get());
-  } else {
-    error = asio::error::no_memory;
+void Stream::on_events(std::uint32_t events) {
+  hung_up_ |= (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+  readable_ |= hung_up_ || (events & read_waits_for_) != 0;
+}
+
+Received Stream::read_some(std::span<char> space) {
+  if (certificate_ != nullptr) {
+    if (const Received first = read_plain(space.first(1), MSG_PEEK); first.bytes == 0) return first;
+    if (!begin_session(space.front())) return {0, Received::Input::broken};
   }
+  return session_ ? read_tls(space) : read_plain(space, 0);
 }
 
-std::size_t Stream::read_tls(std::span<char> space, IoError& error) {
+// A read that leaves space has emptied the socket.
+Received Stream::read_plain(std::span<char> space, int flags) {
+  const ssize_t bytes = ::recv(descriptor(), space.data(), space.size(), flags);
+  readable_ = bytes == std::ssize(space) || (bytes > 0 && hung_up_);
+  if (bytes > 0) return {static_cast<std::size_t>(bytes)};
+  if (bytes == 0) return {0, Received::Input::ended};
+  return {0, errno == EAGAIN ? Received::Input::open : Received::Input::broken};
+}
+
+bool Stream::begin_session(char first_byte) {
+  const TlsCertificate* certificate = std::exchange(certificate_, nullptr);
+  handshaking_ = first_byte == SSL3_RT_HANDSHAKE;
+  if (!handshaking_) return true;
+  session_.reset(SSL_new(certificate->context().get()));
+  if (!session_ || SSL_set_fd(session_.get(), descriptor()) != 1) return false;
+  SSL_set_accept_state(session_.get());
+  return true;
+}
+
+Received Stream::read_tls(std::span<char> space) {
   ERR_clear_error();
   std::size_t bytes = 0;
   const int result = SSL_read_ex(session_.get(), space.data(), space.size(), &bytes);
   const int outcome = SSL_get_error(session_.get(), result);
   if (handshaking_ && SSL_is_init_finished(session_.get()) == 1) {
     handshaking_ = false;
-    acknowledge_now(socket_);
+    acknowledge_now(descriptor());
   }
-  read_waits_for_ = outcome == SSL_ERROR_WANT_WRITE ? Socket::wait_write : Socket::wait_read;
-  if (outcome == SSL_ERROR_NONE) return bytes;
-  if (outcome == SSL_ERROR_WANT_READ || outcome == SSL_ERROR_WANT_WRITE) {
-    error = asio::error::would_block;
-  } else if (outcome == SSL_ERROR_ZERO_RETURN) {
-    error = asio::error::eof;
-  } else {
-    mark_failed(session_.get());
-    error = asio::error::connection_aborted;
-  }
-  return 0;
+  read_waits_for_ = outcome == SSL_ERROR_WANT_WRITE ? EPOLLOUT : EPOLLIN;
+  readable_ = outcome == SSL_ERROR_NONE;
+  if (readable_) return {bytes};
+  if (outcome == SSL_ERROR_WANT_READ || outcome == SSL_ERROR_WANT_WRITE) return {};
+  if (outcome == SSL_ERROR_ZERO_RETURN) return {0, Received::Input::ended};
+  mark_failed(session_.get());
+  return {0, Received::Input::broken};
 }
 
 std::optional<std::size_t> Stream::write_some(WriteBuffers buffers) {
   if (session_) return write_tls(buffers);
-  IoError error;
-  const std::size_t sent = socket_.write_some(buffers, error);
-  if (error && error != asio::error::would_block) return std::nullopt;
-  return sent;
+  const auto& [head, body] = buffers;
+  std::array parts{iovec{const_cast<char*>(head.data()), head.size()},
+                   iovec{const_cast<char*>(body.data()), body.size()}};
+  msghdr both{};
+  both.msg_iov = parts.data();
+  both.msg_iovlen = parts.size();
+  const ssize_t sent = body.empty() ? ::send(descriptor(), head.data(), head.size(), MSG_NOSIGNAL)
+                                    : ::sendmsg(descriptor(), &both, MSG_NOSIGNAL);
+  if (sent < 0 && errno != EAGAIN) return std::nullopt;
+  return static_cast<std::size_t>(std::max<ssize_t>(sent, 0));
 }
 
 // Copying lets a head and a small body share one record. A record that did not fit into the socket counts as
@@ -104,8 +116,9 @@ std::optional<std::size_t> Stream::write_some(WriteBuffers buffers) {
 std::optional<std::size_t> Stream::write_tls(WriteBuffers buffers) {
   std::array<char, SSL3_RT_MAX_PLAIN_LENGTH> record;
   std::size_t sent = 0;
-  while (sent < kEncryptedBytesPerWriteMax && asio::buffer_size(buffers) > 0) {
-    const std::size_t size = asio::buffer_copy(asio::buffer(record), buffers);
+  while (sent < kEncryptedBytesPerWriteMax && buffers != WriteBuffers{}) {
+    std::size_t size = 0;
+    for (const std::string_view part : buffers) size += part.copy(record.data() + size, record.size() - size);
     ERR_clear_error();
     const int result = SSL_write(session_.get(), record.data(), static_cast<int>(size));
     if (result <= 0) {
@@ -114,15 +127,9 @@ std::optional<std::size_t> Stream::write_tls(WriteBuffers buffers) {
       return std::nullopt;
     }
     sent += size;
-    buffers[1] += size - std::min(size, buffers[0].size());
-    buffers[0] += size;
+    buffers = skip_bytes(buffers, size);
   }
   return sent;
-}
-
-void Stream::cancel() {
-  IoError error;
-  socket_.cancel(error);
 }
 
 // Sends close_notify if the socket takes it at once, and does not wait for the client's.
@@ -133,15 +140,14 @@ void Stream::end_session() {
 
 bool Stream::shutdown_send() {
   end_session();
-  IoError error;
-  socket_.shutdown(Socket::shutdown_send, error);
-  return !error;
+  read_waits_for_ = EPOLLIN;
+  readable_ = true;
+  return ::shutdown(descriptor(), SHUT_WR) == 0;
 }
 
 void Stream::close() {
   end_session();
-  IoError error;
-  socket_.close(error);
+  socket_.fd.reset();
 }
 
 }  // namespace queen::http::detail

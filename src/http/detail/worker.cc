@@ -1,12 +1,11 @@
 #include "http/detail/worker.h"
 
 #include <pthread.h>
-#include <sys/eventfd.h>
 
 #include <algorithm>
-#include <boost/asio/post.hpp>
 #include <csignal>
 
+#include "base/async/wake_batch.h"
 #include "http/detail/connection.h"
 #include "http/detail/response_head.h"
 
@@ -18,6 +17,9 @@ namespace {
 constexpr int kTimeoutLinesPerSweep = 10;
 // The mailbox keeps memory for this many messages.
 constexpr std::size_t kKeptMessagesMax = 1024;
+constexpr std::chrono::milliseconds kBudgetPollInterval{10};
+// After this long, the threads that have work from a turn's handlers do not wait for the other handlers.
+constexpr std::int64_t kWakeDelayMaxUs = 1000;
 
 // Deadlines are checked periodically because per-request timers are too costly. They fire up to this late.
 std::chrono::microseconds sweep_period(const ServerSettings& settings) {
@@ -48,27 +50,73 @@ void Shared::maybe_drained(Force force) {
 }
 
 Worker::Worker(std::shared_ptr<Shared> shared)
-    : shared_(std::move(shared)),
-      work_(context_.get_executor()),
-      sweep_timer_(context_),
-      date_(http_date(shared_->clock.wall_us())) {}
+    : shared_(std::move(shared)), date_(http_date(shared_->clock.wall_us())) {}
 
 Worker::~Worker() = default;
 
-Worker::Mailbox::Mailbox(asio::io_context& context)
-    : wake_fd(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)), wake(context, wake_fd) {}
-
 void Worker::start(int number) {
-  arm_sweep();
-  await_mail();
+  sweep_timer_.expire_after(sweep_period(shared_->settings));
   // `this` outlives the thread because the server joins it before releasing the worker.
   thread_ = std::jthread([this, number] {
     const std::string name = "http-" + std::to_string(number);
     ::pthread_setname_np(::pthread_self(), name.c_str());
     block_sigpipe();
     thread_id_.store(std::this_thread::get_id());
-    context_.run();
+    while (!closing_) run_turn();
+    close_all();
   });
+}
+
+std::span<const epoll_event> Worker::wait() {
+  std::unique_lock lock(mailbox_.mutex);
+  const bool idle = mailbox_.must_wake = mailbox_.messages.empty() && runnable_.empty() && unsent_.empty();
+  lock.unlock();
+  const auto events = poller_.wait(idle);
+  lock.lock();
+  mailbox_.must_wake = false;
+  return events;
+}
+
+void Worker::run_turn() {
+  bool sweep_due = false, retry_due = false;
+  for (const epoll_event& event : wait()) {
+    if (event.data.ptr == &sweep_timer_) {
+      sweep_due = true;
+    } else if (event.data.ptr == &retry_timer_) {
+      retry_due = true;
+    } else if (event.data.ptr != nullptr) {
+      static_cast<Connection*>(event.data.ptr)->on_events(event.events);
+    }
+  }
+  running_.swap(runnable_);
+  for (const auto& connection : running_) connection->receive();
+  if (retry_due)
+    for (const auto& connection : std::exchange(throttled_, {})) connection->retry_body();
+  run_handlers();
+  drain_mailbox();
+  send_responses();
+  if (sweep_due) sweep();
+}
+
+void Worker::run_handlers() {
+  WakeBatch wakes;
+  const std::int64_t wake_us = now_us() + kWakeDelayMaxUs;
+  for (const auto& connection : running_) {
+    connection->process();
+    if (now_us() >= wake_us) wakes.flush();
+  }
+  running_.clear();
+}
+
+void Worker::send_responses() {
+  running_.swap(unsent_);
+  for (const auto& connection : running_) connection->send();
+  running_.clear();
+}
+
+void Worker::retry_soon(std::shared_ptr<Connection> connection) {
+  if (throttled_.empty()) retry_timer_.expire_after(kBudgetPollInterval);
+  throttled_.push_back(std::move(connection));
 }
 
 void Worker::Message::run_filters() {
@@ -76,6 +124,7 @@ void Worker::Message::run_filters() {
 }
 
 void Worker::Message::deliver() {
+  if (!impl) return work();
   run_filters();
   if (work) {
     impl->dispatching = true;
@@ -87,12 +136,12 @@ void Worker::Message::deliver() {
   if (!response) {
     if (Connection::notify_disconnect(*impl) && impl->connection != nullptr) impl->connection->close();
   } else if (impl->connection != nullptr) {
-    impl->connection->send_deferred(std::move(*response));
+    impl->connection->write(std::move(*response));
   }
 }
 
 void Worker::Message::abandon() {
-  if (work) work();
+  if (impl && work) work();
   run_filters();
 }
 
@@ -116,41 +165,29 @@ void Worker::post(Message&& message) {
     lock.unlock();
     return message.abandon();
   }
-  const bool first = mailbox_.messages.empty();
   mailbox_.messages.push_back(std::move(message));
+  if (!std::exchange(mailbox_.must_wake, false)) return;
+  auto self = shared_from_this();
   lock.unlock();
-  if (!first) return;
-  if (on_own_thread()) return asio::post(context_, [this] { drain_mailbox(); });
-  // asio::post() would allocate, and wake the worker while it holds a mutex that the worker needs at once.
-  ::eventfd_write(mailbox_.wake_fd, 1);
-}
-
-void Worker::await_mail() {
-  mailbox_.wake.async_read_some(asio::buffer(&mailbox_.wake_count, sizeof mailbox_.wake_count),
-                                [this](const boost::system::error_code&, std::size_t) {
-                                  if (mailbox_.closed) return;
-                                  drain_mailbox();
-                                  await_mail();
-                                });
+  WakeBatch::add([self = std::move(self)] { self->poller_.wake(); });
 }
 
 void Worker::drain_mailbox() {
-  std::vector<Message>& messages = mailbox_.delivering;
   {
     const std::lock_guard lock(mailbox_.mutex);
-    messages.swap(mailbox_.messages);
+    delivering_.swap(mailbox_.messages);
   }
-  for (Message& message : messages) message.deliver();
-  messages.clear();
-  if (messages.capacity() > kKeptMessagesMax) messages.shrink_to_fit();
+  for (Message& message : delivering_) message.deliver();
+  delivering_.clear();
+  if (delivering_.capacity() > kKeptMessagesMax) delivering_.shrink_to_fit();
 }
 
 void Worker::post_connection(Socket socket) {
-  asio::post(context_, [this, socket = std::move(socket)]() mutable { adopt(std::move(socket)); });
+  post_task([this, socket = std::move(socket)]() mutable { adopt(std::move(socket)); });
 }
 
 void Worker::adopt(Socket socket) {
-  if (shared_->draining.load() || mailbox_.closed) {
+  if (shared_->draining.load()) {
     shared_->connections.fetch_sub(1);
     shared_->maybe_drained();
     return;
@@ -166,7 +203,7 @@ void Worker::remove(std::list<std::shared_ptr<Connection>>::iterator handle) {
 }
 
 void Worker::post_drain(std::int64_t deadline_us) {
-  asio::post(context_, [this, deadline_us] {
+  post_task([this, deadline_us] {
     drain_deadline_us_ = deadline_us;
     for (auto next = connections_.begin(); next != connections_.end();) {
       const std::shared_ptr<Connection> connection = *next++;
@@ -177,11 +214,10 @@ void Worker::post_drain(std::int64_t deadline_us) {
 }
 
 void Worker::post_close() {
-  asio::post(context_, [this] { close_all(); });
+  post_task([this] { closing_ = true; });
 }
 
 void Worker::close_all() {
-  drain_mailbox();  // the wake-up for earlier responses may come after this call
   std::vector<Message> unread;
   {
     const std::lock_guard lock(mailbox_.mutex);
@@ -193,9 +229,7 @@ void Worker::close_all() {
     const std::shared_ptr<Connection> connection = connections_.front();
     connection->close();
   }
-  sweep_timer_.cancel();
-  mailbox_.wake.cancel();
-  work_.reset();
+  runnable_ = unsent_ = throttled_ = {};
 }
 
 void Worker::join() {
@@ -212,16 +246,8 @@ const std::shared_ptr<const Routes>& Worker::routes() {
   return routes_.table;
 }
 
-void Worker::arm_sweep() {
-  sweep_timer_.expires_after(sweep_period(shared_->settings));
-  sweep_timer_.async_wait([this](const boost::system::error_code& error) {
-    if (error || mailbox_.closed) return;
-    sweep();
-    arm_sweep();
-  });
-}
-
 void Worker::sweep() {
+  sweep_timer_.expire_after(sweep_period(shared_->settings));
   timeout_lines_left_ = kTimeoutLinesPerSweep;
   date_ = http_date(shared_->clock.wall_us());
   const std::int64_t now = now_us();

@@ -1,13 +1,12 @@
-// A server thread. It owns an io_context and its connections, receives responses from other threads through a
-// mailbox, and enforces timeouts with a periodic sweep.
+// A server thread. It owns its connections, receives responses from other threads through a mailbox, and
+// enforces timeouts with a periodic sweep.
+//
+// It works in turns: it reads all sockets that are ready, runs all handlers, and then writes all responses.
+// System calls between the handlers would evict their code from the caches and branch predictors (Larus and
+// Parkes, "Using Cohort Scheduling to Enhance Server Performance", 2002).
 #pragma once
 
 #include <atomic>
-#include <boost/asio/executor_work_guard.hpp>
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/posix/basic_stream_descriptor.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <list>
 #include <memory>
 #include <mutex>
@@ -17,6 +16,7 @@
 #include <thread>
 #include <vector>
 
+#include "http/detail/poller.h"
 #include "http/detail/responder_impl.h"
 #include "http/detail/spare_buffers.h"
 #include "http/detail/tls_certificate.h"
@@ -24,10 +24,12 @@
 
 namespace queen::http::detail {
 
-namespace asio = boost::asio;
-using tcp = asio::ip::tcp;
-// A concrete executor type avoids the virtual calls of the type-erased default.
-using Socket = asio::basic_stream_socket<tcp, asio::io_context::executor_type>;
+// An accepted, non-blocking socket.
+struct Socket {
+  Descriptor fd;
+  std::string peer_address;
+  std::uint16_t peer_port = 0;
+};
 
 // State shared by all workers of a server.
 struct Shared {
@@ -65,13 +67,14 @@ class Worker : public std::enable_shared_from_this<Worker> {
   Worker& operator=(const Worker&) = delete;
 
   // The following methods are thread-safe.
-  asio::io_context& context() { return context_; }
   Shared& shared() { return *shared_; }
   void start(int number);
+  // `task` is dropped if the worker has closed.
+  void post_task(UniqueFunction<void()> task) { post({nullptr, std::nullopt, std::move(task)}); }
   void post_response(std::shared_ptr<Responder::Impl> impl, Response response);
   void post_work(std::shared_ptr<Responder::Impl> impl, UniqueFunction<void()> work);
   void post_disconnect(std::shared_ptr<Responder::Impl> impl);
-  // Takes ownership of a socket that uses context() and is already counted in Shared::connections.
+  // Takes ownership of a socket that is already counted in Shared::connections.
   void post_connection(Socket socket);
   void post_drain(std::int64_t deadline_us);
   // Closes all connections and lets the thread exit. Call join() afterwards.
@@ -83,14 +86,19 @@ class Worker : public std::enable_shared_from_this<Worker> {
   const std::shared_ptr<const Routes>& routes();
   std::int64_t now_us() const { return shared_->clock.mono_us(); }
   std::string_view date() const { return date_; }
-  std::string& scratch() { return scratch_; }
+  Poller& poller() { return poller_; }
+  // These call Connection::receive() and process() in the next turn, send() at the end of this turn, and
+  // retry_body() within 10 ms.
+  void run_soon(std::shared_ptr<Connection> connection) { runnable_.push_back(std::move(connection)); }
+  void send_soon(std::shared_ptr<Connection> connection) { unsent_.push_back(std::move(connection)); }
+  void retry_soon(std::shared_ptr<Connection> connection);
   SpareBuffers& spare() { return spare_; }
   void remove(std::list<std::shared_ptr<Connection>>::iterator handle);
   void log_write_timeout(const std::string& peer, const std::string& path, std::size_t unsent_bytes);
 
  private:
   struct Message {
-    std::shared_ptr<Responder::Impl> impl;
+    std::shared_ptr<Responder::Impl> impl;  // null for a task
     std::optional<Response> response;
     UniqueFunction<void()> work{};  // without either of these, the disconnect callback runs
     void run_filters();
@@ -98,42 +106,39 @@ class Worker : public std::enable_shared_from_this<Worker> {
     void abandon();  // once the mailbox is closed: lets the handler and the filters finish
   };
   void post(Message&& message);
-  void await_mail();
+  std::span<const epoll_event> wait();
+  void run_turn();
+  void run_handlers();
+  void send_responses();
   void drain_mailbox();
   void adopt(Socket socket);
-  void arm_sweep();
   void sweep();
   void close_all();
 
   std::shared_ptr<Shared> shared_;
-  asio::io_context context_{1};
-  asio::executor_work_guard<asio::io_context::executor_type> work_;
-  asio::steady_timer sweep_timer_;
+  Poller poller_;
+  Poller::Timer sweep_timer_{poller_}, retry_timer_{poller_};
   std::jthread thread_;
   // thread_.get_id() would race with start() and join().
   std::atomic<std::thread::id> thread_id_;
 
   struct Mailbox {
-    explicit Mailbox(asio::io_context& context);
-
-    std::mutex mutex;  // guards the next two
+    std::mutex mutex;  // guards the rest
     std::vector<Message> messages;
     bool closed = false;
-    // An eventfd that any thread may write to. Only the worker's thread uses the members after it.
-    const int wake_fd;
-    asio::posix::basic_stream_descriptor<asio::io_context::executor_type> wake;  // owns wake_fd
-    std::uint64_t wake_count = 0;
-    std::vector<Message> delivering;  // trades its memory with `messages`
-  } mailbox_{context_};
+    bool must_wake = false;  // the worker is asleep, and nobody is waking it
+  } mailbox_;
 
   // Only the worker's thread uses the remaining members.
   std::list<std::shared_ptr<Connection>> connections_;
+  std::vector<std::shared_ptr<Connection>> runnable_, running_, unsent_, throttled_;
+  std::vector<Message> delivering_;  // trades its memory with the mailbox
+  bool closing_ = false;
   struct CachedRoutes {
     std::uint64_t generation = 0;
     std::shared_ptr<const Routes> table;
   } routes_;
   std::string date_;
-  std::string scratch_;
   SpareBuffers spare_;
   int timeout_lines_left_ = 0;
   std::optional<std::int64_t> drain_deadline_us_;

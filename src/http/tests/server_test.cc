@@ -226,6 +226,19 @@ TEST_F(HttpServer, CallbackRegisteredAfterDisconnectRuns) {
   EXPECT_TRUE(notified.wait());
 }
 
+// The requests and the end of the input often arrive with a single event.
+TEST_F(HttpServer, AnswersAllRequestsBeforeTheEndOfInputAndCloses) {
+  start();
+  for (int round = 0; round < 50; ++round) {
+    Client client = this->client();
+    ASSERT_TRUE(client.send(post("/echo", "a") + post("/echo", "b")));
+    client.finish_sending();
+    ASSERT_EQ(client.receive().body, "a");
+    ASSERT_EQ(client.receive().body, "b");
+    ASSERT_TRUE(client.closed_by_peer());
+  }
+}
+
 TEST_F(HttpServer, HalfClosedClientGetsResponse) {
   start();
   Client client = this->client();

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "base/hash.h"
+#include "base/prefetch.h"
 #include "machine/model/control_entry.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/planner.h"
@@ -121,12 +122,25 @@ Status extend_chain(store::Store& store, EntryIndex index) {
   return {};
 }
 
+void prefetch_partitions(const store::Store& store, std::span<const Effect> effects) {
+  SmallVector<Pid, kPrefetchedMax> pids;
+  for (const Effect& effect : effects.first(std::min(effects.size(), kPrefetchedMax))) {
+    if (const auto* append = std::get_if<Append>(&effect)) {
+      pids.push_back(append->pid);
+      __builtin_prefetch(append->hashes.data());
+    }
+    if (const auto* cursor = std::get_if<CursorSet>(&effect)) pids.push_back(cursor->pid);
+  }
+  store.prefetch(pids);
+}
+
 Result<Applied> apply_commands(store::Store& store, EntryIndex index, const Entry& entry,
                                CrashPoints* crash_points) {
   auto state = LogState::load(store);
   if (!state) return state.error();
   if (Status status = check_against(*state, index, entry); !status) return status.error();
   for (std::uint32_t i = 0; i < entry.effects.size(); ++i) {
+    if (i % kPrefetchedMax == 0) prefetch_partitions(store, std::span(entry.effects).subspan(i));
     if (i > 0) reach_point(crash_points, CrashPoint::apply_mid_entry);
     if (Status status = machine::run_effect(store, entry.effects[i], index, i, entry.now_us); !status)
       return at_effect(status.error(), entry, i);

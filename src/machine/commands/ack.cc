@@ -362,9 +362,11 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
   }
   // Change nothing until the cold data of every target is available.
   if (!out.cold_reads.empty()) return out;
+  const bool several_leases =
+      std::ranges::adjacent_find(ack.items, std::not_equal_to(), &AckItem::lease_id) != ack.items.end();
   for (AckTarget& target : targets) {
-    // An earlier target in the same partition may have moved the cursor.
-    target.cursor = cycle.view.cursor(target.pid, target.group.id).value();
+    // An earlier target, with another lease in the same partition, may have moved the cursor.
+    if (several_leases) target.cursor = cycle.view.cursor(target.pid, target.group.id).value();
     ack_target(context, target);
   }
   return out;

@@ -164,12 +164,24 @@ void write_command(EntryWriter& out, const EntryCommand& command) {
   out.rest(recorded.outcome);
 }
 
-void write_effect(EntryWriter& out, const Effect& effect) {
-  out(kind_of(effect), version_of(effect), std::uint32_t{0});
+void write_effect(EntryWriter& out, const auto& effect, std::uint16_t version) {
+  out(effect.kKind.id, version, std::uint32_t{0});
   Bytes& bytes = out.bytes();
   const std::size_t body_at = bytes.size();
-  std::visit(out, effect);
+  out(effect);
   store_le(bytes.data() + body_at - 4, static_cast<std::uint32_t>(bytes.size() - body_at));
+}
+
+// For the effects that every message has. Flattened, writing a field is a store and not two calls.
+[[gnu::flatten]] void write_inlined(EntryWriter& out, const auto& effect, std::uint16_t version) {
+  write_effect(out, effect, version);
+}
+
+void write_effect(EntryWriter& out, const Effect& effect) {
+  const std::uint16_t version = version_of(effect);
+  if (const auto* append = std::get_if<Append>(&effect)) return write_inlined(out, *append, version);
+  if (const auto* cursor = std::get_if<CursorSet>(&effect)) return write_inlined(out, *cursor, version);
+  std::visit([&](const auto& other) { write_effect(out, other, version); }, effect);
 }
 
 void append_body(Bytes& bytes, const Entry& entry, PayloadLength length) {
@@ -302,6 +314,12 @@ std::size_t encoded_bytes(std::span<const Effect> effects, Bytes& scratch) {
   scratch.reserve(kEffectBytesExpected);
   EntryWriter out(scratch);
   for (const Effect& effect : effects) {
+    if (const auto* append = std::get_if<Append>(&effect)) {
+      static const std::size_t kFixedBytes =
+          kEffectHeadBytes + wire::to_binary(Append{}, EffectFormat{}).size();
+      bytes += kFixedBytes + append->hashes.size();
+      continue;
+    }
     scratch.clear();
     write_effect(out, effect);
     bytes += scratch.size();

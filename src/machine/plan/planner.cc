@@ -5,10 +5,12 @@
 #include <map>
 #include <utility>
 
+#include "base/prefetch.h"
 #include "base/response_budget.h"
 #include "machine/apply/run_effect.h"
 #include "machine/model/command_codec.h"
 #include "machine/plan/cycle.h"
+#include "machine/plan/prefetch.h"
 #include "store/overlay.h"
 
 namespace queen::machine {
@@ -29,13 +31,15 @@ Outcome plan_body(Cycle& cycle, const Command& command) {
   return std::visit(plan_one, command.body);
 }
 
-// A guess. Most commands have one effect, and a push has one for each partition.
+// A guess. Most commands have one effect, and the others one for each partition.
 std::size_t expected_effects(std::span<const Command* const> commands) {
-  constexpr std::size_t kExpectedMax = 1024;
+  constexpr std::size_t kExpectedMax = 2048;
   std::size_t count = 0;
   for (const Command* command : commands) {
     const PushCommand* push = client_push_of(*command);
     count += push != nullptr ? push->batches.size() : 1;
+    if (const auto* pop = std::get_if<PopCommand>(&command->body)) count += pop->partitions_max;
+    if (const auto* ack = std::get_if<AckCommand>(&command->body)) count += ack->items.size();
   }
   return std::min(count, kExpectedMax);
 }
@@ -46,9 +50,12 @@ constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 std::optional<std::string> check_push(Cycle& cycle, const Command& command, const PushCommand& push) {
   if (auto error = check_width(push, kAtomicWidthMax)) return error;
   if (push.batches.size() < 2) return std::nullopt;
-  std::size_t fan_out = 0;
+  std::size_t fan_out = 0, groups = 0;
+  std::optional<std::string_view> queue;
   for (const PushBatch& batch : push.batches) {
-    fan_out += fan_out_of(cycle, command.tenant, batch.queue);
+    if (std::exchange(queue, batch.queue.view()) != batch.queue.view())
+      groups = fan_out_of(cycle, command.tenant, *queue);
+    fan_out += groups;
     if (fan_out > kFanOutMax)
       return fmt::format(
           "the partitions that the request pushes to have more than {} consumer groups in total; split it "
@@ -163,6 +170,8 @@ std::optional<RecordedOutcome> record_outcome(const Command& command, const Outc
 namespace detail {
 
 void Cycle::emit(Effect effect) {
+  if (entry.effects.size() < entry.effects.capacity())
+    prefetch_bytes(std::to_address(entry.effects.end()), sizeof effect);
   const EffectContext context{view, index, static_cast<std::uint32_t>(entry.effects.size()), now};
   const Status status = detail::run_effect(context, effect);
   reject(check_effect(effect, status, context.invalid_key));
@@ -263,6 +272,7 @@ struct Planner::State {
 
   // Plans one command atomically and, if it has effects, adds it to the entry.
   Outcome plan_command(Cycle& cycle, const Command& command, EntryLimits& limits) {
+    prefetch_for(command, store, cycle);
     if (const PushCommand* pushed = client_push_of(command))
       if (auto error = check_push(cycle, command, *pushed))
         return {ErrorCode::too_large, std::move(*error), {}};

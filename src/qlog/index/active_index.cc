@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <bit>
+#include <numeric>
 #include <tuple>
+
+#include "base/prefetch.h"
 
 namespace queen::qlog::detail {
 namespace {
@@ -15,7 +18,7 @@ constexpr std::size_t kLastChunk = kFirstChunk << kDoublings;
 constexpr std::size_t kInDoubling = kLastChunk - kFirstChunk;
 
 constexpr std::size_t kFirstTable = 8;
-// Prefetch distance during a rehash, which visits the nodes in random order.
+// Prefetch distance of the loops that visit the nodes in random order.
 constexpr std::size_t kPrefetch = 16;
 
 struct ChunkSlot {
@@ -69,7 +72,7 @@ std::size_t ActiveIndex::slot_of(std::uint64_t pid) const {
   return slot;
 }
 
-void ActiveIndex::grow_table() {
+void ActiveIndex::grow_table() const {
   const std::vector<std::uint32_t> old =
       std::exchange(table_, std::vector<std::uint32_t>(std::max(kFirstTable, table_.size() * 2)));
   const std::size_t mask = table_.size() - 1;
@@ -84,19 +87,22 @@ void ActiveIndex::grow_table() {
 }
 
 void ActiveIndex::add(const IndexRecord& record) {
-  if ((pids_ + 1) * 5 > table_.size() * 4) grow_table();
-  const std::size_t slot = slot_of(record.pid);
   const auto self = static_cast<std::uint32_t>(size_);
-  Node& node = push();
-  node = {.pid = record.pid,
-          .base_offset = record.base_offset,
-          .position = record.position,
-          .created_at = record.created_at,
-          .count = record.count,
-          .length = record.length,
-          .previous = self,
-          .jump = self,
-          .depth = 0};
+  push() = {.pid = record.pid,
+            .base_offset = record.base_offset,
+            .position = record.position,
+            .created_at = record.created_at,
+            .count = record.count,
+            .length = record.length,
+            .previous = self,
+            .jump = self,
+            .depth = 0};
+}
+
+void ActiveIndex::link(std::uint32_t number) const {
+  if ((std::size_t{pids_} + 1) * 5 > table_.size() * 4) grow_table();
+  Node& node = at(number);
+  const std::size_t slot = slot_of(node.pid);
   if (table_[slot] == 0) {
     ++pids_;
   } else {
@@ -108,7 +114,7 @@ void ActiveIndex::add(const IndexRecord& record) {
     const bool joins = previous.depth - far.depth == far.depth - at(far.jump).depth;
     node.jump = joins ? far.jump : node.previous;
   }
-  table_[slot] = self + 1;
+  table_[slot] = number + 1;
 }
 
 const ActiveIndex::Node& ActiveIndex::at_depth(const Node& from, std::uint32_t depth) const {
@@ -121,6 +127,7 @@ const ActiveIndex::Node& ActiveIndex::at_depth(const Node& from, std::uint32_t d
 }
 
 IndexResult ActiveIndex::find(const IndexQuery& query, std::size_t records_max) const {
+  while (linked_ < size_) link(linked_++);
   IndexResult result;
   if (table_.empty()) return result;
   const std::uint32_t newest = table_[slot_of(query.pid)];
@@ -156,12 +163,27 @@ ActiveIndex ActiveIndex::before(std::uint64_t end) const {
 
 Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const {
   // The keys are copied, because comparing through pointers misses the cache, and all writes wait for this.
-  std::vector<std::tuple<std::uint64_t, std::uint64_t, const Node*>> order;
+  // The records of a partition were added in order, so a stable radix sort by pid is enough.
+  using Key = std::pair<std::uint64_t, const Node*>;
+  std::vector<Key> order, sorted(size_);
   order.reserve(size_);
-  for (std::size_t i = 0; i < size_; ++i) order.emplace_back(at(i).pid, at(i).base_offset, &at(i));
-  std::ranges::sort(order);
+  std::uint64_t differing = 0;
+  for (std::size_t i = 0; i < size_; ++i) {
+    order.emplace_back(at(i).pid, &at(i));
+    differing |= order.back().first ^ order.front().first;
+  }
+  for (unsigned shift = 0; differing != 0; shift += 8, differing >>= 8) {
+    std::array<std::size_t, 256> starts{};
+    for (const Key& key : order) ++starts[key.first >> shift & 0xFF];
+    std::exclusive_scan(starts.begin(), starts.end(), starts.begin(), std::size_t{0});
+    for (const Key& key : order) sorted[starts[key.first >> shift & 0xFF]++] = key;
+    order.swap(sorted);
+  }
   IndexEncoder encoder(size_);
-  for (const auto& [pid, base_offset, node] : order) encoder.add(record_of(*node));
+  for (std::size_t i = 0; i < size_; ++i) {
+    if (i + kPrefetch < size_) prefetch_bytes(order[i + kPrefetch].second, sizeof(Node));
+    encoder.add(record_of(*order[i].second));
+  }
   return std::move(encoder).finish(file_id, file_bytes);
 }
 

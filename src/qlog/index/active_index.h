@@ -11,13 +11,14 @@ namespace queen::qlog::detail {
 
 // Records are stored in arrival order in chunks that never move. A hash table points to the newest record of
 // each partition, and each record links to its predecessor. A second, skew-binary jump pointer reaches any
-// record of the partition in O(log n) steps. Not thread-safe; guarded by Log::mutex_.
+// record of the partition in O(log n) steps. The links are made by the next find(), which consumers that keep
+// up never call. Not thread-safe, even if const; guarded by Log::mutex_.
 class ActiveIndex {
  public:
   // Node numbers are 32 bits wide. A file rolls when it reaches this many records.
   static constexpr std::size_t kRecordsMax = std::size_t{1} << 31;
 
-  // Takes amortised constant time.
+  // The records of a partition must come in offset order.
   void add(const IndexRecord& record);
   IndexResult find(const IndexQuery& query, std::size_t records_max) const;
   std::size_t size() const { return size_; }
@@ -44,13 +45,16 @@ class ActiveIndex {
   Node& push();
   // Returns the table slot of `pid`, or the free slot where it would be inserted.
   std::size_t slot_of(std::uint64_t pid) const;
-  void grow_table();
+  void grow_table() const;
+  void link(std::uint32_t number) const;
   const Node& at_depth(const Node& from, std::uint32_t depth) const;
 
   std::vector<std::unique_ptr<Node[]>> chunks_;
   std::size_t size_ = 0;
-  std::vector<std::uint32_t> table_;  // open addressing: node number + 1, 0 = free; size is a power of two
-  std::size_t pids_ = 0;
+  mutable std::vector<std::uint32_t>
+      table_;  // open addressing: node number + 1, 0 = free; size is a power of two
+  mutable std::uint32_t pids_ = 0;
+  mutable std::uint32_t linked_ = 0;  // the records before this are in the table
 };
 
 }  // namespace queen::qlog::detail

@@ -30,7 +30,7 @@ bool before(const IndexRecord& a, const IndexRecord& b) {
 
 }  // namespace
 
-void IndexEncoder::add(const IndexRecord& record) {
+[[gnu::flatten]] void IndexEncoder::add(const IndexRecord& record) {
   wire::append_binary(bytes_, record);
 }
 

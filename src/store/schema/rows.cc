@@ -303,7 +303,7 @@ Result<GroupRow> GroupRow::decode(BytesView bytes) {
 Bytes PartitionRow::encode() const {
   return encode_row(*this, 64 + tenant.size() + queue.size() + partition.size());
 }
-void PartitionRow::append_to(Bytes& out) const {
+[[gnu::flatten]] void PartitionRow::append_to(Bytes& out) const {
   append_row(out, *this);
 }
 Result<PartitionRow> PartitionRow::decode(BytesView bytes) {
@@ -325,7 +325,8 @@ std::uint8_t CursorRow::version() const {
 Bytes CursorRow::encode() const {
   return encode_row(*this);
 }
-void CursorRow::append_to(Bytes& out) const {
+// Flattened, like the other typed rows, so that writing a field is a store and not two calls.
+[[gnu::flatten]] void CursorRow::append_to(Bytes& out) const {
   append_row(out, *this);
 }
 Result<CursorRow> CursorRow::decode(BytesView bytes) {
@@ -352,7 +353,7 @@ Hash128 AppendRowView::hash(std::size_t index) const {
   std::memcpy(out.canonical.data(), hashes.data() + index * 16, 16);
   return out;
 }
-void AppendRowView::append_to(Bytes& out) const {
+[[gnu::flatten]] void AppendRowView::append_to(Bytes& out) const {
   append_row(out, *this);
 }
 Result<AppendRowView> AppendRowView::decode(BytesView bytes) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <span>
 
+#include "base/prefetch.h"
+
 namespace queen::store::detail {
 
 // Appends with consecutive offsets. Their fixed-size heads follow this struct, and their hashes fill the
@@ -76,10 +78,21 @@ std::optional<StoredAppend> AppendChain::next(std::int64_t offset) const {
   if (!last_ || offset > last_->end()) return std::nullopt;
   const Block* block = last_.get();
   if (earlier_ && offset < block->base) {
-    const auto found = std::ranges::lower_bound(*earlier_, offset, {}, &Block::end);
+    // Each step of the search misses the cache, and most readers are near the end.
+    const auto from = offset >= earlier_->back()->base ? earlier_->end() - 1 : earlier_->begin();
+    const auto found = std::ranges::lower_bound(from, earlier_->end(), offset, {}, &Block::end);
     if (found != earlier_->end()) block = found->get();
   }
   return block->at(block->index_of(offset));
+}
+
+// The place of the hashes is exact if each append has one message, which is when it matters.
+void AppendChain::prefetch_last_appends() const {
+  if (!last_) return;
+  const std::size_t count = last_->count, recent = std::min<std::size_t>(count, 3);
+  prefetch_bytes(&last_->heads()[count - recent], recent * sizeof(Block::Head) + 1);
+  prefetch_bytes(last_->data() + last_->capacity - (count + 1) * sizeof(Hash128),
+                 (recent + 1) * sizeof(Hash128));
 }
 
 void AppendChain::add(const StoredAppend& append) {

@@ -25,6 +25,10 @@ class AppendChain {
   // Drops the appends that end below `offset`.
   void drop(std::int64_t offset);
 
+  // These start loading memory into the cache. The second reads what the first loads.
+  void prefetch_last_block() const { __builtin_prefetch(last_.get()); }
+  void prefetch_last_appends() const;
+
  private:
   struct Block;
   struct FreeBlock {

@@ -1,8 +1,8 @@
 // An array indexed by ids that ascend and are never reused.
 #pragma once
 
+#include <algorithm>
 #include <bit>
-#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -41,36 +41,36 @@ template <class Row>
 class IdArray {
  public:
   const Row* find(std::uint64_t id) const {
-    const auto chunk = chunks_.find(id / 64);
-    if (chunk == chunks_.end() || (chunk->second.present & bit_of(id)) == 0) return nullptr;
-    return chunk->second.rows.data() + chunk->second.rank(id);
+    const auto chunk = chunk_from(id / 64);
+    if (chunk == chunks_.end() || chunk->number != id / 64 || (chunk->present & bit_of(id)) == 0)
+      return nullptr;
+    return chunk->rows.data() + chunk->rank(id);
   }
   Row* find(std::uint64_t id) { return const_cast<Row*>(std::as_const(*this).find(id)); }
 
   // Inserts a default row if there is none.
   Row& operator[](std::uint64_t id) {
     if (Row* row = find(id)) return *row;
-    Chunk& chunk = chunks_[id / 64];
-    if (chunk.present == 0) chunk_ids_.insert(id / 64);
+    Chunk& chunk = chunk_of(id);
+    if (chunk.present == 0) ++used_chunks_;
     chunk.present |= bit_of(id);
     return *chunk.rows.emplace(chunk.rows.begin() + chunk.rank(id));
   }
   // The id must be present.
   void erase(std::uint64_t id) {
-    Chunk& chunk = chunks_.at(id / 64);
+    Chunk& chunk = chunk_of(id);
     chunk.rows.erase(chunk.rows.begin() + chunk.rank(id));
     chunk.present &= ~bit_of(id);
     if (chunk.rows.size() * 2 < chunk.rows.capacity()) chunk.rows.shrink_to_fit();
-    if (chunk.present != 0) return;
-    chunks_.erase(id / 64);
-    chunk_ids_.erase(id / 64);
+    if (chunk.present != 0 || --used_chunks_ * 4 > chunks_.size()) return;
+    std::erase_if(chunks_, [](const Chunk& one) { return one.present == 0; });
+    chunks_.shrink_to_fit();
   }
 
   // Calls `visit(id, row)` in ascending order from `from` on, until it returns false.
   void scan(std::uint64_t from, const auto& visit) const {
-    for (auto at = chunk_ids_.next(from / 64); at; at = chunk_ids_.next(*at + 1)) {
-      const Chunk& chunk = chunks_.at(*at);
-      const std::uint64_t first = std::max(from, *at * 64);
+    for (const Chunk& chunk : std::ranges::subrange(chunk_from(from / 64), chunks_.end())) {
+      const std::uint64_t first = std::max(from, chunk.number * 64);
       const Row* row = chunk.rows.data() + chunk.rank(first);
       for (std::uint64_t bits = chunk.present >> (first % 64); bits != 0; bits &= bits - 1)
         if (!visit(first + static_cast<std::uint64_t>(std::countr_zero(bits)), *row++)) return;
@@ -86,6 +86,7 @@ class IdArray {
  private:
   static std::uint64_t bit_of(std::uint64_t id) { return std::uint64_t{1} << (id % 64); }
   struct Chunk {
+    std::uint64_t number = 0;  // id / 64
     std::uint64_t present = 0;
     std::vector<Row> rows;
 
@@ -96,8 +97,25 @@ class IdArray {
     }
   };
 
-  boost::unordered_flat_map<std::uint64_t, Chunk> chunks_;
-  IdSet chunk_ids_;
+  // Returns the first chunk with at least this number. Its distance from either end bounds its position, and
+  // gives it exactly unless chunks are missing.
+  std::vector<Chunk>::const_iterator chunk_from(std::uint64_t number) const {
+    if (chunks_.empty() || number > chunks_.back().number) return chunks_.end();
+    if (number <= chunks_.front().number) return chunks_.begin();
+    const auto steps = [this](std::uint64_t distance) {
+      return static_cast<std::ptrdiff_t>(std::min<std::uint64_t>(distance, chunks_.size() - 1));
+    };
+    return std::ranges::lower_bound(chunks_.end() - 1 - steps(chunks_.back().number - number),
+                                    chunks_.begin() + steps(number - chunks_.front().number), number, {},
+                                    &Chunk::number);
+  }
+  Chunk& chunk_of(std::uint64_t id) {
+    const auto at = chunks_.begin() + (chunk_from(id / 64) - chunks_.cbegin());
+    return at != chunks_.end() && at->number == id / 64 ? *at : *chunks_.insert(at, {id / 64, 0, {}});
+  }
+
+  std::vector<Chunk> chunks_;  // by number; up to three quarters are empty
+  std::size_t used_chunks_ = 0;
 };
 
 }  // namespace queen::store::detail

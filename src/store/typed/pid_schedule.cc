@@ -3,6 +3,21 @@
 #include <algorithm>
 
 namespace queen::store {
+namespace {
+
+// std::ranges::partition_point() without branches, which random pids would mispredict at every other step.
+auto first_not(auto& sorted, const auto& is_before) {
+  auto at = sorted.begin();
+  for (auto count = std::ssize(sorted); count > 0; count /= 2)
+    at += is_before(at[count / 2]) * (count - count / 2);
+  return at;
+}
+
+auto entry_from(auto& entries, Pid pid) {
+  return first_not(entries, [pid](const auto& entry) { return entry.pid.value < pid.value; });
+}
+
+}  // namespace
 
 // Most entries of a busy leaf have the same time, so the search usually ends at once.
 void PidSchedule::Leaf::find_earliest(std::int64_t at_least_us) {
@@ -12,14 +27,16 @@ void PidSchedule::Leaf::find_earliest(std::int64_t at_least_us) {
 }
 
 std::size_t PidSchedule::leaf_of(Pid pid) const {
-  return static_cast<std::size_t>(std::ranges::upper_bound(leaves_, pid, {}, &Leaf::from) - leaves_.begin()) -
+  return static_cast<std::size_t>(
+             first_not(leaves_, [pid](const Leaf& leaf) { return leaf.from.value <= pid.value; }) -
+             leaves_.begin()) -
          1;
 }
 
 std::int64_t PidSchedule::due_us(Pid pid) const {
   if (size_ == 0) return kNever;
   const auto& entries = leaves_[leaf_of(pid)].entries;
-  const auto at = std::ranges::lower_bound(entries, pid, {}, &Entry::pid);
+  const auto at = entry_from(entries, pid);
   return at != entries.end() && at->pid == pid ? at->due_us : kNever;
 }
 
@@ -27,7 +44,7 @@ std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
   if (leaves_.empty()) leaves_.emplace_back();
   const std::size_t index = leaf_of(pid);
   Leaf& leaf = leaves_[index];
-  const auto at = std::ranges::lower_bound(leaf.entries, pid, {}, &Entry::pid);
+  const auto at = entry_from(leaf.entries, pid);
   const std::int64_t former_us = at != leaf.entries.end() && at->pid == pid ? at->due_us : kNever;
   if (due_us == former_us) return former_us;
   if (former_us == kNever) {
@@ -82,7 +99,7 @@ NextDue PidSchedule::next(Pid from, Pid end, std::int64_t now_us) const {
       out.later_us = std::min(out.later_us, leaf.earliest_us);
       continue;
     }
-    auto at = std::ranges::lower_bound(leaf.entries, from, {}, &Entry::pid);
+    auto at = entry_from(leaf.entries, from);
     for (; at != leaf.entries.end() && at->pid < end; ++at)
       if (out.take(at->pid, at->due_us, now_us)) return out;
   }

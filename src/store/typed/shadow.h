@@ -14,6 +14,8 @@ template <class Row>
 struct Planned {
   std::uint64_t epoch = 0;
   Row row{};
+
+  Planned() {}  // NOLINT(modernize-use-equals-default): a map would first zero all the bytes
 };
 
 // What is kept for reuse, so that a steady load allocates nothing and one large command leaves little behind.
@@ -24,15 +26,17 @@ void erase_front(auto& list, auto kept) {
   if (list.capacity() > 4 * std::max(kKeptRowsMax, list.size())) list.shrink_to_fit();
 }
 
+void shrink_table(auto& map) {
+  if (map.bucket_count() > 4 * std::max(kKeptRowsMax, 2 * map.size())) map.rehash(0);
+}
+
 template <class Key, class Row>
 struct HashedRows {
   boost::unordered_flat_map<Key, Planned<Row>> map;
 
   auto insert(const Key& key) { return map.try_emplace(key); }
   void erase(auto at) { map.erase(at); }
-  void shrink() {
-    if (map.bucket_count() > 4 * std::max(kKeptRowsMax, 2 * map.size())) map.rehash(0);
-  }
+  void shrink() { shrink_table(map); }
 };
 
 // Its rows do not move. A new one may have the contents of an erased one.
@@ -53,8 +57,6 @@ struct SortedRows {
   }
   void erase(typename Map::iterator at) {
     auto node = map.extract(at);
-    if constexpr (requires(Row row) { row.is_large(); })
-      if (node.mapped().row.is_large()) return;
     if (spare.size() < kKeptRowsMax) spare.push_back(std::move(node));
   }
   void shrink() {}
@@ -76,25 +78,32 @@ class Shadow {
   Row& write(const Key& key, std::uint64_t epoch) {
     const auto [at, is_new] = rows_.insert(key);
     if (is_new || at->second.epoch != epoch) written_.emplace_back(epoch, key);
-    auto& former = undo_.emplace_back(key, std::nullopt).second;
-    if (!is_new) former.emplace(std::move(at->second));
+    if (!undo_.empty() && undo_.back().first == key && at->second.epoch == epoch) return at->second.row;
+    undo_.emplace_back(key, is_new);
+    if (!is_new) replaced_.push_back(std::move(at->second));
     at->second.epoch = epoch;
     return at->second.row;
   }
 
   void savepoint() {
     undo_.clear();
-    if (undo_.capacity() > kKeptRowsMax) undo_.shrink_to_fit();
+    replaced_.clear();
+    if (undo_.capacity() > kKeptRowsMax) {
+      undo_.shrink_to_fit();
+      replaced_.shrink_to_fit();
+    }
     written_before_ = written_.size();
   }
   void rollback() {
     for (; !undo_.empty(); undo_.pop_back()) {
-      auto& [key, former] = undo_.back();
+      const auto& [key, was_new] = undo_.back();
       const auto at = rows_.map.find(key);
-      if (former)
-        at->second = std::move(*former);
-      else
+      if (was_new) {
         rows_.erase(at);
+      } else {
+        at->second = std::move(replaced_.back());
+        replaced_.pop_back();
+      }
     }
     written_.resize(written_before_);
   }
@@ -113,7 +122,8 @@ class Shadow {
   Rows<Key, Row> rows_;
   std::vector<std::pair<std::uint64_t, Key>> written_;  // each key once per epoch, oldest first
   std::size_t written_before_ = 0;                      // the savepoint
-  std::vector<std::pair<Key, std::optional<Planned<Row>>>> undo_;
+  std::vector<std::pair<Key, bool>> undo_;  // the writes since then, and whether each added its key
+  std::vector<Planned<Row>> replaced_;      // by the others
 };
 
 }  // namespace queen::store::detail

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "base/prefetch.h"
 #include "store/delta.h"
 #include "store/schema/keys.h"
 #include "store/typed/lookups.h"
@@ -246,6 +247,8 @@ bool TypedTables::collect_typed(std::size_t rows) {
     }
   };
   drain(left.partitions, [&](Pid pid) {
+    if (left.partitions.size() % kPrefetchedMax == 0)
+      prefetch(std::span(left.partitions).last(kPrefetchedMax));
     if (detail::PartitionSlot* slot = state.rows.partitions.find(pid.value))
       done += state.collect(pid, *slot);
   });

@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "base/small_vector.h"
 #include "base/table_hash.h"
 #include "store/typed/lookups.h"
 #include "store/typed/shadow.h"
@@ -68,18 +69,73 @@ class Candidates {
   mutable std::size_t sorted_count_ = 0;
 };
 
-struct PlannedAppend {
-  AppendView view;
-  Bytes hashes;
+// Appends never change, so they are a queue in the order of planning. Otherwise it works like a Shadow.
+class PlannedAppends {
+ public:
+  std::size_t size() const { return written_.size(); }
+  void write(Pid pid, const AppendView& append, std::uint64_t epoch) {
+    numbers_[pid.value].push_back(pruned_ + written_.size());
+    written_.push_back({pid, epoch, append, pruned_bytes_ + hashes_.size()});
+    hashes_ += append.hashes;
+  }
+  // Returns the first append that ends at or after `offset`.
+  std::optional<AppendView> next(Pid pid, std::int64_t offset) const {
+    const auto found = numbers_.find(pid.value);
+    if (found == numbers_.end()) return std::nullopt;
+    const auto end_of = [this](std::size_t number) { return written_[number - pruned_].view.end; };
+    const auto number = std::ranges::lower_bound(found->second, offset, {}, end_of);
+    if (number == found->second.end()) return std::nullopt;
+    const Written& append = written_[*number - pruned_];
+    AppendView view = append.view;
+    view.hashes = BytesView(hashes_).substr(append.hashes_at - pruned_bytes_, view.hashes.size());
+    return view;
+  }
 
-  bool is_large() const { return hashes.capacity() > 512; }
+  void savepoint() { written_before_ = written_.size(); }
+  void rollback() {
+    for (; written_.size() > written_before_; written_.pop_back()) {
+      const auto found = numbers_.find(written_.back().pid.value);
+      found->second.pop_back();
+      if (found->second.empty()) numbers_.erase(found);
+      hashes_.resize(written_.back().hashes_at - pruned_bytes_);
+    }
+  }
+  void prune(std::uint64_t applied) {
+    const auto kept = std::ranges::upper_bound(written_, applied, {}, &Written::epoch);
+    pruned_ += static_cast<std::size_t>(kept - written_.begin());
+    for (const Written& append : std::span(written_.begin(), kept)) {
+      const auto found = numbers_.find(append.pid.value);
+      if (found == numbers_.end()) continue;
+      found->second.erase(found->second.begin(), std::ranges::lower_bound(found->second, pruned_));
+      if (found->second.empty()) numbers_.erase(found);
+    }
+    const std::size_t bytes = kept == written_.end() ? hashes_.size() : kept->hashes_at - pruned_bytes_;
+    pruned_bytes_ += bytes;
+    erase_front(hashes_, hashes_.begin() + static_cast<std::ptrdiff_t>(bytes));
+    erase_front(written_, kept);
+    shrink_table(numbers_);
+    savepoint();
+  }
+
+ private:
+  struct Written {
+    Pid pid;
+    std::uint64_t epoch;
+    AppendView view;  // only the size of its hashes is valid
+    std::size_t hashes_at;
+  };
+
+  std::vector<Written> written_;
+  Bytes hashes_;
+  std::size_t pruned_ = 0, pruned_bytes_ = 0;  // positions in these two count what has been pruned
+  std::size_t written_before_ = 0;
+  boost::unordered_flat_map<std::uint64_t, SmallVector<std::size_t, 4>> numbers_;  // in `written_`, by pid
 };
 
 }  // namespace detail
 
 using detail::Candidates;
 using detail::HashedRows;
-using detail::PlannedAppend;
 using detail::Shadow;
 using detail::SortedRows;
 
@@ -92,8 +148,8 @@ struct TypedOverlay::Rows {
   Shadow<std::uint64_t, std::optional<Partition>, HashedRows> partitions;
   Shadow<std::uint64_t, std::string, SortedRows> names;  // of new partitions
   Shadow<std::pair<std::uint64_t, std::uint64_t>, std::optional<CursorRow>, HashedRows>
-      cursors;                                                                        // pid, group
-  Shadow<std::pair<std::uint64_t, std::int64_t>, PlannedAppend, SortedRows> appends;  // pid, last offset
+      cursors;  // pid, group
+  detail::PlannedAppends appends;
   Shadow<std::uint64_t, std::int64_t, HashedRows> dropped_below;
 
   Candidates new_ids;         // queues and groups, by the hash of their names
@@ -237,9 +293,7 @@ std::optional<AppendView> TypedOverlay::next_append(Pid pid, std::int64_t offset
   ++operations_;
   if (const auto* dropped = rows_->dropped_below.find(pid.value)) offset = std::max(offset, *dropped);
   if (const auto applied = base_.next_append(pid, offset)) return applied;
-  const auto planned = rows_->appends.map().lower_bound({pid.value, offset});
-  if (planned == rows_->appends.map().end() || planned->first.first != pid.value) return std::nullopt;
-  return planned->second.row.view;
+  return rows_->appends.next(pid, offset);
 }
 
 NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now_us) const {
@@ -370,10 +424,7 @@ void TypedOverlay::erase_cursor(Pid pid, GroupId group) {
 void TypedOverlay::add_append(Pid pid, const AppendView& append) {
   ++operations_;
   typed_growth_.bytes += charged_bytes(append);
-  PlannedAppend& planned = rows_->appends.write({pid.value, append.end}, epoch_);
-  planned.hashes = append.hashes;
-  planned.view = append;
-  planned.view.hashes = planned.hashes;
+  rows_->appends.write(pid, append, epoch_);
 }
 
 void TypedOverlay::drop_appends(Pid pid, std::int64_t offset) {

@@ -10,7 +10,7 @@ namespace {
 // Hashes described fields, so that padding and absent values do not count.
 class FieldHash {
  public:
-  static std::uint32_t of(const auto&... values) {
+  [[gnu::flatten]] static std::uint32_t of(const auto&... values) {
     FieldHash hash;
     (hash.add(values), ...);
     const BytesView bytes(reinterpret_cast<const char*>(hash.words_.data()),
@@ -44,9 +44,10 @@ class FieldHash {
   std::size_t count_ = 0;
 };
 
+const CursorRow kIdleCursor;
+
 std::int64_t charged_slot_bytes(const CursorSlot& slot) {
-  static const CursorRow idle;
-  return charged_bytes(slot.active ? slot.active->row : idle);
+  return charged_bytes(slot.active ? slot.active->row : kIdleCursor);
 }
 
 auto cursor_position(auto& slot, const GroupSlot& owner) {
@@ -69,8 +70,7 @@ std::uint32_t checksum_of(Pid pid, const AppendView& append) {
 }
 
 CursorRow CursorSlot::row() const {
-  if (active) return active->row;
-  CursorRow out;
+  CursorRow out = active ? active->row : kIdleCursor;
   out.committed = committed;
   out.total_consumed = total_consumed;
   out.created_at = created_at;

@@ -24,8 +24,9 @@ class NameIndex {
     if (entries_.size() * 16 < entries_.bucket_count()) entries_.rehash(0);
   }
   // Returns 0 if no id has the name.
-  std::uint64_t find(std::uint64_t hash, FunctionRef<bool(std::uint64_t id)> has_name) const {
-    const auto found = entries_.find(Search{static_cast<std::uint32_t>(hash), has_name});
+  template <class HasName>
+  std::uint64_t find(std::uint64_t hash, const HasName& has_name) const {
+    const auto found = entries_.find(Search<HasName>{static_cast<std::uint32_t>(hash), has_name});
     return found == entries_.end() ? 0 : found->id();
   }
   std::size_t size() const { return entries_.size(); }
@@ -37,9 +38,10 @@ class NameIndex {
     std::uint64_t id() const { return std::uint64_t{id_high} << 32 | id_low; }
     bool operator==(const Entry&) const = default;
   };
+  template <class HasName>
   struct Search {
     std::uint32_t hash;
-    FunctionRef<bool(std::uint64_t id)> has_name;
+    const HasName& has_name;
     bool operator==(const Entry& entry) const { return hash == entry.hash && has_name(entry.id()); }
   };
   struct Hash {

@@ -2,6 +2,8 @@
 #include "store/typed/typed_tables.h"
 
 #include "base/invariant.h"
+#include "base/prefetch.h"
+#include "base/small_vector.h"
 #include "store/schema/keys.h"
 #include "store/typed/lookups.h"
 #include "store/typed/typed_state.h"
@@ -23,9 +25,8 @@ void abort_unless_intact(Keyspace keyspace, BytesView key, std::optional<BytesVi
   INVARIANT(intact, "{}", row_corruption(keyspace, key, "checksum does not match in memory").what);
 }
 
-CursorRow read_cursor(const TypedState& state, Pid pid, const CursorSlot& slot) {
+void verify_read(const TypedState& state, Pid pid, const CursorSlot& slot) {
   if (state.verify_reads == VerifyReads::yes) detail::RowEncoder().cursor(pid, slot, abort_unless_intact);
-  return slot.row();
 }
 
 // The options of a queue change when its partitions are ready, but not which have something to read.
@@ -139,14 +140,22 @@ std::optional<CursorRow> TypedTables::cursor(Pid pid, GroupId group) const {
   const PartitionSlot* slot = typed_->rows.partitions.find(pid.value);
   const CursorSlot* found = slot != nullptr ? typed_->rows.cursor(*slot, group) : nullptr;
   if (found == nullptr) return std::nullopt;
-  return read_cursor(*typed_, pid, *found);
+  verify_read(*typed_, pid, *found);
+  // Converting this constructs the row in place.
+  struct LazyRow {
+    const CursorSlot& slot;
+    operator CursorRow() const { return slot.row(); }  // NOLINT(google-explicit-constructor)
+  };
+  return std::optional<CursorRow>(std::in_place, LazyRow{*found});
 }
 
 void TypedTables::each_cursor(Pid pid, VisitCursor visit) const {
   const PartitionSlot* slot = typed_->rows.partitions.find(pid.value);
   if (slot == nullptr) return;
-  for (const CursorSlot& one : slot->cursors)
-    if (!visit(one.owner->group, read_cursor(*typed_, pid, one))) return;
+  for (const CursorSlot& one : slot->cursors) {
+    verify_read(*typed_, pid, one);
+    if (!visit(one.owner->group, one.row())) return;
+  }
 }
 
 std::optional<TypedView::Claim> TypedTables::next_claim(const LeaseId& lease, Pid from) const {
@@ -167,6 +176,34 @@ std::optional<AppendView> TypedTables::next_append(Pid pid, std::int64_t offset)
 NextDue TypedTables::next_ready(GroupId group, Pid from, Pid end, std::int64_t now_us) const {
   const GroupSlot* slot = typed_->rows.group(group);
   return slot != nullptr ? slot->ready.next(from, end, now_us) : NextDue{};
+}
+
+// Each pass follows the pointers that the one before has loaded.
+void TypedTables::prefetch(std::span<const Pid> pids) const {
+  if (pids.size() < 2) return;
+  SmallVector<const PartitionSlot*, kPrefetchedMax> slots;
+  for (const Pid pid : pids.first(std::min(pids.size(), kPrefetchedMax)))
+    if (const PartitionSlot* slot = typed_->rows.partitions.find(pid.value)) slots.push_back(slot);
+  for (const PartitionSlot* slot : slots) prefetch_bytes(slot, sizeof *slot);
+  for (const PartitionSlot* slot : slots) {
+    if (!slot->cursors.empty()) prefetch_bytes(slot->cursors.data(), sizeof(CursorSlot));
+    prefetch_bytes(slot->name.data(), 1);
+    slot->appends.prefetch_last_block();
+  }
+  for (const PartitionSlot* slot : slots) {
+    if (!slot->cursors.empty() && slot->cursors.front().active)
+      prefetch_bytes(slot->cursors.front().active.get(), sizeof(detail::ActiveCursor));
+    slot->appends.prefetch_last_appends();
+  }
+}
+
+void TypedTables::guess_pids(QueueId queue, std::span<const std::string_view> names,
+                             std::span<Pid> pids) const {
+  const detail::NameIndex& index = typed_->rows.queue(queue)->partition_names;
+  SmallVector<std::uint64_t, kPrefetchedMax> hashes;
+  for (const std::string_view name : names) hashes.push_back(table_hash(name));
+  for (std::size_t i = 0; i < names.size(); ++i)
+    pids[i] = {index.find(hashes[i], [](std::uint64_t) { return true; })};
 }
 
 std::size_t TypedTables::pending_partitions(GroupId group) const {

@@ -58,6 +58,12 @@ class TypedTables : public View {
   void add_append(Pid pid, const AppendView& append) final;
   void drop_appends(Pid pid, std::int64_t offset) final;
 
+  // Starts loading the partitions, their first cursors and their last appends into the cache, up to
+  // kPrefetchedMax of them. They need not exist.
+  void prefetch(std::span<const Pid> pids) const;
+  // Like find_partition() for each name, but compares only hashes, so a pid may be wrong. The queue exists.
+  void guess_pids(QueueId queue, std::span<const std::string_view> names, std::span<Pid> pids) const;
+
   // Returns the number of partitions in which the group has something to read, now or later.
   std::size_t pending_partitions(GroupId group) const;
   // Returns the rows of `partitions`, `cursors` or `txns` and what they are charged with, in constant time.

@@ -5,9 +5,9 @@
 #pragma once
 
 #include <array>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
 #include "base/bytes.h"
@@ -32,6 +32,8 @@ class DedupIndex {
  public:
   // Resizes `offsets`.
   void find(const IdQuery& query, FoundOffsets& offsets);
+  // Starts loading the slot of the first hash into the cache.
+  void prefetch(Pid pid, BytesView hashes) { prepare(pid, hashes.substr(0, sizeof(Hash128))); }
   // Must be called for every planned append; otherwise find() misses duplicates.
   void appended(Pid pid, std::uint64_t base_offset, BytesView hashes);
   // The rows of this many messages are gone. Once a third of the slots are stale, the index is cleared.
@@ -64,9 +66,9 @@ class DedupIndex {
   std::optional<std::uint64_t> probe(const IdQuery& query, std::size_t index);
 
   std::array<Shard, 1U << kShardBits> shards_;
-  std::unordered_map<std::uint64_t, std::uint64_t> loaded_;  // a bit per partition, by pid / 64
-  std::size_t used_ = 0, stale_ = 0;                         // slots
-  std::vector<std::uint32_t> fingerprints_;                  // set by prepare()
+  boost::unordered_flat_map<std::uint64_t, std::uint64_t> loaded_;  // a bit per partition, by pid / 64
+  std::size_t used_ = 0, stale_ = 0;                                // slots
+  std::vector<std::uint32_t> fingerprints_;                         // set by prepare()
 };
 
 }  // namespace queen::machine

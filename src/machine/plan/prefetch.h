@@ -1,0 +1,11 @@
+// Loads the rows that a command is likely to read into the cache. No outcome depends on it.
+#pragma once
+
+#include "machine/plan/cycle.h"
+
+namespace queen::machine::detail {
+
+// Requires the store's read lock.
+void prefetch_for(const Command& command, const store::Store& store, const Cycle& cycle);
+
+}  // namespace queen::machine::detail
