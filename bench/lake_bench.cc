@@ -78,7 +78,7 @@ Input make_input(std::size_t count) {
     const std::size_t push = offset / kRecordsPerPush * kPartitions + i / per_partition;
     input.records.push_back({input.partitions[i / per_partition], offset, input.ids[i],
                              1'791'000'000'000'000 + static_cast<std::int64_t>(push) * 731,
-                             lake::Payload::json, input.payloads[i]});
+                             input.payloads[i]});
   }
   return input;
 }

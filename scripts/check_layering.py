@@ -14,11 +14,11 @@ LAYERS = [  # from the lowest
     ("machine", "replica", "auth", "iceberg", "ephemeral"),
     ("broker",),
     ("api", "sink"),
-    ("proxy", "ops", "dashboard", "catalog"),
+    ("proxy", "ops", "dashboard", "catalog", "advice"),
     ("app", "cli"),
 ]
 LAYER = {module: number for number, modules in enumerate(LAYERS) for module in modules}
-SAME_LAYER_INCLUDES = {("replica", "machine")}  # allowed (module, included module) pairs within one layer
+SAME_LAYER_INCLUDES = {("replica", "machine"), ("advice", "catalog")}  # allowed (module, included module) pairs within one layer
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([a-z0-9_]+)/')
 
 

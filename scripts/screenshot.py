@@ -8,7 +8,7 @@ import tempfile
 import time
 
 import shop
-from browser import CHROMIUM, NO_CHROMIUM, Dashboard, chromium
+from browser import CHROMIUM, NO_CHROMIUM, PHONE, Dashboard, chromium
 from cluster import Cluster
 from harness import ROOT, Bucket
 from login import PASSWORD, SESSION_SECRET
@@ -22,6 +22,8 @@ LOAD = {"orders": (420, 64, {"fulfilment": 1, "analytics": 0.8}), "payments": (1
         "inventory": (240, 48, {"warehouse": 1}), "shipments": (40, 16, {"tracking": 1})}
 PAGES = {"overview": ("overview", {}), "queues": ("queues", {}), "queue": ("queues", {"queue": "orders"}),
          **{f"queue-{tab}": ("queues", {"queue": "orders", "tab": tab}) for tab in ("partitions", "messages", "options")},
+         "queue-search": ("queues", {"queue": "payments", "tab": "search", "pointer": "/total", "value": "99.5"}),
+         "partition": ("partition", {"queue": "orders", "partition": "customer-7"}), "group": ("groups", {"queue": "orders", "group": "analytics"}),
          "groups": ("groups", {}), "dead-letters": ("dead-letters", {}), "dead-letters-queue": ("dead-letters", {"queue": "payments"}),
          "lake": ("lake", {}), "lake-queue": ("lake", {"queue": "orders"}), "cluster": ("cluster", {}), "state": ("state", {}),
          "state-locks": ("state", {"tab": "locks"}), "state-timers": ("state", {"tab": "timers", "queue": "orders"})}
@@ -45,6 +47,10 @@ def photograph(tab: Dashboard, directory: pathlib.Path, name: str) -> None:
     for scheme in ("light", "dark"):
         tab.page.emulate_media(color_scheme=scheme)
         tab.page.screenshot(path=directory / f"{name}-{scheme}.png")
+    size = tab.page.viewport_size
+    tab.page.set_viewport_size(PHONE["viewport"])
+    tab.page.screenshot(path=directory / f"{name}-phone.png", full_page=True)
+    tab.page.set_viewport_size(size)
 
 
 def photograph_all(tab: Dashboard, tenant_tab: Dashboard, directory: pathlib.Path) -> None:

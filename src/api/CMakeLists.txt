@@ -17,6 +17,8 @@ queen_add_module(api
   routes/browse.cc
   routes/cluster.cc
   routes/configure.cc
+  routes/consumers.cc
+  routes/controls.cc
   routes/dead_letters.cc
   routes/ephemeral.cc
   routes/fetch.cc
@@ -28,6 +30,7 @@ queen_add_module(api
   routes/pop.cc
   routes/push.cc
   routes/queues.cc
+  routes/redrives.cc
   routes/streams.cc
   routes/system.cc
   routes/timers.cc

@@ -19,13 +19,16 @@ namespace queen::api {
   ROW(browse, "reads")               \
   ROW(configure, "queues")           \
   ROW(queue, "queues")               \
+  ROW(control, "controls")           \
   ROW(dead_letter, "dead letters")   \
+  ROW(redrive, "dead letters")       \
   ROW(trace, "traces")               \
   ROW(analytics, "analytics")        \
   ROW(node_metrics, "analytics")     \
   ROW(cluster, "cluster")            \
   ROW(backup, "system")              \
   ROW(system, "system")              \
+  ROW(consumer, "consumer groups")   \
   ROW(group, "consumer groups")
 
 #define QUEEN_DECLARE(name, tag) \

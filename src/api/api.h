@@ -63,10 +63,11 @@ struct ApiSettings {
   std::uint64_t fetch_bytes_max = 64ULL << 20;
   std::uint64_t body_bytes_max = 64ULL << 20;  // QUEEN_MAX_BODY_BYTES: also the limit after decompression
   NodeId node_id{1};
-  std::string cell_id;        // QUEEN_CELL_ID; empty = unset
-  std::string node_name;      // reported by the analytics routes
-  std::uint16_t port = 0;     // reported by the analytics routes
-  std::string version = "0";  // product version reported in /openapi.json
+  std::string cell_id;                                         // QUEEN_CELL_ID; empty = unset
+  std::string node_name;                                       // reported by the analytics routes
+  std::uint16_t port = 0;                                      // reported by the analytics routes
+  std::string version = "0";                                   // product version reported in /openapi.json
+  std::vector<std::pair<std::string, std::string>> effective;  // see config::shareable_values()
 };
 
 // `memory_bytes` is the memory limit of the process.

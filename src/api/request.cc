@@ -44,6 +44,16 @@ std::optional<std::string> Request::find_param(std::string_view name) const {
   return value != nullptr ? std::optional(*value) : std::nullopt;
 }
 
+std::optional<RequestError> Request::check_path_names() const {
+  for (const std::string& name : http.params) {
+    if (name.empty()) return bad_request("a name in the path is empty");
+    if (!is_utf8(name)) return bad_request("the names in the path must be UTF-8");
+  }
+  const auto name = [&](std::string_view part) { return find_param(part).value_or(""); };
+  if (!names_fit(tenant, name("queue"), name("partition"), name("group"))) return name_too_long();
+  return std::nullopt;
+}
+
 std::string Request::producer() const {
   constexpr std::size_t kBytesMax = 255;
   if (!http.principal) return {};
@@ -72,6 +82,22 @@ std::optional<RequestError> Request::check_memory() const {
       fmt::format("this node uses {} MiB of its memory limit of {} MiB; retry later, or raise the "
                   "limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
                   node.memory_used_bytes >> 20, node.memory_limit_bytes >> 20)};
+}
+
+std::optional<RequestError> Request::check_extended() const {
+  const broker::StateReads& state = broker().queries().state();
+  // The leader does not read payloads, so it cannot check for a node that is still joining.
+  if (broker().cluster() != nullptr && !state.has_data_version())
+    return RequestError{ErrorCode::retry, "this node does not know the cluster's data version yet; retry"};
+  return state.require_data_version("headers, a key, a timestamp or a binary value");
+}
+
+std::optional<RequestError> Request::check_extended(std::span<const broker::PushItem> items,
+                                                    std::span<const machine::TimerOp> timers) const {
+  const bool used =
+      std::ranges::any_of(items, [](const auto& item) { return is_extended_payload(item.payload); }) ||
+      std::ranges::any_of(timers, [](const auto& op) { return !op.raw && is_extended_payload(op.payload); });
+  return used ? check_extended() : std::nullopt;
 }
 
 std::optional<http::Response> Request::check_policy(const RequestSummary& summary) const {

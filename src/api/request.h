@@ -39,6 +39,8 @@ class Request : public std::enable_shared_from_this<Request> {
   // Return the decoded part `:name` or `*name` of the path. param() requires that the pattern has it.
   const std::string& param(std::string_view name) const;
   std::optional<std::string> find_param(std::string_view name) const;
+  // Checks the parts `queue`, `partition` and `group` of the path. Errors: bad_request, name_too_long.
+  std::optional<RequestError> check_path_names() const;
   // Returns the authenticated sender as at most 255 bytes of UTF-8. Empty without authentication.
   std::string producer() const;
   // Adds the header `Queen-Ignored` to the response, unless `ignored` is empty.
@@ -46,6 +48,12 @@ class Request : public std::enable_shared_from_this<Request> {
   // Returns `memory_pressure` for a large request that adds messages. The broker would reject it too, but
   // only after it has been copied several times.
   std::optional<RequestError> check_memory() const;
+
+  // Returns an error until every node of the cluster can read extended payloads (base/message_content.h).
+  // The second does so only if one of the messages has such a payload.
+  std::optional<RequestError> check_extended() const;
+  std::optional<RequestError> check_extended(std::span<const broker::PushItem> items,
+                                             std::span<const machine::TimerOp> timers = {}) const;
 
   // Null unless the request came through the proxy.
   const RequestPolicy* policy() const { return dynamic_cast<const RequestPolicy*>(http.principal.get()); }

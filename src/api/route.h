@@ -6,6 +6,7 @@
 
 #include "api/request.h"
 #include "auth/access.h"
+#include "wire/content.h"
 
 namespace queen::api {
 

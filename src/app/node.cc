@@ -6,6 +6,7 @@
 #include <condition_variable>
 #include <mutex>
 
+#include "advice/routes.h"
 #include "app/node.h"
 #include "base/async/pool.h"
 #include "broker/encryption_keys.h"
@@ -212,6 +213,7 @@ void Node::serve() {
       brokers_.all(), [this](std::string_view tenant) { return settings_.groups.tenants.group_of(tenant); }};
   std::vector<api::Route> table = api::api_routes();
   std::ranges::move(catalog::routes(groups, sink_.get()), std::back_inserter(table));
+  std::ranges::move(advice::routes(sink_.get()), std::back_inserter(table));
   api_ = api::add_routes(*routes, std::move(table), groups, clock_, random_, *api_timers_, *parsers_, api,
                          Logger(log_sink_, "api"));
   ops::Extensions extensions;

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "config/address.h"
+#include "config/report.h"
 #include "qlog/format/record.h"
 
 namespace queen::app {
@@ -287,6 +288,7 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
   read_sink(in, host.cores, out);
   read_fault_injection(in, out);
   if (auto status = in.finish(); !status) return std::move(status).error();
+  out.api.effective = config::shareable_values(in);
   return out;
 }
 

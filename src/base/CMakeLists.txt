@@ -6,6 +6,7 @@ queen_add_module(base
   ids.cc
   invariant.cc
   log.cc
+  message_content.cc
   metrics_page.cc
   shared_bytes.cc
   table_hash.cc

@@ -55,4 +55,6 @@ std::string to_valid_utf8(std::string_view bytes);
 std::string trim(std::string_view text);  // strips spaces, tabs, CR and LF from both ends
 std::string lower_ascii(std::string_view text);
 
+std::string human_duration(double seconds);  // `250ms`, `3m 20s`
+
 }  // namespace queen

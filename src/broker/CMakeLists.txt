@@ -14,6 +14,7 @@ queen_add_module(broker
   cluster/peer_calls.cc
   cluster/snapshot_storage.cc
   consume/ack_flow.cc
+  consume/consumers.cc
   consume/pop_flow.cc
   consume/pop_waiters.cc
   consume/recent_messages.cc
@@ -23,6 +24,7 @@ queen_add_module(broker
   dedup/row_evictor.cc
   dedup/run_chain.cc
   leader/leader_tasks.cc
+  leader/redrive_runner.cc
   leader/retention_scanner.cc
   leader/retention_schedule.cc
   leader/timer_firing.cc
@@ -60,7 +62,9 @@ queen_add_module(broker
   query/browse/dead_letters.cc
   query/browse/error_signature.cc
   query/browse/message_reads.cc
+  query/browse/message_search.cc
   query/browse/traces.cc
+  query/browse/redrive_selection.cc
   query/cold_log.cc
   query/partition_lookup.cc
   query/dead_letter_payload.cc
@@ -72,9 +76,11 @@ queen_add_module(broker
   query/state/streams_reads.cc
   query/state/timer_reads.cc
   query/stats/group_reads.cc
+  query/stats/partition_report.cc
   query/stats/partition_stats.cc
   query/stats/queue_counter.cc
   query/stats/queue_reads.cc
+  query/stats/stalls.cc
   query/stats/summary_cache.cc
   quota/settings.cc
   quota/tenant_footprint.cc
@@ -92,6 +98,7 @@ if(BUILD_TESTING)
     tests/cold_log_test.cc
     tests/command_queue_test.cc
     tests/compactor_test.cc
+    tests/consumers_test.cc
     tests/dead_letters_test.cc
     tests/disk_watermark_test.cc
     tests/forwarding_test.cc
@@ -105,6 +112,7 @@ if(BUILD_TESTING)
     tests/log_scrub_test.cc
     tests/memory_watermark_test.cc
     tests/message_reads_test.cc
+    tests/message_search_test.cc
     tests/node_metrics_test.cc
     tests/payload_decryptor_test.cc
     tests/peer_calls_test.cc
@@ -115,6 +123,7 @@ if(BUILD_TESTING)
     tests/reads_test.cc
     tests/recent_messages_test.cc
     tests/request_metrics_test.cc
+    tests/stalls_test.cc
     tests/state_sampler_test.cc
     tests/retention_scanner_test.cc
     tests/sequencer_test.cc

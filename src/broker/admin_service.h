@@ -12,6 +12,7 @@
 
 namespace queen::broker {
 
+class Consumers;
 class DeadLetters;
 class Groups;
 class Resources;
@@ -45,6 +46,7 @@ class AdminService {
   virtual QueuesResponse queues(const std::string& tenant, QueueDetail detail) = 0;
   virtual Resources& resources() = 0;
   virtual Groups& groups() = 0;
+  virtual Consumers& consumers() = 0;
   virtual const DeadLetters& dead_letters() const = 0;
   virtual const Traces& traces() const = 0;
 

@@ -10,7 +10,14 @@
 namespace queen::broker {
 
 // What a call between nodes is for. The values are sent to other nodes.
-enum class PeerService : std::uint8_t { node_status = 1, ephemeral = 2, lake_status = 3, throughput = 8 };
+enum class PeerService : std::uint8_t {
+  node_status = 1,
+  ephemeral = 2,
+  lake_status = 3,
+  throughput = 8,
+  consumers = 9,
+  group_lag = 10
+};
 
 // Thread-safe; no call blocks.
 class ClusterService {

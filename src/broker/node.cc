@@ -7,6 +7,7 @@
 #include "broker/backup/snapshot_source.h"
 #include "broker/boot.h"
 #include "broker/broker.h"
+#include "broker/consume/consumers.h"
 #include "broker/consume/pop_flow.h"
 #include "broker/encryption_keys.h"
 #include "broker/leader/leader_tasks.h"
@@ -111,7 +112,9 @@ class Node final : public Broker, WriteService, AdminService {
                                        PopClient client) override {
     command.deadline_mono_us = deadline_mono_us;
     auto count = counts_.pop(command);
+    Consumers::Pop recorded(consumers_, command, std::move(client.consumer));
     auto response = co_await pops_.pop(command, wait, std::move(client));
+    recorded.end(response ? response->parts : std::span<const PopPart>());
     count(response);
     co_return response;
   }
@@ -129,6 +132,7 @@ class Node final : public Broker, WriteService, AdminService {
   }
   Resources& resources() override { return resources_; }
   Groups& groups() override { return groups_; }
+  Consumers& consumers() override { return consumers_; }
   const DeadLetters& dead_letters() const override { return dead_letters_; }
   const Traces& traces() const override { return traces_; }
   const Metrics& metrics() const override { return metrics_; }
@@ -150,6 +154,13 @@ class Node final : public Broker, WriteService, AdminService {
     co_return result;
   }
 
+  OutcomeTask unblock_counted(machine::Command command) {
+    auto result = co_await unblock(submitter_, reads_, command);
+    if (failure_of(result) || !std::get<machine::UnblockOutcome>(result->body).dlq_id) co_return result;
+    metrics_.of(command.tenant, std::get<machine::UnblockCommand>(command.body).queue)
+        .add(Op::dead_letters, 1);
+    co_return result;
+  }
   OutcomeTask refuse_size(std::uint64_t bytes) const {
     co_return RequestError{ErrorCode::bad_request,
                            fmt::format("the request ({} bytes) exceeds QUEEN_RAFT_ENTRY_MAX_BYTES ({})",
@@ -187,6 +198,7 @@ class Node final : public Broker, WriteService, AdminService {
 
   NodeResources owned_;
   const NodeContext node_;
+  Consumers consumers_{node_.store, node_.clock};
   Pipeline pipeline_;
   NodeMetrics metrics_;
   const Submitter& submitter_ = pipeline_.submitter();
@@ -212,6 +224,8 @@ OutcomeTask Node::submit(machine::Command command) {
     return ack(std::move(command));
   if (holds_alternative<DeadLetterDeleteCommand>(body))
     return delete_dead_letters(submitter_, std::move(command));
+  if (holds_alternative<PurgeCommand>(body)) return purge(submitter_, std::move(command));
+  if (holds_alternative<UnblockCommand>(body)) return unblock_counted(std::move(command));
   if (holds_alternative<TenantPurgeCommand>(body)) return purge_tenant(submitter_, std::move(command));
   const std::uint64_t bytes = holds_alternative<PushCommand>(body) ? 0 : estimated_bytes(command);
   if (bytes > node_.settings.entry_bytes_max) return refuse_size(bytes);

@@ -10,6 +10,7 @@
 #include "base/async/task.h"
 #include "base/bytes.h"
 #include "base/ids.h"
+#include "base/message_content.h"
 #include "base/request_error.h"
 #include "base/result.h"
 #include "base/unique_function.h"
@@ -31,17 +32,18 @@ struct Message {
   std::optional<std::string_view> producer_sub;
   bool null_payload = false;
   bool encrypted = false;    // stored encrypted; stays true after decryption
-  std::string_view payload;  // JSON text as the producer wrote it; the envelope before decryption
+  std::string_view payload;  // read it with MessageContent::of(); the envelope before decryption
 };
 struct Messages {
   std::vector<Message> messages;
   std::vector<std::shared_ptr<const Bytes>> buffers;
   std::optional<RequestError> key_error{};  // the read ended before a message whose key this node lacks
 
-  // The size of the payloads and transaction ids.
+  // The size of the payloads and transaction ids in a response.
   std::uint64_t bytes() const {
     std::uint64_t sum = 0;
-    for (const Message& message : messages) sum += message.payload.size() + message.transaction_id.size();
+    for (const Message& message : messages)
+      sum += rendered_payload_bytes(message.payload) + message.transaction_id.size();
     return sum;
   }
 };

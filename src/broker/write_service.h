@@ -29,6 +29,12 @@ struct PopResponse {
   ResponseBudget::Charge charge;  // keep it until the client has received the messages
 };
 
+// Who sent a pop. A field is empty if it is not known. The views are borrowed until the pop ends.
+struct ConsumerView {
+  std::string name{};                     // chosen by the client
+  std::string_view address{}, subject{};  // its IP address, and the subject of its token
+};
+
 struct PopClient {
   // A stop request ends the pop without parts, possibly inside request_stop(), and releases what it has
   // leased.
@@ -36,6 +42,7 @@ struct PopClient {
   // Runs work on the thread that will send the response. The pop continues there once it has claimed, and
   // leaves it only to wait. If this is empty, a reader thread is used.
   std::function<void(UniqueFunction<void()>)> post{};
+  ConsumerView consumer{};
 };
 
 struct PushItemResponse {

@@ -20,9 +20,13 @@ struct Sinks {
 
 }  // namespace
 
+std::any route_state(const sink::SinkManager* sinks) {
+  return Sinks{sinks};
+}
+
 std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkManager* sinks) {
   for (broker::Broker* broker : groups.brokers) serve_node_reports(*broker, sinks);
-  const Sinks state{sinks};
+  const std::any state = route_state(sinks);
   std::vector<api::Route> all;
   for (const auto& [tag, family] :
        {std::pair{"lake", status_routes()}, {"lake", queue_routes()}, {"iceberg", iceberg_routes()}}) {

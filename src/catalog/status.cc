@@ -3,6 +3,7 @@
 
 #include "api/routes/cluster.h"
 #include "broker/cluster_service.h"
+#include "catalog/catalog.h"
 #include "catalog/lake.h"
 #include "catalog/node_report.h"
 #include "iceberg/file_names.h"
@@ -229,6 +230,12 @@ Task<Reply<LakeStatus>> show_status(Request& request) {
 }
 
 }  // namespace
+
+Task<RequestResult<std::string>> status_json(Request& request) {
+  auto response = co_await show_status(request);
+  if (!response) co_return response.error();
+  co_return std::move(response->body);
+}
 
 std::vector<api::Route> status_routes() {
   return {route<show_status>(http::Method::get, "/api/v1/lake", api::kRead, api::Cost::bounded)

@@ -56,10 +56,12 @@ queen_add_module(cli_commands
   commands/completion.cc
   commands/config.cc
   commands/consume.cc
+  commands/controls.cc
+  commands/debug.cc
   commands/docs.cc
+  commands/doctor/advice.cc
   commands/doctor/bucket.cc
   commands/doctor/doctor.cc
-  commands/doctor/members.cc
   commands/doctor/node.cc
   commands/kv.cc
   commands/messages.cc
@@ -69,11 +71,12 @@ queen_add_module(cli_commands
   commands/push/record.cc
   commands/queue.cc
   commands/s3.cc
+  commands/search.cc
   commands/seek.cc
   commands/status.cc
   commands/tail.cc
   commands/tenant.cc)
-target_link_libraries(queen_cli_commands PUBLIC queen_cli PRIVATE queen_auth)
+target_link_libraries(queen_cli_commands PUBLIC queen_cli PRIVATE queen_auth PkgConfig::libarchive)
 
 add_executable(queenctl main.cc)
 target_link_libraries(queenctl PRIVATE queen_cli_commands CLI11::CLI11)

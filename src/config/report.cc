@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "base/text.h"
+
 namespace queen::config {
 
 std::vector<Section> sections_of(const Reader& reader, const std::function<bool(const Setting&)>& wanted) {
@@ -52,6 +54,22 @@ std::string as_effective_values(const std::vector<Section>& sections) {
     out += fmt::format("{}# {}\n", out.empty() ? "" : "\n", heading);
     for (const Setting& one : settings)
       out += fmt::format("{}={}{}\n", one.name, one.value, kOrigins.at(static_cast<std::size_t>(one.origin)));
+  }
+  return out;
+}
+
+std::vector<std::pair<std::string, std::string>> shareable_values(const Reader& reader) {
+  std::vector<std::pair<std::string, std::string>> out;
+  for (const Setting& setting : reader.settings()) {
+    if (!setting.used) continue;
+    std::string& value = out.emplace_back(setting.name, to_valid_utf8(setting.value)).second;
+    if (setting.name.ends_with("_ACCESS_KEY")) value = masked(value);
+    const std::size_t scheme = value.find("://");
+    if (scheme == value.npos) continue;
+    if (const std::size_t query = value.find('?', scheme); query != value.npos)
+      value.replace(query + 1, value.npos, "<masked>");
+    if (const std::size_t at = value.rfind('@'); at != value.npos && at > scheme)
+      value.replace(scheme + 3, at - scheme - 3, "<masked>");
   }
   return out;
 }

@@ -60,7 +60,7 @@ std::string entry_schema(Partitioning partitioning) {
 template <class T>
 struct ByFieldId {
   static constexpr bool kAllRequired = true;
-  static constexpr std::array kFields{wire::field("key").range(0, lake::kPayloadFieldId + lake::kColumnsMax)};
+  static constexpr std::array kFields{wire::field("key").range(0, lake::kFieldIdMax)};
   int key = 0;
   T value{};
   BOOST_DESCRIBE_CLASS(ByFieldId, (), (key, value), (), ())
@@ -125,7 +125,8 @@ Result<Bytes> encode_manifest(const TableMetadata& table, std::uint64_t snapshot
                               Partitioning partitioning, const std::vector<DataFile>& files) {
   JsonObject header;
   header.text("avro.schema", entry_schema(partitioning)).text("format-version", "2").text("content", "data");
-  header.text("schema", encode_schema(table.fields)).text("schema-id", std::to_string(table.fields.size()));
+  header.text("schema", encode_schema(table.fields, table.schema_id()))
+      .text("schema-id", std::to_string(table.schema_id()));
   header.text("partition-spec", encode_partition_fields(partitioning));
   header.text("partition-spec-id", std::to_string(static_cast<int>(partitioning)));
   header.text("queen.table-uuid", table.uuid);

@@ -14,13 +14,29 @@ namespace {
 constexpr std::string_view kFixedColumnTypes[] = {"string", "long", "string", "timestamptz", "string"};
 static_assert(std::size(kFixedColumnTypes) == std::size(lake::kFixedColumnNames));
 
-// Calls `visit(id, name, type)` for the fixed columns and then for `fields`.
+static_assert(lake::kHeadersFieldId == 73 && lake::kHeaderValueFieldId == 76);
+constexpr std::string_view kHeadersField =
+    R"({"id":73,"name":"_headers","required":false,)"
+    R"("type":{"type":"list","element-id":74,"element-required":true,"element":{"type":"struct","fields":[)"
+    R"({"id":75,"name":"name","required":true,"type":"string"},)"
+    R"({"id":76,"name":"value","required":false,"type":"binary"}]}}})";
+constexpr std::string_view kHeadersMapping =
+    R"({"field-id":73,"names":["_headers"],"fields":[{"field-id":74,"names":["element"],"fields":[)"
+    R"({"field-id":75,"names":["name"]},{"field-id":76,"names":["value"]}]}]})";
+
+// Calls `visit(id, name, type)` for each column of the schema but the last of the message columns,
+// `_headers`.
 template <class Visit>
-void each_column(std::span<const Field> fields, const Visit& visit) {
+void each_column(const Fields& fields, std::size_t schema_id, const Visit& visit) {
   int id = 0;
   for (std::size_t i = 0; i < std::size(kFixedColumnTypes); ++i)
     visit(++id, lake::kFixedColumnNames[i], kFixedColumnTypes[i]);
-  for (const Field& field : fields) visit(++id, field.name, field.type);
+  for (const Field& field : std::span(fields).first(schema_id % kMessageSchemaId))
+    visit(++id, field.name, field.type);
+  if (schema_id < kMessageSchemaId) return;
+  visit(lake::kKeyFieldId, "_key", "binary");
+  visit(lake::kValueFieldId, "_value", "binary");
+  visit(lake::kTimestampFieldId, "_timestamp", "timestamptz");
 }
 
 std::string_view transform_name(Partitioning partitioning) {
@@ -43,26 +59,28 @@ bool compatible(const Fields& a, const Fields& b) {
   return end_a == a.end() || end_b == b.end();
 }
 
-std::string encode_schema(std::span<const Field> fields) {
+std::string encode_schema(const Fields& fields, std::size_t schema_id) {
   std::string out;
   JsonWriter json(out);
-  json.open('{').name("type").text("struct").name("schema-id").number(fields.size());
+  json.open('{').name("type").text("struct").name("schema-id").number(schema_id);
   json.name("fields").open('[');
-  each_column(fields, [&](int id, std::string_view name, std::string_view type) {
+  each_column(fields, schema_id, [&](int id, std::string_view name, std::string_view type) {
     json.open('{').name("id").number(id).name("name").text(name);
     json.name("required").boolean(id < lake::kPayloadFieldId).name("type").text(type).close('}');
   });
+  if (schema_id >= kMessageSchemaId) json.raw(kHeadersField);
   json.close(']').close('}');
   return out;
 }
 
-std::string encode_name_mapping(const Fields& fields) {
+std::string encode_name_mapping(const Fields& fields, std::size_t schema_id) {
   std::string out;
   JsonWriter json(out);
   json.open('[');
-  each_column(fields, [&](int id, std::string_view name, std::string_view) {
+  each_column(fields, schema_id, [&](int id, std::string_view name, std::string_view) {
     json.open('{').name("field-id").number(id).name("names").open('[').text(name).close(']').close('}');
   });
+  if (schema_id >= kMessageSchemaId) json.raw(kHeadersMapping);
   json.close(']');
   return out;
 }

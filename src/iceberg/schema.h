@@ -13,8 +13,7 @@
 
 namespace queen::iceberg {
 
-// A typed column. These follow the five fixed columns, and are only ever appended. The schema with id N has
-// the first N of them.
+// A typed column. These follow the five fixed columns, and are only ever appended.
 struct Field {
   std::string name;
   std::string type;  // Iceberg's name
@@ -25,9 +24,14 @@ using Fields = std::vector<Field>;
 Fields fields_of(const lake::Columns& columns);
 // Returns whether one list starts with the other, so that no field id has two meanings.
 bool compatible(const Fields& a, const Fields& b);
-std::string encode_schema(std::span<const Field> fields);
+// The schema with id N has the first N typed columns. That with id kMessageSchemaId + N also has the message
+// columns.
+inline constexpr std::size_t kMessageSchemaId = 100;
+static_assert(kMessageSchemaId > lake::kColumnsMax);
+// `fields` must include those of the schema.
+std::string encode_schema(const Fields& fields, std::size_t schema_id);
 // The name mapping, by which readers find the columns of data files without field ids.
-std::string encode_name_mapping(const Fields& fields);
+std::string encode_name_mapping(const Fields& fields, std::size_t schema_id);
 
 // The transform of `ts` by which files are partitioned, from coarsest to finest. The value is the spec id.
 enum class Partitioning : std::uint8_t { none = 0, day = 1, hour = 2 };

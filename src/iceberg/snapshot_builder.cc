@@ -155,7 +155,7 @@ Result<SnapshotBuilder::Finished> SnapshotBuilder::finish() && {
   if (!content) return std::move(content).error();
   File list = make_file(metadata.location, snapshot_.id, FileKind::manifest_list, *std::move(content));
   snapshot_.manifest_list = list.location;
-  snapshot_.schema_id = metadata.fields.size();
+  snapshot_.schema_id = metadata.schema_id();
   metadata.snapshots.push_back(snapshot_);
   if (metadata.snapshots.size() > kSnapshotsMax)
     metadata.snapshots.erase(metadata.snapshots.begin(), metadata.snapshots.end() - kSnapshotsMax);

@@ -50,6 +50,7 @@ class SnapshotBuilder {
 
   // Extends the schema to `fields`. Returns false, and changes nothing, if they are not compatible() with it.
   [[nodiscard]] bool add_fields(const Fields& fields);
+  void add_message_columns() { table_.metadata.message_columns = true; }
   // Sets the file's snapshot and partition. A file that spans several partitions of the default spec gets a
   // coarser spec. Timestamps are in µs.
   void add_file(DataFile file, std::int64_t min_ts, std::int64_t max_ts);

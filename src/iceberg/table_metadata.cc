@@ -48,12 +48,13 @@ void write_snapshots(JsonWriter& json, const std::vector<Snapshot>& snapshots) {
 
 // Writes the schemas that a snapshot still refers to, and the current one last.
 void write_schemas(JsonWriter& json, const TableMetadata& metadata) {
-  const std::span<const Field> fields = metadata.fields;
-  std::set<std::size_t> ids{fields.size()};
+  const Fields& fields = metadata.fields;
+  std::set<std::size_t> ids{metadata.schema_id()};
   for (const Snapshot& snapshot : metadata.snapshots) ids.insert(snapshot.schema_id);
-  json.name("last-column-id").number(lake::kPayloadFieldId + fields.size());
-  json.name("current-schema-id").number(fields.size()).name("schemas").open('[');
-  for (const std::size_t id : ids) json.raw(encode_schema(fields.first(id)));
+  json.name("last-column-id")
+      .number(metadata.message_columns ? lake::kFieldIdMax : lake::kPayloadFieldId + std::ssize(fields));
+  json.name("current-schema-id").number(metadata.schema_id()).name("schemas").open('[');
+  for (const std::size_t id : ids) json.raw(encode_schema(fields, id));
   json.close(']');
 }
 
@@ -75,7 +76,8 @@ using Properties = std::map<std::string, std::string>;
 struct StoredField {
   static constexpr bool kAllRequired = true;
   std::int64_t id = 0;
-  std::string name, type;
+  std::string name;
+  JsonValue type;  // a string, except for `_headers`
 };
 BOOST_DESCRIBE_STRUCT(StoredField, (), (id, name, type))
 
@@ -174,7 +176,7 @@ std::string encode(const TableMetadata& metadata) {
   write_specs(json, metadata);
   json.name("default-sort-order-id").number(0).name("sort-orders").raw(R"([{"order-id":0,"fields":[]}])");
   json.name("properties").open('{');
-  json.name("schema.name-mapping.default").text(encode_name_mapping(metadata.fields));
+  json.name("schema.name-mapping.default").text(encode_name_mapping(metadata.fields, metadata.schema_id()));
   json.name("queen.windows-omitted").digits(metadata.windows_omitted).close('}');
   write_snapshots(json, metadata.snapshots);
   json.name("metadata-log").raw("[]").close('}');
@@ -190,9 +192,10 @@ Result<TableMetadata> parse_table_metadata(std::string_view json) {
   TableMetadata out{in->table_uuid, in->location, {}, *partitioning, {}, {}};
   for (const StoredSchema& schema : in->schemas)
     for (const auto& [id, name, type] : schema.fields)
-      if (schema.schema_id == in->current_schema_id && id > lake::kPayloadFieldId)
-        out.fields.push_back({name, type});
-  if (out.fields.size() != in->current_schema_id || out.fields.size() > lake::kColumnsMax)
+      if (schema.schema_id == in->current_schema_id && id > lake::kPayloadFieldId && id < lake::kKeyFieldId)
+        out.fields.push_back({name, string_of(type).value_or("")});
+  out.message_columns = in->current_schema_id >= kMessageSchemaId;
+  if (out.schema_id() != in->current_schema_id || out.fields.size() > lake::kColumnsMax)
     return corrupt_metadata("has an invalid current schema");
   for (const auto& [spec_id] : in->partition_specs) {
     const auto spec = partitioning_of(spec_id);
@@ -202,7 +205,8 @@ Result<TableMetadata> parse_table_metadata(std::string_view json) {
   if (auto read = read_digits(in->properties, "queen.windows-omitted", out.windows_omitted); !read)
     return read.error();
   for (StoredSnapshot& snapshot : in->snapshots) {
-    if (snapshot.schema_id > out.fields.size()) return corrupt_metadata("has an unknown schema-id");
+    if (snapshot.schema_id > out.schema_id() || snapshot.schema_id % kMessageSchemaId > out.fields.size())
+      return corrupt_metadata("has an unknown schema-id");
     if (auto read = read_snapshot(snapshot, out.snapshots.emplace_back()); !read) return read.error();
   }
   if (out.snapshots.empty() || out.snapshots.back().id != in->current_snapshot_id)

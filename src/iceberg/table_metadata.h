@@ -43,6 +43,9 @@ struct TableMetadata {
   std::set<Partitioning> specs;                    // all that were ever used, including the default
   std::vector<Snapshot> snapshots;                 // oldest first; the last is current. Never empty in a file
   std::uint64_t windows_omitted = 0;               // committed windows that could not be adopted
+  bool message_columns = false;                    // in the current schema
+
+  std::size_t schema_id() const { return fields.size() + (message_columns ? kMessageSchemaId : 0); }
   bool operator==(const TableMetadata&) const = default;
 };
 

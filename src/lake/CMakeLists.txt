@@ -8,16 +8,16 @@ queen_add_module(lake
   jsonl/writer.cc
   typed/decimal.cc
   typed/extractor.cc
-  typed/json_pointer.cc
   parquet/bounds.cc
   parquet/footer.cc
+  parquet/headers.cc
   parquet/reader.cc
   parquet/schema.cc
   parquet/statistics.cc
   parquet/writer.cc)
 target_link_libraries(queen_lake
   PUBLIC queen_base
-  PRIVATE queen_json Parquet::parquet_shared simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
+  PRIVATE queen_json queen_wire Parquet::parquet_shared simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
 # GCC would copy pairs of words that were just stored with one vector load, which stalls the processor.
 target_compile_options(queen_lake PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)
 
@@ -28,6 +28,7 @@ if(BUILD_TESTING)
     tests/extractor_test.cc
     tests/jsonl_writer_test.cc
     tests/kind_test.cc
+    tests/message_columns_test.cc
     tests/parquet_writer_test.cc
     tests/record_reader_test.cc
     tests/statistics_test.cc)

@@ -8,9 +8,9 @@
 #include <tuple>
 
 #include "base/text.h"
+#include "json/pointer.h"
 #include "json/reader.h"
 #include "json/writer.h"
-#include "lake/typed/json_pointer.h"
 
 namespace queen::lake {
 namespace {

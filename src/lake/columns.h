@@ -52,6 +52,19 @@ constexpr int typed_field_id(std::size_t index) {
   return kPayloadFieldId + 1 + static_cast<int>(index);
 }
 
+// Whether an object has the columns for keys, binary values, producers' timestamps and headers, which follow
+// the typed columns (docs/formats/lake.md, "Message columns").
+enum class MessageColumns : bool { no, yes };
+inline constexpr int kKeyFieldId = 70;          // `_key`, optional binary
+inline constexpr int kValueFieldId = 71;        // `_value`, optional binary
+inline constexpr int kTimestampFieldId = 72;    // `_timestamp`, optional timestamptz
+inline constexpr int kHeadersFieldId = 73;      // `_headers`, optional list
+inline constexpr int kHeaderFieldId = 74;       // its element, a required struct
+inline constexpr int kHeaderNameFieldId = 75;   // `name`, required string
+inline constexpr int kHeaderValueFieldId = 76;  // `value`, optional binary
+inline constexpr int kFieldIdMax = kHeaderValueFieldId;
+static_assert(kKeyFieldId == typed_field_id(kColumnsMax));
+
 // `boolean`, `long`, `double`, `string`, `timestamp` or, for example, `decimal(12,2)`. These are Iceberg's
 // names too, except that Iceberg calls this timestamp `timestamptz`.
 std::string type_name(const Column& column);

@@ -62,10 +62,12 @@ std::string writer_string(Kind kind, std::string_view product_version) {
                      kWriterGeneration);
 }
 
-std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns) {
+std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns,
+                                          MessageColumns message_columns) {
   INVARIANT(can_write(kind), "no writer for {} with {}", name_of(kind.format), name_of(kind.codec));
-  if (kind.format == Format::parquet) return make_parquet_writer(kind.codec, std::move(origin), {}, columns);
-  return make_jsonl_writer(kind.codec);
+  if (kind.format == Format::parquet)
+    return make_parquet_writer(kind.codec, std::move(origin), {}, columns, message_columns);
+  return make_jsonl_writer(kind.codec, message_columns);
 }
 
 }  // namespace queen::lake

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "base/bytes.h"
+#include "base/message_content.h"
 #include "base/result.h"
 #include "lake/record_writer.h"
 
@@ -20,7 +21,10 @@ struct ReadRecord {
   std::uint64_t offset = 0;
   std::string transaction_id;
   std::int64_t ts = 0;                 // µs
-  std::optional<std::string> payload;  // JSON text; unset for null
+  std::optional<std::string> payload;  // JSON text or an extended payload; unset for null
+
+  // Borrows `payload`.
+  MessageContent content() const { return payload ? MessageContent::of(*payload) : MessageContent(); }
 };
 
 // Reads one object sequentially, buffering one page per column or one block of text. Not thread-safe.

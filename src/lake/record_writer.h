@@ -37,29 +37,25 @@ std::string_view content_type(Kind kind);  // `application/x-ndjson`, `applicati
 // Returns `queen-s3/<product version> <format>[+<codec>]/<generation>`.
 std::string writer_string(Kind kind, std::string_view product_version);
 
-// How a payload is encoded in the lake.
-enum class Payload : std::uint8_t {
-  json,      // written verbatim, except that JSONL replaces LF and CR with spaces
-  null,      // written `null`
-  raw_bytes  // not JSON, or not decryptable here: written as a JSON string, invalid UTF-8 as U+FFFD
-};
-
 struct Record {  // views borrowed until push() returns
   std::string_view partition;
   std::uint64_t offset = 0;
   std::string_view transaction_id;
-  std::int64_t ts = 0;  // µs
-  Payload payload_kind = Payload::json;
-  std::string_view payload;
+  std::int64_t ts = 0;       // µs
+  std::string_view payload;  // as in base/message_content.h: JSON text, empty for null, or extended
 };
+
+// Returns whether `payload` has more than a JSON value and the header of a replay. Without message columns,
+// that header is left out.
+bool needs_message_columns(BytesView payload);
 
 // Builds one object. Single use. Not thread-safe.
 class RecordWriter {
  public:
   virtual ~RecordWriter() = default;
   // Appends a record. (partition, offset) must strictly increase, but offsets may restart at a greater `ts`,
-  // as in a recreated partition. Errors: invalid (out of order, too large or after finish()); unavailable
-  // (the codec ran out of memory; discard the writer).
+  // as in a recreated partition. Errors: invalid (out of order, too large, in need of message columns or
+  // after finish()); unavailable (the codec ran out of memory; discard the writer).
   virtual Status push(const Record& record) = 0;
   // Returns the object, which is valid even without records. Errors: invalid (already finished), unavailable.
   virtual Result<Bytes> finish() = 0;
@@ -75,6 +71,7 @@ struct Origin {
   std::string product_version;  // written to `created_by`
 };
 // Requires can_write(kind) and validate_columns(columns). JSONL ignores `columns`.
-std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns = {});
+std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns = {},
+                                          MessageColumns message_columns = MessageColumns::no);
 
 }  // namespace queen::lake

@@ -29,7 +29,7 @@ struct ColumnStatistics {
 
 struct ObjectStatistics {
   std::int64_t record_count = 0;
-  std::vector<ColumnStatistics> columns;    // by ascending field id, from 1
+  std::vector<ColumnStatistics> columns;    // by ascending field id, from 1; without `_headers`
   std::vector<std::int64_t> split_offsets;  // where each row group starts
   Columns typed_columns;                    // the columns that the object was written with
 

@@ -1,6 +1,7 @@
 queen_add_module(machine
   apply/apply.cc
   apply/delete.cc
+  apply/redrives.cc
   apply/retention.cc
   apply/run_effect.cc
   apply/state.cc
@@ -9,12 +10,14 @@ queen_add_module(machine
   commands/ack.cc
   commands/admin.cc
   commands/configure.cc
+  commands/controls.cc
   commands/dead_letters.cc
   commands/deletion.cc
   commands/kv.cc
   commands/leases.cc
   commands/pop.cc
   commands/push.cc
+  commands/redrive.cc
   commands/retention.cc
   commands/seek.cc
   commands/streams.cc
@@ -26,7 +29,9 @@ queen_add_module(machine
   model/control_entry.cc
   model/decimal.cc
   model/effects.cc
+  model/mirrors.cc
   model/retention_policy.cc
+  model/retry_policy.cc
   model/row_lookup.cc
   model/tenant_rows.cc
   model/validate.cc
@@ -36,6 +41,7 @@ queen_add_module(machine
   plan/consume/group.cc
   plan/consume/pop_claim.cc
   plan/consume/position.cc
+  plan/consume/redriven.cc
   plan/dedup/dedup_index.cc
   plan/dedup/evicted_id_check.cc
   plan/planner.cc
@@ -44,7 +50,7 @@ queen_add_module(machine
   verify/check_state.cc)
 target_link_libraries(queen_machine
   PUBLIC queen_store queen_wire
-  PRIVATE queen_json PkgConfig::mpdecimal)
+  PRIVATE queen_json PkgConfig::mpdecimal simdjson::simdjson)
 # Its templates are slow to compile, and should not be compiled again when a neighbour changes.
 # GCC 14 wrongly reports that emplace() on an empty std::optional reads its content.
 set_source_files_properties(model/command_codec.cc PROPERTIES
@@ -60,6 +66,8 @@ if(BUILD_TESTING)
     tests/command_budget_test.cc
     tests/command_codec_test.cc
     tests/control_entry_test.cc
+    tests/controls_property_test.cc
+    tests/controls_test.cc
     tests/partial_delivery_test.cc
     tests/decimal_test.cc
     tests/delete_test.cc
@@ -74,6 +82,7 @@ if(BUILD_TESTING)
     tests/push_test.cc
     tests/readiness_test.cc
     tests/redelivery_test.cc
+    tests/redrive_test.cc
     tests/rejection_test.cc
     tests/replay_test.cc
     tests/retention_test.cc

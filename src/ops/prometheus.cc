@@ -42,6 +42,7 @@ void write_counters(MetricsPage& out, const broker::OpCounts& total) {
   counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
   counter("queen_timers_fired_total", "Timers that became messages.", total[Op::timers_fired]);
   counter("queen_timers_dlq_total", "Timers that became dead letters.", total[Op::timers_dead_lettered]);
+  counter("queen_dlq_redriven_total", "Dead letters that were redriven.", total[Op::redriven]);
   out.family("queen_stream_cycles_total", Type::Counter, "Cycles of stream queries.");
   out.sample({{"result", "committed"}}, total[Op::stream_cycles]);
   out.sample({{"result", "rejected"}}, total[Op::stream_cycles_rejected]);
@@ -256,8 +257,8 @@ void write_series(MetricsPage& out, const broker::TopSeries& top, const SeriesFa
 }
 
 void merge_sample(StateSample& sum, const StateSample& other) {
-  for (const auto series : {&StateSample::queues, &StateSample::dead_letters, &StateSample::groups,
-                            &StateSample::timers, &StateSample::streams})
+  for (const auto series : {&StateSample::queues, &StateSample::dead_letters, &StateSample::pauses,
+                            &StateSample::groups, &StateSample::timers, &StateSample::streams})
     (sum.*series).merge(other.*series);
   sum.queue_count += other.queue_count;
   sum.partitions += other.partitions;
@@ -273,6 +274,8 @@ void write_sample(MetricsPage& out, const StateSample& sample) {
   write_series(out, sample.queues,
                {"queen_queue_retained_bytes", "Size of a queue's messages before compression.", bytes_of});
   write_series(out, sample.dead_letters, {"queen_dlq_depth_by_queue", "Dead letters of a queue.", count_of});
+  write_series(out, sample.pauses,
+               {"queen_queue_pauses", "Pauses of a queue, its groups and its partitions.", count_of});
   write_series(
       out, sample.groups,
       {"queen_consumer_group_lag_messages", "Messages that a group has not acknowledged.", count_of});

@@ -16,9 +16,8 @@ namespace {
 constexpr std::size_t kBodyCharactersMax = 2000;
 
 RecordView record_of(const broker::Message& message) {
-  if (message.null_payload)
-    return {message.offset, message.ts_us, message.transaction_id, {}, lake::Payload::null};
-  return {message.offset, message.ts_us, message.transaction_id, message.payload, lake::Payload::json};
+  return {message.offset, message.ts_us, message.transaction_id,
+          message.null_payload ? BytesView() : message.payload};
 }
 
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,

@@ -35,6 +35,9 @@ void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, s
     case kv_expiry:
     case trace_expiry:
       return charge_tenant(decode_bytes_row(value).value_or(Bytes()), bytes);
+    case redrives:
+      return charge_tenant(after(key, sizeof(RedriveState)), bytes);
+    case redriven:
     case dlq_by_pos:
     case garbage:
       return charge_partition(key, bytes);

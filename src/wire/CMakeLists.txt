@@ -1,4 +1,5 @@
 queen_add_module(wire
+  content.cc
   json.cc
   msgpack.cc
   schema.cc)
@@ -7,5 +8,6 @@ target_link_libraries(queen_wire PUBLIC queen_json Boost::headers PRIVATE msgpac
 if(BUILD_TESTING)
   queen_add_unit_tests(wire
     tests/binary_test.cc
+    tests/content_test.cc
     tests/json_test.cc)
 endif()

@@ -44,7 +44,7 @@ void check_body(std::string_view body) {
   for (const std::string& buffer : parsed->arena) held += buffer.size();
   INVARIANT(held <= std::min(kBytesMax, reserved), "{} bytes held, {} reserved", held, reserved);
   for (const broker::PushItem& item : parsed->items) {
-    INVARIANT(item.null_payload || is_json(item.payload), "a payload is not JSON");
+    INVARIANT(is_json(MessageContent::decode(item.payload).value().json()), "a payload is not JSON");
     for (const std::string_view text :
          {item.queue, item.partition, item.payload, item.transaction_id.value_or("")})
       INVARIANT(is_utf8(text), "a text is not UTF-8");

@@ -35,22 +35,13 @@ bool same(const lake::ReadRecord& a, const lake::ReadRecord& b) {
          a.ts == b.ts && a.payload == b.payload;
 }
 
-lake::Record as_pushed(const lake::ReadRecord& record) {
-  // JSONL does not distinguish absent, empty and `null` payloads.
-  const bool null = !record.payload || record.payload->empty() || *record.payload == "null";
-  const auto kind = null ? lake::Payload::null : lake::Payload::json;
-  return {record.partition, record.offset, record.transaction_id,
-          record.ts,        kind,          null ? std::string_view() : std::string_view(*record.payload)};
-}
-
 void expect_round_trip(lake::RecordWriter& writer, std::string_view key,
                        const std::vector<lake::ReadRecord>& records) {
   std::vector<lake::ReadRecord> accepted;
   for (const lake::ReadRecord& record : records) {
-    const lake::Record pushed = as_pushed(record);
-    if (!writer.push(pushed)) continue;
-    accepted.push_back(record);
-    if (pushed.payload_kind == lake::Payload::null) accepted.back().payload.reset();
+    if (writer.push(
+            {record.partition, record.offset, record.transaction_id, record.ts, record.payload.value_or("")}))
+      accepted.push_back(record);
   }
   const auto object = writer.finish();
   INVARIANT(object.has_value(), "{} records could not be encoded", accepted.size());
@@ -61,10 +52,14 @@ void expect_round_trip(lake::RecordWriter& writer, std::string_view key,
     INVARIANT(same(again[i], accepted[i]), "record {} of {} does not round-trip", i, key);
 }
 
-// JSONL supports only years 0 to 9999 and replaces raw line breaks with spaces.
+// JSONL supports only years 0 to 9999 and the keys and headers that a push accepts, and replaces raw line
+// breaks with spaces.
 bool representable_in_jsonl(const lake::ReadRecord& record) {
-  const bool raw_end = record.payload && record.payload->find_first_of("\r\n") != std::string::npos;
-  return !raw_end && parse_iso_micros_strict(iso_micros(record.ts)) == record.ts;
+  const MessageContent content = record.content();
+  return content.json().find_first_of("\r\n") == std::string::npos &&
+         content.key.value_or("").size() <= kMessageKeyBytesMax &&
+         content.headers.encoded.size() <= 2 * kMessageHeadersMax &&
+         parse_iso_micros_strict(iso_micros(record.ts)) == record.ts;
 }
 
 void expect_typed_round_trip(BytesView payload) {
@@ -74,9 +69,9 @@ void expect_typed_round_trip(BytesView payload) {
                                {"e", "/e", ColumnType::timestamp},    {"f", "/b", ColumnType::decimal, 9, 2},
                                {"g", "", ColumnType::decimal, 38, 10}};
   const lake::Columns columns = lake::parse_columns(payload).value_or(fixed);
-  const auto writer = lake::make_writer({lake::Format::parquet, lake::Codec::snappy}, {}, columns);
-  INVARIANT(writer->push({"p", 0, "t", 0, lake::Payload::json, payload}).has_value(),
-            "a payload was rejected");
+  const auto writer =
+      lake::make_writer({lake::Format::parquet, lake::Codec::snappy}, {}, columns, lake::MessageColumns::yes);
+  INVARIANT(writer->push({"p", 0, "t", 0, payload}).has_value(), "a payload was rejected");
   const auto object = writer->finish();
   INVARIANT(object && lake::verify_typed_values(*object), "typed values do not round-trip");
   const auto statistics = lake::read_statistics(*object);
@@ -92,8 +87,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   ignore(lake::verify_typed_values(object), "it must only return");
   expect_typed_round_trip(object);
   auto records = read_all(kKeys[data[0] % std::size(kKeys)], object);
-  expect_round_trip(*lake::make_parquet_writer(lake::Codec::snappy, {}, {3, 100}), "w.parquet", records);
+  expect_round_trip(
+      *lake::make_parquet_writer(lake::Codec::snappy, {}, {3, 100}, {}, lake::MessageColumns::yes),
+      "w.parquet", records);
   std::erase_if(records, [](const lake::ReadRecord& record) { return !representable_in_jsonl(record); });
-  expect_round_trip(*lake::make_writer({lake::Format::jsonl, lake::Codec::none}, {}), "w.jsonl", records);
+  expect_round_trip(
+      *lake::make_writer({lake::Format::jsonl, lake::Codec::none}, {}, {}, lake::MessageColumns::yes),
+      "w.jsonl", records);
   return 0;
 }

@@ -23,11 +23,29 @@ void check_push(std::string_view body) {
   for (const auto& batch : prepared.command.batches) {
     const auto frames = queen::qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items()));
     INVARIANT(frames.has_value(), "frames of an accepted push do not decode");
-    for (const auto& frame : *frames)
-      INVARIANT(frame.null_payload || queen::is_json(frame.payload), "a payload is not JSON");
+    for (const auto& frame : *frames) {
+      const auto content = queen::MessageContent::decode(frame.payload);
+      INVARIANT(content && queen::is_json(content->json()), "a payload is malformed");
+    }
     items += batch.items();
   }
   INVARIANT(items == parsed->items.size(), "{} items became {}", parsed->items.size(), items);
+}
+
+// Uses the input as a stored payload, which must survive the way through JSON unless it exceeds a limit.
+void check_extended_payload(std::string_view rest) {
+  using namespace queen;
+  const Bytes payload = kExtendedPayloadTag + Bytes(rest);
+  const auto content = MessageContent::decode(payload);
+  if (!content) return;
+  INVARIANT(content->encode() == payload, "a content has two encodings");
+  std::string text = R"({"payload":null)";
+  wire::append_content_fields(text, *content);
+  text += '}';
+  INVARIANT(is_json(text) && is_utf8(text), "the fields are not JSON");
+  const auto again =
+      wire::ContentInput::of(*JsonFields::of({JsonKind::object, false, text})).encode(content->json());
+  if (again && content->value != "null") INVARIANT(*again == payload, "the content changed");
 }
 
 // Sends the body to each route that requires one and acts on a tenant.
@@ -56,6 +74,8 @@ void check_routes(std::string_view body) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view body(reinterpret_cast<const char*>(data), size);
   check_push(body);
+  check_push(R"({"items":[{"queue":"q","payload":1,"headers":)" + std::string(body) + "}]}");
+  check_extended_payload(body);
   check_routes(body);
   return 0;
 }

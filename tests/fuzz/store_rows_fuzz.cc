@@ -25,6 +25,7 @@ void decode_small(BytesView bytes, Decode decode, Encode encode) {
 }
 
 void decode_small_rows(BytesView bytes) {
+  decode_row<RedriveRow>(bytes);
   decode_small(bytes, decode_i64_row, encode_i64_row);
   decode_small(bytes, decode_uuids_row, encode_uuids_row);
   decode_small(bytes, decode_bytes_row, [](const Bytes& value) { return encode_bytes_row(value); });

@@ -103,6 +103,12 @@ void Contract::forget_unset(const std::function<bool(const CursorKey&)>& unset) 
   });
 }
 
+void Contract::completed(const CursorKey& key, std::int64_t offset) {
+  std::erase_if(dead_lettered_, [&](const DeadLetter& one) {
+    return one.pid == key.first && one.group == key.second && one.offset == offset;
+  });
+}
+
 std::string Contract::check_claim(const machine::PopCommand& pop, const machine::PopClaim& claim,
                                   std::int64_t now, std::uint32_t& capacity) {
   const auto partition = partitions_.find(claim.pid.value);
@@ -118,7 +124,11 @@ std::string Contract::check_claim(const machine::PopCommand& pop, const machine:
   if (static_cast<std::int64_t>(claim.first) != first || static_cast<std::int64_t>(claim.last) != last)
     return fmt::format("claim of {}..{} instead of {}..{}", claim.first, claim.last, first, last);
   capacity -= static_cast<std::uint32_t>(last - first + 1);
+  for (std::int64_t offset = first; cursor.lease && offset <= cursor.lease->last; ++offset)
+    if (offset == first || cursor.expiries[offset] == 0) ++cursor.expiries[offset];
   if (pop.commit_on_delivery) {
+    for (std::int64_t offset = first; offset <= last; ++offset)
+      completed({claim.pid.value, pop.group}, offset);
     if (claim.delivery_attempt != 1) return "an attempt above 1 with commit at delivery";
     cursor.committed = last;
     cursor.lease.reset();
@@ -187,6 +197,7 @@ std::string Contract::on_seek(const machine::SeekCommand& seek, const machine::S
     cursor.committed = wanted - messages.begin() - 1;
     cursor.lease.reset();
     cursor.retry_at = 0;
+    cursor.expiries.clear();
     cursor.retries_known = cursor.attempts_known = false;
   }
   if (outcome.found != (count > 0) && !(count == 0 && !seek.partition))
@@ -375,7 +386,9 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
       return fmt::format("{} (item {} of id {})", text, item, ids[item]);
   }
   for (const std::int64_t offset : settled.dead_lettered)
-    dead_lettered_.insert({target.pid, ack.group, offset, cursor.retries});
+    dead_lettered_.insert({target.pid, ack.group, offset, cursor.retries + cursor.expiries[offset]});
+  for (std::int64_t offset = committed + 1; offset <= settled.cursor; ++offset)
+    if (!named.contains(offset) || named.at(offset) == AckStatus::completed) completed(found->first, offset);
   const bool moved = settled.cursor != committed;
   cursor.committed = settled.cursor;
   if (moved && cursor.attempt_offset) cursor.attempt_offset = settled.cursor + 1;

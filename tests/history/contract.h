@@ -35,6 +35,8 @@ struct GroupCursor {
   std::optional<std::int64_t> attempt_offset;
   std::uint32_t attempts = 0;
   bool attempts_known = true;
+  // By offset. Only the first message of a batch is charged with more than one expired lease.
+  std::map<std::int64_t, std::uint32_t> expiries;
   std::optional<HeldLease> settled;  // the last lease whose whole batch was acked
 };
 
@@ -96,6 +98,8 @@ class Contract {
                               std::int64_t now) const;
   GroupCursor& cursor_of(std::uint64_t pid, const machine::PopCommand& pop, std::int64_t now);
   void register_group(const machine::PopCommand& pop, std::int64_t now);
+  // A group that completes a message loses its dead letters of it.
+  void completed(const CursorKey& key, std::int64_t offset);
   struct Target;
   std::string check_target(const Target& target, const machine::AckCommand& ack,
                            const std::vector<std::uint32_t>& ids, const machine::AckOutcome& outcome,

@@ -69,9 +69,7 @@ std::vector<Row> steady_rows() {
 bool write_object(const std::filesystem::path& path, lake::RecordWriter& writer,
                   const std::vector<Row>& rows) {
   for (const Row& row : rows) {
-    const auto kind = row.payload.empty() ? lake::Payload::null : lake::Payload::json;
-    if (!writer.push({row.partition, row.offset, row.transaction_id, row.ts, kind, row.payload}))
-      return false;
+    if (!writer.push({row.partition, row.offset, row.transaction_id, row.ts, row.payload})) return false;
   }
   const auto object = writer.finish();
   if (!object) return false;

@@ -47,6 +47,7 @@ add_executable(sim
   runtime/trace.cc
   workloads/admin.cc
   workloads/cold_reads.cc
+  workloads/controls.cc
   workloads/dead_letters.cc
   workloads/kv.cc
   workloads/lake.cc

@@ -370,6 +370,7 @@ Verdict History::run(std::size_t trace_lines) {
   verdict.calls = harness_.calls;
   verdict.responses = harness_.responses;
   verdict.sink_scenarios = harness_.sink_scenarios;
+  verdict.control_counts = harness_.control_counts;
   verdict.virtual_us = scheduler_.now_us();
   return verdict;
 }

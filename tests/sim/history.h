@@ -20,6 +20,7 @@ struct Verdict {
   std::uint64_t steps = 0, boots = 0, messages = 0, calls = 0, responses = 0;
   std::int64_t virtual_us = 0;
   SinkScenarioCounts sink_scenarios;
+  ControlCounts control_counts;
   ClusterCounts cluster_counts;
   bool failed() const { return !rule.empty(); }
 };

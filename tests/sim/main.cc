@@ -40,7 +40,7 @@ struct Arguments {
   std::string reductions;
   std::string mutation;
   Only only = Only::all;
-  bool trace = false, no_shrink = false, mutations = false;
+  bool trace = false, no_shrink = false, mutations = false, with_controls = false;
   int jobs = 2;
   std::uint64_t twice_every = 101;  // prime, so that histories of every size are rerun
 };
@@ -122,6 +122,7 @@ void print(const RunReport& report) {
       sink.settings_changed, sink.prefix_changed, sink.backup_restored, sink.bucket_ahead, sink.records_lost,
       sink.redo_waited, sink.before_baseline, sink.with_table, sink.table_adopted, report.boots,
       report.messages, report.calls, report.responses, report.steps, report.twice, report.digest);
+  std::printf("  controls: %s\n", to_string(report.control_counts).c_str());
 }
 
 // Returns false if a long run never reached one of the situations.
@@ -166,6 +167,7 @@ int run(const Arguments& arguments) {
     return 2;
   }
   options.only = arguments.only;
+  options.with_controls = arguments.with_controls;
   if (arguments.minutes > 0) options.seconds_max = static_cast<std::int64_t>(arguments.minutes * 60);
   options.jobs = arguments.jobs;
   options.twice_every = arguments.twice_every;
@@ -246,6 +248,7 @@ int main(int argc, char** argv) {
   app.add_flag_callback(
       "--cluster", [&arguments] { arguments.only = Only::cluster; },
       "Run histories of three and five nodes; the same as --only cluster");
+  app.add_flag("--with-controls", arguments.with_controls, "Run only histories with the controls workload");
   app.add_flag("--mutations", arguments.mutations, "Print the first seed that detects each mutation");
   app.add_option("--mutation", arguments.mutation, "Run with this mutation enabled");
   CLI11_PARSE(app, argc, argv);

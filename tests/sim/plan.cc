@@ -211,6 +211,20 @@ void draw_sink_calls(std::uint64_t seed, HistoryPlan& plan) {
   plan.messages.queues.clear();
 }
 
+// A redrive needs dead letters first, so the history is made longer, with a fault in its second half.
+void draw_incident(std::uint64_t seed, HistoryPlan& plan) {
+  Rng rng(seed, "controls");
+  if (plan.lake.sink || !rng.chance(12)) return;
+  ControlsPlan& controls = plan.state.controls.emplace(draw_controls(rng, plan.encrypted));
+  if (controls.extra == ControlsPlan::Extra::retention) {
+    controls.duration_us = 10 * kSecondUs;
+    plan.node.broker.logs.segment_bytes = 2048;
+    plan.node.broker.retention.interval_us = kSecondUs;
+  }
+  plan.active_us = std::max(plan.active_us, controls.duration_us);
+  plan.faults.push_back(power_loss(rng, rng.between(controls.duration_us / 2, controls.duration_us), 10));
+}
+
 // Tenant secrets are encrypted, so the node needs a key.
 void draw_tenant_sinks(std::uint64_t seed, Size size, HistoryPlan& plan) {
   Rng rng(seed, "tenants");
@@ -374,6 +388,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   draw_burst(seed, out);
   draw_eviction(seed, out);
   draw_reclaim(seed, out);
+  draw_incident(seed, out);
   draw_tenant_sinks(seed, size, out);
   draw_store(seed, out);
   draw_backup(seed, out);

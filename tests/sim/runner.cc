@@ -47,6 +47,7 @@ struct WorkerState {
   std::uint64_t histories = 0, with_sink = 0, boots = 0, messages = 0, calls = 0, responses = 0, steps = 0,
                 twice = 0, digest = 0;
   SinkScenarioCounts sink_scenarios;
+  ControlCounts control_counts;
   ClusterCounts cluster_counts;
   std::int64_t virtual_us = 0;
   std::uint64_t seed = 0;  // currently running; 0 if none
@@ -80,6 +81,7 @@ void run_one(Shared& shared, WorkerState& worker, std::uint64_t seed, const RunO
   if (options.only == Only::small && size_of(seed) != Size::small) return;
   const HistoryPlan plan = plan_of(seed, options.only);
   if (options.only == Only::sink && !plan.lake.sink) return;
+  if (options.with_controls && !plan.state.controls) return;
   worker.seed = seed;
   const Verdict verdict = run_history(plan, Trace::Keep::nothing);
   if (verdict.failed()) add_failure(shared, seed, verdict.rule, verdict.what);
@@ -93,6 +95,7 @@ void run_one(Shared& shared, WorkerState& worker, std::uint64_t seed, const RunO
   ++worker.histories;
   worker.with_sink += plan.lake.sink ? 1 : 0;
   worker.sink_scenarios += verdict.sink_scenarios;
+  worker.control_counts += verdict.control_counts;
   worker.cluster_counts += verdict.cluster_counts;
   worker.boots += verdict.boots;
   worker.messages += verdict.messages;
@@ -147,6 +150,7 @@ RunReport report_of(const Shared& shared, int jobs) {
     report.histories += worker.histories;
     report.with_sink += worker.with_sink;
     report.sink_scenarios += worker.sink_scenarios;
+    report.control_counts += worker.control_counts;
     report.cluster_counts += worker.cluster_counts;
     report.boots += worker.boots;
     report.messages += worker.messages;

@@ -23,6 +23,7 @@ enum class Only : std::uint8_t {
 HistoryPlan plan_of(std::uint64_t seed, Only only);
 
 struct RunOptions {
+  bool with_controls = false;  // skips histories without that workload
   std::uint64_t first = 1, last = 1;
   Only only = Only::all;                    // other seeds are skipped
   std::optional<std::int64_t> seconds_max;  // stops early
@@ -38,6 +39,7 @@ struct RunReport {
   std::uint64_t histories = 0, with_sink = 0, boots = 0, messages = 0, calls = 0, responses = 0, steps = 0,
                 twice = 0;
   SinkScenarioCounts sink_scenarios;
+  ControlCounts control_counts;
   ClusterCounts cluster_counts;
   std::uint64_t digest = 0;  // order-independent hash of all histories
   std::int64_t virtual_us = 0;

@@ -31,6 +31,8 @@ constexpr Reduction kReductions[] = {
      [](HistoryPlan& p) { p.state.cold_reads.reset(); }},
     {"no-admin", [](const HistoryPlan& p) { return p.state.admin.has_value(); },
      [](HistoryPlan& p) { p.state.admin.reset(); }},
+    {"no-controls", [](const HistoryPlan& p) { return p.state.controls.has_value(); },
+     [](HistoryPlan& p) { p.state.controls.reset(); }},
     {"no-keys", [](const HistoryPlan& p) { return p.state.keys.has_value(); },
      [](HistoryPlan& p) { p.state.keys.reset(); }},
     {"no-dead-letters", [](const HistoryPlan& p) { return p.state.dead_letters.has_value(); },

@@ -8,6 +8,7 @@
 
 #include "sim/workloads/admin.h"
 #include "sim/workloads/cold_reads.h"
+#include "sim/workloads/controls.h"
 #include "sim/workloads/dead_letters.h"
 #include "sim/workloads/kv.h"
 #include "sim/workloads/locks.h"
@@ -22,6 +23,7 @@ namespace queen::sim {
 struct StatePlans {
   std::optional<ColdReadsPlan> cold_reads;
   std::optional<AdminPlan> admin;
+  std::optional<ControlsPlan> controls;
   std::optional<KvPlan> keys;
   std::optional<DeadLettersPlan> dead_letters;
   std::optional<LocksPlan> locks;

@@ -102,7 +102,9 @@ class TableChecker {
       if (k > snapshot.id) break;
       if (window.bounds.t_end > snapshot.timestamp_ms * 1000)
         fail("snapshot {} is dated too early", snapshot.id);
-      if (window.columns.size() > snapshot.schema_id) fail("snapshot {} lacks a column", snapshot.id);
+      if (window.columns.size() > snapshot.schema_id % iceberg::kMessageSchemaId ||
+          (window.message_columns && snapshot.schema_id < iceberg::kMessageSchemaId))
+        fail("snapshot {} lacks a column", snapshot.id);
       for (const sink::ManifestObject& object : window.objects)
         if (object.records > 0)
           expected.insert({iceberg::location_of(bucket_, object.key), {object.records, object.bytes}});

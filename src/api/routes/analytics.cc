@@ -127,7 +127,7 @@ Reply<ParkedReplicas> parked_replicas(Request& request, Query<QueueRangeQuery> i
   return out;
 }
 
-// A call between nodes (docs/formats/peer.md). The response is the start and the counts of each bucket.
+// A call between nodes (docs/formats/raft.md). The response is the start and the counts of each bucket.
 struct ThroughputCall {
   std::int64_t from_us = 0, to_us = 0;
   std::string tenant, queue;  // an empty queue means all

@@ -95,6 +95,8 @@ class BinaryBodyParser {
 
   // Pops and the lake splice payloads into JSON, so each must be exactly one value.
   void add_message(broker::PushItem item, std::string_view transaction_id, std::string_view payload) {
+    if (!transaction_id.empty()) item.transaction_id = transaction_id;
+    if (is_extended_payload(payload)) return add_extended(item, payload);
     const auto value = body_value(payload);
     if (!value)
       return reject(
@@ -102,7 +104,18 @@ class BinaryBodyParser {
                                out_.items.size(), kNestingMax)));
     item.null_payload = value->is_null();
     if (!item.null_payload) item.payload = value->text;
-    if (!transaction_id.empty()) item.transaction_id = transaction_id;
+    out_.items.push_back(item);
+  }
+
+  // It is stored as it is, so it must be what a JSON push would have stored.
+  void add_extended(broker::PushItem item, BytesView payload) {
+    const auto content = MessageContent::decode(payload);
+    const auto value = body_value(content ? content->json() : "");
+    if (!value || (!content->binary && content->value != (value->is_null() ? "" : value->text)))
+      return reject(
+          bad_body(fmt::format("the extended payload of message {} is malformed", out_.items.size())));
+    if (auto error = wire::check_limits(*content)) return reject(*std::move(error));
+    item.payload = payload;
     out_.items.push_back(item);
   }
 

@@ -1,6 +1,8 @@
 // Shows stored messages with their state in the consumer groups, without consuming them.
 #include "api/routes/views.h"
+#include "broker/query/browse/message_search.h"
 #include "broker/query/stats/resources.h"
+#include "json/pointer.h"
 
 namespace queen::api::browse_routes {
 namespace {
@@ -19,18 +21,20 @@ struct ConsumptionMode {
 };
 BOOST_DESCRIBE_STRUCT(ConsumptionMode, (), (has_queue_mode, bus_groups_count, type))
 
+MessageContent content_of(const broker::MessageView& message) {
+  return message.payload_available ? MessageContent::of(message.payload) : MessageContent{};
+}
+
 struct MessageIds {
   const broker::MessageView& source;
   std::optional<Uuid> id = source.id;
   std::optional<std::string_view> transaction_id =
       only_if<std::string_view>(id.has_value(), source.transaction_id);
-  static constexpr std::array kFields{field("id", "Both ids are null if the record is corrupt.")};
+  wire::ContentFields content = wire::ContentFields::of(content_of(source));
+  static constexpr std::array kFields{field("content").flatten(),
+                                      field("id", "Both ids are null if the record is corrupt.")};
 };
-BOOST_DESCRIBE_STRUCT(MessageIds, (), (id, transaction_id))
-
-JsonValue payload_of(const broker::MessageView& message) {
-  return message.payload_available && !message.null_payload ? wire::raw(message.payload) : JsonValue{};
-}
+BOOST_DESCRIBE_STRUCT(MessageIds, (), (id, transaction_id, content))
 
 struct BrowseQuery : PageQuery<200> {
   std::optional<std::string> queue, partition, namespace_, task;
@@ -57,7 +61,8 @@ BOOST_DESCRIBE_STRUCT(PlaceInSegment, (), (seq, frame_idx))
 struct ListedMessage : MessageIds {
   std::optional<std::string> txn_hash =
       only_if(id.has_value(), hex_lower(xxh3_128(source.transaction_id).view()));
-  JsonValue data = payload_of(source), payload = data;  // client versions differ in which they read
+  JsonValue data = wire::raw(content_of(source).json()),
+            payload = data;  // client versions differ in which they read
   std::optional<Uuid> trace_id = source.trace_id;
   std::optional<std::string_view> producer_sub = source.producer_sub;
   InstantMs created_at = source.created_at;
@@ -106,6 +111,79 @@ Reply<MessagePage> list_messages(Request& request, Query<BrowseQuery> in) {
   return out;
 }
 
+constexpr std::size_t kPointerBytesMax = 256;
+
+struct SearchParameters {
+  std::optional<std::string> id, key, header, header_value, pointer, value, partition, cursor;
+  std::optional<Instant> from, to;
+  std::size_t limit = 100;
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+  static constexpr std::array kFields{
+      field("id", "The transactionId, or the id of the message."),
+      field("key", "The key of the message.").allow_empty(),
+      field("header", "The name of a header. Case matters."),
+      field("header_value", "The value of that header. Defaults to any.").allow_empty(),
+      field("pointer", "A JSON pointer (RFC 6901) into the payload.")
+          .allow_empty()
+          .range(0, kPointerBytesMax),
+      field("value",
+            "What is there: a string without quotes, a number, true, false or null. Defaults to anything.")
+          .allow_empty(),
+      field("partition", "Only this partition."),
+      field("cursor", "The `next` of the previous response."),
+      field("from", "Inclusive. Defaults to the oldest message."),
+      field("to", "Exclusive. Defaults to the start of the search."),
+      field("limit", "The most messages in this response.").range(1, 1000)};
+};
+BOOST_DESCRIBE_STRUCT(SearchParameters, (),
+                      (id, key, header, header_value, pointer, value, partition, cursor, from, to, limit))
+
+struct SearchResults {
+  const broker::SearchPage& page;
+  std::vector<ListedMessage> messages{};
+  std::optional<std::string> next{};
+  Decimal progress = page.progress;
+  std::uint64_t scanned = page.scanned, unreadable = page.unreadable;
+  static constexpr std::array kFields{
+      field("next", "The `cursor` that continues the search on any node, or null at its end."),
+      field("progress", "An estimate for the whole search, from 0 to 1."),
+      field("scanned", "The messages that this request examined."),
+      field("unreadable", "The messages that it skipped because they are damaged on this node.")};
+};
+BOOST_DESCRIBE_STRUCT(SearchResults, (), (messages, next, progress, scanned, unreadable))
+
+Reply<SearchResults> search(Request& request, Query<SearchParameters> in) {
+  broker::SearchQuery query{.tenant = request.tenant,
+                            .queue = request.param("queue"),
+                            .partition = in.partition,
+                            .from_us = in.from ? in.from->us : INT64_MIN,
+                            .to_us = in.to ? in.to->us : INT64_MAX,
+                            .id = in.id,
+                            .key = in.key,
+                            .header = in.header,
+                            .header_value = in.header_value,
+                            .pointer = in.pointer ? parse_json_pointer(*in.pointer) : std::nullopt,
+                            .value = in.value,
+                            .cursor = in.cursor ? broker::SearchCursor::parse(*in.cursor) : std::nullopt,
+                            .limit = in.limit};
+  if (in.header_value && !in.header) return bad_request("headerValue needs header");
+  if (in.value && !in.pointer) return bad_request("value needs pointer");
+  if (!in.id && !in.key && !in.header && !in.pointer)
+    return bad_request("give at least one of id, key, header and pointer");
+  if (in.pointer && !query.pointer)
+    return bad_request("pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /");
+  if (in.cursor && !query.cursor) return bad_request("cursor must be the next of an earlier response");
+  if (query.from_us > query.to_us) return bad_request("from must not be after to");
+  query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
+
+  const auto page = request.broker().admin().resources().search(query);
+  if (!page) return page.error();
+  SearchResults out{*page};
+  for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
+  if (page->next) out.next = page->next->text();
+  return out;
+}
+
 struct GroupProgress {
   const broker::MessageDetail::Group& group;
   std::string_view name = group.name;
@@ -116,7 +194,7 @@ struct GroupProgress {
 BOOST_DESCRIBE_STRUCT(GroupProgress, (), (name, committed, consumed, lease_expires_at))
 struct MessageDetail : MessageIds {
   const broker::MessageDetail& detail;
-  JsonValue data = payload_of(source), payload = data;
+  JsonValue data = wire::raw(content_of(source).json()), payload = data;
   std::optional<Uuid> trace_id = source.trace_id;
   std::optional<std::string_view> producer_sub = source.producer_sub;
   Instant created_at = source.created_at;
@@ -156,6 +234,13 @@ std::vector<Route> routes() {
           .consistent()
           .describe("listMessages", "Browse messages",
                     "Returns the newest first. Payloads beyond 32 MiB per page are left out."),
+      route<search>(get, "/api/v1/resources/queues/:queue/search", kRead, scan)
+          .consistent()
+          .describe(
+              "searchMessages", "Search a queue",
+              "Finds the messages that meet all conditions, by partition and then oldest first. A request "
+              "scans for about 50 ms and may find none: repeat it with `cursor` until `next` is null.")
+          .responds(404, "No such queue or partition."),
       route<get_message>(get, "/api/v1/messages/:partitionId/:transactionId", kRead, scan)
           .consistent()
           .describe("getMessage", "Get a message",

@@ -238,16 +238,7 @@ std::string member_json(const Member& member, const ClusterStatus& status,
 }
 
 Task<Reply<RaftMembers>> all_nodes(Request& request) {
-  Context& context = *request.context;
-  const ClusterStatus status = status_with_self(context);
-  const PeerQuestion question{broker::PeerService::node_status, "", node_json(context)};
-  const PeerResults responses = co_await gather(context, status, question);
-  std::vector<std::string> texts;
-  for (std::size_t i = 0; i < responses.size(); ++i)
-    texts.push_back(member_json(status.membership.members[i], status, responses[i]));
-  RaftMembers out{{context, status}};
-  for (const std::string& text : texts) out.members.push_back({wire::raw(text)});
-  co_return out;
+  co_return text_response(200, co_await members_json(*request.context));
 }
 
 std::string_view liveness_state(const Member& member, const ClusterStatus& status) {
@@ -509,3 +500,19 @@ std::vector<Route> routes() {
 }
 
 }  // namespace queen::api::cluster_routes
+
+namespace queen::api {
+
+Task<std::string> members_json(Context& context) {
+  const replica::ClusterStatus status = status_with_self(context);
+  const PeerQuestion question{broker::PeerService::node_status, "", cluster_routes::node_json(context)};
+  const PeerResults responses = co_await gather(context, status, question);
+  std::vector<std::string> texts;
+  for (std::size_t i = 0; i < responses.size(); ++i)
+    texts.push_back(cluster_routes::member_json(status.membership.members[i], status, responses[i]));
+  cluster_routes::RaftMembers out{{context, status}};
+  for (const std::string& text : texts) out.members.push_back({wire::raw(text)});
+  co_return wire::to_json(out);
+}
+
+}  // namespace queen::api

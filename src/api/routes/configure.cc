@@ -1,7 +1,9 @@
 // Creates, changes and deletes queues.
 #include <boost/mp11/algorithm.hpp>
+#include <cmath>
 
 #include "api/routes/views.h"
+#include "broker/query/state/state_reads.h"
 
 namespace queen::api::configure_routes {
 namespace {
@@ -27,7 +29,8 @@ struct OptionChanges {
   Option<std::int32_t> lease_time, retry_limit, dedup_window_seconds, delayed_processing, window_buffer,
       window_buffer_max_seconds, retention_seconds, completed_retention_seconds, max_wait_time_seconds,
       retention_sink_hold_max_seconds, priority, retry_delay, max_deliveries, ttl, max_queue_size, max_size,
-      min_pop_wait_time;
+      min_pop_wait_time, retry_delay_max;
+  Option<double> retry_multiplier, retry_jitter;
   Option<bool> dead_letter_queue, dlq_after_max_retries, retention_enabled, encryption_enabled;
   Option<std::string> namespace_, task, retention_sink_hold;
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
@@ -35,6 +38,9 @@ struct OptionChanges {
       integer("lease_time", "Seconds that a consumer has to acknowledge a pop."),
       integer("retry_limit", "Redeliveries after `failed` acks."),
       integer("retry_delay", "Milliseconds for which a `failed` ack holds the partition for that group."),
+      field("retry_multiplier", "Multiplies that delay after each further failure; 1 to 100."),
+      integer("retry_delay_max", "The longest such delay, in milliseconds; 0 is no limit."),
+      field("retry_jitter", "Shortens each delay at random by up to this fraction; 0 to 1."),
       integer("max_deliveries", "Expired leases after which a message is dead-lettered; 0 is off."),
       integer("dedup_window_seconds", "How long a partition remembers a `transactionId`."),
       integer("delayed_processing", "Seconds from a push until its messages can be popped."),
@@ -60,7 +66,7 @@ BOOST_DESCRIBE_STRUCT(OptionChanges, (),
                        max_wait_time_seconds, retention_sink_hold_max_seconds, priority, retry_delay,
                        max_deliveries, ttl, max_queue_size, max_size, min_pop_wait_time, dead_letter_queue,
                        dlq_after_max_retries, retention_enabled, encryption_enabled, namespace_, task,
-                       retention_sink_hold))
+                       retention_sink_hold, retry_multiplier, retry_delay_max, retry_jitter))
 
 BOOST_DEFINE_ENUM_CLASS(Mode, merge, replace)
 
@@ -106,6 +112,19 @@ RequestResult<OptionChanges> read_options(const Request& request, const Configur
   return out;
 }
 
+std::optional<RequestError> check_backoff(const Request& request, const OptionChanges& options) {
+  const auto given = [](const auto& option, double otherwise) -> double {
+    return option && *option ? **option : otherwise;
+  };
+  const double multiplier = given(options.retry_multiplier, 1), jitter = given(options.retry_jitter, 0);
+  const double max_ms = given(options.retry_delay_max, 0);
+  if (multiplier < 1 || multiplier > 100) return bad_request("retryMultiplier must be within 1..100");
+  if (jitter < 0 || jitter > 1) return bad_request("retryJitter must be within 0..1");
+  if (max_ms < 0) return bad_request("retryDelayMax must be within 0..2147483647");
+  if (multiplier == 1 && jitter == 0 && max_ms == 0) return std::nullopt;
+  return request.broker().queries().state().require_data_version("backoff");
+}
+
 // The command has each option under its name in JSON.
 void add_options(machine::ConfigureCommand& command, const OptionChanges& options) {
   using Members = boost::describe::describe_members<OptionChanges, boost::describe::mod_public>;
@@ -116,6 +135,9 @@ void add_options(machine::ConfigureCommand& command, const OptionChanges& option
     if (!option) return;
     if constexpr (std::is_same_v<decltype(**option), const std::string&>)
       command.texts.emplace(name, *option);
+    else if constexpr (std::is_same_v<decltype(**option), const double&>)
+      command.integers.emplace(
+          name, only_if(option->has_value(), std::lround(option->value_or(0) * store::QueueRow::kPermille)));
     else
       command.integers.emplace(name, *option);
   });
@@ -203,6 +225,7 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (!names_fit(request.tenant, in.queue, {})) co_return name_too_long();
   const auto options = read_options(request, in);
   if (!options) co_return options.error();
+  if (auto error = check_backoff(request, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
   add_options(command, *options);
   if (auto error = check_limits(command)) co_return *error;

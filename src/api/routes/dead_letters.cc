@@ -8,6 +8,7 @@ namespace queen::api::dead_letter_routes {
 namespace {
 
 constexpr std::size_t kSignaturesMax = 8;
+constexpr std::string_view kCopyIdPrefix = "dlq:";
 
 const broker::DeadLetters& dead_letters(const Request& request) {
   return request.broker().admin().dead_letters();
@@ -44,17 +45,18 @@ struct DeadLetter {
   std::optional<Uuid> message_id = source.row.message_id;
   Omitted<bool> payload_available = only_if(source.key_error.has_value(), false);
   std::string_view transaction_id = source.row.transaction_id;
-  JsonValue data = source.key_error ? JsonValue{} : wire::raw(source.row.payload), payload = data;
+  JsonValue data = wire::raw(MessageContent::of(source.row.payload).json()), payload = data;
+  wire::ContentFields content = wire::ContentFields::of(MessageContent::of(source.row.payload));
   std::string_view error_message = source.row.error;
   std::uint32_t retry_count = source.row.retry_count;
   Instant failed_at = created_at;
   static constexpr std::array kFields{
-      field("offset", "-1 for a timer."),
+      field("offset", "-1 for a timer."), field("content").flatten(),
       field("payload_available", "Present, as false, if this node lacks the encryption key.")};
 };
 BOOST_DESCRIBE_STRUCT(DeadLetter, (),
                       (id, queue, partition, partition_id, created_at, consumer_group, offset, message_id,
-                       payload_available, transaction_id, data, payload, error_message, retry_count,
+                       payload_available, transaction_id, data, payload, content, error_message, retry_count,
                        failed_at))
 struct DeadLetterPage {
   std::vector<DeadLetter> messages;
@@ -236,7 +238,8 @@ struct Replayed {
   std::string_view consumer_group = source.row.group;
   Uuid dlq_id = source.id;
   std::string_view original_transaction_id = source.row.transaction_id;
-  ReplayedCopy replayed_as{.transaction_id = "dlq:" + source.id.str(), .queue_name = queue};
+  ReplayedCopy replayed_as{.transaction_id = std::string(kCopyIdPrefix) + source.id.str(),
+                           .queue_name = queue};
   bool dlq_row_removed = false;
   static constexpr std::array kFields{field("result", "moved, or duplicate if the copy exists already.")};
 };
@@ -311,14 +314,33 @@ std::optional<http::Response> check_replay(const Request& request, const Replaye
   return std::nullopt;
 }
 
+// Returns the payload with exactly one kReplayHeader. The copy of a copy still names the first message.
+Bytes with_original_id(const store::DeadLetterRow& row) {
+  MessageContent content = MessageContent::of(row.payload);
+  MessageHeader original{kReplayHeader, row.transaction_id};
+  Bytes headers;
+  for (const MessageHeader header : content.headers) {
+    if (header.name != kReplayHeader)
+      append_header(headers, header);
+    else if (row.transaction_id.starts_with(kCopyIdPrefix))
+      original = header;
+  }
+  append_header(headers, original);
+  content.headers = {headers};
+  return content.encode();
+}
+
 // Encodes the copy, whose producer is the caller, and notes its id in `replay`.
 machine::DeadLetterReplayCommand prepare(const Request& request, Replayed& replay) {
   const broker::DeadLetter& dead_letter = replay.source;
   broker::PushItem item;
   item.queue = replay.queue;
   item.partition = replay.partition;
-  item.null_payload = dead_letter.row.payload == "null";
-  if (!item.null_payload) item.payload = dead_letter.row.payload;
+  // During a rolling upgrade the copy goes without the header.
+  const Bytes payload =
+      request.check_extended() ? dead_letter.row.payload : with_original_id(dead_letter.row);
+  item.null_payload = payload == "null";
+  if (!item.null_payload) item.payload = payload;
   item.transaction_id = replay.replayed_as.transaction_id;
   broker::PayloadEncryptor encryptor = request.context->encryptor_for(request.tenant);
   if (dead_letter.stored_encrypted) encryptor.encrypt_for_all_queues();
@@ -399,7 +421,8 @@ std::vector<Route> routes() {
           .responds<MessageDeleted>(404, "The message has no dead letter."),
       replay_route("/api/v1/dlq/:id/replay")
           .describe("replayDeadLetter", "Replay a dead letter",
-                    "Appends a copy of the message and removes the dead letter, atomically."),
+                    "Appends a copy of the message and removes the dead letter, atomically. The copy's "
+                    "header `queen-original-transaction-id` names the original."),
       replay_route("/api/v1/messages/:partitionId/:transactionId/retry")
           .describe("retryMessage", "Replay a message's dead letter",
                     "If several groups have dead-lettered it, each call replays the oldest."),

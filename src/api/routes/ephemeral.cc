@@ -69,12 +69,13 @@ struct EphemeralGroupName {
 };
 BOOST_DESCRIBE_STRUCT(EphemeralGroupName, (), (group))
 
-struct EphemeralPayload {
+struct EphemeralPayload : wire::ContentInput {
   static constexpr std::string_view kError = "a message must be an object with a payload";
   JsonValue payload;
-  static constexpr std::array kFields{field("payload", "Kept byte for byte.").required(kError)};
+  static constexpr std::array kFields{
+      field("payload", "Kept byte for byte. Required without payloadBase64.")};
 };
-BOOST_DESCRIBE_STRUCT(EphemeralPayload, (), (payload))
+BOOST_DESCRIBE_STRUCT(EphemeralPayload, (wire::ContentInput), (payload))
 
 struct EphemeralPush : EphemeralQueueName {
   std::string partition{ephemeral::kDefaultPartition};
@@ -88,17 +89,36 @@ struct EphemeralPushed {
 };
 BOOST_DESCRIBE_STRUCT(EphemeralPushed, (), (pushed))
 
+RequestResult<std::vector<Bytes>> payloads_of(const Request& request, const EphemeralPush& in) {
+  std::vector<Bytes> out;
+  out.reserve(in.messages.size());
+  for (const EphemeralPayload& message : in.messages) {
+    if (message.payload.text.empty() && message.payload_base64.is_null())
+      return RequestError{ErrorCode::ephemeral_bad_request, std::string(EphemeralPayload::kError)};
+    if (message.empty()) {
+      out.emplace_back(message.payload.text);
+      continue;
+    }
+    auto payload = message.encode(message.payload.text);
+    if (!payload) return RequestError{ErrorCode::ephemeral_bad_request, payload.error().error};
+    out.push_back(payload->empty() ? "null" : *std::move(payload));
+  }
+  if (std::ranges::any_of(out, is_extended_payload))
+    if (auto error = request.check_extended()) return *std::move(error);
+  return out;
+}
+
 Task<Reply<EphemeralPushed>> push(Request& request, Body<EphemeralPush> in) {
   if (auto error = check_name("queue", in.queue)) co_return *error;
   if (auto error = check_name("partition", in.partition)) co_return *error;
+  auto payloads = payloads_of(request, in);
+  if (!payloads) co_return payloads.error();
   RequestSummary summary;
-  for (const EphemeralPayload& message : in.messages) summary.add_message(message.payload.text.size());
+  for (const Bytes& payload : *payloads) summary.add_message(payload.size());
   if (auto rejection = request.check_policy(summary)) co_return *rejection;
   if (auto rejection = check_limiter(request, std::ssize(in.messages))) co_return *rejection;
 
-  ephemeral::PushCall call{{request.tenant, in.queue}, in.partition, {}, quota_of(request)};
-  call.payloads.reserve(in.messages.size());
-  for (const EphemeralPayload& message : in.messages) call.payloads.emplace_back(message.payload.text);
+  ephemeral::PushCall call{{request.tenant, in.queue}, in.partition, *std::move(payloads), quota_of(request)};
   const auto count = co_await request.context->ephemeral.push(std::move(call));
   if (!count) co_return count.error();
   co_return json_response(201, EphemeralPushed{*count}, *count);
@@ -145,8 +165,10 @@ struct EphemeralMessage {
   std::string_view id, partition;
   std::uint32_t attempts;
   JsonValue payload;
+  Omitted<wire::ContentFields> content{};
+  static constexpr std::array kFields{field("content").flatten()};
 };
-BOOST_DESCRIBE_STRUCT(EphemeralMessage, (), (id, partition, attempts, payload))
+BOOST_DESCRIBE_STRUCT(EphemeralMessage, (), (id, partition, attempts, payload, content))
 
 struct EphemeralMessages {
   std::string_view queue;
@@ -162,7 +184,9 @@ http::Response delivery(const Request& request, std::string_view queue,
   std::uint64_t bytes = kEnvelopeBytes + queue.size();
   EphemeralMessages out{queue};
   for (const ephemeral::Message& message : messages) {
-    out.messages.push_back({message.id, message.partition, message.attempts, wire::raw(*message.payload)});
+    const MessageContent content = MessageContent::of(*message.payload);
+    out.messages.push_back({message.id, message.partition, message.attempts, wire::raw(content.json())});
+    if (content.is_extended()) out.messages.back().content = wire::ContentFields::of(content);
     bytes += ephemeral::message_bytes(message.partition, *message.payload);
   }
   http::Response response = text_response(200, {}, messages.size());

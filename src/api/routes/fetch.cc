@@ -56,8 +56,17 @@ struct Record {
   std::string_view transaction_id;
   JsonValue payload;
   Instant ts;
+  Omitted<wire::ContentFields> content{};
+  static constexpr std::array kFields{field("content").flatten()};
 };
-BOOST_DESCRIBE_STRUCT(Record, (), (offset, transaction_id, payload, ts))
+BOOST_DESCRIBE_STRUCT(Record, (), (offset, transaction_id, payload, ts, content))
+
+Record record_of(const broker::Message& message) {
+  const MessageContent content = MessageContent::of(message.payload);
+  Record out{message.offset, message.transaction_id, wire::raw(content.json()), message.ts_us};
+  if (content.is_extended()) out.content = wire::ContentFields::of(content);
+  return out;
+}
 struct FetchResult {
   std::string_view queue, partition;
   Omitted<std::string_view> error;
@@ -90,7 +99,7 @@ std::uint64_t payload_bytes(const broker::FetchEntryResponse& result) {
 std::uint64_t rendered_bytes(const broker::FetchEntryResponse& result) {
   std::uint64_t bytes = 160;
   for (const broker::Message& message : result.messages.messages)
-    bytes += 100 + message.transaction_id.size() + message.payload.size();
+    bytes += 100 + message.transaction_id.size() + rendered_payload_bytes(message.payload);
   return bytes;
 }
 
@@ -189,9 +198,7 @@ http::Response render_fetch(const FetchPlan& plan, const Results& results) {
     const broker::FetchEntry& entry = plan.entries[body.entries.size()];
     std::vector<Record> records;
     records.reserve(result.messages.messages.size());
-    for (const broker::Message& message : result.messages.messages)
-      records.push_back({message.offset, message.transaction_id,
-                         wire::raw(message.null_payload ? "null" : message.payload), message.ts_us});
+    for (const broker::Message& message : result.messages.messages) records.push_back(record_of(message));
     bytes += rendered_bytes(result);
     count += records.size();
     body.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), std::move(records),

@@ -5,6 +5,7 @@
 
 #include "api/route.h"
 #include "base/time_units.h"
+#include "broker/query/state/state_reads.h"
 
 namespace queen::api::group_routes {
 namespace {
@@ -195,25 +196,16 @@ Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
   co_return out;
 }
 
-// Errors: bad_request, name_too_long.
-std::optional<RequestError> check_path(const Request& request) {
-  for (const std::string& name : request.http.params) {
-    if (name.empty()) return bad_request("a name in the path is empty");
-    if (!is_utf8(name)) return bad_request("the names in the path must be UTF-8");
-  }
-  const auto name = [&](std::string_view part) { return request.find_param(part).value_or(""); };
-  if (!names_fit(request.tenant, name("queue"), name("partition"), name("group"))) return name_too_long();
-  return std::nullopt;
-}
-
 BOOST_DEFINE_ENUM_CLASS(LogEnd, earliest, latest)
 struct SeekRequest {
   std::optional<wire::Deferred<bool>> to_end;
   std::optional<wire::Deferred<Instant>> timestamp;
   std::optional<LogEnd> position;
+  std::optional<std::int64_t> offset;
+  static constexpr std::array kFields{field("offset", "The next message to read; for one partition only.")};
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
 };
-BOOST_DESCRIBE_STRUCT(SeekRequest, (), (to_end, timestamp, position))
+BOOST_DESCRIBE_STRUCT(SeekRequest, (), (to_end, timestamp, position, offset))
 struct SeekResponse {
   bool success;
   std::string_view consumer_group, queue_name;
@@ -235,12 +227,18 @@ struct SeekError {
 BOOST_DESCRIBE_STRUCT(SeekError, (), (success, error, consumer_group, queue_name, partitions_updated))
 
 Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
-  if (auto error = check_path(request)) co_return *error;
+  if (auto error = request.check_path_names()) co_return *error;
   machine::SeekCommand to;
   to.group = request.param("group");
   to.queue = request.param("queue");
   to.partition = request.find_param("partition");
-  if (in && in->position) {
+  if (in && in->offset) {
+    if (!to.partition || in->position || in->to_end || in->timestamp)
+      co_return bad_request(
+          "offset needs a partition, and cannot be combined with position, toEnd or timestamp");
+    if (auto error = request.broker().queries().state().require_data_version("offset")) co_return *error;
+    to.offset = in->offset;
+  } else if (in && in->position) {
     if (in->to_end || in->timestamp)
       co_return bad_request("position cannot be combined with toEnd or timestamp");
     if (in->position == LogEnd::earliest) to.since_us = 0;
@@ -257,8 +255,8 @@ Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
   const auto* missing =
       to.partition ? "Queue or partition not found" : "Queue not found or without partitions";
   if (!moved->found) co_return json_response(404, SeekError{false, missing, to.group, to.queue, 0});
-  co_return SeekResponse{true,         to.group,    to.queue,         to.partition,
-                         !to.since_us, to.since_us, moved->partitions};
+  co_return SeekResponse{true,        to.group,         to.queue, to.partition, !to.since_us && !to.offset,
+                         to.since_us, moved->partitions};
 }
 
 struct SubscriptionRequest {
@@ -273,7 +271,7 @@ struct Subscribed {
 BOOST_DESCRIBE_STRUCT(Subscribed, (), (success, consumer_group, new_timestamp, rows_updated))
 
 Task<Reply<Subscribed>> subscribe(Request& request, OptionalBody<SubscriptionRequest> in) {
-  if (auto error = check_path(request)) co_return *error;
+  if (auto error = request.check_path_names()) co_return *error;
   const std::string text = in ? string_of(in->subscription_timestamp).value_or("") : "";
   const auto from_us = wire::InstantMs::parse(text);
   if (!from_us) co_return bad_request("subscriptionTimestamp must be a timestamp (ISO-8601)");
@@ -300,7 +298,7 @@ BOOST_DESCRIBE_STRUCT(GroupDeleted, (),
                       (success, consumer_group, queue_name, deleted_partitions, metadata_deleted, queues))
 
 Task<Reply<GroupDeleted>> delete_group(Request& request, Query<DeleteQuery> in) {
-  if (auto error = check_path(request)) co_return *error;
+  if (auto error = request.check_path_names()) co_return *error;
   const broker::GroupDeletion what{request.param("group"), request.find_param("queue"), !in.delete_metadata};
   request.timeout_text = kWriteTimeout;
   const auto deleted = co_await request.wait(request.broker().writes().delete_group(request.tenant, what));
@@ -313,7 +311,8 @@ Task<Reply<GroupDeleted>> delete_group(Request& request, Query<DeleteQuery> in) 
 std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
-  constexpr std::string_view kSeek = "Moves to `position`, to `timestamp`, or without a body to the end.";
+  constexpr std::string_view kSeek =
+      "Moves to `position`, `timestamp` or `offset`, or without a body to the end.";
   constexpr std::string_view kDelete = "Removes its cursors and leases. Messages and dead letters remain.";
   return {
       route<list_groups>(get, "/api/v1/consumer-groups", kRead, scan)

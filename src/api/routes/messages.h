@@ -6,7 +6,7 @@
 namespace queen::api {
 
 // Pushes and acks are parsed by hand, in one pass. These two declare their fields.
-struct PushItem {
+struct PushItem : wire::ContentInput {
   std::string queue, partition;
   JsonValue payload;
   std::optional<std::string> transaction_id;
@@ -14,10 +14,10 @@ struct PushItem {
   static constexpr std::array kFields{
       field("queue", "Created by its first push.").required().non_empty(),
       field("partition", "The entity whose messages stay in order. Absent or empty selects Default."),
-      field("payload", "Any JSON value; kept byte for byte.").required(),
+      field("payload", "Any JSON value; kept byte for byte. Required without payloadBase64."),
       field("transaction_id", "Detects duplicates within the partition.").range(0, kTransactionIdBytesMax)};
 };
-BOOST_DESCRIBE_STRUCT(PushItem, (), (queue, partition, payload, transaction_id, trace_id))
+BOOST_DESCRIBE_STRUCT(PushItem, (wire::ContentInput), (queue, partition, payload, transaction_id, trace_id))
 
 struct AckItem {
   std::string transaction_id, partition_id;
@@ -33,12 +33,15 @@ inline constexpr std::size_t kPushBodyBytesMax = std::size_t{1} << 30;
 
 struct PushBody {
   SmallVector<broker::PushItem, 1> items;
-  StringArena arena;         // strings that had escapes, and decompressed bytes
+  StringArena arena;         // strings that had escapes, extended payloads and decompressed bytes
   bool counts_only = false;  // the response has totals instead of one result for each item
   IgnoredInput ignored{};
 };
-// The result holds views into `body`. Errors: bad_body, bad_request (empty queue, misspelled field).
+// The result holds views into `body`. Errors: bad_body, bad_request (a field is misspelled or invalid).
 RequestResult<PushBody> parse_push(std::string_view body);
+// Adds `content` to the JSON value that `item` has. The new payload is in `arena`. Errors: bad_request.
+std::optional<RequestError> add_content(broker::PushItem& item, const wire::ContentInput& content,
+                                        StringArena& arena);
 // Errors: name_too_long.
 std::optional<RequestError> check_push_names(const PushBody& body, std::string_view tenant);
 

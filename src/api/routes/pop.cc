@@ -9,11 +9,12 @@ using Mode = machine::Subscription::Mode;
 
 constexpr std::uint32_t kPartitionsMax = 64;
 constexpr std::uint32_t kBatchDefault = 200;
+constexpr std::size_t kConsumerBytesMax = 128;
 // The broker completes a long poll by its timeout. The handler's own deadline is this much later.
 constexpr std::int64_t kParkedGraceMs = 250;
 
 struct PinnedQuery {
-  std::string consumer_group, subscription_mode, subscription_from;
+  std::string consumer_group, consumer, subscription_mode, subscription_from;
   std::optional<bool> conflation;
   std::optional<std::uint32_t> batch;
   std::optional<std::int64_t> timeout;
@@ -21,6 +22,8 @@ struct PinnedQuery {
   bool commit_on_delivery = false, auto_ack = false, frames = false, wait = false;
   static constexpr std::array kFields{
       field("consumer_group", "Absent or empty selects queue mode."),
+      field("consumer",
+            "Names this consumer to operators; up to 128 bytes. Defaults to the header Queen-Consumer."),
       field("subscription_mode", "Where a new consumer group starts: new or all."),
       field("subscription_from", "now or an ISO instant; wins over the mode."),
       field("conflation", "Deliver only the newest message of each partition."),
@@ -30,12 +33,12 @@ struct PinnedQuery {
       field("lease_seconds", "0 uses each queue's leaseTime.").clamp(0, INT32_MAX),
       field("commit_on_delivery", "Acknowledge messages on delivery, without a lease."),
       field("auto_ack", "The same as commitOnDelivery."),
-      field("frames", "Return messages in the binary format."),
+      field("frames", "Return messages in the binary format, if each is a JSON value alone."),
       field("wait", "Long poll: hold the request until there is a message.")};
 };
 BOOST_DESCRIBE_STRUCT(PinnedQuery, (),
-                      (consumer_group, subscription_mode, subscription_from, conflation, batch, timeout,
-                       lease_seconds, commit_on_delivery, auto_ack, frames, wait))
+                      (consumer_group, consumer, subscription_mode, subscription_from, conflation, batch,
+                       timeout, lease_seconds, commit_on_delivery, auto_ack, frames, wait))
 struct UnpinnedQuery : PinnedQuery {
   std::optional<std::uint32_t> partitions;
   static constexpr std::array kFields{
@@ -63,10 +66,12 @@ struct Message {
   wire::Digits partition_id;
   std::string_view partition, lease_id, consumer_group;
   std::uint64_t delivery_attempt, offset;
+  wire::ContentFields content;
+  static constexpr std::array kFields{field("content").flatten()};
 };
 BOOST_DESCRIBE_STRUCT(Message, (),
-                      (id, transaction_id, trace_id, data, producer_sub, created_at, partition_id, partition,
-                       lease_id, consumer_group, delivery_attempt, offset))
+                      (id, transaction_id, trace_id, data, content, producer_sub, created_at, partition_id,
+                       partition, lease_id, consumer_group, delivery_attempt, offset))
 struct Autopilot {
   std::uint32_t partitions, batch;
 };
@@ -168,6 +173,14 @@ std::size_t message_count(const broker::PopResponse& result) {
   return count;
 }
 
+// The binary response has no place for a key, headers or a binary value. Its clients also accept JSON.
+bool fits_frames(const broker::PopResponse& result) {
+  for (const broker::PopPart& part : result.parts)
+    for (const broker::Message& message : part.messages)
+      if (is_extended_payload(message.payload)) return false;
+  return true;
+}
+
 // Appends the fields that all messages of one claim share.
 void append_part_tail(std::string& text, const PopEcho& echo, const machine::PopClaim& claim) {
   text += R"(,"partitionId":")";
@@ -195,7 +208,12 @@ void append_message_head(std::string& text, const broker::Message& message) {
     text += "null";
   }
   text += R"(,"data":)";
-  text += message.null_payload ? "null" : message.payload;
+  if (is_extended_payload(message.payload)) {
+    const MessageContent content = MessageContent::of(message.payload);
+    wire::append_content_fields(text += content.json(), content);
+  } else {
+    text += message.null_payload ? "null" : message.payload;
+  }
   text += R"(,"producerSub":)";
   if (message.producer_sub) {
     append_json_string(text, *message.producer_sub);
@@ -233,7 +251,7 @@ std::size_t rendered_bytes(const PopEcho& echo, const broker::PopResponse& resul
   std::size_t bytes = 512;
   for (const broker::PopPart& part : result.parts)
     for (const broker::Message& message : part.messages)
-      bytes += kMessageBytes + message.payload.size() + message.transaction_id.size() +
+      bytes += kMessageBytes + rendered_payload_bytes(message.payload) + message.transaction_id.size() +
                part.claim.partition.size() + echo.group.size();
   return bytes;
 }
@@ -255,7 +273,7 @@ http::Response render_pop(const PopEcho& echo, const broker::PopResponse& result
     response.status = 204;
     return response;
   }
-  if (echo.frames && !empty) {
+  if (echo.frames && !empty && fits_frames(result)) {
     std::string metadata;
     JsonWriter out(metadata);
     write_pop_metadata(out.open('{').name("frames").boolean(true), echo, result);
@@ -401,6 +419,11 @@ Task<Reply<PopResponse>> reject(http::Response response) {
 }
 
 Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::PopCommand command) {
+  const std::string_view consumer =
+      in.consumer.empty() ? request.http.headers.get("queen-consumer") : in.consumer;
+  if (consumer.size() > kConsumerBytesMax || !is_utf8(consumer))
+    return reject(pop_bad_request(
+        fmt::format("consumer (or Queen-Consumer) must be at most {} bytes of UTF-8", kConsumerBytesMax)));
   if (auto rejection = prepare(request, in, command)) return reject(*std::move(rejection));
   request.report(without_effect(in, command));
   const bool wait = in.wait && !command.labels;
@@ -412,6 +435,8 @@ Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::P
   broker::PopClient client{request.long_poll(), [&request](UniqueFunction<void()> work) {
                              request.responder.post(std::move(work));
                            }};
+  client.consumer = {std::string(consumer), request.http.peer_address};
+  if (request.http.principal) client.consumer.subject = request.http.principal->subject;
   Deadlines::Timer timer = request.expire_at(request.deadline_us() + (wait ? kParkedGraceMs * kMsUs : 0));
   machine::Command complete{request.tenant, request.new_id(), std::move(command)};
   auto popped =

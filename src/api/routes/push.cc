@@ -47,13 +47,18 @@ class PushParser {
   void read_item() {
     broker::PushItem item;
     queue_seen_ = payload_seen_ = false;
+    content_.reset();
     if (!scanner_.enter_object()) return;
     for (JsonValue key; !error_ && scanner_.next_field(key);) {
       if (scanner_.value(scratch_)) read_field(key, item);
     }
     if (error_ || !scanner_.ok()) return;
     if (!queue_seen_) return reject(bad_body("an item has no queue"));
-    if (!payload_seen_) return reject(bad_body("an item has no payload"));
+    if (!payload_seen_ && (!content_ || content_->payload_base64.is_null()))
+      return reject(bad_body("an item has no payload"));
+    if (content_)
+      if (const auto error = add_content(item, *content_, out_.arena))
+        return reject(bad_request(fmt::format("items[{}].{}", out_.items.size(), error->error)));
     if (item.queue.empty()) return reject(bad_request("queue must not be empty"));
     if (item.partition.empty()) item.partition = kDefaultPartition;
     if (out_.items.size() == kListElementsMax) return reject(too_many_elements("body.items"));
@@ -81,6 +86,8 @@ class PushParser {
       const std::string_view text = optional_text("traceId").value_or("");
       item.trace_id = Uuid::parse(text);
       if (!item.trace_id && !text.empty()) reject(bad_body("traceId must be a UUID"));
+    } else if (JsonValue* member = (content_ ? *content_ : content_.emplace()).find(name)) {
+      *member = scratch_;
     } else {
       out_.ignored.add_unknown("body.items", name, wire::kFieldNames<PushItem>);
     }
@@ -110,6 +117,7 @@ class PushParser {
   std::size_t body_bytes_;
   JsonValue scratch_;
   std::string unescaped_name_;
+  std::optional<wire::ContentInput> content_;  // of the current item; empty for a plain one
   PushBody out_;
   std::optional<RequestError> error_;
   bool queue_seen_ = false, payload_seen_ = false;
@@ -216,6 +224,7 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   request.report(body->ignored);
   if (body->items.empty()) co_return render_push(request, *body, {}, {});
   if (auto error = check_push_names(*body, request.tenant)) co_return *error;
+  if (auto error = request.check_extended(body->items)) co_return *error;
   if (auto denial = request.check_content(body->items)) co_return *denial;
 
   request.timeout_text = kWriteTimeout;
@@ -253,6 +262,16 @@ RequestResult<PushBody> parse_push(std::string_view body) {
   if (body.size() > kPushBodyBytesMax) return bad_body("the body is larger than 1 GiB");
   if (!is_utf8(body)) return bad_body("the body is not UTF-8");
   return push_routes::PushParser(body).run();
+}
+
+std::optional<RequestError> add_content(broker::PushItem& item, const wire::ContentInput& content,
+                                        StringArena& arena) {
+  if (content.empty()) return std::nullopt;
+  auto payload = content.encode(item.payload);
+  if (!payload) return payload.error();
+  item.payload = arena.emplace_front(*std::move(payload));
+  item.null_payload = item.payload.empty();
+  return std::nullopt;
 }
 
 std::optional<RequestError> check_push_names(const PushBody& body, std::string_view tenant) {

@@ -405,9 +405,10 @@ struct GroupBacklog {
   const std::int64_t& counted_at;
   std::string_view name = group.first;
   Backlog backlog{group.second, counted_at};
+  bool paused = false;
   static constexpr std::array kFields{field("backlog").flatten()};
 };
-BOOST_DESCRIBE_STRUCT(GroupBacklog, (), (name, backlog))
+BOOST_DESCRIBE_STRUCT(GroupBacklog, (), (name, paused, backlog))
 struct QueueCounts {
   const broker::QueueCounts& source;
   std::int64_t age_seconds;
@@ -428,6 +429,8 @@ struct QueueSummary {
   std::string_view name = source.name;
   std::optional<std::string_view> namespace_ = source.row.namespace_name, task = source.row.task;
   std::int64_t dead_letters = source.dead_letters, retained_bytes = source.retained_bytes;
+  bool paused = source.row.pauses.queue.has_value();
+  std::size_t paused_partitions = source.row.pauses.partitions.size();
   std::optional<QueueCounts> counts{};
   std::optional<QueueRates> rates{};
   Omitted<QueueOptions> options{};
@@ -435,7 +438,8 @@ struct QueueSummary {
       field("rates", "Messages per second on all nodes, between the last two counts.")};
 };
 BOOST_DESCRIBE_STRUCT(QueueSummary, (),
-                      (name, namespace_, task, dead_letters, retained_bytes, counts, rates, options))
+                      (name, namespace_, task, dead_letters, retained_bytes, paused, paused_partitions,
+                       counts, rates, options))
 struct QueueSummaries {
   std::vector<QueueSummary> queues;
 };
@@ -449,6 +453,9 @@ Reply<QueueSummaries> summary(Request& request, Query<SummaryQuery> in) {
     QueueSummary& queue = out.queues.emplace_back(source);
     if (const auto& counts = queue.source.counts)
       queue.counts.emplace(QueueCounts{*counts, seconds_between(counts->counted_at, now_us)});
+    if (queue.counts)
+      for (GroupBacklog& group : queue.counts->groups)
+        group.paused = source.row.pauses.of_group(group.name).has_value();
     if (const auto& rates = queue.source.rates) queue.rates = QueueRates{rates->pushed, rates->consumed};
     if (in.queue) queue.options.emplace(QueueOptions{queue.source.row});
   }

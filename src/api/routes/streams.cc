@@ -293,10 +293,9 @@ struct StreamsStateOp {
 };
 BOOST_DESCRIBE_STRUCT(StreamsStateOp, (), (type, key, value))
 
-struct StreamsPushItem {
+struct StreamsPushItem : wire::ContentInput {
   std::string queue, partition;
-  Omitted<JsonValue> payload;
-  JsonValue data{JsonKind::object, false, "{}"};
+  Omitted<JsonValue> payload, data;
   std::optional<std::string> message_id;
   std::string transaction_id;
   static constexpr std::string_view kNoQueue = "each of push_items needs a queue";
@@ -306,7 +305,8 @@ struct StreamsPushItem {
       field("message_id", "A UUID; generated if absent."),
       field("transaction_id").range(0, kTransactionIdBytesMax).range_error("{} is longer than 65535 bytes")};
 };
-BOOST_DESCRIBE_STRUCT(StreamsPushItem, (), (queue, partition, payload, data, message_id, transaction_id))
+BOOST_DESCRIBE_STRUCT(StreamsPushItem, (wire::ContentInput),
+                      (queue, partition, payload, data, message_id, transaction_id))
 
 struct StreamsAck {
   JsonValue transaction_id;
@@ -359,17 +359,20 @@ RequestResult<machine::StreamsCycleCommand> cycle_command(const StreamsCycleRequ
   return out;
 }
 
-// The result borrows `in`.
+// The result borrows `in` and `arena`.
 RequestResult<std::vector<broker::PushItem>> cycle_items(const StreamsCycleRequest& in,
-                                                         std::string_view tenant) {
+                                                         std::string_view tenant, StringArena& arena) {
+  constexpr JsonValue kEmptyObject{JsonKind::object, false, "{}"};
   std::vector<broker::PushItem> out;
   for (const StreamsPushItem& given : in.push_items) {
     broker::PushItem& item = out.emplace_back();
     item.queue = given.queue;
     item.partition = given.partition.empty() ? kDefaultPartition : std::string_view(given.partition);
-    const JsonValue payload = given.payload.value_or(given.data);
+    const JsonValue payload = given.payload.value_or(
+        given.data.value_or(given.payload_base64.is_null() ? kEmptyObject : JsonValue{}));
     item.null_payload = payload.is_null();
     if (!item.null_payload) item.payload = payload.text;
+    if (auto error = add_content(item, given, arena)) return *std::move(error);
     if (!given.transaction_id.empty()) item.transaction_id = given.transaction_id;
     if (given.message_id) item.message_id = Uuid::parse(*given.message_id);
     if (given.message_id && !item.message_id) return bad_request("messageId must be a UUID");
@@ -413,8 +416,10 @@ BOOST_DESCRIBE_STRUCT(StreamsCycle, (),
 Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycleRequest> in) {
   const auto base = cycle_command(in, request.tenant);
   if (!base) co_return base.error();
-  const auto items = cycle_items(in, request.tenant);
+  StringArena arena;
+  const auto items = cycle_items(in, request.tenant, arena);
   if (!items) co_return items.error();
+  if (auto error = request.check_extended(*items)) co_return *error;
   if (auto rejection = request.check_content(*items, *base)) co_return *rejection;
   auto pid = parse_pid(in.partition_id);
   if (!pid) {

@@ -298,6 +298,15 @@ Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
   co_return TenantPurged{true, tenant, rows->partitions, found || !done, done};
 }
 
+struct EffectiveSettings {
+  std::vector<std::pair<std::string, std::string>> settings;
+};
+BOOST_DESCRIBE_STRUCT(EffectiveSettings, (), (settings))
+
+Reply<EffectiveSettings> show_settings(Request& request) {
+  return EffectiveSettings{request.settings().effective};
+}
+
 }  // namespace
 
 std::vector<Route> routes() {
@@ -323,6 +332,9 @@ std::vector<Route> routes() {
           .errors(operator_error)
           .describe("setEphemeralSwitch", "Pause or resume in-memory queues",
                     "Applies to all tenants and nodes."),
+      route<show_settings>(get, "/api/v1/system/settings", kAdministerNode, bounded)
+          .describe("getSettings", "Show the settings of this node",
+                    "Returns the values in use by name. Secrets are masked."),
       route<list_keys>(get, "/api/v1/system/encryption-keys", kAdministerNode, scan)
           .in_named_group()
           .consistent()

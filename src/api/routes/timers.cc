@@ -102,9 +102,24 @@ class TimerReader {
         request_.broker().queries().state().encrypts(request_.tenant, op.queue))
       return invalid("timers_encrypted_conflict",
                      "the broker encrypts this queue's payloads; omit the encrypted field");
-    if (std::ssize(op.payload) > settings_.timers_payload_bytes_max) return too_large({});
+    const std::int64_t sent_bytes = std::ssize(op.payload);
+    if (sent_bytes > settings_.timers_payload_bytes_max) return too_large({});
     if (auto rejection = message.payload_zstd ? decompress(op.payload) : std::nullopt) return rejection;
-    op.raw = !is_utf8(op.payload) || !is_json(op.payload);
+    op.raw = !message.binary && (!is_utf8(op.payload) || !is_json(op.payload));
+    return extend_payload(message, op, sent_bytes);
+  }
+
+  Rejection extend_payload(const TimerMessage& message, TimerOp& op, std::int64_t sent_bytes) const {
+    auto metadata = message.encode_with({.binary = message.binary});
+    if (!metadata) return invalid("timers_bad_op", metadata.error().error);
+    if (metadata->empty()) return std::nullopt;
+    if (sent_bytes + std::ssize(*metadata) > settings_.timers_payload_bytes_max)
+      return too_large(", including its key and headers");
+    if (std::exchange(op.raw, false)) op.payload = broker::raw_message(op.payload);
+    if (!message.binary) op.payload = trim(op.payload);
+    MessageContent content = MessageContent::of(*metadata);
+    if (message.binary || op.payload != "null") content.value = op.payload;
+    op.payload = content.encode();
     return std::nullopt;
   }
 
@@ -145,6 +160,7 @@ Task<Reply<TimerResults>> batch(Request& request) {
   machine::TimersCommand timers;
   if (const auto rejection = read_timers(request, *operations, timers)) co_return reject(*rejection);
   if (timers.ops.empty()) co_return TimerResults{};
+  if (auto error = request.check_extended({}, timers.ops)) co_return *error;
   if (auto rejection = request.check_content(timers)) co_return *rejection;
 
   const TimerUsage usage = usage_of(timers);
@@ -206,13 +222,17 @@ struct PendingTimer {
   std::optional<std::string_view> last_error;
   bool claimed = false;
   Instant created_at, updated_at;
+  Omitted<bool> binary{};
+  wire::ContentFields content{};
   static constexpr std::array kFields{
+      field("content").flatten(),
       field("encrypted", "Describes `payload` where that is returned, and otherwise the stored payload."),
       field("attempts", "How often pushing its message has failed.")};
 };
 BOOST_DESCRIBE_STRUCT(PendingTimer, (),
                       (found, queue, timer_key, partition, deliver_at, txn, message_id, payload, payload_zstd,
-                       encrypted, producer_sub, attempts, last_error, claimed, created_at, updated_at))
+                       encrypted, producer_sub, attempts, last_error, claimed, created_at, updated_at, binary,
+                       content))
 
 PendingTimer pending_timer(std::string_view queue, const broker::TimerView& timer) {
   const store::TimerRow& row = timer.row;
@@ -255,7 +275,14 @@ Task<Reply<PendingTimer, NoTimer>> peek(Request& request) {
     if (!out.encrypted) payload = *std::move(text);
   }
   out.found = true;
-  out.payload = Base64{std::move(payload)};
+  if (timer->row.raw || !is_extended_payload(payload)) {
+    out.payload = Base64{std::move(payload)};
+    co_return out;
+  }
+  MessageContent content = MessageContent::of(payload);
+  out.payload = Base64{Bytes(content.is_null() ? "null" : content.value)};
+  if (std::exchange(content.binary, false)) out.binary = true;
+  out.content = wire::ContentFields::of(content);
   co_return out;
 }
 

@@ -27,11 +27,11 @@ struct TimerName {
 };
 BOOST_DESCRIBE_STRUCT(TimerName, (), (queue, timer_key))
 
-struct TimerMessage : TimerName {
+struct TimerMessage : TimerName, wire::MetadataInput {
   Delay delay_ms;
   std::string txn, partition{kDefaultPartition};
   std::optional<bool> encrypted;
-  bool payload_zstd = false;
+  bool payload_zstd = false, binary = false;
   Base64 payload;
   static constexpr std::array kFields{
       field("delay_ms", "From the commit; 0 or less is due at once.")
@@ -40,11 +40,13 @@ struct TimerMessage : TimerName {
       field("partition").non_empty(),
       field("encrypted", "The client encrypted the payload. Not allowed where the broker encrypts."),
       field("payload_zstd", "The payload is compressed with zstd. It is delivered decompressed."),
+      field("binary", "The payload is delivered as a binary value, in payloadBase64."),
       field("payload")
           .required("payload is missing", "timers_payload_required")
           .reason("timers_payload_not_base64")};
 };
-BOOST_DESCRIBE_STRUCT(TimerMessage, (TimerName), (delay_ms, txn, partition, encrypted, payload_zstd, payload))
+BOOST_DESCRIBE_STRUCT(TimerMessage, (TimerName, wire::MetadataInput),
+                      (delay_ms, txn, partition, encrypted, payload_zstd, binary, payload))
 
 struct TimerSchedule : Op<"schedule">, TimerMessage {};
 BOOST_DESCRIBE_STRUCT(TimerSchedule, (Op<"schedule">, TimerMessage), ())

@@ -161,12 +161,15 @@ class TransactionReader {
   Failure read_push() {
     const JsonValue* items = fields_.find_set("items");
     if (items == nullptr) {
-      if (fields_.find_set("queue") != nullptr && fields_.find("payload") != nullptr) return read_item();
+      if (fields_.find_set("queue") != nullptr && has_payload()) return read_item();
       roll_back(bad_request("a push needs items, or a queue and a payload"));
       return std::nullopt;
     }
     for (const std::string_view name : {"queue", "partition", "payload", "transactionId"})
       if (const JsonValue* value = fields_.find_set(name); value != nullptr && value->text != R"("")")
+        return malformed(fmt::format("{} belongs in each of the items", name));
+    for (const std::string_view name : wire::kFieldNames<wire::ContentInput>)
+      if (fields_.find_set(name) != nullptr)
         return malformed(fmt::format("{} belongs in each of the items", name));
     JsonScanner scanner(items->text);
     if (!scanner.enter_array()) return malformed("items must be an array");
@@ -177,10 +180,14 @@ class TransactionReader {
     return std::nullopt;
   }
 
+  bool has_payload() const {
+    return fields_.find("payload") != nullptr || fields_.find_set("payloadBase64") != nullptr;
+  }
+
   Failure read_item() {
     const JsonValue* payload = fields_.find("payload");
     if (fields_.find("queue") == nullptr) return malformed("an item has no queue");
-    if (payload == nullptr) return malformed("an item has no payload");
+    if (!has_payload()) return malformed("an item has no payload");
     broker::PushItem item;
     std::optional<std::string_view> queue, partition, trace;
     if (!read_view("queue", queue) || !queue) return malformed("queue must be a string");
@@ -195,8 +202,10 @@ class TransactionReader {
       return malformed("traceId must be a UUID");
     item.queue = *queue;
     item.partition = partition.value_or("").empty() ? kDefaultPartition : *partition;
-    item.null_payload = payload->is_null();
+    item.null_payload = payload == nullptr || payload->is_null();
     if (!item.null_payload) item.payload = payload->text;
+    if (const auto error = add_content(item, wire::ContentInput::of(fields_), out_.push.arena))
+      return malformed(error->error);
     add_item(item);
     return std::nullopt;
   }
@@ -421,6 +430,8 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
   if (auto failure = TransactionReader(request, transaction).read()) co_return *failure;
   // Checked after reading, because a transaction that only acks must be accepted.
   if (auto error = transaction.push.items.empty() ? std::nullopt : request.check_memory()) co_return *error;
+  if (auto error = request.check_extended(transaction.push.items, transaction.command.timers.ops))
+    co_return *error;
   if (auto rejection = request.check_content(transaction.push.items, transaction.command))
     co_return *rejection;
 

@@ -51,7 +51,9 @@ struct QueueOptions {
   const store::QueueRow& row;
   std::int32_t priority = row.priority, lease_time = row.lease_time;
   std::int32_t retry_limit = row.retry_limit, retry_delay = row.retry_delay;
-  std::int32_t max_deliveries = row.max_deliveries;
+  double retry_multiplier = row.retry_multiplier_permille / double{store::QueueRow::kPermille};
+  double retry_jitter = row.retry_jitter_permille / double{store::QueueRow::kPermille};
+  std::int32_t retry_delay_max = row.retry_delay_max, max_deliveries = row.max_deliveries;
   std::int32_t max_size = row.max_queue_size, max_queue_size = max_size, ttl = row.ttl;
   bool dead_letter_queue = row.dead_letter_queue, dlq_after_max_retries = row.dlq_after_max_retries;
   std::int32_t delayed_processing = row.delayed_processing;
@@ -72,7 +74,7 @@ BOOST_DESCRIBE_STRUCT(QueueOptions, (),
                        window_buffer, window_buffer_max_seconds, retention_seconds,
                        completed_retention_seconds, retention_enabled, encryption_enabled,
                        max_wait_time_seconds, min_pop_wait_time, dedup_window_seconds, retention_sink_hold,
-                       retention_sink_hold_max_seconds))
+                       retention_sink_hold_max_seconds, retry_multiplier, retry_delay_max, retry_jitter))
 
 template <std::size_t LimitDefault>
 struct PageQuery {

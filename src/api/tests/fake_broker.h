@@ -9,11 +9,13 @@
 
 #include "api/route.h"
 #include "base/async/pool.h"
+#include "broker/consume/consumers.h"
 #include "broker/query/browse/dead_letters.h"
+#include "broker/query/browse/message_search.h"
 #include "broker/query/browse/traces.h"
 #include "broker/query/state/state_reads.h"
 #include "broker/query/stats/groups.h"
-#include "broker/query/stats/resources.h"
+#include "broker/query/stats/partition_report.h"
 #include "http/detail/responder_impl.h"
 #include "support/manual_executor.h"
 
@@ -27,6 +29,9 @@ class FakeResources final : public broker::Resources {
     if (fail_reads) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
     return value;
   }
+  RequestResult<broker::SearchPage> search(const broker::SearchQuery&) override {
+    return result_or_error(broker::SearchPage());
+  }
   std::optional<broker::QueueView> queue(const std::string&, const std::string& queue, std::size_t) override {
     last_request = queue;
     return queue_view;
@@ -35,6 +40,9 @@ class FakeResources final : public broker::Resources {
                                                         const std::optional<std::string>& group) override {
     last_request = queue + "/" + group.value_or("-");
     return result_or_error(depth_view);
+  }
+  RequestResult<broker::PartitionReport> partition(const broker::PartitionQuery&) override {
+    return result_or_error(broker::PartitionReport{});
   }
   std::optional<broker::SizesView> sizes(const std::string&, const std::string&, std::size_t) override {
     return sizes_view;
@@ -132,6 +140,7 @@ class FakeMetrics final : public broker::Metrics {
     });
     return rows;
   }
+  std::vector<broker::LagPoint> lag_history(const broker::LagQuery&) const override { return {}; }
   std::shared_ptr<const broker::StateSample> state() const override { return nullptr; }
 
   broker::OpCounts sum;
@@ -227,6 +236,7 @@ class FakeBroker final : public broker::Broker,
   Task<RequestResult<void>> barrier() override { return completed_by_test(barriers); }
   broker::Resources& resources() override { return fake_resources; }
   broker::Groups& groups() override { return group_reads; }
+  broker::Consumers& consumers() override { return recorded_consumers; }
   void post(UniqueFunction<void()> work) override {
     if (!holds_work) return work();
     held_work.push_back(std::move(work));
@@ -247,6 +257,8 @@ class FakeBroker final : public broker::Broker,
   broker::DeadLetters dead_letter_reads{store};
   broker::Traces stored_traces{store};
   broker::StateReads state_reads{store};
+  ManualClock consumer_clock;
+  broker::Consumers recorded_consumers{store, consumer_clock};
   std::vector<machine::Command> commands;
   std::deque<OutcomeDone> outcomes;
   std::deque<PushDone> pushes;

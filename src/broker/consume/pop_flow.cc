@@ -31,6 +31,8 @@ ReadyPartitions ready_partitions(const store::Store& store, const QueueName& nam
   const auto store_lock = store.read_lock();
   const store::Group* group = store::group_of(store, name.tenant, name.queue, group_name);
   if (group == nullptr || !group->row) return {limit, std::nullopt};
+  if (const auto& options = store.queue(group->queue)->row; options && options->pauses.stops(group_name))
+    return {};
   // The caller estimates log time from its own clock, which may be behind the leader's.
   by_us = std::max(by_us, machine::safe_time_us(store));
   ReadyPartitions out;

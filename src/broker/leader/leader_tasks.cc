@@ -5,6 +5,7 @@
 
 #include "base/invariant.h"
 #include "broker/encryption_keys.h"
+#include "broker/leader/redrive_runner.h"
 #include "broker/leader/retention_scanner.h"
 #include "broker/leader/timer_firing.h"
 #include "broker/query/store_scan.h"
@@ -93,6 +94,7 @@ struct LeaderTasks::Term : TaskScope {
         keys(node.settings.cipher, state),
         retention(node.store, node.logs, retention_thread, node.settings.retention,
                   retention_submit(submit, node), host.failed, host.clock_lead_us, node.log),
+        redrives(submit, node.store, retention_thread, node.random),
         sweeps(submit, node.store, node.settings, timer_thread, node.random),
         timers(submit, {state, timer_thread, node.clock, node.random, host.clock_lead_us, node.log},
                node.settings.timers, node.settings.entry_bytes_max) {}
@@ -110,6 +112,7 @@ struct LeaderTasks::Term : TaskScope {
   const StateReads state;
   const EncryptionKeys keys;
   RetentionScanner retention;
+  RedriveRunner redrives;
   Sweeps sweeps;
   TimerFiring timers;
 };
@@ -119,6 +122,7 @@ void LeaderTasks::start() {
   if (term_) return;
   term_ = std::make_shared<Term>(node_, host_);
   term_->retention.start();
+  term_->redrives.start();
   term_->sweeps.start();
   term_->timers.start();
   if (node_.settings.cipher != nullptr) term_->record_key(node_);

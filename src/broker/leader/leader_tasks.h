@@ -1,4 +1,4 @@
-// Everything that only the leader runs: the retention scan, timer firing and the sweeps.
+// Everything that only the leader runs: the retention scan, redrives, timer firing and the sweeps.
 #pragma once
 
 #include <memory>

@@ -1,7 +1,6 @@
 #include "broker/leader/retention_scanner.h"
 
 #include <fmt/format.h>
-#include <simdjson.h>
 
 #include <algorithm>
 #include <utility>
@@ -9,7 +8,7 @@
 #include "base/invariant.h"
 #include "base/text.h"
 #include "broker/query/store_scan.h"
-#include "machine/model/sink_keys.h"
+#include "machine/model/mirrors.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -409,15 +408,7 @@ std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_vie
                                         std::string_view queue, const store::QueueRow& row,
                                         std::int64_t now_us) {
   if (row.retention_sink_hold.empty()) return std::nullopt;
-  const std::string name = machine::sink_document_key(row.retention_sink_hold, queue, "committed");
-  const auto bytes = view.get(store::Keyspace::kv, store::kv_key(tenant, machine::kSinkNamespace, name));
-  if (!bytes) return std::nullopt;
-  const auto pointer = store::KvRow::decode(*bytes);
-  if (!pointer || !pointer->live_at(now_us)) return std::nullopt;
-  simdjson::dom::parser parser;
-  std::string_view text;
-  if (parser.parse(pointer->value)["tEnd"].get(text) != simdjson::SUCCESS) return std::nullopt;
-  const auto us = parse_iso_micros(text);
+  const auto us = machine::mirrored_before_us(view, tenant, queue, row.retention_sink_hold, now_us);
   if (!us) return std::nullopt;
   return *us / 1000 * 1000;
 }

@@ -54,29 +54,35 @@ std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) 
   if (!row) return std::nullopt;
   INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
   const LogId queue{store_.queue(row->queue)->hash};
-  return Partition{
-      .log = logs_.layout().of_partition(queue, pid),
-      .txns_start = static_cast<std::uint64_t>(row->txns_start),
-      .has_pins = row->txns_start > 0 && machine::detail::count_rows(store_, store::Keyspace::dlq_by_pos,
-                                                                     store::dlq_by_pos_prefix(pid), 1) > 0};
+  return Partition{.log = logs_.layout().of_partition(queue, pid),
+                   .txns_start = static_cast<std::uint64_t>(row->txns_start),
+                   .has_pins = row->txns_start > 0 && next_pin(pid, {}).has_value()};
+}
+
+// Requires the store's read lock. A message moves between the two tables, in both directions and with the
+// same key, so they must be read under one lock.
+std::optional<Bytes> Compactor::next_pin(Pid pid, BytesView from) const {
+  std::optional<Bytes> lowest;
+  for (const auto keyspace : {store::Keyspace::dlq_by_pos, store::Keyspace::redriven})
+    store_.scan(keyspace, store::dlq_by_pos_prefix(pid), from, [&lowest](BytesView key, BytesView) {
+      if (!lowest || key < *lowest) lowest = Bytes(key);
+      return false;
+    });
+  return lowest;
 }
 
 // The positions are ordered by group, so this visits the range in each group.
 std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) {
   const auto first = static_cast<std::int64_t>(from), last = static_cast<std::int64_t>(end) - 1;
   std::vector<std::uint64_t> offsets;
-  for (std::optional<Bytes> next = Bytes(); next;) {
-    RowScan scan(store_, store::Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), kRowsPerStep);
-    scan.start_at(*std::exchange(next, std::nullopt));
-    const auto visit = [&](BytesView key, BytesView) {
-      const auto at = intact(store::parse_dlq_by_pos_key(key));
-      if (at.offset < first) next = store::dlq_by_pos_key(pid, at.group, first);
-      if (at.offset > last) next = after_name(store::dlq_by_pos_prefix(pid, at.group));
-      if (!next) offsets.push_back(static_cast<std::uint64_t>(at.offset));
-      return !next;
-    };
-    while (scan.step(visit)) {
-    }
+  for (Bytes next;;) {
+    const auto store_lock = store_.read_lock();
+    const auto key = next_pin(pid, next);
+    if (!key) break;
+    const auto at = intact(store::parse_dlq_by_pos_key(*key));
+    if (at.offset >= first && at.offset <= last) offsets.push_back(static_cast<std::uint64_t>(at.offset));
+    next = at.offset >= last ? after_name(store::dlq_by_pos_prefix(pid, at.group))
+                             : store::dlq_by_pos_key(pid, at.group, std::max(first, at.offset + 1));
   }
   std::ranges::sort(offsets);
   return offsets;

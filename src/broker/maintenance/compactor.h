@@ -51,6 +51,7 @@ class Compactor final : public qlog::CompactionHost {
   void tick_idle();
   void tick_reclaim();
   std::optional<Partition> partition_of(Pid pid) const;
+  std::optional<Bytes> next_pin(Pid pid, BytesView from) const;
 
   qlog::QueueLogs& logs_;
   store::Store& store_;

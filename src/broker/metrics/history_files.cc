@@ -17,7 +17,7 @@ namespace {
 constexpr std::uint64_t kFileBytesMax = 256ULL << 20;  // far above any valid file
 constexpr std::uint64_t kQueueFilesMin =
     8;  // the row limit spans this many files, as only whole files are pruned
-constexpr std::string_view kNames[] = {"node", "queue"};
+constexpr std::string_view kNames[] = {"node", "queue", "group"};
 
 std::int64_t hour_of(std::int64_t us) {
   return us - ((us % kHourUs) + kHourUs) % kHourUs;
@@ -31,7 +31,7 @@ bool number(std::string_view text, auto& out) {
 
 constexpr BytesView kMagic = "QNFIGURE";
 constexpr std::uint32_t kVersion = 1;
-constexpr std::uint8_t kNode = 1, kQueue = 2;
+constexpr std::uint8_t kNode = 1, kQueue = 2, kGroup = 3;
 constexpr std::size_t kTenantBytes = 36;
 
 struct HistoryFormat {
@@ -63,6 +63,10 @@ struct HistoryFormat {
     io.template sized<std::uint16_t>(row.queue);
     counters(io, row.ops.counts);
     io(row.ops.lag, row.parked);
+  }
+  static void layout(auto& io, wire::Is<GroupLagRow> auto& row) {
+    io.constant(kGroup);
+    io(row.tenant, row.queue, row.group, row.lag);
   }
 };
 
@@ -98,12 +102,9 @@ void HistoryFiles::open() {
         !number(name.substr(first + 1, second - first - 1), hour) ||
         !number(name.substr(second + 1), part.serial) || hour < 0 || hour > 1'000'000'000)
       continue;
-    if (name.substr(0, first) == kNames[0])
-      part.kind = Kind::node;
-    else if (name.substr(0, first) == kNames[1])
-      part.kind = Kind::queue;
-    else
-      continue;
+    const auto* kind = std::ranges::find(kNames, name.substr(0, first));
+    if (kind == std::end(kNames)) continue;
+    part.kind = static_cast<Kind>(kind - kNames);
     part.hour_us = hour * kHourUs;
     part.path = directory_ + "/" + entry.name;
     parts_.push_back(std::move(part));
@@ -112,11 +113,12 @@ void HistoryFiles::open() {
     const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax);
     if (!bytes) continue;
     part.bytes = bytes->size();
-    const bool whole = read_history(*bytes, {[&](const NodeRow& row) {
-                                               ++part.rows;
-                                               newest_us_ = std::max(newest_us_, row.until_us);
-                                             },
-                                             [&](const QueueOpsRow&) { ++part.rows; }});
+    const bool whole = read_history(
+        *bytes, {[&](const NodeRow& row) {
+                   ++part.rows;
+                   newest_us_ = std::max(newest_us_, row.until_us);
+                 },
+                 [&](const QueueOpsRow&) { ++part.rows; }, [&](const GroupLagRow&) { ++part.rows; }});
     if (!whole) log_.warn("metrics_history_corrupt", {{"file", part.path}, {"rows", part.rows}});
   }
 }
@@ -132,7 +134,7 @@ bool HistoryFiles::append(Kind kind, std::int64_t from_us, BytesView records, st
 Status HistoryFiles::write(Kind kind, std::int64_t hour_us, BytesView records, std::uint64_t rows) {
   Writer& to = writer(kind);
   const bool full = to.file && parts_[to.part].rows >= limits_.queue_rows_max / kQueueFilesMin;
-  if (!to.file || parts_[to.part].hour_us != hour_us || (kind == Kind::queue && full))
+  if (!to.file || parts_[to.part].hour_us != hour_us || (kind != Kind::node && full))
     if (Status status = begin_file(kind, hour_us); !status) return status;
   Part& part = parts_[to.part];
   if (Status status = to.file->pwrite(part.bytes, records); !status) {
@@ -180,11 +182,16 @@ void HistoryFiles::prune(std::int64_t now_us) {
   const auto hours = [&](Kind kind) { return kind == Kind::node ? limits_.node_hours : limits_.queue_hours; };
   for (std::size_t i = parts_.size(); i-- > 0;)
     if (parts_[i].hour_us + kHourUs * (1 + hours(parts_[i].kind)) <= now_us) remove(i);
+  limit_rows(Kind::queue);
+  limit_rows(Kind::group);
+}
+
+void HistoryFiles::limit_rows(Kind kind) {
   for (;;) {
     std::uint64_t rows = 0;
     std::size_t oldest = parts_.size();
     for (std::size_t i = 0; i < parts_.size(); ++i) {
-      if (parts_[i].kind != Kind::queue) continue;
+      if (parts_[i].kind != kind) continue;
       rows += parts_[i].rows;
       const auto age = [&](std::size_t at) { return std::pair(parts_[at].hour_us, parts_[at].serial); };
       if (oldest == parts_.size() || age(i) < age(oldest)) oldest = i;
@@ -197,18 +204,19 @@ void HistoryFiles::prune(std::int64_t now_us) {
 void HistoryFiles::erase_tenant(std::string_view tenant) {
   for (std::size_t i = parts_.size(); i-- > 0;) {
     Part& part = parts_[i];
-    if (part.kind != Kind::queue) continue;
+    if (part.kind == Kind::node) continue;
     const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax);
     if (!bytes || bytes->find(tenant) == Bytes::npos) continue;
     Bytes kept = history_file_header();
     part.rows = 0;
-    read_history(*bytes, {nullptr, [&](const QueueOpsRow& row) {
-                            if (row.tenant == tenant) return;
-                            append_history_row(kept, row);
-                            ++part.rows;
-                          }});
+    const auto keep = [&](const auto& row) {
+      if (row.tenant == tenant) return;
+      append_history_row(kept, row);
+      ++part.rows;
+    };
+    read_history(*bytes, {nullptr, keep, keep});
     part.bytes = kept.size();
-    if (writer(Kind::queue).part == i) writer(Kind::queue).file.reset();
+    if (writer(part.kind).part == i) writer(part.kind).file.reset();
     if (!disk::replace_file(disk_, part.path, kept)) remove(i);
   }
 }
@@ -237,6 +245,10 @@ void append_history_row(Bytes& to, QueueOpsRow row) {
   append_record(to, wire::to_binary<HistoryFormat>(row));
 }
 
+void append_history_row(Bytes& to, const GroupLagRow& row) {
+  append_record(to, wire::to_binary<HistoryFormat>(row));
+}
+
 bool read_history(BytesView bytes, const HistoryVisitor& visitor) {
   ByteReader in(bytes);
   if (in.take(kHistoryHeaderBytes) != history_file_header()) return false;
@@ -247,7 +259,8 @@ bool read_history(BytesView bytes, const HistoryVisitor& visitor) {
     const BytesView body = in.take(size);
     if (!in.ok() || static_cast<std::uint32_t>(xxh3_64(body)) != check) return false;
     if (!visit_history_row<NodeRow>(body, visitor.node) &&
-        !visit_history_row<QueueOpsRow>(body, visitor.queue))
+        !visit_history_row<QueueOpsRow>(body, visitor.queue) &&
+        !visit_history_row<GroupLagRow>(body, visitor.group))
       return false;
   }
   return true;

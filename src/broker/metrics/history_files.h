@@ -21,19 +21,22 @@ inline constexpr std::size_t kHistoryRecordBytesMax = 4096;
 Bytes history_file_header();
 void append_history_row(Bytes& to, const NodeRow& row);
 void append_history_row(Bytes& to, QueueOpsRow row);
+void append_history_row(Bytes& to, const GroupLagRow& row);
 
 // read_history() visits the rows of a file in order. It stops and returns false at a truncated or invalid
 // header or record. Unknown counters are skipped, and counters that an older build did not write are 0.
 struct HistoryVisitor {
   std::function<void(const NodeRow&)> node;
   std::function<void(QueueOpsRow)> queue;
+  std::function<void(const GroupLagRow&)> group{};
 };
 bool read_history(BytesView bytes, const HistoryVisitor& visitor);
 
 // Const methods may run concurrently. The others require external synchronisation.
 class HistoryFiles {
  public:
-  enum class Kind : std::uint8_t { node, queue };
+  enum class Kind : std::uint8_t { node, queue, group };
+  // Those of the queue files also apply, separately, to the group files.
   struct Limits {
     std::int64_t node_hours, queue_hours;
     std::uint64_t queue_rows_max;
@@ -46,7 +49,7 @@ class HistoryFiles {
   // Appends `rows` encoded records of the period that began at `from_us`. Returns false, and drops them, if
   // the write fails.
   bool append(Kind kind, std::int64_t from_us, BytesView records, std::uint64_t rows);
-  // Removes expired files, then the oldest queue files until the row limit is met.
+  // Removes expired files, then the oldest queue and group files until the row limit is met.
   void prune(std::int64_t now_us);
   // Rewrites the files that have rows of the tenant without them. A file that cannot be rewritten is removed.
   void erase_tenant(std::string_view tenant);
@@ -70,6 +73,7 @@ class HistoryFiles {
   Status write(Kind kind, std::int64_t hour_us, BytesView records, std::uint64_t rows);
   Status begin_file(Kind kind, std::int64_t hour_us);
   void remove(std::size_t part);
+  void limit_rows(Kind kind);
   Writer& writer(Kind kind) { return writers_[static_cast<std::size_t>(kind)]; }
 
   disk::Disk& disk_;
@@ -77,7 +81,7 @@ class HistoryFiles {
   const Limits limits_;
   Logger log_;
   std::vector<Part> parts_;
-  Writer writers_[2];
+  Writer writers_[3];
   bool failing_ = false;  // the last write failed and was logged
   std::int64_t newest_us_ = 0;
 };

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "base/time_units.h"
+#include "wire/fields.h"
 
 namespace queen::broker {
 
@@ -46,8 +47,9 @@ enum class Op : std::uint8_t {
   timers_dead_lettered,
   stream_cycles,           // committed
   stream_cycles_rejected,  // such as those whose lease had ended
+  redriven,
 };
-inline constexpr std::size_t kOps = 22;
+inline constexpr std::size_t kOps = 23;
 
 // A summary of delays, such as the time from a message's creation to its delivery.
 struct LagSum {
@@ -107,6 +109,24 @@ struct QueueOpsRow {
   std::string tenant, queue;
   OpCounts ops;
   std::uint64_t parked = 0;  // pops that waited at the end of the period
+};
+
+// The lag of a consumer group on a queue at one time. This and LagQuery are sent to other nodes.
+struct LagPoint {
+  std::int64_t at_us = 0;                  // wall clock
+  std::uint64_t messages = 0, age_us = 0;  // unacknowledged messages, and the age of the oldest
+};
+BOOST_DESCRIBE_STRUCT(LagPoint, (), (at_us, messages, age_us))
+
+struct LagQuery {
+  std::string tenant, queue, group;
+  std::int64_t from_us = 0, to_us = 0;  // both inclusive
+};
+BOOST_DESCRIBE_STRUCT(LagQuery, (), (tenant, queue, group, from_us, to_us))
+
+struct GroupLagRow {
+  std::string tenant, queue, group;
+  LagPoint lag;
 };
 
 struct ParkedPops {
@@ -173,6 +193,8 @@ class Metrics {
   virtual std::vector<NodeRow> node_rows(std::int64_t from_us, std::int64_t to_us) const = 0;
   virtual std::vector<QueueOpsRow> queue_rows(const std::string& tenant, std::int64_t from_us,
                                               std::int64_t to_us) const = 0;
+  // Returns a point for each period that ended while this node led, and one for state().
+  virtual std::vector<LagPoint> lag_history(const LagQuery& query) const = 0;
   // Returns the latest sample of the store, without scanning. Null on a follower and before the first sample.
   virtual std::shared_ptr<const StateSample> state() const = 0;
 };

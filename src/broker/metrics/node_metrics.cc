@@ -163,11 +163,23 @@ void NodeMetrics::sample_gauges() {
   used_mono_us_ = mono;
 }
 
-std::optional<std::int64_t> NodeMetrics::created_at(const QueueOpsRow& row) const {
+std::optional<std::int64_t> NodeMetrics::created_at(std::string_view tenant, std::string_view queue) const {
   const auto store_lock = parts_.store.read_lock();
-  const auto bytes = parts_.store.get(store::Keyspace::queues, store::queue_key(row.tenant, row.queue));
-  if (!bytes) return std::nullopt;
-  return decode_row<store::QueueRow>(*bytes).created_at;
+  const auto row =
+      find_row<store::QueueRow>(parts_.store, store::Keyspace::queues, store::queue_key(tenant, queue));
+  return row ? std::optional(row->created_at) : std::nullopt;
+}
+
+std::vector<GroupLagRow> NodeMetrics::sampled_lag() const {
+  std::vector<GroupLagRow> out;
+  const auto sample = state();
+  if (!sample) return out;
+  for (const Series& one : sample->groups.largest()) {
+    const LagPoint lag{sample->ended_wall_us, static_cast<std::uint64_t>(one.count),
+                       static_cast<std::uint64_t>(one.age_us)};
+    if (created_at(one.tenant, one.name)) out.push_back({one.tenant, one.name, one.group, lag});
+  }
+  return out;
 }
 
 std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows) const {
@@ -187,7 +199,8 @@ std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows)
   // that of a deleted queue.
   const std::int64_t now = parts_.clock.wall_us();
   for (QueueOpsRow& row : rows)
-    row.from_us = std::max(period_from_us_, minute_of(std::min(created_at(row).value_or(0), now)));
+    row.from_us =
+        std::max(period_from_us_, minute_of(std::min(created_at(row.tenant, row.queue).value_or(0), now)));
   return rows;
 }
 
@@ -198,7 +211,7 @@ void NodeMetrics::flush() {
   NodeRow node{period_from_us_, now, {}, {}, {}};
   auto queues = with_parked(queues_.take());
   // Drop the rows of queues that do not exist.
-  std::erase_if(queues, [&](const QueueOpsRow& row) { return !created_at(row); });
+  std::erase_if(queues, [&](const QueueOpsRow& row) { return !created_at(row.tenant, row.queue); });
   {
     const std::lock_guard last(last_mutex_);
     node.ops = node_.take();
@@ -215,6 +228,11 @@ void NodeMetrics::flush() {
     records.clear();
     for (const QueueOpsRow& row : queues) append_history_row(records, row);
     files_.append(HistoryFiles::Kind::queue, node.from_us, records, queues.size());
+    records.clear();
+    const auto groups = sampled_lag();
+    for (const GroupLagRow& row : groups) append_history_row(records, row);
+    if (!groups.empty())
+      files_.append(HistoryFiles::Kind::group, groups[0].lag.at_us, records, groups.size());
   }
   files_.prune(now);
   // Snap to the period boundary if the timer fired close to it.
@@ -258,6 +276,21 @@ std::vector<QueueOpsRow> NodeMetrics::queue_rows(const std::string& tenant, std:
   };
   files_.read(HistoryFiles::Kind::queue, from_us, to_us, {nullptr, add});
   for (QueueOpsRow& row : with_parked(queues_.read())) add(std::move(row));
+  return out;
+}
+
+std::vector<LagPoint> NodeMetrics::lag_history(const LagQuery& query) const {
+  std::vector<LagPoint> out;
+  // Earlier rows are of a deleted queue.
+  const std::int64_t from_us =
+      std::max(query.from_us, created_at(query.tenant, query.queue).value_or(INT64_MAX));
+  const auto add = [&](const GroupLagRow& row) {
+    if (row.group != query.group || row.queue != query.queue || row.tenant != query.tenant) return;
+    if (row.lag.at_us >= from_us && row.lag.at_us <= query.to_us) out.push_back(row.lag);
+  };
+  const std::shared_lock lock(flush_mutex_);
+  files_.read(HistoryFiles::Kind::group, from_us, query.to_us, {nullptr, nullptr, add});
+  std::ranges::for_each(sampled_lag(), add);
   return out;
 }
 

@@ -133,6 +133,7 @@ class NodeMetrics final : public Metrics {
   std::vector<NodeRow> node_rows(std::int64_t from_us, std::int64_t to_us) const override;
   std::vector<QueueOpsRow> queue_rows(const std::string& tenant, std::int64_t from_us,
                                       std::int64_t to_us) const override;
+  std::vector<LagPoint> lag_history(const LagQuery& query) const override;
   std::shared_ptr<const StateSample> state() const override { return sampler_.latest(); }
 
  private:
@@ -145,7 +146,9 @@ class NodeMetrics final : public Metrics {
   // Requires flush_mutex_, shared or exclusive.
   NodeRow running_row() const;
   std::vector<QueueOpsRow> with_parked(std::vector<QueueOpsRow> rows) const;
-  std::optional<std::int64_t> created_at(const QueueOpsRow& row) const;  // nullopt = no such queue
+  std::vector<GroupLagRow> sampled_lag() const;
+  // Returns nullopt if there is no such queue.
+  std::optional<std::int64_t> created_at(std::string_view tenant, std::string_view queue) const;
 
   const Parts parts_;
   const MetricsSettings settings_;

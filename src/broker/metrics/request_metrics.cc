@@ -144,13 +144,16 @@ CounterHandle counters_of_queue(NodeMetrics& metrics, const store::Queue& queue)
   return metrics.of(queue.tenant, queue.name);
 }
 
-// Returns the retention rule that removes the oldest message of a partition. Requires the store's read lock.
-Op removal_cause(const store::Store& store, Pid pid, const store::Partition& partition, std::int64_t now_us) {
+// Returns the retention rule that removes the oldest message of a partition, or nullopt for a purge. Requires
+// the store's read lock.
+std::optional<Op> removal_cause(const store::Store& store, Pid pid, const store::Partition& partition,
+                                std::int64_t now_us) {
   const auto& row = store.queue(partition.queue)->row;
   if (!row) return Op::removed_by_age;
   // A hold only delays the removal.
   const machine::Cutoffs cutoffs = machine::cutoffs_without_hold(*row, now_us, 0);
   const std::int64_t timestamp = partition.oldest_live_at.value_or(0);
+  if (timestamp >= cutoffs.furthest()) return std::nullopt;
   if (timestamp < cutoffs.all) return Op::removed_by_age;
   if (timestamp >= cutoffs.wait) return Op::removed_completed;
   if (timestamp >= cutoffs.completed) return Op::removed_by_wait;
@@ -232,6 +235,8 @@ void RequestMetrics::other(const machine::Outcome& outcome) {
   if (const auto* timers = std::get_if<machine::TimerFireOutcome>(&outcome.body)) {
     node.add(Op::timers_fired, timers->fired);
     node.add(Op::timers_dead_lettered, timers->dead_lettered);
+  } else if (const auto* step = std::get_if<machine::RedriveStepOutcome>(&outcome.body)) {
+    node.add(Op::redriven, step->redriven);
   } else if (const auto* cycle = std::get_if<machine::StreamsCycleOutcome>(&outcome.body)) {
     node.add(cycle->found && cycle->reason.empty() ? Op::stream_cycles : Op::stream_cycles_rejected, 1);
   }
@@ -243,9 +248,10 @@ void RequestMetrics::count_removal(const machine::Watermark& watermark, std::int
   const auto row = store_.partition(watermark.pid);
   if (!row) return;
   if (watermark.log_start <= row->log_start) return;
+  const auto cause = removal_cause(store_, watermark.pid, *row, now_us);
+  if (!cause) return;
   const CounterHandle queue = counters_of_queue(metrics_, *store_.queue(row->queue));
-  queue.add(removal_cause(store_, watermark.pid, *row, now_us),
-            static_cast<std::uint64_t>(watermark.log_start - row->log_start));
+  queue.add(*cause, static_cast<std::uint64_t>(watermark.log_start - row->log_start));
   queue.add(Op::retention_steps, 1);
 }
 

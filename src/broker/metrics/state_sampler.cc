@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "broker/query/state/state_reads.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/queue_counter.h"
 #include "broker/query/store_scan.h"
@@ -39,6 +40,8 @@ class QueueLagScan {
     const store::QueueCounters stored = counters();
     sample.queues.add({tenant, queue, {}, counts.retained, stored.retained_bytes});
     if (stored.dead_letters > 0) sample.dead_letters.add({tenant, queue, {}, stored.dead_letters});
+    if (const auto pauses = StateReads(store_).pauses(tenant, queue); pauses && !pauses->empty())
+      sample.pauses.add({tenant, queue, {}, std::ssize(*pauses)});
     for (const auto& [group, backlog] : counts.groups) {
       const std::int64_t age_us = counts.counted_at - backlog.oldest_at.value_or(counts.counted_at);
       sample.groups.add({tenant, queue, group, backlog.messages, 0, std::max<std::int64_t>(0, age_us)});
@@ -194,6 +197,7 @@ void StateSampler::run_slice() {
   }
   std::int64_t pause_us = std::min(worked_us * kPausePerWork, kPauseUsMax);
   if (scans_.empty()) {
+    sample_->ended_wall_us = clock.wall_us();
     publish(std::move(sample_));
     pause_us = std::max(pause_us, interval_us_);
   }

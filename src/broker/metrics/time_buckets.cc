@@ -69,4 +69,16 @@ std::optional<BucketStats> node_stats_since(const Metrics& metrics, std::int64_t
   return out.has_node_row ? std::optional(out) : std::nullopt;
 }
 
+std::vector<LagPoint> lag_peaks(std::vector<LagPoint> points, std::size_t count_max) {
+  std::ranges::sort(points, {}, &LagPoint::at_us);
+  points.erase(std::ranges::unique(points, {}, &LagPoint::at_us).begin(), points.end());
+  std::vector<LagPoint> out(std::min(points.size(), count_max));
+  for (std::size_t i = 0; i < points.size(); ++i) {
+    LagPoint& peak = out[i * out.size() / points.size()];
+    peak = {points[i].at_us, std::max(peak.messages, points[i].messages),
+            std::max(peak.age_us, points[i].age_us)};
+  }
+  return out;
+}
+
 }  // namespace queen::broker

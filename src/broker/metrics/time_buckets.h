@@ -46,6 +46,9 @@ StatsByBucket node_buckets(const Metrics& metrics, const TimeBuckets& range);
 // Aggregates this node's rows that end at or after `since_us`. Returns nullopt if there are none.
 std::optional<BucketStats> node_stats_since(const Metrics& metrics, std::int64_t since_us);
 
+// Orders the points by time. If there are more than `count_max`, neighbours are merged into their maximum.
+std::vector<LagPoint> lag_peaks(std::vector<LagPoint> points, std::size_t count_max = 360);
+
 // Returns the rows of `queues`, without those from before a queue was recreated. The `from_us` of each is the
 // start of its bucket. A Queue has a `name` and a `row`.
 template <class Queue>

@@ -41,6 +41,15 @@ struct LogOf {
   LogId operator()(const machine::Watermark& effect) const {
     return existing_or_system(of_pid(effect.pid, effect.queue_id));
   }
+  LogId operator()(const machine::RedriveSet& effect) const {
+    return existing_or_system(layout.of_queue(effect.key.tenant, effect.key.queue));
+  }
+  LogId operator()(const machine::RedrivenInsert& effect) const {
+    return of_pid(effect.pid, effect.queue_id);
+  }
+  LogId operator()(const machine::RedrivenDelete& effect) const {
+    return of_pid(effect.pid, effect.queue_id);
+  }
   LogId operator()(const machine::GarbageAdd&) const { return kSystemLog; }
   LogId operator()(const machine::DeleteChunk&) const { return kSystemLog; }
   LogId operator()(const machine::QueueUpsert& effect) const {

@@ -25,7 +25,7 @@ class PayloadEncryptor {
   // Returns true if the queue has encryption enabled and this node may encrypt. The planner checks the queue
   // again and rejects plaintext with `encryption_required`.
   bool should_encrypt(std::string_view queue) const;
-  // Returns the envelope of a JSON text. Requires should_encrypt().
+  // Returns the envelope of a payload. Requires should_encrypt().
   Bytes encrypt(std::string_view payload) const;
 
  private:
@@ -39,7 +39,7 @@ class PayloadEncryptor {
 struct PushItem {
   std::string_view queue;
   std::string_view partition;  // never empty
-  std::string_view payload;    // JSON text; empty for null
+  std::string_view payload;    // as MessageContent encodes it; empty for null
   bool null_payload = false;
   std::optional<std::string_view> transaction_id;
   std::optional<Uuid> trace_id;

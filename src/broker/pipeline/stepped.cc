@@ -1,6 +1,7 @@
 #include "broker/pipeline/stepped.h"
 
 #include "base/time_units.h"
+#include "broker/query/reads.h"
 #include "broker/query/stats/group_reads.h"
 
 namespace queen::broker {
@@ -58,6 +59,48 @@ OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command com
     left = left.subspan(chunk.size());
   } while (!left.empty());
   co_return machine::Outcome{{}, {}, total};
+}
+
+OutcomeTask purge(const Submitter& submitter, machine::Command command) {
+  auto& step = std::get<machine::PurgeCommand>(command.body);
+  for (machine::PurgeOutcome earlier;;) {
+    auto result = co_await submitter.run_step(command);
+    if (failure_of(result)) co_return result;
+    auto& total = std::get<machine::PurgeOutcome>(result->body);
+    total.messages += earlier.messages;
+    total.dead_letters += earlier.dead_letters;
+    if (total.done) co_return result;
+    step.from_pid = total.from_pid;
+    step.pid_end = total.pid_end;
+    command.deadline_mono_us = 0;  // a purge that has begun is completed
+    earlier = total;
+  }
+}
+
+OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command command) {
+  auto& step = std::get<machine::UnblockCommand>(command.body);
+  while (true) {
+    auto result = co_await submitter.run_step(command);
+    if (failure_of(result)) co_return result;
+    const auto& head = std::get<machine::UnblockOutcome>(result->body);
+    if (!head.needs_message) co_return result;
+    if (step.message)
+      co_return RequestError{ErrorCode::conflict, "the partition was deleted during the request"};
+    // This node may not have applied the push yet.
+    if (const auto passed = co_await submitter.barrier(command.deadline_mono_us); !passed)
+      co_return passed.error();
+    co_await resume_on(*submitter.node().threads.readers);
+    const auto offset = static_cast<std::uint64_t>(head.offset);
+    const Messages read =
+        reads.range(head.pid, store::queue_hash(command.tenant, step.queue), offset, offset, 1);
+    if (read.messages.empty())
+      co_return RequestError{
+          ErrorCode::conflict,
+          fmt::format("the message at offset {} is removed or damaged; skip it instead", offset)};
+    step.offset = head.offset;
+    step.message = machine::UnblockCommand::Message{head.pid, head.offset,
+                                                    std::string(read.messages.front().transaction_id)};
+  }
 }
 
 OutcomeTask purge_tenant(const Submitter& submitter, machine::Command command) {

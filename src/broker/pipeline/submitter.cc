@@ -25,6 +25,8 @@ std::vector<EvictedRows> evicted_rows_of(machine::Command& command, const machin
     add(*ack, std::get<machine::AckCommand>(command.body));
   } else if (const auto* transaction = std::get_if<machine::TransactionOutcome>(&outcome.body)) {
     for (std::size_t i = 0; i < transaction->acks.size(); ++i) add(transaction->acks[i], acks_of(command)[i]);
+  } else if (const auto* head = std::get_if<machine::UnblockOutcome>(&outcome.body)) {
+    add(*head, std::get<machine::UnblockCommand>(command.body));
   } else if (const auto* seek = std::get_if<machine::SeekOutcome>(&outcome.body)) {
     auto& step = std::get<machine::SeekCommand>(command.body);
     step.pid_end = seek->pid_end;  // so that the next round covers the same partitions

@@ -3,7 +3,7 @@
 namespace queen::broker {
 namespace {
 
-// No JSON text starts with this byte, so no client can produce it.
+// No payload starts with this byte, so no client can produce it.
 constexpr char kEncryptedFlag = '\x01';
 
 }  // namespace

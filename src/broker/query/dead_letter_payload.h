@@ -6,7 +6,7 @@
 namespace queen::broker {
 
 struct DeadLetterPayload {
-  BytesView stored;  // as in the message: JSON text or an envelope
+  BytesView stored;  // as in the message: plaintext or an envelope
   bool encrypted = false;
 
   Bytes encode() const;

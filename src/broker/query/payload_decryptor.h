@@ -17,7 +17,7 @@ class PayloadDecryptor {
   PayloadDecryptor(const crypto::PayloadCipher* cipher, const store::Store& store)
       : keys_(cipher, StateReads(store)) {}
 
-  // Returns the JSON text of a flagged payload or, if its key is recorded as lost, `stored` as a JSON string.
+  // Returns the plaintext of a flagged payload or, if its key is recorded as lost, `stored` as a JSON string.
   // Errors: encryption_key_missing.
   RequestResult<Bytes> decrypt(std::string_view tenant, BytesView stored) const;
   // Decrypts the flagged messages; call it once. If a key is missing, removes the messages from that one on

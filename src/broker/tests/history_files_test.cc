@@ -8,6 +8,7 @@
 
 #include "base/ids.h"
 #include "base/text.h"
+#include "broker/metrics/time_buckets.h"
 #include "support/ram_disk.h"
 #include "support/source_dir.h"
 
@@ -167,6 +168,27 @@ TEST_F(HistoryFilesTest, ErasesOneTenantAndContinues) {
   kept.erase_tenant(other.tenant);
   add(kept, kStart, 2);
   EXPECT_EQ(sums(kept), Sums(3, 3));
+}
+
+TEST_F(HistoryFilesTest, KeepsGroupRowsUntilTheirTenantIsErased) {
+  Bytes records;
+  append_history_row(records, GroupLagRow{"a", "q", "g", {1, 300, 2}});
+  EXPECT_EQ(hex_lower(records.substr(8)), "030100000061010000007101000000670100000000000000ac0202");
+  append_history_row(records, GroupLagRow{"b", "q", "g", {1, 5, 2}});
+  auto kept = files();
+  kept.append(HistoryFiles::Kind::group, kStart, records, 2);
+  kept.erase_tenant("b");
+  std::uint64_t sum = 0;
+  kept.read(HistoryFiles::Kind::group, kStart, kStart,
+            {nullptr, nullptr, [&](const GroupLagRow& row) { sum += row.lag.messages; }});
+  EXPECT_EQ(sum, 300U);
+}
+
+TEST(LagPeaks, OrdersPointsAndKeepsTheMaximumOfNeighbours) {
+  const auto peaks = lag_peaks({{4, 0, 0}, {1, 9, 1}, {3, 2, 0}, {2, 1, 7}, {4, 0, 0}}, 2);
+  ASSERT_EQ(peaks.size(), 2U);
+  EXPECT_EQ(std::tuple(peaks[0].at_us, peaks[0].messages, peaks[0].age_us), std::tuple(2, 9U, 7U));
+  EXPECT_EQ(peaks[1].messages, 2U);
 }
 
 TEST_F(HistoryFilesTest, PrunesByAge) {

@@ -104,16 +104,17 @@ TEST(MessageReads, StatusFollowsTheSlowestNamedGroup) {
   EXPECT_EQ(by(MessageStatus::completed), "2 ");
   EXPECT_EQ(by(MessageStatus::pending), "5 4 3 ");
   node.pop("q", "g", 1);
-  EXPECT_EQ(by(MessageStatus::pending), "");
-  EXPECT_EQ(by(MessageStatus::processing), "5 4 3 ");
+  EXPECT_EQ(by(MessageStatus::pending), "5 4 ");
+  EXPECT_EQ(by(MessageStatus::processing), "3 ");
   EXPECT_EQ(by(MessageStatus::completed, 1), "2 ");
   const auto view = node.resources().messages(kTenant, node.everything());
   std::string seen;
   for (const auto& message : view->messages)
     seen += fmt::format("{}{}{}/{} ", static_cast<int>(message.status),
                         static_cast<int>(*message.queue_status), message.consumed_by, message.groups);
-  EXPECT_EQ(seen, "100/1 100/1 120/1 221/1 321/1 ");
-  EXPECT_TRUE(view->messages[0].lease_expires_at);
+  EXPECT_EQ(seen, "000/1 000/1 120/1 221/1 321/1 ");
+  EXPECT_FALSE(view->messages[0].lease_expires_at);
+  EXPECT_TRUE(view->messages[2].lease_expires_at);
   EXPECT_FALSE(view->messages[3].lease_expires_at);
   EXPECT_TRUE(view->mode.queue_mode);
   EXPECT_EQ(view->mode.groups, 1U);
@@ -199,7 +200,7 @@ TEST(MessageReads, DetailReportsGroupsAndFailures) {
   node.ack("g", node.pop("q", "g", 1), AckStatus::failed);
   auto found = node.resources().message(kTenant, "1", "1", node.soon());
   EXPECT_EQ((*found)->retry_count, 1U);
-  EXPECT_FALSE((*found)->error);
+  EXPECT_EQ((*found)->error, "because");
   node.ack("g", node.pop("q", "g", 1), AckStatus::dlq);
   node.pop("q", "g", 1);
   found = node.resources().message(kTenant, "1", "1", node.soon());

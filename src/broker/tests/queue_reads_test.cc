@@ -38,7 +38,7 @@ TEST(QueueReads, LeasesAreCountedUpToWhatIsUnconsumed) {
   node.push("q", "a", {"1", "2", "3"});
   node.pop("q", "g", 1);
   node.pop("q", "h", 1);
-  EXPECT_EQ(text(node.resources().queue(kTenant, "q", kMany)->totals), "3 3 1 2 0 0");
+  EXPECT_EQ(text(node.resources().queue(kTenant, "q", kMany)->totals), "3 3 2 1 0 0");
   node.pop("q", "i", 3);
   EXPECT_EQ(text(node.resources().queue(kTenant, "q", kMany)->totals), "3 3 0 3 0 0");
   // A queue-mode lease does not add to the backlog of named groups.

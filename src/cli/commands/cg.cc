@@ -57,23 +57,52 @@ Outcome list_lag(Invocation& in) {
 }
 
 Command lag_command(std::string_view example) {
+  return {.name = "lag",
+          .summary = "List the partitions in which a consumer group is behind, the oldest first",
+          .options = {{"--cg", Type::text, "Only this group"},
+                      {"--queue", Type::text, "Only this queue"},
+                      {"--min-lag", Type::seconds, "Only if the oldest waiting message is older",
+                       "?minLagSeconds", "0"}},
+          .examples = {example},
+          .run = list_lag};
+}
+
+Command consumers_command() {
+  return {.name = "consumers",
+          .summary = "List a group's consumers that hold a lease or have popped in the last minute",
+          .options = {kGroupArgument, {"--queue", Type::text, "Only on this queue", "?queue"}},
+          .examples = {"queenctl cg consumers billing"},
+          .run = calls({.path = "/api/v1/consumer-groups/{GROUP}/consumers",
+                        .view = {"consumers",
+                                 {{"QUEUE", "queue"},
+                                  {"NAME", "name"},
+                                  {"ADDRESS", "address"},
+                                  {"SUBJECT", "subject"},
+                                  {"IDLE", "idleSeconds", Unit::seconds},
+                                  {"WAITING-POPS", "waitingPops"},
+                                  {"LEASED-PARTITIONS", "leasedPartitions"},
+                                  {"DELIVERED", "delivered"}}}})};
+}
+
+Command lag_history_command() {
   return {
-      .name = "lag",
-      .summary = "List the partitions in which a consumer group is behind, the oldest first",
-      .options = {{"--cg", Type::text, "Only this group"},
-                  {"--queue", Type::text, "Only this queue"},
-                  {"--min-lag", Type::seconds, "Only if the oldest waiting message is older",
-                   "?minLagSeconds", "0"}},
-      .examples = {example},
-      .run = list_lag,
-      .details = "A partition appears once the group has read from it. queue depth also counts the others."};
+      .name = "history",
+      .summary = "Show a group's lag on a queue over time",
+      .options = {kGroupArgument,
+                  kQueueArgument,
+                  {"--from", Type::time, "One hour ago by default", "?from"},
+                  {"--to", Type::time, "Now by default", "?to"}},
+      .examples = {"queenctl cg history billing orders --from '6h ago'"},
+      .run = calls(
+          {.path = "/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/lag",
+           .view = {"series", {{"TIME", "at"}, {"LAG", "lag"}, {"BEHIND", "lagSeconds", Unit::seconds}}}})};
 }
 
 }  // namespace
 
 Group cg_commands() {
   return {.name = "cg",
-          .summary = "Inspect, move and delete consumer groups",
+          .summary = "Inspect, move, pause and delete consumer groups",
           .commands = {
               {.name = "list",
                .summary = "List the groups, one row for each queue",
@@ -92,6 +121,8 @@ Group cg_commands() {
                .examples = {"queenctl cg describe billing"},
                .run = describe_group},
               lag_command("queenctl cg lag --cg billing"),
+              consumers_command(),
+              lag_history_command(),
               {.name = "seek",
                .summary = "Move a group in every partition of a queue",
                .options = {kGroupArgument, kQueueArgument, kSeekToOption, kSeekCreateOption, kYesOption},

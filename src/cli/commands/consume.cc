@@ -118,6 +118,7 @@ Command pop_command() {
       .summary = "Lease messages and print them as JSON lines",
       .options = {{"[QUEUE]", Type::text, "The queue"},
                   {"--cg", Type::text, "The consumer group; queue mode if absent", "?consumerGroup"},
+                  {"--consumer", Type::text, "A name that is shown as the holder of the lease", "?consumer"},
                   {"-p,--partition", Type::text, "Only this partition"},
                   {"-n,--limit", Type::integer, "The most messages to take", "?batch", "1"},
                   {"--max-partitions", Type::integer, "The most partitions to take them from", "?partitions"},

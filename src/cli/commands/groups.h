@@ -28,9 +28,17 @@ Group cluster_commands();
 Group status_commands();  // status, ping, version
 Group doctor_commands();  // doctor
 Group bench_commands();   // bench
+Group debug_commands();
 Group config_commands();
 Group completion_commands();  // completion
 Group docs_commands();        // docs
+
+// These add the commands of controls.cc.
+Group with_queue_controls(Group group);
+Group with_partition_controls(Group group);
+Group with_cg_controls(Group group);
+
+Command search_command();  // of `messages`
 
 inline constexpr Option kQueueArgument{"QUEUE", Type::text, "The queue"};
 inline constexpr Option kQueueFilter{"--queue", Type::text, "Only this queue", "?queue"};

@@ -1,7 +1,10 @@
 // `queenctl messages` and `dlq`.
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
+#include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
+#include "cli/framework/progress.h"
+#include "json/writer.h"
 
 namespace queen::cli {
 namespace {
@@ -34,6 +37,69 @@ Outcome describe_dead_letter(Invocation& in) {
   }
 }
 
+// Returns the redrive once it has ended. Waits out an election.
+Expected<std::string> await_redrive(Invocation& in, std::string body) {
+  constexpr std::int64_t kPollMs = 200, kFailuresMax = 50;
+  const std::string id = JsonView(body)["id"].text();
+  const std::string goes_on = "the redrive continues; stop it with: queenctl dlq cancel " + id;
+  catch_interrupts();
+  Progress progress(in.out(), "Redriving", Unit::none);
+  for (std::int64_t failures = 0; JsonView(body)["state"].text() == "running";) {
+    progress.update(JsonView(body)["redriven"].integer(), JsonView(body)["total"].integer());
+    if (!sleep_ms(kPollMs)) return Outcome(Exit::interrupted, goes_on);
+    auto next = in.call({.method = "GET", .path = "/api/v1/redrives/" + id});
+    if (!next && next.error().exit != Exit::server) return next;
+    failures = next ? 0 : failures + 1;
+    if (failures > kFailuresMax) return Outcome(Exit::server, next.error().message + "; " + goes_on);
+    if (next) body = std::move(*next);
+  }
+  return body;
+}
+
+Outcome redrive_dead_letters(Invocation& in) {
+  auto body = fetch_json(in, {.method = "POST", .path = "/api/v1/redrives"}, [&in](Request& request) {
+    std::string ids;
+    for (const std::string& id : in.list("id")) ids += (ids.empty() ? "[" : ",") + json_string(id);
+    if (!ids.empty()) add_field(request.body, "ids", ids + "]");
+  });
+  if (body && !in.flag("detach")) body = await_redrive(in, std::move(*body));
+  if (!body) return body.error();
+  const JsonView job(*body);
+  const std::int64_t total = job["total"].integer();
+  if (const std::int64_t skipped = job["skipped"].integer(); skipped > 0)
+    in.out().note(fmt::format(
+        "{} dead letters cannot be redriven, such as timers and those of deleted groups", skipped));
+  std::string sentence = fmt::format("Redrove {} of {} dead letters", job["redriven"].integer(), total);
+  if (in.flag("detach"))
+    sentence = fmt::format("Started redrive {} of {} dead letters", job["id"].text(), total);
+  if (in.flag("dry-run")) sentence = fmt::format("Would redrive {} dead letters", total);
+  in.out().result(*body, sentence);
+  if (job["state"].text() == "cancelled") return {Exit::user, "the redrive was cancelled"};
+  return total > 0 ? Exit::ok : Exit::nothing;
+}
+
+Command redrive_command() {
+  return {
+      .name = "redrive",
+      .summary = "Return dead letters to the groups that failed them",
+      .options = {{"QUEUE", Type::text, "The queue", "queue"},
+                  {"--cg", Type::text, "Only this consumer group", "consumerGroup"},
+                  {"-p,--partition", Type::text, "Only this partition", "partition"},
+                  {"--error", Type::text, "Only errors that contain this text", "error"},
+                  {"--from", Type::time, "Only failures from this time", "from"},
+                  {"--to", Type::time, "Only failures until this time", "to"},
+                  {"--id", Type::list, "Only this dead letter; may be repeated"},
+                  {"--rate", Type::integer, "Dead letters per second, up to 10000; 1000 if absent", "rate"},
+                  {"--dry-run", Type::flag, "Only count the dead letters", "dryRun"},
+                  {"--detach", Type::flag, "Do not wait for the end"}},
+      .examples = {"queenctl dlq redrive orders",
+                   "queenctl dlq redrive orders --cg billing --error timeout --rate 50"},
+      .run = redrive_dead_letters,
+      .details =
+          "They are delivered oldest first, with their original ids. The broker does the work, so\n"
+          "the redrive continues if this command ends or the leader changes."};
+}
+
 }  // namespace
 
 Group messages_commands() {
@@ -63,6 +129,7 @@ Group messages_commands() {
                                    {"TRANSACTION-ID", "transactionId"},
                                    {"STATUS", "status"},
                                    {"DATA", "data"}}}})},
+          search_command(),
           {.name = "get",
            .summary = "Show a message and its state in every group",
            .options = {kPartitionIdArgument, kTransactionIdArgument},
@@ -92,57 +159,76 @@ Group messages_commands() {
 }
 
 Group dlq_commands() {
-  return {.name = "dlq",
-          .summary = "Inspect, replay and delete dead letters",
-          .commands = {
-              {.name = "list",
-               .summary = "List dead letters, the newest first",
-               .options = {kQueueFilter,
-                           kGroupFilter,
-                           kPartitionFilter,
-                           {"--from", Type::time, "Only failures from this time", "?from"},
-                           {"--to", Type::time, "Only failures until this time", "?to"},
-                           kPageLimit,
-                           kPageOffset},
-               .examples = {"queenctl dlq list --queue orders"},
-               .run = calls({.path = "/api/v1/dlq",
-                             .found = "messages",
-                             .view = {"messages",
-                                      {{"ID", "id"},
-                                       {"FAILED", "failedAt"},
-                                       {"QUEUE", "queue"},
-                                       {"PARTITION", "partition"},
-                                       {"GROUP", "consumerGroup"},
-                                       {"ERROR", "errorMessage"}}}})},
-              {.name = "describe",
-               .summary = "Show a dead letter with its payload",
-               .options = {kDeadLetterArgument, kQueueFilter},
-               .examples = {"queenctl dlq describe $id --queue orders"},
-               .run = describe_dead_letter},
-              {.name = "retry",
-               .summary = "Push a dead letter again and remove it",
-               .options = {kDeadLetterArgument,
-                           {"--queue", Type::text, "Push it to this queue instead", "queue"},
-                           {"-p,--partition", Type::text, "Push it to this partition instead", "partition"}},
-               .examples = {"queenctl dlq retry $id",
-                            "queenctl dlq list --queue orders -n 1000 -o ndjson | jq -r .id | tac | xargs "
-                            "-n1 queenctl dlq retry"},
-               .run = calls({.method = "POST",
-                             .path = "/api/v1/dlq/{ID}/replay",
-                             .done = "Replayed {ID} to partition {.partition} of {.queue}"}),
-               .details = "Every consumer group of the queue receives the new message. dlq list shows at "
-                          "most 1000, the\n"
-                          "newest first. To keep their order, replay from the end, and begin with the "
-                          "highest --offset."},
-              {.name = "drain",
-               .summary = "Delete a queue's dead letters",
-               .options = {{"QUEUE", Type::text, "The queue", "?queue"}, kGroupFilter, kYesOption},
-               .examples = {"queenctl dlq drain orders --cg billing --yes"},
-               .run = calls({.method = "DELETE",
-                             .path = "/api/v1/dlq",
-                             .confirm = "Delete the dead letters of {QUEUE}[ for group {cg}]",
-                             .found = "deleted",
-                             .done = "Deleted {.deleted} dead letters"})}}};
+  return {
+      .name = "dlq",
+      .summary = "Inspect, redrive and delete dead letters",
+      .commands = {
+          {.name = "list",
+           .summary = "List dead letters, the newest first",
+           .options = {kQueueFilter,
+                       kGroupFilter,
+                       kPartitionFilter,
+                       {"--from", Type::time, "Only failures from this time", "?from"},
+                       {"--to", Type::time, "Only failures until this time", "?to"},
+                       kPageLimit,
+                       kPageOffset},
+           .examples = {"queenctl dlq list --queue orders"},
+           .run = calls({.path = "/api/v1/dlq",
+                         .found = "messages",
+                         .view = {"messages",
+                                  {{"ID", "id"},
+                                   {"FAILED", "failedAt"},
+                                   {"QUEUE", "queue"},
+                                   {"PARTITION", "partition"},
+                                   {"GROUP", "consumerGroup"},
+                                   {"ERROR", "errorMessage"}}}})},
+          {.name = "describe",
+           .summary = "Show a dead letter with its payload",
+           .options = {kDeadLetterArgument, kQueueFilter},
+           .examples = {"queenctl dlq describe $id --queue orders"},
+           .run = describe_dead_letter},
+          redrive_command(),
+          {.name = "redrives",
+           .summary = "List redrives with their progress, the newest first",
+           .options = {kQueueFilter},
+           .examples = {"queenctl dlq redrives --queue orders"},
+           .run = calls({.path = "/api/v1/redrives",
+                         .found = "redrives",
+                         .view = {"redrives",
+                                  {{"ID", "id"},
+                                   {"CREATED", "createdAt"},
+                                   {"QUEUE", "queue"},
+                                   {"GROUP", "consumerGroup"},
+                                   {"STATE", "state"},
+                                   {"REDRIVEN", "redriven"},
+                                   {"TOTAL", "total"}}}})},
+          {.name = "cancel",
+           .summary = "Stop a redrive",
+           .options = {{"ID", Type::text, "The id that dlq redrives shows"}},
+           .examples = {"queenctl dlq cancel $id"},
+           .run = calls({.method = "POST",
+                         .path = "/api/v1/redrives/{ID}/cancel",
+                         .done = "The redrive is {.state} after {.redriven} of {.total} dead letters"})},
+          {.name = "retry",
+           .summary = "Push a dead letter again and remove it",
+           .options = {kDeadLetterArgument,
+                       {"--queue", Type::text, "Push it to this queue instead", "queue"},
+                       {"-p,--partition", Type::text, "Push it to this partition instead", "partition"}},
+           .examples = {"queenctl dlq retry $id"},
+           .run = calls({.method = "POST",
+                         .path = "/api/v1/dlq/{ID}/replay",
+                         .done = "Replayed {ID} to partition {.partition} of {.queue}"}),
+           .details =
+               "Every consumer group of the queue receives the copy, under a new id. See also dlq redrive."},
+          {.name = "drain",
+           .summary = "Delete a queue's dead letters",
+           .options = {{"QUEUE", Type::text, "The queue", "?queue"}, kGroupFilter, kYesOption},
+           .examples = {"queenctl dlq drain orders --cg billing --yes"},
+           .run = calls({.method = "DELETE",
+                         .path = "/api/v1/dlq",
+                         .confirm = "Delete the dead letters of {QUEUE}[ for group {cg}]",
+                         .found = "deleted",
+                         .done = "Deleted {.deleted} dead letters"})}}};
 }
 
 }  // namespace queen::cli

@@ -1,4 +1,6 @@
 // `queenctl queue` and `partition`.
+#include <fmt/format.h>
+
 #include "cli/commands/groups.h"
 #include "cli/commands/seek.h"
 #include "cli/framework/api_call.h"
@@ -36,18 +38,56 @@ Outcome describe_queue(Invocation& in) {
   return {};
 }
 
+std::string lease_holder_text(JsonView holder) {
+  if (holder.is_null()) return "unknown (the node that served the pop is down or has restarted)";
+  std::string text = holder["address"].text();
+  if (!holder["name"].is_null()) text = holder["name"].text() + " at " + text;
+  if (!holder["subject"].is_null()) text += ", token subject " + holder["subject"].text();
+  return text;
+}
+
+void print_group_delivery(Output& out, JsonView group) {
+  const auto at = [&](std::string_view path) { return group[path].text(); };
+  const auto row = [&](std::string_view label, const std::string& text) {
+    if (!text.empty()) out.line(fmt::format("  {:<12}{}", label, printable(text)));
+  };
+  out.line("\nGroup " + printable(at("name")));
+  row("State", fmt::format("{}: {}", at("state"), at("reason")));
+  row("Messages",
+      fmt::format("{} pending, {} processing; at offset {}", at("pending"), at("processing"), at("offset")));
+  row("Consumers", at("consumers"));
+  if (group["head"].is_null()) return;
+  row("Head", fmt::format("{} at offset {}, {} old{}", at("head.transactionId"), at("head.offset"),
+                          human_duration(group["lagSeconds"].number()),
+                          group["head.redriven"].is_true() ? ", redriven" : ""));
+  row("Attempts",
+      fmt::format("{} ({} failed, {} expired)", at("attempts"), at("failures"), at("expiredLeases")));
+  row("Last error", at("lastError"));
+  if (group["lease"].is_null()) return row("Ready at", at("readyAt"));
+  row("Holder", lease_holder_text(group["lease.holder"]));
+  row("Lease",
+      fmt::format("{} on offsets {} to {}", at("lease.id"), at("lease.firstOffset"), at("lease.lastOffset")));
+  row(group["lease.expired"].is_true() ? "Expired" : "Deadline", at("lease.expiresAt"));
+}
+
 Outcome describe_partition(Invocation& in) {
-  const auto body = fetch_json(in, {.path = kQueuePath});
+  const auto body = fetch_json(in, {.path = "/api/v1/resources/queues/{QUEUE}/partitions/{PARTITION}"});
   if (!body) return body.error();
-  const JsonView queue(*body);
-  for (const JsonView partition : queue["partitions"].elements()) {
-    if (partition["name"].text() != in.text("PARTITION")) continue;
-    in.out().document(partition.json());
-    return {};
-  }
-  return {Exit::user, queue["partitionsTruncated"].is_true()
-                          ? "the partition is not among those that the server lists; use tail --partition"
-                          : "the queue has no such partition"};
+  in.out().document(*body, {"",
+                            {{"PARTITION", "name"},
+                             {"ID", "partitionId"},
+                             {"START", "logStartOffset"},
+                             {"END", "highWatermark"},
+                             {"PENDING", "messages.pending"},
+                             {"PROCESSING", "messages.processing"},
+                             {"DEAD", "messages.deadLetter"},
+                             {"SIZE", "retainedBytes", Unit::bytes}}});
+  if (in.out().format() != Format::table) return {};
+  const JsonView partition(*body);
+  for (const JsonView group : partition["groups"].elements()) print_group_delivery(in.out(), group);
+  if (partition["groups"].is_nothing()) in.out().note("No consumer group reads this partition");
+  if (partition["groupsTruncated"].is_true()) in.out().note("There are more groups; select one with --cg");
+  return {};
 }
 
 }  // namespace
@@ -59,6 +99,11 @@ const std::vector<Option>& queue_options() {
       {"--lease-time", Type::seconds, "How long a consumer has to acknowledge", "options.leaseTime"},
       {"--retry-limit", Type::integer, "Redeliveries after failures", "options.retryLimit"},
       {"--retry-delay", Type::duration, "The pause after a failure", "options.retryDelay"},
+      {"--retry-multiplier", Type::json, "Multiplies it after each further failure; 1 to 100",
+       "options.retryMultiplier"},
+      {"--retry-delay-max", Type::duration, "The longest such pause", "options.retryDelayMax"},
+      {"--retry-jitter", Type::json, "Shortens each at random by up to this fraction; 0 to 1",
+       "options.retryJitter"},
       {"--max-deliveries", Type::integer, "Expired leases after which a message is dead-lettered",
        "options.maxDeliveries"},
       {"--dead-letter-queue", Type::flag, "Dead-letter a message that exceeds the retry limit",
@@ -88,7 +133,7 @@ const std::vector<Option>& queue_options() {
 
 Group queue_commands() {
   return {.name = "queue",
-          .summary = "List, configure and delete queues",
+          .summary = "List, configure, pause, purge and delete queues",
           .commands = {
               {.name = "list",
                .summary = "List the queues",
@@ -116,7 +161,7 @@ Group queue_commands() {
                              .view = {"",
                                       {{"QUEUE", "queue"},
                                        {"GROUP", "group"},
-                                       {"PENDING", "pending"},
+                                       {"UNCONSUMED", "pending"},
                                        {"PROCESSING", "processing"},
                                        {"READY", "ready"},
                                        {"PARTITIONS-PENDING", "partitionsPending"}}}})},
@@ -128,7 +173,7 @@ Group queue_commands() {
                              .view = {"partitions",
                                       {{"PARTITION", "name"},
                                        {"MESSAGES", "messages.total"},
-                                       {"PENDING", "messages.pending"},
+                                       {"UNCONSUMED", "messages.pending"},
                                        {"PROCESSING", "messages.processing"},
                                        {"DEAD", "messages.deadLetter"},
                                        {"SIZE", "retainedBytes", Unit::bytes},
@@ -149,32 +194,38 @@ Group partition_commands() {
   constexpr Option kPartition{"PARTITION", Type::text, "The partition"};
   return {
       .name = "partition",
-      .summary = "Inspect partitions",
-      .commands = {{.name = "list",
-                    .summary = "List partitions, those with most pending messages first",
-                    .options = {{"[QUEUE]", Type::text, "Only this queue", "?queue"},
-                                {"-n,--limit", Type::integer, "The most rows, up to 5000", "?limit"}},
-                    .examples = {"queenctl partition list orders -n 20"},
-                    .run = calls({.path = "/api/v1/resources/partitions",
-                                  .view = {"partitions",
-                                           {{"QUEUE", "queue"},
-                                            {"PARTITION", "partition"},
-                                            {"PENDING", "pending"},
-                                            {"PROCESSING", "processing"},
-                                            {"LAG", "lagSeconds", Unit::seconds},
-                                            {"ID", "id"}}}})},
-                   {.name = "describe",
-                    .summary = "Show one partition",
-                    .options = {kQueueArgument, kPartition},
-                    .examples = {"queenctl partition describe orders cust-7"},
-                    .run = describe_partition},
-                   {.name = "seek",
-                    .summary = "Move a consumer group in one partition",
-                    .options = {kQueueArgument, kPartition, kSeekGroupOption, kSeekToOption,
-                                kSeekCreateOption, kYesOption},
-                    .examples = {"queenctl partition seek orders cust-7 --cg billing --to now"},
-                    .run = seeks("/api/v1/consumer-groups/{cg}/queues/{QUEUE}/partitions/{PARTITION}/seek",
-                                 "Move group {cg} to {to} in partition {PARTITION} of {QUEUE}")}}};
+      .summary = "Inspect, free, pause and delete partitions",
+      .commands = {
+          {.name = "list",
+           .summary = "List partitions, those with most pending messages first",
+           .options = {{"[QUEUE]", Type::text, "Only this queue", "?queue"},
+                       {"-n,--limit", Type::integer, "The most rows, up to 5000", "?limit"}},
+           .examples = {"queenctl partition list orders -n 20"},
+           .run = calls({.path = "/api/v1/resources/partitions",
+                         .view = {"partitions",
+                                  {{"QUEUE", "queue"},
+                                   {"PARTITION", "partition"},
+                                   {"UNCONSUMED", "pending"},
+                                   {"PROCESSING", "processing"},
+                                   {"LAG", "lagSeconds", Unit::seconds},
+                                   {"ID", "id"}}}})},
+          {.name = "describe",
+           .summary = "Show each group's head message, its holder, and why it is not being delivered",
+           .options = {kQueueArgument, kPartition, {"--cg", Type::text, "Only this group", "?group"}},
+           .examples = {"queenctl partition describe orders cust-7"},
+           .run = describe_partition},
+          {.name = "seek",
+           .summary = "Move a consumer group in one partition",
+           .options = {kQueueArgument,
+                       kPartition,
+                       kSeekGroupOption,
+                       {"--to", Type::text, kSeekToOption.help},
+                       {"--offset", Type::integer, "The next message to read, instead of --to", "offset"},
+                       kSeekCreateOption,
+                       kYesOption},
+           .examples = {"queenctl partition seek orders cust-7 --cg billing --to now"},
+           .run = seeks("/api/v1/consumer-groups/{cg}/queues/{QUEUE}/partitions/{PARTITION}/seek",
+                        "Move group {cg} to {to}[offset {offset}] in partition {PARTITION} of {QUEUE}")}}};
 }
 
 }  // namespace queen::cli

@@ -30,7 +30,9 @@ Outcome check_group_exists(Invocation& in) {
 
 std::function<Outcome(Invocation&)> seeks(std::string_view path, std::string_view question) {
   return [=](Invocation& in) -> Outcome {
-    const std::string to = in.text("to").value_or("");
+    const bool by_offset = in.text("offset").has_value();
+    if (by_offset == in.has("to")) return {Exit::user, "pass either --to or --offset"};
+    const std::string to = in.text("to").value_or("now");
     const auto time_us = parse_time(to, SystemClock().wall_us());
     if (!time_us) return {Exit::user, "--to: " + time_us.error().what};
     if (Outcome exists = check_group_exists(in); !exists.ok()) return exists;
@@ -39,6 +41,7 @@ std::function<Outcome(Invocation&)> seeks(std::string_view path, std::string_vie
                        .confirm = question,
                        .done = "Moved {.consumerGroup} in {.partitionsUpdated} partitions of {.queueName}"};
     return run_call(in, call, [&](Request& request) {
+      if (by_offset) return;
       // The end of the log does not depend on this machine's clock.
       if (to == "now") return add_field(request.body, "toEnd", "true");
       add_field(request.body, "timestamp", json_string(iso_micros(*time_us)));

@@ -8,6 +8,7 @@
 #include "cli/framework/invocation.h"
 #include "cli/framework/json_view.h"
 #include "json/writer.h"
+#include "wire/content.h"
 
 namespace queen::cli {
 namespace {
@@ -15,6 +16,15 @@ namespace {
 constexpr std::int64_t kTailPollMs = 250, kTailLastDefault = 10;
 constexpr std::int64_t kFetchBytesPerRequest = 4 << 20;
 constexpr std::size_t kPartitionsPerFetch = 100;
+
+// Returns the record's key, headers, timestamp and binary value, each after a comma.
+std::string content_fields_of(JsonView record) {
+  std::string out;
+  for (const auto& [name, value] : record.fields())
+    if (std::ranges::count(wire::kFieldNames<wire::ContentInput>, name) > 0)
+      out += fmt::format(R"(,"{}":{})", name, value.json());
+  return out;
+}
 
 class Tail {
  public:
@@ -118,13 +128,16 @@ class Tail {
       *range.next = record["offset"].integer() + 1;
       ++printed_;
       if (payloads_only_) {
+        if (record["payload"].is_null() && !record["payloadBase64"].is_null() &&
+            !std::exchange(noted_binary_, true))
+          in_.out().note("binary values are printed as null; omit --payloads to see them");
         in_.out().record(record["payload"].json());
         continue;
       }
       in_.out().record(
-          fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"createdAt":{},"data":{}}})",
+          fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"createdAt":{},"data":{}{}}})",
                       range.partition_json, record["offset"].json(), record["transactionId"].json(),
-                      record["ts"].json(), record["payload"].json()));
+                      record["ts"].json(), record["payload"].json(), content_fields_of(record)));
     }
     if (result["error"].is_null()) return;
     const std::int64_t start = result["logStartOffset"].integer();
@@ -141,6 +154,7 @@ class Tail {
   std::string since_ = "null";                                  // JSON
   std::unordered_map<std::string, std::int64_t> next_offsets_;  // one for each partition of the queue, by id
   std::int64_t printed_ = 0;
+  bool noted_binary_ = false;
 };
 
 Outcome run_tail(Invocation& in) {

@@ -14,6 +14,7 @@
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/checkpoint/verify.h"
 #include "store/schema/tables.h"
+#include "wire/content.h"
 
 namespace queen::cli {
 namespace {
@@ -217,11 +218,15 @@ class DumpRecords final : public qlog::RecordWalker {
           .add("transactionId", frame.transaction_id)
           .add("encrypted", frame.encrypted)
           .add("zstd", frame.payload_zstd);
-      if (frame.null_payload)
+      const MessageContent content = MessageContent::of(frame.payload);
+      if (content.is_null() || content.binary)
         one.raw("payload", "null");
       else
-        one.add("payload", frame.payload);
+        one.add("payload", content.value);
       list += (list.empty() ? "" : ",") + one.str();
+      list.pop_back();
+      wire::append_content_fields(list, content);
+      list += '}';
     }
     out.raw("messages", "[" + list + "]");
   }

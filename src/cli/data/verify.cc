@@ -71,6 +71,11 @@ Coverage::Coverage(CoverageInput input, Findings& findings) : input_(std::move(i
     if (head && head->in_log) pinned_.emplace(head->pid, head->offset);
     return true;
   });
+  input_.store.scan(store::Keyspace::redriven, {}, {}, [&](BytesView key, BytesView) {
+    if (const auto at = store::parse_redriven_key(key); at && input_.store.partition(at->pid))
+      pinned_.emplace(at->pid, at->offset);
+    return true;
+  });
 }
 
 Status Coverage::entry(const qlog::RecordLocation&, const qlog::Record& record) {

@@ -129,13 +129,4 @@ std::string human_bytes(double bytes) {
   return fmt::format("{:.{}f} {}", bytes, unit == 0 ? 0 : 1, kUnits[unit]);
 }
 
-std::string human_duration(double seconds) {
-  if (seconds > 0 && seconds < 1) return fmt::format("{:.3g}ms", std::min(seconds * 1000, 999.0));
-  const auto whole = static_cast<std::int64_t>(std::clamp(seconds, 0.0, 1e15));
-  if (whole < 60) return fmt::format("{}s", whole);
-  if (whole < 3600) return fmt::format("{}m {}s", whole / 60, whole % 60);
-  if (whole < 86400) return fmt::format("{}h {}m", whole / 3600, whole / 60 % 60);
-  return fmt::format("{}d {}h", whole / 86400, whole / 3600 % 24);
-}
-
 }  // namespace queen::cli

@@ -8,6 +8,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/text.h"
+
 namespace queen::cli {
 
 enum class Format : std::uint8_t { table, json, ndjson, yaml };
@@ -78,7 +80,6 @@ class Output {
 enum class Newlines : bool { escape, keep };
 std::string printable(std::string_view text, Newlines newlines = Newlines::escape);
 
-std::string human_bytes(double bytes);       // `1.5 GiB`
-std::string human_duration(double seconds);  // `250ms`, `3m 20s`
+std::string human_bytes(double bytes);  // `1.5 GiB`
 
 }  // namespace queen::cli

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "base/text.h"
+#include "wire/content.h"
 
 namespace queen::cli {
 namespace {
@@ -66,6 +67,22 @@ class ResponseParser {
     if (failed(fields[name].get(value)) || failed(simdjson::to_json_string(value).get(json))) return {};
     return std::string(json);
   }
+  // Joins the fields of a record's content.
+  Bytes payload(object& fields) {
+    wire::ContentInput input;
+    std::string_view json;
+    if (failed(fields.reset().error())) return {};
+    for (auto field : fields) {
+      std::string_view name, text;
+      if (failed(field.escaped_key().get(name)) || failed(field.value().raw_json().get(text))) return {};
+      if (name == "payload") json = text;
+      if (JsonValue* member = input.find(name)) JsonScanner(text).value(*member);
+    }
+    auto joined = input.encode(json);
+    if (!joined || json.empty()) failed(simdjson::INCORRECT_TYPE);
+    return std::move(joined).value_or(Bytes());
+  }
+
   template <class Each>
   void each(object& fields, const char* name, const Each& call) {
     simdjson::ondemand::array list;
@@ -187,8 +204,8 @@ class HttpBrokerLog final : public BrokerLog {
         LogRecord record;
         record.offset = page.get<std::uint64_t>(row, "offset");
         record.transaction_id = page.text(row, "transactionId");
-        record.payload = page.raw(row, "payload");
         record.ts = page.instant(row, "ts");
+        record.payload = page.payload(row);
         batch.records.push_back(std::move(record));
       });
       batch.high_watermark = page.get<std::uint64_t>(entry, "highWatermark");

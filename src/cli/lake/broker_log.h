@@ -18,7 +18,7 @@ struct LogRecord {
   std::uint64_t offset = 0;
   std::string transaction_id;
   std::int64_t ts = 0;  // µs
-  std::string payload;  // verbatim JSON text
+  std::string payload;  // as in base/message_content.h
 };
 struct LogBatch {
   std::vector<LogRecord> records;  // in offset order

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "json/writer.h"
 #include "lake/record_reader.h"
+#include "wire/content.h"
 
 namespace queen::cli {
 namespace {
@@ -83,13 +84,14 @@ std::string line_of(const sink::Manifest& manifest, ListFormat text) {
 }
 
 std::string line_of(const lake::ReadRecord& record) {
-  std::string payload = record.payload.value_or("null");
+  std::string fields, payload(record.content().json());
+  wire::append_content_fields(fields, record.content());
   // Parquet preserves line breaks between JSON tokens. Replace them to keep the record on one line.
   for (char& c : payload)
     if (c == '\n' || c == '\r') c = ' ';
-  return fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"ts":"{}","payload":{}}})",
+  return fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"ts":"{}"{},"payload":{}}})",
                      json_string(record.partition), record.offset, json_string(record.transaction_id),
-                     iso_micros(record.ts), payload);
+                     iso_micros(record.ts), fields, payload);
 }
 
 }  // namespace

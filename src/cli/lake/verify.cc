@@ -297,6 +297,18 @@ bool same_json(std::string_view one, std::string_view other) {
   return std::ranges::equal(one, other, {}, plain, plain);
 }
 
+// Returns the part of the content in which the lake differs from the log, or null.
+const char* content_difference(const MessageContent& mirrored, BytesView payload) {
+  const MessageContent logged = MessageContent::of(payload);
+  if (mirrored.binary != logged.binary ||
+      (logged.binary ? mirrored.value != logged.value : !same_json(mirrored.value, logged.value)))
+    return "payload";
+  if (!mirrored.is_extended() && !lake::needs_message_columns(payload)) return nullptr;
+  if (mirrored.key != logged.key) return "key";
+  if (mirrored.timestamp_ms != logged.timestamp_ms) return "producer's timestamp";
+  return mirrored.headers != logged.headers ? "list of headers" : nullptr;
+}
+
 const LogRecord* LakeComparator::at(std::uint64_t offset) const {
   const auto found = std::ranges::lower_bound(batch_.records, offset, {}, &LogRecord::offset);
   return found != batch_.records.end() && found->offset == offset ? &*found : nullptr;
@@ -339,8 +351,8 @@ void LakeComparator::compare(std::uint64_t k, const lake::ReadRecord& record, co
     add_finding("transactionId",
                 fmt::format("transactionId {}, but the log has {}", json_string(record.transaction_id),
                             json_string(stored.transaction_id)));
-  else if (!same_json(record.payload.value_or("null"), stored.payload))
-    add_finding("payload", "the payload differs from the log");
+  else if (const char* part = content_difference(record.content(), stored.payload))
+    add_finding("payload", fmt::format("the {} differs from the log", part));
 }
 
 Status LakeComparator::check_lost_range(std::uint64_t k, const lake::ReadRecord& record, std::uint64_t from,

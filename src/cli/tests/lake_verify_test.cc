@@ -67,6 +67,30 @@ TEST(LakeVerify, ReportsPayloadMismatch) {
   EXPECT_EQ(changed(1, 0, [](auto& record) { record.payload = "{\"n\":42.0}"; }), Reasons{"payload"});
 }
 
+TEST(LakeVerify, ComparesEveryPartOfTheContent) {
+  const auto agree = [](const MessageContent& mirrored, const MessageContent& logged) {
+    auto windows = sample_windows();
+    windows[0].records[0].payload = mirrored.encode();
+    SampleLake lake(windows, {lake::Format::parquet, lake::Codec::zstd});
+    SampleLog log(lake);
+    log.records["a"][0].payload = logged.encode();
+    return reasons_with_log(lake, log).empty();
+  };
+  Bytes header, replay;
+  append_header(header, {"h", "1"});
+  append_header(replay, {kReplayHeader, "t"});
+  const MessageContent contents[] = {{},
+                                     {.binary = true},
+                                     {.value = "\n", .binary = true},
+                                     {.value = " ", .binary = true},
+                                     {.key = ""},
+                                     {.timestamp_ms = 0},
+                                     {.headers = {header}}};
+  for (const MessageContent& mirrored : contents)
+    for (const MessageContent& logged : contents) EXPECT_EQ(agree(mirrored, logged), mirrored == logged);
+  EXPECT_TRUE(agree({}, {.headers = {replay}}));
+}
+
 TEST(LakeVerify, ReportsTransactionIdMismatch) {
   EXPECT_EQ(changed(1, 0, [](auto& record) { record.transaction_id = "other"; }), Reasons{"transactionId"});
 }

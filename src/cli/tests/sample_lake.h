@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/async/executor.h"
+#include "base/message_content.h"
 #include "base/text.h"
 #include "cli/lake/broker_log.h"
 #include "cli/lake/bucket.h"
@@ -108,15 +109,15 @@ class SampleLake {
 
  private:
   Bytes written(const SampleWindow& window) const {
-    const auto writer = lake::make_writer(kind_, {kPath.queue, kPath.tenant, "0.0.0"});
+    const auto writer =
+        lake::make_writer(kind_, {kPath.queue, kPath.tenant, "0.0.0"}, {}, lake::MessageColumns::yes);
     for (const SampleRecord& from : window.records) {
       lake::Record record;
       record.partition = from.partition;
       record.offset = from.offset;
       record.transaction_id = from.transaction_id;
       record.ts = from.ts;
-      record.payload_kind = from.payload == "null" ? lake::Payload::null : lake::Payload::json;
-      record.payload = from.payload;
+      if (from.payload != "null") record.payload = from.payload;
       if (!writer->push(record)) return {};
     }
     return *writer->finish();

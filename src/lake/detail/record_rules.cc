@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "base/text.h"
-
 namespace queen::lake {
 
 Error invalid_record(const Record& record, std::string_view why) {
@@ -26,12 +24,30 @@ void RecordOrder::advance(const Record& record) {
   any_ = true;
 }
 
-void append_raw_as_json(Bytes& to, BytesView raw) {
-  if (is_utf8(raw)) {
-    append_json_string(to, raw);
-  } else {
-    append_json_string(to, to_valid_utf8(raw));
-  }
+bool needs_message_columns(BytesView payload) {
+  if (!is_extended_payload(payload)) return false;
+  const MessageContent content = MessageContent::of(payload);
+  int headers = 0;
+  for (const MessageHeader header : content.headers)
+    if (header.name != kReplayHeader || ++headers > 1) return true;
+  return content.binary || content.key || content.timestamp_ms;
+}
+
+Result<MessageContent> stored_content(const Record& record, MessageColumns message_columns) {
+  if (!is_extended_payload(record.payload)) return MessageContent{.value = record.payload};
+  const MessageContent content = MessageContent::of(record.payload);
+  if (message_columns == MessageColumns::yes) return content;
+  if (needs_message_columns(record.payload)) return invalid_record(record, "needs the message columns");
+  return MessageContent{.value = content.value};
+}
+
+Result<std::optional<Bytes>> joined_payload(MessageContent content) {
+  if (!content.binary && content.value == "null") content.value = {};
+  Bytes payload = content.encode();
+  if (payload.empty()) return std::nullopt;
+  if (is_extended_payload(payload) && MessageContent::decode(payload) != content)
+    return Error{Errc::corrupt, "a record has an invalid payload, timestamp or header name"};
+  return std::optional(std::move(payload));
 }
 
 }  // namespace queen::lake

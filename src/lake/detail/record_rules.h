@@ -4,6 +4,7 @@
 #include <string>
 
 #include "base/bytes.h"
+#include "base/message_content.h"
 #include "base/result.h"
 #include "lake/record_writer.h"
 
@@ -30,13 +31,10 @@ class RecordOrder {
   std::int64_t ts_ = 0;
 };
 
-// An empty JSON payload also counts as null.
-inline bool is_null(const Record& record) {
-  return record.payload_kind == Payload::null ||
-         (record.payload_kind == Payload::json && record.payload.empty());
-}
+// Returns what an object stores of the record, which it borrows. Errors: invalid (needs message columns).
+Result<MessageContent> stored_content(const Record& record, MessageColumns message_columns);
 
-// Appends `raw` as a JSON string, replacing invalid UTF-8 with U+FFFD.
-void append_raw_as_json(Bytes& to, BytesView raw);
+// Joins the untrusted columns of a record into ReadRecord::payload. Errors: corrupt.
+Result<std::optional<Bytes>> joined_payload(MessageContent content);
 
 }  // namespace queen::lake

@@ -12,8 +12,10 @@
 #include "base/result.h"
 #include "base/text.h"
 #include "lake/detail/readers.h"
+#include "lake/detail/record_rules.h"
 #include "lake/record_reader.h"
 #include "lake/record_writer.h"
+#include "wire/content.h"
 
 namespace queen::lake {
 namespace {
@@ -213,6 +215,14 @@ class LineReader {
     return ts.value_or(0);
   }
 
+  // Consumes `text` and returns what precedes it.
+  BytesView until(BytesView text) {
+    const BytesView before = rest_.substr(0, rest_.find(text));
+    rest_.remove_prefix(before.size());
+    literal(text);
+    return before;
+  }
+
   // Returns the rest of the line without the closing brace.
   BytesView payload() {
     if (rest_.size() < 2 || rest_.back() != '}') fail();
@@ -230,6 +240,23 @@ class LineReader {
   BytesView rest_;
   bool ok_ = true;
 };
+
+// `fields` must be exactly what wire::append_content_fields() writes. Errors: corrupt.
+Result<std::optional<Bytes>> payload_of_line(BytesView fields, BytesView json) {
+  if (fields.empty()) return joined_payload({.value = json});
+  std::string text = fmt::format("{{{}}}", fields.substr(1));
+  wire::ContentInput input;
+  JsonScanner scanner(text);
+  scanner.enter_object();
+  for (JsonValue name, value; scanner.next_field(name) && scanner.value(value);)
+    if (JsonValue* member = input.find(name.unquoted())) *member = value;
+  auto payload = input.encode(json);
+  if (!payload) return Error{Errc::corrupt, payload.error().error};
+  text.clear();
+  wire::append_content_fields(text, MessageContent::of(*payload));
+  if (text != fields) return Error{Errc::corrupt, "unknown or malformed fields between ts and payload"};
+  return std::optional(*std::move(payload));
+}
 
 // `line` excludes the line feed. Accepts only the writer's exact layout. The payload must be non-empty but is
 // not validated. Errors: corrupt, naming the field.
@@ -251,10 +278,13 @@ Result<ReadRecord> read_json_line(BytesView line) {
   from.literal(R"(,"ts":")");
   record.ts = from.timestamp();
   if (!from.ok()) return damaged("ts");
-  from.literal(R"(","payload":)");
-  const BytesView payload = from.payload();
+  from.literal("\"");
+  const BytesView fields = from.until(R"(,"payload":)");  // within a string, its quotes would be escaped
+  const BytesView json = from.payload();
   if (!from.ok()) return damaged("payload");
-  if (payload != "null") record.payload.emplace(payload);
+  auto payload = payload_of_line(fields, json);
+  if (!payload) return std::move(payload).error();
+  record.payload = *std::move(payload);
   return record;
 }
 

@@ -20,6 +20,7 @@
 #include "lake/detail/writers.h"
 #include "lake/detail/zstd_parameters.h"
 #include "lake/record_writer.h"
+#include "wire/content.h"
 
 namespace queen::lake {
 namespace {
@@ -248,16 +249,6 @@ void append_json_on_one_line(Bytes& out, BytesView json) {
   }
 }
 
-void append_payload(Bytes& out, const Record& record) {
-  if (is_null(record)) {
-    out += "null";
-  } else if (record.payload_kind == Payload::json) {
-    append_json_on_one_line(out, record.payload);
-  } else {
-    append_raw_as_json(out, record.payload);
-  }
-}
-
 void append_decimal(Bytes& out, std::uint64_t value) {
   char digits[std::numeric_limits<std::uint64_t>::digits10 + 1];
   const auto end = std::to_chars(digits, digits + sizeof digits, value).ptr;
@@ -266,14 +257,17 @@ void append_decimal(Bytes& out, std::uint64_t value) {
 
 class JsonlWriter final : public RecordWriter {
  public:
-  explicit JsonlWriter(Codec codec) : encoder_(make_text_encoder(codec)) {}
+  JsonlWriter(Codec codec, MessageColumns message_columns)
+      : encoder_(make_text_encoder(codec)), message_columns_(message_columns) {}
 
   Status push(const Record& record) override {
     if (finished_) return invalid_record(record, "was pushed into a finished object");
     if (auto ordered = order_.check(record); !ordered) return ordered;
+    const auto content = stored_content(record, message_columns_);
+    if (!content) return content.error();
     if (auto flushed = close_full_piece(); !flushed) return flushed;
     render_shared(record);
-    append_line(record);
+    append_line(record, *content);
     order_.advance(record);
     ++records_;
     return {};
@@ -310,19 +304,22 @@ class JsonlWriter final : public RecordWriter {
     }
   }
 
-  void append_line(const Record& record) {
+  void append_line(const Record& record, const MessageContent& content) {
     text_ += line_head_;
     append_decimal(text_, record.offset);
     text_ += R"(,"transactionId":)";
     append_json_string(text_, record.transaction_id);
     text_ += R"(,"ts":")";
     text_ += timestamp_;
-    text_ += R"(","payload":)";
-    append_payload(text_, record);
+    text_ += '"';
+    wire::append_content_fields(text_, content);
+    text_ += R"(,"payload":)";
+    append_json_on_one_line(text_, content.json());
     text_ += "}\n";
   }
 
   const std::unique_ptr<TextEncoder> encoder_;
+  const MessageColumns message_columns_;
   Bytes text_;  // the open piece
   bool finished_ = false;
   std::uint64_t records_ = 0;
@@ -333,8 +330,8 @@ class JsonlWriter final : public RecordWriter {
 
 }  // namespace
 
-std::unique_ptr<RecordWriter> make_jsonl_writer(Codec codec) {
-  return std::make_unique<JsonlWriter>(codec);
+std::unique_ptr<RecordWriter> make_jsonl_writer(Codec codec, MessageColumns message_columns) {
+  return std::make_unique<JsonlWriter>(codec, message_columns);
 }
 
 }  // namespace queen::lake

@@ -31,7 +31,8 @@ bool is_valid(const parquet::ColumnChunkMetaData& chunk, const parquet::ColumnDe
               std::int64_t rows) {
   constexpr std::int64_t kChunkBytesMax = 4LL << 30;
   const parquet::Compression::type codec = chunk.compression();
-  return chunk.type() == column.physical_type() && chunk.num_values() == rows &&
+  return chunk.type() == column.physical_type() &&
+         (column.max_repetition_level() > 0 ? chunk.num_values() >= rows : chunk.num_values() == rows) &&
          (codec == parquet::Compression::ZSTD || codec == parquet::Compression::SNAPPY) &&
          chunk.total_compressed_size() > 0 && chunk.total_compressed_size() <= kChunkBytesMax;
 }
@@ -68,7 +69,8 @@ Result<Footer> decode_footer(BytesView thrift) {
   if (size != thrift.size()) return bad_footer("trailing bytes");
   auto columns = typed_columns_of(*metadata);
   if (!columns) return std::move(columns).error();
-  if (!metadata->schema()->group_node()->Equals(make_schema(*columns).get()))
+  const MessageColumns message_columns{metadata->num_columns() > kPayloadFieldId + std::ssize(*columns)};
+  if (!metadata->schema()->group_node()->Equals(make_schema(*columns, message_columns).get()))
     return bad_footer("the schema is not that of a Queen object");
   const auto pages_end = check_row_groups(*metadata);
   if (!pages_end) return pages_end.error();

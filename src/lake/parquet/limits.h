@@ -20,6 +20,8 @@ inline constexpr std::size_t kDeferredBytesMax = 512 << 10;
 inline constexpr std::int64_t kDictionaryBytesMax = 256 << 10;
 // A log entry has at most 96 MiB, and JSON escaping expands a byte to at most six.
 inline constexpr std::size_t kValueBytesMax = 640 << 20;
+// What a reader accepts: a few bytes of levels can stand for any number of headers. A message has less.
+inline constexpr std::size_t kRowHeaderBytesMax = 1 << 20;
 // What a reader may allocate for the current pages of all columns.
 inline constexpr std::int64_t kReaderBytesMax = 1 << 30;
 

@@ -35,9 +35,32 @@ ParquetType parquet_type_of(const Column& column) {
   return {decimal, Type::FIXED_LEN_BYTE_ARRAY, decimal_bytes(column.precision)};
 }
 
+void add_message_columns(parquet::schema::NodeVector& fields) {
+  using parquet::LogicalType;
+  using parquet::Repetition;
+  using parquet::schema::GroupNode;
+  const ParquetType binary{LogicalType::None(), parquet::Type::BYTE_ARRAY};
+  const auto leaf = [](const char* name, const ParquetType& type, int id) {
+    const auto repetition = id == kHeaderNameFieldId ? Repetition::REQUIRED : Repetition::OPTIONAL;
+    return parquet::schema::PrimitiveNode::Make(name, repetition, type.logical, type.physical, type.length,
+                                                id);
+  };
+  fields.push_back(leaf("_key", binary, kKeyFieldId));
+  fields.push_back(leaf("_value", binary, kValueFieldId));
+  fields.push_back(leaf("_timestamp", parquet_type_of({"", "", ColumnType::timestamp}), kTimestampFieldId));
+  const auto name = leaf("name", parquet_type_of({"", "", ColumnType::string}), kHeaderNameFieldId);
+  const auto element =
+      GroupNode::Make("element", Repetition::REQUIRED, {name, leaf("value", binary, kHeaderValueFieldId)},
+                      parquet::ConvertedType::NONE, kHeaderFieldId);
+  const auto list = GroupNode::Make("list", Repetition::REPEATED, {element});
+  fields.push_back(
+      GroupNode::Make("_headers", Repetition::OPTIONAL, {list}, LogicalType::List(), kHeadersFieldId));
+}
+
 }  // namespace
 
-std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns) {
+std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
+                                                        MessageColumns message_columns) {
   using parquet::Repetition;
   Columns all;
   for (const ColumnType type :
@@ -53,6 +76,7 @@ std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns) 
         column.name, id < kPayloadFieldId ? Repetition::REQUIRED : Repetition::OPTIONAL, type.logical,
         type.physical, type.length, id));
   }
+  if (message_columns == MessageColumns::yes) add_message_columns(fields);
   return std::static_pointer_cast<parquet::schema::GroupNode>(
       parquet::schema::GroupNode::Make("queen_record", Repetition::REQUIRED, fields));
 }

@@ -13,7 +13,18 @@ namespace queen::lake {
 inline constexpr BytesView kMagic = "PAR1";  // at both ends of a file
 inline constexpr char kColumnsKey[] = "queen.columns";
 
+// The leaves of the message columns, in the order in which they end a row.
+enum MessageLeaf : std::size_t {
+  kKeyLeaf,
+  kValueLeaf,
+  kTimestampLeaf,
+  kHeaderNameLeaf,
+  kHeaderValueLeaf,
+  kMessageLeaves
+};
+
 // Requires validate_columns(columns).
-std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns);
+std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
+                                                        MessageColumns message_columns);
 
 }  // namespace queen::lake

@@ -63,7 +63,7 @@ std::optional<Bytes> outermost(const std::vector<std::optional<DecodedBound>>& b
 Result<ColumnStatistics> column_statistics(const parquet::FileMetaData& metadata, int index) {
   const parquet::ColumnDescriptor& column = *metadata.schema()->Column(index);
   ColumnStatistics out;
-  out.field_id = index + 1;
+  out.field_id = column.schema_node()->field_id();
   out.value_count = metadata.num_rows();
   std::vector<std::optional<DecodedBound>> lower, upper;
   for (int g = 0; g < metadata.num_row_groups(); ++g) {
@@ -92,6 +92,7 @@ Result<ObjectStatistics> object_statistics(const Footer& footer) {
   const parquet::FileMetaData& metadata = *footer.metadata;
   ObjectStatistics out{metadata.num_rows(), {}, {}, footer.typed_columns};
   for (int i = 0; i < metadata.num_columns(); ++i) {
+    if (metadata.schema()->Column(i)->max_repetition_level() > 0) continue;
     auto column = column_statistics(metadata, i);
     if (!column) return std::move(column).error();
     out.columns.push_back(*std::move(column));

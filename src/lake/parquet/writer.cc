@@ -16,12 +16,14 @@
 #include <utility>
 
 #include "base/invariant.h"
+#include "base/time_units.h"
 #include "lake/detail/object_capacity.h"
 #include "lake/detail/record_rules.h"
 #include "lake/detail/writers.h"
 #include "lake/detail/zstd_parameters.h"
 #include "lake/parquet/bounds.h"
 #include "lake/parquet/exceptions.h"
+#include "lake/parquet/headers.h"
 #include "lake/parquet/limits.h"
 #include "lake/parquet/schema.h"
 #include "lake/record_writer.h"
@@ -49,6 +51,11 @@ class BytesStream final : public arrow::io::OutputStream {
   Bytes bytes_{kMagic};
 };
 
+bool is_typed_column(const parquet::ColumnDescriptor& column) {
+  const int id = column.schema_node()->field_id();
+  return id > kPayloadFieldId && id < kKeyFieldId;
+}
+
 // Everything that affects the output is set, so that it does not follow libparquet's defaults.
 std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const Origin& origin,
                                                              const parquet::SchemaDescriptor& schema) {
@@ -72,12 +79,13 @@ std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const 
     const parquet::ColumnDescriptor& column = *schema.Column(i);
     const int id = column.schema_node()->field_id();
     if (id == kOffsetFieldId || id == kTsFieldId)
-      builder.encoding(column.name(), parquet::Encoding::DELTA_BINARY_PACKED);
+      builder.encoding(column.path(), parquet::Encoding::DELTA_BINARY_PACKED);
     const parquet::Type::type type = column.physical_type();
     const bool typed_and_repetitive =
-        id > kPayloadFieldId && type != parquet::Type::DOUBLE && type != parquet::Type::BOOLEAN;
-    if (id == kPartitionFieldId || typed_and_repetitive) builder.enable_dictionary(column.name());
-    if (type == parquet::Type::BYTE_ARRAY) builder.disable_statistics(column.name());  // see ChunkWriter
+        is_typed_column(column) && type != parquet::Type::DOUBLE && type != parquet::Type::BOOLEAN;
+    if (id == kPartitionFieldId || id == kKeyFieldId || id == kHeaderNameFieldId || typed_and_repetitive)
+      builder.enable_dictionary(column.path());
+    if (type == parquet::Type::BYTE_ARRAY) builder.disable_statistics(column.path());  // see ChunkWriter
   }
   return builder.build();
 }
@@ -140,6 +148,7 @@ class ChunkWriter {
             &properties)) {}
 
   void write(const ColumnCells& cells) {
+    if (is_header_leaf()) return encode_headers(cells);
     if (!defers_) return encode(cells);
     deferred_bytes_ += deferred_.emplace_back(cells).bytes();
     if (deferred_bytes_ >= kDeferredBytesMax) encode_deferred();
@@ -148,11 +157,22 @@ class ChunkWriter {
   // Appends the chunk to the file and returns its uncompressed size.
   std::int64_t close() {
     encode_deferred();
-    if (writer_->type() == parquet::Type::BYTE_ARRAY) metadata_.SetStatistics(text_statistics());
+    if (writer_->type() == parquet::Type::BYTE_ARRAY && !is_header_leaf())
+      metadata_.SetStatistics(text_statistics());
     return writer_->Close();
   }
 
  private:
+  bool is_header_leaf() const { return metadata_.descr()->max_repetition_level() > 0; }
+
+  // The cells of both leaves hold all the headers of their row.
+  void encode_headers(const ColumnCells& cells) {
+    std::vector<MessageHeaders> rows;
+    for (std::size_t at = cells.column; at < cells.batch.size(); at += cells.columns)
+      rows.push_back({std::get<BytesView>(cells.batch[at])});
+    write_headers(*writer_, rows);
+  }
+
   void encode_deferred() {
     for (const StringBatch& batch : deferred_) encode({batch.cells, 0, 1});
     deferred_.clear();
@@ -201,6 +221,7 @@ class ChunkWriter {
   parquet::EncodedStatistics text_statistics() const {
     parquet::EncodedStatistics statistics;
     statistics.set_null_count(nulls_);
+    if (!metadata_.descr()->logical_type()->is_string()) return statistics;  // TextBounds needs UTF-8
     if (const Bound min = bounds_.min(); min.value)
       statistics.set_min(*min.value).is_min_value_exact = min.exact;
     if (const Bound max = bounds_.max(); max.value)
@@ -214,8 +235,7 @@ class ChunkWriter {
   std::int64_t nulls_ = 0;
   // Compressing the payloads evicts a dictionary of strings from the processor's cache. The batches of a
   // typed string column are therefore encoded many at a time, which does not change the output.
-  const bool defers_ = writer_->type() == parquet::Type::BYTE_ARRAY &&
-                       metadata_.descr()->schema_node()->field_id() > kPayloadFieldId;
+  const bool defers_ = writer_->type() == parquet::Type::BYTE_ARRAY && is_typed_column(*metadata_.descr());
   std::deque<StringBatch> deferred_;
   std::size_t deferred_bytes_ = 0;
 };
@@ -227,9 +247,9 @@ class ChunkWriter {
 // which the object must be discarded. Not thread-safe.
 class FileEncoder {
  public:
-  FileEncoder(Codec codec, Origin origin, const Columns& columns)
+  FileEncoder(Codec codec, Origin origin, const Columns& columns, MessageColumns message_columns)
       : origin_(std::move(origin)), columns_(columns) {
-    schema_.Init(make_schema(columns));
+    schema_.Init(make_schema(columns, message_columns));
     properties_ = writer_properties(codec, origin_, schema_);
     metadata_ = parquet::FileMetaDataBuilder::Make(&schema_, properties_);
   }
@@ -299,8 +319,9 @@ std::uint64_t bytes_of(std::span<const Cell> row) {
 // Holds rows, with copies of their strings, until they fill a batch.
 class Batcher {
  public:
-  Batcher(Codec codec, Origin origin, const Columns& columns, RowGroupLimits limits)
-      : limits_(limits), file_(codec, std::move(origin), columns) {}
+  Batcher(Codec codec, Origin origin, const Columns& columns, MessageColumns message_columns,
+          RowGroupLimits limits)
+      : limits_(limits), file_(codec, std::move(origin), columns, message_columns) {}
 
   void add(std::span<const Cell> row) {
     const std::uint64_t bytes = bytes_of(row);
@@ -349,18 +370,22 @@ class Batcher {
 
 class ParquetWriter final : public RecordWriter {
  public:
-  ParquetWriter(Codec codec, Origin origin, RowGroupLimits limits, const Columns& columns)
-      : batcher_(codec, std::move(origin), columns, limits),
+  ParquetWriter(Codec codec, Origin origin, RowGroupLimits limits, const Columns& columns,
+                MessageColumns message_columns)
+      : batcher_(codec, std::move(origin), columns, message_columns, limits),
         extractor_(columns),
-        row_(kFixedColumns + columns.size()) {}
+        message_columns_(message_columns),
+        row_(kFixedColumns + columns.size() +
+             (message_columns == MessageColumns::yes ? std::size_t{kMessageLeaves} : 0)) {}
 
   Status push(const Record& record) override {
     if (finished_) return invalid_record(record, "was pushed into a finished object");
     if (auto ordered = order_.check(record); !ordered) return ordered;
-    const BytesView payload = payload_text(record);
-    if (auto fits = check_sizes(record, payload); !fits) return fits;
+    const auto content = stored_content(record, message_columns_);
+    if (!content) return content.error();
+    if (auto fits = check_sizes(record); !fits) return fits;
     auto added = catch_parquet(Errc::unavailable, [&] {
-      fill_row(record, payload);
+      fill_row(record, *content);
       batcher_.add(row_);
       return Status();
     });
@@ -378,31 +403,35 @@ class ParquetWriter final : public RecordWriter {
   }
 
   std::uint64_t records() const override { return records_; }
-  std::vector<std::uint64_t> misfits() const override { return extractor_.misfits(); }
+  std::vector<std::uint64_t> misfits() const override {
+    std::vector<std::uint64_t> counts = extractor_.misfits();
+    for (std::uint64_t& count : counts) count += binary_values_;
+    return counts;
+  }
 
  private:
-  void fill_row(const Record& record, BytesView payload) {
+  void fill_row(const Record& record, const MessageContent& content) {
+    const BytesView payload = content.binary ? BytesView() : content.value;
     row_[kPartitionFieldId - 1] = record.partition;
     row_[kOffsetFieldId - 1] = static_cast<std::int64_t>(record.offset);
     row_[kTransactionIdFieldId - 1] = record.transaction_id;
     row_[kTsFieldId - 1] = record.ts;
     row_[kPayloadFieldId - 1] = payload.empty() ? Cell() : Cell(payload);
-    extractor_.extract(payload, record.payload_kind, std::span(row_).subspan(kFixedColumns));
+    const std::span<Cell> rest = std::span(row_).subspan(kFixedColumns);
+    if (message_columns_ == MessageColumns::no) return extractor_.extract(payload, rest);
+    extractor_.extract(payload, rest.first(rest.size() - kMessageLeaves));
+    const std::span<Cell> leaves = rest.last(kMessageLeaves);
+    leaves[kKeyLeaf] = content.key ? Cell(*content.key) : Cell();
+    leaves[kValueLeaf] = content.binary ? Cell(content.value) : Cell();
+    leaves[kTimestampLeaf] = content.timestamp_ms ? Cell(*content.timestamp_ms * kMsUs) : Cell();
+    leaves[kHeaderNameLeaf] = leaves[kHeaderValueLeaf] = content.headers.encoded;
+    if (content.binary) ++binary_values_;
   }
 
-  // Returns the payload as JSON, or nothing for NULL. Raw bytes are quoted into `quoted_`.
-  BytesView payload_text(const Record& record) {
-    if (is_null(record)) return {};
-    if (record.payload_kind == Payload::json) return record.payload;
-    quoted_.clear();
-    append_raw_as_json(quoted_, record.payload);
-    return quoted_;
-  }
-
-  static Status check_sizes(const Record& record, BytesView payload) {
+  static Status check_sizes(const Record& record) {
     if (record.offset > static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max()))
       return invalid_record(record, "exceeds the maximum Parquet offset (2^63 - 1)");
-    for (const BytesView text : {record.partition, record.transaction_id, payload})
+    for (const BytesView text : {record.partition, record.transaction_id, record.payload})
       if (text.size() > kValueBytesMax)
         return invalid_record(
             record, fmt::format("has a value of {} bytes; the limit is {}", text.size(), kValueBytesMax));
@@ -411,20 +440,20 @@ class ParquetWriter final : public RecordWriter {
 
   Batcher batcher_;
   Extractor extractor_;
+  const MessageColumns message_columns_;
   std::vector<Cell> row_;
   RecordOrder order_;
-  std::uint64_t records_ = 0;
+  std::uint64_t records_ = 0, binary_values_ = 0;
   bool finished_ = false;
-  std::string quoted_;
 };
 
 }  // namespace
 
 std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits,
-                                                  const Columns& columns) {
+                                                  const Columns& columns, MessageColumns message_columns) {
   INVARIANT(limits.rows > 0 && limits.rows <= kRowGroupRowsMax, "row groups of {} rows", limits.rows);
   INVARIANT(validate_columns(columns).has_value(), "invalid columns {}", encode_columns(columns));
-  return std::make_unique<ParquetWriter>(codec, std::move(origin), limits, columns);
+  return std::make_unique<ParquetWriter>(codec, std::move(origin), limits, columns, message_columns);
 }
 
 }  // namespace queen::lake

@@ -11,10 +11,10 @@ namespace {
 using testing::ElementsAre;
 
 // Returns each value as text, `NULL`, or `misfit` for a NULL that was counted.
-std::vector<std::string> values_of(const Columns& columns, BytesView payload, Payload kind = Payload::json) {
+std::vector<std::string> values_of(const Columns& columns, BytesView payload) {
   Extractor extractor(columns);
   std::vector<Cell> cells(columns.size());
-  extractor.extract(payload, kind, cells);
+  extractor.extract(payload, cells);
   std::vector<std::string> values;
   for (const Cell& cell : cells) {
     const auto describe = [&]<class T>(const T& value) -> std::string {
@@ -146,8 +146,8 @@ TEST(Extractor, KeepsNothingFromThePreviousPayload) {
   Extractor extractor(longs_at({"/o/a"}));
   Cell cells[1];
   for (const BytesView next : {"{}", "7", ""}) {
-    extractor.extract(R"({"o":{"a":1}})", Payload::json, cells);
-    extractor.extract(next, Payload::json, cells);
+    extractor.extract(R"({"o":{"a":1}})", cells);
+    extractor.extract(next, cells);
     EXPECT_TRUE(is_null(cells[0]));
   }
   EXPECT_THAT(extractor.misfits(), ElementsAre(0));
@@ -157,7 +157,6 @@ TEST(Extractor, APayloadThatIsNotJsonFitsNoColumn) {
   for (const char* payload :
        {R"({"n":1)", R"({"n":1,})", R"({"n":1}x)", R"({"n":"})", "{\"n\":1,\"\xFF\":2}", " "})
     EXPECT_THAT(values_of(longs_at({"/n", "/m"}), payload), ElementsAre("misfit", "misfit")) << payload;
-  EXPECT_THAT(values_of(longs_at({"/n"}), R"("ciphertext")", Payload::raw_bytes), ElementsAre("misfit"));
 }
 
 TEST(Extractor, UnusualValuesDoNotHideOthers) {

@@ -66,7 +66,7 @@ TEST(JsonlWriter, PatchedFrameMatchesPledgedSizeFrame) {
     payloads.push_back("{\"n\":" + std::to_string(i * 7919 % 100'003) + ",\"pad\":\"" +
                        std::string(static_cast<std::size_t>(i % 200), 'x') + "\"}");
   for (std::size_t i = 0; i < payloads.size(); ++i)
-    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
+    records.push_back({"p", i, "id", kTimestamp, payloads[i]});
   const Bytes text = object_of(Codec::none, records);
   ASSERT_GT(text.size(), 8U << 20);
   EXPECT_EQ(object_of(Codec::zstd, records), pledged_size_frame(text));
@@ -89,7 +89,7 @@ TEST(JsonlWriter, SameRecordsGiveSameBytesFromTwoWriters) {
     payloads.push_back("{\"n\":" + std::to_string(i * 7919 % 100'003) + ",\"pad\":\"" +
                        std::string(100, 'x') + "\"}");
   for (std::size_t i = 0; i < payloads.size(); ++i)
-    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
+    records.push_back({"p", i, "id", kTimestamp, payloads[i]});
   for (const Codec codec : kCodecs) {
     const Bytes object = object_of(codec, records);
     EXPECT_EQ(object, object_of(codec, records));
@@ -101,9 +101,8 @@ TEST(JsonlWriter, SameRecordsGiveSameBytesFromTwoWriters) {
 TEST(JsonlWriter, LargeTextRoundTrips) {
   const std::string big(9 << 20, 'z');
   const std::string payload = '"' + big + '"';
-  const std::vector<Record> records = {{"a", 1, "t", kTimestamp, Payload::json, payload},
-                                       {"a", 2, "t", kTimestamp, Payload::json, "1"},
-                                       {"b", 0, "t", kTimestamp, Payload::json, payload}};
+  const std::vector<Record> records = {
+      {"a", 1, "t", kTimestamp, payload}, {"a", 2, "t", kTimestamp, "1"}, {"b", 0, "t", kTimestamp, payload}};
   const Bytes text = object_of(Codec::none, records);
   EXPECT_EQ(
       text.size(),
@@ -118,25 +117,26 @@ TEST(JsonlWriter, LargeTextRoundTrips) {
 TEST(JsonlWriter, PayloadIsWrittenVerbatim) {
   for (const std::string_view payload : {"42.00", "123456789012345678901234567890", R"({"b":1, "a" : [ ]})",
                                          R"("a\n\r\t\u00e8")", "-0.0E+7"}) {
-    const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, Payload::json, payload}});
+    const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, payload}});
     EXPECT_NE(text.find("\"payload\":" + std::string(payload) + "}\n"), Bytes::npos) << payload;
   }
 }
 
 TEST(JsonlWriter, EmptyJsonPayloadIsNull) {
-  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, Payload::json, ""}});
+  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, ""}});
   EXPECT_NE(text.find("\"payload\":null}\n"), Bytes::npos);
 }
 
 TEST(JsonlWriter, ReplacesLineBreaksWithSpaces) {
-  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, Payload::json, "\n[1,\r\n\r\n2]\r"}});
+  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, "\n[1,\r\n\r\n2]\r"}});
   EXPECT_NE(text.find("\"payload\": [1,    2] }\n"), Bytes::npos) << text;
 }
 
 RC_GTEST_PROP(JsonlWriterProperty, AnyRecordStaysOnOneLine,
               (const std::string& partition, const std::string& id, const std::string& payload, bool raw)) {
-  const auto kind = raw ? Payload::raw_bytes : Payload::json;
-  const Bytes text = object_of(Codec::none, {{partition, 0, id, kTimestamp, kind, payload}});
+  const Bytes stored = MessageContent{.value = payload, .binary = raw, .key = id}.encode();
+  const Bytes text =
+      object_of({Format::jsonl, Codec::none}, {{partition, 0, id, kTimestamp, stored}}, MessageColumns::yes);
   RC_ASSERT(text.find('\n') == text.size() - 1);
   RC_ASSERT(text.find('\r') == Bytes::npos);
 }
@@ -150,7 +150,7 @@ TEST(JsonlWriter, EscapesEveryControlAsTheReferenceDoes) {
     std::snprintf(escape, sizeof escape, "\\u%04x", static_cast<unsigned>(c));
     const std::string expected = kShort[c].empty() ? escape : std::string(kShort[c]);
     const std::string name(1, static_cast<char>(c));
-    const Bytes text = object_of(Codec::none, {{name, 0, name, kTimestamp, Payload::null, ""}});
+    const Bytes text = object_of(Codec::none, {{name, 0, name, kTimestamp, ""}});
     EXPECT_EQ(text.find("{\"partition\":\"" + expected + "\","), 0U) << c;
     EXPECT_NE(text.find("\"transactionId\":\"" + expected + "\","), Bytes::npos) << c;
   }
@@ -163,11 +163,9 @@ Status second_push(const Record& first, const Record& second) {
 }
 
 TEST(JsonlWriter, RejectsOutOfOrderRecords) {
-  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
-  for (const Record& bad : {Record{"a", 9, "t", kTimestamp + 9, Payload::null, ""},
-                            Record{"m", 5, "t", kTimestamp, Payload::null, ""},
-                            Record{"m", 4, "t", kTimestamp, Payload::null, ""},
-                            Record{"m", 4, "t", kTimestamp - 1, Payload::null, ""}}) {
+  const Record first{"m", 5, "t", kTimestamp, ""};
+  for (const Record& bad : {Record{"a", 9, "t", kTimestamp + 9, ""}, Record{"m", 5, "t", kTimestamp, ""},
+                            Record{"m", 4, "t", kTimestamp, ""}, Record{"m", 4, "t", kTimestamp - 1, ""}}) {
     const Status status = second_push(first, bad);
     ASSERT_FALSE(status);
     EXPECT_EQ(status.error().code, Errc::invalid);
@@ -178,16 +176,15 @@ TEST(JsonlWriter, RejectsOutOfOrderRecords) {
 }
 
 TEST(JsonlWriter, AcceptsOffsetRestartWithLaterTimestamp) {
-  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
-  EXPECT_TRUE(second_push(first, {"m", 0, "t", kTimestamp + 1, Payload::null, ""}));
-  EXPECT_TRUE(second_push(first, {"m", 6, "t", kTimestamp - 1, Payload::null, ""}));
-  EXPECT_TRUE(second_push(first, {"n", 0, "t", kTimestamp - 1, Payload::null, ""}));
+  const Record first{"m", 5, "t", kTimestamp, ""};
+  EXPECT_TRUE(second_push(first, {"m", 0, "t", kTimestamp + 1, ""}));
+  EXPECT_TRUE(second_push(first, {"m", 6, "t", kTimestamp - 1, ""}));
+  EXPECT_TRUE(second_push(first, {"n", 0, "t", kTimestamp - 1, ""}));
 }
 
 // Partitions compare as bytes, not as signed characters.
 TEST(JsonlWriter, OrdersPartitionsAsUnsignedBytes) {
-  EXPECT_TRUE(second_push({"z", 0, "t", kTimestamp, Payload::null, ""},
-                          {"\xC3\xA8", 0, "t", kTimestamp, Payload::null, ""}));
+  EXPECT_TRUE(second_push({"z", 0, "t", kTimestamp, ""}, {"\xC3\xA8", 0, "t", kTimestamp, ""}));
 }
 
 TEST(JsonlWriter, IsSingleUse) {

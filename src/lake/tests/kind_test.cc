@@ -54,11 +54,10 @@ TEST(EveryWriter, IsDeterministic) {
 }
 
 TEST(EveryWriter, RejectsOutOfOrderRecords) {
-  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
+  const Record first{"m", 5, "t", kTimestamp, ""};
   for (const Kind& kind : kKinds) {
-    for (const Record& bad : {Record{"a", 9, "t", kTimestamp + 9, Payload::null, ""},
-                              Record{"m", 5, "t", kTimestamp, Payload::null, ""},
-                              Record{"m", 4, "t", kTimestamp - 1, Payload::null, ""}}) {
+    for (const Record& bad : {Record{"a", 9, "t", kTimestamp + 9, ""}, Record{"m", 5, "t", kTimestamp, ""},
+                              Record{"m", 4, "t", kTimestamp - 1, ""}}) {
       const Status status = second_push(kind, first, bad);
       ASSERT_FALSE(status);
       EXPECT_EQ(status.error().code, Errc::invalid);
@@ -70,10 +69,10 @@ TEST(EveryWriter, RejectsOutOfOrderRecords) {
 }
 
 TEST(EveryWriter, AcceptsOffsetRestartWithLaterTimestamp) {
-  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
+  const Record first{"m", 5, "t", kTimestamp, ""};
   for (const Kind& kind : kKinds) {
-    EXPECT_TRUE(second_push(kind, first, {"m", 0, "t", kTimestamp + 1, Payload::null, ""}));
-    EXPECT_TRUE(second_push(kind, first, {"\xC3\xA8", 0, "t", kTimestamp - 1, Payload::null, ""}));
+    EXPECT_TRUE(second_push(kind, first, {"m", 0, "t", kTimestamp + 1, ""}));
+    EXPECT_TRUE(second_push(kind, first, {"\xC3\xA8", 0, "t", kTimestamp - 1, ""}));
   }
 }
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/message_content.h"
 #include "base/text.h"
 #include "lake/detail/writers.h"
 #include "lake/record_writer.h"
@@ -20,11 +21,11 @@ inline constexpr std::int64_t kTimestamp = 1'794'042'290'991'204;  // 2026-11-07
 
 inline std::vector<Record> sample_records() {
   return {
-      {"bike-7", 911, "trip-44.a", kTimestamp, Payload::json, R"({"km":3.10})"},
-      {"bike-7", 912, "trip-44.b", kTimestamp, Payload::json,
+      {"bike-7", 911, "trip-44.a", kTimestamp, R"({"km":3.10})"},
+      {"bike-7", 912, "trip-44.b", kTimestamp,
        "{\r\n  \"km\": 123456789012345678901234567890,\n  \"t\": \"a\\nb\"\n}"},
-      {"caff\xC3\xA8 \"1\"", 0, "t\\\x01\x7F/", kTimestamp + 1, Payload::null, ""},
-      {"caff\xC3\xA8 \"1\"", 1, "sealed", kTimestamp + 1, Payload::raw_bytes, "a\xFF\"b\n"},
+      {"caff\xC3\xA8 \"1\"", 0, "t\\\x01\x7F/", kTimestamp + 1, ""},
+      {"caff\xC3\xA8 \"1\"", 1, "sealed", kTimestamp + 1, "\"a\xEF\xBF\xBD\\\"b\\n\""},
   };
 }
 
@@ -59,8 +60,9 @@ inline Bytes write_all(RecordWriter& writer, const std::vector<Record>& records)
   return object ? *object : "finish failed";
 }
 
-inline Bytes object_of(Kind kind, const std::vector<Record>& records) {
-  return write_all(*make_writer(kind, sample_origin()), records);
+inline Bytes object_of(Kind kind, const std::vector<Record>& records,
+                       MessageColumns message_columns = MessageColumns::no) {
+  return write_all(*make_writer(kind, sample_origin(), {}, message_columns), records);
 }
 inline Bytes object_of(Codec codec, const std::vector<Record>& records) {
   return object_of({Format::jsonl, codec}, records);
@@ -75,7 +77,7 @@ inline Bytes parquet_of(Codec codec, RowGroupLimits limits, const std::vector<Re
 inline std::vector<Record> records_of(const std::vector<std::string>& payloads) {
   std::vector<Record> records;
   for (std::size_t i = 0; i < payloads.size(); ++i)
-    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
+    records.push_back({"p", i, "id", kTimestamp, payloads[i]});
   return records;
 }
 

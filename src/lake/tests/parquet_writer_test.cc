@@ -28,7 +28,7 @@ Bytes sample_object(Codec codec) {
 
 std::vector<Record> many_records(std::size_t count) {
   std::vector<Record> records;
-  for (std::size_t i = 0; i < count; ++i) records.push_back({"p", i, "id", kTimestamp, Payload::json, "1"});
+  for (std::size_t i = 0; i < count; ++i) records.push_back({"p", i, "id", kTimestamp, "1"});
   return records;
 }
 
@@ -151,9 +151,9 @@ TEST(ParquetFooter, ListsEncodingsPerColumn) {
 
 TEST(ParquetFooter, StatisticsOfEachRowGroup) {
   const std::string long_payload = '"' + std::string(100'000, 'w') + '"';
-  const std::vector<Record> records = {{"a", 1, "x", kTimestamp, Payload::null, ""},
-                                       {"a", 2, "y", kTimestamp + 1, Payload::json, long_payload},
-                                       {"b", 0, "z", kTimestamp, Payload::null, ""}};
+  const std::vector<Record> records = {{"a", 1, "x", kTimestamp, ""},
+                                       {"a", 2, "y", kTimestamp + 1, long_payload},
+                                       {"b", 0, "z", kTimestamp, ""}};
   const auto footer = footer_of(parquet_of(Codec::zstd, {2, kRowGroupBytesMax}, records));
   const auto statistics = [&](int group, int column) {
     return *footer->RowGroup(group)->ColumnChunk(column)->encoded_statistics();
@@ -225,7 +225,7 @@ TEST(ParquetWriter, FullDictionaryFallsBackToPlain) {
   std::vector<std::string> names;
   std::vector<Record> records;
   for (const char c : {'a', 'b'}) names.push_back(std::string(300'000, c));
-  for (const std::string& name : names) records.push_back({name, 0, "id", kTimestamp, Payload::null, ""});
+  for (const std::string& name : names) records.push_back({name, 0, "id", kTimestamp, ""});
   EXPECT_THAT(pages_of(object_of({Format::parquet, Codec::zstd}, records), kPartition).encodings,
               ElementsAre(Encoding::RLE_DICTIONARY, Encoding::PLAIN));
 }
@@ -281,10 +281,10 @@ TEST(ParquetWriter, UsesOnlyTheSystemAllocatorAndStartsNoThread) {
 
 TEST(ParquetWriter, RejectsOffsetAboveInt64Max) {
   const auto writer = make_writer({Format::parquet, Codec::zstd}, sample_origin());
-  const Status status = writer->push({"p", 1ULL << 63, "t", kTimestamp, Payload::null, ""});
+  const Status status = writer->push({"p", 1ULL << 63, "t", kTimestamp, ""});
   ASSERT_FALSE(status);
   EXPECT_EQ(status.error().what.find("partition p offset 9223372036854775808"), 0U);
-  EXPECT_TRUE(writer->push({"p", (1ULL << 63) - 1, "t", kTimestamp, Payload::null, ""}));
+  EXPECT_TRUE(writer->push({"p", (1ULL << 63) - 1, "t", kTimestamp, ""}));
 }
 
 TEST(ParquetWriter, JsonOf200BytesCompressesBelowHalf) {

@@ -116,11 +116,9 @@ TEST(RecordReader, AnEmptyObjectHasNoRecord) {
 // Covers multiple row groups, pages and blocks, oversized values and a recreated partition.
 TEST(RecordReader, ReadsLargeObjects) {
   const std::string big = '"' + std::string(3 << 20, 'z') + '"';
-  std::vector<Record> records = {{"a", 0, "t", kTimestamp, Payload::json, big},
-                                 {"a", 1, "t", kTimestamp, Payload::null, ""},
-                                 {"a", 0, "t", kTimestamp + 1, Payload::json, big}};
-  for (std::uint64_t i = 0; i < 120'000; ++i)
-    records.push_back({"b", 7 * i, "id", kTimestamp + 2, Payload::json, "[]"});
+  std::vector<Record> records = {
+      {"a", 0, "t", kTimestamp, big}, {"a", 1, "t", kTimestamp, ""}, {"a", 0, "t", kTimestamp + 1, big}};
+  for (std::uint64_t i = 0; i < 120'000; ++i) records.push_back({"b", 7 * i, "id", kTimestamp + 2, "[]"});
   for (const Kind& kind : kKinds) {
     const Bytes object = object_of(kind, records);
     const Read read = read_all(key_of(kind), object);
@@ -149,9 +147,9 @@ GeneratedRecords any_records() {
   std::int64_t ts = kTimestamp;
   for (std::size_t i = 0; i < count; ++i) {
     ts += *rc::gen::inRange(0, 3);
-    const auto kind = *rc::gen::element(Payload::null, Payload::raw_bytes);
+    generated.payloads[i] = *rc::gen::arbitrary<bool>() ? json_string(generated.payloads[i]) : "";
     generated.records.push_back(
-        {generated.partitions[i], 10 + i, generated.ids[i], ts, kind, generated.payloads[i]});
+        {generated.partitions[i], 10 + i, generated.ids[i], ts, generated.payloads[i]});
   }
   return generated;
 }
@@ -160,7 +158,7 @@ RC_GTEST_PROP(RecordReaderProperty, RecordsRoundTrip, ()) {
   const GeneratedRecords generated = any_records();
   std::vector<std::string> expected;
   for (const Record& record : generated.records) {
-    const std::string payload = record.payload_kind == Payload::null ? "(null)" : json_string(record.payload);
+    const BytesView payload = record.payload.empty() ? "(null)" : record.payload;
     expected.push_back(fmt::format("{}|{}|{}|{}|{}", record.partition, record.offset, record.transaction_id,
                                    record.ts, payload));
   }
@@ -273,6 +271,11 @@ TEST(RecordReader, RejectsNonCanonicalLines) {
       {"payload", "Payload"},
       {"{\"part", " {\"part"},
       {":1}", ":1"},
+      {":1}", ":\x02\x01x}"},
+      {"Z\",", R"(Z","other":1,)"},
+      {"Z\",", R"(Z","key":1,)"},
+      {"Z\",", R"(Z","key":"a","key":"b",)"},
+      {"Z\",", R"(Z","payloadBase64":"AA==",)"},
   };
   for (const auto& [from, to] : changes) {
     std::string line = good;

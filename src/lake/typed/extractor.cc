@@ -12,11 +12,11 @@
 #include "base/invariant.h"
 #include "base/text.h"
 #include "base/time_units.h"
+#include "json/pointer.h"
 #include "json/reader.h"
 #include "lake/columns.h"
 #include "lake/typed/cell.h"
 #include "lake/typed/decimal.h"
-#include "lake/typed/json_pointer.h"
 
 namespace queen::lake {
 namespace {
@@ -261,14 +261,14 @@ Extractor::Extractor(Columns columns)
 
 Extractor::~Extractor() = default;
 
-void Extractor::extract(BytesView payload, Payload kind, std::span<Cell> cells) {
+void Extractor::extract(BytesView payload, std::span<Cell> cells) {
   if (columns_.empty() || payload.empty()) return std::fill(cells.begin(), cells.end(), Cell());
   const bool parsed = finder_->find(payload);
   for (std::size_t i = 0; i < columns_.size(); ++i) {
     const JsonValue value = parsed ? finder_->value(i) : JsonValue();
     // Assigning would copy the result while its stores are still pending, which stalls the processor.
     new (&cells[i]) Cell(convert(value, columns_[i], storage_[i]));
-    const bool plain_null = parsed && value.is_null() && kind == Payload::json;
+    const bool plain_null = parsed && value.is_null();
     if (is_null(cells[i]) && !plain_null) ++misfits_[i];
   }
 }

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "lake/columns.h"
-#include "lake/record_writer.h"
 #include "lake/typed/cell.h"
 
 namespace queen::lake {
@@ -23,9 +22,9 @@ class Extractor {
   ~Extractor();
 
   // Sets one cell per column. `payload` is the untrusted text of the payload column, or empty for NULL.
-  // `kind` affects only misfits(). The cells borrow from this object until the next call. Throws
+  // The cells borrow from this object until the next call. Throws
   // std::bad_alloc.
-  void extract(BytesView payload, Payload kind, std::span<Cell> cells);
+  void extract(BytesView payload, std::span<Cell> cells);
   // See RecordWriter::misfits().
   const std::vector<std::uint64_t>& misfits() const { return misfits_; }
 

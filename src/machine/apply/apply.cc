@@ -59,7 +59,7 @@ class WakeUpCollector {
   void operator()(const Append& append) { add_if_unread(append.pid, -1); }
   void operator()(const CursorDelete& cursor) { add_if_unread(cursor.pid, -1); }
   void operator()(const CursorSet& cursor) {
-    if (!cursor.row.worker) add_if_unread(cursor.pid, cursor.row.committed);
+    if (!cursor.row.worker) add_if_unread(cursor.pid, cursor.row.redrive ? -1 : cursor.row.committed);
   }
   void operator()(const auto&) {}
 

@@ -123,8 +123,11 @@ class Chunk {
  private:
   std::size_t run(Stage stage, Pid pid) {
     if (stage == Stage::cursors) return erase_cursors(view_, pid, left_);
-    if (stage == Stage::dead_letters)
-      return erase_front(view_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), left_);
+    if (stage == Stage::dead_letters) {
+      const std::size_t erased =
+          erase_front(view_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), left_);
+      return erased + erase_front(view_, Keyspace::redriven, store::redriven_prefix(pid), left_ - erased);
+    }
     if (stage == Stage::streams) return erase_streams_state(view_, pid, left_);
     return erase_appends(view_, pid, left_);
   }
@@ -186,6 +189,9 @@ Status run(const EffectContext& context, const QueueDelete& effect) {
     return true;
   });
   erase_front(context.view, Keyspace::dlq, store::dlq_prefix(effect.tenant, effect.queue), kAll);
+  for (const store::RedriveState state : store::kRedriveStates)
+    erase_front(context.view, Keyspace::redrives, store::redrives_prefix(state, effect.tenant, effect.queue),
+                kAll);
   context.view.erase(Keyspace::queues, store::queue_key(effect.tenant, effect.queue));
   context.view.erase_queue(queue->id);
   return {};
@@ -212,6 +218,7 @@ Status run(const EffectContext& context, const PartitionDelete& effect) {
   for (const Uuid& dead_letter : *dead_letters)
     if (Status status = erase_dead_letter(context, queue.tenant, queue.name, dead_letter); !status)
       return status;
+  erase_front(context.view, Keyspace::redriven, store::redriven_prefix(effect.pid), kAll);
   erase_partition(context.view, effect.pid);
   erase_cursors(context.view, effect.pid, kAll);
   erase_appends(context.view, effect.pid, kAll);

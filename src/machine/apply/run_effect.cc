@@ -43,8 +43,15 @@ const store::Group& group_named(View& view, store::QueueId queue, std::string_vi
 Status run(const EffectContext& context, const QueueUpsert& effect) {
   context.put(Keyspace::queues, store::queue_key(effect.tenant, effect.queue), effect.row.encode());
   store::Queue queue = queue_named(context.view, effect.tenant, effect.queue);
-  queue.row = effect.row;
+  const store::QueueRow before = std::exchange(queue.row, effect.row).value_or(store::QueueRow{});
   context.view.put_queue(std::move(queue));
+  // Writing a partition updates the ready sets.
+  for (const store::QueueRow* row : {&before, &effect.row})
+    for (const store::PartitionPause& pause : row->pauses.partitions) {
+      if (before.pauses.stops(pause.pid) == effect.row.pauses.stops(pause.pid)) continue;
+      if (const auto partition = context.view.partition(pause.pid))
+        context.view.put_partition(pause.pid, *partition);
+    }
   return {};
 }
 

@@ -5,6 +5,7 @@
 
 #include "machine/model/lease_expiry.h"
 #include "machine/plan/consume/ack.h"
+#include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
@@ -69,7 +70,7 @@ std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& t
     return cold_part(target, released->first, released->last);
   }
   const std::int64_t from = cursor.committed + 1;
-  if (from >= target.partition.rows_start) return std::nullopt;
+  if (from >= target.partition.rows_start || cursor.on_redriven()) return std::nullopt;
   if (!live) return cold_part(target, from, from + kColdAheadMessages - 1);
   if (cursor.lease_conflated) return std::nullopt;
   return cold_part(target, from, *cursor.batch_end);
@@ -79,6 +80,7 @@ std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& t
 ItemOffsets resolve_ahead(const AckContext& context, const AckTarget& target, bool leased) {
   const store::CursorRow& cursor = target.cursor;
   const std::int64_t from = cursor.committed + 1;
+  if (cursor.on_redriven()) return resolve_redriven(context.cycle, target);
   if (!leased) return resolve_between(context.cycle, target, from, target.partition.last_offset);
   if (!cursor.lease_conflated) return resolve_between(context.cycle, target, from, *cursor.batch_end);
   // A conflated lease delivered only its last message.
@@ -124,7 +126,8 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   }
   const auto& own = message.item->error;
   effect.row.error = own && !own->empty() ? std::string_view(*own) : context.default_error;
-  effect.row.retry_count = target.cursor.batch_retry_count;
+  effect.row.retry_count =
+      target.cursor.batch_retry_count + expired_leases(target.cursor, message.offset, context.cycle.now);
   effect.row.failed_at = context.cycle.now;
   const std::size_t bytes =
       effect.row.transaction_id.size() + effect.row.payload.size() + effect.row.error.size();
@@ -141,11 +144,16 @@ void sample_drain(const AckContext& context, const AckTarget& target, const Sett
       .record_throughput(static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
 }
 
-void write(const AckContext& context, const AckTarget& target, const Settlement& settlement) {
+void write(const AckContext& context, const AckTarget& target, const PerItem<ResolvedAck>& resolved,
+           const Settlement& settlement) {
   for (const ResolvedAck* message : settlement.dead_lettered) add_dead_letter(context, target, *message);
-  if (settlement.changed)
-    context.cycle.emit(
-        CursorSet{target.pid, target.group.name, settlement.cursor, settlement.failed, target.queue.hash});
+  if (!settlement.changed) return;
+  CursorSet set{target.pid, target.group.name, settlement.cursor, settlement.failed, target.queue.hash};
+  forget_failures(context.cycle, target.queue, target.cursor, set, [&resolved](std::int64_t offset) {
+    const auto item = std::ranges::lower_bound(resolved, offset, {}, &ResolvedAck::offset);
+    return item == resolved.end() || item->offset != offset || item->status == AckStatus::completed;
+  });
+  emit_head_cursor(context.cycle, std::move(set));
 }
 
 // Sets the item outcomes. Resolved items succeed, duplicates succeed as no-ops, and the rest fail.
@@ -190,7 +198,8 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     AckItemOutcome& out = context.out.items[target.items[i]];
-    out.success = out.lease_released = offsets[i].has_value();
+    // A redriven batch may be older than the hashes, and then only the lease identifies it.
+    out.success = out.lease_released = offsets[i] || released->first < target.partition.txns_start;
     if (!out.success) out.error = kUnresolvable;
   }
   return true;
@@ -199,7 +208,7 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
 // Returns why the messages cannot become dead letters, or nothing.
 std::string_view check_dead_letters(const AckContext& context, const AckTarget& target,
                                     const std::vector<const ResolvedAck*>& messages) {
-  if (messages.empty()) return {};
+  if (messages.empty() || target.cursor.on_redriven()) return {};
   // Compaction may already have removed a record below txns_start.
   if (data_version(context.cycle.view) >= kDeadLetterInLogVersion)
     return messages.front()->offset < target.partition.txns_start ? kUnresolvable : std::string_view();
@@ -227,7 +236,7 @@ void ack_target(const AckContext& context, AckTarget& target) {
     return context.fail(target.items, error);
   set_item_outcomes(context, target, offsets, settlement);
   if (live) sample_drain(context, target, settlement);
-  write(context, target, settlement);
+  write(context, target, resolved, settlement);
 }
 
 bool knows_lease(const store::CursorRow& cursor, const store::LeaseId& lease) {
@@ -367,6 +376,7 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
   for (AckTarget& target : targets) {
     // An earlier target, with another lease in the same partition, may have moved the cursor.
     if (several_leases) target.cursor = cycle.view.cursor(target.pid, target.group.id).value();
+    to_head_cursor(target.cursor);
     ack_target(context, target);
   }
   return out;

@@ -23,6 +23,9 @@ constexpr std::array kIntegers = {
     IntegerOption{"leaseTime", &store::QueueRow::lease_time},
     IntegerOption{"retryLimit", &store::QueueRow::retry_limit},
     IntegerOption{"retryDelay", &store::QueueRow::retry_delay},
+    IntegerOption{"retryMultiplier", &store::QueueRow::retry_multiplier_permille},
+    IntegerOption{"retryDelayMax", &store::QueueRow::retry_delay_max},
+    IntegerOption{"retryJitter", &store::QueueRow::retry_jitter_permille},
     IntegerOption{"maxDeliveries", &store::QueueRow::max_deliveries},
     IntegerOption{"maxSize", &store::QueueRow::max_queue_size},
     IntegerOption{"maxQueueSize", &store::QueueRow::max_queue_size},
@@ -79,6 +82,8 @@ std::string set_integer(store::QueueRow& row, const std::string& name,
     return fmt::format("retentionSinkHoldMaxSeconds is {}, outside {} to {}", *value, kHoldSecondsMin,
                        kHoldSecondsMax);
   row.min_pop_wait_time = std::clamp(row.min_pop_wait_time, 0, kPopWaitMsMax);
+  row.retry_multiplier_permille = std::max(row.retry_multiplier_permille, store::QueueRow::kPermille);
+  row.retry_jitter_permille = std::clamp(row.retry_jitter_permille, 0, store::QueueRow::kPermille);
   row.dedup_window_seconds = std::max(row.dedup_window_seconds, 0);
   row.window_buffer_max_seconds = std::max(row.window_buffer_max_seconds, 0);
   return {};
@@ -110,6 +115,7 @@ RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
   store::QueueRow row = old && !configure.replace ? *old : store::QueueRow::configure_defaults();
   row.uuid = old ? old->uuid : configure.queue_uuid;
   row.created_at = old ? old->created_at : cycle.now;
+  if (old) row.pauses = old->pauses;
   if (std::string error = set_all(row, configure); !error.empty())
     return RequestError{ErrorCode::bad_request, std::move(error)};
   if (!old || *old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});

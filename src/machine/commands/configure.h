@@ -12,7 +12,7 @@ struct ConfigureCommand {
   std::string queue;
   bool replace = false;
   std::map<std::string, std::optional<std::int64_t>>
-      integers;  // by API name, e.g. "leaseTime"; booleans are 0 or 1
+      integers;  // by API name, e.g. "leaseTime"; booleans are 0 or 1, and fractions are in thousandths
   std::map<std::string, std::optional<std::string>> texts;  // "namespace", "task", "retentionSinkHold"
   Uuid queue_uuid;                                          // used if the queue is created
 

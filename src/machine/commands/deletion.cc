@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "machine/model/tenant_rows.h"
+#include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -23,17 +24,6 @@ std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std
     return true;
   });
   return ids;
-}
-
-void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids) {
-  std::vector<store::PartitionRow> partitions;
-  for (const Pid pid : pids) {
-    auto row = store::named_partition(cycle.view, pid);
-    if (!row) continue;
-    cycle.dedup.removed(pid, row->last_offset + 1 - row->rows_start);
-    partitions.push_back(std::move(*row));
-  }
-  plan_tombstones(cycle, partitions);
 }
 
 // Plans the purge of a tenant. It keeps no progress: each step removes the first kind of row that remains.
@@ -103,6 +93,17 @@ class PurgeStep {
 
 }  // namespace
 
+void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids) {
+  std::vector<store::PartitionRow> partitions;
+  for (const Pid pid : pids) {
+    auto row = store::named_partition(cycle.view, pid);
+    if (!row) continue;
+    cycle.dedup.removed(pid, row->last_offset + 1 - row->rows_start);
+    partitions.push_back(std::move(*row));
+  }
+  plan_tombstones(cycle, partitions);
+}
+
 std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,
                                std::uint64_t from, std::uint64_t end, std::size_t limit) {
   std::vector<Pid> pids;
@@ -148,14 +149,22 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
 GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteCommand& body) {
   GroupDeleteOutcome out;
   const bool first = body.from_pid == 0;
+  if (first && !body.keep_registration) end_pause(cycle, command, {body.queue, body.group, std::nullopt});
   if (first && !body.keep_registration && group_row(cycle.view, command.tenant, body.queue, body.group)) {
     cycle.emit(GroupDelete{command.tenant, body.queue, body.group});
     out.registration_deleted = true;
   }
   const auto pids = partitions_of(cycle.view, command.tenant, body.queue, body.from_pid, ~0ULL, kStep + 1);
   const std::size_t now = std::min(pids.size(), kStep);
+  std::size_t rows_left = kStep;
   for (std::size_t i = 0; i < now; ++i) {
-    if (!store::cursor_of(cycle.view, pids[i], body.group)) continue;
+    const auto cursor = store::cursor_of(cycle.view, pids[i], body.group);
+    if (!cursor) continue;
+    if (cursor->redrive) rows_left -= drop_redriven(cycle, pids[i], body.group, rows_left);
+    if (rows_left == 0) {
+      out.resume_from = pids[i].value;
+      return out;
+    }
     cycle.emit(CursorDelete{pids[i], body.group, store::queue_hash(command.tenant, body.queue)});
     ++out.cursors;
   }

@@ -4,6 +4,7 @@
 
 #include "machine/model/lease_expiry.h"
 #include "machine/plan/consume/pop.h"
+#include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
@@ -12,12 +13,9 @@ namespace {
 
 // Commits up to and including `last` and ends the lease.
 void settle(store::CursorRow& row, std::int64_t last) {
-  row.total_consumed += static_cast<std::uint64_t>(last - row.committed);
-  row.committed = last;
+  advance_cursor(row, last);
   clear_lease(row);
-  row.batch_retry_count = 0;
-  row.attempt_offset.reset();
-  row.attempt_count = 0;
+  reset_retry_state(row);
 }
 
 void release_undelivered(store::CursorRow& row) {
@@ -36,7 +34,11 @@ ReleaseOutcome plan(Cycle& cycle, const Command& command, const ReleaseCommand& 
     if (group == nullptr) return false;
     auto cursor = cycle.view.cursor(pid, group->id);
     if (!cursor || cursor->worker != store::LeaseId{release.lease_id}) return false;
-    if (update(*cursor)) cycle.emit(CursorSet{pid, group->name, *cursor, 0, queue->hash});
+    to_head_cursor(*cursor);
+    CursorSet set{pid, group->name, *cursor, 0, queue->hash};
+    if (!update(set.row)) return true;
+    forget_failures(cycle, *queue, *cursor, set);
+    emit_head_cursor(cycle, std::move(set));
     return true;
   };
   for (const auto& partial : release.truncated)

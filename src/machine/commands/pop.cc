@@ -19,6 +19,7 @@ constexpr double kBatchMax = 1000;
 
 // Visits the group's ready partitions round-robin, starting where the previous pop stopped.
 void collect(PopContext& pop, GroupHint& hint) {
+  if (pop.target.paused()) return;
   const Pid start = hint.next_pid;
   for (auto [from, end] : {std::pair(start, store::kPidEnd), std::pair(Pid{}, start)}) {
     while (!pop.full()) {

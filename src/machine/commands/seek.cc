@@ -35,7 +35,7 @@ std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t c
 
 }  // namespace
 
-SeekOutcome plan(Cycle& cycle, const Command& command, const SeekCommand& seek) {
+RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const SeekCommand& seek) {
   SeekOutcome out;
   out.pid_end = seek.pid_end == 0 ? cycle.log.next_pid : seek.pid_end;
   if (!queue_row(cycle.view, command.tenant, seek.queue)) return out;
@@ -49,7 +49,13 @@ SeekOutcome plan(Cycle& cycle, const Command& command, const SeekCommand& seek) 
     const auto partition = cycle.view.partition(pid);
     INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, seek.queue);
     std::int64_t committed = partition->last_offset;
-    if (seek.since_us) {
+    if (seek.offset) {
+      if (*seek.offset < partition->log_start || *seek.offset > committed + 1)
+        return RequestError{ErrorCode::bad_request,
+                            fmt::format("offset is {}, outside {} (the oldest message) to {} (the end)",
+                                        *seek.offset, partition->log_start, committed + 1)};
+      committed = *seek.offset - 1;
+    } else if (seek.since_us) {
       ColdRead cold_read;
       const auto first =
           first_retained_since(cycle.view, seek.cold, {pid, queue, *partition}, *seek.since_us, cold_read);

@@ -9,6 +9,7 @@ namespace queen::machine {
 struct SeekCommand {
   static constexpr std::size_t kCommandId = 17;
   using Outcome = struct SeekOutcome;
+  static constexpr std::size_t kOriginalFields = 7;
   static constexpr std::size_t kStep = 1'000;
   std::string queue, group;
   std::optional<std::string> partition;  // nullopt: all partitions
@@ -16,12 +17,14 @@ struct SeekCommand {
   std::uint64_t from_pid = 0;            // this and pid_end come from the previous step's outcome
   std::uint64_t pid_end = 0;
   ColdData cold;  // results of this step's earlier cold reads
+  // The next offset to read, in place of `since_us`. Codes: bad_request unless it is retained or the end.
+  std::optional<std::int64_t> offset = {};
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + (partition ? 1 : kStep)); }
   bool grows() const { return false; }
 };
-BOOST_DESCRIBE_STRUCT(SeekCommand, (), (queue, group, partition, since_us, from_pid, pid_end, cold))
+BOOST_DESCRIBE_STRUCT(SeekCommand, (), (queue, group, partition, since_us, from_pid, pid_end, cold, offset))
 
 struct SeekOutcome {
   static constexpr std::size_t kOutcomeId = 16;
@@ -59,7 +62,7 @@ BOOST_DESCRIBE_STRUCT(SubscribeOutcome, (), (rows, resume_from))
 using SeekFamily = Family<SeekCommand, SubscribeCommand>;
 
 namespace detail {
-SeekOutcome plan(Cycle&, const Command&, const SeekCommand&);
+RequestResult<SeekOutcome> plan(Cycle&, const Command&, const SeekCommand&);
 SubscribeOutcome plan(Cycle&, const Command&, const SubscribeCommand&);
 }  // namespace detail
 

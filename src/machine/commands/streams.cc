@@ -6,7 +6,9 @@
 
 #include "machine/model/lease_expiry.h"
 #include "machine/model/lease_group.h"
+#include "machine/model/retry_policy.h"
 #include "machine/plan/consume/pop.h"
+#include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/tentative_cycle.h"
 
@@ -55,24 +57,24 @@ struct StreamsCyclePlanner {
 
 void StreamsCyclePlanner::advance(store::CursorRow& row, std::int64_t to) {
   out.ack->count = to - row.committed;
-  row.total_consumed += static_cast<std::uint64_t>(to - row.committed);
-  row.committed = to;
+  advance_cursor(row, to);
 }
 
 void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
   if (row.worker && row.batch_end >= first && row.committed >= *row.batch_end) {
     row.released = store::ReleasedLease{*row.worker, row.batch_start.value_or(first), *row.batch_end};
-    // The whole batch is committed, so reset the retry state.
-    row.batch_retry_count = 0;
-    row.attempt_offset.reset();
-    row.attempt_count = 0;
+    reset_retry_state(row);
   }
   out.ack->lease_released = row.worker.has_value();
   clear_lease(row);
 }
 
 void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
-  if (queue.row && queue.row->retry_delay > 0) row.retry_at = cycle.now + queue.row->retry_delay * kMsUs;
+  row.failure = reported_failure(row.committed + 1, "a streams cycle failed", cycle.now);
+  // Cycles have no retry limit, and count only their attempts.
+  const std::uint32_t earlier = std::max(row.attempt_count, 1U) - 1;
+  const std::int64_t delay_us = queue.row ? retry_delay_us(*queue.row, earlier, body.pid, cycle.now) : 0;
+  if (delay_us > 0) row.retry_at = cycle.now + delay_us;
 }
 
 std::optional<Rollback> StreamsCyclePlanner::ack() {
@@ -88,6 +90,8 @@ std::optional<Rollback> StreamsCyclePlanner::ack() {
   if (ack.completed && !(cursor && cursor->batch_end))
     return Rollback{"no_batch", "the group has no leased batch in this partition"};
   if (!cursor) return std::nullopt;
+  to_head_cursor(*cursor);
+  const store::CursorRow before = *cursor;
   out.ack = StreamsCycleOutcome::Acked{};
   const std::int64_t first = cursor->committed + 1;
   if (ack.completed && body.release_lease) {
@@ -98,7 +102,6 @@ std::optional<Rollback> StreamsCyclePlanner::ack() {
     if (ack.count > 0) {
       advance(*cursor, cursor->committed + std::min(ack.count, left));
       cursor->batch_start = cursor->batch_start.value_or(first);
-      if (cursor->attempt_offset) cursor->attempt_offset = cursor->committed + 1;
     }
     // Release the lease if no message remains in it.
     if (cursor->committed >= *cursor->batch_end) end_lease(*cursor, first);
@@ -106,7 +109,9 @@ std::optional<Rollback> StreamsCyclePlanner::ack() {
     if (ack.failed && cursor->batch_end >= first) delay_retry(*cursor);
     end_lease(*cursor, first);
   }
-  cycle.emit(CursorSet{body.pid, group, std::move(*cursor), 0, queue.hash});
+  CursorSet set{body.pid, group, std::move(*cursor), 0, queue.hash};
+  forget_failures(cycle, queue, before, set);
+  emit_head_cursor(cycle, std::move(set));
   return std::nullopt;
 }
 
@@ -124,6 +129,7 @@ StreamsClaimOutcome::Status claim_status(const store::Partition& partition,
                                          const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
   using Status = StreamsClaimOutcome::Status;
   if (cursor && lease_live(*cursor, now_us)) return Status::busy;
+  if (cursor && cursor->redrive) return Status::backlog;
   const std::int64_t next = cursor ? cursor->committed + 1 : 0;
   if (std::max(next, partition.log_start) <= partition.last_offset) return Status::backlog;
   return cursor ? Status::claimed : Status::missing;
@@ -191,6 +197,8 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
     result.name = cycle.view.partition_name(pid);
     auto cursor = store::cursor_of(cycle.view, pid, group);
     result.status = claim_status(cycle.view.partition(pid).value(), cursor, cycle.now);
+    if (queue->row && (queue->row->pauses.stops(group.view()) || queue->row->pauses.stops(pid)))
+      result.status = StreamsClaimOutcome::Status::busy;
     if (result.status != StreamsClaimOutcome::Status::claimed) continue;
     clear_lease(*cursor);
     cursor->batch_end = cursor->committed;

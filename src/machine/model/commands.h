@@ -7,12 +7,14 @@
 #include "machine/commands/ack.h"
 #include "machine/commands/admin.h"
 #include "machine/commands/configure.h"
+#include "machine/commands/controls.h"
 #include "machine/commands/dead_letters.h"
 #include "machine/commands/deletion.h"
 #include "machine/commands/kv.h"
 #include "machine/commands/leases.h"
 #include "machine/commands/pop.h"
 #include "machine/commands/push.h"
+#include "machine/commands/redrive.h"
 #include "machine/commands/retention.h"
 #include "machine/commands/seek.h"
 #include "machine/commands/streams.h"
@@ -24,10 +26,10 @@
 namespace queen::machine {
 namespace detail {
 
-using AllCommands =
-    boost::mp11::mp_append<AckFamily, AdminFamily, ConfigureFamily, DeadLetterFamily, DeletionFamily,
-                           KvFamily, LeaseFamily, PopFamily, PushFamily, RetentionFamily, SeekFamily,
-                           StreamsFamily, TimerFamily, TraceFamily, TransactionFamily>;
+using AllCommands = boost::mp11::mp_append<AckFamily, AdminFamily, ConfigureFamily, ControlFamily,
+                                           DeadLetterFamily, DeletionFamily, KvFamily, LeaseFamily, PopFamily,
+                                           PushFamily, RedriveFamily, RetentionFamily, SeekFamily,
+                                           StreamsFamily, TimerFamily, TraceFamily, TransactionFamily>;
 
 template <class Body>
 using OutcomeOf = typename Body::Outcome;

@@ -24,6 +24,9 @@ BOOST_DESCRIBE_STRUCT(CursorSet, (), (pid, group, row, failed_delta))
 BOOST_DESCRIBE_STRUCT(CursorDelete, (), (pid, group))
 BOOST_DESCRIBE_STRUCT(DlqInsert, (), (dlq_id, tenant, queue, row))
 BOOST_DESCRIBE_STRUCT(DlqDelete, (), (tenant, queue, dlq_id))
+BOOST_DESCRIBE_STRUCT(RedriveSet, (), (key, row))
+BOOST_DESCRIBE_STRUCT(RedrivenInsert, (), (pid, group, offset, transaction_id))
+BOOST_DESCRIBE_STRUCT(RedrivenDelete, (), (pid, group, first, last))
 BOOST_DESCRIBE_STRUCT(Watermark, (),
                       (pid, log_start, txns_start, rows_start, retained_bytes, oldest_live_at,
                        dead_letters_max))

@@ -23,14 +23,16 @@ namespace queen::machine {
 
 // The data version says which effects, rows and messages may be in use (docs/formats/entry.md). This build
 // opens data from kDataVersionMin to kDataVersion. A cluster uses the highest version that all members read.
-inline constexpr std::uint32_t kDataVersionMin = 9, kDataVersion = 10;
+inline constexpr std::uint32_t kDataVersionMin = 9, kDataVersion = 11;
 // From this data version on, a dead letter refers to its message in the log instead of holding a copy.
 inline constexpr std::uint32_t kDeadLetterInLogVersion = 10;
+// This one added full messages, backoff, pauses and the other controls, and redrive.
+inline constexpr std::uint32_t kControlsVersion = 11;
 
 struct EffectKind {
   std::uint16_t id = 0;  // never changes and is never reused
   // For each version of the effect from 1, the data version that added it; 0 if there is no such version.
-  std::array<std::uint32_t, 5> added_in = {};
+  std::array<std::uint32_t, 6> added_in = {};
 };
 
 inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
@@ -47,11 +49,11 @@ struct Noop {
   static constexpr EffectKind kKind{0, {1}};
 };
 struct QueueUpsert {
-  static constexpr EffectKind kKind{1, {1, 3, 5}};
+  static constexpr EffectKind kKind{1, {1, 3, 5, kControlsVersion}};
   std::string tenant, queue;
   store::QueueRow row;
 };
-// Removes a queue with its groups, partition names, dead letters and counters. Its partitions
+// Removes a queue with its groups, partition names, dead letters, redrives and counters. Its partitions
 // are marked as garbage, and DeleteChunk removes their remaining rows later.
 struct QueueDelete {
   static constexpr EffectKind kKind{2, {2}};
@@ -94,7 +96,7 @@ struct Append {
 };
 
 struct CursorSet {
-  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5}};
+  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5, kControlsVersion}};
   Pid pid;
   SharedBytes group;
   store::CursorRow row;
@@ -119,6 +121,29 @@ struct DlqDelete {
   std::string tenant, queue;
   Uuid dlq_id;
 };
+// Without a row the redrive is deleted.
+struct RedriveSet {
+  static constexpr EffectKind kKind{40, {kControlsVersion}};
+  store::RedriveKey key;
+  std::optional<store::RedriveRow> row;
+};
+// Marks a message for another delivery to one group, and keeps it in the log until then. The command counts
+// it in the group's cursor. Ignored if the partition does not exist.
+struct RedrivenInsert {
+  static constexpr EffectKind kKind{41, {kControlsVersion}};
+  Pid pid;
+  std::string group;
+  std::int64_t offset = 0;
+  std::string transaction_id;
+  std::uint64_t queue_id = 0;  // not encoded
+};
+struct RedrivenDelete {
+  static constexpr EffectKind kKind{42, {kControlsVersion}};
+  Pid pid;
+  std::string group;
+  std::int64_t first = 0, last = 0;  // offsets, both inclusive
+  std::uint64_t queue_id = 0;        // not encoded
+};
 // Advances the first retained offset of a partition's payloads (log_start), transaction id hashes
 // (txns_start) and append rows (rows_start). Lower values and missing partitions are ignored.
 struct Watermark {
@@ -141,7 +166,7 @@ struct KvDelete {
   static constexpr EffectKind kKind{14, {1}};
   std::string tenant, ns, key;
 };
-// Detaches partitions from a queue that is being deleted. Removes their names, and marks
+// Detaches partitions from their queue. Removes their names, and marks
 // their other rows as garbage.
 struct GarbageAdd {
   static constexpr EffectKind kKind{27, {2}};
@@ -150,7 +175,7 @@ struct GarbageAdd {
   std::vector<Pid> pids;
 };
 // Removes up to `limit` rows of garbage partitions, in this order: cursors and leases, dead-letter positions,
-// append rows, streams state, and the garbage row, which records the progress.
+// redriven messages, append rows, streams state, and the garbage row, which records the progress.
 struct DeleteChunk {
   static constexpr EffectKind kKind{28, {2}};
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
@@ -246,12 +271,12 @@ struct TenantPurge {
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
 };
 
-using Effect =
-    std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
-                 Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark, KvPut, KvDelete,
-                 GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert, TimerDelete, TimerBackoff,
-                 StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
-                 EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge>;
+using Effect = std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate,
+                            PartitionDelete, Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark,
+                            KvPut, KvDelete, GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert,
+                            TimerDelete, TimerBackoff, StreamsQueryUpsert, StreamsStatePut,
+                            StreamsStateDelete, FlagSet, QuotaSet, EphemeralConfigSet, EphemeralConfigDelete,
+                            MembershipSet, TenantPurge, RedriveSet, RedrivenInsert, RedrivenDelete>;
 
 // Returns the id of the effect's kind.
 std::uint16_t kind_of(const Effect& effect);

@@ -130,9 +130,10 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
   if (std::min({partition.log_start, partition.txns_start, partition.rows_start}) <= partition.last_offset)
     return false;
   if (count_rows(view, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), 1) > 0) return false;
+  if (const auto& queue = view.queue(partition.queue)->row; queue && queue->pauses.stops(pid)) return false;
   bool idle = true;
   view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
-    idle = cursor_idle(cursor, before);
+    idle = !cursor.redrive && cursor_idle(cursor, before);
     return idle;
   });
   // Streams state keeps the partition alive: open windows wait indefinitely for its next message.

@@ -18,4 +18,23 @@ inline bool keeps_dead_letters(const store::QueueRow& queue) {
   return queue.dead_letter_queue || queue.dlq_after_max_retries;
 }
 
+// Returns for how long a failure holds a partition back, after `earlier_failures` of the same batch. It is at
+// most 2^31 ms. The jitter is a hash of the last two arguments, so that the planner needs no randomness.
+std::int64_t retry_delay_us(const store::QueueRow& queue, std::uint32_t earlier_failures, Pid pid,
+                            std::int64_t now_us);
+
+// Returns the failure that a consumer has reported, with its error cut at a UTF-8 boundary.
+store::DeliveryFailure reported_failure(std::int64_t offset, std::string_view error, std::int64_t now_us);
+
+// Returns the latest failure of a message that the cursor has not settled. That may be the expiry of the
+// lease that it still holds.
+std::optional<store::DeliveryFailure> last_failure(const store::CursorRow& cursor, std::int64_t now_us);
+
+// Makes a stored cursor a head cursor (plan/consume/redriven.h). It changes only if it is on_redriven().
+inline void to_head_cursor(store::CursorRow& row) {
+  if (!row.on_redriven()) return;
+  row.committed = row.redrive->head - 1;
+  if (row.worker) row.batch_end = row.redrive->batch_end;
+}
+
 }  // namespace queen::machine

@@ -59,6 +59,15 @@ std::uint64_t data_version(const View& view) {
   return must(meta_number(view, store::kMetaClusterVersion, kDataVersion));
 }
 
+std::optional<RequestError> require_data_version(const View& view, std::string_view feature) {
+  const std::uint64_t version = data_version(view);
+  if (version >= kControlsVersion) return std::nullopt;
+  return RequestError{ErrorCode::retry,
+                      fmt::format("the request needs data version {} for {}, and the cluster has {}; every "
+                                  "node must be upgraded first; nothing was changed",
+                                  kControlsVersion, feature, version)};
+}
+
 std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix, std::size_t count_max) {
   std::size_t count = 0;
   view.scan(keyspace, prefix, {}, [&](BytesView, BytesView) { return ++count < count_max; });

@@ -111,6 +111,13 @@ struct WellFormedCheck {
     return non_empty(effect.tenant, effect.queue) && !effect.row.group.empty() &&
            effect.row.offset >= (effect.row.in_log ? 0 : -1);
   }
+  bool operator()(const RedriveSet& effect) const { return non_empty(effect.key.tenant, effect.key.queue); }
+  bool operator()(const RedrivenInsert& effect) const {
+    return effect.pid.value != 0 && !effect.group.empty() && effect.offset >= 0;
+  }
+  bool operator()(const RedrivenDelete& effect) const {
+    return effect.pid.value != 0 && !effect.group.empty() && effect.first <= effect.last;
+  }
   bool operator()(const KvPut& effect) const {
     return non_empty(effect.ns, effect.key) && effect.row.version > 0;
   }

@@ -21,25 +21,29 @@ bool is_one_of(const auto& variant) {
 
 // A deletion may leave garbage rows and tombstones. Timers that cannot fire would hold up those of other
 // tenants, so timers.cc postpones them instead. The sink must commit before retention removes its messages.
+// A redrive replaces dead letters, and is how a tenant at its limit gets rid of them.
 bool is_exempt(const Command& command) {
   if (const auto* kv = std::get_if<KvCommand>(&command.body))
     return std::ranges::all_of(kv->ops, [](const KvOp& op) { return op.ns == kSinkNamespace; });
-  return is_one_of<QueueDeleteCommand, GroupDeleteCommand, GarbageCommand, TenantPurgeCommand,
-                   RetentionCommand, EvictRowsCommand, TimerFireCommand, QuotaCommand>(command.body);
+  return is_one_of<QueueDeleteCommand, GroupDeleteCommand, GarbageCommand, TenantPurgeCommand, PurgeCommand,
+                   RetentionCommand, EvictRowsCommand, TimerFireCommand, QuotaCommand, RedriveStepCommand>(
+      command.body);
 }
 
 // A queue's options are among these, because they turn on retention.
 bool may_use_reserve(const Effect& effect) {
-  return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, QueueUpsert, KvDelete, TimerDelete,
-                   StreamsStateDelete>(effect);
+  return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, KvDelete,
+                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete>(effect);
 }
 
-// Only the metadata of a position can make a cursor grow by more than a lease.
+// Only the metadata of a position can make a cursor grow by more than a lease and an error.
 bool only_moves_cursors(const Command& command, std::span<const Effect> effects,
                         const store::Overlay::Growth& growth) {
   const auto* transaction = std::get_if<TransactionCommand>(&command.body);
   return (transaction == nullptr || transaction->positions.empty()) && !growth.adds_cursor &&
-         std::ranges::all_of(effects, [](const Effect& effect) { return is_one_of<CursorSet>(effect); });
+         std::ranges::all_of(effects, [](const Effect& effect) {
+           return is_one_of<CursorSet, RedrivenDelete, DlqDelete>(effect);
+         });
 }
 
 }  // namespace

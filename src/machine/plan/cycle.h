@@ -104,6 +104,11 @@ std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const Pus
 
 // Returns the error for dead letters whose item has none: the first error of any nack. May point into `ack`.
 std::string_view common_error(const AckCommand& ack);
+// Must precede the effect that deletes these partitions of one queue.
+void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids);
+// Ends the pause, if there is one, of a group or partition that is about to be deleted.
+void end_pause(Cycle& cycle, const Command& command, PauseCommand pause);
+
 // Writes tombstones for the sinks that mirror the queue. All `partitions` must belong to the same queue.
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
 

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 #include <set>
 
+#include "machine/model/mirrors.h"
 #include "machine/model/sink_keys.h"
 #include "machine/plan/cycle.h"
 
@@ -16,26 +16,6 @@ namespace {
 constexpr std::int64_t kTombstoneLifetimeUs = kSecondUs * 86'400 * 30;
 // A new row is started once the current one exceeds this size.
 constexpr std::size_t kTombstoneBytes = 32 << 10;
-constexpr std::size_t kMirrorsPerPrefixMax = 8;
-constexpr std::size_t kMirrorRowsScannedMax = 1024;
-
-std::set<std::string> sinks_mirroring(const View& view, std::string_view tenant, std::string_view queue) {
-  std::set<std::string> sinks;
-  for (const std::string& name : {std::string(kMirrorAllPrefix), mirror_prefix(queue)}) {
-    const Bytes prefix = store::kv_prefix(tenant, kSinkNamespace) + name;
-    // The newest registrations win, so that retired sinks do not displace the running one.
-    std::map<std::uint64_t, std::string> by_version;
-    std::size_t rows = 0;
-    view.scan(Keyspace::kv, prefix, {}, [&](BytesView key, BytesView value) {
-      if (key.size() - prefix.size() <= kSinkNameBytesMax)
-        by_version.emplace(must(store::KvRow::decode(value)).version, key.substr(prefix.size()));
-      if (by_version.size() > kMirrorsPerPrefixMax) by_version.erase(by_version.begin());
-      return ++rows < kMirrorRowsScannedMax;
-    });
-    for (auto& [version, sink] : by_version) sinks.insert(std::move(sink));
-  }
-  return sinks;
-}
 
 }  // namespace
 

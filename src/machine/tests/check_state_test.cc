@@ -53,6 +53,24 @@ TEST(CheckState, DetectsMissingRows) {
   }
 }
 
+TEST(CheckState, DetectsARedrivenMessageOrItsCursorAlone) {
+  Node node;
+  use(node);
+  const Uuid job = testing::numbered_uuid(1000);
+  const Bytes dead_letter(node.store.last_at_or_below(Keyspace::dlq, {}, "\xFF").value().key);
+  node.one<RedriveOutcome>(RedriveStartCommand{"q", job, {}, 1, 1});
+  node.now += testing::kSecond;
+  node.one<RedriveStepOutcome>(RedriveStepCommand{"q", job, {store::parse_dlq_key(dead_letter)->dlq_id}});
+  EXPECT_TRUE(check(node.store).empty());
+  for (const Keyspace lost : {Keyspace::redriven, Keyspace::cursors}) {
+    store::Store damaged;
+    ASSERT_TRUE(store::reload(node.store, damaged, [&](Keyspace keyspace) { return keyspace != lost; }));
+    const auto found = check(damaged);
+    ASSERT_EQ(found.size(), 1u) << name_of(lost);
+    EXPECT_EQ(found[0].keyspace, lost == Keyspace::cursors ? "redriven" : "cursors");
+  }
+}
+
 TEST(CheckState, DetectsACachedQueueOrGroupWithoutItsRow) {
   for (const Keyspace lost : {Keyspace::queues, Keyspace::groups}) {
     Node node;

@@ -74,6 +74,19 @@ TEST(EntryCodec, EncodesATenantPurgeExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_8_purge.hex"));
 }
 
+TEST(EntryCodec, EncodesARedriveExactlyAsGolden) {
+  const store::RedriveRow row{
+      {"g", "p", "timeout", "no <n>", 1, 2, {numbered_uuid(3)}}, 4, 5, 6, 7, 8, 9, 10};
+  store::CursorRow cursor;
+  cursor.redrive = store::RedriveCursor{1, 2, 3, 4, 5};
+  Entry entry;
+  entry.effects = {RedriveSet{{store::RedriveState::cancelled, kTenant, "q", numbered_uuid(2)}, row},
+                   RedrivenInsert{Pid{41}, "g", 7, "t-7"}, RedrivenDelete{Pid{41}, "g", 5, 6},
+                   CursorSet{Pid{41}, "g", cursor}};
+  entry.commands = {{numbered_uuid(1), 0, 4}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_11_redrive.hex"));
+}
+
 TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {
   const Bytes body = body_of(entry_with_recorded_outcome());
   EXPECT_EQ(appends_of(framed(body))->size(), 1U);

@@ -42,6 +42,8 @@ class Commands {
   explicit Commands(Node& node) : node_(node) {}
 
   Command next() {
+    if (*rc::gen::element(false, false, true))
+      return node_.dead_letters() > 0 && *rc::gen::arbitrary<bool>() ? redrive() : control();
     switch (*rc::gen::inRange(0, 21)) {
       case 0:
       case 1:
@@ -126,9 +128,11 @@ class Commands {
       if (lease.group != ack.group) continue;
       const auto first = static_cast<std::int64_t>(lease.claim.first);
       const auto append = store::append_at(node_.store, lease.claim.pid, first);
-      AckItem item = node_.ack_item(lease.claim.pid, "?",
-                                    *rc::gen::element(AckStatus::completed, AckStatus::dlq), lease.id);
-      if (append) item.hash = append->hash_at(first);
+      AckItem item = node_.ack_item(
+          lease.claim.pid, "?", *rc::gen::element(AckStatus::completed, AckStatus::dlq, AckStatus::failed),
+          lease.id);
+      const Bytes redriven = store::redriven_key(lease.claim.pid, lease.group, first);
+      if (append && !node_.store.find(Keyspace::redriven, redriven)) item.hash = append->hash_at(first);
       ack.items.push_back(std::move(item));
     }
     leases_.clear();
@@ -147,6 +151,47 @@ class Commands {
     replay.copy.batches.push_back(batch_of(queue(), "p1", {"dlq:" + replay.dlq_id.str()}));
     return node_.command(std::move(replay));
   }
+  Command control() {
+    const std::string name = queue(), partition = *rc::gen::element<std::string>("p1", "p2");
+    const auto maybe = [](std::string text) {
+      return *rc::gen::arbitrary<bool>() ? std::optional(std::move(text)) : std::nullopt;
+    };
+    const int kind = *rc::gen::element(0, 0, 0, 0, 1, 1, 2, 3);
+    if (kind == 1) {
+      PauseCommand body{name, maybe(group()), {}, *rc::gen::arbitrary<bool>()};
+      if (!body.group) body.partition = maybe(partition);
+      return node_.command(body);
+    }
+    if (kind == 2) return node_.command(PurgeCommand{name, maybe(partition)});
+    if (kind == 3)
+      return node_.command(SeekCommand{name, group(), partition, {}, 0, 0, {}, *rc::gen::inRange(0, 6)});
+    using Action = UnblockCommand::Action;
+    UnblockCommand body{
+        name, partition, group(),
+        *rc::gen::element(Action::dead_letter, Action::dead_letter, Action::skip, Action::release)};
+    const auto row =
+        leases_.empty() ? std::nullopt : store::named_partition(node_.store, leases_.back().claim.pid);
+    if (!row) return node_.command(body);
+    const Lease& lease = leases_.back();
+    body = {row->queue, row->partition, lease.group, body.action};
+    body.message =
+        UnblockCommand::Message{lease.claim.pid, static_cast<std::int64_t>(lease.claim.first), "?"};
+    return node_.command(body);
+  }
+
+  // Starts, advances or cancels a redrive of the last queue that has dead letters.
+  Command redrive() {
+    const auto dead =
+        store::parse_dlq_key(node_.store.last_at_or_below(Keyspace::dlq, {}, "\xFF").value().key).value();
+    for (const RedriveOutcome& job : redrives_of(node_.store, kTenant)) {
+      if (job.key.queue != dead.queue || job.key.state != store::RedriveState::running) continue;
+      if (*rc::gen::inRange(0, 8) == 7) return node_.command(RedriveCancelCommand{job.key.id});
+      return node_.command(
+          RedriveStepCommand{dead.queue, job.key.id, {dead.dlq_id}, *rc::gen::element(1U, 1U, 0U)});
+    }
+    return node_.command(RedriveStartCommand{dead.queue, numbered_uuid(node_.next_uuid++), {}, 100, 1});
+  }
+
   Command trace() {
     TraceCommand trace;
     if (*rc::gen::arbitrary<bool>()) trace.pid = Pid{*rc::gen::inRange<std::uint64_t>(1, 4)};
@@ -192,6 +237,8 @@ void configure(Node& node) {
   for (const char* queue : {"q", "r"})
     node.configure({{"retentionEnabled", 1},
                     {"retentionSeconds", 20},
+                    {"retryMultiplier", 4000},
+                    {"retryJitter", 500},
                     {"completedRetentionSeconds", 5},
                     {"dedupWindowSeconds", 15}},
                    queue);

@@ -212,7 +212,7 @@ TEST_F(Retention, AnEmptiedPartitionRetainsNothing) {
   EXPECT_FALSE(partition().oldest_live_at);
   EXPECT_EQ(node.store.rows(Keyspace::txns), 0U);
   EXPECT_TRUE(node.pop().claims.empty());
-  EXPECT_EQ(node.cursor(pid)->committed, 11);
+  EXPECT_FALSE(node.cursor(pid)) << "a pop does not visit an empty partition that its group never read";
   EXPECT_FALSE(node.pending(pid));
   // Offsets and counters continue with the next push.
   EXPECT_EQ(node.push("p", {"z"}).items[0].offset, 12U);

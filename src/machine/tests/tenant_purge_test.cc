@@ -51,12 +51,17 @@ class TenantPurgeTest : public ::testing::Test {
     return node_.one<PushOutcome>(std::move(push), tenant).batches.at(0).pid;
   }
 
-  // Leaves a dead letter and a lease.
+  // Leaves a dead letter, a running redrive and a lease on a redriven message.
   void consume(const std::string& tenant, Pid pid) {
-    node_.one<PopOutcome>(node_.pop_command(1), tenant);
+    node_.one<PopOutcome>(node_.pop_command(2), tenant);
     AckCommand ack;
-    ack.items.push_back(node_.ack_item(pid, "a", AckStatus::dlq, node_.last_lease));
-    node_.one<AckOutcome>(std::move(ack), tenant);
+    for (const char* id : {"a", "b"})
+      ack.items.push_back(node_.ack_item(pid, id, AckStatus::dlq, node_.last_lease));
+    node_.one<AckOutcome>(ack, tenant);
+    const Uuid redrive = uuid();
+    node_.one<RedriveOutcome>(RedriveStartCommand{"q", redrive, {}, 1, 2, 0}, tenant);
+    node_.now += kSecond;
+    node_.one<RedriveStepOutcome>(RedriveStepCommand{"q", redrive, {ack.items[0].dlq_id}, 1, 0}, tenant);
     node_.one<PopOutcome>(node_.pop_command(1), tenant);
   }
 

@@ -56,7 +56,10 @@ class StateCheck {
     each(Keyspace::meta, [&](BytesView key, BytesView value) { meta(key, value); });
     each(Keyspace::partitions, [&](BytesView key, BytesView value) { partition(key, value); });
     each(Keyspace::groups, [&](BytesView key, BytesView) { group(key); });
-    each(Keyspace::cursors, [&](BytesView key, BytesView) { cursor(key); });
+    each(Keyspace::queues, [&](BytesView key, BytesView value) { paused_partitions(key, value); });
+    each(Keyspace::cursors, [&](BytesView key, BytesView value) { cursor(key, value); });
+    each(Keyspace::redriven, [&](BytesView key, BytesView) { redriven(key); });
+    each(Keyspace::redrives, [&](BytesView key, BytesView) { redrive(key); });
     append_rows();
     each(Keyspace::dlq, [&](BytesView key, BytesView value) { dead_letter(key, value); });
     each(Keyspace::dlq_by_pos, [&](BytesView key, BytesView value) { dead_letters_at(key, value); });
@@ -155,10 +158,49 @@ class StateCheck {
            "its queue does not exist");
   }
 
-  void cursor(BytesView key) {
+  // A deletion of the queue removes its partitions before its row, so a paused one may be gone.
+  void paused_partitions(BytesView key, BytesView value) {
+    const auto name = store::parse_queue_key(key);
+    const auto row = store::QueueRow::decode(value);
+    if (!name || !row) return;
+    for (const store::PartitionPause& paused : row->pauses.partitions)
+      if (const auto partition = partition_of(paused.pid))
+        expect(partition->tenant == name->tenant && partition->queue == name->queue, key,
+               fmt::format("it pauses partition {} of another queue", paused.pid.value));
+  }
+
+  void cursor(BytesView key, BytesView value) {
     const auto name = store::parse_cursor_key(key);
     if (!name || is_garbage(name->pid)) return;
     expect(view_.partition(name->pid).has_value(), key, "its partition does not exist");
+    const auto row = store::CursorRow::decode(value);
+    if (!row || !row->redrive) return;
+    const std::size_t rows =
+        count_rows(view_, Keyspace::redriven, store::redriven_prefix(name->pid, name->group));
+    expect(rows > 0 && rows == row->redrive->waiting, key,
+           fmt::format("it counts {} redriven messages, but there are {}", row->redrive->waiting, rows));
+    if (!row->on_redriven()) return;
+    for (const std::int64_t offset :
+         {row->redrive->head, row->worker ? row->redrive->batch_end : row->redrive->head})
+      expect(has(Keyspace::redriven, store::redriven_key(name->pid, name->group, offset)), key,
+             fmt::format("it delivers offset {}, which is not redriven", offset));
+    expect(!row->worker || row->batch_end == row->committed, key,
+           "it leases both redriven and unread messages");
+  }
+
+  void redriven(BytesView key) {
+    const auto name = store::parse_redriven_key(key);
+    if (!name || is_garbage(name->pid)) return;
+    const auto partition = view_.partition(name->pid);
+    if (!partition || name->offset > partition->last_offset) return report(key, "its message does not exist");
+    const auto row = store::cursor_of(view_, name->pid, name->group);
+    expect(row && row->redrive, key, "no cursor counts it, so it will not be delivered");
+  }
+
+  void redrive(BytesView key) {
+    if (const auto name = store::parse_redrive_key(key))
+      expect(has(Keyspace::queues, store::queue_key(name->tenant, name->queue)), key,
+             "its queue does not exist");
   }
 
   // Checks that each partition's append rows are contiguous from rows_start to last_offset.

@@ -24,6 +24,7 @@ class FixedMetrics final : public broker::Metrics {
   std::vector<broker::QueueOpsRow> queue_rows(const std::string&, std::int64_t, std::int64_t) const override {
     return {};
   }
+  std::vector<broker::LagPoint> lag_history(const broker::LagQuery&) const override { return {}; }
   std::shared_ptr<const broker::StateSample> state() const override { return nullptr; }
 };
 

@@ -11,6 +11,7 @@
 
 #include "base/hash.h"
 #include "base/invariant.h"
+#include "base/message_content.h"
 #include "qlog/format/file_scan.h"
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
@@ -654,6 +655,8 @@ Status check_content(const Record& record) {
     if (xxh3_128(frame.transaction_id).view() != record.hashes().substr(i * 16, 16))
       return Error{Errc::corrupt,
                    fmt::format("hash {} of {} does not match its transaction id", i, record.count)};
+    if (!MessageContent::decode(frame.payload))
+      return Error{Errc::corrupt, fmt::format("extended payload {} of {} is malformed", i, record.count)};
     // Payloads are compressed before encryption, so an encrypted one cannot be checked without the key.
     if (!frame.payload_zstd || frame.encrypted) continue;
     if (const auto text = decompress_payload(frame.payload); !text)

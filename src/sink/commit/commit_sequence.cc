@@ -306,7 +306,12 @@ Task<std::optional<RunStop>> CommitSequence::store_intent(const Intent& intent) 
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
-  const WindowFormat format = upload.spec.format;
+  WindowFormat& format = upload.spec.format;
+  // The intent need not say this: a redo has the same pointer, and it keeps the stored objects unless it has
+  // the same records too.
+  format.message_columns =
+      pointer_.message_columns || needs_message_columns(*action.plan) ||
+      std::ranges::any_of(upload.kept, [](const auto& kept) { return kept.second.message_columns; });
   const SinkContext& sink = context_.sink;
   Manifest manifest = begin_manifest(*action.plan, format, sink.unit.sink, context_.path,
                                      lake::writer_string(format.kind, sink.version));
@@ -469,6 +474,7 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   next.manifest = finished_->key;
   next.records = manifest.records;
   next.bytes = manifest.bytes;
+  if (manifest.message_columns) next.message_columns = true;
   if (manifest.columns.size() > next.columns.size()) next.columns = manifest.columns;
   if (context_.sink.unit.table == TableFormat::iceberg) {
     auto table = co_await table_.append(pointer_, manifest);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/message_content.h"
 #include "lake/record_reader.h"
 #include "s3/digests.h"
 #include "sink/format/json_limit.h"
@@ -42,6 +43,7 @@ Result<StoredObject> decode_object(const std::string& key, const Bytes& body, La
                      record.transaction_id.size() + (record.payload ? record.payload->size() : 0);
     if (held_bytes > memory_bytes_max || decoded_bytes / kDecodedPerMemoryByte > memory_bytes_max)
       return Error{Errc::corrupt, fmt::format("its records exceed the size limit{}", kSizeLimitRemedy)};
+    if (record.payload && is_extended_payload(*record.payload)) out.message_columns = true;
     out.min_ts = std::min(out.min_ts.value_or(record.ts), record.ts);
     out.max_ts = std::max(out.max_ts.value_or(record.ts), record.ts);
   }

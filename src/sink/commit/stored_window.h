@@ -24,6 +24,7 @@ struct StoredObject {
   ManifestObject entry;
   OffsetRanges offsets;
   std::optional<std::int64_t> min_ts, max_ts;  // µs; unset if there are no records
+  bool message_columns = false;                // a record has a value in one of them
 };
 
 // Downloads and decodes one object or manifest. Retries transient errors. Fails if it is absent or damaged.

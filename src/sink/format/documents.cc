@@ -46,10 +46,11 @@ struct PointerDocument {
   std::uint64_t records = 0, bytes = 0;
   std::int64_t committed_at_ms = 0;
   wire::Omitted<std::string> table{};
+  wire::Omitted<bool> message_columns{};
   wire::Omitted<JsonValue> columns{};
 };
 BOOST_DESCRIBE_STRUCT(PointerDocument, (),
-                      (k, t_end, manifest, records, bytes, committed_at_ms, table, columns))
+                      (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns))
 
 struct StartDocument {
   static constexpr bool kAllRequired = true;
@@ -151,6 +152,7 @@ std::string encode(const Committed& committed) {
   PointerDocument out{committed.k,     iso_micros(committed.t_end), committed.manifest, committed.records,
                       committed.bytes, committed.committed_at_ms};
   if (!committed.table.empty()) out.table = committed.table;
+  if (committed.message_columns) out.message_columns = true;
   return stored_form(out, columns_or_empty(committed.columns));
 }
 
@@ -166,9 +168,15 @@ Result<Committed> parse_committed(std::string_view json) {
   const auto columns = in->columns ? lake::parse_columns(in->columns->text) : lake::Columns();
   if (!columns) return corrupt("has invalid columns: " + columns.error().what);
   if (in->k == 0) return corrupt("has k 0, but windows are numbered from 1");
-  return Committed{
-      in->k,   *t_end, in->manifest, in->records, in->bytes, in->committed_at_ms, in->table.value_or(""),
-      *columns};
+  return Committed{in->k,
+                   *t_end,
+                   in->manifest,
+                   in->records,
+                   in->bytes,
+                   in->committed_at_ms,
+                   in->table.value_or(""),
+                   *columns,
+                   in->message_columns.value_or(false)};
 }
 
 std::string encode_start(std::int64_t t_start) {

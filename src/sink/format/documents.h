@@ -50,6 +50,7 @@ struct WindowFormat {
   lake::Kind kind;
   Layout layout = Layout::merged;
   lake::Columns columns = {};
+  bool message_columns = false;  // not in the intent: it follows from the commit pointer and the records
 };
 Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer);
 // Returns the format that a redo must use, regardless of the current settings. Errors: invalid, naming the
@@ -66,7 +67,8 @@ struct Committed {
   // The location of the Iceberg table's metadata file; empty if there is no table. The table is behind `k`
   // while it is turned off or adopts earlier windows.
   std::string table = {};
-  lake::Columns columns = {};  // the typed columns in use, which later windows can only extend
+  lake::Columns columns = {};    // the typed columns in use, which later windows can only extend
+  bool message_columns = false;  // once a window has them, all later ones do
   bool operator==(const Committed&) const = default;
 };
 

@@ -59,13 +59,14 @@ struct ManifestDocument {
   Omitted<std::vector<LostEntry>> lost{};
   Omitted<JsonValue> columns{};
   Omitted<std::vector<std::uint64_t>> misfits{};
+  Omitted<bool> message_columns{};
   Omitted<std::string> previous{};
   std::string writer{}, committed_at{};
 };
 BOOST_DESCRIBE_STRUCT(ManifestDocument, (),
                       (sink, tenant, queue, k, t_start, t_end, format, compression, layout, objects, records,
-                       bytes, partitions, min_ts, max_ts, lost, columns, misfits, previous, writer,
-                       committed_at))
+                       bytes, partitions, min_ts, max_ts, lost, columns, misfits, message_columns, previous,
+                       writer, committed_at))
 
 Error corrupt_manifest(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
@@ -93,7 +94,7 @@ Status from_object_entry(ObjectEntry in, ManifestObject& out) {
   if (!in.statistics) return {};
   for (const auto& [id, bytes, nulls, lower, upper] : *in.statistics) {
     const int previous_id = out.statistics.empty() ? 0 : out.statistics.back().field_id;
-    if (id <= previous_id || id >= lake::typed_field_id(lake::kColumnsMax))
+    if (id <= previous_id || id > lake::kFieldIdMax)
       return corrupt_manifest("has statistics with an invalid id");
     for (const auto* bound : {&lower, &upper})
       if (*bound && (*bound)->size() > kManifestBoundBytesMax)
@@ -125,6 +126,7 @@ std::string encode(const Manifest& manifest) {
     out.columns = wire::raw(columns);
     out.misfits = manifest.misfits;
   }
+  if (manifest.message_columns) out.message_columns = true;
   if (!manifest.previous.empty()) out.previous = manifest.previous;
   out.writer = manifest.writer;
   out.committed_at = iso_micros(manifest.committed_at_us / 1000 * 1000);
@@ -156,6 +158,7 @@ Result<Manifest> parse_manifest(std::string_view json) {
                in->writer,
                *committed_at,
                *columns};
+  out.message_columns = in->message_columns.value_or(false);
   if (in->misfits && !out.columns.empty()) out.misfits = *std::move(in->misfits);
   if (out.misfits.size() != out.columns.size()) return corrupt_manifest("lacks the misfits of a column");
   out.objects.reserve(in->objects.size());

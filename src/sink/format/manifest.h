@@ -41,6 +41,7 @@ struct Manifest {
   std::int64_t committed_at_us = 0;  // the writer's wall clock; encoded in whole ms
   lake::Columns columns = {};
   std::vector<std::uint64_t> misfits = {};  // for each of `columns`: values stored as NULL for not fitting
+  bool message_columns = false;
   bool operator==(const Manifest&) const = default;
 };
 

@@ -10,8 +10,8 @@ namespace {
 
 Status push_all(lake::RecordWriter& writer, const PlannedPartition& partition) {
   for (const RecordView record : partition.records) {
-    auto status = writer.push({partition.name, record.offset, record.transaction_id, record.ts,
-                               record.payload_kind, record.payload});
+    auto status =
+        writer.push({partition.name, record.offset, record.transaction_id, record.ts, record.payload});
     if (!status) return status;
   }
   return {};
@@ -28,12 +28,19 @@ std::size_t object_count(const WindowPlan& plan, Layout layout) {
   return layout == Layout::merged ? 1 : plan.partitions.size();
 }
 
+bool needs_message_columns(const WindowPlan& plan) {
+  for (const PlannedPartition& partition : plan.partitions)
+    for (const RecordView record : partition.records)
+      if (lake::needs_message_columns(record.payload)) return true;
+  return false;
+}
+
 Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec) {
   const auto& [format, path, align, product_version] = spec;
   INVARIANT(index < object_count(plan, format.layout), "object {} of {}", index,
             object_count(plan, format.layout));
-  const auto writer =
-      lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, format.columns);
+  const auto writer = lake::make_writer(format.kind, {path.queue, path.tenant, product_version},
+                                        format.columns, lake::MessageColumns{format.message_columns});
   const bool merged = format.layout == Layout::merged;
   const std::size_t first = merged ? 0 : index;
   const std::size_t end = merged ? plan.partitions.size() : index + 1;
@@ -89,6 +96,7 @@ Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std:
   }
   manifest.lost = plan.lost;
   manifest.columns = format.columns;
+  manifest.message_columns = format.message_columns;
   manifest.misfits.resize(format.columns.size());
   manifest.writer = std::move(writer);
   return manifest;

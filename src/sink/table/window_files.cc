@@ -9,6 +9,7 @@ void add_window(iceberg::SnapshotBuilder& builder, const Manifest& manifest, std
   const bool parquet = lake::parse_format(manifest.format) == lake::Format::parquet;
   if (!parquet || !builder.add_fields(iceberg::fields_of(manifest.columns)))
     return builder.count_omitted_windows(1);
+  if (manifest.message_columns) builder.add_message_columns();
   const std::int64_t min_ts = manifest.min_ts.value_or(manifest.bounds.t_start);
   const std::int64_t max_ts = manifest.max_ts.value_or(manifest.bounds.t_end);
   for (const ManifestObject& object : manifest.objects) {

@@ -18,10 +18,8 @@ ObjectSpec spec_of(const WindowFormat& format) {
 WindowPlan sample_plan() {
   WindowPlan plan;
   plan.bounds = {3, 3'600'000'000, 7'200'000'000};
-  plan.partitions.push_back({"a",
-                             {{5, 3'600'000'001, "t1", "42.00", lake::Payload::json},
-                              {6, 3'600'000'002, "t2", "", lake::Payload::null}}});
-  plan.partitions.push_back({"b/1", {{0, 3'600'000'003, "t3", "{}", lake::Payload::json}}});
+  plan.partitions.push_back({"a", {{5, 3'600'000'001, "t1", "42.00"}, {6, 3'600'000'002, "t2", ""}}});
+  plan.partitions.push_back({"b/1", {{0, 3'600'000'003, "t3", "{}"}}});
   plan.lost = {{"c", 1, 2}};
   plan.records = 3;
   return plan;
@@ -104,8 +102,8 @@ TEST(ObjectBuilder, TheManifestSumsItsObjects) {
 }
 
 TEST(ObjectBuilder, WeighsARecord) {
-  EXPECT_EQ(weight_of("part", {0, 0, "id", "12345", lake::Payload::json}), 64U + 4 + 2 + 5);
-  EXPECT_EQ(weight_of("part", {0, 0, "id", "", lake::Payload::null}), 64U + 4 + 2 + 4);
+  EXPECT_EQ(weight_of("part", {0, 0, "id", "12345"}), 64U + 4 + 2 + 5);
+  EXPECT_EQ(weight_of("part", {0, 0, "id", ""}), 64U + 4 + 2 + 4);
 }
 
 }  // namespace

@@ -11,7 +11,7 @@ namespace {
 void expect_same(const RecordList& list, std::span<const RecordView> model) {
   const auto same = [](const RecordView& a, const RecordView& b) {
     return a.offset == b.offset && a.ts == b.ts && a.transaction_id == b.transaction_id &&
-           a.payload == b.payload && a.payload_kind == b.payload_kind;
+           a.payload == b.payload;
   };
   std::uint64_t weight = 0;
   for (const RecordView& record : model) weight += weight_of("name", record);
@@ -29,8 +29,7 @@ TEST(RecordList, SplitsAtEveryTimestampAndRejoins) {
   std::vector<RecordView> model;
   for (std::uint64_t i = 0; i < 60; ++i) {
     const std::string_view payload = std::string_view(text).substr(i, i % 17 == 16 ? 70'000 : i % 5 * 6'000);
-    model.push_back({i, static_cast<std::int64_t>(i / 3), payload.substr(0, i), payload,
-                     payload.empty() ? lake::Payload::null : lake::Payload::json});
+    model.push_back({i, static_cast<std::int64_t>(i / 3), payload.substr(0, i), payload});
   }
   for (std::size_t ts = 0; ts <= 20; ++ts) {
     RecordList list(model);

@@ -44,7 +44,6 @@ TEST(BrokerAdapter, RecordsHoldNoBufferOfTheBroker) {
   ASSERT_EQ(records.size(), 1U);
   EXPECT_EQ(first.use_count(), 1);
   EXPECT_EQ(records.front().payload, "{\"a\":1}");
-  EXPECT_EQ(records.front().payload_kind, lake::Payload::json);
 }
 
 TEST(BrokerAdapter, CopiesNullAndDecryptedPayloads) {
@@ -58,11 +57,10 @@ TEST(BrokerAdapter, CopiesNullAndDecryptedPayloads) {
   decrypted.encrypted = true;
   messages.messages = {null, decrypted};
   const auto records = records_of(messages);
-  EXPECT_EQ(records.front().payload_kind, lake::Payload::null);
+  EXPECT_EQ(records.front().payload, "");
   EXPECT_EQ(records.front().transaction_id, "outside of any buffer");
   EXPECT_NE(records.front().transaction_id.data(), null.transaction_id.data())
       << "copied, so that it outlives the response";
-  EXPECT_EQ(records.back().payload_kind, lake::Payload::json);
   EXPECT_EQ(records.back().payload, "{\"encrypted\":1}");
 }
 

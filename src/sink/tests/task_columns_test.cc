@@ -1,4 +1,5 @@
-// The typed columns of a queue task.
+// The typed columns and message columns of a queue task.
+#include "base/message_content.h"
 #include "sink/tests/support/table_fixture.h"
 
 namespace queen::sink::test::task_columns_test {
@@ -46,6 +47,28 @@ TEST(QueueColumns, RedoUsesTheColumnsOfTheIntent) {
   EXPECT_THAT(env.pointer().columns, ElementsAre(kCount));
   env.commit_windows(1);
   EXPECT_EQ(env.check_table().metadata.fields.size(), 2U);
+}
+
+TEST(QueueColumns, MessageColumnsBeginWithTheirFirstUseAndStay) {
+  TableEnv env;
+  Bytes replay;
+  append_header(replay, {kReplayHeader, "t1"});
+  env.push(MessageContent{.value = "1", .headers = {replay}}.encode());
+  env.run_windows(1, table_unit());
+  env.push(MessageContent{.key = "k"}.encode());
+  env.crash_at(CrashPoint::mid_upload);
+  {
+    const Node node(env, quick_node(), table_unit());
+    ASSERT_TRUE(env.wait_for_snapshot(2));
+  }
+  set_columns(env, {kCount});
+  env.run_windows(1, table_unit());
+  std::vector<std::size_t> schemas;
+  for (const auto table = env.check_table(); const iceberg::Snapshot& snapshot : table.metadata.snapshots)
+    schemas.push_back(snapshot.schema_id);
+  EXPECT_THAT(schemas, ElementsAre(0, 100, 101));
+  EXPECT_EQ(env.manifest(1).objects.at(0).statistics.back().field_id, lake::kPayloadFieldId);
+  EXPECT_EQ(env.manifest(3).objects.at(0).statistics.back().field_id, lake::kTimestampFieldId);
 }
 
 TEST(QueueColumns, DocumentThatIsInvalidOrDoesNotAppendIsIgnoredWithAWarning) {

@@ -229,15 +229,16 @@ TEST(QueueTaskLayouts, EveryWriterWritesWhatAPushAccepts) {
   for (const std::string& name : sorted) {
     std::vector<RecordView> records;
     for (const std::string& payload : payloads) records.push_back({records.size(), 1, name, payload});
-    records.push_back({records.size(), 1, "", "", lake::Payload::null});
-    records.push_back({records.size(), 1, "t", "\xff\xfe{", lake::Payload::raw_bytes});
+    records.push_back({records.size(), 1, "", ""});
+    records.push_back({records.size(), 1, "t", "\x02\xff\xfe{"});
     records.push_back({0, 2, "again", "1"});  // a recreated partition
     plan.partitions.push_back({name, RecordList(records)});
   }
   for (const lake::Kind kind : {kText, kParquetZstd, kParquetSnappy}) {
     for (const Layout layout : {Layout::merged, Layout::per_partition}) {
       for (std::size_t i = 0; i < object_count(plan, layout); ++i) {
-        const auto built = build_object(plan, i, {{kind, layout}, {"queen", "t", "q"}, Align::hour, "0.1.0"});
+        const auto built =
+            build_object(plan, i, {{kind, layout, {}, true}, {"queen", "t", "q"}, Align::hour, "0.1.0"});
         ASSERT_TRUE(built) << built.error().what;
         EXPECT_LE(built->entry.key.size(), 1024U);
       }

@@ -10,13 +10,12 @@ namespace {
 constexpr std::size_t kBlockBytes = 64 << 10;
 
 // Precedes each record's transaction id and payload. This format is never persisted.
-struct [[gnu::packed]] RecordHeader {
+struct RecordHeader {
   std::uint64_t offset;
   std::int64_t ts;
   std::uint32_t id_bytes, payload_bytes;
-  lake::Payload payload_kind;
 };
-static_assert(sizeof(RecordHeader) == 25);
+static_assert(sizeof(RecordHeader) == 24);
 
 std::size_t packed_bytes(const RecordView& record) {
   return sizeof(RecordHeader) + record.transaction_id.size() + record.payload.size();
@@ -27,7 +26,7 @@ std::size_t packed_bytes(const RecordView& record) {
 std::uint64_t weight_of(std::string_view partition, const RecordView& record) {
   constexpr std::uint64_t kPerRecord = 64;
   constexpr std::uint64_t kNull = 4;
-  const std::uint64_t payload = record.payload_kind == lake::Payload::null ? kNull : record.payload.size();
+  const std::uint64_t payload = record.payload.empty() ? kNull : record.payload.size();
   return kPerRecord + record.transaction_id.size() + partition.size() + payload;
 }
 
@@ -35,11 +34,7 @@ RecordView RecordList::Iterator::operator*() const {
   RecordHeader head;
   std::memcpy(&head, block_->bytes.data() + at_, sizeof head);
   const char* const texts = block_->bytes.data() + at_ + sizeof head;
-  return {head.offset,
-          head.ts,
-          {texts, head.id_bytes},
-          {texts + head.id_bytes, head.payload_bytes},
-          head.payload_kind};
+  return {head.offset, head.ts, {texts, head.id_bytes}, {texts + head.id_bytes, head.payload_bytes}};
 }
 
 RecordList::Iterator& RecordList::Iterator::operator++() {
@@ -64,7 +59,7 @@ void RecordList::add_block(std::span<const RecordView> records, std::size_t byte
   for (const RecordView& record : records) {
     const RecordHeader head{record.offset, record.ts,
                             static_cast<std::uint32_t>(record.transaction_id.size()),
-                            static_cast<std::uint32_t>(record.payload.size()), record.payload_kind};
+                            static_cast<std::uint32_t>(record.payload.size())};
     block.bytes.append(reinterpret_cast<const char*>(&head), sizeof head);
     block.bytes.append(record.transaction_id).append(record.payload);
     block.weight += weight_of("", record);

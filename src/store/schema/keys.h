@@ -97,9 +97,24 @@ struct DlqByPosKey {
   std::int64_t offset = 0;
 };
 BOOST_DESCRIBE_STRUCT(DlqByPosKey, (), (pid, group, offset))
-inline constexpr KeyBuilder<DlqByPosKey> dlq_by_pos_key;
-inline constexpr PrefixBuilder<DlqByPosKey> dlq_by_pos_prefix;
-inline constexpr KeyParser<DlqByPosKey> parse_dlq_by_pos_key;
+inline constexpr KeyBuilder<DlqByPosKey> dlq_by_pos_key, redriven_key;
+inline constexpr PrefixBuilder<DlqByPosKey> dlq_by_pos_prefix, redriven_prefix;
+inline constexpr KeyParser<DlqByPosKey> parse_dlq_by_pos_key, parse_redriven_key;
+
+BOOST_DEFINE_FIXED_ENUM_CLASS(RedriveState, std::uint8_t, running, completed, cancelled)
+inline constexpr std::array kRedriveStates = {RedriveState::running, RedriveState::completed,
+                                              RedriveState::cancelled};
+
+// The state comes first, so that the leader finds the running redrives without reading the others.
+struct RedriveKey {
+  RedriveState state = RedriveState::running;
+  std::string tenant, queue;
+  Uuid id;
+};
+BOOST_DESCRIBE_STRUCT(RedriveKey, (), (state, tenant, queue, id))
+inline constexpr KeyBuilder<RedriveKey> redrive_key;
+inline constexpr PrefixBuilder<RedriveKey> redrives_prefix;
+inline constexpr KeyParser<RedriveKey> parse_redrive_key;
 
 struct KvKey {
   std::string tenant, ns;

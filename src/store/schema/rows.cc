@@ -53,10 +53,10 @@ void row_layout(auto& io, auto& row) {
 }
 
 void row_layout(auto& io, Is<QueueRow> auto& row) {
-  constexpr std::size_t kFieldsOfVersion1 = 23;  // each later version adds one
+  constexpr std::size_t kFieldsOfVersion1 = 23;  // versions 2 and 3 add one each
   std::uint8_t version = row.version();
   io(version);
-  first_fields(io, row, kFieldsOfVersion1 + version - 1);
+  first_fields(io, row, version < 4 ? kFieldsOfVersion1 + version - 1 : SIZE_MAX);
   io.require(version == row.version());
 }
 
@@ -68,7 +68,8 @@ void row_layout(auto& io, Is<CursorRow> auto& row) {
   if (version >= 2) io(row.metadata);
   if (version == 3) io(present(row.released));
   if (version == 4) io(row.released, present(row.batch_start));
-  if (version == 5) io(row.released, row.batch_start, row.retry_at, row.set_to_start, row.expiries);
+  if (version >= 5) io(row.released, row.batch_start, row.retry_at, row.set_to_start, row.expiries);
+  if (version >= 6) io(row.failure, row.redrive);
   io.require(version == row.version());
 }
 
@@ -273,6 +274,16 @@ Result<T> decode_meta(BytesView bytes, std::string_view name) {
 
 }  // namespace
 
+std::optional<std::int64_t> Pauses::of_group(std::string_view group) const {
+  const auto found = std::ranges::lower_bound(groups, group, {}, &GroupPause::group);
+  return found != groups.end() && found->group == group ? std::optional(found->at) : std::nullopt;
+}
+
+std::optional<std::int64_t> Pauses::of_partition(Pid pid) const {
+  const auto found = std::ranges::lower_bound(partitions, pid, {}, &PartitionPause::pid);
+  return found != partitions.end() && found->pid == pid ? std::optional(found->at) : std::nullopt;
+}
+
 QueueRow QueueRow::configure_defaults() {
   QueueRow row;
   row.namespace_name = "";
@@ -283,6 +294,9 @@ QueueRow QueueRow::configure_defaults() {
 }
 
 std::uint8_t QueueRow::version() const {
+  if (retry_multiplier_permille != kPermille || retry_delay_max != 0 || retry_jitter_permille != 0 ||
+      pauses != Pauses{})
+    return 4;
   if (max_deliveries != 0) return 3;
   return window_buffer_max_seconds == 0 ? 1 : 2;
 }
@@ -317,6 +331,7 @@ std::optional<LeaseId> LeaseId::parse(std::string_view text) {
 }
 
 std::uint8_t CursorRow::version() const {
+  if (failure || redrive) return 6;
   if (retry_at || expiries || set_to_start) return 5;
   if (batch_start) return 4;
   if (released) return 3;
@@ -370,6 +385,13 @@ Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
   const auto view = decode_row<DeadLetterView>(bytes, "dead letter");
   if (!view) return view.error();
   return DeadLetterHead(*view);
+}
+
+Bytes RedriveRow::encode() const {
+  return encode_row(*this);
+}
+Result<RedriveRow> RedriveRow::decode(BytesView bytes) {
+  return decode_row<RedriveRow>(bytes, "redrive");
 }
 
 Bytes TimerRow::encode() const {

@@ -18,8 +18,43 @@
 
 namespace queen::store {
 
+struct GroupPause {
+  std::string group;
+  std::int64_t at = 0;
+  bool operator==(const GroupPause&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(GroupPause, (), (group, at))
+
+struct PartitionPause {
+  Pid pid;
+  std::int64_t at = 0;
+  bool operator==(const PartitionPause&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(PartitionPause, (), (pid, at))
+
+// What an operator has paused in a queue, and when. It is part of the queue's row, so that partitions and
+// groups pay nothing for it, and a group needs no registration.
+struct Pauses {
+  static constexpr std::size_t kGroupsMax = 100, kPartitionsMax = 1'000;
+  std::optional<std::int64_t> queue;
+  std::vector<GroupPause> groups;          // sorted by name
+  std::vector<PartitionPause> partitions;  // sorted by pid; they are paused for all groups
+
+  // These return the time of that pause alone.
+  std::optional<std::int64_t> of_group(std::string_view group) const;
+  std::optional<std::int64_t> of_partition(Pid pid) const;
+  // Returns whether the group gets nothing from any partition.
+  bool stops(std::string_view group) const { return queue || (!groups.empty() && of_group(group)); }
+  bool stops(Pid pid) const { return !partitions.empty() && of_partition(pid); }
+  bool operator==(const Pauses&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(Pauses, (), (queue, groups, partitions))
+
 // The defaults apply to a queue created implicitly by a push or timer.
 struct QueueRow {
+  static constexpr std::size_t kOriginalFields = 25;  // as part of an outcome
+  static constexpr std::int32_t kPermille = 1000;
+
   Uuid uuid;
   std::optional<std::string> namespace_name;
   std::optional<std::string> task;
@@ -47,6 +82,11 @@ struct QueueRow {
   std::int32_t window_buffer_max_seconds = 0;
   // Version 3. A message whose lease has expired this often is dead-lettered; 0 = never.
   std::int32_t max_deliveries = 0;
+  // Version 4. Each further failure multiplies the retry delay, and jitter shortens it by up to that part.
+  std::int32_t retry_multiplier_permille = kPermille;
+  std::int32_t retry_delay_max = 0;  // ms; 0 = none
+  std::int32_t retry_jitter_permille = 0;
+  Pauses pauses = {};
 
   // Returns how long the window buffer may delay a message when no others are waiting.
   std::int32_t window_hold_seconds() const {
@@ -68,7 +108,8 @@ BOOST_DESCRIBE_STRUCT(QueueRow, (),
                        retention_seconds, completed_retention_seconds, retention_enabled, encryption_enabled,
                        max_wait_time_seconds, max_queue_size, min_pop_wait_time, dedup_window_seconds,
                        retention_sink_hold, retention_sink_hold_max_seconds, created_at,
-                       window_buffer_max_seconds, max_deliveries))
+                       window_buffer_max_seconds, max_deliveries, retry_multiplier_permille, retry_delay_max,
+                       retry_jitter_permille, pauses))
 
 enum class GroupMode : std::uint8_t { all = 0, from_now = 1, timestamp = 2 };
 BOOST_DESCRIBE_ENUM(GroupMode, all, from_now, timestamp)
@@ -146,6 +187,28 @@ struct LeaseExpiries {
 };
 BOOST_DESCRIBE_STRUCT(LeaseExpiries, (), (first, last, count, alone))
 
+// Why an unsettled message has to be delivered again.
+struct DeliveryFailure {
+  static constexpr std::size_t kErrorBytesMax = 256;
+  std::int64_t offset = 0, at = 0;
+  bool lease_expired = false;  // otherwise a consumer reported it
+  std::string error;           // may be empty
+  bool operator==(const DeliveryFailure&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(DeliveryFailure, (), (offset, at, lease_expired, error))
+
+// The part of a cursor that concerns its rows of `redriven`. Under a lease on them, the cursor's own batch is
+// empty: its `batch_end` equals `committed`.
+struct RedriveCursor {
+  std::uint64_t waiting = 0;    // number of rows, including leased ones; at least 1
+  std::int64_t head = -1;       // offset of the row that the lease and retry state refer to; -1 = none
+  std::int64_t batch_end = -1;  // last leased offset, if there is a head and a lease
+  // While there is a head: attempt_count and batch_retry_count of the first unread message.
+  std::uint32_t unread_attempts = 0, unread_retries = 0;
+  bool operator==(const RedriveCursor&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(RedriveCursor, (), (waiting, head, batch_end, unread_attempts, unread_retries))
+
 struct CursorRow {
   std::int64_t committed = -1;            // last settled offset
   std::optional<std::int64_t> batch_end;  // last leased offset
@@ -167,7 +230,12 @@ struct CursorRow {
   std::optional<std::int64_t> retry_at;  // after a `failed` ack, nothing is delivered before this time
   std::optional<LeaseExpiries> expiries;
   bool set_to_start = false;  // a client set the position to offset 0
+  // Version 6.
+  std::optional<DeliveryFailure> failure = {};  // read it with machine::last_failure()
+  std::optional<RedriveCursor> redrive = {};
 
+  // Returns whether the lease and retry state refer to redriven messages instead of unread ones.
+  bool on_redriven() const { return redrive && redrive->head >= 0; }
   bool operator==(const CursorRow&) const = default;
   // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
@@ -178,7 +246,7 @@ struct CursorRow {
 BOOST_DESCRIBE_STRUCT(CursorRow, (),
                       (committed, batch_end, worker, lease_expires, lease_acquired, batch_retry_count,
                        attempt_offset, attempt_count, total_consumed, lease_conflated, delivered, created_at,
-                       metadata, released, batch_start, retry_at, expiries, set_to_start))
+                       metadata, released, batch_start, retry_at, expiries, set_to_start, failure, redrive))
 
 // A row of `txns`: one append of a partition. The key has its first offset.
 struct AppendRow {
@@ -240,6 +308,34 @@ struct DeadLetterHead {
 
   static Result<DeadLetterHead> decode(BytesView bytes);
 };
+
+// Selects the dead letters that match every part that is set.
+struct RedriveFilter {
+  std::optional<std::string> group, partition;
+  std::optional<std::string> error;            // occurs in the error
+  std::optional<std::string> signature;        // is the error without its numbers and ids
+  std::optional<std::int64_t> from_us, to_us;  // time of failure, inclusive
+  std::vector<Uuid> ids;                       // sorted; empty = any
+
+  bool operator==(const RedriveFilter&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(RedriveFilter, (), (group, partition, error, signature, from_us, to_us, ids))
+
+// A job that redrives the matching dead letters that failed until `created_at`.
+struct RedriveRow {
+  RedriveFilter filter;
+  std::uint32_t rate = 1;  // dead letters per second
+  std::uint64_t redriven = 0, remaining = 0;
+  std::uint64_t skipped = 0;  // further matches, which cannot be redriven
+  std::int64_t created_at = 0, updated_at = 0;
+  std::int64_t next_step_at = 0;  // keeps the rate, also across a change of leader
+
+  bool operator==(const RedriveRow&) const = default;
+  Bytes encode() const;
+  static Result<RedriveRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(RedriveRow, (),
+                      (filter, rate, redriven, remaining, skipped, created_at, updated_at, next_step_at))
 
 struct KvRow {
   Bytes value;
@@ -393,7 +489,7 @@ Bytes encode_i64_row(std::int64_t value);  // counters
 Result<std::int64_t> decode_i64_row(BytesView bytes);
 Bytes encode_uuids_row(const std::vector<Uuid>& ids);  // dlq_by_pos
 Result<std::vector<Uuid>> decode_uuids_row(BytesView bytes);
-Bytes encode_bytes_row(BytesView value);  // kv_expiry, trace_names, trace_expiry (a key); flags
+Bytes encode_bytes_row(BytesView value);  // kv_expiry, trace_names, trace_expiry (a key); flags; redriven
 Result<Bytes> decode_bytes_row(BytesView bytes);
 
 Bytes encode_meta_u64(std::uint64_t value);

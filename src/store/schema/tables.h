@@ -33,6 +33,10 @@ auto visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& vi
       return visit(parse_dlq_key(key), DeadLetterRow::decode(value));
     case Keyspace::dlq_by_pos:
       return visit(parse_dlq_by_pos_key(key), decode_uuids_row(value));
+    case Keyspace::redrives:
+      return visit(parse_redrive_key(key), RedriveRow::decode(value));
+    case Keyspace::redriven:
+      return visit(parse_redriven_key(key), decode_bytes_row(value));
     case Keyspace::kv:
       return visit(parse_kv_key(key), KvRow::decode(value));
     case Keyspace::kv_expiry:

@@ -73,6 +73,14 @@ CursorRow sample_cursor() {
   row.created_at = 10;
   return row;
 }
+QueueRow sample_queue_v4() {
+  QueueRow row = sample_queue();
+  row.retry_multiplier_permille = 1500;
+  row.retry_delay_max = 60'000;
+  row.retry_jitter_permille = 200;
+  row.pauses = {7, {{"billing", 8}}, {{Pid{3}, 9}}};
+  return row;
+}
 QueueRow sample_queue_v3() {
   QueueRow row = sample_queue_v2();
   row.max_deliveries = 5;
@@ -91,6 +99,12 @@ CursorRow sample_cursor_v3() {
 CursorRow sample_cursor_v4() {
   CursorRow row = sample_cursor_v3();
   row.batch_start = 8;
+  return row;
+}
+CursorRow sample_cursor_v6() {
+  CursorRow row = sample_cursor();
+  row.failure = DeliveryFailure{5, 6, true, "the lease expired"};
+  row.redrive = RedriveCursor{4, 1, 2, 7, 3};
   return row;
 }
 CursorRow sample_cursor_v5() {
@@ -164,6 +178,7 @@ std::vector<Kind> kinds() {
   return {kind("row-queue", sample_queue()),
           kind("row-queue-v2", sample_queue_v2()),
           kind("row-queue-v3", sample_queue_v3()),
+          kind("row-queue-v4", sample_queue_v4()),
           kind("row-group", sample_group()),
           kind("row-partition", sample_partition()),
           kind("row-partition-tenant", sample_partition_of_tenant()),
@@ -173,6 +188,7 @@ std::vector<Kind> kinds() {
           kind("row-cursor-v3", sample_cursor_v3()),
           kind("row-cursor-v4", sample_cursor_v4()),
           kind("row-cursor-v5", sample_cursor_v5()),
+          kind("row-cursor-v6", sample_cursor_v6()),
           kind("row-append", sample_append()),
           kind("row-dead-letter", sample_dead_letter()),
           kind("row-dead-letter-v2", sample_dead_letter_v2()),
@@ -208,7 +224,7 @@ TEST(Rows, RejectALeftoverByte) {
 
 TEST(Rows, RejectUnknownVersions) {
   for (const Kind& one : kinds()) {
-    for (const char version : {'\0', '\6', '\xFF'}) {
+    for (const char version : {'\0', '\7', '\xFF'}) {
       Bytes bytes = one.bytes;
       bytes[0] = version;
       EXPECT_FALSE(one.accepts(bytes)) << one.name;

@@ -59,6 +59,16 @@ std::int64_t held_until(const Hold& hold, const Partition& partition, const std:
   return std::max(head->created_at + hold.delay_us, window_ends);
 }
 
+bool reads(const Group& group, const std::optional<Partition>& partition) {
+  return group.row && partition && partition->queue == group.queue && partition->last_offset >= 0;
+}
+
+bool is_behind(const GroupRow& group, const Partition& partition, const std::optional<CursorRow>& cursor) {
+  if (cursor) return cursor->committed < partition.last_offset || cursor->redrive;
+  return partition.log_start <= partition.last_offset &&
+         partition.last_created_at >= subscription_start_us(group);
+}
+
 }  // namespace
 
 std::optional<Pid> pid_of(const TypedView& view, std::string_view tenant, std::string_view queue,
@@ -121,17 +131,34 @@ std::int64_t subscription_start_us(const GroupRow& group) {
   return std::numeric_limits<std::int64_t>::min();
 }
 
+std::int64_t estimated_start(const TypedView& view, Pid pid, const Partition& partition, std::int64_t since) {
+  if (partition.oldest_live_at.value_or(partition.created_at) >= since) return partition.log_start;
+  const std::int64_t oldest = std::max(partition.log_start, partition.rows_start);
+  return std::min(bisect_appends(view, pid, partition, oldest, since).value_or(oldest),
+                  partition.last_offset);
+}
+
+std::int64_t delayed_until(const TypedView& view, Pid pid, const Partition& partition, std::int64_t offset) {
+  const Hold hold = hold_of(view.queue(partition.queue));
+  return hold == Hold{} ? 0 : held_until(hold, partition, append_at(view, pid, offset));
+}
+
+bool has_unread(const TypedView& view, Pid pid, const Group& group) {
+  const auto partition = view.partition(pid);
+  return reads(group, partition) && is_behind(*group.row, *partition, view.cursor(pid, group.id));
+}
+
 std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group) {
   const auto partition = view.partition(pid);
-  if (!group.row || !partition || partition->queue != group.queue || partition->last_offset < 0)
-    return kNever;
+  if (!reads(group, partition)) return kNever;
   const auto cursor = view.cursor(pid, group.id);
-  const bool unread = cursor ? cursor->committed < partition->last_offset
-                             : partition->last_created_at >= subscription_start_us(*group.row);
-  if (!unread) return kNever;
+  if (!is_behind(*group.row, *partition, cursor)) return kNever;
+  const Queue* queue = view.queue(group.queue);
+  if (queue->row && queue->row->pauses.stops(pid)) return kNever;
   const std::int64_t free_at =
       cursor ? std::max(cursor->lease_expires.value_or(0), cursor->retry_at.value_or(0)) : 0;
-  const Hold hold = hold_of(view.queue(group.queue));
+  if (cursor && cursor->redrive) return free_at;
+  const Hold hold = hold_of(queue);
   // If retention has deleted the unread messages, a pop only moves the cursor.
   if (hold == Hold{} || partition->log_start > partition->last_offset) return free_at;
   const std::int64_t first = cursor ? std::max(cursor->committed + 1, partition->log_start)

@@ -47,13 +47,24 @@ TimestampSearch search_timestamp(const TypedView& view, Pid pid, const Partition
 // Returns the time from which a group reads a partition in which it has no cursor.
 std::int64_t subscription_start_us(const GroupRow& group);
 
+// Returns where a group without a cursor starts if it reads from `since` on. If that is among the evicted
+// appends, the result may be too high, but is at most last_offset.
+std::int64_t estimated_start(const TypedView& view, Pid pid, const Partition& partition, std::int64_t since);
+
+// Returns when the queue's delay and window buffer end for the message at `offset`, or 0 if it has neither.
+std::int64_t delayed_until(const TypedView& view, Pid pid, const Partition& partition, std::int64_t offset);
+
+// Returns whether the group is registered and has something to read in the partition, now or later.
+bool has_unread(const TypedView& view, Pid pid, const Group& group);
+
 // Returns when a pop by the group may next claim the partition: at the end of its lease, retry delay, delay
-// and window buffer, or 0 if it has none. Returns kNever if the group is not registered or has nothing to
-// read there. It may be too early only if the next message's append is evicted. The ready sets index this
-// function.
+// and window buffer, or 0 if it has none. Returns kNever if has_unread() is false or the partition is paused.
+// It may be too early only if the next message's append is evicted. The ready sets index this function. It
+// leaves the pause of a queue or group to the caller, so that pausing one takes constant time.
 std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group);
 
-// Return whether a change of the queue or group can change ready_at(). `before` may be null.
+// Return whether a change of the queue or group can change ready_at(). `before` may be null. A change
+// of Pauses::partitions does not count: it must be followed by put_partition().
 bool changes_readiness(const Queue* before, const Queue& after);
 bool changes_readiness(const Group* before, const Group& after);
 // Returns false if ready_at() is kNever for all partitions. Takes constant time.

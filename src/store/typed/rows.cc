@@ -43,11 +43,12 @@ Partition partition_from(const PartitionRow& row, QueueId queue) {
 }
 
 bool is_idle(const CursorRow& cursor) {
-  static_assert(wire::detail::kFieldCount<CursorRow> == 18, "a new field belongs here or in CursorSlot");
+  static_assert(wire::detail::kFieldCount<CursorRow> == 20, "a new field belongs here or in CursorSlot");
   return !cursor.worker && !cursor.batch_start && !cursor.batch_end && !cursor.lease_expires &&
          !cursor.lease_acquired && !cursor.lease_conflated && cursor.delivered.empty() &&
          cursor.batch_retry_count == 0 && !cursor.attempt_offset && cursor.attempt_count == 0 &&
-         !cursor.retry_at && !cursor.expiries && cursor.metadata.empty() && !cursor.set_to_start;
+         !cursor.retry_at && !cursor.expiries && cursor.metadata.empty() && !cursor.set_to_start &&
+         !cursor.failure && !cursor.redrive;
 }
 
 // The numbers follow the slots of typed_state.h. They are not sizeof(), so that all builds decide alike.
@@ -62,7 +63,8 @@ std::int64_t charged_bytes(const Group& group) {
 
 std::int64_t charged_bytes(const CursorRow& cursor) {
   if (is_idle(cursor)) return 96;
-  return 416 + std::ssize(cursor.metadata) + 16 * std::ssize(cursor.delivered);
+  return 520 + std::ssize(cursor.metadata) + 16 * std::ssize(cursor.delivered) +
+         (cursor.failure ? std::ssize(cursor.failure->error) : 0);
 }
 
 std::int64_t charged_bytes(const AppendView& append) {

@@ -169,7 +169,7 @@ def test_the_status_of_a_message_follows_its_readers(broker, queue):
     wire.ack(broker, got[1:])
     assert set(status_of(broker, queue).values()) == {"completed"}
     named = broker.pop(queue, batch=1, **ALL)["messages"]
-    assert set(status_of(broker, queue).values()) == {"processing"}
+    assert status_of(broker, queue) == {0: "processing", 1: "pending", 2: "pending"}
     wire.ack(broker, named, "dlq", group="g")
     assert status_of(broker, queue) == {0: "dead_letter", 1: "pending", 2: "pending"}
     assert status_of(broker, queue, status="dead_letter") == {0: "dead_letter"}

@@ -23,7 +23,7 @@ def test_a_terminal_gets_an_aligned_table_and_a_pipe_json(ctl, node, queue):
     node.push([{"queue": queue, "partition": name, "payload": 1} for name in ("日本語の名前", "a", "a")])
     lines = ctl.on_terminal("queue", "stats", queue).splitlines()
     assert re.match(r"\x1b\[1mPARTITION {5}MESSAGES", lines[0])
-    assert sorted(line[:line.index(" 0 ")].rstrip() for line in lines[1:]) == ["a" + " " * 20 + "2        2", "日本語の名前" + " " * 9 + "1        1"]
+    assert sorted(line[:line.index(" 0 ")].rstrip() for line in lines[1:]) == ["a" + " " * 20 + "2           2", "日本語の名前" + " " * 9 + "1           1"]
     assert ctl.on_terminal("queue", "depth", queue, "--no-color").startswith("QUEUE ")
     assert ctl.on_terminal("--no-headers", "queue", "depth", queue).startswith(queue)
     assert ctl.json("queue", "stats", queue)["name"] == queue

@@ -97,7 +97,7 @@ def test_doctor_reports_a_sink_without_its_bucket(make_broker, bucket):
     wait_until(lambda: "NoSuchBucket" in ctl("s3", "status", status=None).stderr, interval=0.2)
     ctl("s3", "status", status=2)
     report = findings(ctl, status=1)
-    assert results(report, "sink", "bucket LIST") == ["failure"] * 2 and "Create the bucket" in report["bucket LIST"]["remedy"]
+    assert results(report, "lake_unavailable", "bucket LIST") == ["failure"] * 2 and "Create the bucket" in report["bucket LIST"]["remedy"]
     ctl.env["QUEEN_S3_SECRET_KEY"] = "wrong"
     assert "QUEEN_S3_SECRET_KEY" in findings(ctl, "--bucket", bucket.name, status=1)["bucket LIST"]["remedy"]
     chain = {name: value for name, value in settings.items() if not name.endswith("_KEY")}
@@ -120,25 +120,21 @@ def test_doctor_names_a_missing_permission(node):
 def test_doctor_on_a_single_node(ctl, node):
     ctl("s3", "status", status=4)
     report = findings(ctl)
-    assert results(report, "node", "version", "authentication", "tls", "sink", "bucket") == ["ok"] * 4 + ["skipped"] * 2
-    assert "% used" in report["node 1 disk"]["detail"]
+    assert results(report, "node", "version", "authentication", "tls", "bucket") == ["ok"] * 4 + ["skipped"]
     shown = ctl.on_terminal("doctor", "--server", f"http://0.0.0.0:{node.port}")  # reaches loopback, but is not named so
     assert "\x1b[33mwarning" in shown and "-> Set JWT_ENABLED=true" in shown and "-> Set QUEEN_TLS_CERT" in shown
     assert results(findings(ctl, "--server", f"http://127.0.0.1:{free_port()}", status=2), "node") == ["failure"]
 
 
-def test_doctor_reports_clocks_versions_and_disks():
-    def member(number: int, version: str, used: int) -> dict:
-        return {"nodeId": number, "role": "voter", "reachable": True, "local": number == 1, "version": version, "httpAddr": url[len("http://"):],
-                "disk": {"usedPct": used, "highPct": 85, "freeBytes": 1 << 30, "full": used >= 85}}
-
+def test_doctor_reports_clocks_and_versions():
     def respond(request, body):
-        bodies = {"/health": {"status": "healthy", "version": "99.0"}, "/api/v1/raft/members": {"members": [member(1, "99.0", 80), member(2, "98.0", 90)]}}
+        members = [{"nodeId": 2, "reachable": True, "httpAddr": url[len("http://"):]}]
+        bodies = {"/health": {"status": "healthy", "version": "99.0"}, "/api/v1/raft/members": {"members": members}}
         return 200, {"Date": email.utils.formatdate(time.time() + 7300, usegmt=True)}, json.dumps(bodies.get(request.path, {})).encode()
 
     with scripted_server(respond) as url:
-        report = findings(Ctl(url), status=1)
-    assert results(report, "version", "versions", "clock", "node 2 clock", "quorum", "node 1 disk", "node 2 disk") == ["warning"] * 6 + ["failure"]
+        report = findings(Ctl(url))
+    assert results(report, "version", "clock", "node 2 clock") == ["warning"] * 3
     assert "ahead of" in report["clock"]["detail"]
 
 
@@ -153,21 +149,19 @@ def test_cluster_membership_and_doctor(work):
             return json.loads(wait_until(run, lambda done: done.returncode in (0, 4), interval=0.2, explain=cluster.log_tails).stdout)["membership"]
 
         assert [row[:2] for row in ctl.table("cluster", "members")[1:]] == [[str(number), "voter"] for number in (1, 2, 3)]
-        report = wait_until(lambda: findings(ctl, status=None), lambda found: results(found, "node", "node 2", "node 3") == ["ok"] * 3)
-        assert report["quorum"]["result"] == "ok" and {"node 2 clock", "node 3 disk"} <= report.keys()
-
+        wait_until(lambda: findings(ctl, status=None), lambda found: {"node 2 clock", "node 3 clock", "queues"} <= found.keys() and "no_leader" not in found)
         new = cluster.new_node().spawn(QUEEN_RAFT_JOIN="true")
         assert change(lambda: ctl("cluster", "add-learner", 4, "--raft", new.raft_address, "--http", new.http_address, status=None))["learners"] == [4]
         cluster.wait_applied([new])
         assert change(lambda: ctl("cluster", "promote", 4, status=None))["voters"] == [1, 2, 3, 4]
         cluster[3].kill9()
         report = findings(ctl, status=1)
-        assert report["node 3"]["result"] == "failure" and "queenctl cluster remove 3" in report["node 3"]["remedy"]
+        assert report["node_unreachable"]["result"] == "failure" and "queenctl cluster remove 3" in report["node_unreachable"]["remedy"]
         assert change(lambda: ctl("cluster", "remove", 3, "-y", status=None))["voters"] == [1, 2, 4]
         assert wait_until(lambda: ctl("cluster", "remove", 9, "-y", status=None), lambda done: done.returncode in (0, 4)).returncode == 4
         assert change(lambda: ctl("cluster", "set-voters", 1, 2, "-y", status=None))["voters"] == [1, 2]
         cluster[2].kill9()
         wait_until(lambda: ctl("ping", status=None).returncode == 2, interval=0.3)
-        assert results(findings(ctl, status=1), "node", "quorum") == ["failure"] * 2
+        assert results(findings(ctl, status=1), "node", "no_leader") == ["failure"] * 2
     finally:
         cluster.close()

@@ -1,5 +1,6 @@
 """`queenctl push` and `tail`."""
 
+import base64
 import json
 import signal
 import threading
@@ -25,6 +26,20 @@ def test_payloads_keep_their_bytes(ctl, queue, options):
     popped = ctl("pop", queue, "-n", 100).stdout.splitlines()
     assert all(f'"data":{payload},' in line for payload, line in zip(PAYLOADS, popped, strict=True))
     assert json.loads(popped[0])["traceId"] == (options[1] if options else None)
+
+
+def test_headers_keys_and_binary_values_are_pushed_shown_and_copied(ctl, queue, work):
+    (work / "value").write_bytes(bytes(range(256)))
+    ctl("push", queue, "-H", "traceparent=00-4bf9-01", "-H", "a=b=c,d", "--key", "k", "--timestamp", "2026-01-01T00:00:00Z", "-d", "1")
+    ctl("push", queue, "--binary", "-f", work / "value")
+    ctl("push", queue + "-copy", "--wrapped", stdin=ctl("tail", queue).stdout)
+    first, second = map(json.loads, ctl("pop", queue + "-copy", "-n", 2).stdout.splitlines())
+    assert first["headers"] == [{"name": "traceparent", "value": "00-4bf9-01"}, {"name": "a", "value": "b=c,d"}]
+    assert (first["data"], first["key"], first["timestamp"]) == (1, "k", 1767225600000)
+    assert ctl.json("messages", "get", first["partitionId"], first["transactionId"])["headers"] == first["headers"]
+    assert base64.b64decode(second["payloadBase64"]) == bytes(range(256))
+    assert "binary values" in ctl("tail", queue, "--payloads").stderr
+    assert "line 1: key must be" in ctl("push", queue, "--wrapped", "--dry-run", stdin='{"data":1,"key":7}', status=1).stderr
 
 
 def test_data_is_one_message_with_the_given_id(ctl, queue):

@@ -68,7 +68,7 @@ def test_queue_and_partition_tables(ctl, node, queue):
     assert row_of(ctl.table("queue", "list"), queue).items() >= {"PARTITIONS": "1", "MESSAGES": "3", "PENDING": "3", "DEAD": "0"}.items()
     assert row_of(ctl.table("queue", "stats", queue), "p")["MESSAGES"] == "3"
     assert row_of(ctl.table("queue", "depth", queue), queue)["READY"] == "3"
-    assert row_of(ctl.table("partition", "list", queue), queue, "p")["PENDING"] == "3"
+    assert row_of(ctl.table("partition", "list", queue), queue, "p")["UNCONSUMED"] == "3"
     assert ctl.json("partition", "describe", queue, "p")["messages"]["total"] == 3
     assert "no such partition" in ctl.error("partition", "describe", queue, "other")
     assert ctl.json("status", queue)["totals"]["total"] == 3

@@ -62,7 +62,7 @@ def test_the_reference_is_current():
 
 
 @pytest.mark.parametrize("line,expected", [
-    ("qu", ["queue"]), ("-s url queue de", ["describe", "depth", "delete"]), ("pop q --co", ["--conflation", "--commit-on-delivery", "--context", "--config"]),
+    ("qu", ["queue"]), ("-s url queue de", ["describe", "depth", "delete"]), ("pop q --co", ["--consumer", "--conflation", "--commit-on-delivery", "--context", "--config"]),
     ("ping -o y", ["yaml"]), ("push q --file ", [])])
 def test_bash_completion(line, expected):
     words = " ".join(f"'{word}'" for word in [str(QUEENCTL), *line.split(" ")])

@@ -119,6 +119,9 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(make_c
                     assert former.terminate() == 0
                     former.start()
                 load.wait_progress()
+                if old_version < 11:
+                    refused = node.post(f"/api/v1/resources/queues/{QUEUES[0]}/pause", {})
+                    assert refused.status_code == 503 and "data version 11" in refused.text
         new_version = cluster[1].raft()["kinds"]
         wait_until(lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3, explain=cluster.log_tails)
         load.wait_progress()

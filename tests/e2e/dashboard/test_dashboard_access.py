@@ -76,7 +76,7 @@ def test_a_token_signs_in_for_one_tab_and_gets_only_what_its_role_allows(visit, 
     tab.expected_fault = "status of 401"
 
     expect(tab.sign_in(Token=token(role="read-only", tenant=TENANT)).card("Throughput")).to_be_visible()
-    for hidden in (tab.button("Push"), tab.button("Delete queue"), tab.page.get_by_role("link", name="Cluster")):
+    for hidden in (*map(tab.button, ("Push", "Pause", "Purge", "Delete queue")), tab.page.get_by_role("link", name="Cluster")):
         expect(hidden).to_have_count(0)
     tab.button("Sign out").click()
 

@@ -54,7 +54,7 @@ def counts(node, queue: str) -> dict:
     return node.get(f"/api/v1/resources/queues/{urllib.parse.quote(queue, safe='')}").json()["totals"]
 
 
-def test_every_page_shows_its_data_and_is_accessible(tab, node):
+def test_every_page_shows_its_data_is_accessible_and_fits_a_phone(tab, node):
     wait_until(lambda: node.get("/api/v1/lake/queues/orders/windows").json().get("windows"), interval=0.2)
     pages = [("overview", {}, "payments has 5 dead letters"), ("queues", {}, "orders"), ("queues", {"queue": "orders"}, "fulfilment"),
              ("queues", {"queue": "orders", "tab": "partitions"}, "customer-7"), ("queues", {"queue": "orders", "tab": "messages"}, '"EUR"'),
@@ -62,10 +62,12 @@ def test_every_page_shows_its_data_and_is_accessible(tab, node):
              ("dead-letters", {"queue": "payments"}, "card declined for order <n>"), ("lake", {}, re.compile(r"orders\s+Copying.* Node \d")),
              ("lake", {"queue": "orders"}, 'SELECT * FROM lake.queen."orders"'), ("cluster", {}, "3 of 3"), ("state", {}, '"total":42.00'),
              ("state", {"tab": "locks"}, "worker-3"), ("state", {"tab": "timers", "queue": "orders"}, "remind-customer-2"),
-             ("tenants", {}, "QUEEN_PROXY_PORT")]
+             ("partition", {"queue": "orders", "partition": "customer-7"}, "Up to date"),
+             ("groups", {"queue": "payments", "group": "billing"}, "Active consumers"),
+             ("queues", {"queue": "payments", "tab": "search", "pointer": "/order"}, "12 found"), ("tenants", {}, "QUEEN_PROXY_PORT")]
     for name, params, text in pages:
         expect(tab.open(name, **params).main).to_contain_text(text)
-        assert tab.accessibility_findings() == [], (name, params)
+        assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == [], (name, params)
 
 
 def test_the_query_of_the_lake_page_runs_in_duckdb(tab, node, s3):
@@ -75,7 +77,7 @@ def test_the_query_of_the_lake_page_runs_in_duckdb(tab, node, s3):
     wait_until(lambda: len(lake_query.with_extensions().sql(query)), lambda rows: rows == 12, interval=1)
 
 
-def test_a_dead_letter_is_found_by_its_error_and_replayed_and_the_rest_are_purged(tab, node):
+def test_a_dead_letter_is_found_by_its_error_and_redriven_and_the_rest_are_purged(tab, node):
     shop.push_orders(node, "refunds", 4, partitions=1)
     for error in ("timeout after 10 ms", "timeout after 20 ms", "no such account", "no such bank"):
         shop.dead_letter(node, "refunds", "g", error)
@@ -83,16 +85,14 @@ def test_a_dead_letter_is_found_by_its_error_and_replayed_and_the_rest_are_purge
     tab.main.get_by_role("link", name="timeout after <n> ms").click()
     expect(tab.card("Messages").get_by_role("checkbox")).to_have_count(2)
     tab.row("timeout after 20 ms").get_by_role("button").click()
-    tab.button("Replay", tab.dialog).click()
+    tab.button("Redrive", tab.dialog).click()
     assert tab.accessibility_findings() == []
-    tab.confirm("Replay", "Replayed 1 dead letter")
+    tab.confirm("Redrive", "Redriving 1 dead letter")
     expect(tab.card("Messages").get_by_role("checkbox")).to_have_count(1)
-    [replayed] = node.pop("refunds", consumerGroup="g", batch=10)["messages"]
-    assert replayed["data"] == node.fetch_all("refunds", "customer-0")[1]["payload"]
+    [redriven] = node.pop("refunds", consumerGroup="g", batch=10)["messages"]
+    assert redriven["data"] == node.fetch_all("refunds", "customer-0")[1]["payload"]
 
-    tab.button("Select page").click()
-    tab.button("Replay").click()
-    tab.confirm("Replay", "Replayed 1 dead letter")
+    tab.act("Redrive this error", "Redriving 1 dead letter")
     wait_until(lambda: counts(node, "refunds"), lambda totals: totals["deadLetter"] == 2)
 
     tab.button("Purge").click()
@@ -160,7 +160,8 @@ def test_html_in_names_and_payloads_stays_text(tab, node):
                          ("state", {**queue, "tab": "timers"}), ("dead-letters", queue)]:
         expect(tab.open(name, **params).main.get_by_role("cell").filter(has_text=HTML).first).to_be_visible()
         assert tab.main.locator("img, b").count() == 0
-    tab.card("Messages").get_by_role("cell").get_by_role("button").click()
+    expect(tab.open("partition", **queue, partition=HTML).card(HTML)).to_contain_text(f"{HTML}1 at offset 1")
+    tab.open("dead-letters", **queue).card("Messages").get_by_role("cell").get_by_role("button").click()
     expect(tab.dialog.locator("pre")).to_have_text(f'"{HTML}"')
     tab.button("Delete", tab.dialog).click()
     tab.confirm("Delete", "Deleted the dead letter")
@@ -196,15 +197,26 @@ def test_a_hidden_page_stops_polling(visit, node):
     wait_until(lambda: tab.page.evaluate("calls"))
 
 
-def test_a_dead_bucket_shows_up(tab, node, s3):
+def test_a_dead_bucket_shows_up_and_what_it_lacks_is_deleted_only_by_force(tab, node, s3):
     tab.open("lake")
     s3.stop()
     try:
         shop.push_orders(node, "orders", 1)
         expect(tab.card("Needs attention")).to_contain_text(re.compile("The sink of orders reported an error|behind orders"))
         expect(tab.open().card("Needs attention")).to_contain_text(re.compile("The sink of orders|behind orders"))
+
+        node.push([{"queue": "orders", "partition": "late", "payload": 1}])
+        tab.open("partition", queue="orders", partition="late").button("Delete partition").click()
+        tab.expected_fault = "status of 409"
+        tab.fill(Type_the_name_to_confirm="late").button("Delete partition", tab.dialog).click()
+        tab.dialog.get_by_label("Force it").check()
+        tab.confirm("Delete partition", "Deleted late")
+        assert node.get("/api/v1/resources/queues/orders/partitions/late").status_code == 404
     finally:
         s3.start()
+    tab.open().main.get_by_role("link", name="The lake lacks 1 record of orders").click()
+    tab.act("Acknowledge loss", "Acknowledged")
+    expect(tab.button("Acknowledge loss")).to_have_count(0)
 
 
 def test_a_killed_node_shows_up_and_so_does_its_return(tab, cluster, node):

@@ -124,10 +124,10 @@ def test_statuses(broker, clock):
     assert browse(broker)["mode"] == {"hasQueueMode": True, "busGroupsCount": 1, "type": "hybrid"}
     broker.ack_all(broker.pop("q", batch=1, consumerGroup="g"), group="g", status="dlq")
     assert by("dead_letter") == ["1"] and by("completed") == ["0"]
-    broker.pop("q", batch=1, consumerGroup="g", leaseSeconds=1)
+    broker.pop("q", batch=3, consumerGroup="g", leaseSeconds=1)
     rows = browse(broker, status="processing")["messages"]
-    assert [row["transactionId"] for row in rows] == ["5", "4", "3", "2"] and MILLIS.match(rows[0]["leaseExpiresAt"])
-    assert by("pending") == [] and ids(broker, status="processing", limit=2, offset=1) == ["4", "3"]
+    assert [row["transactionId"] for row in rows] == ["4", "3", "2"] and MILLIS.match(rows[0]["leaseExpiresAt"])
+    assert by("pending") == ["5"] and ids(broker, status="processing", limit=2, offset=1) == ["3", "2"]
     clock.advance(1.2)
     assert by("processing") == [] and by("pending") == ["5", "4", "3", "2"]
     # A second group has consumed nothing.
@@ -177,7 +177,7 @@ def test_shape_of_the_detail(broker):
     assert (body["status"], body["errorMessage"], body["retryCount"], body["queueConfig"]["leaseTime"]) == ("processing", None, 0, 30)
     group = body["consumerGroups"][0]
     assert (group["name"], group["committed"], group["consumed"]) == ("g", -1, False) and group["leaseExpiresAt"]
-    assert len(body["queueConfig"]) == 22 and body["mode"] == {"hasQueueMode": False, "busGroupsCount": 1, "type": "bus"}
+    assert len(body["queueConfig"]) == 25 and body["mode"] == {"hasQueueMode": False, "busGroupsCount": 1, "type": "bus"}
     assert re.fullmatch("[0-9a-f-]{36}", body["partitionId"])
     assert detail(broker, body["partitionId"], "t/1").json() == body
 

@@ -266,7 +266,7 @@ def test_pending_includes_processing_except_in_lists(broker):
     row = broker.get("/api/v1/status/queues").json()["queues"][0]
     assert (row["messages"]["pending"], row["messages"]["processing"]) == (2, 4)
     broker.pop("orders", batch=4, consumerGroup="h", subscriptionMode="all")
-    assert broker.get("/api/v1/status").json()["messages"]["processing"] == 6  # capped at what is pending
+    assert broker.get("/api/v1/status").json()["messages"]["processing"] == 4  # a message that two groups hold counts once
 
 
 def test_completed_excludes_pending_messages_and_dead_letters(broker):

@@ -162,7 +162,7 @@ def test_a_restore_into_a_deleted_queue_whose_lake_continues_is_refused(make_bro
 
 
 def test_objects_of_every_kind_are_restored(broker, bucket):
-    golden = sorted(file for file in (ROOT / "tests/golden/lake").glob("*.hex") if "typed" not in file.name)
+    golden = sorted(file for file in (ROOT / "tests/golden/lake").glob("*.hex") if not {"typed", "message"} & set(file.stem.split("-")))
     extensions = {"jsonl-gzip": "jsonl.gz", "jsonl-none": "jsonl", "jsonl-zstd": "jsonl.zst"}
     for k, file in enumerate(golden, 1):
         put_window(bucket, k, bytes.fromhex(file.read_text()), 4, extensions.get(file.stem[:-3], "parquet"))
@@ -222,6 +222,15 @@ def test_the_deepest_payload_is_restored_and_a_rejected_record_is_named(broker, 
     assert stored(broker) == records
     error = refusal(bucket, broker, "--into", "n" * 30)
     assert "offset 3" in error and "name_too_long" in error
+
+
+def test_the_deepest_payload_keeps_its_key(broker, bucket):
+    deep = "[" * 1024 + "]" * 1024
+    line = line_of("p", 0, "t", iso(START + 10**6), deep).replace(',"payload":', ',"key":"k","payload":')
+    put_window(bucket, 1, f"{line}\n".encode(), 1)
+    restore(bucket, broker, "--into", "deep-keyed")
+    assert stored(broker, "deep-keyed") == [("p", "t", deep)]
+    assert broker.fetch_all("deep-keyed", "p")[0]["key"] == "k"
 
 
 def test_a_manifest_with_a_wrong_object_list_stops_the_restore_before_it_begins(broker, bucket):

@@ -278,6 +278,23 @@ def test_each_incarnation_of_a_deleted_queue_loses_what_was_not_shipped(make_sin
     wait_until(lambda: sink_rows(broker, "deleted:") == [])
 
 
+@pytest.mark.parametrize("method,path", [("POST", "purge"), ("DELETE", "partitions/p 0")])
+def test_removing_unmirrored_messages_needs_force_and_is_a_loss(make_sink, bucket, method, path):
+    def remove(**params):
+        return broker.session.request(method, broker.url(f"/api/v1/resources/queues/q/{path}"), params=params)
+
+    broker = make_sink().start()
+    PushRecorder("q").push_generated(broker, 2, 1)
+    wait_row(broker, records=2)
+    assert remove().json()["messages"] == 2
+    restart_without_sink(broker).push([{"queue": "q", "partition": "p 0", "payload": n} for n in range(3)])
+    assert remove().json()["code"] == "not_mirrored_yet"
+    assert remove(force="true").json()["messages"] == 3
+    assert broker.terminate() == 0
+    wait_row(broker.start(), recordsLost=3)
+    assert_verifies(bucket, "q")
+
+
 def test_records_pushed_between_the_last_poll_and_a_delete_are_lost(make_sink, bucket):
     broker = make_sink(QUEEN_S3_DISCOVERY_INTERVAL_MS="2000")
     pushed = push_without_sink(broker, 1)
@@ -449,7 +466,7 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
         wait_until(lambda: (broker.sink_row("q") or {}).get("recordsLost", 0), lambda found: found == lost, seconds=20)
         assert sum(row["recordsLost"] for row in queenctl.json("s3", "status")["queues"]) == lost
         findings = json.dumps(queenctl.json("doctor", status=1 if lost else 0))
-        assert (f"{lost} records were removed" in findings) == (lost > 0)
+        assert (f"lacks {lost} record" in findings) == (lost > 0)
         gauges = re.findall(r'^queen_s3_unacknowledged_lost_records{queue="q"} (\d+)$', broker.get("/metrics/prometheus").text, re.M)
         assert sum(map(int, gauges)) == lost
 

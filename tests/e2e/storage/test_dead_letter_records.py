@@ -43,3 +43,23 @@ def test_a_missing_record_of_a_dead_letter_is_reported(make_broker):
     response = broker.start().get("/api/v1/dlq", queue="q")
     assert response.status_code == 500 and "offset 3 of partition 1 is damaged" in response.text
     assert broker.session.delete(broker.url("/api/v1/dlq?queue=q")).json()["deleted"] == len(FAILED)
+
+
+@pytest.mark.full
+def test_a_redriven_message_keeps_its_record_until_it_is_settled(make_broker, tmp_path):
+    broker = make_broker(**SETTINGS).start()
+    failed = dead_letter_and_expire(broker, encryptionEnabled=True)
+    assert broker.post("/api/v1/redrives", {"queue": "q"}).ok
+    popped = broker.pop("q", batch=1, wait="true")
+    assert [broker.ack_all(popped)[0]["success"] for _ in range(2)] == [True, True]
+    wait_until(lambda: not broker.files_with("qlog", "id-3."), interval=0.5)
+
+    restored = make_broker("restored", **SETTINGS)
+    restore(back_up(broker, tmp_path / "backup"), restored)
+    broker.kill9()
+    queenctl("data", "verify", broker.directory)
+    for node in (broker.start(), restored.start()):
+        assert dead_letters(node) == []
+        for _ in failed[1:]:
+            assert node.ack_all(node.pop("q"), status="dlq")[0]["dlq"]
+        assert dead_letters(node) == failed[1:]

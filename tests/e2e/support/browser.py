@@ -12,6 +12,7 @@ from waiting import DEADLINE_SECONDS
 CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
 NO_CHROMIUM = "this machine has no Chromium on PATH; install it with `apt-get install chromium`"
 AXE = ROOT / "web/node_modules/axe-core/axe.min.js"
+PHONE = {"viewport": {"width": 360, "height": 740}, "has_touch": True}
 
 expect.set_options(timeout=DEADLINE_SECONDS * 1000)
 
@@ -61,11 +62,14 @@ class Dashboard:
         expect(self.page.locator("[aria-busy]")).to_have_count(0)
         return self
 
-    def sign_in(self, **fields: str) -> "Dashboard":
-        """The names of `fields` are the labels of the form, with _ for a space."""
+    def fill(self, **fields: str) -> "Dashboard":
+        """The names of `fields` are labels, with _ for a space."""
         for label, value in fields.items():
             self.page.get_by_label(label.replace("_", " "), exact=True).fill(value)
-        self.button("Sign in").click()
+        return self
+
+    def sign_in(self, **fields: str) -> "Dashboard":
+        self.fill(**fields).button("Sign in").click()
         return self
 
     def button(self, name: str, within: Locator | None = None) -> Locator:
@@ -85,6 +89,21 @@ class Dashboard:
     def confirm(self, action: str, notice: str) -> None:
         self.button(action, self.dialog).click()
         expect(self.page.locator(".notice")).to_contain_text(notice)
+
+    def act(self, action: str, notice: str, **fields: str) -> None:
+        """Opens the dialog of an action, fills it in and submits it."""
+        self.button(action).click()
+        self.fill(**fields).confirm(action, notice)
+        expect(self.page.get_by_role("dialog")).to_have_count(0)
+
+    def cut_off_on_a_phone(self) -> list[str]:
+        """The elements that extend beyond the screen at that width. The buttons that sort a table may scroll."""
+        size = self.page.viewport_size
+        self.page.set_viewport_size(PHONE["viewport"])
+        found = self.page.evaluate("""() => [...document.querySelectorAll('body :not(thead *, .plot *)')]
+            .filter(element => element.getBoundingClientRect().right > innerWidth).map(element => element.outerHTML.slice(0, 100))""")
+        self.page.set_viewport_size(size)
+        return found
 
     def accessibility_findings(self) -> list[str]:
         """The serious and critical findings of axe-core in both themes. Only contrast depends on the theme."""

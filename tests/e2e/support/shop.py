@@ -21,10 +21,14 @@ def consume(broker: Broker, queue: str, group: str, count: int) -> None:
         broker.ack_all(popped, group)
 
 
-def dead_letter(broker: Broker, queue: str, group: str, error: str) -> None:
+def fail(broker: Broker, queue: str, group: str, error: str, status: str = "failed") -> None:
     [message] = broker.pop(queue, consumerGroup=group, subscriptionMode="all", batch=1)["messages"]
     ack = {name: message[name] for name in ("transactionId", "partitionId", "leaseId")}
-    assert broker.post("/api/v1/ack", {**ack, "consumerGroup": group, "status": "dlq", "error": error}).ok
+    assert broker.post("/api/v1/ack", {**ack, "consumerGroup": group, "status": status, "error": error}).ok
+
+
+def dead_letter(broker: Broker, queue: str, group: str, error: str) -> None:
+    fail(broker, queue, group, error, "dlq")
 
 
 def write_key(broker: Broker, namespace: str, key: str, value_json: str) -> None:

@@ -22,8 +22,8 @@ CLASSES = {
     "consume": r"GET /pop/.*|POST /(ack.*|lease/.*|fetch.*|partitions/changed|consumer-groups/positions)",
     "state read": r"GET /((kv|timers)/.*|ephemeral/queues.*|openapi.json)",
     "state write": r"\w+ /(kv|timers|ephemeral|locks|streams).*|POST /traces",
-    "read": r"GET /(resources|status/|analytics|consumer-groups|messages|dlq|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
-    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|messages).*|(PUT|DELETE) /lake/.*",
+    "read": r"GET /(advice|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
+    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(PUT|DELETE) /lake/.*",
 }
 SCOPE_MAY = {"read": {"read", "state read"}, "consume": {"consume", "state read", "state write"},
              "produce": {"produce", "state read", "state write"}, "admin": {"admin", "read", "state read"}}
@@ -148,7 +148,11 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
     stream = {"query_id": ids["queryId"], "partition_id": ids["partitionId"]}
     entry = {"queue": "q", "partition": "p"}
     seek = {"timestamp": "1970-01-01T00:00:00Z"}
+    queue, group, partition = "/resources/queues/{queue}", "/consumer-groups/{group}/queues/{queue}", "/partitions/{partition}"
+    controls = [f"{target}/{verb}" for target in (queue, group, queue + partition) for verb in ("pause", "resume")]
+    controls += [f"{queue}/purge", *(f"{group}{partition}/{verb}" for verb in ("release", "skip", "dead-letter"))]
     return {
+        **{path: {} for path in controls},
         "/push": {"items": [{**entry, "payload": 1}]}, "/ack": ack, "/ack/batch": {"consumerGroup": "g", "acknowledgments": [ack]},
         "/lease/{leaseId}/extend": {"seconds": 7200}, "/transaction": {"operations": [{"type": "ack", **ack}]},
         "/fetch": {"entries": [{**entry, "offset": 0}]}, "/fetch/offsets": {"entries": [{**entry, "timestamp": 0}]},
@@ -156,6 +160,7 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/consumer-groups/{group}/queues/{queue}/seek": seek, "/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek": seek,
         "/consumer-groups/{group}/subscription": {"subscriptionTimestamp": seek["timestamp"]},
         "/configure": {"queue": "q", "options": {"leaseTime": 7}}, "/dlq/{id}/replay": {}, "/messages/{partitionId}/{transactionId}/retry": {},
+        "/redrives": {"queue": "q", "dryRun": True}, "/redrives/{id}/cancel": {},
         "/kv": {"operations": [{"op": "get", "ns": "n", "key": "k"}]}, "/kv/{ns}/{key}": {"value": 1, "forever": True},
         "/resources/kv/list": {"namespace": "n"}, "/locks": [{"op": "get", "name": "l"}], "/timers": {"operations": [timer("other")]},
         "/traces": {"transactionId": "dead", "partitionId": ids["partitionId"], "data": {"text": "other"}},
@@ -178,6 +183,8 @@ def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
             continue
         body = bodies(ids)[path.removeprefix("/api/v1")] if method in ("POST", "PUT") else None
         query = {"queue": "q", "consumerGroup": "g"} if re.search("/pop|/dlq(-signatures)?$", path) else None
+        if path.endswith("/search"):
+            query = {"id": "leased"}
         response = client.request(method, path.format(**ids), body, params=query)
         assert response.status_code not in (401, 403, 421, 429) and response.status_code < 500, (path, response.text)
         assert response.status_code != 400 or not ids["partitionId"].isdigit(), (path, response.text)
@@ -189,7 +196,7 @@ def state_of(tenant, ids: dict[str, str]) -> list:
     def without_ages(fields: dict) -> dict:
         return {name: value for name, value in fields.items() if not re.search("(?i)lag|^timestamp$", name)}
 
-    reads = ["/resources/queues", "/resources/queues/q", "/consumer-groups/g", "/messages/{partitionId}/leased", "/dlq", "/kv/n/k",
+    reads = ["/resources/queues", "/resources/queues/q", "/resources/queues/q/pauses", "/consumer-groups/g", "/messages/{partitionId}/leased", "/dlq", "/kv/n/k",
              "/timers/q/t", "/traces/{partitionId}/dead", "/ephemeral/queues"]
     responses = [tenant.get("/api/v1" + path.format(**ids)) for path in reads]
     responses += [tenant.post(path, bodies(ids)[path.removeprefix("/api/v1")]) for path in ("/api/v1/locks", "/streams/v1/state/get")]

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "sim/checkers/lake_text.h"
 #include "sink/format/manifest.h"
+#include "wire/content.h"
 
 namespace queen::sim {
 namespace {
@@ -28,11 +29,13 @@ std::string sha256(BytesView bytes) {
 }
 
 std::string line_of(std::string_view partition, const LakeRecord& record) {
-  std::string payload = record.payload.value_or("null");
+  const auto content = record.payload ? MessageContent::of(*record.payload) : MessageContent();
+  std::string fields, payload(content.json());
+  wire::append_content_fields(fields, content);
   for (char& c : payload) c = c == '\n' || c == '\r' ? ' ' : c;
-  return fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"ts":"{}","payload":{}}})",
+  return fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"ts":"{}"{},"payload":{}}})",
                      json_string(partition), record.offset, json_string(record.transaction_id),
-                     iso_micros(record.ts), payload);
+                     iso_micros(record.ts), fields, payload);
 }
 
 struct Known {

@@ -28,7 +28,7 @@ struct LakeRecord {
   std::uint64_t offset = 0;
   std::int64_t ts = 0;  // µs
   std::string transaction_id;
-  std::optional<std::string> payload;  // JSON text; unset for null
+  std::optional<std::string> payload;  // JSON text or an extended payload; unset for null
   RecordState state = RecordState::kept;
   bool ts_known = true;  // false: the record was never read and `ts` is an upper bound
 };

@@ -9,6 +9,7 @@
 
 #include "base/text.h"
 #include "lake/record_reader.h"
+#include "wire/content.h"
 
 namespace queen::sim {
 namespace {
@@ -90,10 +91,12 @@ Result<std::vector<LakeLine>> rows_of(std::string_view key, BytesView object) {
     if (!next) return std::move(next).error();
     if (!next->has_value()) return lines;
     const lake::ReadRecord& record = **next;
+    std::string fields;
+    wire::append_content_fields(fields, record.content());
     lines.push_back(
-        {fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"ts":"{}","payload":{}}})",
+        {fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"ts":"{}"{},"payload":{}}})",
                      json_string(record.partition), record.offset, json_string(record.transaction_id),
-                     iso_micros(record.ts), record.payload.value_or("null")),
+                     iso_micros(record.ts), fields, record.content().json()),
          record.partition, record.offset, record.ts});
   }
 }

@@ -333,6 +333,11 @@ HistoryPlan make_cluster_plan(std::uint64_t seed) {
   out.node.broker.memory.tenant_bytes_max = kTenantBytesMax;
   if (Rng(seed, "step work").chance(30)) out.node.broker.batch_work_max = 10;
   if (Rng(seed, "tenant memory").chance(8)) out.state.tenant_memory = {8, 40'000, pause_for(out, 8)};
+  if (Rng own(seed, "controls"); own.chance(12)) {
+    out.active_us = std::max(out.active_us, 2 * kSecondUs);
+    out.state.controls.emplace(draw_controls(own, out.encrypted)).duration_us =
+        cluster.haste * out.active_us / 2;
+  }
   if (!out.state.timers && !out.state.transactions) out.node.broker.timers.tick_us = 2 * kSecondUs;
 
   const std::uint64_t scenario = rng.below(100);

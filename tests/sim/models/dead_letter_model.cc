@@ -8,6 +8,15 @@ void DeadLetterModel::created(const Uuid& id, bool applied) {
   dead_letters_[id.str()].created = applied;
 }
 
+void DeadLetterModel::completing(const PartitionName& where, const std::string& group, std::int64_t first,
+                                 std::int64_t last) {
+  for (auto& [id, state] : dead_letters_) {
+    const DeadLetterSource& source = state.name;
+    if (source.where == where && source.group == group && first <= source.offset && source.offset <= last)
+      ++state.deletions;
+  }
+}
+
 void DeadLetterModel::replayed(const Uuid& id) {
   DeadLetterState& state = dead_letters_[id.str()];
   if (state.moved || state.removed)

@@ -31,6 +31,9 @@ class DeadLetterModel {
   // These record a replay or a deletion in flight.
   void replaying(const Uuid& id) { ++dead_letters_[id.str()].replays; }
   void deleting(const Uuid& id) { ++dead_letters_[id.str()].deletions; }
+  // Records an ack in flight that may complete these offsets, which deletes the group's dead letters of them.
+  void completing(const PartitionName& where, const std::string& group, std::int64_t first,
+                  std::int64_t last);
   // These record responses. `known` means that the creation was acknowledged before the call.
   void replayed(const Uuid& id);
   void deleted(const Uuid& id, bool applied, bool known);

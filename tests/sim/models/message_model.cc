@@ -3,6 +3,7 @@
 #include <array>
 
 #include "base/hash.h"
+#include "base/message_content.h"
 
 namespace queen::sim {
 namespace {
@@ -14,8 +15,19 @@ constexpr std::uint64_t kFetchBytes = 1ULL << 20;
 std::string payload_of(std::string_view transaction_id) {
   const std::uint64_t draw = xxh3_64(transaction_id);
   const std::size_t pad = draw % 16 == 0 ? draw / 16 % 3000 : draw / 16 % 60;
-  return fmt::format(R"({{"id":"{}","n": {}.50,"pad":"{}"}})", transaction_id, draw % 1000,
-                     std::string(pad, static_cast<char>('a' + draw % 26)));
+  std::string json = fmt::format(R"({{"id":"{}","n": {}.50,"pad":"{}"}})", transaction_id, draw % 1000,
+                                 std::string(pad, static_cast<char>('a' + draw % 26)));
+  if (draw >> 61 != 0) return json;
+  const auto has = [draw](int part) { return (draw >> (56 + part) & 1) != 0; };
+  Bytes bytes, headers;
+  append_le(bytes, draw);
+  append_header(headers, {"h", bytes});
+  append_header(headers, {"h", std::nullopt});
+  MessageContent content{.value = has(0) ? bytes : json, .binary = has(0)};
+  if (has(1)) content.key = bytes;
+  if (has(2)) content.timestamp_ms = static_cast<std::int64_t>(draw % kMessageTimestampMsMax);
+  if (has(3)) content.headers.encoded = headers;
+  return content.encode();
 }
 
 void MessageModel::sending(const PartitionName& where, const std::string& transaction_id) {

@@ -20,7 +20,8 @@ struct PartitionName {
   auto operator<=>(const PartitionName&) const = default;
 };
 
-// Derives a payload from the transaction id, so that any reader can verify it.
+// Derives a payload from the transaction id, so that any reader can verify it. About one in eight is
+// extended.
 std::string payload_of(std::string_view transaction_id);
 
 // A record read from the node.

@@ -125,6 +125,7 @@ machine::AckCommand DeadLettersWorkload::draw_ack(Client& client, const Observed
 Task<void> DeadLettersWorkload::ack(Client& client, ObservedClaim claim, bool all) {
   std::vector<std::int64_t> offsets;
   const machine::AckCommand sent = draw_ack(client, claim, all, offsets);
+  if (plan_.seeks > 0) model_.completing(claim.where, claim.group, claim.first, claim.last);
   for (std::size_t i = 0; i < sent.items.size(); ++i) {
     const auto& item = sent.items[i];
     if (item.status != AckStatus::failed && item.status != AckStatus::dlq) continue;

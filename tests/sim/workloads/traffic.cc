@@ -98,8 +98,8 @@ machine::PopCommand pop_command(Client& client, const std::string& queue, const 
   return body;
 }
 
-Task<std::optional<std::vector<ObservedClaim>>> tracked_pop(Harness& harness, Client& client,
-                                                            machine::PopCommand body, bool wait) {
+Task<std::optional<Reply<PopCallResult>>> untracked_pop(Client& client, const machine::PopCommand& body,
+                                                        bool wait) {
   const machine::Command command = command_of(client, body);
   Client::Start<PopCallResult> start = [command, wait](SimNode& node,
                                                        UniqueFunction<void(PopCallResult)> done) {
@@ -108,8 +108,13 @@ Task<std::optional<std::vector<ObservedClaim>>> tracked_pop(Harness& harness, Cl
                      command, wait, deadline_us != 0 ? deadline_us : node.clock().mono_us() + kWaitUs, {}),
                  std::move(done));
   };
+  return client.call<PopCallResult>(std::move(start), kCallTimeoutUs);
+}
+
+Task<std::optional<std::vector<ObservedClaim>>> tracked_pop(Harness& harness, Client& client,
+                                                            machine::PopCommand body, bool wait) {
   ++harness.calls;
-  const auto reply = co_await client.call<PopCallResult>(std::move(start), kCallTimeoutUs);
+  const auto reply = co_await untracked_pop(client, body, wait);
   if (reply) ++harness.responses;
   if (!reply || !reply->value) co_return std::nullopt;
   std::vector<ObservedClaim> claims;

@@ -23,6 +23,11 @@ Task<bool> tracked_push(Harness& harness, Client& client, Batches batches,
 
 // Returns a pop of the whole queue that subscribes from the beginning.
 machine::PopCommand pop_command(Client& client, const std::string& queue, const std::string& group);
+// Pops for a workload that has its own model. Returns nullopt on a timeout.
+Task<std::optional<Reply<RequestResult<broker::PopResponse>>>> untracked_pop(Client& client,
+                                                                             const machine::PopCommand& body,
+                                                                             bool wait);
+
 // Pops and updates the models. Returns nullopt on a timeout or error, and no claims for commit-on-delivery.
 Task<std::optional<std::vector<ObservedClaim>>> tracked_pop(Harness& harness, Client& client,
                                                             machine::PopCommand command, bool wait);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "crypto/payload_cipher.h"
+#include "sim/checkers/control_history.h"
 #include "sim/models/cursor_model.h"
 #include "sim/models/message_model.h"
 #include "sim/runtime/client.h"
@@ -30,6 +31,7 @@ struct Harness {
   bool alignment_changed = false;  // the sink was restarted with `day` instead of `hour`, or the reverse
   std::vector<std::string> later_prefixes = {};  // that the sink was restarted with
   SinkScenarioCounts sink_scenarios = {};
+  ControlCounts control_counts = {};
   // Acknowledged pushes to the deleted queue. Each has a timestamp in (before_us, after_us].
   struct Push {
     std::string partition;

@@ -6,7 +6,6 @@ interface NodeBase {
   state: string;
   local: boolean;
   httpAddr: string;
-  error: string | null;
   /** Entries behind the leader, as the leader sees it. */
   lagEntries?: number | null;
   heartbeatAgeMs?: number | null;
@@ -20,10 +19,8 @@ export interface ReachableNode extends NodeBase {
   appliedIndex: number;
   log: { bytes: number };
   host: { rssBytes: number };
-  // A node of an earlier version omits these during an upgrade.
+  // A node of an earlier version omits this during an upgrade.
   disk?: { usedPct: number; highPct: number; freeBytes: number; full: boolean };
-  warnings?: { code: string; text: string }[];
-  damagedFiles?: number;
 }
 
 export type ClusterNode = ReachableNode | (NodeBase & { reachable: false });

@@ -1,8 +1,8 @@
 import { path, request, requestText } from './http';
 import { parseKeepingText } from './json';
-import { PAYLOAD_FIELDS } from './messages';
+import { PAYLOAD_FIELDS, type Content } from './messages';
 
-export interface DeadLetter {
+export interface DeadLetter extends Content {
   id: string;
   partition: string | null;
   partitionId: string;
@@ -11,8 +11,6 @@ export interface DeadLetter {
   errorMessage: string;
   retryCount: number;
   failedAt: string;
-  /** JSON text, as the producer wrote it. */
-  payload: string;
 }
 
 /** The most frequent errors among the newest `sample` dead letters, with numbers and ids replaced. */
@@ -34,8 +32,6 @@ export const getErrorSignatures = (signal: AbortSignal, queue: string) =>
     query: { queue, limit: 1000 },
     signal,
   });
-
-export const replayDeadLetter = (id: string) => request('POST', path`api/v1/dlq/${id}/replay`);
 
 /** Deletes the dead letters of this message in all groups. */
 export const deleteDeadLetter = ({ partitionId, transactionId }: DeadLetter) =>

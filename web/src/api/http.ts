@@ -5,13 +5,14 @@ export class ApiError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    readonly code?: string,
   ) {
     super(message);
   }
 }
 
 export interface RequestOptions {
-  query?: Record<string, string | number | undefined>;
+  query?: Record<string, string | number | boolean | undefined>;
   /** A string is sent as it is, and anything else as JSON. */
   body?: unknown;
   signal?: AbortSignal;
@@ -33,14 +34,17 @@ export function queryString(query: RequestOptions['query'] = {}): string {
   return given.length ? `?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}` : '';
 }
 
-function errorText(response: Response, body: string): string {
+function errorOf(response: Response, body: string): ApiError {
+  const made = (text: string, code?: string) =>
+    new ApiError(response.status, text || `HTTP ${response.status}`, code);
   try {
-    const { error, detail, status } = JSON.parse(body);
-    if (status === 'starting') return 'The node is starting.';
-    return [error, detail].filter(Boolean).join(': ') || `HTTP ${response.status}`;
+    const { error, detail, status, code } = JSON.parse(body);
+    return made(
+      status === 'starting' ? 'The node is starting.' : [error, detail].filter(Boolean).join(': '),
+      code,
+    );
   } catch {
-    const plain = response.headers.get('content-type')?.startsWith('text/plain');
-    return (plain && body) || `HTTP ${response.status}`;
+    return made(response.headers.get('content-type')?.startsWith('text/plain') ? body : '');
   }
 }
 
@@ -74,7 +78,7 @@ export async function requestText(method: string, route: string, options: Reques
     throw new ApiError(0, `The node did not respond.${outcome}`);
   }
   if (response.status === 401 && !route.startsWith('auth/')) credentials.onRejected();
-  if (!response.ok) throw new ApiError(response.status, errorText(response, text));
+  if (!response.ok) throw errorOf(response, text);
   return text;
 }
 

@@ -58,3 +58,5 @@ export const getWindows = (signal: AbortSignal, queue: string, before: string) =
     query: { before, limit: 40 },
     signal,
   });
+
+export const acknowledgeLoss = (queue: string) => request('DELETE', path`api/v1/lake/queues/${queue}/loss`);

@@ -8,11 +8,13 @@ export interface Backlog {
   oldestPartition: string | null;
 }
 
+export type Group = Backlog & { name: string; paused: boolean };
+
 export interface QueueCounts extends Backlog {
   ageSeconds: number;
   partitions: number;
   retained: number;
-  groups: (Backlog & { name: string })[];
+  groups: Group[];
 }
 
 /** Messages per second. */
@@ -27,6 +29,7 @@ export interface Queue {
   name: string;
   namespace: string | null;
   task: string | null;
+  paused: boolean;
   deadLetters: number;
   retainedBytes: number;
   /** Null until the broker has counted the partitions. */
@@ -73,3 +76,6 @@ export const configureQueue = (queue: string, options: QueueOptions) =>
   request('POST', 'api/v1/configure', { body: { queue, options } });
 
 export const deleteQueue = (queue: string) => request('DELETE', path`api/v1/resources/queues/${queue}`);
+
+export const purgeQueue = (queue: string, force: boolean) =>
+  request<{ messages: number }>('POST', path`api/v1/resources/queues/${queue}/purge`, { query: { force } });

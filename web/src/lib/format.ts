@@ -4,6 +4,7 @@ import { DEFAULT_GROUP } from '../api/groups';
 type Maybe<T> = T | null | undefined;
 
 export const UNKNOWN = '–';
+export const INCOMPLETE = 'Without the nodes that did not respond';
 
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const tenths = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
@@ -31,11 +32,20 @@ export const duration = orUnknown<number>((seconds) => {
 });
 
 /** As 2031-04-05 06:07:08, in the browser's time zone. */
-export const time = orUnknown<string>((instant) => {
+export const time = orUnknown<string | number>((instant) => {
   const date = new Date(instant);
   const local = new Date(date.getTime() - date.getTimezoneOffset() * 60_000);
   return local.toISOString().slice(0, 19).replace('T', ' ');
 });
+
+/** The value of a datetime-local input. It is empty if the instant is missing or invalid. */
+export const localInput = (instant = '') =>
+  isNaN(Date.parse(instant)) ? '' : time(instant).replace(' ', 'T');
+
+/** The inverse of localInput. */
+export const instantOf = (local = '') => (local ? new Date(local).toISOString() : undefined);
+
+export const base64Bytes = (base64: string) => Math.floor((base64.replaceAll('=', '').length * 3) / 4);
 
 export const plural = (n: number, noun: string) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 

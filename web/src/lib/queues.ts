@@ -1,5 +1,5 @@
 // What several pages derive from the list of queues.
-import { getQueues, type Backlog, type Queue, type Rates } from '../api/queues';
+import { getQueues, type Backlog, type Group, type Queue, type Rates } from '../api/queues';
 import { FAST_MS, poll, SLOW_MS } from './poll.svelte';
 
 /** The broker reports a group that is further behind as lagging. */
@@ -7,7 +7,7 @@ const LAGGING_SECONDS = 300;
 const COUNTING_MS = 250;
 const INTERVAL_MS_PER_QUEUE = 6;
 
-export type GroupOnQueue = Backlog & { name: string; queue: string };
+export type GroupOnQueue = Group & { queue: string };
 
 /**
  * The broker counts some more partitions with each request, so this is short until it has all. It then grows
@@ -36,7 +36,8 @@ export function totalRates(queues: Queue[]): Rates | undefined {
 
 export function groupsOf(queues: Queue[]): GroupOnQueue[] {
   return queues.flatMap(
-    ({ name, counts }) => counts?.groups.map((group) => ({ ...group, queue: name })) ?? [],
+    ({ name, paused, counts }) =>
+      counts?.groups.map((group) => ({ ...group, queue: name, paused: paused || group.paused })) ?? [],
   );
 }
 

@@ -32,6 +32,12 @@ export const route = {
     return href(this.page, { ...Object.fromEntries(url.searchParams), ...changes });
   },
 
+  /** Leaves the page without waiting for the hashchange event, so that it sends no further request. */
+  go(link: string) {
+    location.hash = link;
+    hash = location.hash;
+  },
+
   /** Changes parameters without adding to the browser's history. */
   update(changes: Params) {
     history.replaceState(null, '', this.with(changes));

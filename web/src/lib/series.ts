@@ -3,6 +3,13 @@
 /** Times in seconds since the epoch, then one column for each line. */
 export type ChartData = [number[], ...number[][]];
 
+/** The choices of a chart's time range, in minutes. */
+export const RANGES: [number, string][] = [
+  [60, '1 h'],
+  [360, '6 h'],
+  [1440, '24 h'],
+];
+
 interface Buckets {
   fromMs: number;
   toMs: number;

@@ -1,16 +1,17 @@
 <script lang="ts">
-  import { getCluster } from '../api/cluster';
+  import { getNodeAdvice } from '../api/advice';
   import { notice } from '../lib/notices.svelte';
   import { FAST_MS, poll } from '../lib/poll.svelte';
-  import { clusterProblems } from '../lib/problems';
   import { href, route } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
   import Cluster from '../pages/cluster/Cluster.svelte';
   import DeadLetters from '../pages/dead-letters/DeadLetters.svelte';
   import QueueDeadLetters from '../pages/dead-letters/QueueDeadLetters.svelte';
+  import Group from '../pages/groups/Group.svelte';
   import Groups from '../pages/groups/Groups.svelte';
   import Lake from '../pages/lake/Lake.svelte';
   import Overview from '../pages/overview/Overview.svelte';
+  import Partition from '../pages/partition/Partition.svelte';
   import Queue from '../pages/queues/Queue.svelte';
   import Queues from '../pages/queues/Queues.svelte';
   import State from '../pages/state/State.svelte';
@@ -21,10 +22,10 @@
 
   const page = $derived(route.page || 'overview');
   const queue = $derived(route.param('queue'));
-  const cluster = poll(async (signal) => (session.can.readNodes ? getCluster(signal) : null), FAST_MS);
-  const faults = $derived(
-    cluster.data ? clusterProblems(cluster.data).filter(({ tone }) => tone === 'bad') : [],
-  );
+  const group = $derived(route.param('group'));
+  const partition = $derived(route.param('partition'));
+  const nodeAdvice = poll(async (signal) => (session.can.readNodes ? getNodeAdvice(signal) : null), FAST_MS);
+  const faults = $derived(nodeAdvice.data?.advice.filter(({ severity }) => severity === 'failure') ?? []);
 
   let main: HTMLElement;
   let lastPlace: string | undefined;
@@ -42,7 +43,7 @@
 
 <div class="shell">
   <button class="skip" onclick={() => main.focus()}>Skip to content</button>
-  <Sidebar current={page} />
+  <Sidebar current={page === 'partition' ? 'queues' : page} />
   <main class="stack" tabindex="-1" bind:this={main}>
     {#if faults.length && page !== 'cluster'}
       <Alert>
@@ -53,11 +54,15 @@
     {#if !session.can.read}
       <Empty title="You are not a member of any cluster">Ask an admin of a cluster to add you.</Empty>
     {:else if page === 'overview'}
-      <Overview {cluster} />
+      <Overview {nodeAdvice} />
     {:else if page === 'queues' && queue}
       {#key queue}<Queue name={queue} />{/key}
     {:else if page === 'queues'}
       <Queues />
+    {:else if page === 'partition' && queue && partition}
+      <Partition {queue} name={partition} />
+    {:else if page === 'groups' && queue && group}
+      <Group {queue} {group} />
     {:else if page === 'groups'}
       <Groups />
     {:else if page === 'dead-letters' && queue}
@@ -67,7 +72,7 @@
     {:else if page === 'lake'}
       <Lake />
     {:else if page === 'cluster'}
-      <Cluster {cluster} />
+      <Cluster {nodeAdvice} />
     {:else if page === 'state'}
       <State />
     {:else if page === 'tenants'}
@@ -108,7 +113,7 @@
     position: fixed;
     right: 24px;
     bottom: 24px;
-    max-width: 420px;
+    max-width: min(420px, 100% - 48px);
     pointer-events: none;
   }
 

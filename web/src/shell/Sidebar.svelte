@@ -26,20 +26,27 @@
   let { current }: { current: string } = $props();
 
   const pages = $derived(PAGES.filter(([page]) => page !== 'cluster' || session.can.readNodes));
+  let menuOpen = $state(false);
+
   const signOut = () =>
     session.signOut().catch((error) => changed(`Could not sign out: ${messageOf(error)}`));
 </script>
 
-<header>
+<header class={{ closed: !menuOpen }}>
   <div class="inset">
     <Brand />
     {#if session.cluster}<a href={href('tenants')} aria-label="Cluster {session.cluster}">
         {session.cluster}
       </a>{/if}
   </div>
+  <button class="menu" aria-expanded={menuOpen} onclick={() => (menuOpen = !menuOpen)}>Menu</button>
   <nav aria-label="Pages">
     {#each pages as [page, title] (page)}
-      <a href={href(page)} aria-current={page === current ? 'page' : undefined}>
+      <a
+        href={href(page)}
+        aria-current={page === current ? 'page' : undefined}
+        onclick={() => (menuOpen = false)}
+      >
         <Icon name={page} />{title}
       </a>
     {/each}
@@ -113,19 +120,33 @@
     color: var(--accent);
   }
 
+  .menu {
+    display: none;
+  }
+
   @media (width < 800px) {
     header {
       position: static;
+      display: grid;
+      grid-template-columns: minmax(0, 1fr) auto;
+      align-items: center;
       height: auto;
+      padding: 8px 12px;
       border-right: 0;
       border-bottom: 1px solid var(--line);
     }
 
+    .menu {
+      display: block;
+    }
+
     nav,
     .account {
-      display: flex;
-      flex-flow: row wrap;
-      align-items: center;
+      grid-column: 1 / -1;
+    }
+
+    .closed :is(nav, .account) {
+      display: none;
     }
   }
 </style>

@@ -15,12 +15,27 @@
     disabled?: boolean;
     /** Text that must be typed to enable the action. */
     confirmWith?: string;
+    onopen?: () => void;
     children: Snippet;
   }
-  let { label, title, run, kind = 'plain', disabled, confirmWith = '', children: content }: Props = $props();
+  let {
+    label,
+    title,
+    run,
+    kind = 'plain',
+    disabled,
+    confirmWith = '',
+    onopen,
+    children: content,
+  }: Props = $props();
 
   let open = $state(false);
   let typed = $state('');
+
+  function show() {
+    [open, typed] = [true, ''];
+    onopen?.();
+  }
 
   async function submit(close: () => void) {
     const confirmation = await run();
@@ -29,7 +44,7 @@
   }
 </script>
 
-<button class={kind} {disabled} onclick={() => ([open, typed] = [true, ''])}>{label}</button>
+<button class={kind} {disabled} onclick={show}>{label}</button>
 
 {#if open}
   <Dialog {title} onclose={() => (open = false)}>
@@ -43,7 +58,9 @@
       >
         {@render content()}
         {#if confirmWith}
-          <Field label="Type the name to confirm"><input bind:value={typed} autocomplete="off" /></Field>
+          <Field label="Type the name to confirm">
+            <input bind:value={typed} autocomplete="off" autocapitalize="off" />
+          </Field>
         {/if}
       </Form>
     {/snippet}

@@ -33,10 +33,11 @@
   header {
     min-height: 50px;
     padding: 10px var(--gap);
+    overflow-wrap: anywhere;
   }
 
   span {
-    flex: 1;
+    flex: 1 1 auto;
     font-size: 0.8125rem;
   }
 

@@ -1,4 +1,4 @@
-<!-- Rates over time. -->
+<!-- Values over time. -->
 <script lang="ts">
   import { untrack } from 'svelte';
   import uPlot from 'uplot';
@@ -13,8 +13,10 @@
     /** One for each column of `data` after the times. Further columns are not drawn. */
     lines: readonly { label: string; tone: Tone }[];
     data: ChartData;
+    /** For the legend. The default is for rates. */
+    format?: (value: number | undefined) => string;
   }
-  let { label, lines, data }: Props = $props();
+  let { label, lines, data, format = (value) => `${rate(value)}/s` }: Props = $props();
 
   const HEIGHT = 200;
   const SPAN_SECONDS_MIN = 60;
@@ -69,7 +71,7 @@
           stroke: color(tone),
           fill: color(tone, 0.07),
           width: 1.5,
-          points: { show: false },
+          points: { show: (self: uPlot) => self.data[0].length === 1, size: 6, fill: color(tone) },
         })),
       ],
       hooks: { setCursor: [({ cursor }) => (hovered = cursor.idx)] },
@@ -90,7 +92,7 @@
   <div class="plot" role="img" aria-label={label} bind:this={container} bind:clientWidth={width}></div>
   <div class="legend">
     {#each lines as line, column (line.label)}
-      <span class={line.tone}><i></i>{line.label} <strong>{rate(data[column + 1]?.[index])}</strong>/s</span>
+      <span class={line.tone}><i></i>{line.label} <strong>{format(data[column + 1]?.[index])}</strong></span>
     {/each}
     {#if seconds}<span class="at muted">{time(new Date(seconds * 1000).toISOString())}</span>{/if}
   </div>

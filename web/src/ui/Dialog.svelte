@@ -31,7 +31,7 @@
 
 <style>
   dialog {
-    width: 480px;
+    width: 520px;
     padding: 20px;
     border: 1px solid var(--line-strong);
     border-radius: 10px;
@@ -64,5 +64,12 @@
 
   h2 {
     font-size: 1.0625rem;
+  }
+
+  @media (width < 600px) {
+    .drawer {
+      max-width: 100%;
+      border: 0;
+    }
   }
 </style>

@@ -1,9 +1,10 @@
 <script lang="ts">
-  let { facts }: { facts: Record<string, string> } = $props();
+  /** Facts without a value are left out. */
+  let { facts }: { facts: Record<string, string | null | undefined> } = $props();
 </script>
 
 <dl>
-  {#each Object.entries(facts) as [label, value] (label)}
+  {#each Object.entries(facts).filter(([, value]) => typeof value === 'string') as [label, value] (label)}
     <dt class="muted">{label}</dt>
     <dd>{value}</dd>
   {/each}
@@ -12,7 +13,7 @@
 <style>
   dl {
     display: grid;
-    grid-template-columns: max-content minmax(0, 1fr);
+    grid-template-columns: minmax(7em, max-content) minmax(0, 1fr);
     gap: 6px 24px;
   }
 

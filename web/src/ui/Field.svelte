@@ -13,6 +13,7 @@
   div,
   label {
     display: grid;
+    grid-template-columns: minmax(0, 1fr);
     align-content: start;
     gap: 4px;
   }

@@ -6,7 +6,7 @@
 
   interface Props {
     action: string;
-    submit: () => Promise<unknown>;
+    submit: (form: FormData) => Promise<unknown>;
     destructive?: boolean;
     disabled?: boolean;
     cancel?: () => void;
@@ -21,7 +21,7 @@
     event.preventDefault();
     if (busy) return;
     [busy, error] = [true, ''];
-    await submit().catch((cause) => (error = messageOf(cause)));
+    await submit(new FormData(event.target as HTMLFormElement)).catch((cause) => (error = messageOf(cause)));
     busy = false;
   }
 </script>

@@ -1,31 +1,48 @@
 <script lang="ts">
-  import { count } from '../lib/format';
-  import type { Problem } from '../lib/problems';
+  import type { Problem } from '../api/advice';
+  import { count, excerpt, plural } from '../lib/format';
+  import Card from './Card.svelte';
   import Icon from './Icon.svelte';
   import Pager from './Pager.svelte';
 
-  let { problems }: { problems: Problem[] } = $props();
+  /** `total` also counts the problems that the broker left out. */
+  let { problems, total }: { problems: Problem[]; total?: number } = $props();
 
   const PAGE_ROWS = 6;
   let wantedStart = $state(0);
   const start = $derived(wantedStart < problems.length ? wantedStart : 0);
-  const sorted = $derived(problems.toSorted((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad')));
+  const isFailure = ({ severity }: Problem) => severity === 'failure';
+  const shown = $derived(
+    problems.toSorted((a, b) => Number(isFailure(b)) - Number(isFailure(a))).slice(start, start + PAGE_ROWS),
+  );
+
+  // A partition can have many groups, each with the same buttons, so the link selects the affected one.
+  const linkOf = ({ link, partition, group }: Problem) =>
+    partition && group ? `${link}&${new URLSearchParams({ group })}` : link;
 </script>
 
-<ul>
-  {#each sorted.slice(start, start + PAGE_ROWS) as { tone, title, advice, link }}
-    <li class={tone}>
-      <Icon name={tone} />
-      <a href={link}>{title}</a>
-      <span class="muted">{advice}</span>
-    </li>
-  {/each}
-</ul>
-<Pager
-  text="{count(problems.length)} in all"
-  back={start > 0 && (() => (wantedStart = start - PAGE_ROWS))}
-  next={start + PAGE_ROWS < problems.length && (() => (wantedStart = start + PAGE_ROWS))}
-/>
+{#if problems.length}
+  <Card title="Needs attention" note={plural(total ?? problems.length, 'problem')} flush>
+    <ul>
+      {#each shown as problem}
+        {const tone = $derived(isFailure(problem) ? 'bad' : 'warn')}
+        <li class={tone}>
+          <Icon name={tone} />
+          <div>
+            <a href={linkOf(problem)}>{problem.title}</a>
+            <p class="muted">{problem.remedy}</p>
+            {#if problem.error}<code class="muted" title={problem.error}>{excerpt(problem.error)}</code>{/if}
+          </div>
+        </li>
+      {/each}
+    </ul>
+    <Pager
+      text="{count(start + 1)}–{count(start + shown.length)} of {count(problems.length)}"
+      back={start > 0 && (() => (wantedStart = start - PAGE_ROWS))}
+      next={start + PAGE_ROWS < problems.length && (() => (wantedStart = start + PAGE_ROWS))}
+    />
+  </Card>
+{/if}
 
 <style>
   ul {
@@ -34,16 +51,13 @@
 
   li {
     display: flex;
-    flex-wrap: wrap;
-    align-items: center;
-    gap: 2px 10px;
+    gap: 10px;
     padding: 9px var(--gap);
     border-top: 1px solid var(--line);
     overflow-wrap: anywhere;
   }
 
   a {
-    color: var(--text);
     font-weight: 600;
   }
 </style>

@@ -37,6 +37,10 @@
     return (Number(x > y) - Number(x < y)) * (descending ? -1 : 1);
   }
 
+  function labelCells({ cells }: HTMLTableRowElement) {
+    for (const cell of cells) cell.dataset.label = columns[cell.cellIndex]?.title;
+  }
+
   function sortOn(title: string) {
     reversed = sort === title && !reversed;
     sort = title;
@@ -66,7 +70,7 @@
       </thead>
       <tbody>
         {#each shown as row (key(row))}
-          <tr>{@render cells(row)}</tr>
+          <tr {@attach labelCells}>{@render cells(row)}</tr>
         {/each}
       </tbody>
     </table>
@@ -159,5 +163,69 @@
 
   th[aria-sort='descending'] button::after {
     content: ' ↓' / '';
+  }
+
+  /* On a phone, each row is a block of labelled values, and the header keeps only the buttons that sort. */
+  @media (width < 600px) {
+    table,
+    thead,
+    tbody {
+      display: block;
+      white-space: normal;
+      overflow-wrap: anywhere;
+    }
+
+    thead tr {
+      display: flex;
+      gap: var(--gap);
+      padding: 0 var(--gap);
+      overflow-x: auto;
+    }
+
+    th {
+      flex: none;
+    }
+
+    th:not(:has(button)),
+    table :global(td[data-label='']:not(:has(*))) {
+      display: none;
+    }
+
+    tbody tr {
+      display: grid;
+      grid-template-columns: repeat(3, minmax(0, 1fr));
+      gap: 6px 12px;
+      padding: 10px var(--gap);
+      border-top: 1px solid var(--line);
+    }
+
+    .scroller table :global(tr > :is(th, td, td.wide)) {
+      width: auto;
+      max-width: none;
+      height: auto;
+      padding: 0;
+      overflow: visible;
+      border: 0;
+      text-align: left;
+    }
+
+    table :global(td:is([data-label=''], :has(.meter))) {
+      grid-column: span 2;
+    }
+
+    table :global(td:is(:first-child, .wide)) {
+      grid-column: 1 / -1;
+    }
+
+    table :global(td:first-child) {
+      font-weight: 600;
+    }
+
+    table :global(td + td::before) {
+      content: attr(data-label);
+      display: block;
+      color: var(--muted);
+      font-size: 0.75rem;
+    }
   }
 </style>

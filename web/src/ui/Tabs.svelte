@@ -17,7 +17,7 @@
   nav {
     display: flex;
     flex-wrap: wrap;
-    gap: 0 24px;
+    gap: 0 min(24px, 4vw);
     border-bottom: 1px solid var(--line);
   }
 

@@ -118,6 +118,14 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
   return dead_letter;
 }
 
+bool DeadLetterFilter::matches(const store::Store& store, const store::DeadLetterHead& head,
+                               BytesView row) const {
+  if (group && head.group != *group) return false;
+  if ((from_us && head.failed_at < *from_us) || (to_us && head.failed_at > *to_us)) return false;
+  if (partition && (!store.partition(head.pid) || store.partition_name(head.pid) != *partition)) return false;
+  return !error || error(decode_row<store::DeadLetterRow>(row).error);
+}
+
 DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
                                  const PageRange& range) const {
   DeadLetterPage out;
@@ -125,14 +133,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
   const Bytes prefix = filter.queue ? store::dlq_prefix(tenant, *filter.queue) : store::dlq_prefix(tenant);
   each_row(store_, Keyspace::dlq, prefix, [&](BytesView key, BytesView value) {
     const auto head = head_of(value);
-    if (filter.group && head.group != *filter.group) return true;
-    if ((filter.from_us && head.failed_at < *filter.from_us) ||
-        (filter.to_us && head.failed_at > *filter.to_us))
-      return true;
-    if (filter.partition &&
-        (!store_.partition(head.pid) || store_.partition_name(head.pid) != *filter.partition))
-      return true;
-    if (filter.error && !filter.error(decode_row<store::DeadLetterRow>(value).error)) return true;
+    if (!filter.matches(store_, head, value)) return true;
     ++out.total;
     newest.add(head, key);
     return true;
@@ -183,6 +184,22 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
       pinned.emplace_back(head.pid, head.offset, store_.queue(partition->queue)->hash);
     return true;
   });
+  // The keys name no tenant, so this seeks past the partitions of others, and past retained offsets.
+  for (std::optional<Bytes> next = Bytes(); next;) {
+    RowScan scan(store_, Keyspace::redriven, {}, kRowsPerStep);
+    scan.start_at(*std::exchange(next, std::nullopt));
+    const auto visit = [&](BytesView key, BytesView) {
+      const auto at = intact(store::parse_redriven_key(key));
+      const store::Queue* queue = queue_of_partition(store_, at.pid);
+      if (queue != nullptr && queue->tenant == tenant && at.offset < store_.partition(at.pid)->log_start)
+        pinned.emplace_back(at.pid, at.offset, queue->hash);
+      else
+        next = after_name(store::redriven_prefix(at.pid, at.group));
+      return !next;
+    };
+    while (scan.step(visit)) {
+    }
+  }
   std::ranges::sort(pinned);
   std::uint64_t bytes = 0;
   std::pair<Pid, std::uint64_t> counted_to;

@@ -23,7 +23,7 @@ struct DeadLetter {
   Uuid id;
   std::string queue;
   std::optional<std::string> partition;  // its name; empty if it does not exist
-  store::DeadLetterRow row;              // `payload` is JSON text, as a consumer would receive it
+  store::DeadLetterRow row;              // `payload` is decrypted; read it with MessageContent::of()
   bool stored_encrypted = false;
   std::optional<RequestError> key_error{};  // the key is missing or the record damaged; `payload` is empty
 };
@@ -32,6 +32,9 @@ struct DeadLetterFilter {
   std::optional<std::string> partition{};
   std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
   std::function<bool(std::string_view error)> error{};
+
+  // Checks all but `queue`. `head` is that of the encoded `row`. Requires the store's read lock.
+  bool matches(const store::Store& store, const store::DeadLetterHead& head, BytesView row) const;
 };
 struct DeadLetterPage {
   std::vector<DeadLetter> dead_letters;  // newest first
@@ -64,7 +67,8 @@ class DeadLetters {
   };
   std::optional<OfMessage> of_message(const std::string& tenant, std::string_view partition,
                                       std::string_view transaction_id) const;
-  // Returns the bytes of the log records that only the tenant's dead letters keep from compaction.
+  // Returns the bytes of the log records that only the tenant's dead letters and redriven messages keep from
+  // compaction.
   std::uint64_t pinned_bytes(const std::string& tenant) const;
 
  private:

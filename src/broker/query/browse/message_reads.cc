@@ -2,6 +2,7 @@
 #include "broker/query/browse/message_reads.h"
 
 #include <algorithm>
+#include <future>
 
 #include "broker/query/partition_lookup.h"
 #include "broker/query/store_scan.h"
@@ -20,15 +21,25 @@ bool label_is(const std::optional<std::string>& label, const std::optional<std::
 constexpr std::size_t kAppendRowsPerStep = 256;
 constexpr std::size_t kDetailLookupBatch = 64;
 
+void copy_metadata(const Message& message, MessageView& view) {
+  view.id = message.id;
+  view.transaction_id = message.transaction_id;
+  view.trace_id = message.trace_id;
+  if (message.producer_sub) view.producer_sub = std::string(*message.producer_sub);
+  view.encrypted = message.encrypted;
+  view.null_payload = message.null_payload;
+}
+
 std::optional<std::size_t> find_hash(BytesView hashes, const Hash128& hash) {
   for (std::size_t at = 0; at + 16 <= hashes.size(); at += 16)
     if (hashes.substr(at, 16) == hash.view()) return at / 16;
   return std::nullopt;
 }
 
-MessageStatus status_at(std::int64_t offset, std::int64_t completed_to, bool leased) {
-  if (offset <= completed_to) return MessageStatus::completed;
-  return leased ? MessageStatus::processing : MessageStatus::pending;
+bool in_ranges(const OffsetRanges& coalesced, std::int64_t offset) {
+  const auto found = std::partition_point(coalesced.begin(), coalesced.end(),
+                                          [&](OffsetRange range) { return range.last < offset; });
+  return found != coalesced.end() && found->first <= offset;
 }
 
 }  // namespace
@@ -105,46 +116,32 @@ void MessageReads::add_registered(const std::string& tenant, const std::string& 
   });
 }
 
-Status MessageReads::collect_dead(const Partition& partition, const MessageQuery& query,
-                                  const MessageStatuses& statuses, Newest& newest) {
-  const auto& dead = statuses.dead();
-  for (auto offset = dead.rbegin(); offset != dead.rend(); ++offset) {
-    const auto spans = appends_.down_from(partition.pid, partition.queue_id, *offset, *offset, 1);
-    if (!spans) return spans.error();
-    if (spans->empty()) continue;
-    const AppendSpan& span = spans->front();
-    if (span.created_at < query.from_us) return {};
-    const auto number = static_cast<std::uint32_t>(*offset - span.base);
-    if (!newest.add({span.created_at, *offset, partition.pid, number, MessageStatus::dead_letter})) return {};
-  }
-  return {};
-}
-
-Status MessageReads::collect_range(const Partition& partition, const MessageQuery& query, OffsetRange wanted,
-                                   const MessageStatuses* statuses, Newest& newest) {
+Result<bool> MessageReads::collect_range(const Partition& partition, const MessageQuery& query,
+                                         OffsetRange wanted, const MessageStatuses* statuses,
+                                         Newest& newest) {
   std::int64_t offset = wanted.last;
   while (offset >= wanted.first) {
     const auto spans =
         appends_.down_from(partition.pid, partition.queue_id, offset, wanted.first, kAppendsPerStep);
     if (!spans) return spans.error();
-    if (spans->empty()) return {};
+    if (spans->empty()) return true;
     for (const AppendSpan& span : *spans) {
-      if (span.created_at < query.from_us) return {};
+      if (span.created_at < query.from_us) return false;
       const std::int64_t last = std::min(span.end, wanted.last);
       for (std::int64_t at = last; at >= std::max(span.base, wanted.first); --at) {
-        if (statuses != nullptr && statuses->is_dead(at)) continue;
+        if (statuses != nullptr && statuses->of(at) != query.status) continue;
         const Location location{span.created_at, at, partition.pid,
                                 static_cast<std::uint32_t>(at - span.base),
                                 query.status.value_or(MessageStatus::pending)};
-        if (!newest.add(location)) return {};
+        if (!newest.add(location)) return false;
       }
     }
     offset = spans->back().base - 1;
   }
-  return {};
+  return true;
 }
 
-Status MessageReads::collect(const Partition& partition, const MessageQuery& query, Newest& newest) {
+Result<bool> MessageReads::collect(const Partition& partition, const MessageQuery& query, Newest& newest) {
   const store::Partition& row = partition.row;
   OffsetRange wanted{row.log_start, row.last_offset};
   if (row.last_created_at >= query.to_us) {
@@ -155,20 +152,13 @@ Status MessageReads::collect(const Partition& partition, const MessageQuery& que
   }
   if (!query.status) return collect_range(partition, query, wanted, nullptr, newest);
   const MessageStatuses statuses(store_, clock_, partition.pid, wanted.first, wanted.last);
-  const bool leased = statuses.leased_until().has_value();
-  switch (*query.status) {
-    case MessageStatus::dead_letter:
-      return collect_dead(partition, query, statuses, newest);
-    case MessageStatus::completed:
-      wanted.last = std::min(wanted.last, statuses.completed_to());
-      break;
-    case MessageStatus::pending:
-    case MessageStatus::processing:
-      if (leased != (*query.status == MessageStatus::processing)) return {};
-      wanted.first = std::max(wanted.first, statuses.completed_to() + 1);
-      break;
+  const OffsetRanges ranges = statuses.candidates(*query.status);
+  for (auto range = ranges.rbegin(); range != ranges.rend(); ++range) {
+    const OffsetRange part{std::max(range->first, wanted.first), std::min(range->last, wanted.last)};
+    const auto more = collect_range(partition, query, part, &statuses, newest);
+    if (!more || !*more) return more;
   }
-  return collect_range(partition, query, wanted, &statuses, newest);
+  return true;
 }
 
 Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery& query,
@@ -182,7 +172,7 @@ Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery
   };
   const auto collect_found = [&]() -> Status {
     for (const Partition& partition : found)
-      if (Status status = collect(partition, query, newest); !status) return status;
+      if (const auto read = collect(partition, query, newest); !read) return read.error();
     found.clear();
     return {};
   };
@@ -243,7 +233,7 @@ MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_p
   for (const CursorState& cursor : statuses.cursors()) {
     if (cursor.queue_mode()) continue;
     ++out.groups;
-    out.consumed_by += cursor.committed >= location.offset ? 1 : 0;
+    out.consumed_by += statuses.consumed(cursor, location.offset) ? 1 : 0;
   }
   return out;
 }
@@ -263,12 +253,7 @@ void MessageReads::read_into(const NamedPartition& partition, const std::vector<
       while (next < end && ascending[next]->offset < message.offset) ++next;
       if (next == end) break;
       MessageView& view = *ascending[next++];
-      view.id = message.id;
-      view.transaction_id = message.transaction_id;
-      view.trace_id = message.trace_id;
-      if (message.producer_sub) view.producer_sub = std::string(*message.producer_sub);
-      view.encrypted = message.encrypted;
-      view.null_payload = message.null_payload;
+      copy_metadata(message, view);
       auto payload = message.encrypted ? reads_.decryptor().decrypt(partition.tenant, message.payload)
                                        : Bytes(message.payload);
       view.payload_available = payload && payload->size() <= payload_left;
@@ -299,7 +284,8 @@ void MessageReads::fill_page(const std::string& tenant, const Queues& queues, co
       page[*at] = view_of(*partition, queue->second, locations[*at], statuses);
       // Report the status that matched the filter, even if it has changed since.
       if (query.status) page[*at].status = locations[*at].status;
-      if (page[*at].status == MessageStatus::processing) page[*at].lease_expires_at = statuses.leased_until();
+      if (page[*at].status == MessageStatus::processing)
+        page[*at].lease_expires_at = statuses.leased_until(locations[*at].offset);
       ascending.push_back(&page[*at]);
     }
     read_into(*partition, ascending, payload_left);
@@ -311,6 +297,40 @@ void MessageReads::fill_page(const std::string& tenant, const Queues& queues, co
     }
   }
   std::erase_if(page, [](const MessageView& view) { return view.queue == nullptr; });
+}
+
+RequestResult<SearchPage> MessageReads::search(const SearchQuery& query) {
+  MessageQuery named;
+  named.queue = query.queue;
+  const Queues queues = queues_of(query.tenant, named);
+  std::optional<NamedPartition> partition;
+  std::optional<MessageStatuses> statuses;
+  const auto describe = [&](Pid pid, const Message& message) -> std::optional<MessageView> {
+    const auto offset = static_cast<std::int64_t>(message.offset);
+    if (!partition || partition->pid != pid) {
+      partition = partition_of(query.tenant, pid);
+      if (partition) statuses.emplace(store_, clock_, pid, offset, partition->row.last_offset);
+    }
+    if (!partition || queues.empty()) return std::nullopt;
+    const auto append = reads_.locate_append(pid, partition->queue_id, message.offset);
+    const auto number = static_cast<std::uint32_t>(append ? message.offset - append->base_offset : 0);
+    MessageView view =
+        view_of(*partition, queues.begin()->second, {message.ts_us, offset, pid, number}, *statuses);
+    copy_metadata(message, view);
+    view.payload = message.payload;
+    view.payload_available = true;
+    if (view.status == MessageStatus::processing) view.lease_expires_at = statuses->leased_until(offset);
+    return view;
+  };
+  // Searches can keep a core busy for minutes, so they share one thread that yields to the write path. An
+  // admin thread cannot do that: it holds the store lock for longer, and could not raise its priority again.
+  std::packaged_task<RequestResult<SearchPage>()> step([&] {
+    run_in_background();
+    return MessageSearch(reads_, logs_, clock_, query, describe).run();
+  });
+  auto page = step.get_future();
+  searcher_.post(std::move(step));
+  return page.get();
 }
 
 std::optional<MessageReads::NamedPartition> MessageReads::resolve_partition(const std::string& tenant,
@@ -367,12 +387,17 @@ RequestResult<std::optional<std::int64_t>> MessageReads::offset_of(const NamedPa
 void MessageReads::add_failures(const std::string& tenant, const NamedPartition& partition,
                                 const MessageStatuses& statuses, MessageDetail& out) const {
   const auto offset = static_cast<std::int64_t>(out.message.offset);
-  for (const CursorState& cursor : statuses.cursors()) {
-    const bool at_cursor =
-        offset > cursor.committed && offset <= std::max(cursor.leased_to, cursor.committed + 1);
-    if (at_cursor) out.retry_count = std::max(out.retry_count, cursor.retries);
+  if (statuses.of(offset) != MessageStatus::dead_letter) {
+    const auto store_lock = store_.read_lock();
+    const std::int64_t now_us = lease_now_us(store_, clock_);
+    return store_.each_cursor(partition.pid, [&](const store::Group&, const store::CursorRow& cursor) {
+      const Attempts attempts = attempts_at(cursor, partition.row, offset, now_us);
+      const std::uint32_t retries = attempts.failures + attempts.expired_leases;
+      if (attempts.last_error && (!out.error || retries > out.retry_count)) out.error = attempts.last_error;
+      out.retry_count = std::max(out.retry_count, retries);
+      return true;
+    });
   }
-  if (!statuses.is_dead(offset)) return;
   std::int64_t latest = -1;
   each_row(store_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(partition.pid),
            [&](BytesView key, BytesView value) {
@@ -425,7 +450,7 @@ RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::str
   for (const CursorState& cursor : statuses.cursors()) {
     readers.add(cursor.group.str());
     out.groups.push_back(
-        {cursor.group.str(), cursor.committed, cursor.committed >= **offset, cursor.lease_expires});
+        {cursor.group.str(), cursor.committed, statuses.consumed(cursor, **offset), cursor.lease_expires});
   }
   out.mode = readers.mode();
   add_failures(tenant, *partition, statuses, out);
@@ -436,34 +461,66 @@ MessageStatuses::MessageStatuses(const store::Store& store, Clock& clock, Pid pi
                                  std::int64_t to) {
   {
     const auto store_lock = store.read_lock();
-    read_cursors(store, pid, lease_now_us(store, clock), cursors_);
+    if (const auto row = store.partition(pid))
+      cursors_ = CursorReader(store, *store.queue(row->queue)).read(pid, *row, lease_now_us(store, clock));
   }
   completed_to_ = consumed_to(cursors_);
-  for (const CursorState& cursor : cursors_)
-    if (cursor.lease_expires)
-      leased_until_ = std::max(leased_until_.value_or(*cursor.lease_expires), *cursor.lease_expires);
-  each_row(store, store::Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), [&](BytesView key, BytesView) {
-    const auto location = intact(store::parse_dlq_by_pos_key(key));
-    if (location.offset >= from && location.offset <= to) dead_.push_back(location.offset);
-    return true;
-  });
-  std::sort(dead_.begin(), dead_.end());
-  dead_.erase(std::unique(dead_.begin(), dead_.end()), dead_.end());
-}
-
-bool MessageStatuses::is_dead(std::int64_t offset) const {
-  return std::binary_search(dead_.begin(), dead_.end(), offset);
+  leased_ = leased_ranges(cursors_);
+  // The keys of both tables are alike.
+  const auto offsets_in = [&](Keyspace table, BytesView prefix) {
+    OffsetRanges out;
+    each_row(store, table, prefix, [&](BytesView key, BytesView) {
+      const std::int64_t offset = intact(store::parse_dlq_by_pos_key(key)).offset;
+      if (offset >= from && offset <= to) out.push_back({offset, offset});
+      return true;
+    });
+    coalesce(out);
+    return out;
+  };
+  dead_ = offsets_in(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid));
+  for (const CursorState& cursor : cursors_) {
+    if (cursor.redriven == 0) continue;
+    OffsetRanges& own = redriven_by_group_[cursor.group.str()];
+    own = offsets_in(Keyspace::redriven, store::redriven_prefix(pid, cursor.group.view()));
+    for (const OffsetRange range : own) redriven_.push_back(range);
+  }
+  coalesce(redriven_);
 }
 
 MessageStatus MessageStatuses::of(std::int64_t offset) const {
-  if (is_dead(offset)) return MessageStatus::dead_letter;
-  return status_at(offset, completed_to_, leased_until_.has_value());
+  if (in_ranges(dead_, offset)) return MessageStatus::dead_letter;
+  if (in_ranges(leased_, offset)) return MessageStatus::processing;
+  return offset > completed_to_ || in_ranges(redriven_, offset) ? MessageStatus::pending
+                                                                : MessageStatus::completed;
+}
+
+OffsetRanges MessageStatuses::candidates(MessageStatus status) const {
+  if (status == MessageStatus::dead_letter) return dead_;
+  if (status == MessageStatus::processing) return leased_;
+  if (status == MessageStatus::completed) return {OffsetRange{0, completed_to_}};
+  OffsetRanges pending = redriven_;
+  pending.push_back({completed_to_ + 1, INT64_MAX});
+  coalesce(pending);
+  return pending;
+}
+
+std::optional<std::int64_t> MessageStatuses::leased_until(std::int64_t offset) const {
+  std::optional<std::int64_t> out;
+  for (const CursorState& cursor : cursors_)
+    if (cursor.leases(offset)) out = std::max(out.value_or(0), *cursor.lease_expires);
+  return out;
+}
+
+bool MessageStatuses::consumed(const CursorState& cursor, std::int64_t offset) const {
+  const auto own = redriven_by_group_.find(cursor.group.view());
+  return offset <= cursor.committed && (own == redriven_by_group_.end() || !in_ranges(own->second, offset));
 }
 
 std::optional<MessageStatus> MessageStatuses::in_queue_mode(std::int64_t offset) const {
-  for (const CursorState& cursor : cursors_)
-    if (cursor.queue_mode()) return status_at(offset, cursor.committed, cursor.lease_expires.has_value());
-  return std::nullopt;
+  const CursorState* cursor = find_cursor(cursors_, machine::kQueueMode);
+  if (cursor == nullptr) return std::nullopt;
+  if (cursor->leases(offset)) return MessageStatus::processing;
+  return consumed(*cursor, offset) ? MessageStatus::completed : MessageStatus::pending;
 }
 
 }  // namespace queen::broker

@@ -9,7 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "base/async/pool.h"
 #include "broker/query/append_index.h"
+#include "broker/query/browse/message_search.h"
 #include "broker/query/reads.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/resources.h"
@@ -19,26 +21,26 @@ namespace queen::broker {
 // Derives the status of a partition's messages from its cursors and dead letters.
 class MessageStatuses {
  public:
-  // Takes the store's read lock. Keeps 8 bytes for each dead letter in the offsets `from`..`to`.
+  // Takes the store's read lock. Keeps 16 bytes for each dead letter and redriven message in the offsets
+  // `from`..`to`.
   MessageStatuses(const store::Store& store, Clock& clock, Pid pid, std::int64_t from, std::int64_t to);
 
   MessageStatus of(std::int64_t offset) const;
   // Returns the status according to the queue-mode cursor, or nullopt if there is none.
   std::optional<MessageStatus> in_queue_mode(std::int64_t offset) const;
-  // Messages up to this offset are completed, except for dead letters.
-  std::int64_t completed_to() const { return completed_to_; }
-  // Returns when the last live lease ends. While there is one, all incomplete messages count as processing.
-  std::optional<std::int64_t> leased_until() const { return leased_until_; }
-  // Returns the dead-lettered offsets in the range, sorted and distinct.
-  const std::vector<std::int64_t>& dead() const { return dead_; }
-  bool is_dead(std::int64_t offset) const;
+  // Returns disjoint ranges, in ascending order, outside of which no message has the status.
+  OffsetRanges candidates(MessageStatus status) const;
+  // Returns when the last live lease on the message ends.
+  std::optional<std::int64_t> leased_until(std::int64_t offset) const;
+  // Returns whether the group has settled the message, and it has not been redriven since.
+  bool consumed(const CursorState& cursor, std::int64_t offset) const;
   const CursorStates& cursors() const { return cursors_; }
 
  private:
   CursorStates cursors_;
   std::int64_t completed_to_ = -1;
-  std::optional<std::int64_t> leased_until_;
-  std::vector<std::int64_t> dead_;
+  OffsetRanges leased_, dead_, redriven_;
+  std::map<std::string, OffsetRanges, std::less<>> redriven_by_group_;
 };
 
 // Implements the message methods of Resources.
@@ -48,6 +50,7 @@ class MessageReads {
       : store_(store), logs_(logs), clock_(clock), reads_(reads), appends_(store, logs) {}
 
   RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query);
+  RequestResult<SearchPage> search(const SearchQuery& query);
   RequestResult<std::optional<MessageDetail>> message(const std::string& tenant, std::string_view partition,
                                                       std::string_view transaction_id,
                                                       std::int64_t deadline_mono_us);
@@ -71,9 +74,6 @@ class MessageReads {
   struct NamedPartition : Partition {
     std::string tenant, queue, name;
   };
-  struct OffsetRange {
-    std::int64_t first = 0, last = 0;  // offsets, both inclusive
-  };
   using Queues = std::map<std::string, std::shared_ptr<const QueueInfo>>;
 
   // The consumer groups of the queried queues.
@@ -88,11 +88,10 @@ class MessageReads {
   void add_registered(const std::string& tenant, const std::string& queue, Readers& readers) const;
   Status collect_queue(const std::string& tenant, const MessageQuery& query, const std::string& queue,
                        Newest& newest);
-  Status collect(const Partition& partition, const MessageQuery& query, Newest& newest);
-  Status collect_range(const Partition& partition, const MessageQuery& query, OffsetRange wanted,
-                       const MessageStatuses* statuses, Newest& newest);
-  Status collect_dead(const Partition& partition, const MessageQuery& query, const MessageStatuses& statuses,
-                      Newest& newest);
+  // These return false once older messages are of no use.
+  Result<bool> collect(const Partition& partition, const MessageQuery& query, Newest& newest);
+  Result<bool> collect_range(const Partition& partition, const MessageQuery& query, OffsetRange wanted,
+                             const MessageStatuses* statuses, Newest& newest);
   void fill_page(const std::string& tenant, const Queues& queues, const MessageQuery& query,
                  const std::vector<Location>& locations, Readers& readers, std::vector<MessageView>& page);
   std::optional<NamedPartition> partition_of(const std::string& tenant, Pid pid) const;
@@ -113,6 +112,7 @@ class MessageReads {
   Clock& clock_;
   Reads& reads_;
   AppendIndex appends_;
+  ThreadPool searcher_{"queen-search", 1};
 };
 
 }  // namespace queen::broker

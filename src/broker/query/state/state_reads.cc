@@ -2,6 +2,7 @@
 
 #include "base/invariant.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 namespace {
@@ -16,8 +17,32 @@ std::optional<Row> read(const store::Store& store, Keyspace keyspace, const Byte
 
 }  // namespace
 
+bool StateReads::has_data_version() const {
+  const auto store_lock = store_.read_lock();
+  return store_.get(Keyspace::meta, store::kMetaClusterVersion).has_value();
+}
+
+std::optional<RequestError> StateReads::require_data_version(std::string_view feature) const {
+  const auto store_lock = store_.read_lock();
+  return machine::detail::require_data_version(store_, feature);
+}
+
+std::optional<std::vector<StateReads::Pause>> StateReads::pauses(std::string_view tenant,
+                                                                 std::string_view queue) const {
+  const auto store_lock = store_.read_lock();
+  const store::QueueRow* row = machine::detail::queue_row(store_, tenant, queue);
+  if (row == nullptr) return std::nullopt;
+  std::vector<Pause> out;
+  if (row->pauses.queue) out.push_back({std::nullopt, std::nullopt, *row->pauses.queue});
+  for (const auto& [group, at] : row->pauses.groups) out.push_back({group, std::nullopt, at});
+  for (const auto& [pid, at] : row->pauses.partitions)
+    if (store_.partition(pid)) out.push_back({std::nullopt, std::string(store_.partition_name(pid)), at});
+  return out;
+}
+
 bool StateReads::encrypts(std::string_view tenant, std::string_view queue) const {
-  const auto row = read<store::QueueRow>(store_, Keyspace::queues, store::queue_key(tenant, queue));
+  const auto store_lock = store_.read_lock();
+  const store::QueueRow* row = machine::detail::queue_row(store_, tenant, queue);
   return row && row->encryption_enabled;
 }
 

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/request_error.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
@@ -26,6 +27,10 @@ class StateReads {
  public:
   explicit StateReads(const store::Store& store) : store_(store) {}
 
+  // False on a cluster node that has not applied a membership yet.
+  bool has_data_version() const;
+  // See machine::detail::require_data_version().
+  std::optional<RequestError> require_data_version(std::string_view feature) const;
   // Returns true if the queue exists and has encryption enabled.
   bool encrypts(std::string_view tenant, std::string_view queue) const;
   std::optional<Bytes> flag(std::string_view name) const;
@@ -34,6 +39,14 @@ class StateReads {
   std::optional<store::QuotaRow> quota(store::QuotaKind kind, std::string_view tenant) const;
   // Returns the quotas of this kind, with their tenants.
   std::vector<std::pair<std::string, store::QuotaRow>> quotas(store::QuotaKind kind) const;
+  // A pause of a group or a partition, or with neither, of the queue.
+  struct Pause {
+    std::optional<std::string> group, partition;
+    std::int64_t at_us = 0;
+  };
+  // Returns nullopt if the queue does not exist.
+  std::optional<std::vector<Pause>> pauses(std::string_view tenant, std::string_view queue) const;
+
   // Declared in-memory queues.
   std::optional<store::EphemeralRow> ephemeral(std::string_view tenant, std::string_view queue) const;
   std::vector<std::pair<std::string, store::EphemeralRow>> ephemerals(std::string_view tenant) const;

@@ -10,7 +10,7 @@ namespace queen::broker {
 namespace {
 
 void add(GroupOnQueue& sums, const GroupCursor& cursor) {
-  ++sums.partitions;
+  sums.partitions += cursor.implied ? 0 : 1;
   sums.partitions_behind += cursor.lag > 0 ? 1 : 0;
   sums.lag += cursor.lag;
   sums.lag_us_max = std::max(sums.lag_us_max, cursor.lag_us);
@@ -35,21 +35,23 @@ std::optional<store::GroupRow> GroupReads::registration(const std::string& tenan
 }
 
 // Requires the store's read lock.
-void GroupReads::add_cursor(const PartitionRef& partition, std::string_view group,
-                            const store::CursorRow& row, CursorBatch& batch) const {
+void GroupReads::add_cursor(const PartitionRef& partition, const CursorState& state,
+                            CursorBatch& batch) const {
   if (batch.count == batch.cursors.size()) batch.cursors.emplace_back();
   GroupCursor& cursor = batch.cursors[batch.count++];
   cursor.queue = store_.queue(partition.row.queue)->name;
-  cursor.group = group;
+  cursor.group = state.group.view();
   cursor.partition = store_.partition_name(partition.pid);
   cursor.partition_id = partition.row.uuid;
-  cursor.total_consumed = row.total_consumed;
-  cursor.lease_id = row.lease_expires.value_or(0) > batch.now ? row.worker : std::nullopt;
-  cursor.lag = 0;
-  cursor.oldest_us = cursor.lag_us = 0;
-  const std::int64_t first = std::max(row.committed + 1, partition.row.log_start);
+  cursor.total_consumed = state.consumed;
+  cursor.implied = state.implied;
+  cursor.lease_id =
+      state.lease_expires ? store::cursor_of(store_, partition.pid, state.group)->worker : std::nullopt;
+  cursor.lag = static_cast<std::uint64_t>(state.backlog(partition.row));
+  cursor.oldest_us = cursor.lag > 0 ? batch.now : 0;
+  cursor.lag_us = 0;
+  const std::int64_t first = state.next(partition.row);
   if (first <= partition.row.last_offset) {
-    cursor.lag = static_cast<std::uint64_t>(partition.row.last_offset - first + 1);
     // Fall back on the partition's oldest message if the exact time cannot be found.
     cursor.oldest_us = partition.row.oldest_live_at.value_or(partition.row.created_at);
     if (const auto append = store::append_at(store_, partition.pid, first))
@@ -57,20 +59,6 @@ void GroupReads::add_cursor(const PartitionRef& partition, std::string_view grou
     else
       batch.cold.push_back({batch.count - 1, partition.pid, first});
   }
-}
-
-// Requires the store's read lock.
-void GroupReads::add_cursors(const PartitionRef& partition, const std::optional<std::string>& group,
-                             CursorBatch& batch) const {
-  if (group) {
-    const auto cursor = store::cursor_of(store_, partition.pid, *group);
-    if (cursor) add_cursor(partition, *group, *cursor, batch);
-    return;
-  }
-  store_.each_cursor(partition.pid, [&](const store::Group& reader, const store::CursorRow& row) {
-    add_cursor(partition, reader.name, row, batch);
-    return true;
-  });
 }
 
 // Computes the time lags, using the log index for evicted rows. The store lock must not be held.
@@ -87,15 +75,15 @@ void GroupReads::compute_lags(std::uint64_t queue_id, CursorBatch& batch) {
 void GroupReads::each_cursor(const std::string& tenant, const std::string& queue,
                              const std::optional<std::string>& group, const Visit& visit) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
-  PartitionScan scan(store_, tenant, queue);
+  CursorScan scan(store_, clock_, tenant, queue);
   CursorBatch batch;
   for (bool more = true; more;) {
     batch.count = 0;
     batch.cold.clear();
-    batch.now = 0;
-    more = scan.step([&](Pid pid, const store::Partition& row) {
-      if (batch.now == 0) batch.now = lease_now_us(store_, clock_);
-      add_cursors({pid, row}, group, batch);
+    more = scan.step([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+      batch.now = scan.now_us();
+      for (const CursorState& cursor : cursors)
+        if (!group || cursor.group.view() == *group) add_cursor({pid, row}, cursor, batch);
       return true;
     });
     compute_lags(queue_id, batch);
@@ -111,6 +99,7 @@ std::vector<GroupOnQueue> GroupReads::all(const std::string& tenant) {
   std::vector<GroupOnQueue> out;
   for (auto& [group, queues] : found) {
     for (auto& [queue, sums] : queues) {
+      if (sums.partitions == 0) continue;
       sums.group = group;
       sums.queue = queue;
       sums.registration = registration(tenant, queue, group);
@@ -128,7 +117,7 @@ std::vector<GroupOnQueue> GroupReads::one(const std::string& tenant, const std::
       add(on, cursor);
       on.cursors.push_back(cursor);
     });
-    if (on.cursors.empty()) continue;
+    if (on.partitions == 0) continue;
     on.registration = registration(tenant, queue, group);
     out.push_back(std::move(on));
   }

@@ -9,6 +9,7 @@
 
 #include "broker/query/append_index.h"
 #include "broker/query/stats/groups.h"
+#include "broker/query/stats/partition_stats.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -52,10 +53,7 @@ class GroupReads final : public Groups {
                                               const std::string& group) const;
   void each_cursor(const std::string& tenant, const std::string& queue,
                    const std::optional<std::string>& group, const Visit& visit);
-  void add_cursors(const PartitionRef& partition, const std::optional<std::string>& group,
-                   CursorBatch& batch) const;
-  void add_cursor(const PartitionRef& partition, std::string_view group, const store::CursorRow& row,
-                  CursorBatch& batch) const;
+  void add_cursor(const PartitionRef& partition, const CursorState& state, CursorBatch& batch) const;
   void compute_lags(std::uint64_t queue_id, CursorBatch& batch);
   std::optional<PositionResponse> position_at(Pid pid, const std::string& group) const;
   std::vector<PositionResponse> requested_positions(const std::string& tenant, const std::string& group,

@@ -5,18 +5,23 @@
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
 #include "machine/model/commands.h"
+#include "machine/model/lease_expiry.h"
+#include "machine/model/retry_policy.h"
 
 namespace queen::broker {
 namespace {
 
 using store::Keyspace;
 
-CursorState state_of(SharedBytes group, const store::CursorRow& row, std::int64_t now_us) {
-  CursorState out{std::move(group), row.committed, {}, -1, row.total_consumed, row.batch_retry_count};
-  if (row.worker && row.batch_end && row.lease_expires.value_or(0) > now_us) {
-    out.lease_expires = row.lease_expires;
-    out.leased_to = *row.batch_end;
-  }
+CursorState state_of(SharedBytes group, const store::CursorRow& row, std::int64_t log_start,
+                     std::int64_t now_us) {
+  CursorState out{.group = std::move(group), .committed = row.committed, .consumed = row.total_consumed};
+  if (row.redrive) out.redriven = static_cast<std::int64_t>(row.redrive->waiting);
+  if (!row.worker || !row.batch_end) return out;
+  if (machine::detail::lease_live(row, now_us)) out.lease_expires = row.lease_expires;
+  out.on_redriven = row.on_redriven();
+  out.leased_from = out.on_redriven ? row.redrive->head : std::max(row.committed + 1, log_start);
+  out.leased_to = out.on_redriven ? row.redrive->batch_end : *row.batch_end;
   return out;
 }
 
@@ -35,26 +40,56 @@ MessageStats& MessageStats::operator+=(const MessageStats& other) {
   return *this;
 }
 
-void read_cursors(const store::Store& store, Pid pid, std::int64_t now_us, CursorStates& out) {
-  out.clear();
-  store.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
-    out.push_back(state_of(group.name, row, now_us));
+void coalesce(OffsetRanges& ranges) {
+  std::sort(ranges.begin(), ranges.end(), [](OffsetRange a, OffsetRange b) { return a.first < b.first; });
+  std::size_t count = 0;
+  for (const OffsetRange range : ranges) {
+    if (count > 0 && range.first - 1 <= ranges[count - 1].last)
+      ranges[count - 1].last = std::max(ranges[count - 1].last, range.last);
+    else if (range.first <= range.last)
+      ranges[count++] = range;
+  }
+  ranges.resize(count);
+}
+
+CursorReader::CursorReader(const store::Store& store, const store::Queue& queue) : store_(store) {
+  store.scan(
+      Keyspace::groups, store::groups_prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
+        const store::Group& group = *store.find_group(queue.id, intact(store::parse_group_key(key)).group);
+        registered_.push_back({group.name, store::subscription_start_us(*group.row)});
+        return true;
+      });
+}
+
+const CursorStates& CursorReader::read(Pid pid, const store::Partition& partition, std::int64_t now_us) {
+  cursors_.clear();
+  const auto imply = [&](const Registered& one) {
+    if (partition.log_start > partition.last_offset || partition.last_created_at < one.since_us) return;
+    cursors_.push_back({one.group, store::estimated_start(store_, pid, partition, one.since_us) - 1, true});
+  };
+  auto next = registered_.begin();  // they are ordered by name, like the cursors
+  store_.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
+    for (; next != registered_.end() && next->group.view() <= group.name.view(); ++next)
+      if (next->group.view() != group.name.view()) imply(*next);
+    cursors_.push_back(state_of(group.name, row, partition.log_start, now_us));
     return true;
   });
+  std::for_each(next, registered_.end(), imply);
+  return cursors_;
 }
 
 const CursorState* find_cursor(const CursorStates& cursors, std::string_view group) {
   const auto found =
       std::ranges::lower_bound(cursors, group, {}, [](const CursorState& one) { return one.group.view(); });
-  return found != cursors.end() && found->group == group ? &*found : nullptr;
+  return found != cursors.end() && found->group == group && !found->implied ? &*found : nullptr;
 }
 
 bool CursorScan::step(Visit visit) {
   now_us_ = 0;
   return partitions_.step([&](Pid pid, const store::Partition& partition) {
     if (now_us_ == 0) now_us_ = lease_now_us(store_, clock_);
-    read_cursors(store_, pid, now_us_, cursors_);
-    return visit(pid, partition, cursors_);
+    if (!reader_) reader_.emplace(store_, *store_.queue(partition.queue));
+    return visit(pid, partition, reader_->read(pid, partition, now_us_));
   });
 }
 
@@ -71,27 +106,59 @@ void QueueSegments::add(LogId queue_id, Pid pid) {
   count_ += found == files_.end() ? 0 : found->second.size();
 }
 
+// A group that has not read the partition holds messages back, but completes none.
 std::int64_t consumed_to(const CursorStates& cursors) {
-  std::optional<std::int64_t> named, queue_mode;
+  std::optional<std::int64_t> named;
+  std::int64_t queue_mode = -1, implied = INT64_MAX;
   for (const CursorState& cursor : cursors) {
     if (cursor.queue_mode())
       queue_mode = cursor.committed;
+    else if (cursor.implied)
+      implied = std::min(implied, cursor.committed);
     else
       named = std::min(named.value_or(cursor.committed), cursor.committed);
   }
-  return named.value_or(queue_mode.value_or(-1));
+  return std::min(named.value_or(queue_mode), implied);
+}
+
+OffsetRanges leased_ranges(const CursorStates& cursors) {
+  OffsetRanges out;
+  const std::int64_t first = consumed_to(cursors) + 1;
+  for (const CursorState& cursor : cursors)
+    if (cursor.lease_expires)
+      out.push_back(
+          {cursor.on_redriven ? cursor.leased_from : std::max(cursor.leased_from, first), cursor.leased_to});
+  coalesce(out);
+  return out;
+}
+
+Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition, std::int64_t offset,
+                     std::int64_t now_us) {
+  auto failure = machine::last_failure(cursor, now_us);
+  machine::to_head_cursor(cursor);
+  const std::int64_t first = std::max(cursor.committed + 1, cursor.on_redriven() ? 0 : partition.log_start);
+  const std::int64_t last =
+      std::max({first, cursor.batch_end.value_or(first), failure ? failure->offset : first});
+  if (offset < first || offset > last) return {};
+  Attempts out{cursor.attempt_offset == first ? cursor.attempt_count : 0, cursor.batch_retry_count, 0, {}};
+  // The error of a batch is shown on its head too, which is delivered again because of it.
+  if (failure && !failure->error.empty() && failure->offset >= first &&
+      (failure->lease_expired || offset == first || offset == failure->offset))
+    out.last_error = std::move(failure->error);
+  out.expired_leases = machine::detail::expired_leases(cursor, cursor.lease_conflated ? last : first, now_us);
+  return out;
 }
 
 MessageStats message_stats(const store::Partition& row, const CursorStates& cursors) {
   MessageStats out;
   out.total = row.last_offset + 1 - row.log_start;
   // A position may be beyond the end.
-  out.unconsumed =
-      std::max<std::int64_t>(0, row.last_offset - std::max(consumed_to(cursors), row.log_start - 1));
+  const auto unread = std::max<std::int64_t>(0, row.last_offset + 1 - first_unconsumed(row, cursors));
+  out.unconsumed = unread;
   for (const CursorState& cursor : cursors)
-    if (cursor.lease_expires)
-      out.processing +=
-          std::max<std::int64_t>(0, cursor.leased_to - std::max(cursor.committed, row.log_start - 1));
+    out.unconsumed = std::max(out.unconsumed, std::min(cursor.unread(row), unread) + cursor.redriven);
+  if (out.unconsumed == 0) return out;
+  for (const auto& [first, last] : leased_ranges(cursors)) out.processing += last + 1 - first;
   out.processing = std::min(out.processing, out.unconsumed);
   return out;
 }

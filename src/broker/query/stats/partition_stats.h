@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/small_vector.h"
 #include "broker/query/stats/resources.h"
 #include "broker/query/store_scan.h"
 #include "qlog/queue_logs.h"
@@ -16,26 +17,73 @@
 
 namespace queen::broker {
 
+struct OffsetRange {
+  std::int64_t first = 0, last = 0;  // both inclusive
+};
+using OffsetRanges = SmallVector<OffsetRange, 2>;
+// Sorts the ranges, and joins those that overlap or are adjacent.
+void coalesce(OffsetRanges& ranges);
+
+// Where a group stands in a partition. Every count and status of messages is derived from these.
 struct CursorState {
   SharedBytes group;
   std::int64_t committed = -1;
-  std::optional<std::int64_t> lease_expires;  // of a live lease
-  std::int64_t leased_to = -1;                // its last offset
+  bool implied = false;  // the group is registered and has unread messages, but no cursor yet
+  std::optional<std::int64_t> lease_expires{};   // of a live lease
+  std::int64_t leased_from = 0, leased_to = -1;  // the unsettled offsets of a lease, which may have expired
+  bool on_redriven = false;                      // they are of redriven messages
+  std::int64_t redriven = 0;                     // unsettled messages at or below `committed`
   std::uint64_t consumed = 0;
-  std::uint32_t retries = 0;  // of the batch at the cursor
 
   bool queue_mode() const;
+  // The next offset to read. It may be beyond the end.
+  std::int64_t next(const store::Partition& row) const { return std::max(committed + 1, row.log_start); }
+  // These count messages. The first two include leased ones.
+  std::int64_t unread(const store::Partition& row) const {
+    return std::max<std::int64_t>(0, row.last_offset + 1 - next(row));
+  }
+  std::int64_t backlog(const store::Partition& row) const { return unread(row) + redriven; }
+  std::int64_t processing() const {
+    return lease_expires ? std::max<std::int64_t>(0, leased_to + 1 - leased_from) : 0;
+  }
+  bool leases(std::int64_t offset) const {
+    return lease_expires && offset >= leased_from && offset <= leased_to;
+  }
 };
-
 using CursorStates = std::vector<CursorState>;
 
-// Replaces `out` with the partition's cursors, ordered by group. A lease is live if it ends after `now_us`.
-void read_cursors(const store::Store& store, Pid pid, std::int64_t now_us, CursorStates& out);
-// Returns null if the group has no cursor.
-const CursorState* find_cursor(const CursorStates& cursors, std::string_view group);
+// Reads the cursors of a queue's partitions. It knows the groups that were registered when it was made.
+class CursorReader {
+ public:
+  struct Registered {
+    SharedBytes group;
+    std::int64_t since_us = 0;
+  };
 
+  CursorReader(const store::Store& store, const store::Queue& queue);
+  // The result is ordered by group, and valid until the next call. A lease is live if it ends after `now_us`.
+  const CursorStates& read(Pid pid, const store::Partition& partition, std::int64_t now_us);
+  const std::vector<Registered>& registered() const { return registered_; }
+
+ private:
+  const store::Store& store_;
+  std::vector<Registered> registered_;
+  CursorStates cursors_;
+};
+
+// Returns null if the group has no cursor, or only an implied one.
+const CursorState* find_cursor(const CursorStates& cursors, std::string_view group);
 // Returns the last offset consumed by the slowest named group, else by queue mode, else -1.
 std::int64_t consumed_to(const CursorStates& cursors);
+// Returns the offset after that, or the first retained one.
+inline std::int64_t first_unconsumed(const store::Partition& row, const CursorStates& cursors) {
+  return std::max(consumed_to(cursors) + 1, row.log_start);
+}
+// Returns the unconsumed offsets that are inside any live lease, coalesced.
+OffsetRanges leased_ranges(const CursorStates& cursors);
+// Returns zeros unless `offset` is next for the cursor, or in its last batch.
+Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition, std::int64_t offset,
+                     std::int64_t now_us);
 
 // Counts the log files of a set of partitions. A shared log is counted once.
 class QueueSegments {
@@ -79,7 +127,7 @@ class CursorScan {
   const store::Store& store_;
   Clock& clock_;
   PartitionScan partitions_;
-  CursorStates cursors_;
+  std::optional<CursorReader> reader_;
   std::int64_t now_us_ = 0;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "broker/query/stats/partition_stats.h"
+#include "broker/query/stats/stalls.h"
 #include "broker/query/store_scan.h"
 
 namespace queen::broker {
@@ -50,33 +51,58 @@ void QueueCounter::add_partition(Pid pid, const store::Partition& row, const Cur
   ++counts_.partitions;
   counts_.retained += stats.total;
   counts_.backlog.processing += stats.processing;
-  add_backlog(counts_.backlog, pid, row, row.last_offset + 1 - stats.unconsumed);
+  add_backlog(counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
   for (const CursorState& cursor : cursors) {
+    if (cursor.implied) continue;  // add_unread() is exact even for evicted appends
     Backlog& backlog = backlog_of(cursor.group);
-    const std::int64_t first = std::max(cursor.committed + 1, row.log_start);
+    const std::int64_t first = cursor.next(row);
     counts_.consumed += static_cast<std::int64_t>(cursor.consumed);
-    if (cursor.lease_expires) backlog.processing += std::max<std::int64_t>(0, cursor.leased_to + 1 - first);
-    add_backlog(backlog, pid, row, first);
+    backlog.processing += cursor.processing();
+    add_backlog(backlog, pid, row, first, cursor.backlog(row));
+    if (cursor.backlog(row) > 0) add_flow(pid, row, cursor);
   }
   for (const Registration& registration : registrations_) {
     const store::Group* group = store_.group(registration.group);
     if (group == nullptr || find_cursor(cursors, group->name) != nullptr) continue;
-    if (store::ready_at(store_, pid, *group) != store::kNever) add_unread(registration, pid, row);
+    if (!store::has_unread(store_, pid, *group)) continue;
+    add_unread(*registration.backlog, registration, pid, row);
+    if (GroupFlow* flow = flow_of(group->name, pid, row)) add_unread(flow->backlog, registration, pid, row);
   }
 }
 
+// Returns null for a paused partition.
+GroupFlow* QueueCounter::flow_of(std::string_view group, Pid pid, const store::Partition& row) {
+  if (const auto& options = store_.queue(row.queue)->row; options && options->pauses.stops(pid))
+    return nullptr;
+  const auto found = counts_.flows.find(group);
+  return found != counts_.flows.end() ? &found->second : &counts_.flows[std::string(group)];
+}
+
+void QueueCounter::add_flow(Pid pid, const store::Partition& row, const CursorState& cursor) {
+  GroupFlow* flow = flow_of(cursor.group, pid, row);
+  const auto stored = store::cursor_of(store_, pid, cursor.group);
+  if (flow == nullptr || !stored) return;
+  if (auto stall = find_stall(row, cursor, *stored, scan_.now_us()))
+    return add_stall(*flow, *std::move(stall), store_.partition_name(pid));
+  if (stored->retry_at > scan_.now_us()) return;  // no consumer can shorten a retry delay
+  flow->leased_partitions += cursor.lease_expires ? 1 : 0;
+  add_backlog(flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));
+}
+
 // Adds the messages of a partition in which the group has no cursor.
-void QueueCounter::add_unread(const Registration& registration, Pid pid, const store::Partition& row) {
-  Backlog& backlog = *registration.backlog;
+void QueueCounter::add_unread(Backlog& backlog, const Registration& registration, Pid pid,
+                              const store::Partition& row) {
   if (!registration.since_us || row.oldest_live_at >= registration.since_us)
-    return add_backlog(backlog, pid, row, row.log_start);
+    return add_backlog(backlog, pid, row, row.log_start, row.last_offset + 1 - row.log_start);
   deferred_.push_back({&backlog, pid, row.log_start, row.last_offset + 1, registration.since_us});
 }
 
-void QueueCounter::add_backlog(Backlog& backlog, Pid pid, const store::Partition& row, std::int64_t first) {
-  if (first > row.last_offset) return;
-  backlog.messages += row.last_offset + 1 - first;
+void QueueCounter::add_backlog(Backlog& backlog, Pid pid, const store::Partition& row, std::int64_t first,
+                               std::int64_t messages) {
+  if (messages == 0) return;
+  backlog.messages += messages;
   ++backlog.partitions;
+  if (first > row.last_offset) return;  // redriven messages do not count towards the age
   // Most partitions have no message that is older than the oldest so far, and need no lookup.
   if (backlog.oldest_at && row.oldest_live_at >= backlog.oldest_at) return;
   if (first == row.log_start && row.oldest_live_at)

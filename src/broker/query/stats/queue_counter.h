@@ -37,8 +37,11 @@ class QueueCounter {
 
   void add_partition(Pid pid, const store::Partition& row, const CursorStates& cursors);
   Backlog& backlog_of(std::string_view group);
-  void add_unread(const Registration& registration, Pid pid, const store::Partition& row);
-  void add_backlog(Backlog& backlog, Pid pid, const store::Partition& row, std::int64_t first);
+  GroupFlow* flow_of(std::string_view group, Pid pid, const store::Partition& row);
+  void add_flow(Pid pid, const store::Partition& row, const CursorState& cursor);
+  void add_unread(Backlog& backlog, const Registration& registration, Pid pid, const store::Partition& row);
+  void add_backlog(Backlog& backlog, Pid pid, const store::Partition& row, std::int64_t first,
+                   std::int64_t messages);
   void keep_oldest(Backlog& backlog, std::int64_t timestamp, Pid pid) const;
   void resolve(Deferred& deferred);
 

@@ -19,7 +19,7 @@ struct Busy {
   BusyPartition view;
   Pid pid;
   std::uint64_t queue_id = 0;
-  std::int64_t first_unconsumed = 0;
+  std::int64_t first_unconsumed = 0, last_offset = 0;
 };
 // As a heap comparator, this puts the least busy partition at the front.
 bool busier(const Busy& a, const Busy& b) {
@@ -35,37 +35,6 @@ void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
   }
   heap.push_back(std::move(busy));
   std::push_heap(heap.begin(), heap.end(), busier);
-}
-
-// Returns the backlog after a cursor, including leased messages, without the partition's name.
-DepthView::Partition depth_at(const store::Partition& row, std::int64_t committed,
-                              const CursorState* cursor) {
-  DepthView::Partition out{{}, 0, 0};
-  const std::int64_t first = std::max(committed + 1, row.log_start);
-  out.pending = std::max<std::int64_t>(0, row.last_offset + 1 - first);  // a position may be beyond the end
-  if (cursor != nullptr && cursor->lease_expires)
-    out.processing = std::clamp<std::int64_t>(cursor->leased_to + 1 - first, 0, out.pending);
-  return out;
-}
-
-// Returns the backlog of the slowest named group, else that of queue mode, else the whole partition.
-DepthView::Partition slowest_depth(const store::Partition& row, const CursorStates& cursors,
-                                   const std::vector<std::string>& registered) {
-  const auto has_cursor = [&](const std::string& group) { return find_cursor(cursors, group) != nullptr; };
-  const bool at_start = !std::all_of(registered.begin(), registered.end(), has_cursor);
-  std::optional<DepthView::Partition> named, queue_mode;
-  if (at_start) named = depth_at(row, -1, nullptr);
-  for (const CursorState& cursor : cursors) {
-    auto depth = depth_at(row, cursor.committed, &cursor);
-    if (cursor.queue_mode()) {
-      queue_mode = std::move(depth);
-    } else if (!named || depth.pending > named->pending ||
-               (depth.pending == named->pending && depth.processing > named->processing)) {
-      named = std::move(depth);
-    }
-  }
-  if (named) return *std::move(named);
-  return queue_mode ? *std::move(queue_mode) : depth_at(row, -1, nullptr);
 }
 
 void add_write_times(const store::Partition& row, std::int64_t now_us, QueueActivity& queue) {
@@ -175,7 +144,8 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
       Busy busy{{{}, {}, row.uuid, stats.unconsumed, stats.processing, {}},
                 pid,
                 queue_id,
-                row.last_offset + 1 - stats.unconsumed};
+                first_unconsumed(row, cursors),
+                row.last_offset};
       if (heap.size() == limit && !busier(busy, heap.front())) return true;
       busy.view.queue = one.name;
       busy.view.name = store_.partition_name(pid);
@@ -186,7 +156,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   }
   std::sort_heap(heap.begin(), heap.end(), busier);
   for (Busy& busy : heap) {
-    if (busy.view.pending > 0) {
+    if (busy.first_unconsumed <= busy.last_offset) {
       const auto timestamp = appends_.timestamp(busy.pid, busy.queue_id, busy.first_unconsumed);
       if (!timestamp) return RequestError{ErrorCode::internal, timestamp.error().what};
       busy.view.oldest_unconsumed_at = *timestamp;
@@ -221,7 +191,8 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
       ++out.lagging;
       out.offsets.sum += stats.unconsumed;
       out.offsets.max = std::max(out.offsets.max, stats.unconsumed);
-      const std::int64_t first = row.last_offset + 1 - stats.unconsumed;
+      const std::int64_t first = first_unconsumed(row, cursors);
+      if (first > row.last_offset) return true;
       if (first == row.log_start && row.oldest_live_at)
         add_age(*row.oldest_live_at);
       else if (const auto append = store::append_at(store_, pid, first))
@@ -260,15 +231,11 @@ RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
 }
 
 DepthView QueueReads::depth_of_slowest(const std::string& tenant, const std::string& queue) {
-  std::vector<std::string> registered;
-  each_group(store_, tenant, queue, [&](const std::string& name, BytesView) {
-    if (name != machine::kQueueMode) registered.push_back(name);
-    return true;
-  });
   DepthView out;
   CursorScan scan(store_, clock_, tenant, queue);
   scan.run([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
-    out.partitions.emplace_back(slowest_depth(row, cursors, registered)).name = store_.partition_name(pid);
+    const MessageStats stats = message_stats(row, cursors);
+    out.partitions.push_back({std::string(store_.partition_name(pid)), stats.unconsumed, stats.processing});
     return true;
   });
   return out;
@@ -301,10 +268,10 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
     more = scan.step([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
       const CursorState* cursor = find_cursor(cursors, group);
       const store::Group* reader = store_.group(group_id);
-      const bool waits =
-          cursor || !registration || (reader && store::ready_at(store_, pid, *reader) != store::kNever);
-      const std::int64_t committed = cursor ? cursor->committed : waits ? -1 : row.last_offset;
-      out.partitions.emplace_back(depth_at(row, committed, cursor)).name = store_.partition_name(pid);
+      const bool waits = cursor || !registration || (reader && store::has_unread(store_, pid, *reader));
+      const CursorState state = cursor ? *cursor : CursorState{{}, waits ? -1 : row.last_offset};
+      out.partitions.push_back(
+          {std::string(store_.partition_name(pid)), state.backlog(row), state.processing()});
       if (!cursor && waits && !wants_all)
         unread.push_back({pid, out.partitions.size() - 1, row.log_start, row.last_offset + 1});
       return true;
@@ -351,7 +318,7 @@ void QueueReads::add_partitions(const std::string& tenant, QueueActivity& queue)
       if (!cursor.lease_expires) continue;
       leased = true;
       ++queue.leases;
-      queue.leased_messages += std::max<std::int64_t>(0, cursor.leased_to - cursor.committed);
+      queue.leased_messages += cursor.processing();
     }
     queue.leased_partitions += leased ? 1 : 0;
     return true;

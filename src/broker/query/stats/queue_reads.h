@@ -7,6 +7,7 @@
 
 #include "broker/query/append_index.h"
 #include "broker/query/browse/message_reads.h"
+#include "broker/query/stats/partition_report.h"
 #include "broker/query/stats/resources.h"
 #include "broker/query/stats/summary_cache.h"
 #include "store/store.h"
@@ -19,6 +20,7 @@ class QueueReads final : public Resources {
       : store_(store),
         logs_(logs),
         clock_(clock),
+        reads_(reads),
         appends_(store, logs),
         messages_(store, logs, clock, reads),
         summaries_(store, logs, clock) {}
@@ -27,6 +29,9 @@ class QueueReads final : public Resources {
                                  std::size_t partitions_max) override;
   RequestResult<std::optional<DepthView>> depth(const std::string& tenant, const std::string& queue,
                                                 const std::optional<std::string>& group) override;
+  RequestResult<PartitionReport> partition(const PartitionQuery& query) override {
+    return report_partition(reads_, clock_, query);
+  }
   std::optional<SizesView> sizes(const std::string& tenant, const std::string& queue,
                                  std::size_t partitions_max) override;
   RequestResult<std::optional<BusyView>> busiest(const std::string& tenant,
@@ -42,6 +47,7 @@ class QueueReads final : public Resources {
   RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) override {
     return messages_.messages(tenant, query);
   }
+  RequestResult<SearchPage> search(const SearchQuery& query) override { return messages_.search(query); }
   RequestResult<std::optional<MessageDetail>> message(const std::string& tenant, std::string_view partition,
                                                       std::string_view transaction_id,
                                                       std::int64_t deadline_mono_us) override {
@@ -64,6 +70,7 @@ class QueueReads final : public Resources {
   const store::Store& store_;
   qlog::QueueLogs& logs_;
   Clock& clock_;
+  Reads& reads_;
   AppendIndex appends_;
   MessageReads messages_;
   SummaryCache summaries_;

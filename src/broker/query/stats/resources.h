@@ -23,6 +23,27 @@ struct Backlog {
   std::string oldest_partition;
 };
 
+enum class StallCause : std::uint8_t { held_lease, expired_leases, failures };
+
+// The partitions in which a group is stalled for one cause (stalls.h).
+struct Stall {
+  StallCause cause;
+  std::uint64_t partitions = 1;
+  // The rest describes the one with the largest backlog.
+  std::string partition{};
+  std::uint64_t messages = 0;
+  std::uint32_t attempts = 0;             // expired leases or failures of its head message
+  std::int64_t held_us = 0, left_us = 0;  // of a held lease
+  std::string error{};
+};
+
+// Divides the backlog of a group by what it waits for. Paused partitions are left out.
+struct GroupFlow {
+  std::vector<Stall> stalls;
+  Backlog backlog;  // of the other partitions, which wait only for consumers; `processing` is not set
+  std::uint64_t leased_partitions = 0;  // among those
+};
+
 // The result of one pass over the partitions of a queue. It is not a snapshot.
 struct QueueCounts {
   std::int64_t counted_at = 0;  // wall time at the end of the pass
@@ -30,7 +51,8 @@ struct QueueCounts {
   std::int64_t retained = 0;              // messages
   std::int64_t pushed = 0, consumed = 0;  // since the queue was created; `consumed` sums all cursors
   Backlog backlog;                        // as MessageStats::unconsumed
-  std::map<std::string, Backlog, std::less<>> groups;  // as Resources::depth()
+  std::map<std::string, Backlog, std::less<>> groups;     // as Resources::depth()
+  std::map<std::string, GroupFlow, std::less<>> flows{};  // of the groups that have a backlog
 };
 
 // Messages per second between two passes, over all nodes.
@@ -44,14 +66,16 @@ struct QueueSummaryView {
   std::int64_t dead_letters = 0, retained_bytes = 0;  // always current
   std::optional<QueueCounts> counts;                  // empty until the first pass has ended
   std::optional<QueueRates> rates;                    // empty until the second
+  std::optional<std::string> paused_partition{};      // the name of the first in `row.pauses`
 };
 
 // Message counts of one partition, or the sum over several.
 struct MessageStats {
   std::int64_t total = 0;  // retained
   // Retained messages after the cursor of the slowest named group, else of queue mode; all if there is none.
+  // A group's redriven messages add to its backlog.
   std::int64_t unconsumed = 0;
-  std::int64_t processing = 0;  // inside live leases, at most `unconsumed`; each group's lease counts
+  std::int64_t processing = 0;  // inside live leases, at most `unconsumed`; each message counts once
   std::int64_t dead_letter = 0;
   std::int64_t retained_bytes = 0;
 
@@ -59,6 +83,18 @@ struct MessageStats {
   std::int64_t completed() const { return std::max<std::int64_t>(0, total - unconsumed - dead_letter); }
   MessageStats& operator+=(const MessageStats& other);
 };
+
+// What has happened to a message that a group has not settled.
+struct Attempts {
+  std::uint32_t deliveries = 0, failures = 0, expired_leases = 0;
+  std::optional<std::string> last_error;
+};
+
+struct PartitionQuery {
+  std::string tenant, queue, partition;
+  std::optional<std::string> group;  // all if empty
+};
+struct PartitionReport;
 
 struct PartitionView {
   std::string name;
@@ -98,7 +134,7 @@ struct BusyPartition {
   std::string queue, name;
   Uuid id;
   std::int64_t pending = 0, processing = 0;
-  std::optional<std::int64_t> oldest_unconsumed_at;  // empty if there is no backlog
+  std::optional<std::int64_t> oldest_unconsumed_at;  // empty if no message is unread
 };
 struct BusyView {
   std::vector<BusyPartition> partitions;  // most pending first
@@ -195,10 +231,13 @@ struct MessagesView {
   ModeView mode;                      // of the queried queues
 };
 
+struct SearchQuery;
+struct SearchPage;
+
 struct MessageDetail {
   MessageView message;
-  std::optional<std::string> error;  // of its latest dead letter
-  std::uint32_t retry_count = 0;
+  std::optional<std::string> error;  // of its latest dead letter, else of its last failure
+  std::uint32_t retry_count = 0;     // failed acks and expired leases, in the group with the most
   struct Group {
     std::string name;
     std::int64_t committed = -1;
@@ -218,10 +257,11 @@ class Resources {
   virtual std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
                                          std::size_t partitions_max) = 0;
   // Counts the messages that `group` has not completed; without a cursor, from where it will start. If no
-  // group is given, each partition uses its slowest named group (one without a cursor is at the start), else
-  // queue mode, else all messages.
+  // group is given, counts as MessageStats does.
   virtual RequestResult<std::optional<DepthView>> depth(const std::string& tenant, const std::string& queue,
                                                         const std::optional<std::string>& group) = 0;
+  // Describes one partition (partition_report.h), and scans no other. Errors: not_found.
+  virtual RequestResult<PartitionReport> partition(const PartitionQuery& query) = 0;
   virtual std::optional<SizesView> sizes(const std::string& tenant, const std::string& queue,
                                          std::size_t partitions_max) = 0;
   // Returns the `limit` partitions with the largest backlog among the first `partitions_max`.
@@ -243,6 +283,8 @@ class Resources {
   virtual RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) = 0;
   static constexpr std::uint64_t kBrowseOffsetMax = 1'000'000;
 
+  // Runs one step of a search. See browse/message_search.h, also for the errors.
+  virtual RequestResult<SearchPage> search(const SearchQuery& query) = 0;
   // Returns the first message with `transaction_id`, searching the rows in RAM and then the log. `partition`
   // is a number or a UUID. Errors: timeout (`deadline_mono_us` passed during the search), internal.
   virtual RequestResult<std::optional<MessageDetail>> message(const std::string& tenant,

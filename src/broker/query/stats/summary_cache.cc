@@ -95,6 +95,8 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
     view.name = std::move(name.queue);
     view.row = decode_row<store::QueueRow>(value);
     const store::QueueCounters counters = counters_of(store_, tenant, view.name);
+    if (const auto& paused = view.row.pauses.partitions; !paused.empty())
+      view.paused_partition.emplace(store_.partition_name(paused.front().pid));
     view.dead_letters = counters.dead_letters;
     view.retained_bytes = counters.retained_bytes;
     return true;

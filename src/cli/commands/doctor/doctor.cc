@@ -15,7 +15,11 @@ namespace {
 constexpr std::array<std::string_view, 4> kLevelNames = {"ok", "skipped", "warning", "failure"};
 constexpr std::array<Color, 4> kLevelColors = {Color::green, Color::faint, Color::yellow, Color::red};
 
-void print_as_text(Output& out, const Report& report) {
+std::string url_of(const Finding& finding, const std::string& server) {
+  return finding.link.empty() ? "" : server + "/" + finding.link;
+}
+
+void print_as_text(Output& out, const Report& report, const std::string& server) {
   std::size_t width = 0;
   for (const Finding& finding : report) width = std::max(width, finding.check.size());
   for (const Finding& finding : report) {
@@ -24,18 +28,21 @@ void print_as_text(Output& out, const Report& report) {
     out.line(printable(fmt::format("{:<{}}  {}", finding.check, width, finding.detail)));
     if (!finding.remedy.empty())
       out.line(printable(fmt::format("{:<{}}-> {}", "", width + 11, finding.remedy)));
+    for (const std::string& line : {finding.command, url_of(finding, server)})
+      if (!line.empty()) out.line(printable(fmt::format("{:<{}}{}", "", width + 14, line)));
   }
 }
 
-void print_as_document(Output& out, const Report& report) {
+void print_as_document(Output& out, const Report& report, const std::string& server) {
   std::string rows;
   JsonWriter writer(rows);
   writer.open('[');
   for (const Finding& finding : report) {
     JsonObject row;
     row.text("check", finding.check).text("result", kLevelNames[static_cast<std::size_t>(finding.level)]);
+    row.text("detail", to_valid_utf8(finding.detail)).text_or_null("remedy", finding.remedy);
     writer.raw(
-        row.text("detail", to_valid_utf8(finding.detail)).text_or_null("remedy", finding.remedy).str());
+        row.text_or_null("command", finding.command).text_or_null("link", url_of(finding, server)).str());
   }
   writer.close(']');
   out.document(rows);
@@ -46,13 +53,15 @@ Outcome run_checks(Invocation& in) {
   if (!client) return client.error();
   Report report;
   const bool reached = check_node(**client, report);
-  // A node that is not ready would hold the reads of the access and sink checks until they time out.
+  // A node that is not ready would hold the reads of the access check until they time out.
   const bool ready = report.front().level == Level::ok;
   if (ready) check_access(**client, report);
   if (reached) check_members(**client, report);
-  if (ready) check_sink(**client, report);
+  if (ready) check_queues(**client, in.integer("lag").value_or(300), report);
   check_bucket(in, report);
-  in.out().format() == Format::table ? print_as_text(in.out(), report) : print_as_document(in.out(), report);
+  const std::string& server = (*client)->endpoint().url;
+  in.out().format() == Format::table ? print_as_text(in.out(), report, server)
+                                     : print_as_document(in.out(), report, server);
   if (!reached) return Exit::server;
   return std::ranges::count(report, Level::failure, &Finding::level) > 0 ? Exit::user : Exit::ok;
 }
@@ -61,17 +70,19 @@ Outcome run_checks(Invocation& in) {
 }  // namespace doctor
 
 Group doctor_commands() {
+  std::vector<Option> options = bucket_options();
+  options.push_back({"--lag", Type::seconds, "Report a backlog from this age; 5m if absent"});
   return {
       .name = "",
       .commands = {{.name = "doctor",
-                    .summary = "Check a node, its peers and its bucket, and say what to change",
-                    .options = bucket_options(),
+                    .summary = "Check a node, its peers, queues and bucket, and say what to change",
+                    .options = std::move(options),
                     .examples = {"queenctl doctor --server https://queen.example.com:6632",
                                  "(set -a; . /etc/queen/queen.env; queenctl doctor)"},
                     .run = doctor::run_checks,
                     .details =
-                        "It checks readiness, versions, clocks, disks, authentication, TLS, the quorum and "
-                        "the sink. With the sink's\n"
+                        "It checks readiness, versions, clocks, authentication and TLS, and shows the "
+                        "broker's advice. With the sink's\n"
                         "QUEEN_S3_* variables, it also lists the bucket and writes, reads and deletes "
                         "PREFIX/_queenctl-doctor.\n"
                         "The status is 1 if a check fails, and 2 if the node cannot be reached. Warnings do "

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 
+#include "advice/health_warnings.h"
 #include "base/clock.h"
 #include "base/time_units.h"
 #include "cli/commands/doctor/report.h"
@@ -45,20 +46,6 @@ Finding check_ready(JsonView health) {
 
 }  // namespace
 
-std::string_view remedy_for_warning(std::string_view code) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 6> kRemedies = {{
-      {"disk", "Enlarge the volume, or shorten the retention of the largest queues (queenctl queue list)."},
-      {"descriptors", "Raise the limit on open files (LimitNOFILE or ulimit -n) and restart the node."},
-      {"retention_hold", "Repair the sink (queenctl s3 status), or clear retentionSinkHold of its queues."},
-      {"encryption_key", "Add the missing key to QUEEN_ENCRYPTION_OLD_KEYS and restart the node."},
-      {"jwks", "Check that the node can reach JWT_JWKS_URL."},
-      {"clock_lead", "Synchronize the clocks of all nodes with NTP."},
-  }};
-  const auto* found = std::ranges::find_if(kRemedies, [&](const auto& row) { return row.first == code; });
-  return found != kRemedies.end() ? found->second
-                                  : "See the health warnings in docs/operations/monitoring.md.";
-}
-
 Finding check_clock(HttpClient& client, const std::string& name) {
   SystemClock clock;
   const std::int64_t sent_us = clock.wall_us();
@@ -84,6 +71,8 @@ std::optional<std::string> read_or_report(HttpClient& client, std::string path, 
     report.push_back({Level::failure, std::move(check), failure.message, "Read the node's log."});
   } else if (!response && failure.exit == Exit::user) {
     report.push_back({Level::failure, std::move(check), failure.message, "Correct --tenant."});
+  } else if (response && JsonView(response->body)["code"].text() == "no_such_route") {
+    report.push_back({Level::skipped, std::move(check), "the node's version does not offer this check"});
   } else {
     report.push_back({Level::skipped, std::move(check), "needs the broker's port and a token that may read"});
   }
@@ -102,7 +91,7 @@ bool check_node(HttpClient& client, Report& report) {
   for (const JsonView warning : health["warnings"].elements()) {
     const std::string code = warning["code"].text();
     report.push_back({code == "disk" ? Level::failure : Level::warning, code, warning["text"].text(),
-                      std::string(remedy_for_warning(code))});
+                      std::string(advice::remedy_for_warning(code))});
   }
   for (const JsonView file : health["storage.damaged"].elements())
     report.push_back({Level::failure, "storage", file["file"].text() + ": " + file["what"].text(),
@@ -157,42 +146,6 @@ void check_access(HttpClient& client, Report& report) {
                          ? Finding{Level::ok, "tls", "off, on a loopback address"}
                          : Finding{Level::warning, "tls", "tokens and messages cross the network unencrypted",
                                    "Set QUEEN_TLS_CERT and QUEEN_TLS_KEY."});
-  }
-}
-
-void check_sink(HttpClient& client, Report& report) {
-  const auto body = read_or_report(client, "/api/v1/lake", "sink", report);
-  if (!body) return;
-  const JsonView sink(*body);
-  if (!sink["configured"].is_true()) return report.push_back({Level::skipped, "sink", "none is configured"});
-  const std::string error = sink[sink["error"].is_null() ? "bucket.error" : "error"].text();
-  if (sink["ok"].is_true()) {
-    report.push_back(
-        {Level::ok, "sink", fmt::format("{}, bucket {}", sink["phase"].text(), sink["bucket.name"].text())});
-  } else {
-    report.push_back({Level::failure, "sink", error.empty() ? "not healthy" : error,
-                      "Run queenctl s3 status, and queenctl doctor with the node's QUEEN_S3_* variables."});
-  }
-  for (const JsonView queue : sink["queues"].elements()) {
-    const std::string check = "sink " + queue["name"].text();
-    if (queue["healthy"].json() == "false")
-      report.push_back({Level::failure, check,
-                        fmt::format("{} behind. {}", human_duration(queue["lagSeconds"].number()),
-                                    queue["lastError.message"].text()),
-                        queue["ownerNode"].text().empty()
-                            ? "No node owns the queue. Check the bucket and the logs of all nodes."
-                            : "Check the bucket and the log of node " + queue["ownerNode"].text() + "."});
-    const std::string remedy = fmt::format(
-        "Hold retention for the sink with queenctl queue configure QUEUE --sink-hold {}, then run "
-        "queenctl s3 ack-loss QUEUE.",
-        sink["sink"].text());
-    if (queue["recordsLost"].integer() > 0)
-      report.push_back({Level::failure, check,
-                        queue["recordsLost"].text() + " records were removed before they were copied",
-                        remedy});
-    if (queue["lossUnknown"].is_true())
-      report.push_back({Level::failure, check, "records were removed, and may not have been copied",
-                        "Check the lake with queenctl lake verify. " + remedy});
   }
 }
 

@@ -15,7 +15,8 @@ enum class Level : std::uint8_t { ok, skipped, warning, failure };
 struct Finding {
   Level level;
   std::string check, detail;
-  std::string remedy = {};
+  std::string remedy = {}, command = {};
+  std::string link = {};  // the URL fragment of a page of the dashboard
 };
 using Report = std::vector<Finding>;
 
@@ -24,15 +25,12 @@ using Report = std::vector<Finding>;
 bool check_node(HttpClient& client, Report& report);
 // node.cc: what an anonymous client can do, whether the token works, and TLS.
 void check_access(HttpClient& client, Report& report);
-// node.cc: the sink's state and lag.
-void check_sink(HttpClient& client, Report& report);
-// members.cc: the voters, and each member's state, version, disk and clock.
+// advice.cc: the broker's advice on queues and the lake. A backlog is reported from the age `lag_seconds`.
+void check_queues(HttpClient& client, std::int64_t lag_seconds, Report& report);
+// advice.cc: the broker's advice on the nodes, and their clocks.
 void check_members(HttpClient& client, Report& report);
 // bucket.cc: LIST, PUT and GET with the settings of the options and the environment.
 void check_bucket(const Invocation& in, Report& report);
-
-// What to change for a warning code of /health.
-std::string_view remedy_for_warning(std::string_view code);
 
 // Compares the Date header of /health with this machine's clock.
 Finding check_clock(HttpClient& client, const std::string& name);

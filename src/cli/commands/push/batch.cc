@@ -74,8 +74,8 @@ void PushBatch::add_json(const PushMessage& message) {
   out.open('{').name("queue").text(queue_).name("transactionId").text(message.transaction_id);
   if (!message.partition.empty()) out.name("partition").text(message.partition);
   if (!message.trace_id.empty()) out.name("traceId").text(message.trace_id);
-  out.name("payload").raw(message.payload).close('}');
-  items_ += ',';
+  out.name("payload").raw(message.payload);
+  items_.append(message.content_fields).append("},");
 }
 
 std::string PushBatch::body_of(std::span<const PushBatch> batches) {

@@ -13,8 +13,9 @@ namespace queen::cli {
 // Names and ids are UTF-8 of at most 65,535 bytes, and the payload is one JSON value.
 struct PushMessage {
   std::string_view partition, transaction_id, payload;
-  std::string_view trace_id = {};  // needs PushEncoding::json
-  std::uint64_t line = 0;          // for error messages
+  std::string_view trace_id = {};        // needs PushEncoding::json
+  std::uint64_t line = 0;                // for error messages
+  std::string_view content_fields = {};  // from wire::append_content_fields(); needs PushEncoding::json
 };
 
 // The binary form (docs/formats/wire.md) costs the broker less, but has no trace ids.

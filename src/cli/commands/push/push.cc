@@ -20,8 +20,37 @@ RecordOptions record_options(const Invocation& in) {
           .trace_id = in.text("trace-id").value_or(""),
           .partition_key = in.text("partition-key").value_or(""),
           .transaction_id = in.text("transaction-id").value_or(fmt::format("{:016x}", SystemRandom().next())),
-          .numbered = !in.has("data"),
+          .numbered = !in.has("data") && !in.flag("binary"),
           .wrapped = in.flag("wrapped")};
+}
+
+// Returns the fields that the options give to every message. With --binary it reads the input.
+Expected<std::string> content_options(const Invocation& in) {
+  std::string object;
+  JsonWriter out(object);
+  out.open('{').name("headers").open('[');
+  for (const std::string& header : in.list("header")) {
+    const std::size_t equals = header.find('=');
+    if (equals == std::string::npos) return Outcome(Exit::user, "--header must be NAME=VALUE");
+    out.open('{').name("name").text(header.substr(0, equals));
+    out.name("valueBase64").text(base64(header.substr(equals + 1))).close('}');
+  }
+  out.close(']');
+  if (const auto key = in.text("key")) out.name("keyBase64").text(base64(*key));
+  if (const auto time = in.text("timestamp")) out.name("timestamp").text(*time);
+  if (in.flag("binary")) {
+    if (in.has("data") || in.has("partition-key"))
+      return Outcome(Exit::user, "--binary excludes --data and --partition-key");
+    const auto value = LineReader(in.text("file").value_or("-")).rest();
+    if (!value) return value.error();
+    out.name("payloadBase64").text(base64(*value));
+  }
+  out.close('}');
+  auto fields = checked_content_fields(object, {});
+  if (!fields) return Outcome(Exit::user, fields.error().what);
+  if (!fields->empty() && in.flag("wrapped"))
+    return Outcome(Exit::user, "with --wrapped, put key, headers, timestamp and payloadBase64 in each line");
+  return *std::move(fields);
 }
 
 // Reads the input into a Pusher, or with --dry-run only checks it.
@@ -32,7 +61,7 @@ class PushRun {
 
   // The messages before a bad line are pushed, so that the user knows where to continue.
   Outcome run() {
-    const auto data = in_.text("data");
+    const std::optional<std::string> data = in_.flag("binary") ? "null" : in_.text("data");
     const Outcome read = data ? add(*data, 1) : add_lines();
     const Outcome sent = pusher_.finish();
     return sent.ok() ? read : sent;
@@ -96,8 +125,12 @@ Outcome run_push(Invocation& in) {
   const std::string queue = in.text("QUEUE").value_or("");
   auto settings = PushSettings::of(in, queue);
   if (!settings) return settings.error();
-  const RecordOptions options = record_options(in);
-  if (options.wrapped || !options.trace_id.empty()) settings->encoding = PushEncoding::json;
+  auto content = content_options(in);
+  if (!content) return content.error();
+  RecordOptions options = record_options(in);
+  options.content_fields = *std::move(content);
+  if (options.wrapped || !options.trace_id.empty() || !options.content_fields.empty())
+    settings->encoding = PushEncoding::json;
   catch_interrupts();
   PushRun push(in, *settings, options);
   Outcome outcome = push.run();
@@ -136,14 +169,19 @@ Group push_commands() {
                        {"--transaction-id", Type::text,
                         "The id of --data, or the prefix of the ids of a stream"},
                        {"--trace-id", Type::text, "A UUID for every message"},
+                       {"-H,--header", Type::list, "NAME=VALUE, a header of every message"},
+                       {"--key", Type::text, "The key of every message"},
+                       {"--timestamp", Type::time, "The producer's timestamp of every message"},
+                       {"--binary", Type::flag, "Push the whole input as one binary value"},
                        {"--wrapped", Type::flag,
-                        "Lines are objects with data and optionally partition, transactionId and traceId"},
+                        "Lines are objects with data and the other fields that tail and pop print"},
                        {"--batch", Type::integer,
                         "Messages per request, 1 to 100000; if absent, up to 10000 as the server allows"},
                        kConcurrencyOption,
                        {"--dry-run", Type::flag, "Check the input and push nothing"}},
            .examples = {R"(queenctl push orders --partition cust-7 --data '{"total":12.50}')",
                         "queenctl push orders --file orders.ndjson --partition-key customer.id",
+                        "queenctl push images --binary --file logo.png -H content-type=image/png",
                         "queenctl tail orders --from beginning | queenctl push orders-copy --wrapped"},
            .run = run_push,
            .details =

@@ -6,13 +6,28 @@
 #include "base/ids.h"
 #include "base/text.h"
 #include "cli/framework/json_view.h"
+#include "wire/content.h"
 
 namespace queen::cli {
+
+Result<std::string> checked_content_fields(std::string_view object, std::string_view payload) {
+  wire::ContentInput input;
+  for (const auto& [name, value] : JsonView(object).fields())
+    if (JsonValue* member = input.find(name); member != nullptr && !JsonScanner(value.json()).value(*member))
+      return Error{Errc::invalid, name + " is nested too deeply"};
+  std::string fields;
+  if (input.empty()) return fields;
+  const auto encoded = input.encode(payload);
+  if (!encoded) return Error{Errc::invalid, encoded.error().error};
+  wire::append_content_fields(fields, MessageContent::of(*encoded));
+  return fields;
+}
 
 Result<PushMessage> RecordParser::parse(std::string_view text, std::uint64_t line) {
   transaction_id_ = options_.transaction_id;
   if (options_.numbered) fmt::format_to(std::back_inserter(transaction_id_), FMT_COMPILE("-{}"), line);
-  PushMessage message{options_.partition, transaction_id_, text, options_.trace_id, line};
+  PushMessage message{options_.partition,     transaction_id_, text, options_.trace_id, line,
+                      options_.content_fields};
   if (const Status filled = fill(text, message); !filled)
     return Error{Errc::invalid, fmt::format("line {}: {}", line, filled.error().what)};
   return message;
@@ -48,6 +63,7 @@ Status RecordParser::unwrap(std::string_view text, PushMessage& message) {
   message.payload = {};
   for (const auto& [name, value] : JsonView(text).fields()) {
     if (name == "data" || name == "payload") message.payload = value.json();
+    if (name == "payloadBase64" && !value.is_null() && message.payload.empty()) message.payload = "null";
     if (value.is_null() || value.json() == R"("")") continue;
     if (name == "partition") message.partition = partition_ = value.text();
     if (name == "transactionId") message.transaction_id = transaction_id_ = value.text();
@@ -55,6 +71,9 @@ Status RecordParser::unwrap(std::string_view text, PushMessage& message) {
   }
   if (message.payload.empty())
     return Error{Errc::invalid, "--wrapped needs a JSON object with data or payload"};
+  auto fields = checked_content_fields(text, message.payload);
+  if (!fields) return fields.error();
+  message.content_fields = content_fields_ = *std::move(fields);
   return {};
 }
 

@@ -16,7 +16,12 @@ struct RecordOptions {
   bool numbered = true;  // append `-<line>` to the transaction id
   bool wrapped =
       false;  // a line is an object with `data` or `payload`, whose other fields override these options
+  std::string content_fields = {};  // as in PushMessage
 };
+
+// Returns the key, headers, timestamp and binary value that the JSON `object` has, as in PushMessage.
+// `payload` is its JSON value, if any. Errors: invalid, where a broker would reject them.
+Result<std::string> checked_content_fields(std::string_view object, std::string_view payload);
 
 class RecordParser {
  public:
@@ -31,7 +36,7 @@ class RecordParser {
   Status fill(std::string_view text, PushMessage& message);
 
   const RecordOptions options_;
-  std::string partition_, transaction_id_, trace_id_;
+  std::string partition_, transaction_id_, trace_id_, content_fields_;
 };
 
 }  // namespace queen::cli

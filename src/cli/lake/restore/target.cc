@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "cli/framework/json_view.h"
 #include "json/writer.h"
+#include "wire/content.h"
 
 namespace queen::cli {
 namespace {
@@ -53,7 +54,7 @@ std::string describe_record(std::uint64_t window, std::string_view partition, st
 }
 
 // Returns `head` and one push operation as a binary transaction (docs/formats/wire.md).
-std::string binary_transaction(std::string_view head, const JsonView& push) {
+std::string binary_transaction(std::string_view head, const JsonView& push, BytesView payload) {
   const auto append_text = [](Bytes& out, std::string_view text) {
     append_le(out, static_cast<std::uint16_t>(text.size()));
     out += text;
@@ -62,7 +63,7 @@ std::string binary_transaction(std::string_view head, const JsonView& push) {
   Bytes frame(1, '\0');
   frame += make_uuid_v7(SystemClock().wall_us(), random).view();
   append_text(frame, push["transactionId"].text());
-  frame += push["payload"].json();
+  frame += payload;
   Bytes frames;
   append_sized32(frames, frame);
   Bytes compressed(ZSTD_compressBound(frames.size()), '\0');
@@ -137,7 +138,8 @@ Expected<TargetQueue::Commit> TargetQueue::commit(std::size_t records, const Res
                   .retry = Retry::idempotent};
   // A JSON transaction adds three levels of its own, so it cannot hold the deepest payloads that a push can.
   if (records == 1 && !is_json(request.body)) {
-    request.body = binary_transaction(body_of(0, next), JsonView(pending_.front().operation));
+    request.body =
+        binary_transaction(body_of(0, next), JsonView(pending_.front().operation), pending_.front().payload);
     request.content_type = "application/x-queen-push";
   }
   const auto response = client_.send(request);
@@ -184,15 +186,18 @@ Outcome TargetQueue::save(const RestoreCursor& next) {
 }
 
 Outcome TargetQueue::add(LakePosition position, const lake::ReadRecord& record) {
+  const MessageContent content = record.content();
   // The payload is copied into the request, where anything but one JSON value could add operations.
-  if (record.payload && trim(*record.payload) != "null" && JsonView(*record.payload).is_null())
+  if (trim(content.json()) != "null" && JsonView(content.json()).is_null())
     return {Exit::damaged, fmt::format("the payload at {} is not JSON",
                                        describe_record(position.window, record.partition, record.offset))};
-  Pending pending{position, record.partition, record.offset, {}};
+  Pending pending{position, record.partition, record.offset, {}, record.payload.value_or("null")};
   JsonWriter out(pending.operation);
   out.open('{').name("type").text("push").name("queue").text(queue_).name("partition").text(record.partition);
   out.name("transactionId").text(record.transaction_id).name("payload");
-  out.raw(record.payload ? std::string_view(*record.payload) : "null").close('}');
+  out.raw(content.json());
+  wire::append_content_fields(pending.operation, content);
+  out.close('}');
 
   // Within one transaction the broker stores a transaction id only once, even with deduplication off.
   std::pair id{record.partition, record.transaction_id};

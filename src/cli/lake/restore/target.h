@@ -65,6 +65,7 @@ class TargetQueue {
     std::string partition;
     std::uint64_t offset = 0;
     std::string operation;  // JSON
+    Bytes payload;
     LakePosition after() const { return {position.window, position.record + 1}; }
   };
   // After `stored`, cursor_ is the one that this run wrote last, possibly by a request whose response was

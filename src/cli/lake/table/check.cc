@@ -170,6 +170,8 @@ class TableCheck {
     const iceberg::Fields fields = iceberg::fields_of(manifest.columns);
     if (fields.size() > table.fields.size() || !iceberg::compatible(fields, table.fields))
       add_finding("table", manifest.bounds.k, "", "the table's schema lacks typed columns of the window");
+    if (manifest.message_columns && !table.message_columns)
+      add_finding("table", manifest.bounds.k, "", "the table's schema lacks the message columns");
     return true;
   }
 

@@ -23,7 +23,7 @@ struct AckTarget {
   store::Partition partition;
   const store::Queue& queue;
   const store::Group& group;  // the command's or, if that names none, the lease's
-  store::CursorRow cursor;
+  store::CursorRow cursor;    // a head cursor (redriven.h)
 
   const store::QueueRow& options() const { return *queue.row; }
 };
@@ -41,6 +41,9 @@ std::optional<ColdRead> cold_look_back(const AckTarget& target);
 // Returns each item's offset within [from, to], or nullopt if not found. The k-th item with the same id
 // resolves to the k-th message with that id, or to the last one if there are fewer.
 ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to);
+// Like resolve_between(), among the redriven messages that were delivered last.
+ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target);
+
 // Returns, for each item, whether the group recently committed a message with its id. Checks only the items
 // at `positions`, and only against append rows in the store.
 std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,

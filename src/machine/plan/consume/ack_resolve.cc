@@ -6,6 +6,7 @@
 #include "base/table_hash.h"
 #include "machine/plan/consume/ack.h"
 #include "machine/plan/consume/appends.h"
+#include "machine/plan/consume/redriven.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -34,23 +35,12 @@ void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t fro
   cycle.budget->add_searched_ids(searched);
 }
 
-}  // namespace
-
-std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to) {
-  ColdRead cold_read;
-  cold_read.pid = target.pid;
-  cold_read.queue_id = target.queue.hash;
-  cold_read.from = std::max(from, target.partition.txns_start);
-  cold_read.to = std::min(to, target.partition.rows_start - 1);
-  if (cold_read.from > cold_read.to) return std::nullopt;
-  return cold_read;
-}
-
-ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to) {
+// `each_hash(visit)` visits the messages as for_each_hash() does.
+ItemOffsets resolve_among(const AckTarget& target, const auto& each_hash) {
   ItemOffsets out(target.items.size());
   // Usually the items are the first messages of the range, in order.
   std::size_t in_order = 0;
-  for_each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& hash, std::int64_t) {
+  each_hash([&](std::int64_t offset, const Hash128& hash, std::int64_t) {
     if (in_order == out.size() || hash != target.command.items[target.items[in_order]].hash) return false;
     out[in_order++] = offset;
     return in_order < out.size();
@@ -66,8 +56,7 @@ ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::in
   for (std::size_t i = 0; i < target.items.size(); ++i)
     wanted[target.command.items[target.items[i]].hash].positions.push_back(i);
   std::size_t left = out.size();
-  if (to - from > kSearchMessagesMax) to = from + kSearchMessagesMax;
-  for_each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& hash, std::int64_t) {
+  each_hash([&](std::int64_t offset, const Hash128& hash, std::int64_t) {
     const auto found = wanted.find(hash);
     if (found == wanted.end() || found->second.next == found->second.positions.size()) return true;
     out[found->second.positions[found->second.next++]] = offset;
@@ -77,6 +66,35 @@ ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::in
     for (std::size_t i = positions.next; i > 0 && i < positions.positions.size(); ++i)
       out[positions.positions[i]] = out[positions.positions[i - 1]];
   return out;
+}
+
+}  // namespace
+
+std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to) {
+  ColdRead cold_read;
+  cold_read.pid = target.pid;
+  cold_read.queue_id = target.queue.hash;
+  cold_read.from = std::max(from, target.partition.txns_start);
+  cold_read.to = std::min(to, target.partition.rows_start - 1);
+  if (cold_read.from > cold_read.to) return std::nullopt;
+  return cold_read;
+}
+
+ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to) {
+  if (to - from > kSearchMessagesMax) to = from + kSearchMessagesMax;
+  return resolve_among(target, [&](const auto& visit) { for_each_hash(cycle, target, from, to, visit); });
+}
+
+// Retention may have removed their hashes, so their rows have the ids.
+ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target) {
+  const std::int64_t first = target.cursor.committed + 1, last = target.cursor.batch_end.value_or(first);
+  return resolve_among(target, [&](const auto& visit) {
+    each_redriven(cycle.view, target.pid, target.group.name, first,
+                  [&](std::int64_t offset, std::string_view id) {
+                    cycle.budget->add_searched_ids(1 + id.size() / kHashBytes);
+                    return offset <= last && visit(offset, xxh3_128(id), 0);
+                  });
+  });
 }
 
 std::optional<ColdRead> cold_look_back(const AckTarget& target) {

@@ -12,21 +12,6 @@ bool is_nack(const ResolvedAck& resolved) {
   return resolved.status != AckStatus::completed;
 }
 
-// Advances the cursor and moves the attempt marker to the first uncommitted message.
-void advance(store::CursorRow& row, std::int64_t to) {
-  if (to <= row.committed) return;
-  row.total_consumed += static_cast<std::uint64_t>(to - row.committed);
-  row.committed = to;
-  if (row.attempt_offset) row.attempt_offset = to + 1;
-}
-
-void reset_retry_state(store::CursorRow& row) {
-  row.batch_retry_count = 0;
-  row.retry_at.reset();
-  row.attempt_offset.reset();
-  row.attempt_count = 0;
-}
-
 // Ends the lease. A fully committed batch is recorded so that a retry of this ack succeeds.
 void release(Settlement& out, std::int64_t first) {
   store::CursorRow& row = out.cursor;
@@ -68,13 +53,29 @@ struct BatchSettler {
 
 }  // namespace
 
+void advance_cursor(store::CursorRow& row, std::int64_t to) {
+  if (to <= row.committed) return;
+  row.total_consumed += static_cast<std::uint64_t>(to - row.committed);
+  row.committed = to;
+  if (row.attempt_offset) row.attempt_offset = to + 1;
+  if (row.failure && row.failure->offset <= to) row.failure.reset();
+}
+
+void reset_retry_state(store::CursorRow& row) {
+  row.batch_retry_count = 0;
+  row.retry_at.reset();
+  row.attempt_offset.reset();
+  row.attempt_count = 0;
+  row.failure.reset();
+}
+
 Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& resolved, std::int64_t now_us) {
   Settlement out{target.cursor, {}, false, true, 0};
   const std::int64_t first = target.cursor.committed + 1;
   const BatchSettler settler{target, resolved, retries_left(target.options(), target.cursor) == 0};
   for (const ResolvedAck& message : resolved) out.failed += message.status == AckStatus::failed ? 1 : 0;
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
-  if (head != resolved.begin()) advance(out.cursor, std::prev(head)->offset);
+  if (head != resolved.begin()) advance_cursor(out.cursor, std::prev(head)->offset);
   if (head == resolved.end()) {
     if (out.cursor.committed < *out.cursor.batch_end) {  // a partial ack keeps the lease
       out.cursor.batch_start = out.cursor.batch_start.value_or(first);
@@ -87,14 +88,19 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
   const bool redeliver =
       head->status == AckStatus::retry || (head->status == AckStatus::failed && !settler.retries_exhausted);
   if (redeliver) {
-    if (head->status == AckStatus::failed) ++out.cursor.batch_retry_count;
-    if (head->status == AckStatus::failed && target.options().retry_delay > 0)
-      out.cursor.retry_at = now_us + target.options().retry_delay * kMsUs;
+    if (head->status == AckStatus::failed) {
+      const std::int64_t delay_us =
+          retry_delay_us(target.options(), out.cursor.batch_retry_count, target.pid, now_us);
+      if (delay_us > 0) out.cursor.retry_at = now_us + delay_us;
+      ++out.cursor.batch_retry_count;
+    }
+    if (const auto& error = head->item->error; error || head->status == AckStatus::failed)
+      out.cursor.failure = reported_failure(head->offset, error.value_or(""), now_us);
     release(out, first);
     return out;
   }
   settler.add_dead_letter(out, *head);
-  advance(out.cursor, settler.settle_above(out, static_cast<std::size_t>(head - resolved.begin())));
+  advance_cursor(out.cursor, settler.settle_above(out, static_cast<std::size_t>(head - resolved.begin())));
   release(out, first);
   reset_retry_state(out.cursor);
   return out;
@@ -106,7 +112,7 @@ Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& 
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head == resolved.begin()) return out;
   out.changed = true;
-  advance(out.cursor, std::prev(head)->offset);
+  advance_cursor(out.cursor, std::prev(head)->offset);
   const bool whole = !out.cursor.batch_end || out.cursor.committed >= *out.cursor.batch_end;
   clear_lease(out.cursor);  // any lease here has expired
   if (whole) reset_retry_state(out.cursor);

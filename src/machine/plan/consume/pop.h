@@ -20,6 +20,7 @@ struct PopTarget {
   bool conflation = false;         // effective policy
 
   const store::QueueRow& options() const { return *queue->row; }
+  bool paused() const { return options().pauses.stops(pop.group); }
   store::GroupId group_id() const { return group != nullptr ? group->id : store::GroupId{}; }
   CursorSet set_cursor(Pid pid, const store::CursorRow& row) const {
     return {pid, group != nullptr ? group->name : SharedBytes(pop.group), row, 0, queue->hash};
@@ -94,5 +95,9 @@ void try_claim(PopContext& pop, Pid pid);
 
 // Clears the lease fields. The committed offset and retry state are unchanged.
 void clear_lease(store::CursorRow& row);
+// Settles the messages up to and including `to`, and moves the attempt marker to the next one.
+void advance_cursor(store::CursorRow& row, std::int64_t to);
+// Forgets the attempts and failures of the batch.
+void reset_retry_state(store::CursorRow& row);
 
 }  // namespace queen::machine::detail

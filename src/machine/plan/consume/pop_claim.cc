@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "machine/model/lease_expiry.h"
+#include "machine/model/retry_policy.h"
 #include "machine/plan/consume/appends.h"
 #include "machine/plan/consume/pop.h"
+#include "machine/plan/consume/redriven.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -128,6 +130,9 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
 
 // Returns the last offset to claim in [first, newest], or nullopt if a cold read is needed.
 std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& candidate, std::int64_t newest) {
+  // The size of a cold redriven message is unknown. The broker shortens the claim to its response budget.
+  if (candidate.cursor->on_redriven())
+    return candidate.starts_cold() ? newest : within_bytes(pop, candidate, newest);
   if (pop.target.conflation) {
     const bool known =
         newest >= candidate.partition.rows_start || pop.target.pop.cold.covers(candidate.pid, newest, newest);
@@ -140,17 +145,6 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
   const std::int64_t last = std::min(newest, candidate.first - 1 + capacity);
   return candidate.starts_cold() ? within_bytes_cold(pop, candidate, last)
                                  : within_bytes(pop, candidate, last);
-}
-
-// Returns the expiry record for the messages from `head` on, counting the expired lease that `row` may hold.
-std::optional<store::LeaseExpiries> expiries_from(const store::CursorRow& row, std::int64_t head) {
-  std::optional<store::LeaseExpiries> known = row.expiries;
-  if (known && (head < known->first || head > known->last)) known.reset();
-  if (known && head > known->first) known = store::LeaseExpiries{head, known->last, 1, false};
-  if (!row.batch_end || *row.batch_end < head) return known;
-  const store::LeaseExpiries before = known.value_or(store::LeaseExpiries{});
-  return store::LeaseExpiries{head, std::max(before.last, *row.batch_end), before.count + 1,
-                              *row.batch_end == head};
 }
 
 void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
@@ -170,6 +164,8 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   }
   store::CursorRow& row = *candidate.cursor;
   const bool after_expiry = row.worker.has_value();
+  if (after_expiry) row.failure = last_failure(row, pop.cycle.now);
+  if (row.failure && row.failure->offset < candidate.first) row.failure.reset();
   lease(pop, row, candidate, last);
   row.expiries = expiries;
   PopClaim out;
@@ -186,7 +182,22 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   pop.budget.messages -= conflating ? 1 : out.last - out.first + 1;
   pop.out.claims.reserve(pop.out.partitions_max);
   pop.out.claims.push_back(std::move(out));
-  pop.cycle.emit(pop.target.set_cursor(candidate.pid, row));
+  emit_head_cursor(pop.cycle, pop.target.set_cursor(candidate.pid, row));
+}
+
+// A claim is a range, so it ends at the first gap. Redriven messages are not conflated, and have already
+// waited for their delay and window.
+void claim_redriven(PopContext& pop, Candidate& candidate) {
+  candidate.first = candidate.cursor->redrive->head;
+  std::uint64_t left = pop.target.conflation ? 1 : std::min(pop.budget.messages, kRedrivenBatchMax);
+  std::int64_t last = candidate.first - 1;
+  each_redriven(pop.cycle.view, candidate.pid, pop.target.pop.group, candidate.first,
+                [&](std::int64_t offset, std::string_view) {
+                  if (offset != last + 1) return false;
+                  last = offset;
+                  return --left > 0;
+                });
+  claim(pop, candidate, last);
 }
 
 // Returns whether an unregistered group (a pinned pop) subscribes to new messages only.
@@ -203,6 +214,7 @@ void skip_to_end(PopContext& pop, Candidate& candidate, bool is_new_cursor) {
   if (!emptied && !(is_new_cursor && starts_at_end(pop))) return;
   candidate.cursor->committed = std::max(candidate.cursor->committed, candidate.partition.last_offset);
   clear_lease(*candidate.cursor);
+  reset_retry_state(*candidate.cursor);
   pop.cycle.emit(pop.target.set_cursor(candidate.pid, *candidate.cursor));
 }
 
@@ -227,6 +239,9 @@ void try_claim(PopContext& pop, Pid pid) {
   const std::int64_t quiet_at =
       candidate.partition.last_created_at + std::int64_t{std::max(queue.window_buffer, 0)} * kSecondUs;
   const bool in_window = queue.window_buffer > 0 && quiet_at > pop.cycle.now;
+  const bool paused = pop.target.paused() || queue.pauses.stops(pid);
+  // Without a cursor, a pinned pop goes on to record where its group starts.
+  if (paused && candidate.cursor) return;
   if (candidate.cursor && lease_live(*candidate.cursor, pop.cycle.now))
     return pop.schedule_recheck(*candidate.cursor->lease_expires);
   if (candidate.cursor && candidate.cursor->retry_at > pop.cycle.now)
@@ -237,8 +252,12 @@ void try_claim(PopContext& pop, Pid pid) {
     candidate.cursor = first_cursor(pop.cycle, pop.target, pid, candidate.partition, cold_read);
     if (!candidate.cursor) return pop.request_read(cold_read);
   }
+  if (candidate.cursor->redrive)
+    turn_to_redriven(pop.cycle.view, pid, pop.target.pop.group, *candidate.cursor);
+  if (candidate.cursor->on_redriven()) return claim_redriven(pop, candidate);
   candidate.first = std::max(candidate.cursor->committed + 1, candidate.partition.log_start);
   if (candidate.first > candidate.partition.last_offset) return skip_to_end(pop, candidate, is_new_cursor);
+  if (paused) return;
   if (in_window) {
     const std::int64_t ends = std::min(quiet_at, window_limit(pop, candidate));
     if (ends > pop.cycle.now) return pop.schedule_recheck(ends);

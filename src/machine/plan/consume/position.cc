@@ -23,12 +23,10 @@ store::CursorRow moved_to(std::optional<store::CursorRow> cursor, std::int64_t c
   if (row.created_at == 0) row.created_at = now_us;
   clear_lease(row);
   row.committed = committed;
-  row.batch_retry_count = 0;
-  row.attempt_offset.reset();
-  row.attempt_count = 0;
+  reset_retry_state(row);
   row.metadata.clear();
-  row.retry_at.reset();
   row.expiries.reset();
+  if (row.redrive) row.redrive = store::RedriveCursor{row.redrive->waiting};
   row.set_to_start = false;
   return row;
 }
@@ -44,7 +42,12 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   auto pid = store::pid_of(cycle.view, command.tenant, position.queue, position.partition);
   auto cursor = pid ? store::cursor_of(cycle.view, *pid, position.group) : std::nullopt;
   if (!position.offset) {
-    if (cursor) cycle.emit(CursorDelete{*pid, position.group, queue});
+    if (cursor && cursor->redrive)
+      cycle.reject(RequestError{ErrorCode::conflict,
+                                "the position cannot be deleted, because redriven messages wait for its "
+                                "group; consume them first"});
+    else if (cursor)
+      cycle.emit(CursorDelete{*pid, position.group, queue});
     return true;
   }
   if (!pid) {

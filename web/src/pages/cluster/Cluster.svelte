@@ -1,8 +1,9 @@
 <script lang="ts">
-  import type { Cluster } from '../../api/cluster';
+  import type { Advice } from '../../api/advice';
+  import { getCluster } from '../../api/cluster';
   import { count } from '../../lib/format';
-  import type { Polled } from '../../lib/poll.svelte';
-  import { clusterProblems } from '../../lib/problems';
+  import { FAST_MS, poll, type Polled } from '../../lib/poll.svelte';
+  import { session } from '../../lib/session.svelte';
   import Card from '../../ui/Card.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Loaded from '../../ui/Loaded.svelte';
@@ -11,7 +12,9 @@
   import Stats from '../../ui/Stats.svelte';
   import NodeTable from './NodeTable.svelte';
 
-  let { cluster }: { cluster: Polled<Cluster | null> } = $props();
+  let { nodeAdvice }: { nodeAdvice: Polled<Advice | null> } = $props();
+
+  const cluster = poll(async (signal) => (session.can.readNodes ? getCluster(signal) : null), FAST_MS);
 </script>
 
 <Page title="Cluster" subtitle="The nodes are shared by all tenants.">
@@ -19,10 +22,9 @@
     {#snippet children(loaded)}
       {#if loaded}
         {const { leaderId, term, voters, members } = $derived(loaded)}
-        {const problems = $derived(clusterProblems(loaded))}
         {const up = $derived(members.filter((node) => node.reachable && node.role === 'voter').length)}
         {const majority = $derived(Math.floor(voters.length / 2) + 1)}
-        {#if problems.length}<Card title="Needs attention" flush><Problems {problems} /></Card>{/if}
+        <Problems problems={nodeAdvice.data?.advice ?? []} />
         <Stats
           stats={[
             {

@@ -1,7 +1,6 @@
 <script lang="ts">
   import type { ClusterNode } from '../../api/cluster';
   import { bytes, count, duration, UNKNOWN } from '../../lib/format';
-  import { diskTone } from '../../lib/problems';
   import Badge from '../../ui/Badge.svelte';
   import Meter from '../../ui/Meter.svelte';
   import Table from '../../ui/Table.svelte';
@@ -51,7 +50,7 @@
         <Meter
           share={usedPct / 100}
           limit={highPct / 100}
-          tone={diskTone(up.disk)}
+          tone={up.disk.full ? 'bad' : 'accent'}
           text="{count(usedPct)}%, {bytes(freeBytes)} free"
         />
       {:else}{UNKNOWN}{/if}

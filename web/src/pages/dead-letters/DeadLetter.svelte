@@ -4,11 +4,11 @@
   import { session } from '../../lib/session.svelte';
   import Action from '../../ui/Action.svelte';
   import Dialog from '../../ui/Dialog.svelte';
-  import Facts from '../../ui/Facts.svelte';
-  import Json from '../../ui/Json.svelte';
-  import Replay from './Replay.svelte';
+  import Content from '../messages/Content.svelte';
+  import Redrive from './Redrive.svelte';
 
-  let { deadLetter, onclose }: { deadLetter: DeadLetter; onclose: () => void } = $props();
+  let { queue, deadLetter, onclose }: { queue: string; deadLetter: DeadLetter; onclose: () => void } =
+    $props();
 
   async function remove(close: () => void) {
     await deleteDeadLetter(deadLetter);
@@ -19,7 +19,21 @@
 
 <Dialog title="Dead letter" drawer {onclose}>
   {#snippet children(close)}
-    <Facts
+    <div class="row">
+      {#if session.can.configure}<Redrive
+          label="Redrive"
+          {queue}
+          ids={[deadLetter.id]}
+          onstarted={close}
+        />{/if}
+      {#if session.can.remove}
+        <Action label="Delete" title="Delete this dead letter?" kind="danger" run={() => remove(close)}>
+          <p>Dead letters of the same message in other groups are deleted too. This cannot be undone.</p>
+        </Action>
+      {/if}
+    </div>
+    <Content
+      content={deadLetter}
       facts={{
         Error: deadLetter.errorMessage || UNKNOWN,
         Failed: time(deadLetter.failedAt),
@@ -29,14 +43,5 @@
         'Transaction id': deadLetter.transactionId,
       }}
     />
-    <div class="row">
-      {#if session.can.configure}<Replay ids={[deadLetter.id]} onreplayed={close} />{/if}
-      {#if session.can.remove}
-        <Action label="Delete" title="Delete this dead letter?" kind="danger" run={() => remove(close)}>
-          <p>Dead letters of the same message in other groups are deleted too. This cannot be undone.</p>
-        </Action>
-      {/if}
-    </div>
-    <Json label="Payload" json={deadLetter.payload} />
   {/snippet}
 </Dialog>

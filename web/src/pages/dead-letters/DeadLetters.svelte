@@ -20,7 +20,7 @@
 
 <Page
   title="Dead letters"
-  subtitle="Messages that a group gave up on. They are kept until you replay or delete them."
+  subtitle="Messages that a group gave up on. They are kept until you redrive or delete them."
 >
   <Loaded from={queues}>
     {#snippet children(all)}

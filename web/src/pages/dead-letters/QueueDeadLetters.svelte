@@ -19,7 +19,8 @@
   import Table from '../../ui/Table.svelte';
   import DeadLetter from './DeadLetter.svelte';
   import Errors from './Errors.svelte';
-  import Replay from './Replay.svelte';
+  import Redrive from './Redrive.svelte';
+  import Redrives from './Redrives.svelte';
 
   let { queue }: { queue: string } = $props();
 
@@ -42,8 +43,7 @@
   let opened = $state.raw<Row>();
   const checked = new SvelteSet<string>();
   const shownIds = $derived(page.data?.messages.map(({ id }) => id) ?? []);
-  // Oldest first, so that a replay keeps the order.
-  const selected = $derived(shownIds.filter((id) => checked.has(id)).reverse());
+  const selected = $derived(shownIds.filter((id) => checked.has(id)));
 
   function check(ids: string[], on: boolean) {
     for (const id of ids) checked[on ? 'add' : 'delete'](id);
@@ -72,7 +72,13 @@
         </p>
       </Action>
     {/if}
+    {#if session.can.configure && errors.data?.rowsNow}<Redrive
+        label={signature ? 'Redrive this error' : 'Redrive all'}
+        {queue}
+        {signature}
+      />{/if}
   {/snippet}
+  <Redrives {queue} />
   <Loaded from={errors}>
     {#snippet children(loaded)}{#if loaded.rowsNow}<Errors errors={loaded} />{/if}{/snippet}
   </Loaded>
@@ -82,7 +88,12 @@
       {#if session.can.configure && shownIds.length}
         {const all = $derived(selected.length === shownIds.length)}
         <button onclick={() => check(shownIds, !all)}>{all ? 'Select none' : 'Select page'}</button>
-        <Replay ids={selected} onreplayed={(id) => checked.delete(id)} />
+        {#if selected.length}<Redrive
+            label="Redrive selected"
+            {queue}
+            ids={selected}
+            onstarted={() => checked.clear()}
+          />{/if}
       {/if}
     {/snippet}
     <Loaded from={page}>
@@ -101,7 +112,11 @@
             </td>
             <td class="wide">{excerpt(row.errorMessage) || UNKNOWN}</td>
             <td>{groupName(row.consumerGroup)}</td>
-            <td>{row.partition ?? UNKNOWN}</td>
+            <td>
+              {#if row.partition}<a href={href('partition', { queue, partition: row.partition })}>
+                  {row.partition}
+                </a>{:else}{UNKNOWN}{/if}
+            </td>
             <td class="numeric">{count(row.retryCount)}</td>
           {/snippet}
           {#snippet empty()}<Empty title="No dead letters" />{/snippet}
@@ -112,7 +127,7 @@
   </Card>
 </Page>
 
-{#if opened}<DeadLetter deadLetter={opened} onclose={() => (opened = undefined)} />{/if}
+{#if opened}<DeadLetter {queue} deadLetter={opened} onclose={() => (opened = undefined)} />{/if}
 
 <style>
   input[type='checkbox'] {

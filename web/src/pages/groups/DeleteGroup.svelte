@@ -3,11 +3,13 @@
   import { groupName } from '../../lib/format';
   import Action from '../../ui/Action.svelte';
 
-  let { group, queue }: { group: string; queue: string } = $props();
+  let { group, queue, ondeleted }: { group: string; queue: string; ondeleted?: () => void } = $props();
 
   async function remove() {
+    const confirmation = `Deleted ${groupName(group)} from ${queue}.`;
     await deleteGroup(group, queue);
-    return `Deleted ${groupName(group)} from ${queue}.`;
+    ondeleted?.();
+    return confirmation;
   }
 </script>
 

@@ -25,6 +25,7 @@
   ];
 
   function statusOf(group: GroupOnQueue) {
+    if (group.paused) return { text: 'Paused', tone: 'warn' } as const;
     if (isLagging(group)) return { text: 'Lagging', tone: 'warn' } as const;
     if (group.processing) return { text: 'Consuming', tone: 'accent' } as const;
     return group.pending ? ({ text: 'Behind' } as const) : ({ text: 'Up to date', tone: 'good' } as const);
@@ -34,7 +35,7 @@
 <Table rows={groups} columns={COLUMNS} key={({ name, queue }) => JSON.stringify([name, queue])} sort="Lag">
   {#snippet cells(group)}
     {const { name, queue, oldestPartition: partition } = $derived(group)}
-    <td>{groupName(name)}</td>
+    <td><a href={href('groups', { queue, group: name })}>{groupName(name)}</a></td>
     <td><a href={href('queues', { queue })}>{queue}</a></td>
     <td><Badge {...statusOf(group)} /></td>
     <Lag backlog={group} />
@@ -42,7 +43,7 @@
     <td class="numeric">{count(group.processing)}</td>
     <td class="numeric">{count(group.partitionsPending)}</td>
     <td>
-      {#if partition}<a href={href('queues', { queue, tab: 'messages', partition })}>
+      {#if partition}<a href={href('partition', { queue, partition })}>
           {partition}
         </a>{:else}{UNKNOWN}{/if}
     </td>

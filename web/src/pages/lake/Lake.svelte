@@ -1,15 +1,14 @@
 <script lang="ts">
   import { getLake } from '../../api/lake';
   import { FAST_MS, poll } from '../../lib/poll.svelte';
-  import { lakeProblems } from '../../lib/problems';
   import { matches } from '../../lib/queues';
   import { href, route } from '../../lib/route.svelte';
   import Card from '../../ui/Card.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Loaded from '../../ui/Loaded.svelte';
   import Page from '../../ui/Page.svelte';
-  import Problems from '../../ui/Problems.svelte';
   import Search from '../../ui/Search.svelte';
+  import Attention from '../overview/Attention.svelte';
   import BucketCard from './BucketCard.svelte';
   import LakeQueue from './LakeQueue.svelte';
   import LakeTable from './LakeTable.svelte';
@@ -26,8 +25,7 @@
   <Loaded from={lake}>
     {#snippet children(loaded)}
       {const queue = $derived(loaded.queues.find((one) => one.name === name))}
-      {const problems = $derived(lakeProblems(queue ? { ...loaded, queues: [queue] } : loaded))}
-      {#if problems.length}<Card title="Needs attention" flush><Problems {problems} /></Card>{/if}
+      <Attention queue={name} only={({ rule }) => rule.startsWith('lake_')} />
       {#if queue}
         <LakeQueue {name} {queue} lake={loaded} />
       {:else if name}

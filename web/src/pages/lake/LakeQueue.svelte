@@ -1,7 +1,8 @@
 <script lang="ts">
-  import type { Lake, LakeQueue } from '../../api/lake';
+  import { acknowledgeLoss, type Lake, type LakeQueue } from '../../api/lake';
   import { count, duration, time, UNKNOWN } from '../../lib/format';
   import { session } from '../../lib/session.svelte';
+  import Action from '../../ui/Action.svelte';
   import Card from '../../ui/Card.svelte';
   import Code from '../../ui/Code.svelte';
   import Facts from '../../ui/Facts.svelte';
@@ -14,8 +15,21 @@
   let { name, queue, lake }: { name: string; queue: LakeQueue; lake: Lake } = $props();
 
   const status = $derived(statusOf(queue));
+  const hasLoss = $derived(queue.recordsLost > 0 || queue.lossUnknown);
+
+  async function acknowledge() {
+    await acknowledgeLoss(name);
+    return `Acknowledged the loss of ${name}.`;
+  }
 </script>
 
+{#if hasLoss && session.can.remove}
+  <div class="row">
+    <Action label="Acknowledge loss" title="Acknowledge the loss of {name}?" run={acknowledge}>
+      <p>This clears the warning. The records remain missing from the lake.</p>
+    </Action>
+  </div>
+{/if}
 <Stats
   stats={[
     { label: 'Status', value: status.text, tone: status.tone },
@@ -34,8 +48,8 @@
     {
       label: 'Lost records',
       value: count(queue.recordsLost) + (queue.lossUnknown ? ' or more' : ''),
-      note: 'since the owner started',
-      tone: (queue.recordsLost > 0 || queue.lossUnknown) && 'bad',
+      note: 'not acknowledged',
+      tone: hasLoss && 'bad',
     },
   ]}
 />

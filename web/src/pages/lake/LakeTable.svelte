@@ -1,13 +1,12 @@
 <script lang="ts">
   import type { LakeQueue } from '../../api/lake';
   import { count, duration, time, UNKNOWN } from '../../lib/format';
-  import { currentError } from '../../lib/problems';
   import { href } from '../../lib/route.svelte';
   import Badge from '../../ui/Badge.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Meter from '../../ui/Meter.svelte';
   import Table, { type Column } from '../../ui/Table.svelte';
-  import { statusOf } from './status';
+  import { currentError, statusOf } from './status';
 
   let { queues, alarmSeconds }: { queues: LakeQueue[]; alarmSeconds: number } = $props();
 

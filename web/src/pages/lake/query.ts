@@ -16,7 +16,8 @@ export function duckdbQuery(lake: Lake, queue: LakeQueue, needsToken: boolean): 
   if (!lake.catalog) {
     const [read, pattern] =
       lake.format === 'parquet' ? ['read_parquet', '*.parquet'] : ['read_ndjson', '*.jsonl*'];
-    return `${secret(lake)}\nSELECT * FROM ${read}(${literal(`${queue.location}/**/${pattern}`)}) LIMIT 100;`;
+    const files = literal(`${queue.location}/**/${pattern}`);
+    return `${secret(lake)}\nSELECT * FROM ${read}(${files}, union_by_name = true) LIMIT 100;`;
   }
   const endpoint = literal(new URL(`.${lake.catalog.path}`, location.href).href);
   const authorization = needsToken ? "TOKEN '<token>'" : "AUTHORIZATION_TYPE 'none'";

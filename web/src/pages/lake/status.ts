@@ -17,3 +17,10 @@ export function statusOf({ state, healthy }: LakeQueue): { text: string; tone: T
   const status = STATUSES[state] ?? { text: 'Changing owner', tone: 'warn' };
   return status.tone === 'good' && healthy === false ? { text: 'Behind', tone: 'bad' } : status;
 }
+
+/** An error stays in the status after the sink has recovered, so it counts only until the next window. */
+export function currentError({ lastError, lastWindow, healthy }: LakeQueue): string | undefined {
+  const recovered =
+    healthy && lastWindow && lastError && Date.parse(lastWindow.end) > Date.parse(lastError.at);
+  return recovered ? undefined : lastError?.message;
+}

@@ -1,10 +1,7 @@
 <script lang="ts">
-  import type { Cluster } from '../../api/cluster';
-  import { getLake } from '../../api/lake';
-  import { plural } from '../../lib/format';
-  import { poll, SLOW_MS, type Polled } from '../../lib/poll.svelte';
-  import { clusterProblems, lakeProblems, queueProblems } from '../../lib/problems';
-  import { pollQueues } from '../../lib/queues';
+  import { getAdvice, type Advice } from '../../api/advice';
+  import { FAST_MS, poll, type Polled } from '../../lib/poll.svelte';
+  import { pollQueues, sum } from '../../lib/queues';
   import { href } from '../../lib/route.svelte';
   import Alert from '../../ui/Alert.svelte';
   import Card from '../../ui/Card.svelte';
@@ -16,20 +13,15 @@
   import QueueTable from '../queues/QueueTable.svelte';
   import Throughput from '../queues/Throughput.svelte';
 
-  let { cluster }: { cluster: Polled<Cluster | null> } = $props();
+  let { nodeAdvice }: { nodeAdvice: Polled<Advice | null> } = $props();
 
   const SHOWN_QUEUES = 6;
   const queues = pollQueues();
-  const lake = poll(getLake, SLOW_MS);
-
-  const problems = $derived([
-    ...(cluster.data ? clusterProblems(cluster.data) : []),
-    ...(lake.data ? lakeProblems(lake.data) : []),
-    ...queueProblems(queues.data ?? []),
-  ]);
+  const tenantAdvice = poll(getAdvice, FAST_MS);
+  const sources = $derived([nodeAdvice, tenantAdvice]);
+  const problems = $derived(sources.flatMap(({ data }) => data?.advice ?? []));
   const allChecked = $derived(
-    [cluster, lake, queues].every(({ data, error }) => data !== undefined && !error) &&
-      queues.data?.every((queue) => queue.counts),
+    sources.every(({ data, error }) => !error && (data === null || data?.complete)),
   );
   const largest = $derived(
     queues.data
@@ -40,19 +32,18 @@
 
 <Page title="Overview">
   {#snippet actions()}<CountsAge queues={queues.data} />{/snippet}
+  {#if nodeAdvice.error}<Alert tone="warn">The nodes could not be checked: {nodeAdvice.error}</Alert>{/if}
+  {#if tenantAdvice.error}<Alert tone="warn">
+      The queues could not be checked: {tenantAdvice.error}
+    </Alert>{/if}
+  <Problems {problems} total={sum(sources, ({ data }) => data?.total)} />
+  {#if allChecked && !problems.length}
+    <Alert tone="good">
+      <strong>Nothing needs attention.</strong> No group is stuck or lagging, and there are no dead letters.
+    </Alert>
+  {/if}
   <Loaded from={queues}>
     {#snippet children(all)}
-      {#if cluster.error}<Alert tone="warn">The nodes could not be checked: {cluster.error}</Alert>{/if}
-      {#if lake.error}<Alert tone="warn">The lake could not be checked: {lake.error}</Alert>{/if}
-      {#if problems.length}
-        <Card title="Needs attention" note={plural(problems.length, 'problem')} flush>
-          <Problems {problems} />
-        </Card>
-      {:else if allChecked}
-        <Alert tone="good">
-          <strong>Nothing needs attention.</strong> No group is lagging, and there are no dead letters.
-        </Alert>
-      {/if}
       <QueueStats queues={all} />
       <Throughput queues={all} />
       <Card title="Largest backlogs" flush>

@@ -63,7 +63,7 @@
   {#each Object.entries(SECTIONS) as [section, options] (section)}
     <fieldset disabled={!session.can.configure}>
       <legend>{section}</legend>
-      <div>
+      <div class="fields">
         {#each options as { name, type, hint } (name)}
           <Field label={name} {hint}>
             {#if type === 'boolean'}
@@ -72,7 +72,11 @@
                 <option value={false}>Off</option>
               </select>
             {:else}
-              <input {type} bind:value={() => values[name], (value) => (edits[name] = value ?? null)} />
+              <input
+                {type}
+                step="any"
+                bind:value={() => values[name], (value) => (edits[name] = value ?? null)}
+              />
             {/if}
           </Field>
         {/each}
@@ -86,11 +90,5 @@
     width: 100%;
     padding-top: 12px;
     border-top: 1px solid var(--line);
-  }
-
-  div {
-    display: grid;
-    grid-template-columns: repeat(auto-fill, minmax(250px, 1fr));
-    gap: 12px var(--gap);
   }
 </style>

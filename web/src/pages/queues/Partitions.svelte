@@ -2,7 +2,7 @@
   import { getBusiestPartitions, type Partition } from '../../api/queues';
   import { count, duration } from '../../lib/format';
   import { poll, SLOW_MS } from '../../lib/poll.svelte';
-  import { href } from '../../lib/route.svelte';
+  import { href, route } from '../../lib/route.svelte';
   import Card from '../../ui/Card.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Loaded from '../../ui/Loaded.svelte';
@@ -23,15 +23,34 @@
     const among = busiest.data.truncated ? ', among the first QUEEN_DASH_SIZES_MAX' : '';
     return `The ${LIMIT} with the largest backlog${among}`;
   });
+
+  let wanted = $state('');
+
+  function open(event: SubmitEvent) {
+    event.preventDefault();
+    route.go(href('partition', { queue, partition: wanted }));
+  }
 </script>
 
 <Card title="Partitions" {note} flush>
+  {#snippet actions()}
+    <form class="row" onsubmit={open}>
+      <input
+        aria-label="Partition name"
+        placeholder="Partition name"
+        autocapitalize="off"
+        required
+        bind:value={wanted}
+      />
+      <button>Open</button>
+    </form>
+  {/snippet}
   <Loaded from={busiest}>
     {#snippet children({ partitions })}
       <Table rows={partitions} columns={COLUMNS} key={(row) => row.id} sort="Pending">
         {#snippet cells({ partition, pending, processing, lagSeconds })}
           <td class="wide">
-            <a href={href('queues', { queue, tab: 'messages', partition })}>{partition}</a>
+            <a href={href('partition', { queue, partition })}>{partition}</a>
           </td>
           <td class="numeric">{count(pending - processing)}</td>
           <td class="numeric">{count(processing)}</td>

@@ -1,5 +1,6 @@
 <script lang="ts">
-  import { deleteQueue } from '../../api/queues';
+  import { deleteQueue, purgeQueue } from '../../api/queues';
+  import { plural } from '../../lib/format';
   import { groupsOf, pollQueues } from '../../lib/queues';
   import { href, route } from '../../lib/route.svelte';
   import { session } from '../../lib/session.svelte';
@@ -10,17 +11,27 @@
   import Page from '../../ui/Page.svelte';
   import Tabs from '../../ui/Tabs.svelte';
   import GroupTable from '../groups/GroupTable.svelte';
+  import Messages from '../messages/Messages.svelte';
+  import Push from '../messages/Push.svelte';
+  import SearchForm from '../messages/SearchForm.svelte';
+  import Attention from '../overview/Attention.svelte';
   import CountsAge from './CountsAge.svelte';
-  import Messages from './Messages.svelte';
+  import DeleteMessages from './DeleteMessages.svelte';
   import Options from './Options.svelte';
   import Partitions from './Partitions.svelte';
-  import Push from './Push.svelte';
+  import Pause from './Pause.svelte';
   import QueueStats from './QueueStats.svelte';
   import Throughput from './Throughput.svelte';
 
   let { name }: { name: string } = $props();
 
-  const TABS = { activity: 'Activity', partitions: 'Partitions', messages: 'Messages', options: 'Options' };
+  const TABS = {
+    activity: 'Activity',
+    partitions: 'Partitions',
+    messages: 'Messages',
+    search: 'Search',
+    options: 'Options',
+  };
   const queues = pollQueues(() => name);
   const queue = $derived(queues.data?.[0]);
   const tab = $derived(route.param('tab') || 'activity');
@@ -29,10 +40,15 @@
     queue?.task && `Task ${queue.task}`,
   ]);
 
+  async function purge(force: boolean) {
+    const { messages } = await purgeQueue(name, force);
+    return `Purged ${plural(messages, 'message')} from ${name}.`;
+  }
+
   async function remove() {
     const deleted = name;
     await deleteQueue(deleted);
-    location.hash = href('queues');
+    route.go(href('queues'));
     return `Deleted ${deleted}.`;
   }
 </script>
@@ -45,7 +61,14 @@
   {#snippet actions()}
     <CountsAge queues={queues.data} />
     {#if queue?.deadLetters}<a href={href('dead-letters', { queue: name })}>Dead letters</a>{/if}
+    {#if queue}<Pause queue={name} />{/if}
     {#if queue && session.can.remove}
+      <DeleteMessages label="Purge" title="Purge {name}?" confirmWith={name} run={purge}>
+        <p>
+          This deletes all its messages, consumed or not. Options, groups, timers and dead letters stay. It
+          cannot be undone.
+        </p>
+      </DeleteMessages>
       <Action label="Delete queue" title="Delete {name}?" kind="danger" confirmWith={name} run={remove}>
         <p>This deletes its messages, dead letters and group positions. It cannot be undone.</p>
       </Action>
@@ -61,9 +84,12 @@
           <Partitions queue={name} />
         {:else if tab === 'messages'}
           <Messages queue={name} />
+        {:else if tab === 'search'}
+          <SearchForm queue={name} />
         {:else if tab === 'options'}
           <Options {queue} />
         {:else}
+          <Attention queue={name} />
           <Throughput queues={found} only={name} />
           <Card title="Consumer groups" flush><GroupTable groups={groupsOf(found)} /></Card>
         {/if}

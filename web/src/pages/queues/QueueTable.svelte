@@ -3,6 +3,7 @@
   import type { Queue } from '../../api/queues';
   import { bytes, count, rate } from '../../lib/format';
   import { href } from '../../lib/route.svelte';
+  import Badge from '../../ui/Badge.svelte';
   import Code from '../../ui/Code.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Table, { type Column } from '../../ui/Table.svelte';
@@ -27,8 +28,11 @@
 </script>
 
 <Table rows={queues} columns={COLUMNS} key={(queue) => queue.name} {sort}>
-  {#snippet cells({ name, counts, rates, deadLetters, retainedBytes })}
-    <td><a href={href('queues', { queue: name })}>{name}</a></td>
+  {#snippet cells({ name, paused, counts, rates, deadLetters, retainedBytes })}
+    <td>
+      <a href={href('queues', { queue: name })}>{name}</a>
+      {#if paused}<Badge text="Paused" tone="warn" />{/if}
+    </td>
     <td class="numeric">{count(counts?.pending)}</td>
     <td class="numeric">{count(counts?.processing)}</td>
     <Lag backlog={counts} />

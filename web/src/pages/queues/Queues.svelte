@@ -22,7 +22,7 @@
   async function create() {
     if (queues.data?.some((queue) => queue.name === name)) throw new Error('This queue already exists.');
     await configureQueue(name, {});
-    location.hash = href('queues', { queue: name, tab: 'options' });
+    route.go(href('queues', { queue: name, tab: 'options' }));
     return `Created ${name}.`;
   }
 </script>

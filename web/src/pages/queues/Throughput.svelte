@@ -2,9 +2,10 @@
 <script lang="ts">
   import { untrack } from 'svelte';
   import { getThroughput, type Queue, type Rates, type Throughput } from '../../api/queues';
+  import { INCOMPLETE } from '../../lib/format';
   import { poll, SLOW_MS } from '../../lib/poll.svelte';
   import { totalRates } from '../../lib/queues';
-  import { ratesByBucket, type ChartData } from '../../lib/series';
+  import { RANGES, ratesByBucket, type ChartData } from '../../lib/series';
   import Card from '../../ui/Card.svelte';
   import Chart from '../../ui/Chart.svelte';
   import Loaded from '../../ui/Loaded.svelte';
@@ -14,12 +15,6 @@
 
   const LIVE = 0;
   const LIVE_SAMPLES_MAX = 100;
-  const RANGES: [number, string][] = [
-    [LIVE, 'Live'],
-    [60, '1 h'],
-    [360, '6 h'],
-    [1440, '24 h'],
-  ];
   const LINES = [
     { label: 'Pushed', tone: 'accent' },
     { label: 'Consumed', tone: 'good' },
@@ -62,11 +57,12 @@
   }
 </script>
 
-<Card
-  title="Throughput"
-  note={history.data?.complete === false ? 'Without the nodes that did not respond' : 'Messages per second'}
->
-  {#snippet actions()}<Segments label="Time range" choices={RANGES} bind:value={minutes} />{/snippet}
+<Card title="Throughput" note={history.data?.complete === false ? INCOMPLETE : 'Messages per second'}>
+  {#snippet actions()}<Segments
+      label="Time range"
+      choices={[[LIVE, 'Live'], ...RANGES]}
+      bind:value={minutes}
+    />{/snippet}
   <Loaded from={history}>
     {#snippet children(loaded)}
       {#if loaded}

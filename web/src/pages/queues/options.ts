@@ -11,13 +11,18 @@ export interface Option {
 export const SECTIONS: Record<string, Option[]> = {
   Delivery: [
     { name: 'leaseTime', type: 'number', hint: 'Seconds that a consumer has to acknowledge' },
-    { name: 'retryLimit', type: 'number', hint: 'Redeliveries after failed acks' },
-    { name: 'retryDelay', type: 'number', hint: 'Milliseconds before a redelivery' },
-    { name: 'maxDeliveries', type: 'number', hint: 'Expired leases before dead-lettering; 0 is off' },
     { name: 'delayedProcessing', type: 'number', hint: 'Seconds from a push to its delivery' },
     { name: 'windowBuffer', type: 'number', hint: 'Seconds for which a partition collects messages' },
     { name: 'windowBufferMaxSeconds', type: 'number', hint: 'Longest wait while pushes keep arriving' },
     { name: 'dedupWindowSeconds', type: 'number', hint: 'How long a transaction id is remembered' },
+  ],
+  Retries: [
+    { name: 'retryLimit', type: 'number', hint: 'Redeliveries after failed acks' },
+    { name: 'retryDelay', type: 'number', hint: 'Milliseconds before the first redelivery' },
+    { name: 'retryMultiplier', type: 'number', hint: 'Factor from one delay to the next; 1 is fixed' },
+    { name: 'retryDelayMax', type: 'number', hint: 'Longest delay in milliseconds; 0 is no limit' },
+    { name: 'retryJitter', type: 'number', hint: 'Shortens a delay by up to this share, 0 to 1' },
+    { name: 'maxDeliveries', type: 'number', hint: 'Expired leases before dead-lettering; 0 is off' },
     { name: 'deadLetterQueue', type: 'boolean', hint: 'Keeps messages that exceed retryLimit' },
     { name: 'dlqAfterMaxRetries', type: 'boolean', hint: 'The same; either one is enough' },
   ],

@@ -1,0 +1,11 @@
+queen_add_module(advice
+  lake_rules.cc
+  node_rules.cc
+  queue_rules.cc
+  routes.cc
+  rules.cc)
+target_link_libraries(queen_advice PUBLIC queen_catalog)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(advice tests/rules_test.cc)
+endif()

@@ -1,0 +1,62 @@
+#include <fmt/format.h>
+
+#include "advice/rules.h"
+#include "base/text.h"
+
+namespace queen::advice {
+namespace {
+
+void advise_on_mirror(const MirrorFacts& queue, AdviceList& out) {
+  const Subject subject{queue.name};
+  const std::string remedy = queue.owner_node
+                                 ? fmt::format("Check the bucket and the log of node {}.", *queue.owner_node)
+                                 : "No node owns the queue. Check the bucket and the logs of all nodes.";
+  const auto add = [&](Rule rule, Severity severity, std::string title, std::optional<std::string> error) {
+    out.add({rule, severity, subject, std::move(title), remedy, "queenctl s3 status", std::move(error)});
+  };
+  if (!queue.healthy) {
+    add(Rule::lake_behind, Severity::failure,
+        fmt::format("The lake is {} behind {}", human_duration(queue.lag_seconds), queue.name),
+        queue.last_error.message);
+  } else if (queue.last_error.message && queue.last_error.at.us >= queue.last_window.end.us) {
+    // An error stays in the status after the sink has recovered, so it counts only until the next window.
+    add(Rule::lake_error, Severity::warning, fmt::format("The sink of {} reported an error", queue.name),
+        queue.last_error.message);
+  }
+  if (queue.table_error)
+    add(Rule::lake_error, Severity::warning, fmt::format("The Iceberg table of {} has an error", queue.name),
+        queue.table_error);
+}
+
+void advise_on_loss(const MirrorFacts& queue, std::string_view sink, AdviceList& out) {
+  if (queue.records_lost == 0 && !queue.loss_unknown) return;
+  const std::string extent =
+      queue.records_lost > 0 ? "lacks " + counted(queue.records_lost, "record") : "may lack records";
+  out.add({Rule::lake_loss, Severity::failure, Subject{queue.name},
+           fmt::format("The lake {} of {}", extent, queue.name),
+           fmt::format("They were removed before they were copied; queenctl lake verify checks the lake. Set "
+                       "the queue's retentionSinkHold to {}, then acknowledge the loss.",
+                       sink),
+           queenctl("s3 ack-loss", {queue.name})});
+}
+
+}  // namespace
+
+void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
+  if (!lake.bucket.reachable) {
+    out.add({Rule::lake_unavailable, Severity::failure, Subject(),
+             fmt::format("The bucket {} is unreachable", lake.bucket.name),
+             "Check its endpoint and credentials. queenctl doctor tests them if it has the node's QUEEN_S3_* "
+             "variables.",
+             "queenctl s3 status", lake.bucket.error});
+  } else if (lake.error) {
+    out.add({Rule::lake_unavailable, Severity::failure, Subject(), "The sink is not running",
+             "Correct its settings.", "queenctl s3 status", lake.error});
+  }
+  for (const MirrorFacts& queue : lake.queues) {
+    advise_on_mirror(queue, out);
+    advise_on_loss(queue, lake.sink, out);
+  }
+}
+
+}  // namespace queen::advice

@@ -1,0 +1,152 @@
+// Each partition with a backlog has one explanation: a pause, a stall, or else its group's consumers.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "advice/rules.h"
+#include "base/text.h"
+#include "machine/model/commands.h"
+
+namespace queen::advice {
+namespace {
+
+std::string duration_of(std::int64_t us) {
+  const std::int64_t seconds = us / kSecondUs;
+  return human_duration(static_cast<double>(seconds));
+}
+
+std::string group_label(const std::string& group) {
+  return group == machine::kQueueMode ? "the default group" : "group " + group;
+}
+
+std::string others_label(std::uint64_t partitions) {
+  return partitions > 1 ? fmt::format(" (and {})", counted(partitions - 1, "other partition")) : "";
+}
+
+// Returns for how long the oldest message has been deliverable, if that is long enough to report.
+std::optional<std::int64_t> overdue_us(const QueueFacts& queue, const broker::Backlog& backlog) {
+  if (!backlog.oldest_at) return std::nullopt;
+  const store::QueueRow& row = queue.summary.row;
+  const std::int64_t hold_us = std::max(row.delayed_processing, row.window_hold_seconds()) * kSecondUs;
+  const std::int64_t age_us = queue.summary.counts->counted_at - *backlog.oldest_at - hold_us;
+  return age_us >= queue.lag_us ? std::optional(age_us) : std::nullopt;
+}
+
+void advise_on_pauses(const broker::QueueSummaryView& queue, AdviceList& out) {
+  const store::Pauses& pauses = queue.row.pauses;
+  const auto add = [&](Subject subject, std::string title, std::string command) {
+    out.add({Rule::paused, Severity::warning, std::move(subject), std::move(title),
+             "Messages are stored but not delivered until you resume it.", std::move(command)});
+  };
+  if (pauses.queue)
+    add({queue.name}, fmt::format("{} is paused", queue.name), queenctl("queue resume", {queue.name}));
+  for (const store::GroupPause& pause : pauses.groups)
+    add({queue.name, pause.group}, fmt::format("{} is paused for {}", queue.name, group_label(pause.group)),
+        queenctl("cg resume", {pause.group, queue.name}));
+  if (const auto& partition = queue.paused_partition)
+    add({queue.name, {}, partition},
+        fmt::format("{}/{} is paused{}", queue.name, *partition, others_label(pauses.partitions.size())),
+        queenctl("partition resume", {queue.name, *partition}));
+}
+
+void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& group,
+                     const broker::Stall& stall, AdviceList& out) {
+  const std::string place = fmt::format("{}/{}", queue.name, stall.partition), who = group_label(group);
+  const auto add = [&](Rule rule, const std::string& title, std::string remedy) {
+    out.add({rule, Severity::warning, Subject{queue.name, group, stall.partition},
+             title + others_label(stall.partitions), std::move(remedy),
+             queenctl("partition describe", {queue.name, stall.partition}),
+             stall.error.empty() ? std::nullopt : std::optional(stall.error)});
+  };
+  switch (stall.cause) {
+    case broker::StallCause::held_lease:
+      return add(
+          Rule::held_lease,
+          fmt::format("A lease of {} holds up {} in {}", who, counted(stall.messages, "message"), place),
+          fmt::format("It was taken {} ago and ends in {}. A partition has one holder at a time. If "
+                      "the holder is stuck, release the lease.",
+                      duration_of(stall.held_us), duration_of(stall.left_us)));
+    case broker::StallCause::expired_leases:
+      return add(Rule::crashing_message,
+                 fmt::format("A message in {} may be crashing the consumers of {}", place, who),
+                 fmt::format("Its lease has expired {} without an ack. Dead-letter or skip it, or raise "
+                             "leaseTime if it only needs longer.{}",
+                             counted(stall.attempts, "time"),
+                             queue.row.max_deliveries > 0
+                                 ? ""
+                                 : " Set maxDeliveries to dead-letter such messages automatically."));
+    case broker::StallCause::failures:
+      return add(
+          Rule::failing_message,
+          fmt::format("A message in {} has failed {} in {}", place, counted(stall.attempts, "time"), who),
+          "Later messages wait for its retry. Fix the cause, or dead-letter or skip it. If a "
+          "dependency is down, pause the group so that it does not use up its retries.");
+  }
+}
+
+void advise_on_consumers(const QueueFacts& queue, const std::string& group, const broker::GroupFlow& flow,
+                         AdviceList& out) {
+  const auto age_us = overdue_us(queue, flow.backlog);
+  const bool only_redriven = flow.backlog.messages > 0 && !flow.backlog.oldest_at;  // they have no age
+  if (!age_us && !only_redriven) return;
+  const std::string& name = queue.summary.name;
+  const auto consumers = std::ranges::equal_range(queue.consumers, group, {}, &broker::ActiveConsumer::group);
+  if (consumers.empty() && flow.leased_partitions == 0)
+    return out.add(
+        {Rule::no_consumer, Severity::warning, Subject{name, group},
+         fmt::format("{} has no consumer in {}, which is {} behind", name, group_label(group),
+                     age_us ? duration_of(*age_us)
+                            : counted(static_cast<std::uint64_t>(flow.backlog.messages), "redriven message")),
+         queue.consumers_complete
+             ? "Start its consumers, or delete the group if it is no longer used."
+             : "Check that its consumers run. They may be connected to a node that did not list them."});
+  if (!age_us) return;
+  std::uint64_t partitions = flow.backlog.partitions;
+  for (const broker::Stall& stall : flow.stalls) partitions += stall.partitions;
+  // A partition is also without a lease between two pops of its consumer.
+  const std::uint64_t unleased = flow.backlog.partitions - flow.leased_partitions;
+  const bool more_help = unleased > 0 && partitions > consumers.size();
+  out.add(
+      {Rule::slow_consumers, Severity::warning, Subject{name, group},
+       fmt::format("The consumers of {} are {} behind on {}", group_label(group), duration_of(*age_us), name),
+       more_help ? fmt::format("Add consumers, or make them faster: nobody is working on {}.",
+                               counted(unleased, "partition"))
+                 : fmt::format("The backlog is in {}, and each has one holder at a time. Make the consumers "
+                               "faster, pop larger batches, or use more partitions.",
+                               counted(flow.backlog.partitions, "partition")),
+       queenctl("cg consumers", {group})});
+}
+
+// A queue that is mirrored, or whose messages expire, may be meant to be read without a group.
+void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
+  const broker::QueueSummaryView& summary = queue.summary;
+  if (queue.mirrored || (summary.row.retention_enabled && summary.row.retention_seconds > 0)) return;
+  if (const auto age_us = overdue_us(queue, summary.counts->backlog))
+    out.add({Rule::no_consumer, Severity::warning, Subject{summary.name},
+             fmt::format("{} has no consumer, and its oldest message has waited {}", summary.name,
+                         duration_of(*age_us)),
+             "Start a consumer. If the queue is read only by offset, give it a retention time."});
+}
+
+}  // namespace
+
+void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
+  const broker::QueueSummaryView& summary = queue.summary;
+  advise_on_pauses(summary, out);
+  if (summary.dead_letters > 0)
+    out.add({Rule::dead_letters, Severity::warning, Subject{summary.name},
+             fmt::format("{} has {}", summary.name,
+                         counted(static_cast<std::uint64_t>(summary.dead_letters), "dead letter")),
+             "Fix the cause of the errors, then redrive or purge them.",
+             queenctl("dlq redrive", {summary.name})});
+  if (!summary.counts) out.complete = false;
+  if (!summary.counts || summary.row.pauses.queue) return;
+  if (summary.counts->groups.empty()) advise_on_unread(queue, out);
+  for (const auto& [group, flow] : summary.counts->flows) {
+    if (summary.row.pauses.stops(group)) continue;
+    for (const broker::Stall& stall : flow.stalls) advise_on_stall(summary, group, stall, out);
+    advise_on_consumers(queue, group, flow, out);
+  }
+}
+
+}  // namespace queen::advice

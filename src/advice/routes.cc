@@ -1,0 +1,75 @@
+#include "advice/routes.h"
+
+#include "advice/rules.h"
+#include "api/routes/cluster.h"
+#include "api/routes/consumers.h"
+#include "broker/query/state/state_reads.h"
+
+namespace queen::advice {
+namespace {
+
+struct AdviceQuery {
+  std::optional<std::string> queue;
+  std::int64_t lag_seconds = 300;
+  std::size_t limit = 100;
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+  static constexpr std::array kFields{
+      wire::field("queue", "Only this queue."),
+      wire::field("lag_seconds", "The age from which a backlog is reported.").range(0, INT32_MAX),
+      wire::field("limit", "The most pieces of advice.").range(1, 1000)};
+};
+BOOST_DESCRIBE_STRUCT(AdviceQuery, (), (queue, lag_seconds, limit))
+
+Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<AdviceQuery> in) {
+  const broker::ConsumerQuery query{request.tenant, in.queue};
+  const broker::ConsumerList active = co_await api::cluster_consumers(*request.context, query);
+  const auto status = co_await catalog::status_json(request);
+  if (!status) co_return status.error();
+  if (const auto turn = co_await request.scan(); !turn) co_return turn.error();
+  auto lake = wire::from_json<LakeFacts>(*status, "the status of the lake");
+  if (!lake) co_return RequestError{ErrorCode::internal, lake.error().what};
+
+  AdviceList out{in.limit};
+  if (in.queue) std::erase_if(lake->queues, [&](const MirrorFacts& one) { return one.name != *in.queue; });
+  if (!in.queue || !lake->queues.empty()) advise_on_lake(*lake, out);
+  for (const auto& queue : request.broker().admin().resources().summaries(request.tenant, in.queue)) {
+    const auto consumers =
+        std::ranges::equal_range(active.consumers, queue.name, {}, &broker::ActiveConsumer::queue);
+    const bool mirrored = std::ranges::binary_search(lake->queues, queue.name, {}, &MirrorFacts::name);
+    advise_on_queue({queue, consumers, mirrored, in.lag_seconds * kSecondUs, active.complete}, out);
+  }
+  co_return out;
+}
+
+Task<api::Reply<AdviceList>> cluster_advice(api::Request& request) {
+  const std::string members = co_await api::members_json(*request.context);
+  auto cluster = wire::from_json<ClusterFacts>(members, "the status of the members");
+  if (!cluster) co_return RequestError{ErrorCode::internal, cluster.error().what};
+  co_await resume_on(request.broker().queries());
+  const broker::StateReads& state = request.broker().queries().state();
+  cluster->old_data_version = state.has_data_version() && state.require_data_version("").has_value();
+  AdviceList out;
+  advise_on_cluster(*cluster, out);
+  co_return out;
+}
+
+}  // namespace
+
+std::vector<api::Route> routes(const sink::SinkManager* sinks) {
+  std::vector<api::Route> all{
+      api::route<tenant_advice>(http::Method::get, "/api/v1/advice", api::kRead, api::Cost::scan)
+          .describe("getAdvice", "List the problems of queues and the lake",
+                    "Each has a remedy. Needs no leader, and is as recent as /api/v1/resources/summary."),
+      api::route<cluster_advice>(http::Method::get, "/api/v1/raft/advice", api::kInspectNode,
+                                 api::Cost::bounded)
+          .in_named_group()
+          .describe("getRaftAdvice", "List the problems of the nodes",
+                    "Each has a remedy. Needs no leader.")};
+  for (api::Route& one : all) {
+    one.doc.tag = "advice";
+    one.state = catalog::route_state(sinks);
+  }
+  return all;
+}
+
+}  // namespace queen::advice

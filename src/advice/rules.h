@@ -1,0 +1,139 @@
+// The rules that turn the state of queues, lakes and nodes into advice.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "broker/consume/consumers.h"
+#include "broker/query/stats/resources.h"
+#include "wire/shape.h"
+
+namespace queen::advice {
+
+// Advice is ordered by severity and then by rule, so causes come before their effects.
+BOOST_DEFINE_ENUM_CLASS(Severity, failure, warning)
+BOOST_DEFINE_ENUM_CLASS(Rule, no_leader, node_unreachable, node_fault, node_disk, node_damaged, node_behind,
+                        node_warning, even_voters, mixed_versions, lake_unavailable, lake_loss, lake_behind,
+                        lake_error, crashing_message, held_lease, failing_message, paused, no_consumer,
+                        slow_consumers, dead_letters)
+
+struct Subject {
+  std::optional<std::string> queue{}, group{}, partition{};
+  std::optional<std::uint64_t> node{};
+};
+BOOST_DESCRIBE_STRUCT(Subject, (), (queue, group, partition, node))
+
+struct Advice {
+  Rule rule;
+  Severity severity;
+  Subject subject;
+  std::string title, remedy;
+  std::optional<std::string> command{}, error{};
+  std::string link{};
+  static constexpr std::array kFields{
+      wire::field("subject").flatten(),
+      wire::field("command", "A shell line that fixes the problem or shows more. It discards no message."),
+      wire::field("error", "The last error that a consumer, the sink or a node reported."),
+      wire::field("link", "The page of the dashboard, as a URL fragment.")};
+};
+BOOST_DESCRIBE_STRUCT(Advice, (), (rule, severity, subject, title, remedy, command, error, link))
+
+// Keeps the first `limit` pieces of advice in their order.
+struct AdviceList {
+  std::size_t limit = 1000;
+  std::vector<Advice> advice{};
+  std::uint64_t total = 0;
+  bool complete = true;
+  static constexpr std::array kFields{
+      wire::field("total", "Includes the advice beyond the limit."),
+      wire::field("complete", "False while a queue has not been counted yet. Each request counts further.")};
+
+  void add(Advice one);  // sets its link
+};
+BOOST_DESCRIBE_STRUCT(AdviceList, (), (advice, total, complete))
+
+struct QueueFacts {
+  const broker::QueueSummaryView& summary;
+  std::span<const broker::ActiveConsumer> consumers;  // of this queue, ordered by group
+  bool mirrored = false;                              // a sink copies it
+  std::int64_t lag_us = 0;                            // a backlog of this age is reported
+  bool consumers_complete = true;                     // see broker::ConsumerList
+};
+void advise_on_queue(const QueueFacts& queue, AdviceList& out);
+
+// The following facts are read from the JSON of /api/v1/lake and /api/v1/raft/members. The latter includes
+// the reports of other nodes, which may run another version, so every field has a default.
+struct BucketFacts {
+  std::string name;
+  bool reachable = true;
+  std::optional<std::string> error;
+};
+BOOST_DESCRIBE_STRUCT(BucketFacts, (), (name, reachable, error))
+struct SinkErrorFacts {
+  wire::Instant at{};
+  std::optional<std::string> message;
+};
+BOOST_DESCRIBE_STRUCT(SinkErrorFacts, (), (at, message))
+struct WindowFacts {
+  wire::Instant end{};
+};
+BOOST_DESCRIBE_STRUCT(WindowFacts, (), (end))
+struct MirrorFacts {
+  std::string name;
+  bool healthy = true, loss_unknown = false;
+  std::optional<std::uint64_t> owner_node;
+  double lag_seconds = 0;
+  std::uint64_t records_lost = 0;
+  WindowFacts last_window;
+  SinkErrorFacts last_error;
+  std::optional<std::string> table_error;
+};
+BOOST_DESCRIBE_STRUCT(MirrorFacts, (),
+                      (name, healthy, loss_unknown, owner_node, lag_seconds, records_lost, last_window,
+                       last_error, table_error))
+struct LakeFacts {
+  std::string sink;
+  std::optional<std::string> error;
+  BucketFacts bucket;
+  std::vector<MirrorFacts> queues;  // by name
+};
+BOOST_DESCRIBE_STRUCT(LakeFacts, (), (sink, error, bucket, queues))
+void advise_on_lake(const LakeFacts& lake, AdviceList& out);
+
+struct DiskFacts {
+  double used_pct = 0, high_pct = 100;
+  bool full = false;
+};
+BOOST_DESCRIBE_STRUCT(DiskFacts, (), (used_pct, high_pct, full))
+struct WarningFacts {
+  std::string code, text;
+};
+BOOST_DESCRIBE_STRUCT(WarningFacts, (), (code, text))
+struct NodeFacts {
+  std::uint64_t node_id = 0, damaged_files = 0;
+  std::int64_t lag_entries = 0, committed_index = 0, applied_index = 0;
+  bool reachable = true;
+  std::string role, raft_addr, version;
+  std::optional<std::string> error;
+  DiskFacts disk;
+  std::vector<WarningFacts> warnings;
+};
+BOOST_DESCRIBE_STRUCT(NodeFacts, (),
+                      (node_id, damaged_files, lag_entries, committed_index, applied_index, reachable, role,
+                       raft_addr, version, error, disk, warnings))
+struct ClusterFacts {
+  std::optional<std::uint64_t> leader_id;
+  std::vector<NodeFacts> members;
+  bool old_data_version = false;  // the cluster's is below that of this build
+};
+BOOST_DESCRIBE_STRUCT(ClusterFacts, (), (leader_id, members))
+void advise_on_cluster(const ClusterFacts& cluster, AdviceList& out);
+
+// Returns `1 message` or `2 messages`.
+std::string counted(std::uint64_t count, std::string_view noun);
+// Returns `queenctl <command> <names>`. Clients choose the names, so they are quoted for a shell.
+std::string queenctl(std::string_view command, std::initializer_list<std::string_view> names);
+
+}  // namespace queen::advice

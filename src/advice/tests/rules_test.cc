@@ -1,0 +1,76 @@
+#include "advice/rules.h"
+
+#include <gtest/gtest.h>
+
+#include "wire/json.h"
+
+namespace queen::advice::rules_test {
+namespace {
+
+using enum Rule;
+using Rules = std::vector<Rule>;
+
+template <class Facts>
+Rules rules_of(void (*advise)(const Facts&, AdviceList&), std::string_view json) {
+  AdviceList list;
+  advise(wire::from_json<Facts>(json, "it").value(), list);
+  Rules rules;
+  for (const Advice& one : list.advice) rules.push_back(one.rule);
+  return rules;
+}
+
+TEST(Advice, AHealthyNodeGetsNone) {
+  EXPECT_EQ(rules_of(advise_on_cluster, R"({"leaderId":1,"members":[{"role":"voter"}]})"), Rules());
+}
+
+TEST(Advice, FailuresOfNodesComeBeforeWarnings) {
+  constexpr std::string_view kCluster = R"({"leaderId":1,"members":[
+      {"role":"voter","version":"1","disk":{"usedPct":81,"highPct":85},"warnings":[{"code":"clock_lead"}]},
+      {"role":"voter","version":"2","disk":{"full":true},"damagedFiles":1,"lagEntries":1001,"error":"x"}]})";
+  EXPECT_EQ(rules_of(advise_on_cluster, kCluster),
+            (Rules{node_fault, node_disk, node_damaged, node_disk, node_behind, node_warning, even_voters,
+                   mixed_versions}));
+}
+
+TEST(Advice, AnOldDataVersionShowsAnUnfinishedUpgrade) {
+  NodeFacts voter;
+  voter.role = "voter";
+  AdviceList list;
+  advise_on_cluster({1U, {voter, voter, voter}, true}, list);
+  ASSERT_EQ(list.total, 1U);
+  EXPECT_EQ(list.advice[0].rule, mixed_versions);
+}
+
+TEST(Advice, ALearnerDoesNotMakeAQuorum) {
+  constexpr std::string_view kCluster = R"({"leaderId":1,"members":[
+      {"role":"voter"},{"role":"learner"},{"role":"voter","reachable":false}]})";
+  EXPECT_EQ(rules_of(advise_on_cluster, kCluster), (Rules{no_leader, node_unreachable}));
+}
+
+TEST(Advice, AnErrorOfTheSinkCountsUntilTheNextWindow) {
+  const auto with_window = [](const std::string& end) {
+    return rules_of(advise_on_lake, R"({"queues":[{"lastError":{"at":"2030-01-02","message":"x"},)"
+                                    R"("lastWindow":{"end":")" +
+                                        end + R"("}}]})");
+  };
+  EXPECT_EQ(with_window("2030-01-01"), Rules{lake_error});
+  EXPECT_EQ(with_window("2030-01-03"), Rules());
+}
+
+TEST(Advice, ALossIsReportedEvenWithoutTheBucket) {
+  EXPECT_EQ(rules_of(advise_on_lake,
+                     R"({"bucket":{"reachable":false},"queues":[{"healthy":false,"lossUnknown":true}]})"),
+            (Rules{lake_unavailable, lake_loss, lake_behind}));
+}
+
+TEST(Advice, TheLimitKeepsTheMostSevere) {
+  AdviceList list{1};
+  list.add({dead_letters, Severity::warning, Subject{"q"}, "", ""});
+  list.add({lake_loss, Severity::failure, Subject{"a&b"}, "", ""});
+  ASSERT_EQ(list.advice.size(), 1U);
+  EXPECT_EQ(list.advice[0].link, "#/lake?queue=a%26b");
+  EXPECT_EQ(list.total, 2U);
+}
+
+}  // namespace
+}  // namespace queen::advice::rules_test

@@ -1,0 +1,166 @@
+#include "broker/consume/consumers.h"
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+
+#include "base/text.h"
+#include "broker/query/stats/partition_stats.h"
+#include "machine/model/lease_expiry.h"
+
+namespace queen::broker {
+
+void ConsumerList::merge(ConsumerList other) {
+  complete = complete && other.complete;
+  std::ranges::move(other.holders, std::back_inserter(holders));
+  std::ranges::move(consumers, std::back_inserter(other.consumers));
+  consumers.clear();
+  const auto key = [](const ActiveConsumer& one) { return std::tie(one.queue, one.group, one.id); };
+  std::ranges::sort(other.consumers, {}, key);
+  for (ActiveConsumer& one : other.consumers) {
+    if (consumers.empty() || key(consumers.back()) != key(one)) {
+      consumers.push_back(std::move(one));
+      continue;
+    }
+    ActiveConsumer& sum = consumers.back();
+    sum.idle_us = std::min(sum.idle_us, one.idle_us);
+    sum.waiting_pops += one.waiting_pops;
+    sum.leased_partitions += one.leased_partitions;
+    sum.delivered += one.delivered;
+  }
+}
+
+Consumers::Pop::Pop(Consumers& consumers, const machine::Command& command, ConsumerView who)
+    : consumers_(consumers), command_(command), who_(std::move(who)) {
+  const auto& pop = std::get<machine::PopCommand>(command.body);
+  lease_ = {pop.lease_id};
+  if (!pop.labels) entry_ = consumers.enter(command.tenant, pop.queue, pop.group, who_);
+}
+
+void Consumers::Pop::end(std::span<const PopPart> delivered) {
+  std::uint64_t messages = 0;
+  for (const PopPart& part : delivered) {
+    messages += part.messages.size();
+    if (part.claim.queue.empty()) continue;
+    const std::string& group = std::get<machine::PopCommand>(command_.body).group;
+    consumers_.leave(consumers_.enter(command_.tenant, part.claim.queue.view(), group, who_), lease_,
+                     part.messages.size());
+  }
+  consumers_.leave(entry_, lease_, messages);
+}
+
+Consumers::Entry* Consumers::enter(std::string_view tenant, std::string_view queue, std::string_view group,
+                                   const ConsumerView& who) {
+  constexpr std::size_t kSubjectBytesMax = 255;
+  std::uint64_t hash = 0;
+  for (const std::string_view name : {queue, group, std::string_view(who.name), who.address, who.subject})
+    hash = 31 * hash + (name.empty() ? 0 : table_hash(name));
+  const std::lock_guard lock(mutex_);
+  if (const auto known = tenants_.find(tenant); known != tenants_.end()) {
+    if (const auto found = known->second.find(hash); found != known->second.end()) {
+      ++found->second.consumer.waiting_pops;
+      return &found->second;
+    }
+  }
+  drop_idle_consumers();
+  if (is_full(tenant)) return nullptr;
+  ++count_;
+  Entry& entry = tenants_[std::string(tenant)][hash];
+  entry.consumer = {
+      .queue = std::string(queue),
+      .group = std::string(group),
+      .id = {who.name, std::string(who.address), to_valid_utf8(who.subject.substr(0, kSubjectBytesMax))},
+      .waiting_pops = 1};
+  return &entry;
+}
+
+void Consumers::leave(Entry* entry, const store::LeaseId& lease, std::uint64_t messages) {
+  if (entry == nullptr) return;
+  const std::int64_t now_us = clock_.mono_us();
+  const std::lock_guard lock(mutex_);
+  --entry->consumer.waiting_pops;
+  entry->consumer.delivered += messages;
+  entry->last_pop_mono_us = now_us;
+  if (messages == 0 || (!entry->leases.empty() && entry->leases.back() == lease)) return;
+  if (entry->leases.size() == entry->leases.capacity()) drop_ended_leases(*entry);
+  entry->leases.push_back(lease);
+}
+
+bool Consumers::is_full(std::string_view tenant) const {
+  const auto known = tenants_.find(tenant);
+  return count_ >= kPerNodeMax || (known != tenants_.end() && known->second.size() >= kPerTenantMax);
+}
+
+// Acks do not come here: they may go to another node. Half of the vector is left free, so a pop causes two
+// lookups on average. An expired lease stays until it is replaced, and so shows which consumer let it expire.
+void Consumers::drop_ended_leases(Entry& entry) const {
+  constexpr std::size_t kCapacityMin = 16;
+  auto& leases = entry.leases;
+  {
+    const auto store_lock = store_.read_lock();
+    std::erase_if(leases, [this](const store::LeaseId& lease) { return !store_.next_claim(lease, Pid{}); });
+  }
+  leases.resize(std::min(leases.size(), kLeasesMax));
+  const std::size_t capacity = std::max(2 * leases.size(), kCapacityMin);
+  if (leases.capacity() > 16 * capacity) leases.shrink_to_fit();
+  leases.reserve(capacity);
+}
+
+void Consumers::drop_idle_consumers() {
+  const std::int64_t now_us = clock_.mono_us();
+  if (now_us < next_sweep_mono_us_) return;
+  next_sweep_mono_us_ = now_us + kActiveUs / 4;
+  const auto is_held = [this](const store::LeaseId& lease) {
+    const auto store_lock = store_.read_lock();
+    return store_.next_claim(lease, Pid{}).has_value();
+  };
+  for (auto& [tenant, entries] : tenants_)
+    count_ -= std::erase_if(entries, [&](const auto& one) {
+      const Entry& entry = one.second;
+      return entry.consumer.waiting_pops == 0 && now_us - entry.last_pop_mono_us > kActiveUs &&
+             std::ranges::none_of(entry.leases, is_held);
+    });
+  std::erase_if(tenants_, [](const auto& one) { return one.second.empty(); });
+}
+
+std::uint64_t Consumers::leased_partitions(std::string_view queue, const store::LeaseId& lease) const {
+  const auto store_lock = store_.read_lock();
+  std::uint64_t count = 0;
+  for (Pid from; const auto claim = store_.next_claim(lease, from); from = Pid{claim->pid.value + 1}) {
+    const store::Queue* found = queue_of_partition(store_, claim->pid);
+    if (found == nullptr || found->name != queue) continue;
+    if (machine::detail::lease_live(*store_.cursor(claim->pid, claim->group), lease_now_us(store_, clock_)))
+      ++count;
+  }
+  return count;
+}
+
+ConsumerList Consumers::list(const ConsumerQuery& query) {
+  std::vector<Entry> selected;
+  std::unique_lock lock(mutex_);
+  drop_idle_consumers();
+  ConsumerList out{!is_full(query.tenant)};
+  const auto known = tenants_.find(query.tenant);
+  if (known == tenants_.end()) return out;
+  for (const auto& [hash, entry] : known->second)
+    if ((!query.queue || query.queue == entry.consumer.queue) &&
+        (!query.group || query.group == entry.consumer.group))
+      selected.push_back(entry);
+  lock.unlock();
+
+  const std::set<store::LeaseId> wanted(query.leases.begin(), query.leases.end());
+  for (auto& [consumer, last_pop_mono_us, leases] : selected) {
+    for (const store::LeaseId& lease : std::set(leases.begin(), leases.end())) {
+      consumer.leased_partitions += leased_partitions(consumer.queue, lease);
+      if (wanted.contains(lease)) out.holders.push_back({lease, consumer.id});
+    }
+    consumer.idle_us = consumer.waiting_pops > 0 ? 0 : clock_.mono_us() - last_pop_mono_us;
+    if (consumer.idle_us > kActiveUs && consumer.leased_partitions == 0) continue;
+    const auto store_lock = store_.read_lock();
+    if (store_.find_queue(query.tenant, consumer.queue) != nullptr)
+      out.consumers.push_back(std::move(consumer));
+  }
+  return out;
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,80 @@
+#include "broker/leader/redrive_runner.h"
+
+#include <algorithm>
+
+#include "broker/query/store_scan.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::int64_t kRedrivePollUs = 250'000;  // for new redrives, and after a failed step
+constexpr std::int64_t kRedrivePauseUs = 2'000;   // before each step; leaves most of the pipeline to clients
+// A selection scans all dead letters of the queue, so it is made to last, at 16 bytes for each id.
+constexpr std::size_t kSelectionSeconds = 60, kSelectionMax = 32'768;
+// A scan holds up other tenants and retention, so its tenant waits this many times as long for the next one.
+constexpr std::int64_t kScanRestFactor = 4;
+
+}  // namespace
+
+Task<void> RedriveRunner::run() {
+  Clock& clock = executor_.clock();
+  for (std::int64_t wait_us = kRedrivePollUs;;) {
+    co_await sleep_for(executor_, wait_us);
+    refresh_jobs();
+    std::int64_t next_us = clock.mono_us() + kRedrivePollUs;
+    for (auto& entry : jobs_) {
+      Job& job = entry.second;
+      if (job.due_mono_us <= clock.mono_us()) {
+        auto command = next_step(entry.first, job);
+        if (!command) continue;
+        co_await sleep_for(executor_, kRedrivePauseUs);
+        const auto result = co_await return_to(executor_, submit_(*std::move(command)));
+        const auto* step = result ? std::get_if<machine::RedriveStepOutcome>(&result->body) : nullptr;
+        if (step != nullptr) job.taken += step->taken;
+        job.due_mono_us = clock.mono_us() + (step != nullptr ? step->wait_us : kRedrivePollUs);
+      }
+      next_us = std::min(next_us, job.due_mono_us);
+    }
+    wait_us = std::max<std::int64_t>(next_us - clock.mono_us(), 1);
+  }
+}
+
+void RedriveRunner::refresh_jobs() {
+  std::erase_if(next_scan_mono_us_,
+                [this](const auto& one) { return one.second <= executor_.clock().mono_us(); });
+  std::map<Bytes, Job> known = std::exchange(jobs_, {});
+  each_row(store_, store::Keyspace::redrives, store::redrives_prefix(store::RedriveState::running),
+           [&](BytesView key, BytesView) {
+             jobs_.emplace(key, std::move(known[Bytes(key)]));
+             return true;
+           });
+}
+
+// Returns nullopt if the redrive has ended, or must wait for a scan.
+std::optional<machine::Command> RedriveRunner::next_step(const Bytes& key, Job& job) {
+  store::RedriveKey name = intact(store::parse_redrive_key(key));
+  RedriveSelection& selection = job.selection;
+  if (job.taken == selection.oldest.size()) {
+    if (next_scan_mono_us_.contains(name.tenant)) return std::nullopt;
+    const std::int64_t began_us = executor_.clock().mono_us();
+    auto row = [&] {
+      const auto store_lock = store_.read_lock();
+      return find_row<store::RedriveRow>(store_, store::Keyspace::redrives, key);
+    }();
+    if (!row) return std::nullopt;
+    row->filter.to_us = std::min(row->filter.to_us.value_or(store::kNever), row->created_at);
+    selection = select_for_redrive(store_, name.tenant, name.queue, row->filter,
+                                   std::min(row->rate * kSelectionSeconds, kSelectionMax));
+    job.taken = 0;
+    const std::int64_t now_us = executor_.clock().mono_us();
+    next_scan_mono_us_[name.tenant] = now_us + kScanRestFactor * (now_us - began_us);
+  }
+  const auto left = std::span(selection.oldest).subspan(job.taken);
+  const auto ids = left.first(std::min(left.size(), machine::RedriveStepCommand::kStep));
+  machine::RedriveStepCommand step{std::move(name.queue), name.id, std::vector<Uuid>(ids.begin(), ids.end()),
+                                   selection.later + left.size() - ids.size(), selection.skipped};
+  return machine::Command{std::move(name.tenant), make_uuid_v7(executor_.clock().wall_us(), random_),
+                          std::move(step)};
+}
+
+}  // namespace queen::broker

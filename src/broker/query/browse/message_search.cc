@@ -1,0 +1,185 @@
+#include "broker/query/browse/message_search.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+#include "base/message_content.h"
+#include "broker/query/stats/partition_stats.h"
+#include "json/pointer.h"
+
+namespace queen::broker {
+
+std::string SearchCursor::text() const {
+  return fmt::format("{:x}.{:x}.{:x}.{:x}", pid.value, offset, until_us, bytes_done);
+}
+
+std::optional<SearchCursor> SearchCursor::parse(std::string_view text) {
+  std::array<std::int64_t, 4> parts{};
+  std::string_view rest = text;
+  for (std::int64_t& part : parts) {
+    const char* end = std::from_chars(rest.data(), rest.data() + rest.size(), part, 16).ptr;
+    if (part < 0 || part > INT64_MAX / 2) return std::nullopt;
+    rest.remove_prefix(std::min(static_cast<std::size_t>(end - rest.data()) + 1, rest.size()));
+  }
+  const SearchCursor cursor{Pid{static_cast<std::uint64_t>(parts[0])}, parts[1], parts[2], parts[3]};
+  return cursor.text() == text ? std::optional(cursor) : std::nullopt;
+}
+
+MessageSearch::MessageSearch(const Reads& reads, qlog::QueueLogs& logs, Clock& clock,
+                             const SearchQuery& query, Describe describe)
+    : reads_(reads),
+      logs_(logs),
+      clock_(clock),
+      query_(query),
+      describe_(describe),
+      deadline_mono_us_(clock.mono_us() + query.step_us),
+      message_id_(query.id ? Uuid::parse(*query.id) : std::nullopt),
+      number_(query.value ? machine::Decimal::parse(*query.value) : std::nullopt) {}
+
+RequestResult<SearchPage> MessageSearch::run() {
+  if (const auto begun = begin(); !begun) return begun.error();
+  std::optional<store::Partition> row = next_partition();
+  while (row) {
+    if (const auto searched = search_partition(*row); !searched) return searched.error();
+    if (at_.offset > row->last_offset) {
+      at_ = {Pid{at_.pid.value + 1}, 0, at_.until_us, at_.bytes_done + row->retained_bytes};
+      row = next_partition();
+    }
+    if (must_stop()) break;
+  }
+  if (!row) return std::move(page_);
+
+  const auto share = [](std::int64_t part, std::int64_t whole) {
+    return static_cast<double>(part) / static_cast<double>(std::max<std::int64_t>({whole, part, 1}));
+  };
+  const double in_partition = share(at_.offset - row->log_start, row->last_offset + 1 - row->log_start);
+  page_.progress = std::min(
+      1.0, share(at_.bytes_done, scope_.bytes) + in_partition * share(row->retained_bytes, scope_.bytes));
+  page_.next = at_;
+  return std::move(page_);
+}
+
+RequestResult<void> MessageSearch::begin() {
+  const store::Store& state = reads_.store();
+  const auto store_lock = state.read_lock();
+  const store::Queue* queue = state.find_queue(query_.tenant, query_.queue);
+  if (queue == nullptr) return RequestError{ErrorCode::not_found, "there is no queue of this name"};
+  const store::QueueCounters counters = state.counters(queue->id);
+  scope_ = {queue->id, queue->hash, std::nullopt, counters.retained_bytes};
+  at_.until_us = std::max(lease_now_us(state, clock_), counters.last_push_us) + 1;
+  if (query_.cursor) at_ = *query_.cursor;
+  if (!query_.partition) return {};
+  scope_.only = state.find_partition(queue->id, *query_.partition);
+  if (!scope_.only) return RequestError{ErrorCode::not_found, "the queue has no partition of this name"};
+  scope_.bytes = state.partition(*scope_.only)->retained_bytes;
+  return {};
+}
+
+// Moves the cursor past deleted partitions and messages, and returns the partition that it is then in.
+std::optional<store::Partition> MessageSearch::next_partition() {
+  const store::Store& state = reads_.store();
+  const auto store_lock = state.read_lock();
+  const auto pid = scope_.only ? scope_.only : state.next_partition(scope_.queue, at_.pid);
+  const auto row = pid && *pid >= at_.pid ? state.partition(*pid) : std::nullopt;
+  if (!row) return std::nullopt;
+  at_.offset = std::max(*pid == at_.pid ? at_.offset : 0, row->log_start);
+  at_.pid = *pid;
+  return row;
+}
+
+// Leaves the cursor after the last offset, unless the step must stop first.
+RequestResult<void> MessageSearch::search_partition(const store::Partition& row) {
+  const auto offset_at = [&](std::int64_t time_us) -> Result<std::int64_t> {
+    if (time_us > row.last_created_at || at_.offset > row.last_offset) return row.last_offset + 1;
+    if (time_us <= row.oldest_live_at.value_or(0)) return at_.offset;
+    return AppendIndex(reads_.store(), logs_)
+        .first_at_or_after(at_.pid, scope_.queue_hash, at_.offset, row.last_offset + 1, time_us);
+  };
+  const auto first = offset_at(query_.from_us), end = offset_at(std::min(query_.to_us, at_.until_us));
+  if (!first || !end) return RequestError{ErrorCode::internal, (first ? end : first).error().what};
+  for (at_.offset = *first; at_.offset < *end;) {
+    if (auto read = read_next(*end); !read) return read;
+    if (at_.offset < *end && must_stop()) return {};
+  }
+  at_.offset = row.last_offset + 1;
+  return {};
+}
+
+RequestResult<void> MessageSearch::read_next(std::int64_t end) {
+  const LogId log = logs_.layout().of_partition(LogId{scope_.queue_hash}, at_.pid);
+  const auto from = static_cast<std::uint64_t>(at_.offset);
+  const auto batch =
+      logs_.read(log, at_.pid, from, {static_cast<std::uint64_t>(end), kFetchRecordsMax, kReadBytes, true});
+  if (!batch && batch.error().code != Errc::corrupt)
+    return RequestError{ErrorCode::internal, batch.error().what};
+  if (!batch || batch->messages.empty()) {
+    const auto damaged = logs_.locate(log, at_.pid, from, 1);
+    const bool located = damaged && !damaged->empty();
+    skip_unreadable(located ? std::min(end, static_cast<std::int64_t>(damaged->front().end)) : end);
+    return {};
+  }
+  Messages one;  // payloads that are compressed singly are not all expanded at once
+  for (const qlog::ReadMessage& read : batch->messages) {
+    skip_unreadable(static_cast<std::int64_t>(read.offset));
+    ++at_.offset;
+    ++page_.scanned;
+    if (query_.id && read.frame.transaction_id != *query_.id && read.frame.message_id != message_id_)
+      continue;
+    one.messages.clear();
+    one.buffers.clear();
+    append_message(one, read);
+    if (auto examined = examine(one.messages.front()); !examined) return examined;
+    if (is_full() || (read.frame.payload_zstd && must_stop())) break;
+  }
+  return {};
+}
+
+// Messages that have been deleted during the step are not counted.
+void MessageSearch::skip_unreadable(std::int64_t end) {
+  if (end == at_.offset) return;
+  const auto store_lock = reads_.store().read_lock();
+  if (const auto row = reads_.store().partition(at_.pid); row && row->log_start < end)
+    page_.unreadable += static_cast<std::uint64_t>(end - std::max(at_.offset, row->log_start));
+  at_.offset = end;
+}
+
+RequestResult<void> MessageSearch::examine(Message message) {
+  RequestResult<Bytes> decrypted;
+  if (message.encrypted && !message.null_payload) {
+    decrypted = reads_.decryptor().decrypt(query_.tenant, message.payload);
+    if (!decrypted) return decrypted.error();
+    message.payload = *decrypted;
+  }
+  if (!matches_content(message.payload)) return {};
+  if (auto view = describe_(at_.pid, message)) page_.messages.push_back(*std::move(view));
+  payload_bytes_ += message.payload.size();
+  return {};
+}
+
+bool MessageSearch::matches_content(BytesView payload) const {
+  const MessageContent content = MessageContent::of(payload);
+  const auto is_wanted = [this](const MessageHeader& header) {
+    return header.name == query_.header && (!query_.header_value || header.value == query_.header_value);
+  };
+  if (query_.key && content.key != query_.key) return false;
+  if (query_.header && std::ranges::none_of(content.headers, is_wanted)) return false;
+  if (!query_.pointer) return true;
+  const auto found = content.binary ? std::nullopt : value_at_pointer(content.json(), *query_.pointer);
+  return found && (!query_.value || matches_value(*found));
+}
+
+bool MessageSearch::matches_value(const JsonValue& found) const {
+  if (found.kind == JsonKind::string) return string_equals(found, *query_.value);
+  if (found.kind != JsonKind::number || !number_) return found.text == *query_.value;
+  const auto number = machine::Decimal::parse(found.text);
+  return number && machine::Decimal::compare(*number, *number_) == 0;
+}
+
+bool MessageSearch::is_full() const {
+  return page_.messages.size() >= query_.limit || payload_bytes_ > query_.payload_bytes_max;
+}
+
+}  // namespace queen::broker

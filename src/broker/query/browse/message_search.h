@@ -1,0 +1,103 @@
+// Searches the retained messages of a queue, partition by partition. There is no index, so a search is a scan
+// in short steps. All its state is in a cursor that the client holds, with which any node can continue.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/function_ref.h"
+#include "base/time_units.h"
+#include "broker/query/append_index.h"
+#include "broker/query/reads.h"
+#include "broker/query/stats/resources.h"
+#include "json/reader.h"
+#include "machine/model/decimal.h"
+
+namespace queen::broker {
+
+struct SearchCursor {
+  Pid pid;
+  std::int64_t offset = 0;      // the next to examine
+  std::int64_t until_us = 0;    // when the search began; later messages are left out, so that it ends
+  std::int64_t bytes_done = 0;  // of the partitions before `pid`
+
+  std::string text() const;
+  // Returns nullopt if `text` is malformed. A forged cursor reaches only the queue that is searched.
+  static std::optional<SearchCursor> parse(std::string_view text);
+};
+
+// A message matches if it meets every condition that is set.
+struct SearchQuery {
+  std::string tenant, queue;
+  std::optional<std::string> partition;
+  std::int64_t from_us = 0, to_us = INT64_MAX;  // `to_us` is exclusive
+  std::optional<std::string> id;                // the transaction id, or the message id
+  std::optional<std::string> key, header, header_value;
+  std::optional<std::vector<std::string>> pointer;  // from parse_json_pointer()
+  std::optional<std::string> value;  // at `pointer`: the text of a string, or a number, true, false or null
+
+  std::optional<SearchCursor> cursor;
+  // A step ends once it has reached one of these.
+  std::uint64_t limit = 100, payload_bytes_max = 8 << 20;
+  std::int64_t step_us = 50 * kMsUs;
+};
+
+struct SearchPage {
+  std::vector<MessageView> messages;
+  std::optional<SearchCursor> next;           // empty at the end
+  double progress = 1;                        // 0..1, estimated from the sizes of the partitions
+  std::uint64_t scanned = 0, unreadable = 0;  // messages of this step; the latter are in damaged records
+};
+
+// One step. It blocks on the disk, holds the store lock for one partition's row at a time, and keeps about
+// kReadBytes of messages in memory, or one larger append.
+class MessageSearch {
+ public:
+  static constexpr std::uint64_t kReadBytes = 256 << 10;
+
+  // Returns the view of a decrypted match, or nullopt if its partition has been deleted.
+  using Describe = FunctionRef<std::optional<MessageView>(Pid pid, const Message& message)>;
+
+  // The arguments outlive it.
+  MessageSearch(const Reads& reads, qlog::QueueLogs& logs, Clock& clock, const SearchQuery& query,
+                Describe describe);
+
+  // Call it once. The cursor always advances. Errors: not_found (the queue or partition),
+  // encryption_key_missing, internal (the log cannot be read).
+  RequestResult<SearchPage> run();
+
+ private:
+  struct Scope {
+    store::QueueId queue;
+    std::uint64_t queue_hash = 0;
+    std::optional<Pid> only;
+    std::int64_t bytes = 0;
+  };
+
+  RequestResult<void> begin();
+  std::optional<store::Partition> next_partition();
+  RequestResult<void> search_partition(const store::Partition& row);
+  RequestResult<void> read_next(std::int64_t end);
+  void skip_unreadable(std::int64_t end);
+  RequestResult<void> examine(Message message);
+  bool matches_content(BytesView payload) const;
+  bool matches_value(const JsonValue& found) const;
+  bool is_full() const;
+  bool must_stop() const { return is_full() || clock_.mono_us() >= deadline_mono_us_; }
+
+  const Reads& reads_;
+  qlog::QueueLogs& logs_;
+  Clock& clock_;
+  const SearchQuery& query_;
+  const Describe describe_;
+  const std::int64_t deadline_mono_us_;
+  const std::optional<Uuid> message_id_;
+  const std::optional<machine::Decimal> number_;
+  Scope scope_;
+  SearchCursor at_;
+  SearchPage page_;
+  std::uint64_t payload_bytes_ = 0;
+};
+
+}  // namespace queen::broker

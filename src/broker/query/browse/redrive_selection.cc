@@ -1,0 +1,48 @@
+#include "broker/query/browse/redrive_selection.h"
+
+#include <algorithm>
+#include <queue>
+
+#include "broker/query/browse/dead_letters.h"
+#include "broker/query/store_scan.h"
+#include "machine/commands/redrive.h"
+
+namespace queen::broker {
+
+RedriveSelection select_for_redrive(const store::Store& store, std::string_view tenant,
+                                    std::string_view queue, const store::RedriveFilter& filter,
+                                    std::size_t oldest_max) {
+  constexpr std::size_t kRowsPerLock = 128;  // apply waits for that long
+  DeadLetterFilter wanted{std::nullopt, filter.group, filter.partition, filter.from_us, filter.to_us};
+  if (filter.error || filter.signature)
+    wanted.error = [&filter](std::string_view error) {
+      return (!filter.error || error.find(*filter.error) != std::string_view::npos) &&
+             (!filter.signature || error_signature(error) == filter.signature);
+    };
+  RedriveSelection out;
+  // Ids do not give the order: they are random within a millisecond, and come from the clocks of all nodes.
+  std::priority_queue<std::tuple<std::int64_t, Pid, std::int64_t, Uuid>> oldest;
+  const auto visit = [&](BytesView key, BytesView value) {
+    const Uuid id = intact(store::LastPartParser<store::DlqKey>()(key));
+    if (!filter.ids.empty() && !std::ranges::binary_search(filter.ids, id)) return true;
+    const auto head = decode_row<store::DeadLetterHead>(value);
+    if (!wanted.matches(store, head, value)) return true;
+    if (!machine::can_redrive(store, head)) {
+      ++out.skipped;
+      return true;
+    }
+    oldest.emplace(head.failed_at, head.pid, head.offset, id);
+    if (oldest.size() <= oldest_max) return true;
+    oldest.pop();
+    ++out.later;
+    return true;
+  };
+  RowScan scan(store, store::Keyspace::dlq, store::dlq_prefix(tenant, queue), kRowsPerLock);
+  while (scan.step(visit)) {
+  }
+  for (out.oldest.resize(oldest.size()); !oldest.empty(); oldest.pop())
+    out.oldest[oldest.size() - 1] = std::get<Uuid>(oldest.top());
+  return out;
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,140 @@
+#include "broker/query/stats/partition_report.h"
+
+#include <algorithm>
+#include <map>
+
+#include "broker/query/reads.h"
+#include "broker/query/stats/partition_stats.h"
+
+namespace queen::broker {
+namespace {
+
+// Requires the store's read lock.
+struct GroupReporter {
+  const store::Store& view;
+  const store::Queue& queue;
+  const PartitionReport& partition;
+
+  std::vector<PausedBy> paused_by(std::string_view group) const {
+    std::vector<PausedBy> out;
+    if (queue.row->pauses.queue) out.push_back(PausedBy::queue);
+    if (queue.row->pauses.of_group(group)) out.push_back(PausedBy::group);
+    if (queue.row->pauses.of_partition(partition.pid)) out.push_back(PausedBy::partition);
+    return out;
+  }
+
+  // Redriven messages come first, unless others are leased.
+  std::optional<GroupReport::Head> head_of(const CursorState& cursor, bool conflating) const {
+    if (cursor.lease_expires && cursor.on_redriven) return GroupReport::Head{cursor.leased_from, true};
+    std::optional<GroupReport::Head> out;
+    if (cursor.redriven > 0 && !cursor.lease_expires)
+      view.scan(store::Keyspace::redriven, store::redriven_prefix(partition.pid, cursor.group.view()), {},
+                [&](BytesView key, BytesView) {
+                  out = GroupReport::Head{intact(store::parse_redriven_key(key)).offset, true};
+                  return false;
+                });
+    if (out || cursor.unread(partition.row) == 0) return out;
+    if (conflating)
+      return GroupReport::Head{cursor.lease_expires ? cursor.leased_to : partition.row.last_offset};
+    return GroupReport::Head{cursor.next(partition.row)};
+  }
+
+  DeliveryState state_of(const GroupReport& group, const store::CursorRow& row) const {
+    if (!group.paused_by.empty()) return DeliveryState::paused;
+    if (!group.head) return DeliveryState::caught_up;
+    if (group.lease && !group.lease->expired) return DeliveryState::leased;
+    if (row.retry_at > partition.now_us) return DeliveryState::retry_delay;
+    return group.ready_at ? DeliveryState::delayed : DeliveryState::ready;
+  }
+
+  GroupReport report(const CursorState& cursor) const {
+    const store::Group& group = *view.find_group(queue.id, cursor.group);
+    const store::CursorRow row = view.cursor(partition.pid, group.id).value_or(store::CursorRow{});
+    GroupReport out;
+    out.name = cursor.group.str();
+    out.paused_by = paused_by(out.name);
+    out.offset = cursor.next(partition.row);
+    out.processing = cursor.processing();
+    out.pending = cursor.backlog(partition.row) - out.processing;
+    out.head = head_of(cursor, group.row && group.row->conflation);
+    if (row.worker)
+      out.lease = GroupReport::Lease{*row.worker,
+                                     cursor.leased_from,
+                                     cursor.leased_to,
+                                     row.lease_acquired.value_or(0),
+                                     row.lease_expires.value_or(0),
+                                     !cursor.lease_expires};
+    if (out.head) {
+      out.attempts = attempts_at(row, partition.row, out.head->offset, partition.now_us);
+      const std::int64_t due_at =
+          out.head->redriven ? 0 : store::delayed_until(view, partition.pid, partition.row, out.offset);
+      const std::int64_t ready_at =
+          std::max({due_at, row.lease_expires.value_or(0), row.retry_at.value_or(0)});
+      if (ready_at > partition.now_us) out.ready_at = ready_at;
+    }
+    out.state = state_of(out, row);
+    return out;
+  }
+};
+
+RequestResult<PartitionReport> report_rows(const store::Store& store, Clock& clock,
+                                           const PartitionQuery& query) {
+  const auto store_lock = store.read_lock();
+  const store::Queue* queue = store.find_queue(query.tenant, query.queue);
+  if (queue == nullptr || !queue->row) return RequestError{ErrorCode::not_found, "there is no such queue"};
+  const auto pid = store.find_partition(queue->id, query.partition);
+  if (!pid) return RequestError{ErrorCode::not_found, "the queue has no such partition"};
+  PartitionReport out;
+  out.pid = *pid;
+  out.row = store.partition(*pid).value();
+  out.now_us = lease_now_us(store, clock);
+  CursorReader reader(store, *queue);
+  const CursorStates& cursors = reader.read(*pid, out.row, out.now_us);
+  out.stats = message_stats(out.row, cursors);
+
+  std::map<std::string_view, CursorState> groups;
+  for (const CursorState& cursor : cursors) groups.emplace(cursor.group.view(), cursor);
+  for (const auto& one : reader.registered())
+    groups.emplace(one.group.view(), CursorState{one.group, out.row.last_offset});
+  for (const auto& [name, cursor] : groups) {
+    if (query.group && query.group != name) continue;
+    out.truncated = out.groups.size() == PartitionReport::kGroupsMax;
+    if (!out.truncated) out.groups.push_back(GroupReporter{store, *queue, out}.report(cursor));
+  }
+  if (query.group && out.groups.empty())
+    return RequestError{ErrorCode::not_found, "no such group reads the partition"};
+  return out;
+}
+
+}  // namespace
+
+RequestResult<PartitionReport> report_partition(Reads& reads, Clock& clock, const PartitionQuery& query) {
+  auto out = report_rows(reads.store(), clock, query);
+  if (!out) return out;
+  each_row(reads.store(), store::Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(out->pid),
+           [&](BytesView, BytesView ids) {
+             out->stats.dead_letter += std::ssize(intact(store::decode_uuids_row(ids)));
+             return true;
+           });
+  for (GroupReport& group : out->groups) {
+    if (!group.head) continue;
+    const auto offset = static_cast<std::uint64_t>(group.head->offset);
+    const Messages read =
+        reads.read_batch(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset);
+    const auto message = std::ranges::find(read.messages, offset, &Message::offset);
+    if (message == read.messages.end()) {
+      // Retention may have removed it since the rows were read.
+      const auto store_lock = reads.store().read_lock();
+      const auto row = reads.store().partition(out->pid);
+      const bool kept = row && (group.head->redriven || group.head->offset >= row->log_start);
+      if (kept && group.state == DeliveryState::ready) group.state = DeliveryState::unreadable;
+      continue;
+    }
+    group.head->id = message->id;
+    group.head->transaction_id = message->transaction_id;
+    group.head->created_at = message->ts_us;
+  }
+  return out;
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,49 @@
+#include "broker/query/stats/stalls.h"
+
+#include <algorithm>
+
+#include "base/time_units.h"
+
+namespace queen::broker {
+namespace {
+
+// One failure, or the restart of one consumer, is routine.
+constexpr std::uint32_t kStallAttemptsMin = 2;
+
+// A lease that keeps other messages waiting is reported sooner, and sooner still if it is far from expiring.
+std::int64_t tolerated_lease_us(bool others_wait, std::int64_t left_us) {
+  if (!others_wait) return 5 * kMinuteUs;
+  return left_us > 10 * kMinuteUs ? 2 * kSecondUs : kMinuteUs;
+}
+
+}  // namespace
+
+std::optional<Stall> find_stall(const store::Partition& partition, const CursorState& cursor,
+                                const store::CursorRow& row, std::int64_t now_us) {
+  const std::int64_t head = row.on_redriven() ? row.redrive->head : cursor.next(partition);
+  const Attempts attempts = attempts_at(row, partition, head, now_us);
+  const std::int64_t held_us = now_us - row.lease_acquired.value_or(now_us);
+  const std::int64_t left_us = cursor.lease_expires.value_or(now_us) - now_us;
+  const std::int64_t messages = cursor.backlog(partition);
+  const auto stall = [&](StallCause cause, std::uint32_t count) {
+    return Stall{cause, 1,       "",      static_cast<std::uint64_t>(messages),
+                 count, held_us, left_us, attempts.last_error.value_or("")};
+  };
+  if (attempts.expired_leases >= kStallAttemptsMin)
+    return stall(StallCause::expired_leases, attempts.expired_leases);
+  if (cursor.lease_expires && held_us >= tolerated_lease_us(messages > cursor.processing(), left_us))
+    return stall(StallCause::held_lease, 0);
+  if (attempts.failures >= (row.retry_at > now_us + kMinuteUs ? 1 : kStallAttemptsMin))
+    return stall(StallCause::failures, attempts.failures);
+  return std::nullopt;
+}
+
+void add_stall(GroupFlow& flow, Stall stall, std::string_view partition) {
+  stall.partition = partition;
+  const auto same = std::ranges::find(flow.stalls, stall.cause, &Stall::cause);
+  if (same == flow.stalls.end()) return flow.stalls.push_back(std::move(stall));
+  stall.partitions = ++same->partitions;
+  if (stall.messages > same->messages) *same = std::move(stall);
+}
+
+}  // namespace queen::broker

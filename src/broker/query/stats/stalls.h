@@ -1,0 +1,15 @@
+// Recognizes the partitions in which one lease or one message keeps a group from advancing.
+#pragma once
+
+#include "broker/query/stats/partition_stats.h"
+
+namespace queen::broker {
+
+// `cursor` and `row` describe the same cursor, which has a backlog. The result lacks the partition's name.
+std::optional<Stall> find_stall(const store::Partition& partition, const CursorState& cursor,
+                                const store::CursorRow& row, std::int64_t now_us);
+
+// Counts `stall` among those of its cause, and keeps the details of the one that holds up the most messages.
+void add_stall(GroupFlow& flow, Stall stall, std::string_view partition);
+
+}  // namespace queen::broker

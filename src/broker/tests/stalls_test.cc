@@ -1,0 +1,49 @@
+#include "broker/query/stats/stalls.h"
+
+#include "broker/tests/test_broker.h"
+
+namespace queen::broker::stalls_test {
+namespace {
+
+// The lease covers the first of `messages`.
+bool is_held(std::int64_t messages, std::int64_t held_s, std::int64_t left_s) {
+  store::Partition partition;
+  partition.last_offset = messages - 1;
+  store::CursorRow row;
+  CursorState cursor;
+  row.worker.emplace();
+  row.batch_end = cursor.leased_to = 0;
+  row.lease_acquired = 0;
+  row.lease_expires = cursor.lease_expires = (held_s + left_s) * kSecondUs;
+  return find_stall(partition, cursor, row, held_s * kSecondUs).has_value();
+}
+
+TEST(Stalls, ALeaseIsReportedSoonerTheMoreItDelays) {
+  EXPECT_FALSE(is_held(1, 299, 3600));
+  EXPECT_TRUE(is_held(1, 300, 1));
+  EXPECT_FALSE(is_held(2, 59, 600));
+  EXPECT_TRUE(is_held(2, 60, 1));
+  EXPECT_FALSE(is_held(2, 1, 3600));
+  EXPECT_TRUE(is_held(2, 2, 3600));
+}
+
+TEST(Stalls, ASecondExpiryMovesAPartitionOutOfTheConsumersBacklog) {
+  testing::TestBroker node;
+  node.push("q", "a", {"1"});
+  node.push("q", "b", {"2", "3"});
+  const auto after_crash = [&] {
+    node.pop("q", "g");
+    node.shift(61);
+    return node.resources().summaries(testing::kTenant, "q").at(0).counts.value().flows.at("g");
+  };
+  EXPECT_EQ(after_crash().backlog.messages, 3);
+  const GroupFlow flow = after_crash();
+  EXPECT_EQ(flow.backlog.messages, 0);
+  ASSERT_EQ(flow.stalls.size(), 1U);
+  EXPECT_EQ(flow.stalls[0].cause, StallCause::expired_leases);
+  EXPECT_EQ(flow.stalls[0].partitions, 2U);
+  EXPECT_EQ(flow.stalls[0].partition, "b");
+}
+
+}  // namespace
+}  // namespace queen::broker::stalls_test

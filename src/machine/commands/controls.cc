@@ -1,0 +1,277 @@
+#include "machine/commands/controls.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "machine/model/lease_expiry.h"
+#include "machine/model/mirrors.h"
+#include "machine/model/retry_policy.h"
+#include "machine/plan/consume/pop.h"
+#include "machine/plan/consume/redriven.h"
+#include "machine/plan/cycle.h"
+
+namespace queen::machine::detail {
+namespace {
+
+// The rows that a control names. `queue` is valid until a QueueUpsert is emitted.
+struct Controlled {
+  const store::Queue* queue = nullptr;
+  std::optional<Pid> pid = {};
+};
+
+RequestResult<Controlled> find_controlled(const View& view, std::string_view tenant, std::string_view queue,
+                                          const std::optional<std::string>& partition) {
+  Controlled out{view.find_queue(tenant, queue)};
+  if (out.queue == nullptr || !out.queue->row)
+    return RequestError{ErrorCode::not_found, fmt::format("queue {} does not exist", queue)};
+  if (!partition) return out;
+  out.pid = view.find_partition(out.queue->id, *partition);
+  if (out.pid) return out;
+  return RequestError{ErrorCode::not_found, fmt::format("queue {} has no partition {}", queue, *partition)};
+}
+
+// Adds `pause` to the sorted `list`, or removes the one with its key.
+template <class Pause, class Key>
+void set_pause(std::vector<Pause>& list, Key Pause::* key, const Pause& pause, bool paused) {
+  const auto at = std::ranges::lower_bound(list, pause.*key, {}, key);
+  const bool listed = at != list.end() && (*at).*key == pause.*key;
+  if (paused && !listed) list.insert(at, pause);
+  if (!paused && listed) list.erase(at);
+}
+
+struct Unblocker {
+  Cycle& cycle;
+  const Command& command;
+  const UnblockCommand& body;
+  const store::Queue& queue;
+  const store::Group& group;
+  UnblockOutcome out;
+  const store::Partition partition = cycle.view.partition(out.pid).value();
+  std::optional<store::CursorRow> cursor = cycle.view.cursor(out.pid, group.id);
+
+  RequestResult<UnblockOutcome> run() {
+    const bool leased = cursor && lease_live(*cursor, cycle.now);
+    if (leased && body.lease_id && cursor->worker->uuid != *body.lease_id)
+      return RequestError{
+          ErrorCode::conflict,
+          fmt::format("leaseId {} has ended, and the partition has been leased again", body.lease_id->str())};
+    if (cursor && cursor->redrive && !leased && body.action != UnblockCommand::Action::release)
+      turn_to_redriven(cycle.view, out.pid, body.group, *cursor);
+    else if (cursor)
+      to_head_cursor(*cursor);
+    if (body.action != UnblockCommand::Action::release) return settle_head();
+    // An expired lease stays, so that the next pop counts it towards maxDeliveries.
+    if (!leased && !(cursor && cursor->retry_at > cycle.now)) return out;
+    cursor->retry_at.reset();
+    return end_lease();
+  }
+
+  UnblockOutcome end_lease() {
+    clear_lease(*cursor);
+    emit_head_cursor(cycle, CursorSet{out.pid, group.name, *cursor, 0, queue.hash});
+    out.changed = true;
+    return out;
+  }
+
+  RequestResult<UnblockOutcome> settle_head() {
+    if (!cursor && !start_cursor()) return out;
+    if (auto error = find_head()) return *error;
+    if (body.action == UnblockCommand::Action::dead_letter) {
+      out.needs_message = !body.message || body.message->pid != out.pid || body.message->offset != out.offset;
+      if (out.needs_message) return out;
+      add_dead_letter();
+    }
+    advance_cursor(*cursor, out.offset);
+    reset_retry_state(*cursor);
+    cursor->expiries.reset();
+    return end_lease();
+  }
+
+  // Puts the cursor where the group's first pop would. Returns false if that needs a cold read.
+  bool start_cursor() {
+    ColdRead cold_read;
+    const auto first = first_retained_since(cycle.view, body.cold, {out.pid, queue.hash, partition},
+                                            store::subscription_start_us(*group.row), cold_read);
+    if (first)
+      cursor = moved_to(std::nullopt, *first - 1, cycle.now);
+    else
+      out.cold_reads.push_back(cold_read);
+    return first.has_value();
+  }
+
+  std::optional<RequestError> find_head() {
+    const bool redriven = cursor->on_redriven();
+    const std::int64_t first = std::max(cursor->committed + 1, redriven ? 0 : partition.log_start);
+    if (first > partition.last_offset)
+      return RequestError{ErrorCode::conflict,
+                          fmt::format("consumer group {} has no unacknowledged message in partition {}",
+                                      body.group, body.partition)};
+    // A conflating group gets only the newest message, which changes with every push.
+    const std::int64_t last = group.row && group.row->conflation && !redriven ? partition.last_offset : first;
+    out.offset = std::clamp(body.offset.value_or(cursor->batch_end.value_or(last)), first, last);
+    if (!body.offset || body.offset == out.offset) return std::nullopt;
+    return RequestError{
+        ErrorCode::conflict,
+        fmt::format("offset is {}, but the head message is at {}; look at the partition again", *body.offset,
+                    out.offset)};
+  }
+
+  void add_dead_letter() {
+    store::DeadLetterRow row;
+    row.pid = out.pid;
+    row.group = body.group;
+    row.offset = out.offset;
+    row.transaction_id = body.message->transaction_id;
+    row.error = body.error.empty() ? "dead-lettered by an operator" : body.error;
+    const auto failure = last_failure(*cursor, cycle.now);
+    if (body.error.empty() && failure && failure->offset == out.offset && !failure->error.empty())
+      row.error += ": " + failure->error;
+    row.retry_count = cursor->batch_retry_count + expired_leases(*cursor, out.offset, cycle.now);
+    row.failed_at = cycle.now;
+    row.in_log = true;
+    out.dlq_id = derived_uuid(command.request_id, "dead letter", 0);
+    cycle.emit(DlqInsert{*out.dlq_id, queue.tenant, queue.name, std::move(row)});
+  }
+};
+
+// Refuses to remove messages that a sink has yet to commit.
+std::optional<RequestError> check_mirrored(const Cycle& cycle, const Controlled& what) {
+  const store::Queue& queue = *what.queue;
+  const store::QueueCounters all = cycle.view.counters(queue.id);
+  const auto one = cycle.view.partition(what.pid.value_or(Pid{}));
+  if ((one ? one->retained_bytes : all.retained_bytes) == 0) return std::nullopt;
+  const std::int64_t newest_us = one ? one->last_created_at : all.last_push_us;
+  for (const std::string& sink : sinks_mirroring(cycle.view, queue.tenant, queue.name))
+    if (mirrored_before_us(cycle.view, queue.tenant, queue.name, sink, cycle.now) <= newest_us)
+      return RequestError{ErrorCode::not_mirrored_yet,
+                          fmt::format("sink {} has not committed the newest messages; wait for its next "
+                                      "window, or set force, and the lake will record them as lost",
+                                      sink)};
+  return std::nullopt;
+}
+
+// Transaction ids stay for the rest of the deduplication window. Returns the number of messages.
+std::int64_t empty_partition(Cycle& cycle, const store::Queue& queue, Pid pid) {
+  const store::Partition row = cycle.view.partition(pid).value();
+  std::vector<CursorSet> moves;
+  cycle.view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
+    if (cursor.committed < row.last_offset)
+      moves.push_back({pid, group.name, moved_to(cursor, row.last_offset, cycle.now), 0, queue.hash});
+    return true;
+  });
+  for (CursorSet& move : moves) cycle.emit(std::move(move));
+  const std::int64_t end = row.last_offset + 1;
+  if (row.log_start < end)
+    cycle.emit(Watermark{pid, end, row.txns_start, row.rows_start,
+                         static_cast<std::uint64_t>(row.retained_bytes), std::nullopt, 0, queue.hash});
+  return end - row.log_start;
+}
+
+// Returns false if `rows_left` has run out, so that the partition may have more.
+bool purge_redriven(Cycle& cycle, Pid pid, std::size_t& rows_left) {
+  std::vector<SharedBytes> groups;
+  cycle.view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
+    if (cursor.redrive) groups.push_back(group.name);
+    return true;
+  });
+  for (const SharedBytes& group : groups) rows_left -= drop_redriven(cycle, pid, group, rows_left);
+  return rows_left > 0;
+}
+
+void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
+  // A change of a partition updates the ready set of every group.
+  const std::size_t fan_out = 1 + fan_out_of(cycle, queue.tenant, queue.name);
+  const std::size_t effects_before = cycle.entry.effects.size();
+  std::size_t visits = 0, rows_left = PurgeCommand::kStep;
+  store::each_pid(cycle.view, queue.id, Pid{out.from_pid}, [&](Pid pid) {
+    if (pid.value >= out.pid_end) return false;
+    out.from_pid = pid.value;
+    out.done = std::max(visits, cycle.entry.effects.size() - effects_before) < PurgeCommand::kStep &&
+               purge_redriven(cycle, pid, rows_left);
+    if (out.done) out.messages += static_cast<std::uint64_t>(empty_partition(cycle, queue, pid));
+    visits += fan_out;
+    return out.done;
+  });
+}
+
+// The dead letters go first. Garbage collection removes the rows that are left after the last step.
+void delete_partition(Cycle& cycle, const Command& command, const Controlled& what, PurgeOutcome& out) {
+  const Pid pid = *what.pid;
+  const store::PartitionRow row = store::named_partition(cycle.view, pid).value();
+  std::vector<Uuid> ids;
+  cycle.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), {}, [&](BytesView, BytesView value) {
+    std::ranges::copy(must(store::decode_uuids_row(value)), std::back_inserter(ids));
+    return ids.size() <= PurgeCommand::kStep;
+  });
+  out.done = ids.size() <= PurgeCommand::kStep;
+  out.dead_letters = std::min(ids.size(), PurgeCommand::kStep);
+  for (std::size_t i = 0; i < out.dead_letters; ++i) cycle.emit(DlqDelete{row.tenant, row.queue, ids[i]});
+  if (!out.done) return;
+  out.messages = static_cast<std::uint64_t>(row.last_offset + 1 - row.log_start);
+  const Uuid queue_uuid = what.queue->row->uuid;
+  end_pause(cycle, command, {row.queue, std::nullopt, row.partition});
+  prepare_removal(cycle, {pid});
+  cycle.emit(GarbageAdd{queue_uuid, cycle.now, {pid}});
+}
+
+}  // namespace
+
+RequestResult<PauseOutcome> plan(Cycle& cycle, const Command& command, const PauseCommand& body) {
+  using store::Pauses;
+  const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
+  if (!found) return found.error();
+  store::QueueRow row = *found->queue->row;
+  Pauses& pauses = row.pauses;
+  if (body.group) {
+    if (!pauses.of_group(*body.group) && !cycle.view.find_group(found->queue->id, *body.group))
+      return RequestError{ErrorCode::not_found,
+                          fmt::format("queue {} has no consumer group {}", body.queue, *body.group)};
+    set_pause(pauses.groups, &store::GroupPause::group, {*body.group, cycle.now}, body.paused);
+  } else if (found->pid) {
+    set_pause(pauses.partitions, &store::PartitionPause::pid, {*found->pid, cycle.now}, body.paused);
+  } else if (body.paused != pauses.queue.has_value()) {
+    pauses.queue = body.paused ? std::optional(cycle.now) : std::nullopt;
+  }
+  if (pauses.groups.size() > Pauses::kGroupsMax || pauses.partitions.size() > Pauses::kPartitionsMax)
+    return RequestError{ErrorCode::conflict,
+                        fmt::format("at most {} groups and {} partitions of a queue can be paused; resume "
+                                    "one, or pause the queue",
+                                    Pauses::kGroupsMax, Pauses::kPartitionsMax)};
+  if (pauses == found->queue->row->pauses) return PauseOutcome{false};
+  cycle.emit(QueueUpsert{command.tenant, body.queue, std::move(row)});
+  return PauseOutcome{true};
+}
+
+void end_pause(Cycle& cycle, const Command& command, PauseCommand pause) {
+  pause.paused = false;
+  [[maybe_unused]] const auto ended = plan(cycle, command, pause);  // what does not exist is not paused
+}
+
+RequestResult<UnblockOutcome> plan(Cycle& cycle, const Command& command, const UnblockCommand& body) {
+  const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
+  if (!found) return found.error();
+  const store::Group* group = cycle.view.find_group(found->queue->id, body.group);
+  if (group == nullptr || (!group->row && !cycle.view.cursor(*found->pid, group->id)))
+    return RequestError{ErrorCode::not_found,
+                        fmt::format("consumer group {} does not read partition {} of queue {}", body.group,
+                                    body.partition, body.queue)};
+  return Unblocker{cycle, command, body, *found->queue, *group, {*found->pid}}.run();
+}
+
+RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const PurgeCommand& body) {
+  const bool first_step = body.pid_end == 0;
+  PurgeOutcome out{.from_pid = body.from_pid, .pid_end = first_step ? cycle.log.next_pid : body.pid_end};
+  const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
+  if (!found && first_step) return found.error();
+  if (!found || found->pid >= Pid{out.pid_end}) return out;  // it was deleted between two steps
+  if (!body.force)
+    if (auto error = check_mirrored(cycle, *found)) return *error;
+  if (found->pid)
+    delete_partition(cycle, command, *found, out);
+  else
+    purge_queue(cycle, *found->queue, out);
+  return out;
+}
+
+}  // namespace queen::machine::detail

@@ -1,0 +1,149 @@
+#include "machine/commands/redrive.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "machine/plan/cycle.h"
+
+namespace queen::machine {
+namespace detail {
+namespace {
+
+using store::RedriveState;
+
+// A step redrives the dead letters of this much time, and may make up for being as late.
+constexpr std::int64_t kRedriveStepUs = 20 * kMsUs;
+
+bool is_running(const RedriveOutcome& redrive) {
+  return redrive.key.state == RedriveState::running;
+}
+
+void save_redrive(Cycle& cycle, RedriveOutcome& redrive, RedriveState state) {
+  if (state != redrive.key.state) cycle.emit(RedriveSet{redrive.key, std::nullopt});
+  redrive.key.state = state;
+  redrive.row.updated_at = cycle.now;
+  cycle.emit(RedriveSet{redrive.key, redrive.row});
+}
+
+RedriveState state_with(std::uint64_t remaining) {
+  return remaining > 0 ? RedriveState::running : RedriveState::completed;
+}
+
+// Returns the number that were redriven.
+std::uint64_t move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive, std::span<const Uuid> ids) {
+  const std::uint64_t queue = store::queue_hash(redrive.tenant, redrive.queue);
+  std::map<std::pair<Pid, std::string>, std::uint64_t> added;  // by cursor
+  std::uint64_t moved = 0;
+  for (const Uuid& id : ids) {
+    const auto found = cycle.view.find(Keyspace::dlq, store::dlq_key(redrive.tenant, redrive.queue, id));
+    if (!found) continue;
+    const auto head = must(store::DeadLetterHead::decode(*found));
+    if (!can_redrive(cycle.view, head)) continue;
+    // After a seek, a group can have several dead letters of one message.
+    if (!cycle.view.find(Keyspace::redriven, store::redriven_key(head.pid, head.group, head.offset)))
+      ++added[{head.pid, std::string(head.group)}];
+    cycle.emit(RedrivenInsert{head.pid, std::string(head.group), head.offset,
+                              std::string(head.transaction_id), queue});
+    cycle.emit(DlqDelete{redrive.tenant, redrive.queue, id});
+    ++moved;
+  }
+  for (const auto& [name, count] : added) {
+    store::CursorRow cursor = store::cursor_of(cycle.view, name.first, name.second).value();
+    if (!cursor.redrive) cursor.redrive.emplace();
+    cursor.redrive->waiting += count;
+    cycle.emit(CursorSet{name.first, name.second, std::move(cursor), 0, queue});
+  }
+  return moved;
+}
+
+}  // namespace
+
+RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const RedriveStartCommand& body) {
+  if (!queue_row(cycle.view, command.tenant, body.queue))
+    return RequestError{ErrorCode::not_found, fmt::format("queue {} does not exist", body.queue)};
+  const std::vector<RedriveOutcome> others = redrives_of(cycle.view, command.tenant);
+  for (const RedriveOutcome& other : others)
+    if (other.key.id == body.id) return other;
+  if (std::cmp_greater_equal(std::ranges::count_if(others, is_running), RedriveStartCommand::kRunningMax))
+    return RequestError{
+        ErrorCode::conflict,
+        fmt::format("{} redrives are running, which is the limit; wait for one, or cancel one",
+                    RedriveStartCommand::kRunningMax)};
+  if (others.size() >= RedriveStartCommand::kKeptMax)
+    cycle.emit(RedriveSet{std::find_if_not(others.rbegin(), others.rend(), is_running)->key, std::nullopt});
+  // The first step has a later timestamp, so that a message that fails again is too new to match.
+  RedriveOutcome out{{state_with(body.remaining), command.tenant, body.queue, body.id},
+                     {.filter = body.filter,
+                      .rate = body.rate,
+                      .remaining = body.remaining,
+                      .skipped = body.skipped,
+                      .created_at = cycle.now,
+                      .next_step_at = cycle.now + 1}};
+  save_redrive(cycle, out, out.key.state);
+  return out;
+}
+
+RequestResult<RedriveStepOutcome> plan(Cycle& cycle, const Command& command, const RedriveStepCommand& body) {
+  const Bytes key = store::redrive_key(RedriveState::running, command.tenant, body.queue, body.id);
+  auto found = must(read_row<store::RedriveRow>(cycle.view, Keyspace::redrives, key));
+  if (!found)
+    return RequestError{ErrorCode::not_found, fmt::format("redrive {} is not running", body.id.str())};
+  RedriveOutcome redrive{{RedriveState::running, command.tenant, body.queue, body.id}, *std::move(found)};
+  store::RedriveRow& row = redrive.row;
+  if (cycle.now < row.next_step_at) return RedriveStepOutcome{0, row.next_step_at - cycle.now};
+
+  const std::int64_t rate = std::max<std::int64_t>(row.rate, 1);
+  const std::int64_t allowed = std::max<std::int64_t>(rate * kRedriveStepUs / kSecondUs, 1);
+  const auto taken =
+      static_cast<std::uint32_t>(std::min<std::int64_t>(allowed, std::ssize(body.dead_letters)));
+  const std::uint64_t moved =
+      move_dead_letters(cycle, redrive.key, std::span(body.dead_letters).first(taken));
+  row.redriven += moved;
+  row.remaining = body.dead_letters.size() - taken + body.later;
+  row.skipped = body.skipped;
+  row.next_step_at = std::max(row.next_step_at, cycle.now - kRedriveStepUs) +
+                     static_cast<std::int64_t>(moved) * kSecondUs / rate;
+  save_redrive(cycle, redrive, state_with(row.remaining));
+  return RedriveStepOutcome{taken, std::max<std::int64_t>(row.next_step_at - cycle.now, 0), moved};
+}
+
+RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const RedriveCancelCommand& body) {
+  for (RedriveOutcome& redrive : redrives_of(cycle.view, command.tenant)) {
+    if (redrive.key.id != body.id) continue;
+    if (is_running(redrive)) save_redrive(cycle, redrive, RedriveState::cancelled);
+    return redrive;
+  }
+  return RequestError{ErrorCode::not_found, fmt::format("there is no redrive with the id {}", body.id.str())};
+}
+
+}  // namespace detail
+
+std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_view tenant) {
+  std::vector<RedriveOutcome> all;
+  for (const store::RedriveState state : store::kRedriveStates)
+    view.scan(store::Keyspace::redrives, store::redrives_prefix(state, tenant), {},
+              [&](BytesView key, BytesView row) {
+                all.push_back(
+                    {store::parse_redrive_key(key).value(), detail::must(store::RedriveRow::decode(row))});
+                return true;
+              });
+  std::ranges::sort(all, std::greater<>(),
+                    [](const RedriveOutcome& one) { return std::pair(one.row.created_at, one.key.id); });
+  return all;
+}
+
+bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter) {
+  if (dead_letter.offset < 0 || !store::cursor_of(view, dead_letter.pid, dead_letter.group)) return false;
+  return dead_letter.in_log || dead_letter.offset >= view.partition(dead_letter.pid).value().txns_start;
+}
+
+void RedriveStartCommand::check(CommandRules& rules) const {
+  rules.within("rate", rate, 1, kRateMax);
+  rules.require(filter.ids.size() <= kIdsMax && std::ranges::is_sorted(filter.ids),
+                "too many ids, or not sorted");
+  for (const auto* text : {&filter.group, &filter.partition, &filter.error, &filter.signature})
+    rules.require(!*text || (*text)->size() <= kTextBytesMax, "a text of the filter is too long");
+}
+
+}  // namespace queen::machine

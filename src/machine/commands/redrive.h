@@ -1,0 +1,91 @@
+// Redrives: jobs that return dead letters to the consumer groups that failed them. The leader selects the
+// dead letters (broker/leader/redrive_runner.h), and plan/consume/redriven.h delivers them.
+#pragma once
+
+#include "machine/commands/command.h"
+#include "store/view.h"
+
+namespace queen::machine {
+
+// Creates a redrive of the dead letters that exist now. Deletes the tenant's oldest finished redrive if it
+// has kKeptMax. Codes: not_found (the queue), conflict (kRunningMax).
+struct RedriveStartCommand {
+  static constexpr std::size_t kCommandId = 34;
+  using Outcome = struct RedriveOutcome;
+  static constexpr std::size_t kRunningMax = 16, kKeptMax = 100;  // per tenant
+  static constexpr std::uint32_t kRateMax = 10'000, kIdsMax = 1'000, kTextBytesMax = 1'024;
+
+  std::string queue;
+  Uuid id;
+  store::RedriveFilter filter;
+  std::uint32_t rate = 1;                    // dead letters per second
+  std::uint64_t remaining = 0, skipped = 0;  // as the caller counted them; see RedriveRow
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const { return 2 * kCommandBytes + filter.ids.size() * sizeof(Uuid); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(RedriveStartCommand, (), (queue, id, filter, rate, remaining, skipped))
+
+// A redrive as the command leaves it.
+struct RedriveOutcome {
+  static constexpr std::size_t kOutcomeId = 31;
+  store::RedriveKey key;
+  store::RedriveRow row;
+};
+BOOST_DESCRIBE_STRUCT(RedriveOutcome, (), (key, row))
+
+// Redrives as many of `dead_letters`, from the front, as the rate allows. One that is gone or cannot be
+// redriven is passed over, so a step may be repeated. Codes: not_found (the redrive is not running).
+struct RedriveStepCommand {
+  static constexpr std::size_t kCommandId = 35;
+  using Outcome = struct RedriveStepOutcome;
+  static constexpr std::size_t kStep = 100;
+
+  std::string queue;
+  Uuid id;
+  std::vector<Uuid> dead_letters;        // at most kStep
+  std::uint64_t later = 0, skipped = 0;  // the other matches; the redrive completes when none remains
+
+  void check(CommandRules& rules) const {
+    rules.require(dead_letters.size() <= kStep, "too many dead letters");
+  }
+  std::uint64_t estimated_bytes() const { return kCommandBytes * (2 + 2 * dead_letters.size()); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(RedriveStepCommand, (), (queue, id, dead_letters, later, skipped))
+
+struct RedriveStepOutcome {
+  static constexpr std::size_t kOutcomeId = 32;
+  std::uint32_t taken = 0;   // redriven or passed over
+  std::int64_t wait_us = 0;  // until the rate allows another step
+  std::uint64_t redriven = 0;
+};
+BOOST_DESCRIBE_STRUCT(RedriveStepOutcome, (), (taken, wait_us, redriven))
+
+// Stops a redrive, unless it has finished. What it has redriven is still delivered. Codes: not_found.
+struct RedriveCancelCommand {
+  static constexpr std::size_t kCommandId = 36;
+  using Outcome = RedriveOutcome;
+  Uuid id;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return 2 * kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(RedriveCancelCommand, (), (id))
+
+using RedriveFamily = Family<RedriveStartCommand, RedriveStepCommand, RedriveCancelCommand>;
+
+// Returns the tenant's redrives, newest first. These two require the store's read lock.
+std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_view tenant);
+// Returns false for a timer, for a group that was deleted, and for a message that the log may have lost.
+bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter);
+
+namespace detail {
+RequestResult<RedriveOutcome> plan(Cycle&, const Command&, const RedriveStartCommand&);
+RequestResult<RedriveStepOutcome> plan(Cycle&, const Command&, const RedriveStepCommand&);
+RequestResult<RedriveOutcome> plan(Cycle&, const Command&, const RedriveCancelCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

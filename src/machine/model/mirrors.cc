@@ -1,0 +1,47 @@
+#include "machine/model/mirrors.h"
+
+#include <simdjson.h>
+
+#include <map>
+
+#include "machine/model/row_lookup.h"
+#include "machine/model/sink_keys.h"
+
+namespace queen::machine {
+
+std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
+                                      std::string_view queue) {
+  constexpr std::size_t kMirrorsPerPrefixMax = 8;
+  constexpr std::size_t kMirrorRowsScannedMax = 1024;
+  std::set<std::string> sinks;
+  for (const std::string& name : {std::string(kMirrorAllPrefix), mirror_prefix(queue)}) {
+    const Bytes prefix = store::kv_prefix(tenant, kSinkNamespace) + name;
+    // The newest registrations win, so that retired sinks do not displace the running one.
+    std::map<std::uint64_t, std::string> by_version;
+    std::size_t rows = 0;
+    view.scan(store::Keyspace::kv, prefix, {}, [&](BytesView key, BytesView value) {
+      if (key.size() - prefix.size() <= kSinkNameBytesMax)
+        by_version.emplace(detail::must(store::KvRow::decode(value)).version, key.substr(prefix.size()));
+      if (by_version.size() > kMirrorsPerPrefixMax) by_version.erase(by_version.begin());
+      return ++rows < kMirrorRowsScannedMax;
+    });
+    for (auto& [version, sink] : by_version) sinks.insert(std::move(sink));
+  }
+  return sinks;
+}
+
+std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::string_view tenant,
+                                               std::string_view queue, std::string_view sink,
+                                               std::int64_t now_us) {
+  const std::string name = sink_document_key(sink, queue, "committed");
+  const auto bytes = view.get(store::Keyspace::kv, store::kv_key(tenant, kSinkNamespace, name));
+  if (!bytes) return std::nullopt;
+  const auto pointer = store::KvRow::decode(*bytes);
+  if (!pointer || !pointer->live_at(now_us)) return std::nullopt;
+  simdjson::dom::parser parser;
+  std::string_view text;
+  if (parser.parse(pointer->value)["tEnd"].get(text) != simdjson::SUCCESS) return std::nullopt;
+  return parse_iso_micros(text);
+}
+
+}  // namespace queen::machine

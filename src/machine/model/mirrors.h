@@ -1,0 +1,22 @@
+// What the KV rows of the sinks say about a queue (docs/formats/bucket.md).
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+
+#include "store/view.h"
+
+namespace queen::machine {
+
+// Returns the names of the sinks that have registered for the queue, at most 16.
+std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
+                                      std::string_view queue);
+
+// Returns the time, in µs, before which the sink has committed all messages of the queue. Returns nullopt if
+// its commit pointer is absent, expired or invalid.
+std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::string_view tenant,
+                                               std::string_view queue, std::string_view sink,
+                                               std::int64_t now_us);
+
+}  // namespace queen::machine

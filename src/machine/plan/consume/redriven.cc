@@ -1,0 +1,132 @@
+#include "machine/plan/consume/redriven.h"
+
+#include "machine/plan/consume/pop.h"
+
+namespace queen::machine::detail {
+namespace {
+
+void forget_head(store::CursorRow& row) {
+  clear_lease(row);
+  reset_retry_state(row);
+  row.expiries.reset();
+}
+
+// Gives the retry state of a stored cursor back to its first unread message.
+void turn_to_unread(store::CursorRow& row) {
+  if (row.on_redriven()) {
+    forget_head(row);
+    row.attempt_count = row.redrive->unread_attempts;
+    row.batch_retry_count = row.redrive->unread_retries;
+    if (row.attempt_count > 0) row.attempt_offset = row.committed + 1;
+    row.redrive = store::RedriveCursor{row.redrive->waiting};
+  }
+  if (row.redrive->waiting == 0) row.redrive.reset();
+}
+
+}  // namespace
+
+void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
+                   FunctionRef<bool(std::int64_t, std::string_view)> visit) {
+  view.scan(Keyspace::redriven, store::redriven_prefix(pid, group), store::redriven_key(pid, group, from),
+            [&](BytesView key, BytesView row) {
+              return visit(store::parse_redriven_key(key).value().offset, must(store::decode_bytes_row(row)));
+            });
+}
+
+void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row) {
+  std::optional<std::int64_t> lowest;
+  each_redriven(view, pid, group, 0, [&](std::int64_t offset, std::string_view) {
+    lowest = offset;
+    return false;
+  });
+  if (!lowest) {  // an operator has skipped the entry that added them
+    row.redrive->waiting = 0;
+    return turn_to_unread(row);
+  }
+  if (!row.on_redriven()) {
+    row.redrive->unread_attempts = row.attempt_offset == row.committed + 1 ? row.attempt_count : 0;
+    row.redrive->unread_retries = row.batch_retry_count;
+  }
+  if (std::exchange(row.redrive->head, *lowest) != *lowest) forget_head(row);
+  to_head_cursor(row);
+}
+
+void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
+  store::CursorRow& row = set.row;
+  if (!row.on_redriven()) return cycle.emit(std::move(set));
+  store::RedriveCursor& redrive = *row.redrive;
+  const std::int64_t next = row.committed + 1;
+  std::uint64_t passed = 0;
+  bool next_is_redriven = false;
+  each_redriven(cycle.view, set.pid, set.group, redrive.head, [&](std::int64_t offset, std::string_view) {
+    next_is_redriven = offset == next;
+    if (offset < next) ++passed;
+    return offset < next;
+  });
+  if (passed > 0) cycle.emit(RedrivenDelete{set.pid, set.group.str(), redrive.head, next - 1, set.queue_id});
+  redrive.waiting -= std::min(passed, redrive.waiting);
+  redrive.head = next;
+  redrive.batch_end = row.batch_end.value_or(-1);
+
+  const store::CursorRow stored = store::cursor_of(cycle.view, set.pid, set.group).value();
+  row.committed = stored.committed;
+  row.total_consumed = stored.total_consumed;
+  if (row.worker) row.batch_end = row.committed;
+  if (!next_is_redriven) turn_to_unread(row);
+  cycle.emit(std::move(set));
+}
+
+void forget_failures(Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
+                     FunctionRef<bool(std::int64_t)> completed) {
+  constexpr std::size_t kRowsMax = 10'000;   // one ack without a lease can pass a million messages
+  constexpr std::uint64_t kIdsPerRow = 128;  // what a deletion counts towards the command's limit on searches
+  const std::int64_t last = set.row.committed;
+  if (last <= before.committed || (!before.redrive && cycle.view.counters(queue.id).dead_letters == 0))
+    return;
+  // The cursor also passes what retention has removed and what conflation has left out.
+  const std::int64_t delivered =
+      before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
+  const std::int64_t first = before.lease_conflated ? last : std::max(before.committed + 1, delivered);
+  std::vector<Effect> deletions;
+  cycle.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(set.pid, set.group.view()),
+                  store::dlq_by_pos_key(set.pid, set.group.view(), first), [&](BytesView key, BytesView ids) {
+                    const std::int64_t offset = store::parse_dlq_by_pos_key(key).value().offset;
+                    if (offset <= last && completed(offset))
+                      for (const Uuid& id : must(store::decode_uuids_row(ids)))
+                        deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});
+                    return offset < last && deletions.size() < kRowsMax;
+                  });
+  if (before.redrive && !before.on_redriven()) {
+    std::uint64_t& waiting = set.row.redrive->waiting;
+    each_redriven(cycle.view, set.pid, set.group, first, [&](std::int64_t offset, std::string_view) {
+      if (offset <= last && completed(offset)) {
+        deletions.emplace_back(RedrivenDelete{set.pid, set.group.str(), offset, offset, queue.hash});
+        --waiting;
+      }
+      return offset < last && waiting > 0 && deletions.size() < kRowsMax;
+    });
+    turn_to_unread(set.row);
+  }
+  cycle.budget->add_searched_ids(deletions.size() * kIdsPerRow);
+  for (Effect& deletion : deletions) cycle.emit(std::move(deletion));
+}
+
+std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit) {
+  auto cursor = store::cursor_of(cycle.view, pid, group);
+  if (!cursor || !cursor->redrive || limit == 0) return 0;
+  std::size_t count = 0;
+  std::int64_t last = 0;
+  each_redriven(cycle.view, pid, group, 0, [&](std::int64_t offset, std::string_view) {
+    last = offset;
+    return ++count < limit;
+  });
+  std::uint64_t& waiting = cursor->redrive->waiting;
+  waiting -= count < limit ? waiting : std::min<std::uint64_t>(count, waiting);
+  turn_to_unread(*cursor);
+  const std::uint64_t queue = cycle.view.queue(cycle.view.partition(pid).value().queue)->hash;
+  cycle.emit(RedrivenDelete{pid, group.str(), 0, last, queue});
+  cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue});
+  return count;
+}
+
+}  // namespace queen::machine::detail

@@ -1,0 +1,38 @@
+// Delivers redriven messages (docs/internals/redrive.md). They are rows of `redriven`, and share the lease of
+// the group's cursor, so that a partition still has one holder.
+//
+// The rules of pop, ack and the controls work on a head cursor: one whose `committed` is just before the
+// message that is next, whether that is redriven or unread. So they need no second version.
+#pragma once
+
+#include "machine/model/retry_policy.h"
+#include "machine/plan/cycle.h"
+
+namespace queen::machine::detail {
+
+// The most redriven messages in one lease.
+inline constexpr std::uint64_t kRedrivenBatchMax = 1'000;
+
+// Makes a stored cursor, which must have `redrive` and no live lease, the head cursor of its lowest redriven
+// message.
+void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row);
+
+// Emits a head cursor in its stored form, and deletes the redriven messages that it has passed.
+void emit_head_cursor(Cycle& cycle, CursorSet&& set);
+
+// After a seek back, a group can complete a message that it failed before. This deletes its dead letters and
+// redriven rows of the delivered messages that `set` passes, so that no redrive repeats them. `before` and
+// `set.row` are head cursors; call it before emit_head_cursor(). `completed` excludes those that failed
+// again.
+void forget_failures(
+    Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
+    FunctionRef<bool(std::int64_t offset)> completed = [](std::int64_t) { return true; });
+
+// Visits the group's redriven messages from offset `from` on, in order, until `visit` returns false.
+void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
+                   FunctionRef<bool(std::int64_t offset, std::string_view transaction_id)> visit);
+
+// Deletes up to `limit` of the group's redriven messages, and ends a lease on them. Returns their number.
+std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit);
+
+}  // namespace queen::machine::detail

@@ -1,0 +1,62 @@
+<!-- What the producer sent, below `facts` about it. -->
+<script lang="ts">
+  import type { Content } from '../../api/messages';
+  import { base64Bytes, bytes, time } from '../../lib/format';
+  import Code from '../../ui/Code.svelte';
+  import Empty from '../../ui/Empty.svelte';
+  import Facts from '../../ui/Facts.svelte';
+  import Json from '../../ui/Json.svelte';
+  import Segments from '../../ui/Segments.svelte';
+
+  let { content, facts }: { content: Content; facts: Record<string, string> } = $props();
+
+  const FORMATS = {
+    Hex: (base64: string) =>
+      Array.from(decode(base64), (byte) => byte.toString(16).padStart(2, '0')).join(' '),
+    Text: (base64: string) => new TextDecoder().decode(decode(base64)),
+    Base64: (base64: string) => base64,
+  };
+  let format = $state<keyof typeof FORMATS>('Hex');
+
+  const { key, keyBase64, timestamp, headers, payload, payloadBase64, payloadAvailable } = $derived(content);
+
+  const decode = (base64: string) => Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0));
+
+  function textOrHex(text: string | null | undefined, base64: string | undefined) {
+    if (base64 !== undefined) return `${FORMATS.Hex(base64)} (hex)`;
+    return text === '' ? '(empty)' : text;
+  }
+</script>
+
+<Facts
+  facts={{
+    ...facts,
+    Key: textOrHex(key, keyBase64),
+    "Producer's time": timestamp === undefined ? undefined : time(timestamp),
+  }}
+/>
+{#if headers?.length}
+  <Code
+    label="Headers"
+    text={headers
+      .map(({ name, value, valueBase64 }) => `${name}: ${textOrHex(value, valueBase64) ?? '(null)'}`)
+      .join('\n')}
+  />
+{/if}
+{#if payloadAvailable === false}
+  <Empty title="The payload is not available">
+    It is damaged, too large, or encrypted with a key that this node lacks.
+  </Empty>
+{:else if payloadBase64 !== undefined}
+  <Code label="Payload, {bytes(base64Bytes(payloadBase64))}" text={FORMATS[format](payloadBase64)}>
+    {#snippet actions()}
+      <Segments
+        label="Format"
+        choices={Object.keys(FORMATS).map((name) => [name, name])}
+        bind:value={format}
+      />
+    {/snippet}
+  </Code>
+{:else}
+  <Json label="Payload" json={payload} />
+{/if}

@@ -1,0 +1,71 @@
+<script lang="ts">
+  import { deletePartition, getPartition } from '../../api/partitions';
+  import { bytes, count, plural } from '../../lib/format';
+  import { FAST_MS, poll } from '../../lib/poll.svelte';
+  import { href, route } from '../../lib/route.svelte';
+  import { session } from '../../lib/session.svelte';
+  import Alert from '../../ui/Alert.svelte';
+  import Empty from '../../ui/Empty.svelte';
+  import Loaded from '../../ui/Loaded.svelte';
+  import Page from '../../ui/Page.svelte';
+  import Stats from '../../ui/Stats.svelte';
+  import Messages from '../messages/Messages.svelte';
+  import DeleteMessages from '../queues/DeleteMessages.svelte';
+  import Pause from '../queues/Pause.svelte';
+  import Cursor from './Cursor.svelte';
+
+  let { queue, name }: { queue: string; name: string } = $props();
+
+  const group = $derived(route.param('group'));
+  const detail = poll((signal) => getPartition(signal, queue, name, group), FAST_MS);
+  const parent = $derived({ title: queue, href: href('queues', { queue, tab: 'partitions' }) });
+
+  async function remove(force: boolean) {
+    const deleted = name;
+    await deletePartition(queue, deleted, force);
+    route.go(parent.href);
+    return `Deleted ${deleted}.`;
+  }
+</script>
+
+<Page title={name} subtitle="A partition. Each group receives it in order, one consumer at a time." {parent}>
+  {#snippet actions()}
+    {#if group}<a href={route.with({ group: '' })}>Show all groups</a>{/if}
+    {#if detail.data?.messages.deadLetter}<a href={href('dead-letters', { queue })}>Dead letters</a>{/if}
+    {#if detail.data}<Pause {queue} partition={name} />{/if}
+    {#if detail.data && session.can.remove}
+      <DeleteMessages label="Delete partition" title="Delete {name}?" confirmWith={name} run={remove}>
+        <p>This deletes its messages, dead letters and group positions. It cannot be undone.</p>
+      </DeleteMessages>
+    {/if}
+  {/snippet}
+  <Loaded from={detail}>
+    {#snippet children(partition)}
+      {const { pending, processing, deadLetter, total } = $derived(partition.messages)}
+      <Stats
+        stats={[
+          { label: 'Pending', value: count(pending), note: `and ${count(processing)} leased` },
+          { label: 'Dead letters', value: count(deadLetter), tone: deadLetter > 0 && 'warn' },
+          {
+            label: 'Next offset',
+            value: count(partition.highWatermark),
+            note: `retained from ${count(partition.logStartOffset)}`,
+          },
+          { label: 'Retained', value: bytes(partition.retainedBytes), note: plural(total, 'message') },
+        ]}
+      />
+      {#each partition.groups as cursor (cursor.name)}
+        <Cursor {partition} {cursor} />
+      {:else}
+        <Empty title="No consumer groups">A group is created by its first pop.</Empty>
+      {/each}
+      {#if partition.groupsTruncated}
+        <Alert tone="warn">
+          Only {plural(partition.groups.length, 'group')} are shown. For another, add <code>&group=NAME</code> to
+          the address.
+        </Alert>
+      {/if}
+      <Messages {queue} partition={name} />
+    {/snippet}
+  </Loaded>
+</Page>
