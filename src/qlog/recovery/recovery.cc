@@ -180,8 +180,9 @@ class Recovery {
   Status prepare_root(const Directory& directory) {
     if (auto done = disk().make_dirs(root()); !done) return done;
     if (auto done = disk().sync_dir(parent_directory(root())); !done) return done;
+    // If this boot has written a truncation marker, that has replaced the leftover of an earlier attempt.
     for (const auto& path : directory.leftovers)
-      if (auto done = disk().remove_file(path); !done) return done;
+      if (auto done = disk().remove_file(path); !done && done.error().code != Errc::not_found) return done;
     for (const auto& path : directory.dead)
       if (auto done = sweep_dead(disk(), path); !done) return done;
     if (layout_is_new_)
