@@ -235,6 +235,39 @@ void draw_tenant_sinks(std::uint64_t seed, Size size, HistoryPlan& plan) {
 }
 
 // Plans a few pushes and pops, interrupted by a power loss.
+// Keeps several small entries in every stage of the pipeline, in different logs, through many crashes. Some
+// bugs show only if the crash falls between two particular writes or syncs, or just after a failed write.
+void make_pipelined(Rng& rng, HistoryPlan& plan) {
+  plan.messages.queues = {MessageQueuePlan{}};
+  plan.messages.queues.front().name = "q0";
+  plan.messages.queues.front().partitions = 8;
+  plan.messages.queues.front().consumers = 0;
+  plan.messages.producers = 8;
+  plan.messages.pushes = 30;
+  plan.messages.pause_us_max = 2 * kMsUs;
+  plan.node.weights = rng.next();
+  plan.stall_us_max = 20 * kMsUs;
+  broker::Settings& broker = plan.node.broker;
+  broker.timers.tick_us = kIdleTickUs;
+  broker.pipeline = 8;
+  broker.pipelined_bytes_min = 0;
+  broker.batch_commands_max = 1;
+  broker.logs.layout_if_new.shards = 0;
+  broker.logs.layout_if_new.lanes = 4;
+  broker.logs.segment_bytes = rng.pick<std::uint64_t>({2048, 65536});
+  plan.active_us = 3 * kSecondUs;
+  for (std::int64_t at_us = 30 * kMsUs; at_us < plan.active_us; at_us += 250 * kMsUs) {
+    if (rng.chance(25)) plan.faults.push_back({FaultKind::short_write, at_us, 1 + rng.below(6), 0, 0});
+    plan.faults.push_back(power_loss(rng, at_us, 30));
+  }
+  if (plan.seed % 32 < 16) return;
+  // The others overwrite keys, with their rows in the expiry index, while checkpoints are being collected.
+  plan.messages.producers = 2;
+  plan.state.keys = KvPlan{.clients = 4, .keys = 4, .calls = 60, .pause_us_max = 2 * kMsUs};
+  broker.durable_every_us = 10 * kMsUs;
+  plan.node.lmdb = true;  // so that the checkpoint is verified after every crash
+}
+
 void make_small(Rng& rng, HistoryPlan& plan) {
   plan.messages.producers = rng.pick({1, 2, 3});
   plan.messages.pushes = rng.pick({2, 3});
@@ -357,6 +390,10 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   out.messages = messages_plan(rng, size, out.encrypted);
   if (size == Size::small) {
     make_small(rng, out);
+    return out;
+  }
+  if (seed % 16 == 15) {
+    make_pipelined(rng, out);
     return out;
   }
   out.state = draw_state_plans(seed, small, out.encrypted);
