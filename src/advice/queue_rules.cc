@@ -90,6 +90,13 @@ void advise_on_consumers(const QueueFacts& queue, const std::string& group, cons
   const bool only_redriven = flow.backlog.messages > 0 && !flow.backlog.oldest_at;  // they have no age
   if (!age_us && !only_redriven) return;
   const std::string& name = queue.summary.name;
+  if (const std::string& partition = flow.backlog.oldest_partition;
+      age_us && queue.is_unreadable(group, partition))
+    return out.add(
+        {Rule::unreadable_message, Severity::failure, Subject{name, group, partition},
+         fmt::format("The next message of {} in {}/{} cannot be read", group_label(group), name, partition),
+         "It stops its partition until it is repaired or skipped. /health lists the damaged files.",
+         queenctl("partition describe", {name, partition})});
   const auto consumers = std::ranges::equal_range(queue.consumers, group, {}, &broker::ActiveConsumer::group);
   if (consumers.empty() && flow.leased_partitions == 0)
     return out.add(

@@ -4,6 +4,7 @@
 #include "api/routes/cluster.h"
 #include "api/routes/consumers.h"
 #include "broker/query/state/state_reads.h"
+#include "broker/query/stats/partition_report.h"
 
 namespace queen::advice {
 namespace {
@@ -32,11 +33,20 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
   AdviceList out{in.limit};
   if (in.queue) std::erase_if(lake->queues, [&](const MirrorFacts& one) { return one.name != *in.queue; });
   if (!in.queue || !lake->queues.empty()) advise_on_lake(*lake, out);
-  for (const auto& queue : request.broker().admin().resources().summaries(request.tenant, in.queue)) {
+  broker::Resources& resources = request.broker().admin().resources();
+  std::size_t heads_read = 0;
+  for (const auto& queue : resources.summaries(request.tenant, in.queue)) {
     const auto consumers =
         std::ranges::equal_range(active.consumers, queue.name, {}, &broker::ActiveConsumer::queue);
     const bool mirrored = std::ranges::binary_search(lake->queues, queue.name, {}, &MirrorFacts::name);
-    advise_on_queue({queue, consumers, mirrored, in.lag_seconds * kSecondUs, active.complete}, out);
+    const auto is_unreadable = [&](const std::string& group, const std::string& partition) {
+      if (++heads_read > in.limit) return false;
+      const auto report = resources.partition({request.tenant, queue.name, partition, group});
+      return report && !report->groups.empty() &&
+             report->groups.front().state == broker::DeliveryState::unreadable;
+    };
+    advise_on_queue({queue, consumers, mirrored, in.lag_seconds * kSecondUs, active.complete, is_unreadable},
+                    out);
   }
   co_return out;
 }

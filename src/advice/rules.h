@@ -16,8 +16,8 @@ namespace queen::advice {
 BOOST_DEFINE_ENUM_CLASS(Severity, failure, warning)
 BOOST_DEFINE_ENUM_CLASS(Rule, no_leader, node_unreachable, node_fault, node_disk, node_damaged, node_behind,
                         node_warning, even_voters, mixed_versions, lake_unavailable, lake_loss, lake_behind,
-                        lake_error, crashing_message, held_lease, failing_message, paused, no_consumer,
-                        slow_consumers, dead_letters)
+                        lake_error, unreadable_message, crashing_message, held_lease, failing_message, paused,
+                        no_consumer, slow_consumers, dead_letters)
 
 struct Subject {
   std::optional<std::string> queue{}, group{}, partition{};
@@ -60,6 +60,8 @@ struct QueueFacts {
   bool mirrored = false;                              // a sink copies it
   std::int64_t lag_us = 0;                            // a backlog of this age is reported
   bool consumers_complete = true;                     // see broker::ConsumerList
+  // Tells whether the head message is unreadable. It reads the log.
+  FunctionRef<bool(const std::string& group, const std::string& partition)> is_unreadable;
 };
 void advise_on_queue(const QueueFacts& queue, AdviceList& out);
 

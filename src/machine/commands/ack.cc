@@ -19,6 +19,8 @@ constexpr std::string_view kNoPayload =
     "the queue's options or the lease changed while the dead letter was prepared; repeat the acknowledgment";
 constexpr std::string_view kSearchTooLong =
     "the request names too many messages that are far from their cursors; send this one in a smaller request";
+constexpr std::string_view kTooManyFailures =
+    "it would complete more than 10000 dead letters of the group; acknowledge an earlier message first";
 constexpr std::string_view kNoError = "Retries exhausted";
 // Leases held longer than this are excluded from the autopilot's throughput estimate.
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
@@ -234,6 +236,10 @@ void ack_target(const AckContext& context, AckTarget& target) {
   if (const std::string_view error = check_dead_letters(context, target, settlement.dead_lettered);
       !error.empty())
     return context.fail(target.items, error);
+  if (!live && passes_too_many_failures(context.cycle, target.pid, target.group.name.view(),
+                                        std::max(target.cursor.committed + 1, target.partition.log_start),
+                                        settlement.cursor.committed))
+    return context.fail(target.items, kTooManyFailures);
   set_item_outcomes(context, target, offsets, settlement);
   if (live) sample_drain(context, target, settlement);
   write(context, target, resolved, settlement);

@@ -170,6 +170,19 @@ TEST_F(Redrive, DoesNotRepeatWhatTheGroupCompletedAfterASeek) {
   EXPECT_EQ(pop(), Range(3, 4));
 }
 
+TEST_F(Redrive, AnAckDeletesAllTheDeadLettersThatItPassesOrFails) {
+  std::vector<std::string> names;
+  for (int i = 6; i < 10'005; ++i) names.push_back(std::to_string(i));
+  node.push("p", names);
+  dead_letter(5, 10'000);
+  seek_to_start();
+  EXPECT_FALSE(ack(10'004).success);
+  EXPECT_EQ(node.dead_letters(), 10'005U);
+  EXPECT_TRUE(ack(4).success);
+  EXPECT_TRUE(ack(10'004).success);
+  EXPECT_EQ(node.dead_letters(), 0U);
+}
+
 TEST_F(Redrive, CompletionDeletesTheOtherDeadLetterOfAMessage) {
   seek_to_start();
   dead_letter(0, 1);

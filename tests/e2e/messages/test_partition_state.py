@@ -116,6 +116,7 @@ def test_a_damaged_head_is_reported_and_can_be_skipped(broker):
         file.write(b"X")
     assert broker.get("/api/v1/pop/queue/q", consumerGroup="g", subscriptionMode="all").status_code == 500
     damaged = group(broker)
+    assert [one["rule"] for one in broker.get("/api/v1/advice", lagSeconds=0).json()["advice"]] == ["unreadable_message"]
     assert broker.post("/api/v1/consumer-groups/g/queues/q/partitions/p/skip", {}).status_code == 200
     assert group(broker)["state"] == "ready" and pop(broker)["messages"][0]["transactionId"] == "m0"
     assert (damaged["state"], damaged["head"]["id"]) == ("unreadable", None)

@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <thread>
 
 #include "base/message_content.h"
 #include "broker/query/stats/partition_stats.h"
 #include "json/pointer.h"
+#include "machine/apply/apply.h"
 
 namespace queen::broker {
 
@@ -48,6 +50,7 @@ RequestResult<SearchPage> MessageSearch::run() {
       at_ = {Pid{at_.pid.value + 1}, 0, at_.until_us, at_.bytes_done + row->retained_bytes};
       row = next_partition();
     }
+    pace();
     if (must_stop()) break;
   }
   if (!row) return std::move(page_);
@@ -70,6 +73,7 @@ RequestResult<void> MessageSearch::begin() {
   const store::QueueCounters counters = state.counters(queue->id);
   scope_ = {queue->id, queue->hash, std::nullopt, counters.retained_bytes};
   at_.until_us = std::max(lease_now_us(state, clock_), counters.last_push_us) + 1;
+  first_applied_ = machine::applied_index(state);
   if (query_.cursor) at_ = *query_.cursor;
   if (!query_.partition) return {};
   scope_.only = state.find_partition(queue->id, *query_.partition);
@@ -102,6 +106,7 @@ RequestResult<void> MessageSearch::search_partition(const store::Partition& row)
   if (!first || !end) return RequestError{ErrorCode::internal, (first ? end : first).error().what};
   for (at_.offset = *first; at_.offset < *end;) {
     if (auto read = read_next(*end); !read) return read;
+    pace();
     if (at_.offset < *end && must_stop()) return {};
   }
   at_.offset = row.last_offset + 1;
@@ -176,6 +181,21 @@ bool MessageSearch::matches_value(const JsonValue& found) const {
   if (found.kind != JsonKind::number || !number_) return found.text == *query_.value;
   const auto number = machine::Decimal::parse(found.text);
   return number && machine::Decimal::compare(*number, *number_) == 0;
+}
+
+// Uses a third of a core once the node has written during the step. A low priority is not enough: a write
+// passes through several threads, and each wakes sooner on an idle core.
+void MessageSearch::pace() {
+  constexpr std::int64_t kTurnUs = 250, kSleepMaxUs = 5 * kMsUs;
+  const std::int64_t worked_us = clock_.mono_us() - turn_mono_us_;
+  if (worked_us < kTurnUs) return;
+  const auto has_written = [this] {
+    const auto store_lock = reads_.store().read_lock();
+    return machine::applied_index(reads_.store()) != first_applied_;
+  };
+  if (has_written())
+    std::this_thread::sleep_for(std::chrono::microseconds(std::min(2 * worked_us, kSleepMaxUs)));
+  turn_mono_us_ = clock_.mono_us();
 }
 
 bool MessageSearch::is_full() const {

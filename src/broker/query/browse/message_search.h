@@ -83,6 +83,7 @@ class MessageSearch {
   RequestResult<void> examine(Message message);
   bool matches_content(BytesView payload) const;
   bool matches_value(const JsonValue& found) const;
+  void pace();
   bool is_full() const;
   bool must_stop() const { return is_full() || clock_.mono_us() >= deadline_mono_us_; }
 
@@ -94,6 +95,8 @@ class MessageSearch {
   const std::int64_t deadline_mono_us_;
   const std::optional<Uuid> message_id_;
   const std::optional<machine::Decimal> number_;
+  EntryIndex first_applied_;
+  std::int64_t turn_mono_us_ = clock_.mono_us();  // the end of the last pace()
   Scope scope_;
   SearchCursor at_;
   SearchPage page_;

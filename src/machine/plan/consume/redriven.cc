@@ -76,9 +76,25 @@ void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   cycle.emit(std::move(set));
 }
 
+bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std::int64_t first,
+                              std::int64_t last) {
+  constexpr std::int64_t kRowsMax = 10'000;
+  if (last - first < kRowsMax) return false;
+  std::int64_t rows = 0;
+  const auto count = [&](std::int64_t offset, std::string_view) {
+    return offset <= last && ++rows <= kRowsMax;
+  };
+  cycle.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid, group),
+                  store::dlq_by_pos_key(pid, group, first), [&](BytesView key, BytesView ids) {
+                    return count(store::parse_dlq_by_pos_key(key).value().offset, ids);
+                  });
+  each_redriven(cycle.view, pid, group, first, count);
+  cycle.budget->add_searched_ids(static_cast<std::uint64_t>(rows));
+  return rows > kRowsMax;
+}
+
 void forget_failures(Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
                      FunctionRef<bool(std::int64_t)> completed) {
-  constexpr std::size_t kRowsMax = 10'000;   // one ack without a lease can pass a million messages
   constexpr std::uint64_t kIdsPerRow = 128;  // what a deletion counts towards the command's limit on searches
   const std::int64_t last = set.row.committed;
   if (last <= before.committed || (!before.redrive && cycle.view.counters(queue.id).dead_letters == 0))
@@ -94,7 +110,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
                     if (offset <= last && completed(offset))
                       for (const Uuid& id : must(store::decode_uuids_row(ids)))
                         deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});
-                    return offset < last && deletions.size() < kRowsMax;
+                    return offset < last;
                   });
   if (before.redrive && !before.on_redriven()) {
     std::uint64_t& waiting = set.row.redrive->waiting;
@@ -103,7 +119,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
         deletions.emplace_back(RedrivenDelete{set.pid, set.group.str(), offset, offset, queue.hash});
         --waiting;
       }
-      return offset < last && waiting > 0 && deletions.size() < kRowsMax;
+      return offset < last && waiting > 0;
     });
     turn_to_unread(set.row);
   }

@@ -28,6 +28,11 @@ void forget_failures(
     Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
     FunctionRef<bool(std::int64_t offset)> completed = [](std::int64_t) { return true; });
 
+// Tells whether forget_failures() would delete more rows at the offsets `first` to `last` than a lease can
+// cover. An ack without a lease must ask, because it can pass a million messages.
+bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std::int64_t first,
+                              std::int64_t last);
+
 // Visits the group's redriven messages from offset `from` on, in order, until `visit` returns false.
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
                    FunctionRef<bool(std::int64_t offset, std::string_view transaction_id)> visit);
