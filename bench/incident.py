@@ -5,11 +5,12 @@ Each round measures single pushes on a fixed schedule: alone, during a search, a
 
 import argparse
 import concurrent.futures
+import functools
+import http.client
 import json
 import pathlib
 import sys
 import urllib.parse
-import urllib.request
 
 import report
 import servers
@@ -19,10 +20,19 @@ BATCH = 1000
 PAYLOAD_BYTES = 1000
 
 
+@functools.cache
+def connection(port: int) -> http.client.HTTPConnection:
+    """Kept open, as by queenctl: this script shares the cores with the broker."""
+    return http.client.HTTPConnection("127.0.0.1", port)
+
+
 def call(server: servers.Server, path: str, body: dict | None = None, **query):
-    url = f"http://127.0.0.1:{server.port}/api/v1/{path}?{urllib.parse.urlencode(query)}"
-    with urllib.request.urlopen(url, None if body is None else json.dumps(body).encode()) as response:
-        return json.load(response)
+    client = connection(server.port)
+    client.request("GET" if body is None else "POST", f"/api/v1/{path}?{urllib.parse.urlencode(query)}", None if body is None else json.dumps(body).encode())
+    response = client.getresponse()
+    if response.status >= 300:
+        raise RuntimeError(f"{path}: {response.status} {response.read()!r}")
+    return json.load(response)
 
 
 def add_dead_letters(server: servers.Server, count: int) -> None:
@@ -80,7 +90,7 @@ def main() -> int:
     arguments.add_argument("--dead-letters", type=int, default=100_000)
     arguments.add_argument("--rate", type=int, default=1000, help="of the redrive, per second")
     arguments.add_argument("--rounds", type=int, default=5)
-    arguments.add_argument("--seconds", type=float, default=4, help="of each measurement")
+    arguments.add_argument("--seconds", type=float, default=20, help="of each measurement; the defaults redrive all dead letters")
     return report.run(arguments.parse_args(), measure, tables, goals)
 
 

@@ -13,7 +13,7 @@ namespace {
 using store::RedriveState;
 
 // A step redrives the dead letters of this much time, and may make up for being as late.
-constexpr std::int64_t kRedriveStepUs = 20 * kMsUs;
+constexpr std::int64_t kRedriveStepUs = 100 * kMsUs;  // each step is a sync that a push may wait for
 
 bool is_running(const RedriveOutcome& redrive) {
   return redrive.key.state == RedriveState::running;

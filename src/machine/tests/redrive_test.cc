@@ -198,7 +198,7 @@ TEST_F(Redrive, KeepsItsRateAndStopsWhenCancelled) {
   node.now += 60 * kSecond;  // idle time allows no burst
   const RedriveStepOutcome first = step(ids);
   EXPECT_EQ(first.taken, 1U);
-  EXPECT_EQ(first.wait_us, 480'000);
+  EXPECT_EQ(first.wait_us, 400'000);
   EXPECT_EQ(step(ids).taken, 0U);
   node.now += first.wait_us;
   EXPECT_EQ(step(ids).taken, 1U);  // the same one again
