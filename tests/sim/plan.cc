@@ -234,7 +234,6 @@ void draw_tenant_sinks(std::uint64_t seed, Size size, HistoryPlan& plan) {
   plan.active_us = std::max(plan.active_us, kSecondUs);
 }
 
-// Plans a few pushes and pops, interrupted by a power loss.
 // Keeps several small entries in every stage of the pipeline, in different logs, through many crashes. Some
 // bugs show only if the crash falls between two particular writes or syncs, or just after a failed write.
 void make_pipelined(Rng& rng, HistoryPlan& plan) {
@@ -268,6 +267,7 @@ void make_pipelined(Rng& rng, HistoryPlan& plan) {
   plan.node.lmdb = true;  // so that the checkpoint is verified after every crash
 }
 
+// Plans a few pushes and pops, interrupted by a power loss.
 void make_small(Rng& rng, HistoryPlan& plan) {
   plan.messages.producers = rng.pick({1, 2, 3});
   plan.messages.pushes = rng.pick({2, 3});
