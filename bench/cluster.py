@@ -20,7 +20,7 @@ import tempfile
 import threading
 import time
 
-import kafka
+import apache_kafka
 import servers
 from push import PAYLOAD, load
 
@@ -39,8 +39,8 @@ def push_one(port: int) -> bool:
 
 
 class Cluster:
-    def __init__(self, work: pathlib.Path):
-        self.work = work
+    def __init__(self, work: pathlib.Path, settings_by_node: dict[int, dict] | None = None):
+        self.work, self.settings_by_node = work, settings_by_node or {}
         self.ports = {node: servers.free_port() for node in (1, 2, 3)}
         self.raft_ports = {node: servers.free_port() for node in self.ports}
         self.nodes: dict[int, servers.Server] = {}
@@ -60,7 +60,7 @@ class Cluster:
             directory = self.work / f"node{node}"
             environment = servers.queen_environment(self.ports[node], directory, QUEEN_RAFT_REPLICATOR="raft", QUEEN_RAFT_NODE_ID=str(node),
                                                     QUEEN_RAFT_PEERS=peers, QUEEN_RAFT_LISTEN=f"127.0.0.1:{self.raft_ports[node]}")
-            process = subprocess.Popen([servers.queen_binary], env=environment, stdout=subprocess.DEVNULL)
+            process = subprocess.Popen([servers.queen_binary], env=environment | self.settings_by_node.get(node, {}), stdout=subprocess.DEVNULL)
             self.nodes[node] = servers.Server(process, self.ports[node], directory)
         for port in self.ports.values():
             servers.wait_until(lambda port: servers.healthy(port) and push_one(port), port)
@@ -147,7 +147,7 @@ def main() -> int:
             rates = {"One node": push_rate(server.port, options.seconds)}
         rates["Three nodes, through the leader"] = cluster_rate(work, True, options.seconds)
         rates["Three nodes, through a follower"] = cluster_rate(work, False, options.seconds)
-        rates["Kafka, three brokers"] = kafka.push_rate(work, CONNECTIONS, BATCH, PAYLOAD, options.seconds)
+        rates["Kafka, three brokers"] = apache_kafka.push_rate(work, CONNECTIONS, BATCH, PAYLOAD, options.seconds)
         for name, rate in rates.items():
             print(f"  {name:34}{rate:>10,.0f} messages/s")
         healthy_mib, stalled_mib = (leader_memory_mib(work, stall, options.seconds) for stall in (False, True))

@@ -1,102 +1,139 @@
-"""Runs Kafka: three brokers measured with Kafka's own ProducerPerformance, or one broker measured with kafka/Load.java."""
+"""`scripts/bench kafka`: Kafka's own performance tools against Queen's Kafka port and against Kafka, in the same rounds.
 
+One idempotent producer with acks=all and otherwise default settings writes JSON records of 256 bytes to 16 partitions, and a
+consumer then reads them. On a keyed topic, a producer and share consumers run together, like workload d of `scripts/bench peers`.
+A rate covers the whole run of a tool. The first round warms up the JVMs and does not count.
+"""
+
+import argparse
 import contextlib
-import json
 import pathlib
-import random
 import re
-import shutil
-import string
+import secrets
 import subprocess
+import sys
 import time
 
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+
+import apache_kafka
+import peers
+import report
 import servers
+from cluster import Cluster
 
-JAVA = ["java", "-Xmx1g", "-cp", str(servers.ROOT / ".toolchain/kafka/*")]
-CLUSTER_ID = "cXVlZW4tYmVuY2htYXJrcw"
-
-
-def tool(name: str, *arguments) -> str:
-    done = subprocess.run([*JAVA, name, *map(str, arguments)], capture_output=True, text=True)
-    if done.returncode != 0:
-        raise SystemExit(f"{name} failed: {done.stdout} {done.stderr}")
-    return done.stdout
+PARTITIONS, KEYS, SHARE_CONSUMERS = 16, 100_000, 4
+SIZES = {"one": 1, "three": 3}
+LISTENER = {"QUEEN_KAFKA_EMBEDDED": "true", "QUEEN_KAFKA_PORT": "0", "QUEEN_KAFKA_GROUP_INITIAL_DELAY_MS": "0"}
 
 
-@contextlib.contextmanager
-def cluster(work: pathlib.Path, size: int):
-    """Yields the brokers' addresses and processes. Each process is both a broker and a controller."""
-    ports = {node: (servers.free_port(), servers.free_port()) for node in range(1, size + 1)}
-    voters = ",".join(f"{node}@127.0.0.1:{controller}" for node, (_, controller) in ports.items())
-    processes = []
-    try:
-        for node, (broker, controller) in ports.items():
-            settings = work / f"kafka{node}.properties"
-            settings.write_text("\n".join([
-                "process.roles=broker,controller", f"node.id={node}", f"controller.quorum.voters={voters}",
-                f"listeners=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}",
-                "controller.listener.names=CONTROLLER", f"log.dirs={work}/kafka/{node}", f"offsets.topic.replication.factor={size}"]))
-            tool("kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", settings)
-            processes.append(subprocess.Popen([*JAVA, "-Xms1g", "-XX:+UseG1GC", "kafka.Kafka", settings], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-        for broker, _ in ports.values():
-            servers.wait_until(servers.listens, broker, seconds=120)
-        yield ",".join(f"127.0.0.1:{broker}" for broker, _ in ports.values()), processes
-    finally:
-        for process in processes:
-            process.kill()
-            process.wait()
-        shutil.rmtree(work / "kafka", ignore_errors=True)
+class Target:
+    """The brokers of one system, and the tools that load them."""
 
+    def __init__(self, tools: subprocess.Popen, work: pathlib.Path, address: str, processes: list[subprocess.Popen]):
+        self.tools, self.work, self.address = tools, work, address
+        self.brokers = [servers.Server(process, 0, work) for process in processes]
+        self.admin = AdminClient({"bootstrap.servers": address, "log_level": 0})
+        servers.wait_until(lambda _: len(self.admin.list_topics(timeout=60).brokers) == len(processes), 0)
 
-def write_payloads(path: pathlib.Path, size: int) -> None:
-    """The same shape as the payloads of message_load."""
-    generator = random.Random(1)
-    with path.open("w") as out:
-        for n in range(1600):
-            record = {"device": f"meter-{n:05}", "kwh": n % 977 + 0.25, "state": "ok", "trace": ""}
-            record["trace"] = "".join(generator.choices(string.digits + string.ascii_lowercase,
-                                                        k=size - len(json.dumps(record, separators=(",", ":")))))
-            print(json.dumps(record, separators=(",", ":")), file=out)
+    def topic(self, partitions: int, config: dict) -> str:
+        name = secrets.token_hex(4)
+        self.admin.create_topics([NewTopic(name, partitions, len(self.brokers), config=config)])[name].result()
+        time.sleep(1)  # Kafka responds before the partitions have leaders
+        return name
 
+    def producer(self, options: str = "") -> str:
+        return f"ProducerPerformance {options} --throughput -1 --payload-file {self.work}/payloads --command-property acks=all enable.idempotence=true"
 
-class Client:
-    """A running kafka/Load.java."""
+    def run(self, topic: str, records: int, *commands: str) -> dict:
+        def sample() -> list[float]:
+            return [time.monotonic(), sum(broker.cpu_seconds() for broker in self.brokers), servers.Server(self.tools, 0, self.work).cpu_seconds()]
 
-    def __init__(self, process: subprocess.Popen):
-        self.process = process
-
-    def load(self, topic: str, **options) -> dict:
-        """Takes the options of message_load, and `flush`."""
-        print(f"topic={topic}", *(f"{name}={value}" for name, value in options.items()), file=self.process.stdin, flush=True)
-        for line in self.process.stdout:
-            if line.startswith("{"):
-                return json.loads(line)
-        raise SystemExit("the Kafka load generator failed")
+        before, common = sample(), f"--bootstrap-server {self.address} --topic {topic} --num-records {records}"
+        print(*" & ".join(f"{command} {common}" for command in commands).split(), file=self.tools.stdin, flush=True)
+        output = ""
+        while (line := self.tools.stdout.readline()) not in ("done\n", ""):
+            output += line
+        seconds, server_cpu, client_cpu = (after - start for after, start in zip(sample(), before))
+        if not line or len(re.findall(rf"^{records} records sent|, {records}, ", output, re.M)) < len(commands):
+            raise SystemExit(f"a tool has not handled {records} records:\n{output}")
+        return {"per_s": round(records / seconds), "cpu_us": round(1e6 * server_cpu / records, 2), "client_cpu_us": round(1e6 * client_cpu / records, 2)}
 
 
 @contextlib.contextmanager
-def broker_and_client(work: pathlib.Path):
-    write_payloads(work / "payloads", 256)
-    with cluster(work, 1) as (address, (broker,)):
-        command = [*JAVA, "-XX:+UseParallelGC", "-Xms1g", servers.ROOT / "bench/kafka/Load.java", address, str(broker.pid), work / "payloads"]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-            yield Client(process)
+def queen_target(tools: subprocess.Popen, work: pathlib.Path, size: int):
+    port = servers.free_port()
+    first = {**LISTENER, "QUEEN_KAFKA_PORT": str(port)}
+    with servers.queen(work, **first) if size == 1 else Cluster(work, {1: first, 2: LISTENER, 3: LISTENER}) as running:
+        yield Target(tools, work, f"127.0.0.1:{port}", [node.process for node in ([running] if size == 1 else running.nodes.values())])
 
 
-def push_rate(work: pathlib.Path, partitions: int, batch: int, payload: int, seconds: float) -> float:
-    """Messages per second after a warm-up, with batches of `batch` messages. The producer is not limited to one batch per partition."""
-    write_payloads(work / "payloads", payload)
-    with cluster(work, 3) as (address, _):
-        time.sleep(2)  # the brokers listen before they have registered with the controller
-        tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", address, "--create", "--topic", "bench", "--partitions", partitions,
-             "--replication-factor", 3, "--config", "min.insync.replicas=2", "--config", "flush.messages=1")
+def numbered_rounds(options: argparse.Namespace, tools: subprocess.Popen, work: pathlib.Path, size: int):
+    """Yields the round, the workload, the system and the result."""
+    with apache_kafka.cluster(work, size) as running, queen_target(tools, work, size) as queen:
+        kafka, majority = Target(tools, work, *running), {"min.insync.replicas": str(size // 2 + 1)}
+        systems = [("queen", queen, {}), ("kafka-flush", kafka, {**majority, "flush.messages": "1"}), ("kafka", kafka, majority)]
+        for number in range(options.rounds + 1):
+            for system, target, config in systems[::-1 if number % 2 else 1]:
+                topic = target.topic(PARTITIONS, config)
+                yield number, "produce", system, target.run(topic, options.records, target.producer())
+                yield number, "consume", system, target.run(topic, options.records, "ConsumerPerformance --command-property fetch.max.wait.ms=20")
+                target.admin.delete_topics([topic])[topic].result()
 
-        def produce(warm_up: int, records: int) -> float:
-            output = tool("org.apache.kafka.tools.ProducerPerformance", "--bootstrap-server", address, "--topic", "bench",
-                          "--num-records", warm_up + records, "--warmup-records", warm_up, "--throughput", -1,
-                          "--payload-file", work / "payloads", "--command-property", "acks=all", "linger.ms=5",
-                          f"batch.size={batch * (payload + 12)}")
-            return float(re.findall(r"([\d.]+) records/sec", output)[-1])
 
-        estimate = produce(100_000, 200_000)  # also lets the brokers compile their hot paths
-        return produce(int(estimate * 5), int(estimate * seconds))
+def keyed_rounds(options: argparse.Namespace, tools: subprocess.Popen, work: pathlib.Path):
+    with queen_target(tools, work, 1) as queen:
+        topic = queen.topic(1, {"queen.partitioning": "key"})
+        earliest = ConfigEntry("share.auto.offset.reset", "earliest", incremental_operation=AlterConfigOpType.SET)
+        group = ConfigResource("group", "workers", incremental_configs=[earliest])
+        queen.admin.incremental_alter_configs([group])[group].result()
+        commands = (queen.producer(f"--key-distribution random --record-key-range {KEYS}"),
+                    f"ShareConsumerPerformance --group workers --timeout 600000 --threads {SHARE_CONSUMERS} --command-property fetch.max.wait.ms=20")
+        (work / "http").mkdir()
+        for number in range(options.rounds + 1):
+            yield number, "produce and consume", "queen", queen.run(topic, options.records // 2, *commands)
+            with servers.queen(work / "http") as server:
+                http = peers.load(server, "queen", warm_up=1, seconds=3, **peers.WORKLOADS["d"])
+            yield number, "produce and consume", "http", {"per_s": http["messages_per_s"], **{
+                field: round(1e6 * http[cores] / http["messages_per_s"], 2) for field, cores in (("cpu_us", "server_cores"), ("client_cpu_us", "generator_cores"))}}
+
+
+def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
+    apache_kafka.write_payloads(work / "payloads", 256)
+    command, runs = [*apache_kafka.JAVA, "-XX:+UseParallelGC", "-Xms1g", servers.ROOT / "bench/kafka/Tools.java"], {}
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as tools:
+        for part in options.only:
+            rounds = numbered_rounds(options, tools, work, SIZES[part]) if part in SIZES else keyed_rounds(options, tools, work)
+            for number, workload, system, result in rounds:
+                name = f"{dict(one='One node', three='Three nodes', keyed='Keyed topic')[part]}, {workload}"
+                print(f"round {number} {name}, {system}: {result}", flush=True)
+                if number > 0:
+                    runs.setdefault(name, {}).setdefault(system, []).append(result)
+    return {"runs": runs}
+
+
+def goals(results: dict) -> list[report.Goal]:
+    limits = [("per_s", "kafka-flush", ">=", 1.5), ("per_s", "kafka", ">=", 0.8), ("per_s", "http", ">=", 0.7),
+              ("cpu_us", "kafka-flush", "<=", 1), ("cpu_us", "kafka", "<=", 1)]
+    return [report.Goal.ratio(f"{name}, {'records/s' if field == 'per_s' else 'server CPU'} against {report.NAMES[other]}",
+                              report.median(systems["queen"], field), report.median(systems[other], field), relation, limit)
+            for name, systems in results["runs"].items() if "produce" in name for field, other, relation, limit in limits if other in systems]
+
+
+def tables(results: dict) -> dict[str, str]:
+    rows = [[f"{name}: {report.NAMES[system]}", *(report.number(report.median(rounds, field)) for field in ("per_s", "cpu_us", "client_cpu_us"))]
+            for name, systems in results["runs"].items() for system, rounds in systems.items()]
+    return {"kafka-rates": report.table(["Median", "Records/s", "Server CPU, µs/record", "Client CPU, µs/record"], rows),
+            "kafka-goals": report.goal_table(goals(results))}
+
+
+def main() -> int:
+    arguments = report.parser(__doc__)
+    arguments.add_argument("--only", type=report.names_from([*SIZES, "keyed"]), default=[*SIZES, "keyed"], help="of one, three and keyed")
+    arguments.add_argument("--rounds", type=int, default=3)
+    arguments.add_argument("--records", type=int, default=2_000_000, help="in each run, and half as many on the keyed topic")
+    return report.run(arguments.parse_args(), measure, tables, goals)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -12,12 +12,13 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 
 import dedup
+import kafka
 import peers
 import report
 import scaling
 from servers import ROOT
 
-BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup}
+BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup, "kafka": kafka}
 PAGE = ROOT / "docs/performance.md"
 # The background is transparent. This grey and these colours have enough contrast with both white and black.
 GREY = "#7d8590"

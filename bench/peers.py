@@ -16,7 +16,7 @@ import tempfile
 from collections.abc import Callable
 
 import costs
-import kafka
+import apache_kafka
 import report
 import servers
 import state
@@ -118,7 +118,7 @@ def million_measurements(options: argparse.Namespace, work: pathlib.Path):
         yield out
 
 
-def measurements_of(workload: str, options: argparse.Namespace, work: pathlib.Path, client: kafka.Client | None) -> dict[str, Callable]:
+def measurements_of(workload: str, options: argparse.Namespace, work: pathlib.Path, client: apache_kafka.Client | None) -> dict[str, Callable]:
     """By system, a function that measures the workload once."""
     if workload in STATE_WORKLOADS:
         own, baseline = STATE_WORKLOADS[workload]
@@ -141,7 +141,7 @@ def warm_kafka(options: argparse.Namespace, work: pathlib.Path):
     if not workloads or not any(peer.startswith("kafka") for peer in options.peers):
         yield None
         return
-    with kafka.broker_and_client(work) as client:
+    with apache_kafka.broker_and_client(work) as client:
         for workload in workloads:
             result = client.load(workload, flush=False, warm_up=0, seconds=options.kafka_warm_up, window=WINDOW, **WORKLOADS[workload])
             print(f"warm-up {workload} kafka: {result}", flush=True)

@@ -16,7 +16,7 @@ from collections.abc import Callable
 import servers
 
 NAMES = {"queen": "Queen", "cluster": "Queen, three nodes", "redis": "Redis", "kafka-flush": "Kafka, flush.messages=1",
-         "kafka": "Kafka, no flush", "baseline": "Queen, baseline"}
+         "kafka": "Kafka, no flush", "baseline": "Queen, baseline", "http": "HTTP workload d"}
 STEAL_MAX = 0.05  # the share of CPU time lost to the hypervisor above which a run gets a warning
 
 

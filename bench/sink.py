@@ -12,8 +12,6 @@ The S3 server verifies signatures and shares this machine's CPU.
 """
 
 import argparse
-import http.client
-import json
 import os
 import pathlib
 import re
@@ -24,58 +22,17 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 
-import boto3
-from botocore.config import Config
-
+import sink_maintenance
 from push import load
-from servers import BUILD, ROOT, check_goals, run_program
+from report import names_from
+from servers import BUILD, check_goals, run_program
+from sink_support import PUSH, Store, committed, metric, payloads_of, push_texts, wait_for
 from storage import MIB, Node, push_partitions
 
-PUSH = 500  # messages per push; they share a timestamp
+PARTS = ("mirroring", "windows", "compaction", "history")
 # Format, codec and number of typed columns.
 KINDS = (("jsonl", "zstd", 0), ("jsonl", "gzip", 0), ("jsonl", "none", 0), ("parquet", "zstd", 0), ("parquet", "snappy", 0), ("parquet", "zstd", 5))
-
-
-class Store:
-    """An S3 server with one bucket."""
-
-    def __init__(self, kind: str):
-        self.process = subprocess.Popen([sys.executable, ROOT / "scripts/s3_server.py", "lake", "--kind", kind],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.about = json.loads(self.process.stdout.readline())
-
-    def close(self) -> None:
-        self.process.stdin.close()
-        self.process.wait(30)
-
-    def settings(self, prefix: str, **more: str) -> dict[str, str]:
-        return {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": "*", "QUEEN_S3_ENDPOINT": self.about["endpoint"],
-                "QUEEN_S3_REGION": "us-east-1", "QUEEN_S3_PATH_STYLE": "true", "QUEEN_S3_BUCKET": "lake", "QUEEN_S3_START": "earliest",
-                "QUEEN_S3_ACCESS_KEY": self.about["accessKey"], "QUEEN_S3_SECRET_KEY": self.about["secretKey"],
-                "QUEEN_S3_PREFIX": prefix, "QUEEN_S3_SAFE_GUARD_MS": "500", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "500", **more}
-
-    def object_bytes(self, prefix: str) -> list[int]:
-        client = boto3.client("s3", endpoint_url=self.about["endpoint"], region_name="us-east-1", aws_access_key_id=self.about["accessKey"],
-                              aws_secret_access_key=self.about["secretKey"], config=Config(s3={"addressing_style": "path"}))
-        pages = client.get_paginator("list_objects_v2").paginate(Bucket="lake", Prefix=f"{prefix}/tenant=")
-        return [item["Size"] for page in pages for item in page.get("Contents", [])]
-
-
-def get(node: Node, path: str) -> str:
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.port}{path}", timeout=30) as response:
-        return response.read().decode()
-
-
-def committed(node: Node) -> int:
-    """Records in committed windows, of all queues."""
-    sinks = json.loads(get(node, "/status"))["s3"]["sinks"]
-    return sum(queue.get("records") or 0 for sink in sinks for queue in sink["queues"])
-
-
-def fetch_calls(node: Node) -> int:
-    return sum(int(float(value)) for value in re.findall(r"^queen_s3_fetch_calls_total\{.*\} (\S+)$", get(node, "/metrics/prometheus"), re.M))
 
 
 def cpu_seconds(node: Node) -> tuple[float, float]:
@@ -89,17 +46,9 @@ def cpu_seconds(node: Node) -> tuple[float, float]:
     return sink, total
 
 
-def wait_for(what: str, ready, timeout: float = 600) -> None:
-    deadline = time.monotonic() + timeout
-    while not ready():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"{what} did not happen in {timeout:.0f} s")
-        time.sleep(0.1)
-
-
 def encoders(work: pathlib.Path, rounds: int) -> dict:
     text = work / "records.jsonl"
-    results = {kind: run_program("lake_bench", *kind[:2], 300_000, rounds, columns=kind[2], text_file=text) for kind in KINDS}
+    results = {kind: run_program("lake_bench", *kind[:2], 300_000, rounds, columns=kind[2]) for kind in KINDS}
     peer = subprocess.run(["zstd", "-b3", "-i2", text], capture_output=True, text=True, check=True)
     peer_line = [line for line in re.split(r"[\r\n]", peer.stdout + peer.stderr) if line.count("MB/s") == 2][-1].split(":", 1)[1]
     print(f"\nEncoders: {results[KINDS[0]]['records']:,} records, {results[KINDS[0]]['text_bytes'] / MIB:.0f} MiB of JSONL")
@@ -119,21 +68,6 @@ def table_growth() -> float:
         print(f"  at window {at['window']:>6,}: {at['bytes_per_commit']:,} bytes and {at['cpu_ms_per_commit']:.1f} ms of CPU per commit; "
               f"{at['manifests']} manifests; a new owner reads {at['restore_bytes']:,} bytes")
     return result["old"]["bytes_per_commit"] / result["young"]["bytes_per_commit"]
-
-
-def push_texts(node: Node, text: pathlib.Path, records: int) -> None:
-    """Pushes the payloads in `text` repeatedly. One pass is far longer than any compression window."""
-    payloads = [line.split(',"payload":', 1)[1][:-2] for line in open(text)]
-    connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=120)
-    for begin in range(0, records, PUSH):
-        items = ",".join(f'{{"queue":"readings","partition":"device-{begin // PUSH % 50:04}","payload":{payloads[i % len(payloads)]}}}'
-                         for i in range(begin, begin + PUSH))
-        connection.request("POST", "/api/v1/push", '{"items":[' + items + "]}", {"Content-Type": "application/json"})
-        response = connection.getresponse()
-        body = response.read()
-        if response.status != 201:
-            raise SystemExit(f"a push returned {response.status}: {body[:200]}")
-    connection.close()
 
 
 def push_backlog(directory: pathlib.Path, text: pathlib.Path, records: int) -> dict:
@@ -182,11 +116,11 @@ def idle(work: pathlib.Path, store: Store, seconds: float) -> int:
     try:
         push_partitions(node, 0, 10_000)
         wait_for("exporting 10,000 partitions", lambda: committed(node) == 10_000)
-        before = fetch_calls(node)
+        before = metric(node, "queen_s3_fetch_calls_total")
         if before == 0:
             raise SystemExit("queen_s3_fetch_calls_total counts nothing")
         time.sleep(seconds)
-        return fetch_calls(node) - before
+        return metric(node, "queen_s3_fetch_calls_total") - before
     finally:
         node.stop(signal.SIGTERM)
         shutil.rmtree(directory)
@@ -229,41 +163,23 @@ def show_backlog(file_format: str, records: int, result: dict) -> None:
           f"(anonymous {result['RssAnon'] / MIB:.0f}, mapped files {result['RssFile'] / MIB:.0f})")
 
 
-def main() -> int:
-    arguments = argparse.ArgumentParser()
-    arguments.add_argument("--seconds", type=float, default=8, help="duration of each latency run")
-    arguments.add_argument("--records", type=int, default=2_000_000, help="size of the backlog")
-    arguments.add_argument("--memory-mb", type=int, default=128)
-    arguments.add_argument("--target-mb", type=int, default=64)
-    arguments.add_argument("--idle-seconds", type=float, default=60)
-    arguments.add_argument("--rounds", type=int, default=9)
-    arguments.add_argument("--store", choices=("minio", "moto"), default="minio")
-    arguments.add_argument("--check", action="store_true", help="exit 1 when a goal is missed")
-    options = arguments.parse_args()
-    print(__doc__)
-    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
-    store = Store(options.store)
-    try:
-        print(f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: {options.store}")
-        ratios = encoders(work, options.rounds)
-        growth = table_growth()
-        directory = work / "backlog"
-        records = options.records // PUSH * PUSH
-        idle_memory = push_backlog(directory, work / "records.jsonl", records)
-        print(f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; idle "
-              f"{idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous {idle_memory['RssAnon'] / MIB:.0f})")
-        limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb)}
-        exported = {}
-        for file_format in ("jsonl", "parquet"):
-            exported[file_format] = backlog(store, records, file_format, limits, directory, idle_memory)
-            show_backlog(file_format, records, exported[file_format])
-        reads = idle(work, store, options.idle_seconds)
-        print(f"\n10,000 idle partitions: {reads} reads of the log in {options.idle_seconds:.0f} s")
-        ratio = latency(work, store, options.seconds)
-    finally:
-        store.close()
-        shutil.rmtree(work, ignore_errors=True)
-    goals = [
+def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> list:
+    ratios = encoders(work, options.rounds)
+    growth = table_growth()
+    directory = work / "backlog"
+    records = options.records // PUSH * PUSH
+    idle_memory = push_backlog(directory, work / "records.jsonl", records)
+    print(f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; idle "
+          f"{idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous {idle_memory['RssAnon'] / MIB:.0f})")
+    limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb)}
+    exported = {}
+    for file_format in ("jsonl", "parquet"):
+        exported[file_format] = backlog(store, records, file_format, limits, directory, idle_memory)
+        show_backlog(file_format, records, exported[file_format])
+    reads = idle(work, store, options.idle_seconds)
+    print(f"\n10,000 idle partitions: {reads} reads of the log in {options.idle_seconds:.0f} s")
+    ratio = latency(work, store, options.seconds)
+    return [
         ("JSONL zstd over the codec's own rate", ratios[("jsonl", "zstd", 0)], ">=", 0.7),
         ("Parquet zstd over the codec's own rate", ratios[("parquet", "zstd", 0)], ">=", 0.8),
         ("Parquet zstd with five typed columns over the codec's own rate", ratios[("parquet", "zstd", 5)], ">=", 0.6),
@@ -273,6 +189,37 @@ def main() -> int:
         ("reads of idle partitions", reads, "<=", 0),
         ("p99 with the sink over without", ratio, "<=", 1.3),
     ]
+
+
+def main() -> int:
+    arguments = argparse.ArgumentParser()
+    arguments.add_argument("--seconds", type=float, default=8, help="duration of each latency run")
+    arguments.add_argument("--records", type=int, default=2_000_000, help="size of the backlog")
+    arguments.add_argument("--memory-mb", type=int, default=128)
+    arguments.add_argument("--target-mb", type=int, default=64)
+    arguments.add_argument("--idle-seconds", type=float, default=60)
+    arguments.add_argument("--rounds", type=int, default=9)
+    arguments.add_argument("--windows", type=int, default=2000)
+    arguments.add_argument("--entities", type=int, default=100_000)
+    arguments.add_argument("--only", type=names_from(PARTS), default=PARTS, help=",".join(PARTS))
+    arguments.add_argument("--store", choices=("minio", "moto"), default="minio")
+    arguments.add_argument("--check", action="store_true", help="exit 1 when a goal is missed")
+    options = arguments.parse_args()
+    print(__doc__ + sink_maintenance.__doc__)
+    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
+    store = Store(options.store)
+    try:
+        print(f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: {options.store}")
+        text = work / "records.jsonl"
+        run_program("lake_bench", "jsonl", "none", 300_000, 1, text_file=text)
+        parts = {"mirroring": lambda: mirroring(work, store, options),
+                 "windows": lambda: sink_maintenance.small_windows(work, store, payloads_of(text), options.windows),
+                 "compaction": lambda: sink_maintenance.compaction(work, store, text, options.records // PUSH * PUSH),
+                 "history": lambda: sink_maintenance.history(work, store, payloads_of(text), options.entities)}
+        goals = [goal for name in options.only for goal in parts[name]()]
+    finally:
+        store.close()
+        shutil.rmtree(work, ignore_errors=True)
     missed = check_goals(goals)
     return 1 if missed and options.check else 0
 

@@ -14,7 +14,7 @@ LAYERS = [  # from the lowest
     ("machine", "replica", "auth", "iceberg", "ephemeral"),
     ("broker",),
     ("api", "sink"),
-    ("proxy", "ops", "dashboard", "catalog", "advice"),
+    ("proxy", "ops", "dashboard", "catalog", "advice", "kafka"),
     ("app", "cli"),
 ]
 LAYER = {module: number for number, modules in enumerate(LAYERS) for module in modules}

@@ -14,6 +14,6 @@ COPY --from=build /opt/queen /opt/queen
 ENV PATH=/opt/queen/bin:$PATH
 USER 10001:10001
 VOLUME /var/lib/queen
-EXPOSE 6632 7400
+EXPOSE 6632 7400 9092
 HEALTHCHECK --interval=10s --start-period=60s CMD ["queenctl", "ping"]
 ENTRYPOINT ["queen"]

@@ -6,6 +6,7 @@ x-environment: &environment
   QUEEN_RAFT_REPLICATOR: raft
   QUEEN_RAFT_PEERS: 1=queen-1:7400/queen-1:6632,2=queen-2:7400/queen-2:6632,3=queen-3:7400/queen-3:6632
   QUEEN_RAFT_TOKEN: ${QUEEN_RAFT_TOKEN:?set it to the output of openssl rand -hex 32}
+  QUEEN_KAFKA_EMBEDDED: "true"  # for clients on the host, whose addresses the nodes advertise
   QUEEN_S3_EMBEDDED: "true"
   QUEEN_S3_QUEUES: "*"
   QUEEN_S3_START: new
@@ -33,18 +34,18 @@ x-node: &node
 services:
   queen-1:
     <<: *node
-    environment: {<<: *environment, QUEEN_RAFT_NODE_ID: "1"}
-    ports: ["127.0.0.1:6632:6632"]
+    environment: {<<: *environment, QUEEN_RAFT_NODE_ID: "1", QUEEN_KAFKA_ADVERTISED_ADDR: "127.0.0.1:9092"}
+    ports: ["127.0.0.1:6632:6632", "127.0.0.1:9092:9092"]
     volumes: ["queen-1:/var/lib/queen"]
   queen-2:
     <<: *node
-    environment: {<<: *environment, QUEEN_RAFT_NODE_ID: "2"}
-    ports: ["127.0.0.1:6633:6632"]
+    environment: {<<: *environment, QUEEN_RAFT_NODE_ID: "2", QUEEN_KAFKA_ADVERTISED_ADDR: "127.0.0.1:9093"}
+    ports: ["127.0.0.1:6633:6632", "127.0.0.1:9093:9092"]
     volumes: ["queen-2:/var/lib/queen"]
   queen-3:
     <<: *node
-    environment: {<<: *environment, QUEEN_RAFT_NODE_ID: "3"}
-    ports: ["127.0.0.1:6634:6632"]
+    environment: {<<: *environment, QUEEN_RAFT_NODE_ID: "3", QUEEN_KAFKA_ADVERTISED_ADDR: "127.0.0.1:9094"}
+    ports: ["127.0.0.1:6634:6632", "127.0.0.1:9094:9092"]
     volumes: ["queen-3:/var/lib/queen"]
 
   minio:

@@ -1,13 +1,14 @@
+# What the Kafka listener shares. The simulator links it without the routes.
+queen_add_module(api_common deadlines.cc names.cc request_policy.cc)
+target_link_libraries(queen_api_common PUBLIC queen_broker queen_json)
+
 queen_add_module(api
   api.cc
-  deadlines.cc
   dispatch.cc
   errors.cc
   ignored_input.cc
-  names.cc
   openapi.cc
   request.cc
-  request_policy.cc
   scan_queue.cc
   settings.cc
   routes/ack.cc
@@ -21,6 +22,7 @@ queen_add_module(api
   routes/controls.cc
   routes/dead_letters.cc
   routes/ephemeral.cc
+  routes/erasures.cc
   routes/fetch.cc
   routes/groups.cc
   routes/kv.cc
@@ -37,7 +39,7 @@ queen_add_module(api
   routes/traces.cc
   routes/transaction.cc)
 target_link_libraries(queen_api
-  PUBLIC queen_auth queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_wire)
+  PUBLIC queen_api_common queen_auth queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_wire)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(api

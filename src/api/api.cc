@@ -20,6 +20,7 @@ namespace queen::api {
   ROW(configure, "queues")           \
   ROW(queue, "queues")               \
   ROW(control, "controls")           \
+  ROW(erasure, "controls")           \
   ROW(dead_letter, "dead letters")   \
   ROW(redrive, "dead letters")       \
   ROW(trace, "traces")               \

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "api/errors.h"
 #include "base/text.h"
 
 namespace queen::api {
@@ -39,11 +38,11 @@ std::string quoted_excerpt(std::string_view text) {
 }
 
 RequestResult<JsonValue> body_value(std::string_view body) {
-  if (!is_utf8(body)) return bad_body("the body is not UTF-8");
+  if (!is_utf8(body)) return RequestError{ErrorCode::bad_body, "the body is not UTF-8"};
   JsonScanner scanner(body);
   JsonValue value;
   if (!scanner.value(value) || !scanner.done())
-    return bad_body("the body is not JSON, or nested deeper than 1024");
+    return RequestError{ErrorCode::bad_body, "the body is not JSON, or nested deeper than 1024"};
   return value;
 }
 
@@ -54,7 +53,7 @@ RequestResult<JsonFields> body_fields(std::string_view body) {
   // The scanner has limited the depth of each field, but the limit includes the object.
   if (is_object && !may_be_too_deep(body)) return fields;
   if (const auto value = body_value(body); !value) return value.error();
-  if (!is_object) return bad_body("the body must be an object");
+  if (!is_object) return RequestError{ErrorCode::bad_body, "the body must be an object"};
   return fields;
 }
 

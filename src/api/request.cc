@@ -55,12 +55,7 @@ std::optional<RequestError> Request::check_path_names() const {
 }
 
 std::string Request::producer() const {
-  constexpr std::size_t kBytesMax = 255;
-  if (!http.principal) return {};
-  std::string subject = to_valid_utf8(http.principal->subject);
-  if (subject.size() > kBytesMax) subject.resize(kBytesMax);
-  while (!is_utf8(subject)) subject.pop_back();  // the limit may have split a character
-  return subject;
+  return producer_of(http.principal.get());
 }
 
 void Request::report(const IgnoredInput& ignored) {
@@ -202,6 +197,14 @@ bool binding::accept_body(Request& request, const wire::Shape& shape, void* out)
 void binding::Finish::operator()(RequestResult<http::Response> result) const {
   if (result && result->status == 200) result->status = request->route.doc.status;
   request->responder.send(result ? *std::move(result) : request->render_error(result.error()));
+}
+
+std::optional<RequestError> check_unread_body(const Request& request) {
+  if (request.route.input.body != nullptr) return std::nullopt;
+  if (const auto fields = body_fields(request.http.body))
+    for (const std::string_view name : fields->names())
+      return bad_request("this route takes no body; remove the field " + quoted_excerpt(name));
+  return std::nullopt;
 }
 
 }  // namespace queen::api

@@ -129,4 +129,7 @@ template <class T>
   return read_body(body, wire::kShape<T, wire::Use::read>, &out);
 }
 
+// Refuses the fields of a body on a route that reads none, because they may be meant to narrow the change.
+std::optional<RequestError> check_unread_body(const Request& request);
+
 }  // namespace queen::api

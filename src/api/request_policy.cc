@@ -1,6 +1,8 @@
 #include "api/request_policy.h"
 
+#include "base/text.h"
 #include "broker/pipeline/growth.h"
+#include "json/reader.h"
 #include "machine/model/sink_keys.h"
 
 namespace queen::api {
@@ -73,6 +75,26 @@ void RequestSummary::add(const machine::ConfigureCommand& configure) {
   for (const char* option : {"retentionSeconds", "completedRetentionSeconds"})
     if (const auto given = configure.integers.find(option); given != configure.integers.end())
       retention_seconds = std::max(retention_seconds, given->second.value_or(0));
+}
+
+RequestError error_of_rejection(const http::Response& rejection) {
+  JsonScanner scanner(rejection.body);
+  JsonFields fields;
+  if (!fields.read(scanner)) return {};
+  const auto text = [&](std::string_view name) {
+    const JsonValue* value = fields.find(name);
+    return (value != nullptr ? string_of(*value) : std::nullopt).value_or("unknown");
+  };
+  return {error_code_named(text("code")), text("error")};
+}
+
+std::string producer_of(const http::Principal* principal) {
+  constexpr std::size_t kBytesMax = 255;
+  if (principal == nullptr) return {};
+  std::string subject = to_valid_utf8(principal->subject);
+  if (subject.size() > kBytesMax) subject.resize(kBytesMax);
+  while (!is_utf8(subject)) subject.pop_back();  // the limit may have split a character
+  return subject;
 }
 
 void truncate_errors(machine::AckCommand& ack) {

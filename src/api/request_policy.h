@@ -63,6 +63,11 @@ struct RequestPolicy : http::Principal {
   std::optional<std::uint64_t> queues_max;
 };
 
+// Returns the code and the text of a policy's rejection, for a protocol other than HTTP.
+RequestError error_of_rejection(const http::Response& rejection);
+// Returns the authenticated sender as at most 255 bytes of UTF-8. Empty if `principal` is null.
+std::string producer_of(const http::Principal* principal);
+
 // Cuts each error text to 4 KiB. Dead letters store the text, and a policy never rejects an ack.
 void truncate_errors(machine::AckCommand& ack);
 

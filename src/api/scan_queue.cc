@@ -27,7 +27,7 @@ void ScanQueue::post(std::string tenant, const http::Responder& client, UniqueFu
 
 // Each scan is posted by itself, behind those of the other tenants.
 void ScanQueue::run_next(std::string tenant, std::shared_ptr<Line> line) {
-  threads_.post([self = shared_from_this(), tenant = std::move(tenant), line = std::move(line)] {
+  threads_.post_for(tenant, [self = shared_from_this(), tenant, line = std::move(line)] {
     std::unique_lock lock(self->mutex_);
     if (line->empty()) return void(self->lines_.erase(tenant));
     Scan scan = std::move(line->front());

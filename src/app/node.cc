@@ -10,6 +10,7 @@
 #include "app/node.h"
 #include "base/async/pool.h"
 #include "broker/encryption_keys.h"
+#include "broker/history/history.h"
 #include "broker/settings.h"
 #include "catalog/catalog.h"
 #include "dashboard/dashboard.h"
@@ -17,6 +18,7 @@
 #include "s3/object_store.h"
 #include "s3/request_limiter.h"
 #include "sink/broker_adapter.h"
+#include "sink/history/reader.h"
 
 namespace queen::app {
 namespace {
@@ -72,10 +74,13 @@ Node::~Node() {
   if (proxy_) proxy_->stop();
   if (proxy_server_) proxy_server_->stop();
   if (server_) server_->stop();
+  if (kafka_.server) kafka_.server->stop();
+  if (kafka_.executor) kafka_.executor->stop();
 }
 
 Status Node::start(std::function<void()> request_stop) {
   if (auto status = listen(); !status) return status;
+  if (auto status = listen_for_kafka(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
   if (auto status = open_brokers(std::move(request_stop)); !status) return status;
   if (auto status = start_proxy(); !status) return status;
@@ -89,6 +94,7 @@ Status Node::start(std::function<void()> request_stop) {
 Status Node::listen() {
   const auto starting = ops::starting_routes([this] { return progress_.load(); });
   const bool has_proxy_port = settings_.proxy && settings_.proxy->port;
+  if (settings_.kafka) settings_.http.connections_max /= 2;  // its listener gets as many
   http::ServerSettings listener = settings_.http;
   // The shares are fixed, so that tenants cannot use up the connections of the operator's port.
   if (has_proxy_port) listener.connections_max /= 4;
@@ -172,6 +178,9 @@ void Node::start_sink() {
   }
   sink_ = sink::make_sink(*settings_.sink, std::move(parts), *sink_executor_, random_, log,
                           std::string(kVersion));
+  lake_executor_ = std::make_unique<ThreadExecutor>("queen-lake", clock_);
+  lake_reader_ = sink::make_lake_reader(*sink_, *lake_executor_, node.read_cache_bytes);
+  for (broker::Broker* one : brokers_.all()) one->queries().history()->attach(*lake_reader_);
   sink_->start();
   // The sink's rows must precede every client write in the log, or a crash could keep a queue and lose them.
   if (settings_.sink->environment) registered->wait_for_us(kSinkRegistrationWaitUs);
@@ -200,6 +209,54 @@ void Node::watch_heap() {
                              [this] { watch_heap(); });
 }
 
+// Where tenants have API keys, there is no anonymous access.
+api::Authenticator Node::authenticator() {
+  if (!proxy_ && !security_.verifies_tokens()) return nullptr;
+  return [this](std::string credential, auth::Permission permission) {
+    const bool is_key =
+        proxy_ && (credential.starts_with(auth::kApiKeyPrefix) || !security_.verifies_tokens());
+    return is_key ? proxy_->admit(std::move(credential), permission)
+                  : security_.admit(std::move(credential), permission);
+  };
+}
+
+// Connections are closed until the node has recovered, so that clients try another.
+Status Node::listen_for_kafka() {
+  if (!settings_.kafka) return {};
+  kafka_.executor = std::make_unique<ThreadExecutor>("queen-kafka", clock_);
+  http::ServerSettings listener = settings_.http;
+  listener.port = settings_.kafka->port;
+  const auto connect = [this](auto&&... arguments) {
+    return kafka_.ready ? kafka_.service->connect(arguments...) : nullptr;
+  };
+  auto server =
+      server_->listen_for_frames(listener, Logger(log_sink_, "kafka"), {"kafka", *kafka_.executor, connect});
+  if (!server) return Error{server.error().code, "QUEEN_KAFKA_PORT: " + server.error().what};
+  kafka_.server = std::move(*server);
+  settings_.kafka->port = listener.port = kafka_.server->port();
+  if (!settings_.proxy) security_.warn_if_open(listener);
+  return {};
+}
+
+void Node::serve_kafka(const api::RaftGroups& groups) {
+  if (!settings_.kafka) return;
+  Logger log(log_sink_, "kafka");
+  kafka_.service = kafka::Service::make({.brokers = groups.brokers,
+                                         .executor = *kafka_.executor,
+                                         .random = random_,
+                                         .log = log,
+                                         .settings = *settings_.kafka,
+                                         .group_of = groups.group_of,
+                                         .authenticator = authenticator(),
+                                         .user_names_tenant = settings_.api.tenancy_header,
+                                         .cipher = settings_.cipher.get(),
+                                         .responses = settings_.api.responses,
+                                         .request_bytes_max = settings_.http.body_bytes_max,
+                                         .parsers = parsers_.get()});
+  kafka_.ready = true;
+  log.info("listening", {{"port", kafka_.server->port()}});
+}
+
 void Node::serve() {
   heap_executor_ = std::make_unique<ThreadExecutor>("queen-heap", clock_);
   heap_executor_->post([this] { watch_heap(); });
@@ -221,8 +278,9 @@ void Node::serve() {
   extensions.metrics = [this] {
     return ops::ephemeral_metrics(api_.ephemeral, settings_.api.ephemeral.node_bytes_max,
                                   settings_.broker.metrics.series_max) +
-           (sink_ ? sink_->metrics_text() : std::string()) +
-           (proxy_ ? proxy_->metrics_text() : std::string());
+           (sink_ ? sink_->metrics_text() + lake_reader_->metrics_text() : std::string()) +
+           (proxy_ ? proxy_->metrics_text() : std::string()) +
+           (kafka_.service ? kafka_.service->metrics_text() : std::string());
   };
   extensions.warnings = [this](auto& warnings) {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
@@ -233,6 +291,7 @@ void Node::serve() {
   if (serves_broker_routes())
     security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name);
   broker_routes_ = std::move(routes);
+  serve_kafka(groups);
   if (proxy_) {
     http::Server& listener = proxy_server_ ? *proxy_server_ : *server_;
     listener.set_routes(proxy_->make_routes(broker_routes_, settings_.security.browser));
@@ -268,12 +327,15 @@ void Node::stop() {
   }
   if (proxy_) proxy_->stop();
   if (proxy_server_) proxy_server_->stop();
+  if (kafka_.server) kafka_.server->stop();
   server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();
   backups_->stop();
   brokers_.stop();
+  if (lake_executor_) lake_executor_->stop();  // after the brokers, whose threads may wait for it
   sink_.reset();
   api_timers_->stop();
+  if (kafka_.executor) kafka_.executor->stop();
   shutdown_.info("stopped", {{"ms", (clock_.mono_us() - signal_at) / 1000}});
 }
 
@@ -293,15 +355,14 @@ void Node::hand_over_ephemeral(std::int64_t grace_us) {
 
 // Completes long polls immediately, sends outstanding responses and closes the connections.
 void Node::drain_http(std::int64_t grace_us) {
-  const auto drained = std::make_shared<Event>();  // the server may call back after the wait has ended
-  const auto proxy_drained = std::make_shared<Event>();
+  std::vector<std::shared_ptr<Event>> drained;  // a server may call back after the wait has ended
   const std::int64_t deadline_us = clock_.mono_us() + grace_us + 1'000'000;
-  server_->drain(grace_us, [drained] { drained->set(); });
-  if (proxy_server_) proxy_server_->drain(grace_us, [proxy_drained] { proxy_drained->set(); });
+  for (http::Server* server : {server_.get(), proxy_server_.get(), kafka_.server.get()})
+    if (server != nullptr)
+      server->drain(grace_us, [event = drained.emplace_back(std::make_shared<Event>())] { event->set(); });
   brokers_.drain();
   api_.release_pops();
-  drained->wait_for_us(deadline_us - clock_.mono_us());
-  if (proxy_server_) proxy_drained->wait_for_us(deadline_us - clock_.mono_us());
+  for (const auto& event : drained) event->wait_for_us(deadline_us - clock_.mono_us());
 }
 
 }  // namespace queen::app

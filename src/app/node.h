@@ -15,7 +15,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "broker/backup/backups.h"
+#include "broker/history/lake_reader.h"
 #include "disk/disk.h"
+#include "kafka/service.h"
 #include "proxy/proxy.h"
 #include "sink/sink.h"
 
@@ -40,6 +42,9 @@ class Node {
   void start_sink();
   void start_backups();
   void serve();
+  Status listen_for_kafka();
+  void serve_kafka(const api::RaftGroups& groups);
+  api::Authenticator authenticator();
   bool serves_broker_routes() const { return !settings_.proxy || settings_.proxy->port; }
   void resign();
   void hand_over_ephemeral(std::int64_t grace_us);
@@ -61,9 +66,10 @@ class Node {
   std::unique_ptr<sink::BrokerPort> sink_rows_port_;
   std::unique_ptr<sink::ControlPlanePort> sink_rows_;  // the sinks of the proxy's tenants
   std::unique_ptr<http::Server> proxy_server_;         // null unless the proxy has a port of its own
-  std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, heap_executor_;
+  std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, lake_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
-  std::unique_ptr<broker::Backups> backups_;  // destroyed after the brokers, whose threads call it
+  std::unique_ptr<broker::Backups> backups_;         // destroyed after the brokers, whose threads call it
+  std::unique_ptr<broker::LakeReader> lake_reader_;  // likewise
   Brokers brokers_{settings_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
@@ -72,6 +78,12 @@ class Node {
   std::shared_ptr<const auth::RouteTable> broker_routes_;
   std::unique_ptr<http::Server> server_;
   api::ApiHandle api_;
+  struct Kafka {  // all null unless it is enabled
+    std::unique_ptr<ThreadExecutor> executor;
+    std::unique_ptr<http::Server> server;
+    std::unique_ptr<kafka::Service> service;
+    std::atomic<bool> ready = false;  // set after `service`
+  } kafka_;
 };
 
 // The product version, set by the build.

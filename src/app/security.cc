@@ -44,6 +44,22 @@ void Security::start_verifier(const auth::JwtSettings& jwt) {
   verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_);
 }
 
+Task<RequestResult<api::Grant>> Security::admit(std::string token, auth::Permission permission) const {
+  auto verified = verifier_->verify(token);
+  if (!verified && verified.error().code == Errc::not_found) {
+    co_await completion<void>([this](Completer<void> done) { jwks_->refresh(std::move(done)); });
+    verified = verifier_->verify(token);
+  }
+  if (!verified) co_return RequestError{ErrorCode::unauthorized, verified.error().what};
+  const auth::Identity& identity = **verified;
+  if (!identity.roles.allow(permission.access))
+    co_return RequestError{ErrorCode::forbidden, "the roles of the token do not allow this request"};
+  api::Grant grant{*verified, "token:" + identity.subject};
+  if (const auto seconds = identity.lifetime.expires)
+    grant.expires_wall_us = static_cast<std::int64_t>(std::min(*seconds * 1e6, 1e18));
+  co_return grant;
+}
+
 std::optional<std::string> Security::jwks_warning() const {
   if (!jwks_ || !jwks_->current()->keys.empty()) return std::nullopt;
   return "the node has no key from JWT_JWKS_URL, so the tokens of that issuer get 401";

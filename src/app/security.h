@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "api/grant.h"
 #include "auth/identity_routes.h"
 #include "auth/settings.h"
 #include "base/clock.h"
@@ -24,6 +25,9 @@ class Security {
   void warn_if_open(const http::ServerSettings& listener) const;
   // Adds the identity routes, sets the guard and starts to fetch the JWKS. Call at most once.
   void protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id);
+  // For another listener, after protect(). admit() requires verifies_tokens(); see api::Authenticator.
+  bool verifies_tokens() const { return verifier_ != nullptr; }
+  Task<RequestResult<api::Grant>> admit(std::string token, auth::Permission permission) const;
   // Returns a warning for /health while the JWKS has no key. Thread-safe after protect().
   std::optional<std::string> jwks_warning() const;
   // Cancels the fetch of the JWKS and releases the requests that wait for it. Call before the server stops.

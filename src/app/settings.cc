@@ -286,6 +286,9 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
   read_encryption_keys(in, out);
   read_access(in, out);
   read_sink(in, host.cores, out);
+  out.kafka = kafka::read_settings(in);
+  if (out.kafka && out.api.node_id.value > kafka::kBrokerIdMax)
+    in.reject(in["QUEEN_RAFT_NODE_ID"], "must be at most {} for Kafka clients", kafka::kBrokerIdMax);
   read_fault_injection(in, out);
   if (auto status = in.finish(); !status) return std::move(status).error();
   out.api.effective = config::shareable_values(in);

@@ -15,6 +15,7 @@
 #include "config/reader.h"
 #include "crypto/payload_cipher.h"
 #include "http/server.h"
+#include "kafka/settings.h"
 #include "peer/tcp_transport.h"
 #include "proxy/settings.h"
 #include "sink/config/settings.h"
@@ -39,6 +40,7 @@ struct NodeSettings {
   std::unique_ptr<crypto::PayloadCipher> cipher;  // null without a key; `api` and `broker` borrow it
   std::optional<sink::SinkSettings> sink;         // set if QUEEN_S3_EMBEDDED is on
   std::optional<proxy::Settings> proxy;           // set if QUEEN_PROXY_EMBEDDED is on
+  std::optional<kafka::Settings> kafka;           // set if QUEEN_KAFKA_EMBEDDED is on
   std::string ca_file;                            // SSL_CERT_FILE: extra CA certificates for the S3 client
   std::uint64_t descriptors_max = 1024;           // RLIMIT_NOFILE
   std::int64_t backup_idle_us = 2 * kMinuteUs;

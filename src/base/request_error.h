@@ -85,7 +85,10 @@ namespace queen {
   ROW(queue_not_mirrored, 404, 0)                                                    \
   ROW(columns_conflict, 409, 0)                                                      \
   ROW(lake_not_parquet, 409, 0)                                                      \
+  ROW(lake_not_maintained, 409, 0)                                                   \
+  ROW(table_conflict, 409, 0)                                                        \
   ROW(not_mirrored_yet, 409, 0)                                                      \
+  ROW(lake_range_lost, 410, 0)                                                       \
   ROW(lake_unavailable, 503, 1)                                                      \
   /* The proxy. */                                                                   \
   ROW(invalid, 400, 0)                                                               \

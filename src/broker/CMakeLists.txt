@@ -23,6 +23,9 @@ queen_add_module(broker
   dedup/id_run.cc
   dedup/row_evictor.cc
   dedup/run_chain.cc
+  history/cold_lake.cc
+  history/history.cc
+  history/replay_order.cc
   leader/leader_tasks.cc
   leader/redrive_runner.cc
   leader/retention_scanner.cc
@@ -31,6 +34,7 @@ queen_add_module(broker
   locks/lock_protocol.cc
   maintenance/checkpointer.cc
   maintenance/compactor.cc
+  maintenance/eraser.cc
   maintenance/log_scrub.cc
   maintenance/maintenance.cc
   maintenance/release_tracker.cc
@@ -61,6 +65,7 @@ queen_add_module(broker
   query/append_index.cc
   query/browse/dead_letters.cc
   query/browse/error_signature.cc
+  query/browse/lake_messages.cc
   query/browse/message_reads.cc
   query/browse/message_search.cc
   query/browse/traces.cc
@@ -71,10 +76,13 @@ queen_add_module(broker
   query/payload_decryptor.cc
   query/queries.cc
   query/reads.cc
+  query/state/erasure_reads.cc
   query/state/kv_reads.cc
+  query/state/offset_reads.cc
   query/state/state_reads.cc
   query/state/streams_reads.cc
   query/state/timer_reads.cc
+  query/state/topic_reads.cc
   query/stats/group_reads.cc
   query/stats/partition_report.cc
   query/stats/partition_stats.cc

@@ -16,7 +16,8 @@ enum class PeerService : std::uint8_t {
   lake_status = 3,
   throughput = 8,
   consumers = 9,
-  group_lag = 10
+  group_lag = 10,
+  kafka_address = 11
 };
 
 // Thread-safe; no call blocks.

@@ -40,6 +40,7 @@ struct Health {
   Claims claims;
   std::uint64_t recent_message_bytes = 0;
   ScrubStats store_scrub;
+  std::uint64_t erasures_running = 0;
   std::uint64_t retention_rounds = 0;                         // rounds that started with no backlog
   std::string stopped_cause;                                  // set once the node accepts no more writes
   std::vector<std::pair<std::string, std::string>> warnings;  // (code, text)

@@ -10,6 +10,7 @@
 #include "broker/consume/consumers.h"
 #include "broker/consume/pop_flow.h"
 #include "broker/encryption_keys.h"
+#include "broker/history/cold_lake.h"
 #include "broker/leader/leader_tasks.h"
 #include "broker/maintenance/maintenance.h"
 #include "broker/metrics/request_metrics.h"
@@ -18,6 +19,7 @@
 #include "broker/query/browse/dead_letters.h"
 #include "broker/query/browse/traces.h"
 #include "broker/query/queries.h"
+#include "broker/query/state/topic_reads.h"
 #include "broker/query/stats/group_reads.h"
 #include "broker/query/stats/queue_reads.h"
 
@@ -47,13 +49,16 @@ class Node final : public Broker, WriteService, AdminService {
               disk,
               clock,
               random,
-              log},
-        pipeline_(node_,
-                  {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
-                   {[this](const machine::Entry& entry) { before_apply(entry); },
-                    [this](const machine::Applied& applied) { on_applied(applied); },
-                    [this](std::span<const qlog::MessageToWrite> records) { pops_.on_appended(records); }},
-                   [this](bool leading) { on_leadership(leading); }}),
+              log,
+              &lake_},
+        pipeline_(node_, {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
+                          {[this](const machine::Entry& entry) { before_apply(entry); },
+                           [this](const machine::Applied& applied) { on_applied(applied); },
+                           [this](std::span<const qlog::MessageToWrite> records) {
+                             pops_.on_appended(records);
+                             queries_.wake_partitions(records);
+                           }},
+                          [this](bool leading) { on_leadership(leading); }}),
         metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
                   [this] { return gauges(); }, [this] { return pops_.parked(); },
                   [this] { return pipeline_.watermark().closed(); },
@@ -96,6 +101,7 @@ class Node final : public Broker, WriteService, AdminService {
     node_.threads.metrics->stop();
     maintenance_.stop();
     node_.threads.retention->stop();
+    lake_admins_.stop();
     pipeline_.stop();
     metrics_.finish();
     pipeline_.close();
@@ -139,6 +145,10 @@ class Node final : public Broker, WriteService, AdminService {
   Health health() override;
   SnapshotSource* snapshots() override { return &snapshots_; }
   void post(UniqueFunction<void()> work) override { node_.threads.admin_readers->post(std::move(work)); }
+  void post_for(const std::string& tenant, UniqueFunction<void()> work) override {
+    if (history_.serves(tenant)) return lake_admins_.post(std::move(work));
+    post(std::move(work));
+  }
 
  private:
   OutcomeTask ack(machine::Command command) {
@@ -154,6 +164,18 @@ class Node final : public Broker, WriteService, AdminService {
     co_return result;
   }
 
+  OutcomeTask produce(machine::Command command) {
+    const std::string tenant = command.tenant;
+    if (auto* body = std::get_if<machine::ProducerCommand>(&command.body)) {
+      body->bytes_max = node_.settings.entry_bytes_max;
+      if (body->step == machine::ProducerCommand::Step::commit)
+        if (const auto row = TopicReads(queries_.state(), tenant).transactor(body->transactional_id))
+          body->commit_bytes = row->staged.bytes;
+    }
+    auto result = co_await submitter_.run_once(std::move(command));
+    counts_.produced(tenant, result);
+    co_return result;
+  }
   OutcomeTask unblock_counted(machine::Command command) {
     auto result = co_await unblock(submitter_, reads_, command);
     if (failure_of(result) || !std::get<machine::UnblockOutcome>(result->body).dlq_id) co_return result;
@@ -198,13 +220,15 @@ class Node final : public Broker, WriteService, AdminService {
 
   NodeResources owned_;
   const NodeContext node_;
+  History history_{node_.store};
+  ColdLake lake_{node_, history_};
   Consumers consumers_{node_.store, node_.clock};
   Pipeline pipeline_;
   NodeMetrics metrics_;
   const Submitter& submitter_ = pipeline_.submitter();
   RequestMetrics counts_{metrics_, node_.store, node_.clock};
-  Reads reads_{node_.store, node_.logs, node_.clock, node_.settings.cipher};
-  Queries queries_{submitter_, reads_.decryptor()};
+  Reads reads_{node_.store, node_.logs, node_.clock, node_.settings.cipher, &history_};
+  Queries queries_{submitter_, reads_.decryptor(), history_};
   AckFlow acks_{submitter_, reads_};
   PopFlow pops_{submitter_, acks_, reads_, [this] { return pipeline_.log_time_offset_us(); }};
   LeaderTasks leader_;
@@ -214,6 +238,7 @@ class Node final : public Broker, WriteService, AdminService {
   DeadLetters dead_letters_{node_.store, node_.settings.cipher, &reads_};
   Traces traces_{node_.store};
   SnapshotSource snapshots_{node_, pipeline_};
+  ThreadPool lake_admins_{"queen-admin-l", History::kWaitingThreadsMax};
   std::atomic<bool> stopped_{false}, draining_{false};
 };
 
@@ -222,9 +247,12 @@ OutcomeTask Node::submit(machine::Command command) {
   const auto& body = command.body;
   if (holds_alternative<AckCommand>(body) || holds_alternative<TransactionCommand>(body))
     return ack(std::move(command));
+  if (holds_alternative<ProduceCommand>(body) || holds_alternative<ProducerCommand>(body))
+    return produce(std::move(command));
   if (holds_alternative<DeadLetterDeleteCommand>(body))
     return delete_dead_letters(submitter_, std::move(command));
   if (holds_alternative<PurgeCommand>(body)) return purge(submitter_, std::move(command));
+  if (holds_alternative<EraseCommand>(body)) return erase_entity(submitter_, std::move(command));
   if (holds_alternative<UnblockCommand>(body)) return unblock_counted(std::move(command));
   if (holds_alternative<TenantPurgeCommand>(body)) return purge_tenant(submitter_, std::move(command));
   const std::uint64_t bytes = holds_alternative<PushCommand>(body) ? 0 : estimated_bytes(command);
@@ -250,6 +278,7 @@ Health Node::health() {
   out.expired_leases = pops_.expired_leases();
   out.retention_holds = leader_.retention_holds();
   out.retention_rounds = leader_.retention_rounds();
+  out.erasures_running = maintenance_.erasures_running();
   out.damaged = node_.logs.damaged_files();
   out.apply_failure = sequencer.applier().failure();
   out.skipped = sequencer.applier().skipped();

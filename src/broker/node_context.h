@@ -10,6 +10,8 @@
 
 namespace queen::broker {
 
+class ColdLake;
+
 struct NodeThreads {
   static constexpr std::size_t kReaders = 4, kAdminReaders = 2;
 
@@ -44,6 +46,7 @@ struct NodeContext {
   Clock& clock;
   Random& random;
   Logger log;
+  ColdLake* lake = nullptr;  // null only in tests of single parts
 };
 
 }  // namespace queen::broker

@@ -11,6 +11,7 @@
 
 namespace queen::broker {
 
+class History;
 class StateReads;
 
 struct FetchEntry {
@@ -25,6 +26,10 @@ struct FetchEntryResponse {
   Messages messages;
   std::uint64_t high_watermark = 0, log_start = 0;
   std::optional<Uuid> partition_id = {};  // empty if the partition does not exist
+  // For History::fetch(). The first two are set if the queue is read beyond retention.
+  std::optional<std::uint64_t> first_readable = {};  // no lower offset can be read
+  bool in_lake = false;  // the offset is out of the log's range, but not below that
+  std::optional<RequestError> lake_error = {};
 };
 
 struct OffsetEntry {
@@ -37,6 +42,7 @@ struct OffsetEntryResponse {
   std::optional<std::uint64_t> offset;
   std::int64_t ts_us = 0;
   std::uint64_t high_watermark = 0, log_start = 0;
+  bool in_lake = false;  // History::offsets() may find an earlier message
 };
 
 struct ChangedEntry {
@@ -74,6 +80,8 @@ class QueryService {
                                                                std::span<const FetchEntry> entries) = 0;
   virtual RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
                                                                   std::span<const OffsetEntry> entries) = 0;
+  // Continues both in the lake. It is not null if a result is `in_lake`.
+  virtual History* history() { return nullptr; }
   // Partitions that were written since a given time, a page per entry. Reads memory only.
   virtual ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) = 0;
   // KV rows, timers, streams, switches and quotas.
@@ -83,6 +91,9 @@ class QueryService {
   using WaitId = std::uint64_t;
   virtual WaitId on_append(const std::string& tenant, std::vector<std::string> queues,
                            UniqueFunction<void()> wake) = 0;
+  // The same for the partitions of `entries`. An append to another one may also cause the call.
+  virtual WaitId on_partition_append(const std::string& tenant, std::span<const FetchEntry> entries,
+                                     UniqueFunction<void()> wake) = 0;
   virtual void cancel_wait(WaitId id) = 0;
 
   // Ends once reads include every write that was acknowledged before this call. Errors: as

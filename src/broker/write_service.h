@@ -19,7 +19,7 @@ struct PopPart {
   machine::PopClaim claim;
   std::span<const Message> messages;        // in PopResponse::read
   bool over_budget = false;                 // has no messages, because they do not fit the response budget
-  std::optional<RequestError> key_error{};  // as in Messages
+  std::optional<RequestError> key_error{};  // as in Messages, or why the lake could not be read
 };
 struct PopResponse {
   std::vector<PopPart> parts;

@@ -1,6 +1,7 @@
 queen_add_module(catalog
   catalog.cc
   iceberg.cc
+  maintenance.cc
   object_reader.cc
   queues.cc
   status.cc)

@@ -28,8 +28,10 @@ std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkMa
   for (broker::Broker* broker : groups.brokers) serve_node_reports(*broker, sinks);
   const std::any state = route_state(sinks);
   std::vector<api::Route> all;
-  for (const auto& [tag, family] :
-       {std::pair{"lake", status_routes()}, {"lake", queue_routes()}, {"iceberg", iceberg_routes()}}) {
+  for (const auto& [tag, family] : {std::pair{"lake", status_routes()},
+                                    {"lake", queue_routes()},
+                                    {"lake", maintenance_routes()},
+                                    {"iceberg", iceberg_routes()}}) {
     for (const api::Route& declared : family) {
       all.emplace_back(declared).state = state;
       all.back().doc.tag = tag;

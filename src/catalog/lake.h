@@ -64,6 +64,7 @@ class Lake {
 
 std::vector<api::Route> status_routes();
 std::vector<api::Route> queue_routes();
+std::vector<api::Route> maintenance_routes();
 std::vector<api::Route> iceberg_routes();
 
 // Returns whether `key` names table metadata of the queue. The sink's credentials may read the objects of

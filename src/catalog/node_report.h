@@ -9,6 +9,28 @@
 
 namespace queen::catalog {
 
+struct TableContents {
+  std::uint64_t rows = 0, files = 0, bytes = 0, snapshots = 0;
+  std::string oldest_snapshot_at;
+  bool snapshots_capped = false;
+  std::vector<std::string> missing_files;
+  bool operator==(const TableContents&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(TableContents, (),
+                      (rows, files, bytes, snapshots, oldest_snapshot_at, snapshots_capped, missing_files))
+
+struct TableMaintenance {
+  bool running = false;
+  std::uint64_t last_window = 0, swept_window = 0;
+  std::optional<std::string> expired_before;
+  std::uint64_t files_removed = 0, files_written = 0, bytes_written = 0, objects_deleted = 0;
+  std::optional<std::string> error;
+  bool operator==(const TableMaintenance&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(TableMaintenance, (),
+                      (running, last_window, swept_window, expired_before, files_removed, files_written,
+                       bytes_written, objects_deleted, error))
+
 struct QueueReport {
   static constexpr bool kAllRequired = true;
   std::string name{}, state{};
@@ -22,11 +44,13 @@ struct QueueReport {
   std::uint64_t misfits = 0;
   std::string table_error{};  // empty if there is none
 
+  std::optional<TableContents> contents{};
+  std::optional<TableMaintenance> maintenance{};
   bool operator==(const QueueReport&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(QueueReport, (),
                       (name, state, owned, healthy, lag_us, records_lost, loss_unknown, error, error_at_us,
-                       misfits, table_error))
+                       misfits, table_error, contents, maintenance))
 
 struct NodeReport {
   static constexpr bool kAllRequired = true;

@@ -1,4 +1,5 @@
 // The routes under /api/v1/lake/queues: windows, typed columns and lost records (docs/reference/lake.md).
+#include "broker/query/state/state_reads.h"
 #include "catalog/lake.h"
 #include "lake/columns.h"
 #include "sink/format/manifest.h"
@@ -23,10 +24,11 @@ struct LakeWindow {
   Instant start, end, committed_at;
   std::uint64_t records = 0, bytes = 0, objects = 0, partitions = 0, lost_records = 0;
   std::vector<LostOffsets> lost{};
+  Omitted<sink::Operation> operation{};  // of a maintenance window
 };
 BOOST_DESCRIBE_STRUCT(LakeWindow, (),
                       (k, format, start, end, committed_at, records, bytes, objects, partitions, lost_records,
-                       lost))
+                       lost, operation))
 
 // NOLINTNEXTLINE(performance-unnecessary-value-param): the signature of ObjectReader::Read::convert
 Result<std::string> summarize_manifest(const std::string& /*key*/, Bytes object) {
@@ -37,6 +39,7 @@ Result<std::string> summarize_manifest(const std::string& /*key*/, Bytes object)
   LakeWindow out{bounds.k,        manifest->format,          bounds.t_start,
                  bounds.t_end,    manifest->committed_at_us, manifest->records,
                  manifest->bytes, manifest->objects.size(),  manifest->partitions};
+  if (manifest->operation != sink::Operation::append) out.operation = manifest->operation;
   for (const sink::LostRange& range : manifest->lost) out.lost_records += range.count();
   std::size_t bytes = wire::to_json(out).size() - 2;  // without the closing brackets
   for (const sink::LostRange& range : manifest->lost) {
@@ -86,6 +89,8 @@ Task<Reply<LakeWindows>> list_windows(Request& request, api::Query<WindowsQuery>
   for (std::size_t i = 0; i < objects->size(); ++i) {
     if (const auto& summary = (*objects)[i])
       out.windows.push_back({wire::raw(**summary)});
+    else if (summary.error().code == Errc::not_found && newest - i < pointer.committed.maintained_k)
+      co_return out;  // maintenance has deleted this manifest and the earlier ones
     else
       out.unreadable.push_back(newest - i);
   }
@@ -98,52 +103,73 @@ struct LakeColumn {
   static constexpr bool kAllRequired = true;
   static constexpr std::array kFields{
       field("pointer", "A JSON pointer into the payload."),
-      field("type", "boolean, long, double, string, timestamp or decimal(precision,scale).")};
+      field("type", "boolean, long, double, string, timestamp or decimal(precision,scale)."),
+      field("unit", "For a timestamp: d, s, ms, us or ns. A number counts these since 1970.")};
   std::string name, pointer, type;
+  wire::Omitted<std::string> unit;
 };
-BOOST_DESCRIBE_STRUCT(LakeColumn, (), (name, pointer, type))
+BOOST_DESCRIBE_STRUCT(LakeColumn, (), (name, pointer, type, unit))
+
+using MisfitCounts = std::map<std::string, std::uint64_t>;
 
 struct LakeColumns {
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
-  static constexpr std::array kFields{field("queue", "Ignored in a request."),
-                                      field("version", "If it is sent, it must be the current one.")
-                                          .range(0)
-                                          .literal()
-                                          .expected("a non-negative integer"),
-                                      field("columns", "At most 64.").required()};
+  static constexpr std::array kFields{
+      field("queue", "Ignored in a request."),
+      field("version", "If it is sent, it must be the current one. Required to drop a column.")
+          .range(0)
+          .literal()
+          .expected("a non-negative integer"),
+      field("columns", "At most 64.").required(),
+      field("misfits",
+            "By column, the values that did not fit since it last changed. Ignored in a request.")};
   wire::Deferred<std::string> queue;
   std::optional<std::uint64_t> version;
   wire::Deferred<std::vector<LakeColumn>> columns;
+  wire::Deferred<MisfitCounts> misfits;
 };
-BOOST_DESCRIBE_STRUCT(LakeColumns, (), (queue, version, columns))
+BOOST_DESCRIBE_STRUCT(LakeColumns, (), (queue, version, columns, misfits))
 
 struct VersionedColumns {
   lake::Columns columns;
   std::optional<std::uint64_t> version;  // of the KV row; 0 if there is none. Optional in a request.
 };
 
-Reply<LakeColumns> columns_reply(const std::string& queue, const VersionedColumns& stored) {
-  const std::string name = json_string(to_valid_utf8(queue)), columns = lake::encode_columns(stored.columns);
-  return LakeColumns{{wire::raw(name)}, stored.version, {wire::raw(columns)}};
+sink::Committed committed_or_empty(const Lake& lake, const std::string& queue) {
+  return lake.pointer(queue).value_or(std::nullopt).value_or(CommitPointer()).committed;
 }
 
-// Returns the columns of the next window. Like the sink, it ignores a document that is invalid or does not
-// extend the columns in use.
-VersionedColumns stored_columns(const Lake& lake, const std::string& queue) {
-  const auto pointer = lake.pointer(queue).value_or(std::nullopt);
-  VersionedColumns out{pointer ? pointer->committed.columns : lake::Columns(), 0};
+Reply<LakeColumns> columns_reply(const std::string& queue, VersionedColumns stored, sink::Committed pointer) {
+  pointer.advance_columns(stored.columns, {});
+  MisfitCounts counts;
+  for (std::size_t i = 0; i < pointer.columns.size(); ++i)
+    counts[pointer.columns[i].name] = pointer.misfits.empty() ? 0 : pointer.misfits[i];
+  // Clients do not deal with revisions and ids.
+  stored.columns.revision = 0;
+  for (lake::Column& column : stored.columns) column.id = 0;
+  const std::string name = json_string(to_valid_utf8(queue)), columns = lake::encode_columns(stored.columns),
+                    misfits = wire::to_json(counts);
+  return LakeColumns{{wire::raw(name)}, stored.version, {wire::raw(columns)}, {wire::raw(misfits)}};
+}
+
+// Returns the columns of the next window. Like the sink, it ignores a document that is invalid or cannot
+// follow the columns in use.
+VersionedColumns stored_columns(const Lake& lake, const std::string& queue, const sink::Committed& pointer) {
+  VersionedColumns out{pointer.columns, 0};
   const auto row = lake.find(sink::columns_key(queue));
   if (!row) return out;
   out.version = row->version;
   auto wanted = sink::parse_columns_document(row->value);
-  if (wanted && lake::check_append_only(out.columns, *wanted)) out.columns = *std::move(wanted);
+  if (wanted && lake::check_evolution(out.columns, *wanted)) out.columns = *std::move(wanted);
   return out;
 }
 
 Reply<LakeColumns> get_columns(Request& request) {
   const auto lake = Lake::of(request);
   if (!lake) return lake.error();
-  return columns_reply(request.param("queue"), stored_columns(*lake, request.param("queue")));
+  const std::string& queue = request.param("queue");
+  const sink::Committed pointer = committed_or_empty(*lake, queue);
+  return columns_reply(queue, stored_columns(*lake, queue, pointer), pointer);
 }
 
 RequestResult<VersionedColumns> parse_columns_request(std::string_view body) {
@@ -156,10 +182,8 @@ RequestResult<VersionedColumns> parse_columns_request(std::string_view body) {
 }
 
 // Only queues that exist or are named in the settings get a document, which bounds their number.
-std::optional<RequestError> check_queue(const Lake& lake, const std::string& queue) {
+std::optional<RequestError> check_mirrors(const Lake& lake, const std::string& queue) {
   const sink::UnitSettings& settings = lake.settings();
-  if (settings.kind.format != lake::Format::parquet)
-    return RequestError{ErrorCode::lake_not_parquet, "typed columns need a sink whose format is parquet"};
   if (std::ranges::count(settings.all_queues ? lake.live_queues() : settings.queues, queue) > 0)
     return std::nullopt;
   const auto remedy =
@@ -169,14 +193,29 @@ std::optional<RequestError> check_queue(const Lake& lake, const std::string& que
                                   api::quoted_excerpt(to_valid_utf8(queue)), remedy)};
 }
 
-std::optional<RequestError> check_change(const VersionedColumns& stored, const VersionedColumns& wanted) {
+RequestResult<lake::Columns> change_columns(const Request& request, const VersionedColumns& stored,
+                                            const VersionedColumns& wanted) {
   if (wanted.version && wanted.version != stored.version)
     return RequestError{ErrorCode::columns_conflict,
                         fmt::format("version is {}, but the columns have version {}; read them again",
                                     *wanted.version, *stored.version)};
-  if (const Status status = lake::check_append_only(stored.columns, wanted.columns); !status)
-    return RequestError{ErrorCode::columns_conflict, status.error().what};
-  return std::nullopt;
+  auto next = lake::evolve_columns(stored.columns, wanted.columns);
+  if (!next) return RequestError{ErrorCode::columns_conflict, next.error().what};
+  for (std::size_t i = 0; i < stored.columns.size() && !wanted.version; ++i)
+    if (!next->index_of(stored.columns.field_id(i)))
+      return RequestError{
+          ErrorCode::columns_conflict,
+          fmt::format("the list lacks the column {}; to drop it, also send the current version",
+                      stored.columns[i].name)};
+  // The ids have made the document longer.
+  if (const auto fits = sink::parse_columns_document(sink::encode_columns_document(*next)); !fits)
+    return api::bad_request(fits.error().what);
+  if (next->revision > 0 ||
+      std::ranges::count(*next, lake::EpochUnit::none, &lake::Column::unit) < std::ssize(*next))
+    if (auto error = request.broker().queries().state().require_data_version("a unit or a changed column",
+                                                                             machine::kLakeLifecycleVersion))
+      return *error;
+  return *std::move(next);
 }
 
 Task<RequestResult<machine::KvOutcome>> write_documents(Request& request, machine::KvCommand command) {
@@ -190,12 +229,16 @@ Task<Reply<LakeColumns>> put_columns(Request& request) {
   const auto lake = Lake::of(request);
   if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
-  if (const auto error = check_queue(*lake, queue)) co_return *error;
-  const VersionedColumns stored = stored_columns(*lake, queue);
-  if (const auto error = check_change(stored, *wanted)) co_return *error;
+  if (lake->settings().kind.format != lake::Format::parquet)
+    co_return RequestError{ErrorCode::lake_not_parquet, "typed columns need a sink whose format is parquet"};
+  if (const auto error = check_mirrors(*lake, queue)) co_return *error;
+  const sink::Committed pointer = committed_or_empty(*lake, queue);
+  const VersionedColumns stored = stored_columns(*lake, queue, pointer);
+  const auto next = change_columns(request, stored, *wanted);
+  if (!next) co_return next.error();
 
   // The write fails if the row has changed since it was read, so that no request removes another's column.
-  const std::string document = sink::encode_columns_document(wanted->columns);
+  const std::string document = sink::encode_columns_document(*next);
   machine::KvCommand put{
       {sink::kv_put_required(sink::columns_key(queue), document, std::nullopt, *stored.version)}};
   api::RequestSummary summary{.needs_storage = true};
@@ -206,7 +249,7 @@ Task<Reply<LakeColumns>> put_columns(Request& request) {
   if (outcome->ops.empty() || !outcome->ops[0].row)
     co_return RequestError{ErrorCode::columns_conflict,
                            "another request has changed the columns; read them again"};
-  co_return columns_reply(queue, {wanted->columns, outcome->ops[0].row->version});
+  co_return columns_reply(queue, {*next, outcome->ops[0].row->version}, pointer);
 }
 
 // Returns the queue's lost records that are not acknowledged, and adds the write that acknowledges them.
@@ -249,6 +292,30 @@ Task<Reply<AcknowledgedLoss>> acknowledge_loss(Request& request) {
   co_return out;
 }
 
+struct LakeContinuation {
+  std::string queue;
+};
+BOOST_DESCRIBE_STRUCT(LakeContinuation, (), (queue))
+
+// The request expires, so that a backup cannot carry it to a later restore.
+Task<Reply<LakeContinuation>> request_continuation(Request& request) {
+  constexpr std::int64_t kRequestSeconds = 300;
+  const auto lake = Lake::of(request);
+  if (!lake) co_return lake.error();
+  const std::string& queue = request.param("queue");
+  auto error = lake->pointer(queue).value_or(std::nullopt) ? std::nullopt : check_mirrors(*lake, queue);
+  if (!error)
+    error = request.broker().queries().state().require_data_version("continuing a lake",
+                                                                    machine::kLakeLifecycleVersion);
+  if (error) co_return *error;
+  if (auto rejection = request.check_policy({})) co_return *rejection;
+  machine::KvCommand put{
+      {sink::kv_put(sink::continue_key(lake->settings().sink, queue), "null", kRequestSeconds)}};
+  const auto outcome = co_await write_documents(request, std::move(put));
+  if (!outcome) co_return outcome.error();
+  co_return LakeContinuation{to_valid_utf8(queue)};
+}
+
 }  // namespace
 
 // The routes are consistent, so that no node shows an older commit than another did.
@@ -268,10 +335,18 @@ std::vector<api::Route> queue_routes() {
       route<put_columns>(put, "/api/v1/lake/queues/:queue/columns", api::kConfigure, scan)
           .consistent()
           .body<LakeColumns>()
-          .describe("putLakeColumns", "Add typed columns", "The list must start with the current columns.")
+          .describe("putLakeColumns", "Set a queue's typed columns",
+                    "Takes the whole list. A column is recognized by its pointer, or else by its name.")
           .example(R"({"columns":[{"name":"total","pointer":"/order/total","type":"long"}]})", {})
           .responds(404, kNoSink)
-          .responds(409, "A column would change, the version is stale, or the sink does not write Parquet."),
+          .responds(409,
+                    "A change is not allowed, the version is stale, or the sink does not write Parquet."),
+      route<request_continuation>(post, "/api/v1/lake/queues/:queue/continue", api::kAdminister, scan)
+          .consistent()
+          .describe(
+              "continueLake", "Continue a lake after restoring an older backup",
+              "If the bucket is ahead, the queue's owner goes on after its last window, within seconds.")
+          .responds(404, kNoSink),
       route<acknowledge_loss>(del, "/api/v1/lake/queues/:queue/loss", api::kAdminister, bounded)
           .consistent()
           .describe("acknowledgeLakeLoss", "Acknowledge the records that never reached the lake",

@@ -11,6 +11,32 @@
 namespace queen::catalog {
 namespace {
 
+std::optional<std::string> unless_empty(const std::string& text) {
+  return text.empty() ? std::nullopt : std::optional(text);
+}
+
+void report_table(const sink::QueueRow& row, QueueReport& out) {
+  if (const auto& table = row.table; table && table->snapshots > 0)
+    out.contents = TableContents{table->rows,
+                                 table->files,
+                                 table->bytes,
+                                 table->snapshots,
+                                 iso_micros(table->oldest_snapshot_us),
+                                 table->snapshots_capped,
+                                 row.missing_files};
+  if (const auto& done = row.maintenance)
+    out.maintenance =
+        TableMaintenance{done->running,
+                         done->last_k,
+                         done->swept_k,
+                         unless_empty(done->expired_before > 0 ? iso_micros(done->expired_before) : ""),
+                         done->files_removed,
+                         done->files_written,
+                         done->bytes_written,
+                         done->objects_deleted,
+                         unless_empty(to_valid_utf8(done->error))};
+}
+
 NodeReport report_of(const sink::SinkStatus& status) {
   const sink::BucketState& bucket = status.board.bucket;
   NodeReport out{bucket.reachable, to_valid_utf8(bucket.error), bucket.checked_at_us.value_or(0), {}};
@@ -26,6 +52,7 @@ NodeReport report_of(const sink::SinkStatus& status) {
                     .error_at_us = error.at_us,
                     .misfits = row.misfits,
                     .table_error = row.table ? to_valid_utf8(row.table->error) : ""};
+    report_table(row, queues[name]);
   }
   for (const auto& [key, loss] : status.board.unknown_losses) queues[loss.queue].loss_unknown = true;
   for (auto& [name, queue] : queues) out.queues.emplace_back(std::move(queue)).name = name;
@@ -89,12 +116,8 @@ NodeReport bucket_report(const Reports& reports) {
 
 // Other errors can name the node's files or the other nodes, which the proxy hides from tenants.
 bool is_bucket_error(std::string_view message) {
-  constexpr std::array kOperations = {"put ", "get ", "head ", "list: ", "multipart_"};
+  constexpr std::array kOperations = {"put ", "get ", "head ", "list: ", "delete ", "multipart_"};
   return std::ranges::any_of(kOperations, [&](const char* start) { return message.starts_with(start); });
-}
-
-std::optional<std::string> unless_empty(const std::string& text) {
-  return text.empty() ? std::nullopt : std::optional(text);
 }
 
 struct LastWindow {
@@ -109,6 +132,12 @@ struct LastSinkError {
 };
 BOOST_DESCRIBE_STRUCT(LastSinkError, (), (at, message))
 
+// See sink::AbandonedSpan.
+struct AbandonedRecords {
+  Instant from, to;
+};
+BOOST_DESCRIBE_STRUCT(AbandonedRecords, (), (from, to))
+
 struct LakeQueue {
   std::string name, state;
   std::optional<bool> healthy;
@@ -121,10 +150,15 @@ struct LakeQueue {
   std::optional<std::string> table_error{};
   std::string location{};
   std::optional<LastSinkError> last_error{};
+  std::optional<TableContents> contents{};
+  std::optional<TableMaintenance> maintenance{};
+  std::uint32_t retention_seconds = 0;
+  Omitted<std::vector<AbandonedRecords>> abandoned{};
 };
 BOOST_DESCRIBE_STRUCT(LakeQueue, (),
                       (name, state, healthy, owner_node, lag_seconds, last_window, records_lost, loss_unknown,
-                       misfits, table_error, location, last_error))
+                       misfits, table_error, location, last_error, contents, maintenance, retention_seconds,
+                       abandoned))
 
 LakeQueue describe_queue(const Request& request, const Lake& lake, const std::string& name,
                          const QueueStatus& status) {
@@ -139,6 +173,16 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   out.loss_unknown = report.loss_unknown;
   out.misfits = report.misfits;
   out.table_error = unless_empty(report.table_error);
+  out.contents = report.contents;
+  if (lake.settings().maintenance) out.maintenance = report.maintenance.value_or(TableMaintenance());
+  if (const auto policy = lake.find(sink::table_policy_key(name)))
+    out.retention_seconds =
+        sink::parse_table_policy(policy->value).value_or(sink::TablePolicy()).retention_seconds;
+  if (const auto last = lake.pointer(name).value_or(std::nullopt);
+      last && !last->committed.abandoned.empty()) {
+    out.abandoned.emplace();
+    for (const auto& span : last->committed.abandoned) out.abandoned->push_back({span.from, span.to});
+  }
   std::string data_prefix = sink::queue_prefixes(lake.path(name)).front();
   data_prefix.pop_back();
   out.location = iceberg::location_of(lake.settings().bucket, data_prefix);

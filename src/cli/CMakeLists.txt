@@ -31,6 +31,7 @@ queen_add_module(cli
   lake/bucket.cc
   lake/commands.cc
   lake/connection.cc
+  lake/maintenance.cc
   lake/positions.cc
   lake/report.cc
   lake/restore/restore.cc

@@ -26,7 +26,7 @@ const std::vector<Group>& command_tree() {
       cluster_commands(),
       tenant_commands(),
       s3_commands(),
-      lake_commands(),
+      with_lake_maintenance(lake_commands()),
       backup_commands(),
       data_commands(),
       config_commands(),

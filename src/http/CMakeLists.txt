@@ -7,6 +7,7 @@ queen_add_module(http
   detail/body_budget.cc
   detail/connection.cc
   detail/error_responses.cc
+  detail/frame_connection.cc
   detail/poller.cc
   detail/request_parser.cc
   detail/response_head.cc

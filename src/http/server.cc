@@ -38,23 +38,27 @@ Error bind_error(const ServerSettings& settings, const IoError& error) {
       error.category() == boost::system::system_category() ? error.value() : 0};
 }
 
+// A listener on `::` sees IPv4 addresses as `::ffff:a.b.c.d`.
+std::string address_text(const boost::asio::ip::address& address) {
+  if (!address.is_v6() || !address.to_v6().is_v4_mapped()) return address.to_string();
+  return make_address_v4(boost::asio::ip::v4_mapped, address.to_v6()).to_string();
+}
+
 // Takes the socket out of Asio. Returns nullopt if the client has already gone.
-std::optional<detail::Socket> prepare_socket(tcp::socket& socket) {
+std::optional<detail::Socket> prepare_socket(tcp::socket& socket, const Shared& shared) {
   IoError error;
   const tcp::endpoint peer = socket.remote_endpoint(error);
   if (!error) socket.set_option(tcp::no_delay(true), error);
   if (!error) socket.non_blocking(true, error);
+  std::string local = !error && shared.protocol ? address_text(socket.local_endpoint(error).address()) : "";
   if (error) return std::nullopt;
-  // A listener on `::` sees IPv4 clients as `::ffff:a.b.c.d`.
-  auto address = peer.address();
-  if (address.is_v6() && address.to_v6().is_v4_mapped())
-    address = make_address_v4(boost::asio::ip::v4_mapped, address.to_v6());
-  return detail::Socket{detail::Descriptor(socket.release()), address.to_string(), peer.port()};
+  return detail::Socket{detail::Descriptor(socket.release()), address_text(peer.address()), peer.port(),
+                        std::move(local)};
 }
 
 class BeastServer final : public Server {
  public:
-  BeastServer(ServerSettings settings, Clock& clock, Logger log);
+  explicit BeastServer(std::shared_ptr<Shared> shared);
   // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
   ~BeastServer() override { BeastServer::stop(); }
 
@@ -62,6 +66,8 @@ class BeastServer final : public Server {
   IoError bind();
   void start();
 
+  Result<std::unique_ptr<Server>> listen_for_frames(ServerSettings settings, Logger log,
+                                                    const FrameProtocol& protocol) const override;
   void set_routes(std::shared_ptr<const Routes> routes) override;
   std::uint16_t port() const override { return port_; }
   std::size_t connections() const override { return shared_->connections.load(); }
@@ -90,8 +96,7 @@ class BeastServer final : public Server {
   bool accept_paused_ = false;
 };
 
-BeastServer::BeastServer(ServerSettings settings, Clock& clock, Logger log)
-    : shared_(std::make_shared<Shared>(std::move(settings), clock, std::move(log))) {
+BeastServer::BeastServer(std::shared_ptr<Shared> shared) : shared_(std::move(shared)) {
   const int threads = std::max(shared_->settings.threads, 1);
   for (int i = 0; i < threads; ++i) workers_.push_back(std::make_shared<Worker>(shared_));
 }
@@ -126,7 +131,7 @@ void BeastServer::start() {
   accept_next();
   for (std::size_t i = 0; i < workers_.size(); ++i) workers_[i]->start(static_cast<int>(i));
   accept_thread_ = std::jthread([this] {
-    ::pthread_setname_np(::pthread_self(), "http-accept");
+    ::pthread_setname_np(::pthread_self(), (shared_->name() + "-accept").c_str());
     context_.run();
   });
 }
@@ -141,7 +146,7 @@ void BeastServer::accept_next() {
 void BeastServer::on_accept(const IoError& error, tcp::socket socket) {
   if (is_resource_exhausted(error)) return accept_later(error.message());
   // Other errors mean that the client disconnected before the accept.
-  if (auto prepared = error ? std::nullopt : prepare_socket(socket)) {
+  if (auto prepared = error ? std::nullopt : prepare_socket(socket, *shared_)) {
     accept_paused_ = false;
     shared_->connections.fetch_add(1);
     workers_[next_worker_]->post_connection(*std::move(prepared));
@@ -197,13 +202,11 @@ void BeastServer::stop() {
   shared_->maybe_drained(Shared::Force::yes);
 }
 
-}  // namespace
-
-Result<std::unique_ptr<Server>> Server::listen(ServerSettings settings, Clock& clock, Logger log,
-                                               std::shared_ptr<const Routes> routes) {
-  const ServerSettings wanted = settings;
+Result<std::unique_ptr<Server>> start_server(const std::shared_ptr<Shared>& shared,
+                                             std::shared_ptr<const Routes> routes) {
+  const ServerSettings& wanted = shared->settings;
   try {
-    auto server = std::make_unique<BeastServer>(std::move(settings), clock, std::move(log));
+    auto server = std::make_unique<BeastServer>(shared);
     if (Status loaded = server->load_certificate(); !loaded) return std::move(loaded).error();
     if (const IoError error = server->bind()) return bind_error(wanted, error);
     if (routes) server->set_routes(std::move(routes));
@@ -215,6 +218,22 @@ Result<std::unique_ptr<Server>> Server::listen(ServerSettings settings, Clock& c
     return Error{Errc::unavailable, std::string("cannot start the HTTP server's threads: ") + error.what(),
                  error.code().value()};
   }
+}
+
+Result<std::unique_ptr<Server>> BeastServer::listen_for_frames(ServerSettings settings, Logger log,
+                                                               const FrameProtocol& protocol) const {
+  const auto shared = std::make_shared<Shared>(std::move(settings), shared_->clock, std::move(log));
+  shared->protocol.emplace(protocol);
+  shared->body_budget = shared_->body_budget;
+  return start_server(shared, nullptr);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Server>> Server::listen(ServerSettings settings, Clock& clock, Logger log,
+                                               std::shared_ptr<const Routes> routes) {
+  return start_server(std::make_shared<Shared>(std::move(settings), clock, std::move(log)),
+                      std::move(routes));
 }
 
 }  // namespace queen::http

@@ -200,6 +200,8 @@ struct ServerSettings {
 // `memory_bytes` is the memory limit of the process.
 ServerSettings read_settings(config::Reader& in, unsigned cores, std::uint64_t memory_bytes);
 
+struct FrameProtocol;
+
 class Server {
  public:
   virtual ~Server() = default;
@@ -207,6 +209,9 @@ class Server {
   // Errc::unavailable, naming the address, port and cause, or with Errc::invalid, naming a TLS file.
   static Result<std::unique_ptr<Server>> listen(ServerSettings settings, Clock& clock, Logger log,
                                                 std::shared_ptr<const Routes> routes = nullptr);
+  // Like listen(), for another server that speaks `protocol` and shares the body budget of this one.
+  virtual Result<std::unique_ptr<Server>> listen_for_frames(ServerSettings settings, Logger log,
+                                                            const FrameProtocol& protocol) const = 0;
   // Replaces the route table. A request whose head has arrived keeps the old one, and its guard.
   virtual void set_routes(std::shared_ptr<const Routes> routes) = 0;
   virtual std::uint16_t port() const = 0;

@@ -26,7 +26,7 @@ ServerSettings read_settings(config::Reader& in, unsigned cores, std::uint64_t m
   in.section("Security");
   TlsFiles tls;
   in.text(tls.certificate_chain, "QUEEN_TLS_CERT",
-          "PEM file with the certificate chain of the HTTP listeners, which then serve only HTTPS. Both "
+          "PEM file with the certificate chain of the HTTP and Kafka listeners, which then require TLS. Both "
           "files are read again when they change.");
   in.text(tls.private_key, "QUEEN_TLS_KEY", "PEM file with the private key of that certificate.");
   if (tls.certificate_chain.empty() != tls.private_key.empty())

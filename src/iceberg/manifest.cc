@@ -15,7 +15,7 @@ namespace {
 
 using lake::ColumnStatistics;
 
-constexpr int kStatusExisting = 0, kStatusAdded = 1;
+constexpr int kStatusExisting = 0, kStatusAdded = 1, kStatusDeleted = 2;
 
 // A map from field ids. Avro's own maps have only string keys, so Iceberg uses a list of pairs.
 std::string map_field(std::string_view name, int id, int key_id, std::string_view value_type) {
@@ -81,7 +81,7 @@ BOOST_DESCRIBE_STRUCT(FileRecord, (),
 
 struct EntryRecord {
   static constexpr bool kAllRequired = true, kSnakeCase = true;
-  static constexpr std::array kFields{wire::field("status").range(kStatusExisting, kStatusAdded)};
+  static constexpr std::array kFields{wire::field("status").range(kStatusExisting, kStatusDeleted)};
   int status = 0;
   std::uint64_t snapshot_id = 0, sequence_number = 0, file_sequence_number = 0;
   FileRecord data_file;
@@ -92,6 +92,8 @@ BOOST_DESCRIBE_STRUCT(EntryRecord, (),
 EntryRecord to_record(const DataFile& file, std::uint64_t snapshot_id, Partitioning spec) {
   FileRecord out{0, file.location, "PARQUET", {}, file.records, file.bytes};
   if (spec != Partitioning::none) out.partition[partition_field_name(spec)] = file.partition;
+  // Bounds are values of the records, which may have been erased.
+  if (file.deleted) return {kStatusDeleted, snapshot_id, file.snapshot_id, file.snapshot_id, std::move(out)};
   for (const ColumnStatistics& column : file.columns) {
     if (column.stored_bytes != 0) out.column_sizes.push_back({column.field_id, column.stored_bytes});
     out.value_counts.push_back({column.field_id, column.value_count});
@@ -137,12 +139,13 @@ Result<Bytes> encode_manifest(const TableMetadata& table, std::uint64_t snapshot
 
 Result<std::vector<DataFile>> decode_manifest(BytesView bytes) {
   std::vector<DataFile> files;
+  std::size_t entries = 0;
   auto status = decode_avro(bytes, [&](std::string_view record) -> Status {
-    if (files.size() == kManifestFilesMax)
+    if (entries++ == kManifestFilesMax)
       return Error{Errc::corrupt, fmt::format("the manifest exceeds {} files", kManifestFilesMax)};
     const auto entry = wire::from_json<EntryRecord>(record, "an entry of the manifest");
     if (!entry) return entry.error();
-    files.push_back(from_record(*entry));
+    if (entry->status != kStatusDeleted) files.push_back(from_record(*entry));
     return {};
   });
   if (!status) return std::move(status).error();

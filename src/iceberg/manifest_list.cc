@@ -72,7 +72,9 @@ ListRecord to_record(const ManifestFile& in) {
                  in.added_files,
                  in.added_records,
                  in.existing_files,
-                 in.existing_records};
+                 in.existing_records,
+                 in.deleted_files,
+                 in.deleted_records};
   if (in.partitioning == Partitioning::none) return out;
   PartitionSummary& summary = out.partitions.emplace_back();
   append_le(summary.lower_bound, in.partition_min);
@@ -88,6 +90,8 @@ Status read_list_record(std::string_view record, ManifestFile& out) {
   out = {in->manifest_path,     in->manifest_length,      *partitioning,
          in->added_snapshot_id, in->min_sequence_number,  in->added_files_count,
          in->added_rows_count,  in->existing_files_count, in->existing_rows_count};
+  out.deleted_files = in->deleted_files_count;
+  out.deleted_records = in->deleted_rows_count;
   for (const PartitionSummary& summary : in->partitions) {
     ByteReader lower(summary.lower_bound), upper(summary.upper_bound);
     out.partition_min = lower.le<std::int32_t>();

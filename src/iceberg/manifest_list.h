@@ -21,7 +21,8 @@ struct ManifestFile {
   std::uint64_t oldest_snapshot_id = 0;  // the lowest among its files
   std::uint64_t added_files = 0, added_records = 0;
   std::uint64_t existing_files = 0, existing_records = 0;
-  std::int32_t partition_min = 0, partition_max = 0;  // among its files
+  std::int32_t partition_min = 0, partition_max = 0;     // among its files
+  std::uint64_t deleted_files = 0, deleted_records = 0;  // a manifest with these has no others
 
   std::uint64_t files() const { return added_files + existing_files; }
   bool operator==(const ManifestFile&) const = default;

@@ -31,9 +31,11 @@ void each_column(const Fields& fields, std::size_t schema_id, const Visit& visit
   int id = 0;
   for (std::size_t i = 0; i < std::size(kFixedColumnTypes); ++i)
     visit(++id, lake::kFixedColumnNames[i], kFixedColumnTypes[i]);
-  for (const Field& field : std::span(fields).first(schema_id % kMessageSchemaId))
-    visit(++id, field.name, field.type);
-  if (schema_id < kMessageSchemaId) return;
+  for (std::size_t i = 0; i < schema_id % kMessageSchemaId; ++i) {
+    const bool instant = fields[i].type == lake::ColumnType::timestamp;
+    visit(fields.field_id(i), fields[i].name, instant ? "timestamptz" : lake::type_name(fields[i]));
+  }
+  if (schema_id % kRevisionSchemaId < kMessageSchemaId) return;
   visit(lake::kKeyFieldId, "_key", "binary");
   visit(lake::kValueFieldId, "_value", "binary");
   visit(lake::kTimestampFieldId, "_timestamp", "timestamptz");
@@ -46,17 +48,16 @@ std::string_view transform_name(Partitioning partitioning) {
 }  // namespace
 
 Fields fields_of(const lake::Columns& columns) {
-  Fields fields;
-  for (const lake::Column& column : columns) {
-    const bool instant = column.type == lake::ColumnType::timestamp;
-    fields.push_back({column.name, instant ? "timestamptz" : lake::type_name(column)});
+  Fields fields = columns;
+  for (lake::Column& field : fields) {
+    field.pointer.clear();
+    field.unit = lake::EpochUnit::none;
   }
   return fields;
 }
 
-bool compatible(const Fields& a, const Fields& b) {
-  const auto [end_a, end_b] = std::ranges::mismatch(a, b);
-  return end_a == a.end() || end_b == b.end();
+bool parse_field_type(std::string_view type, lake::Column& column) {
+  return lake::parse_type(type == "timestamptz" ? "timestamp" : type, column);
 }
 
 std::string encode_schema(const Fields& fields, std::size_t schema_id) {
@@ -68,7 +69,7 @@ std::string encode_schema(const Fields& fields, std::size_t schema_id) {
     json.open('{').name("id").number(id).name("name").text(name);
     json.name("required").boolean(id < lake::kPayloadFieldId).name("type").text(type).close('}');
   });
-  if (schema_id >= kMessageSchemaId) json.raw(kHeadersField);
+  if (schema_id % kRevisionSchemaId >= kMessageSchemaId) json.raw(kHeadersField);
   json.close(']').close('}');
   return out;
 }
@@ -80,7 +81,7 @@ std::string encode_name_mapping(const Fields& fields, std::size_t schema_id) {
   each_column(fields, schema_id, [&](int id, std::string_view name, std::string_view) {
     json.open('{').name("field-id").number(id).name("names").open('[').text(name).close(']').close('}');
   });
-  if (schema_id >= kMessageSchemaId) json.raw(kHeadersMapping);
+  if (schema_id % kRevisionSchemaId >= kMessageSchemaId) json.raw(kHeadersMapping);
   json.close(']');
   return out;
 }

@@ -13,22 +13,17 @@
 
 namespace queen::iceberg {
 
-// A typed column. These follow the five fixed columns, and are only ever appended.
-struct Field {
-  std::string name;
-  std::string type;  // Iceberg's name
-  bool operator==(const Field&) const = default;
-};
-using Fields = std::vector<Field>;
+// The typed columns as a table knows them: without pointers and units. They follow the five fixed columns.
+using Fields = lake::Columns;
 
 Fields fields_of(const lake::Columns& columns);
-// Returns whether one list starts with the other, so that no field id has two meanings.
-bool compatible(const Fields& a, const Fields& b);
+// Parses the type of a field into `column`. Returns false if no typed column can have it.
+bool parse_field_type(std::string_view type, lake::Column& column);
 // The schema with id N has the first N typed columns. That with id kMessageSchemaId + N also has the message
-// columns.
-inline constexpr std::size_t kMessageSchemaId = 100;
+// columns. Each revision of the typed columns adds kRevisionSchemaId.
+inline constexpr std::size_t kMessageSchemaId = 100, kRevisionSchemaId = 1000;
 static_assert(kMessageSchemaId > lake::kColumnsMax);
-// `fields` must include those of the schema.
+// `fields` must be of the schema's revision, and include those of the schema.
 std::string encode_schema(const Fields& fields, std::size_t schema_id);
 // The name mapping, by which readers find the columns of data files without field ids.
 std::string encode_name_mapping(const Fields& fields, std::size_t schema_id);

@@ -32,8 +32,8 @@ ManifestFile describe(const File& manifest, std::uint64_t snapshot_id, Partition
                    .partition_max = INT32_MIN};
   for (const DataFile& file : files) {
     const bool added = file.snapshot_id == snapshot_id;
-    (added ? out.added_files : out.existing_files) += 1;
-    (added ? out.added_records : out.existing_records) += file.records;
+    (file.deleted ? out.deleted_files : added ? out.added_files : out.existing_files) += 1;
+    (file.deleted ? out.deleted_records : added ? out.added_records : out.existing_records) += file.records;
     out.oldest_snapshot_id = std::min(out.oldest_snapshot_id, file.snapshot_id);
     out.partition_min = std::min(out.partition_min, file.partition);
     out.partition_max = std::max(out.partition_max, file.partition);
@@ -56,7 +56,8 @@ std::size_t manifests_to_merge(const std::vector<ManifestFile>& manifests, Parti
   std::size_t merged = 0, seen = 0;
   std::uint64_t seen_files = files;
   for (auto at = manifests.rbegin(); at != manifests.rend(); ++at) {
-    if (at->partitioning != partitioning || tier_of(at->files()) > tier_of(files)) break;
+    if (at->deleted_files > 0 || at->partitioning != partitioning || tier_of(at->files()) > tier_of(files))
+      break;
     // Waiting for more manifests of this tier is pointless if they would not fit.
     if (seen_files + at->files() > kManifestFilesMax) return seen;
     seen_files += at->files();
@@ -68,13 +69,17 @@ std::size_t manifests_to_merge(const std::vector<ManifestFile>& manifests, Parti
   return merged;
 }
 
-SnapshotBuilder::SnapshotBuilder(Table table, SnapshotOptions options) : table_(std::move(table)) {
+SnapshotBuilder::SnapshotBuilder(Table table, SnapshotOptions options)
+    : table_(std::move(table)), options_(options) {
   INVARIANT(options.id > table_.snapshot_id(), "snapshot {} follows {}", options.id, table_.snapshot_id());
   TableMetadata& metadata = table_.metadata;
   metadata.location = std::move(options.location);
   metadata.partitioning = options.partitioning;
   metadata.specs.insert(options.partitioning);
+  std::erase_if(table_.manifests, [](const ManifestFile& manifest) { return manifest.deleted_files > 0; });
   snapshot_.id = options.id;
+  snapshot_.operation = std::move(options.operation);
+  snapshot_.inventory = std::move(options.inventory);
   snapshot_.timestamp_ms = options.end_us / 1000 + (options.end_us % 1000 > 0 ? 1 : 0);
   if (metadata.snapshots.empty()) return;
   const Snapshot& parent = metadata.snapshots.back();
@@ -86,8 +91,11 @@ SnapshotBuilder::SnapshotBuilder(Table table, SnapshotOptions options) : table_(
 
 bool SnapshotBuilder::add_fields(const Fields& fields) {
   Fields& current = table_.metadata.fields;
-  if (!compatible(current, fields)) return false;
-  if (fields.size() > current.size()) current = fields;
+  if (lake::check_evolution(fields, current)) return true;
+  if (!lake::check_evolution(current, fields)) return false;
+  if (fields.revision > current.revision)
+    table_.metadata.earlier_fields[static_cast<std::size_t>(current.revision)] = current;
+  current = fields;
   return true;
 }
 
@@ -101,7 +109,26 @@ void SnapshotBuilder::add_file(DataFile file, std::int64_t min_ts, std::int64_t 
   }
   file.snapshot_id = snapshot_.id;
   file.partition = partition_of(partitioning, min_ts);
-  pending_[partitioning].push_back(std::move(file));
+  pending_[{partitioning, false}].push_back(std::move(file));
+}
+
+Status SnapshotBuilder::remove_files(std::size_t index, BytesView content, std::set<std::string>& locations) {
+  const auto manifest = table_.manifests.begin() + static_cast<std::ptrdiff_t>(index);
+  auto files = decode_input(*manifest, content);
+  if (!files) return std::move(files).error();
+  for (DataFile& file : *files) file.deleted = locations.erase(file.location) > 0;
+  if (std::ranges::none_of(*files, &DataFile::deleted)) return {};
+  for (DataFile& file : *files) {
+    if (file.deleted) {
+      Totals &removed = snapshot_.removed, &total = snapshot_.total;
+      removed = {removed.files + 1, removed.records + file.records, removed.bytes + file.bytes};
+      total = {total.files - 1, total.records - file.records, total.bytes - file.bytes};
+    }
+    std::deque<DataFile>& pending = pending_[{manifest->partitioning, file.deleted}];
+    pending.push_back(std::move(file));
+  }
+  table_.manifests.erase(manifest);
+  return {};
 }
 
 std::size_t SnapshotBuilder::pending_files() const {
@@ -115,7 +142,11 @@ SnapshotBuilder::NextManifest SnapshotBuilder::next_manifest() const {
   INVARIANT(!pending_.empty(), "snapshot {} has no pending file", snapshot_.id);
   const auto most = std::ranges::max_element(pending_, {}, [](const auto& one) { return one.second.size(); });
   const std::size_t files = std::min(most->second.size(), kManifestFilesMax);
-  return {most->first, files, manifests_to_merge(table_.manifests, most->first, files)};
+  const auto [partitioning, deleted] = most->first;
+  // During an erasure, a merge could copy the bounds of a file that has yet to be removed.
+  const bool alone = deleted || snapshot_.operation == "overwrite";
+  return {partitioning, deleted, files,
+          alone ? 0 : manifests_to_merge(table_.manifests, partitioning, files)};
 }
 
 std::vector<std::string> SnapshotBuilder::merge_inputs() const {
@@ -135,17 +166,29 @@ Result<File> SnapshotBuilder::write_manifest(const std::vector<Bytes>& inputs) {
     if (!existing) return std::move(existing).error();
     std::ranges::move(*existing, std::back_inserter(files));
   }
-  std::deque<DataFile>& pending = pending_.at(next.partitioning);
+  std::deque<DataFile>& pending = pending_.at({next.partitioning, next.deleted});
   for (std::size_t i = 0; i < next.files; ++i, pending.pop_front())
     files.push_back(std::move(pending.front()));
-  if (pending.empty()) pending_.erase(next.partitioning);
+  if (pending.empty()) pending_.erase({next.partitioning, next.deleted});
 
   auto content = encode_manifest(table_.metadata, snapshot_.id, next.partitioning, files);
   if (!content) return std::move(content).error();
   File manifest = make_file(table_.metadata.location, snapshot_.id, FileKind::manifest, *std::move(content));
   table_.manifests.resize(kept);
-  table_.manifests.push_back(describe(manifest, snapshot_.id, next.partitioning, files));
+  table_.manifests.insert(next.deleted ? table_.manifests.begin() : table_.manifests.end(),
+                          describe(manifest, snapshot_.id, next.partitioning, files));
   return manifest;
+}
+
+void SnapshotBuilder::expire_snapshots() {
+  std::vector<Snapshot>& snapshots = table_.metadata.snapshots;
+  const std::int64_t cutoff_ms = snapshot_.timestamp_ms - options_.snapshot_age_us / 1000;
+  auto oldest = snapshots.begin();
+  for (std::size_t kept = snapshots.size(); kept > options_.snapshots_min; --kept, ++oldest)
+    if (kept <= options_.snapshots_max && std::next(oldest)->timestamp_ms > cutoff_ms) break;
+  snapshots.erase(snapshots.begin(), oldest);
+  auto& earlier = table_.metadata.earlier_fields;
+  earlier.erase(earlier.begin(), earlier.lower_bound(snapshots.front().schema_id / kRevisionSchemaId));
 }
 
 Result<SnapshotBuilder::Finished> SnapshotBuilder::finish() && {
@@ -157,8 +200,7 @@ Result<SnapshotBuilder::Finished> SnapshotBuilder::finish() && {
   snapshot_.manifest_list = list.location;
   snapshot_.schema_id = metadata.schema_id();
   metadata.snapshots.push_back(snapshot_);
-  if (metadata.snapshots.size() > kSnapshotsMax)
-    metadata.snapshots.erase(metadata.snapshots.begin(), metadata.snapshots.end() - kSnapshotsMax);
+  expire_snapshots();
   File file = make_file(metadata.location, snapshot_.id, FileKind::metadata, encode(metadata));
   return Finished{std::move(table_), std::move(list), std::move(file)};
 }

@@ -34,11 +34,15 @@ struct SnapshotOptions {
   std::int64_t end_us = 0;  // every record is older
   std::string location;     // of the table, which may differ from that of earlier snapshots
   Partitioning partitioning = Partitioning::none;
+  std::string operation = "append", inventory = {};  // see Snapshot
+  // A snapshot is dropped once it has been superseded for this long, as far as the two counts allow.
+  std::int64_t snapshot_age_us = 0;
+  std::size_t snapshots_min = 100, snapshots_max = kSnapshotsMax;  // at least 1
 };
 
 // The caller does the I/O:
 //
-//   add files
+//   remove and add files
 //   while pending_files() > 0: download merge_inputs(), then upload write_manifest()
 //   upload the two files of finish(), in order
 //
@@ -48,12 +52,17 @@ class SnapshotBuilder {
  public:
   SnapshotBuilder(Table table, SnapshotOptions options);
 
-  // Extends the schema to `fields`. Returns false, and changes nothing, if they are not compatible() with it.
+  // Changes the schema to `fields` if they are newer. Returns false, and changes nothing, if neither can
+  // follow the other.
   [[nodiscard]] bool add_fields(const Fields& fields);
   void add_message_columns() { table_.metadata.message_columns = true; }
   // Sets the file's snapshot and partition. A file that spans several partitions of the default spec gets a
   // coarser spec. Timestamps are in µs.
   void add_file(DataFile file, std::int64_t min_ts, std::int64_t max_ts);
+  const std::vector<ManifestFile>& manifests() const { return table_.manifests; }
+  // Removes the files of `manifests()[index]` that are in `locations` from the table, and from `locations`.
+  // If there are any, its other files become pending. `content` is untrusted. Errors: corrupt.
+  Status remove_files(std::size_t index, BytesView content, std::set<std::string>& locations);
   void count_lost_records(std::uint64_t records) { snapshot_.lost_records += records; }
   void count_omitted_windows(std::uint64_t windows) { table_.metadata.windows_omitted += windows; }
 
@@ -74,13 +83,17 @@ class SnapshotBuilder {
  private:
   struct NextManifest {
     Partitioning partitioning;
+    bool deleted;
     std::size_t files, merged;
   };
   NextManifest next_manifest() const;
+  void expire_snapshots();
 
   Table table_;
+  SnapshotOptions options_;
   Snapshot snapshot_;
-  std::map<Partitioning, std::deque<DataFile>> pending_;  // no list is empty
+  // By spec and DataFile::deleted.
+  std::map<std::pair<Partitioning, bool>, std::deque<DataFile>> pending_;  // no list is empty
 };
 
 }  // namespace queen::iceberg

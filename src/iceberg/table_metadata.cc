@@ -14,8 +14,15 @@ constexpr std::int64_t kTimestampMsMax = INT64_MAX / 1000;
 // The `last-partition-id` of a table that never had a partition field.
 constexpr int kNoPartitionFieldId = 999;
 
-void write_summary(JsonWriter& json, const Snapshot& snapshot) {
-  json.open('{').name("operation").text("append");
+// `inventory` is that of the snapshot before it in the file.
+void write_summary(JsonWriter& json, const Snapshot& snapshot, std::string_view inventory) {
+  json.open('{').name("operation").text(snapshot.operation);
+  if (snapshot.removed.files > 0) {
+    json.name("deleted-data-files").digits(snapshot.removed.files);
+    json.name("deleted-records").digits(snapshot.removed.records);
+    json.name("removed-files-size").digits(snapshot.removed.bytes);
+  }
+  if (snapshot.inventory != inventory) json.name("queen.inventory").text(snapshot.inventory);
   json.name("added-data-files").digits(snapshot.added.files);
   json.name("added-records").digits(snapshot.added.records);
   json.name("added-files-size").digits(snapshot.added.bytes);
@@ -31,11 +38,14 @@ void write_snapshots(JsonWriter& json, const std::vector<Snapshot>& snapshots) {
   json.name("refs").open('{').name("main").open('{').name("snapshot-id").number(snapshots.back().id);
   json.name("type").text("branch").close('}').close('}');
   json.name("snapshots").open('[');
+  std::string_view inventory;
   for (const Snapshot& snapshot : snapshots) {
     json.open('{').name("snapshot-id").number(snapshot.id).name("sequence-number").number(snapshot.id);
     if (snapshot.parent_id != 0) json.name("parent-snapshot-id").number(snapshot.parent_id);
     json.name("timestamp-ms").number(snapshot.timestamp_ms).name("schema-id").number(snapshot.schema_id);
-    write_summary(json.name("manifest-list").text(snapshot.manifest_list).name("summary"), snapshot);
+    write_summary(json.name("manifest-list").text(snapshot.manifest_list).name("summary"), snapshot,
+                  inventory);
+    inventory = snapshot.inventory;
     json.close('}');
   }
   json.close(']').name("snapshot-log").open('[');
@@ -48,13 +58,13 @@ void write_snapshots(JsonWriter& json, const std::vector<Snapshot>& snapshots) {
 
 // Writes the schemas that a snapshot still refers to, and the current one last.
 void write_schemas(JsonWriter& json, const TableMetadata& metadata) {
-  const Fields& fields = metadata.fields;
   std::set<std::size_t> ids{metadata.schema_id()};
   for (const Snapshot& snapshot : metadata.snapshots) ids.insert(snapshot.schema_id);
   json.name("last-column-id")
-      .number(metadata.message_columns ? lake::kFieldIdMax : lake::kPayloadFieldId + std::ssize(fields));
+      .number(std::max(metadata.fields.last_field_id(),
+                       metadata.message_columns ? lake::kHeaderValueFieldId : 0));
   json.name("current-schema-id").number(metadata.schema_id()).name("schemas").open('[');
-  for (const std::size_t id : ids) json.raw(encode_schema(fields, id));
+  for (const std::size_t id : ids) json.raw(encode_schema(*metadata.fields_for(id), id));
   json.close(']');
 }
 
@@ -75,7 +85,7 @@ using Properties = std::map<std::string, std::string>;
 
 struct StoredField {
   static constexpr bool kAllRequired = true;
-  std::int64_t id = 0;
+  int id = 0;
   std::string name;
   JsonValue type;  // a string, except for `_headers`
 };
@@ -142,6 +152,25 @@ Status read_digits(Properties& properties, const std::string& name, std::uint64_
   return corrupt_metadata("has a field " + name + " that is not a number");
 }
 
+// Schemas are in ascending order, so the last of each revision has all its fields.
+Status read_schemas(const StoredMetadata& in, TableMetadata& out) {
+  for (const StoredSchema& schema : in.schemas) {
+    const std::size_t revision = schema.schema_id / kRevisionSchemaId;
+    if (revision > std::size_t{lake::kRevisionsMax}) return corrupt_metadata("has an unknown schema-id");
+    Fields& fields =
+        revision == in.current_schema_id / kRevisionSchemaId ? out.fields : out.earlier_fields[revision];
+    fields.clear();
+    fields.revision = static_cast<int>(revision);
+    for (const auto& [id, name, type] : schema.fields) {
+      if (!lake::is_typed_field_id(id)) continue;
+      fields.push_back({.name = name, .pointer = "", .id = revision == 0 ? 0 : id});
+      if (!parse_field_type(string_of(type).value_or(""), fields.back()))
+        return corrupt_metadata("has a field of an unknown type");
+    }
+  }
+  return {};
+}
+
 Status read_snapshot(StoredSnapshot& in, Snapshot& out) {
   out = {in.snapshot_id,
          in.parent_snapshot_id.value_or(0),
@@ -152,7 +181,14 @@ Status read_snapshot(StoredSnapshot& in, Snapshot& out) {
          {}};
   if (out.id <= out.parent_id) return corrupt_metadata("has a snapshot that is not newer than its parent");
   if (out.timestamp_ms > kTimestampMsMax) return corrupt_metadata("has a timestamp-ms that is out of range");
+  out.operation = in.summary["operation"];
+  out.inventory = in.summary["queen.inventory"];
+  for (const char* name : {"deleted-data-files", "deleted-records", "removed-files-size"})
+    in.summary.try_emplace(name, "0");
   for (const auto& [name, value] : {std::pair{"added-data-files", &out.added.files},
+                                    {"deleted-data-files", &out.removed.files},
+                                    {"deleted-records", &out.removed.records},
+                                    {"removed-files-size", &out.removed.bytes},
                                     {"added-records", &out.added.records},
                                     {"added-files-size", &out.added.bytes},
                                     {"total-data-files", &out.total.files},
@@ -164,6 +200,12 @@ Status read_snapshot(StoredSnapshot& in, Snapshot& out) {
 }
 
 }  // namespace
+
+const Fields* TableMetadata::fields_for(std::size_t schema) const {
+  if (schema / kRevisionSchemaId == static_cast<std::size_t>(fields.revision)) return &fields;
+  const auto found = earlier_fields.find(schema / kRevisionSchemaId);
+  return found != earlier_fields.end() ? &found->second : nullptr;
+}
 
 std::string encode(const TableMetadata& metadata) {
   std::string out;
@@ -190,11 +232,8 @@ Result<TableMetadata> parse_table_metadata(std::string_view json) {
   const auto partitioning = partitioning_of(in->default_spec_id);
   if (!partitioning) return corrupt_metadata("has an unknown default-spec-id");
   TableMetadata out{in->table_uuid, in->location, {}, *partitioning, {}, {}};
-  for (const StoredSchema& schema : in->schemas)
-    for (const auto& [id, name, type] : schema.fields)
-      if (schema.schema_id == in->current_schema_id && id > lake::kPayloadFieldId && id < lake::kKeyFieldId)
-        out.fields.push_back({name, string_of(type).value_or("")});
-  out.message_columns = in->current_schema_id >= kMessageSchemaId;
+  if (auto read = read_schemas(*in, out); !read) return read.error();
+  out.message_columns = in->current_schema_id % kRevisionSchemaId >= kMessageSchemaId;
   if (out.schema_id() != in->current_schema_id || out.fields.size() > lake::kColumnsMax)
     return corrupt_metadata("has an invalid current schema");
   for (const auto& [spec_id] : in->partition_specs) {
@@ -205,8 +244,12 @@ Result<TableMetadata> parse_table_metadata(std::string_view json) {
   if (auto read = read_digits(in->properties, "queen.windows-omitted", out.windows_omitted); !read)
     return read.error();
   for (StoredSnapshot& snapshot : in->snapshots) {
-    if (snapshot.schema_id > out.schema_id() || snapshot.schema_id % kMessageSchemaId > out.fields.size())
+    const Fields* fields = out.fields_for(snapshot.schema_id);
+    if (snapshot.schema_id > out.schema_id() || fields == nullptr ||
+        snapshot.schema_id % kMessageSchemaId > fields->size())
       return corrupt_metadata("has an unknown schema-id");
+    if (!out.snapshots.empty())
+      snapshot.summary.try_emplace("queen.inventory", out.snapshots.back().inventory);
     if (auto read = read_snapshot(snapshot, out.snapshots.emplace_back()); !read) return read.error();
   }
   if (out.snapshots.empty() || out.snapshots.back().id != in->current_snapshot_id)

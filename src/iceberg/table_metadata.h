@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -13,8 +14,8 @@
 
 namespace queen::iceberg {
 
-// Older snapshots are dropped from the metadata.
-inline constexpr std::size_t kSnapshotsMax = 100;
+// Every commit writes all snapshots again, at about 600 bytes each.
+inline constexpr std::size_t kSnapshotsMax = 10'000;
 // No metadata file, manifest list or manifest is larger.
 inline constexpr std::uint64_t kFileBytesMax = 32ULL << 20;
 
@@ -31,7 +32,10 @@ struct Snapshot {
   std::string manifest_list;      // location
   std::size_t schema_id = 0;
   Totals added, total;
-  std::uint64_t lost_records = 0;  // reported as lost by the windows that it added
+  std::uint64_t lost_records = 0;    // reported as lost by the windows that it added
+  std::string operation = "append";  // or `replace`, `delete`, `overwrite`
+  Totals removed = {};
+  std::string inventory = {};  // the key of the sink's inventory as of this snapshot; empty if there is none
   bool operator==(const Snapshot&) const = default;
 };
 
@@ -45,7 +49,14 @@ struct TableMetadata {
   std::uint64_t windows_omitted = 0;               // committed windows that could not be adopted
   bool message_columns = false;                    // in the current schema
 
-  std::size_t schema_id() const { return fields.size() + (message_columns ? kMessageSchemaId : 0); }
+  std::map<std::size_t, Fields> earlier_fields = {};  // the other revisions that snapshots have
+
+  // The longest list of typed columns in the revision of a schema; null if that revision is unknown.
+  const Fields* fields_for(std::size_t schema) const;
+  std::size_t schema_id() const {
+    return static_cast<std::size_t>(fields.revision) * kRevisionSchemaId + fields.size() +
+           (message_columns ? kMessageSchemaId : 0);
+  }
   bool operator==(const TableMetadata&) const = default;
 };
 

@@ -10,6 +10,7 @@ queen_add_module(lake
   typed/extractor.cc
   parquet/bounds.cc
   parquet/footer.cc
+  parquet/footer_size.cc
   parquet/headers.cc
   parquet/reader.cc
   parquet/schema.cc
@@ -31,6 +32,7 @@ if(BUILD_TESTING)
     tests/message_columns_test.cc
     tests/parquet_writer_test.cc
     tests/record_reader_test.cc
+    tests/row_group_test.cc
     tests/statistics_test.cc)
   target_link_libraries(lake_tests PRIVATE queen_json Parquet::parquet_shared ZLIB::ZLIB zstd::libzstd)
 endif()

@@ -17,6 +17,8 @@ namespace {
 
 // In the order of ColumnType.
 constexpr std::string_view kTypeNames[] = {"boolean", "long", "double", "string", "timestamp", "decimal"};
+// In the order of EpochUnit.
+constexpr std::string_view kUnitNames[] = {"", "d", "s", "ms", "us", "ns"};
 // Readers turn the keys in object paths into columns. The last two are Iceberg partition fields.
 constexpr std::string_view kReservedNames[] = {"tenant", "queue", "dt", "hour", "ts_hour", "ts_day"};
 
@@ -52,6 +54,8 @@ std::optional<std::string> problem_of(const Column& column) {
   if (!tokens) return "pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /";
   if (tokens->size() > kPointerDepthMax)
     return fmt::format("pointer has {} levels; the limit is {}", tokens->size(), kPointerDepthMax);
+  if (column.unit != EpochUnit::none && column.type != ColumnType::timestamp)
+    return "only a timestamp has a unit";
   if (column.type != ColumnType::decimal) {
     if (column.precision != 0 || column.scale != 0) return "only a decimal has a precision and a scale";
   } else if (column.precision < 1 || column.precision > kDecimalDigitsMax || column.scale < 0 ||
@@ -61,7 +65,7 @@ std::optional<std::string> problem_of(const Column& column) {
   return std::nullopt;
 }
 
-// A column cannot be changed, so a decimal that proves too small needs a larger one with the same pointer.
+// Stored lists can have decimals of several sizes with one pointer.
 int size_class(const Column& column) {
   return (column.precision > 9 ? 1 : 0) + (column.precision > 18 ? 1 : 0);
 }
@@ -75,19 +79,21 @@ bool take_parameter(std::string_view& text, std::string_view prefix, int& out) {
   return error == std::errc{};
 }
 
-bool parse_type(std::string_view text, Column& column) {
-  const auto name = std::ranges::find(kTypeNames, text.substr(0, text.find('(')));
-  if (name == std::end(kTypeNames)) return false;
-  column.type = static_cast<ColumnType>(name - std::begin(kTypeNames));
-  if (column.type != ColumnType::decimal) return text == *name;
-  return take_parameter(text, "decimal(", column.precision) && take_parameter(text, ",", column.scale) &&
-         text == ")";
+// Returns 0 if the field is absent, and -1 if it is not an integer.
+int integer_field(const JsonFields& fields, std::string_view name) {
+  const JsonValue* field = fields.find(name);
+  std::string_view text = field != nullptr ? field->text : "0";
+  int value = 0;
+  return take_parameter(text, "", value) && text.empty() ? value : -1;
 }
 
 Result<Column> parse_column(const JsonValue& value, std::size_t index) {
   const auto fields = JsonFields::of(value);
-  if (!fields || fields->names().size() > 3)
-    return invalid_column(index, "must be an object with only the fields name, pointer and type");
+  const auto is_known = [](std::string_view name) {
+    return name == "name" || name == "pointer" || name == "type" || name == "unit" || name == "id";
+  };
+  if (!fields || !std::ranges::all_of(fields->names(), is_known))
+    return invalid_column(index, "must be an object with only the fields name, pointer, type and unit");
   Column column;
   std::string type;
   for (const auto& [name, out] :
@@ -99,10 +105,57 @@ Result<Column> parse_column(const JsonValue& value, std::size_t index) {
   }
   if (!parse_type(type, column))
     return invalid_column(index, "type must be boolean, long, double, string, timestamp or decimal(P,S)");
+  if (const JsonValue* unit = fields->find("unit"); unit != nullptr && !unit->is_null()) {
+    const auto name =
+        std::find(std::next(std::begin(kUnitNames)), std::end(kUnitNames), string_of(*unit).value_or(""));
+    if (name == std::end(kUnitNames)) return invalid_column(index, "unit must be d, s, ms, us or ns");
+    column.unit = static_cast<EpochUnit>(name - std::begin(kUnitNames));
+  }
+  column.id = integer_field(*fields, "id");
   return column;
 }
 
+bool has_valid_id(const Columns& columns, std::size_t index) {
+  const int id = columns[index].id;
+  if (columns.revision == 0) return id == 0;
+  return is_typed_field_id(id) && id <= columns.last_field_id() && columns.index_of(id) == index;
+}
+
+bool can_promote(const Column& from, const Column& to) {
+  return from.type == to.type && from.scale == to.scale && from.precision <= to.precision;
+}
+
+// Gives each column of `wanted` without an id that of the first unclaimed column that is the `same`.
+void claim_ids(const Columns& current, Columns& wanted, bool (*same)(const Column& from, const Column& to)) {
+  for (Column& column : wanted)
+    for (std::size_t i = 0; i < current.size() && column.id == 0; ++i)
+      if (same(current[i], column) && !wanted.index_of(current.field_id(i))) column.id = current.field_id(i);
+}
+
 }  // namespace
+
+int Columns::field_id(std::size_t index) const {
+  return revision == 0 ? typed_field_id(index) : (*this)[index].id;
+}
+
+std::optional<std::size_t> Columns::index_of(int id) const {
+  for (std::size_t i = 0; i < size(); ++i)
+    if (field_id(i) == id) return i;
+  return std::nullopt;
+}
+
+int Columns::last_field_id() const {
+  return typed_field_id(revision == 0 ? size() : kColumnsMax, revision) - 1;
+}
+
+bool parse_type(std::string_view text, Column& column) {
+  const auto name = std::ranges::find(kTypeNames, text.substr(0, text.find('(')));
+  if (name == std::end(kTypeNames)) return false;
+  column.type = static_cast<ColumnType>(name - std::begin(kTypeNames));
+  if (column.type != ColumnType::decimal) return text == *name;
+  return take_parameter(text, "decimal(", column.precision) && take_parameter(text, ",", column.scale) &&
+         text == ")";
+}
 
 std::string type_name(const Column& column) {
   if (column.type == ColumnType::decimal)
@@ -112,11 +165,14 @@ std::string type_name(const Column& column) {
 
 Status validate_columns(const Columns& columns) {
   if (columns.size() > kColumnsMax) return too_many_columns();
+  if (columns.revision < 0 || columns.revision > kRevisionsMax)
+    return Error{Errc::invalid, fmt::format("revision must be from 0 to {}", kRevisionsMax)};
   std::set<std::string> names;
   // Copies of one value would multiply the size of an object.
   std::set<std::tuple<std::string_view, ColumnType, int>> sources;
   for (std::size_t i = 0; i < columns.size(); ++i) {
     if (const auto problem = problem_of(columns[i])) return invalid_column(i, *problem);
+    if (!has_valid_id(columns, i)) return invalid_column(i, "id is invalid; leave it to the broker");
     if (!names.insert(lower_ascii(columns[i].name)).second)
       return invalid_column(i, fmt::format("name {} is used twice; case is ignored", columns[i].name));
     if (!sources.emplace(columns[i].pointer, columns[i].type, size_class(columns[i])).second)
@@ -126,14 +182,49 @@ Status validate_columns(const Columns& columns) {
   return {};
 }
 
-Status check_append_only(const Columns& current, const Columns& next) {
-  const auto changed = std::ranges::mismatch(current, next).in1;
-  if (changed == current.end()) return {};
-  return Error{
-      Errc::conflict,
-      fmt::format("columns[{}] must remain {} (pointer {}, type {}); columns can only be added at the end",
-                  changed - current.begin(), changed->name, json_string(changed->pointer),
-                  type_name(*changed))};
+Status check_evolution(const Columns& current, const Columns& next) {
+  const bool appends = current.revision == 0 && next.revision == 0 &&
+                       std::ranges::mismatch(current, next).in1 == current.end();
+  if (appends || next == current) return {};
+  if (next.revision <= current.revision)
+    return Error{Errc::conflict,
+                 fmt::format("the columns differ from those in use, but their revision is not above {}",
+                             current.revision)};
+  for (std::size_t i = 0; i < next.size(); ++i) {
+    const auto before = current.index_of(next[i].id);
+    if (!before && next[i].id <= current.last_field_id())
+      return Error{Errc::conflict, fmt::format("columns[{}] has the id of a dropped column", i)};
+    if (before && !can_promote(current[*before], next[i]))
+      return Error{Errc::conflict,
+                   fmt::format("columns[{}]: {} cannot change from {} to {}, because only the precision of a "
+                               "decimal can grow; drop the column, then add it again",
+                               i, next[i].name, type_name(current[*before]), type_name(next[i]))};
+  }
+  return {};
+}
+
+Result<Columns> evolve_columns(const Columns& current, Columns wanted) {
+  wanted.revision = 0;
+  for (Column& column : wanted) column.id = 0;
+  if (check_evolution(current, wanted)) return wanted;
+
+  wanted.revision = current.revision + 1;
+  claim_ids(current, wanted,
+            [](auto& from, auto& to) { return from.pointer == to.pointer && from.name == to.name; });
+  claim_ids(current, wanted,
+            [](auto& from, auto& to) { return from.pointer == to.pointer && can_promote(from, to); });
+  claim_ids(current, wanted, [](auto& from, auto& to) { return from.name == to.name; });
+  if (std::ranges::equal(current, wanted)) return current;
+  if (wanted.revision > kRevisionsMax)
+    return Error{
+        Errc::conflict,
+        fmt::format(
+            "the columns have changed {} times, which is the limit for a queue name; use another queue",
+            kRevisionsMax)};
+  for (std::size_t i = 0; i < wanted.size(); ++i)
+    if (wanted[i].id == 0) wanted[i].id = typed_field_id(i, wanted.revision);
+  if (auto status = check_evolution(current, wanted); !status) return std::move(status).error();
+  return wanted;
 }
 
 std::string encode_columns(const Columns& columns) {
@@ -142,14 +233,26 @@ std::string encode_columns(const Columns& columns) {
   json.open('[');
   for (const Column& column : columns) {
     json.open('{').name("name").text(column.name).name("pointer").text(column.pointer);
-    json.name("type").text(type_name(column)).close('}');
+    json.name("type").text(type_name(column));
+    if (column.unit != EpochUnit::none)
+      json.name("unit").text(kUnitNames[static_cast<std::size_t>(column.unit)]);
+    if (column.id != 0) json.name("id").number(column.id);
+    json.close('}');
   }
   json.close(']');
-  return out;
+  return columns.revision == 0 ? out
+                               : fmt::format(R"({{"revision":{},"columns":{}}})", columns.revision, out);
 }
 
 Result<Columns> parse_columns(std::string_view json) {
   Columns columns;
+  if (JsonValue object; json.starts_with('{') && is_json(json) && JsonScanner(json).value(object)) {
+    const auto fields = JsonFields::of(object);
+    if (const JsonValue* list = fields ? fields->find("columns") : nullptr) {
+      columns.revision = integer_field(*fields, "revision");
+      json = list->text;
+    }
+  }
   JsonScanner scanner(json);
   scanner.enter_array();
   for (JsonValue element; scanner.next_element() && scanner.value(element);) {

@@ -63,11 +63,16 @@ std::string writer_string(Kind kind, std::string_view product_version) {
 }
 
 std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns,
-                                          MessageColumns message_columns) {
+                                          MessageColumns message_columns, const WriterOptions& options) {
   INVARIANT(can_write(kind), "no writer for {} with {}", name_of(kind.format), name_of(kind.codec));
-  if (kind.format == Format::parquet)
-    return make_parquet_writer(kind.codec, std::move(origin), {}, columns, message_columns);
-  return make_jsonl_writer(kind.codec, message_columns);
+  if (kind.format == Format::jsonl) return make_jsonl_writer(kind.codec, message_columns);
+  const bool identity = options.identity_columns == IdentityColumns::yes;
+  const ParquetLayout layout{.bytes = std::min(options.row_group_bytes.value_or(UINT64_MAX),
+                                               identity ? kLookupGroupBytes : kRowGroupBytesMax),
+                             .ranged = identity || options.row_group_bytes.has_value(),
+                             .identity_columns = options.identity_columns,
+                             .expected_bytes = options.expected_bytes};
+  return make_parquet_writer(kind.codec, std::move(origin), layout, columns, message_columns);
 }
 
 }  // namespace queen::lake

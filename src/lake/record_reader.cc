@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "lake/detail/readers.h"
-#include "lake/statistics.h"
+#include "lake/row_group.h"
 
 namespace queen::lake {
 namespace {
@@ -37,11 +37,7 @@ Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesVie
   const std::uint64_t buffer_bytes_max = memory_bytes_max / 2;
   if (kind->format == Format::jsonl)
     return open_jsonl(kind->codec, object, std::min<std::uint64_t>(buffer_bytes_max, kValueBytesMax));
-  // libparquet decodes a column chunk of three bytes into a structure of several hundred.
-  const std::uint64_t footer_bytes_max = memory_bytes_max / 256;
-  if (footer_bytes(object).value_or(0) > footer_bytes_max)
-    return Error{Errc::corrupt,
-                 fmt::format("the Parquet footer exceeds the size limit of {} bytes", footer_bytes_max)};
+  if (auto fits = check_footer_memory(object, memory_bytes_max); !fits) return std::move(fits).error();
   return open_parquet(object, std::min(static_cast<std::int64_t>(buffer_bytes_max), kReaderBytesMax));
 }
 

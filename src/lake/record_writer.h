@@ -17,7 +17,7 @@
 namespace queen::lake {
 
 // Must be incremented whenever the output of any writer changes. Golden-file tests enforce this.
-inline constexpr int kWriterGeneration = 3;
+inline constexpr int kWriterGeneration = 4;
 
 enum class Format : std::uint8_t { jsonl, parquet };
 BOOST_DEFINE_FIXED_ENUM_CLASS(Codec, std::uint8_t, zstd, gzip, none, snappy)
@@ -37,12 +37,20 @@ std::string_view content_type(Kind kind);  // `application/x-ndjson`, `applicati
 // Returns `queen-s3/<product version> <format>[+<codec>]/<generation>`.
 std::string writer_string(Kind kind, std::string_view product_version);
 
+// What a consumer receives beside the content. An empty view is NULL. A reader does not check the sizes.
+struct Identity {
+  BytesView message_id = {}, trace_id = {};  // UUIDs of 16 bytes
+  std::string_view producer = {};            // UTF-8
+  BytesView incarnation = {};                // the partition's UUID
+};
+
 struct Record {  // views borrowed until push() returns
   std::string_view partition;
   std::uint64_t offset = 0;
   std::string_view transaction_id;
   std::int64_t ts = 0;       // µs
   std::string_view payload;  // as in base/message_content.h: JSON text, empty for null, or extended
+  Identity identity = {};    // stored only with IdentityColumns::yes
 };
 
 // Returns whether `payload` has more than a JSON value and the header of a replay. Without message columns,
@@ -60,6 +68,8 @@ class RecordWriter {
   // Returns the object, which is valid even without records. Errors: invalid (already finished), unavailable.
   virtual Result<Bytes> finish() = 0;
   virtual std::uint64_t records() const = 0;
+  // The size of the row groups that are complete. 0 for JSONL.
+  virtual std::uint64_t encoded_bytes() const { return 0; }
   // For each typed column, how many values so far did not fit its type and were stored as NULL. A value that
   // is absent or `null` is not counted. Empty for JSONL.
   virtual std::vector<std::uint64_t> misfits() const { return {}; }
@@ -70,8 +80,17 @@ struct Origin {
   std::string queue, tenant;    // omitted from empty files
   std::string product_version;  // written to `created_by`
 };
-// Requires can_write(kind) and validate_columns(columns). JSONL ignores `columns`.
+// With either of the first two, pages have checksums, so that a row group can be read on its own
+// (row_group.h).
+struct WriterOptions {
+  IdentityColumns identity_columns = IdentityColumns::no;  // limits row groups to 1 MiB
+  std::optional<std::uint64_t> row_group_bytes = {};       // before compression
+  std::uint64_t expected_bytes = 0;  // of the object; saves the copy that growing its buffer takes
+};
+
+// Requires can_write(kind) and validate_columns(columns). JSONL ignores `columns` and `options`.
 std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns = {},
-                                          MessageColumns message_columns = MessageColumns::no);
+                                          MessageColumns message_columns = MessageColumns::no,
+                                          const WriterOptions& options = {});
 
 }  // namespace queen::lake

@@ -1,6 +1,7 @@
 queen_add_module(machine
   apply/apply.cc
   apply/delete.cc
+  apply/producers.cc
   apply/redrives.cc
   apply/retention.cc
   apply/run_effect.cc
@@ -13,15 +14,18 @@ queen_add_module(machine
   commands/controls.cc
   commands/dead_letters.cc
   commands/deletion.cc
+  commands/erasure.cc
   commands/kv.cc
   commands/leases.cc
   commands/pop.cc
+  commands/produce.cc
   commands/push.cc
   commands/redrive.cc
   commands/retention.cc
   commands/seek.cc
   commands/streams.cc
   commands/timers.cc
+  commands/topics.cc
   commands/traces.cc
   commands/transaction.cc
   model/command_codec.cc
@@ -34,6 +38,7 @@ queen_add_module(machine
   model/retry_policy.cc
   model/row_lookup.cc
   model/tenant_rows.cc
+  model/topic.cc
   model/validate.cc
   plan/command_budget.cc
   plan/consume/ack_resolve.cc
@@ -46,6 +51,7 @@ queen_add_module(machine
   plan/dedup/evicted_id_check.cc
   plan/planner.cc
   plan/prefetch.cc
+  plan/producers.cc
   plan/tombstones.cc
   verify/check_state.cc)
 target_link_libraries(queen_machine
@@ -74,11 +80,15 @@ if(BUILD_TESTING)
     tests/discovery_test.cc
     tests/dlq_test.cc
     tests/effects_test.cc
-    tests/everything_test.cc
+    tests/erasure_test.cc
+  tests/everything_test.cc
     tests/eviction_test.cc
+    tests/history_test.cc
+    tests/kafka_groups_test.cc
     tests/kv_incr_test.cc
     tests/kv_test.cc
     tests/pop_test.cc
+    tests/produce_test.cc
     tests/push_test.cc
     tests/readiness_test.cc
     tests/redelivery_test.cc

@@ -93,6 +93,8 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   out.sample({{"source", "log"}}, health.claims.from_log);
   write_gauge(out, "queen_recent_messages_bytes", "Memory of the recent messages that are kept for pops.",
               health.recent_message_bytes);
+  write_gauge(out, "queen_erasures_running", "Erasures that wait for the files of a node or for the lake.",
+              health.erasures_running);
   write_gauge(out, "queen_clock_lead_milliseconds", "How far log time is ahead of the wall clock.",
               static_cast<double>(health.clock_lead_us) / 1000);
 }

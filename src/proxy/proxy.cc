@@ -101,6 +101,10 @@ class RunningProxy final : public Proxy {
     return routes_;
   }
 
+  Task<RequestResult<api::Grant>> admit(std::string key, auth::Permission permission) const override {
+    return gateway_->admit(std::move(key), permission);
+  }
+
   std::string metrics_text() const override {
     MetricsPage page;
     gateway_->write_metrics(page);

@@ -2,6 +2,7 @@ queen_add_module(qlog
   stats.cc
   compaction/compaction.cc
   compaction/log_files.cc
+  compaction/purge.cc
   compaction/reclaim.cc
   format/compression.cc
   format/file_scan.cc

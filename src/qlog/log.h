@@ -233,6 +233,8 @@ class Log {
 
   // --- Compaction ---
   ActiveFile active_file() const;
+  // Makes the writer seal this file before its next group, if it is still active. Thread-safe.
+  void request_roll(std::uint32_t file_id) { roll_requested_ = file_id; }
   std::shared_ptr<const SealedFiles> sealed_files() const;
   FileKey key_of(const SealedFile& file) const { return {id_, file.id, file.generation}; }
   FileKey active_key() const { return first_key(active_.id); }  // requires log_lock()
@@ -288,6 +290,7 @@ class Log {
   bool removed_ = false;
 
   std::atomic<bool> removal_planned_{false};
+  std::atomic<std::uint32_t> roll_requested_{0};
   std::atomic<bool> unsynced_{false};
   std::atomic<std::uint64_t> disk_bytes_{0};  // size of the active file, including preallocated zeros
   std::atomic<std::uint64_t> swaps_{0};

@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::size_t kIdleConnectionsMax = 4;
 
-class Client final : public DeletingObjectStore {
+class Client final : public ObjectStore {
  public:
   Client(ClientSettings settings, Clock& clock, Random& random, Logger log)
       : context_{std::move(settings), clock, random, std::move(log)},
@@ -40,6 +40,10 @@ class Client final : public DeletingObjectStore {
   void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override {
     submit(key, std::move(done), [=](Call& call) { return get_object(call, key, bytes_max); });
   }
+  void get_range(std::string key, ByteRange range, Done<std::optional<Bytes>> done) override {
+    submit(key, std::move(done), [=](Call& call) { return get_object_range(call, key, range); });
+  }
+
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
     submit(key, std::move(done), [=](Call& call) {
       return head_object(call, key).map([](const ObjectHead& head) { return head.size_bytes; });
@@ -156,11 +160,6 @@ class Client final : public DeletingObjectStore {
 
 std::unique_ptr<ObjectStore> make_s3_client(ClientSettings settings, Clock& clock, Random& random,
                                             Logger log) {
-  return make_deleting_s3_client(std::move(settings), clock, random, std::move(log));
-}
-
-std::unique_ptr<DeletingObjectStore> make_deleting_s3_client(ClientSettings settings, Clock& clock,
-                                                             Random& random, Logger log) {
   return std::make_unique<Client>(std::move(settings), clock, random, std::move(log));
 }
 

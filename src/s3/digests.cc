@@ -1,6 +1,7 @@
 #include "s3/digests.h"
 
 #include <openssl/evp.h>
+#include <openssl/hmac.h>
 
 #include "base/invariant.h"
 #include "base/text.h"
@@ -22,8 +23,35 @@ std::string sha256_hex(BytesView bytes) {
   return hex_lower(digest(EVP_sha256(), bytes));
 }
 
+std::string hmac_sha256_hex(BytesView key, BytesView bytes) {
+  Bytes out(32, '\0');
+  const auto* done = HMAC(EVP_sha256(), key.empty() ? "" : key.data(), static_cast<int>(key.size()),
+                          reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(),
+                          reinterpret_cast<unsigned char*>(out.data()), nullptr);
+  INVARIANT(done != nullptr, "OpenSSL could not compute an HMAC");
+  return hex_lower(out);
+}
+
 Bytes md5_raw(BytesView bytes) {
   return digest(EVP_md5(), bytes);
+}
+
+Sha256Stream::Sha256Stream() : context_(EVP_MD_CTX_new(), EVP_MD_CTX_free) {
+  const bool started = context_ && EVP_DigestInit_ex(context_.get(), EVP_sha256(), nullptr) == 1;
+  INVARIANT(started, "OpenSSL failed to start SHA-256");
+}
+
+void Sha256Stream::update(BytesView bytes) {
+  const int done = EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size());
+  INVARIANT(done == 1, "OpenSSL failed to update SHA-256");
+}
+
+std::string Sha256Stream::finish_hex() {
+  unsigned char out[EVP_MAX_MD_SIZE];
+  unsigned size = 0;
+  const int done = EVP_DigestFinal_ex(context_.get(), out, &size);
+  INVARIANT(done == 1, "OpenSSL failed to finish SHA-256");
+  return hex_lower({reinterpret_cast<const char*>(out), size});
 }
 
 }  // namespace queen::s3

@@ -61,6 +61,11 @@ struct Listing {
   std::vector<ObjectDetails> details = {};  // of each key, in the same order
 };
 
+struct ByteRange {
+  std::uint64_t position = 0;
+  std::uint64_t bytes = 0;  // at least 1
+};
+
 struct PutOptions {
   std::string content_type;
   // Crash test hook, called between the parts of a multipart upload. It may terminate the process.
@@ -80,10 +85,16 @@ class ObjectStore {
                    Done<PutDone> done) = 0;
   // Returns the object, or nullopt if the key is absent. Fails with Failure::body above `bytes_max`.
   virtual void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) = 0;
+  // Returns exactly `range` of the object, or nullopt if the key is absent. Fails with an error that is not
+  // retriable if the object ends before the range does.
+  virtual void get_range(std::string key, ByteRange range, Done<std::optional<Bytes>> done) = 0;
   // Returns the size in bytes, or nullopt if the key is absent.
   virtual void head(std::string key, Done<std::optional<std::uint64_t>> done) = 0;
   // Lists, in order, up to `max_keys` (1..1000) keys that start with `prefix` and follow `start_after`.
   virtual void list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) = 0;
+  // Deletes the object. Succeeds if the key is absent.
+  virtual void remove(std::string key, Done<RemoveDone> done) = 0;
+
   // Fails in-flight and future requests with `cancelled`. Idempotent.
   virtual void cancel() = 0;
   // Accepts requests again after cancel().
@@ -94,13 +105,6 @@ class ObjectStore {
     cancel();
     resume();
   }
-};
-
-// An ObjectStore that can also delete. It is for `queenctl`: the broker never deletes an object.
-class DeletingObjectStore : public ObjectStore {
- public:
-  // Deletes the object. Succeeds if the key is absent.
-  virtual void remove(std::string key, Done<RemoveDone> done) = 0;
 };
 
 // `keys`: those in ClientSettings. `chain`: the default credential provider chain of the AWS SDK.
@@ -155,7 +159,5 @@ struct ClientSettings {
 // outlive the client.
 std::unique_ptr<ObjectStore> make_s3_client(ClientSettings settings, Clock& clock, Random& random,
                                             Logger log);
-std::unique_ptr<DeletingObjectStore> make_deleting_s3_client(ClientSettings settings, Clock& clock,
-                                                             Random& random, Logger log);
 
 }  // namespace queen::s3

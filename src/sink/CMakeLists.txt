@@ -6,18 +6,39 @@ queen_add_module(sink
   tenant_lake.cc
   commit/bucket_calls.cc
   commit/commit_sequence.cc
+  commit/continuation.cc
   commit/loss_check.cc
   commit/restore.cc
   commit/stored_window.cc
   commit/tombstones.cc
+  compaction/file_scan.cc
+  compaction/merge.cc
+  compaction/rewrite.cc
+  compaction/selection.cc
   config/settings.cc
   config/tenant_document.cc
+  erasure/erase_job.cc
+  erasure/erasure_log.cc
   format/checkpoint.cc
   format/documents.cc
+  format/erasure_record.cc
+  format/garbage.cc
   format/json_limit.cc
   format/layout.cc
+  format/live_files.cc
   format/manifest.cc
   format/object_builder.cc
+  format/partition_index.cc
+  history/decoded_rows.cc
+  history/indexer.cc
+  history/lake_view.cc
+  history/partition_reads.cc
+  history/reader.cc
+  maintenance/draft.cc
+  maintenance/jobs.cc
+  maintenance/maintainer.cc
+  maintenance/rebuild.cc
+  maintenance/sweep.cc
   monitoring/health.cc
   monitoring/metrics.cc
   monitoring/status.cc
@@ -54,7 +75,9 @@ endif()
 
 if(BUILD_TESTING)
   queen_add_unit_tests(sink
+    tests/compaction_test.cc
     tests/documents_test.cc
+    tests/history_test.cc
     tests/layout_test.cc
     tests/lease_test.cc
     tests/metrics_test.cc
@@ -68,6 +91,7 @@ if(BUILD_TESTING)
     tests/task_crash_test.cc
     tests/task_lake_checker_test.cc
     tests/task_layouts_test.cc
+    tests/task_maintenance_test.cc
     tests/task_manager_test.cc
     tests/task_placement_test.cc
     tests/task_recovery_test.cc

@@ -5,7 +5,9 @@
 #include <span>
 #include <utility>
 
+#include "broker/history/history.h"
 #include "broker/pipeline/submit.h"
+#include "broker/query/state/erasure_reads.h"
 #include "broker/query/state/kv_reads.h"
 #include "machine/model/sink_keys.h"
 #include "sink/commit/tombstones.h"
@@ -15,9 +17,13 @@ namespace {
 
 constexpr std::size_t kBodyCharactersMax = 2000;
 
-RecordView record_of(const broker::Message& message) {
-  return {message.offset, message.ts_us, message.transaction_id,
-          message.null_payload ? BytesView() : message.payload};
+RecordView record_of(const broker::Message& message, BytesView incarnation) {
+  return {message.offset,
+          message.ts_us,
+          message.transaction_id,
+          message.null_payload ? BytesView() : message.payload,
+          {message.id.view(), message.trace_id ? message.trace_id->view() : BytesView(),
+           message.producer_sub.value_or(""), incarnation}};
 }
 
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,
@@ -61,7 +67,7 @@ CallOutcome<FetchResponse> fetch_now(broker::Broker& broker, const std::string& 
     if (!response) return tl::unexpected(call_error_of(response.error()));
     const broker::FetchEntryResponse& read = response->front();
     out.entries.push_back({.error = read.error,
-                           .records = records_of(read.messages),
+                           .records = records_of(read.messages, read.partition_id.value_or(Uuid())),
                            .high_watermark = read.high_watermark,
                            .log_start = read.log_start,
                            .id = read.partition_id});
@@ -79,6 +85,8 @@ CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& 
   ChangedPage page;
   page.error = std::move(entry.error);
   page.safe_time = response.safe_time_us;
+  page.maintenance_allowed =
+      !broker.queries().state().require_data_version("maintenance", machine::kLakeLifecycleVersion);
   page.next = std::move(entry.next);
   for (broker::ChangedPartition& partition : entry.partitions)
     page.partitions.push_back({.name = std::move(partition.name),
@@ -101,8 +109,18 @@ Task<CallOutcome<machine::KvOutcome>> run_kv(broker::Broker& broker, machine::Co
   co_return std::get<machine::KvOutcome>(std::move(result->body));
 }
 
+Task<CallOutcome<machine::Nothing>> run_erasure(broker::Broker& broker, machine::Command command) {
+  co_await resume_on(broker.queries());
+  auto failure = broker.queries().state().require_data_version("an erasure", machine::kLakeLifecycleVersion);
+  if (!failure) failure = broker::failure_of(co_await broker.writes().submit(std::move(command)));
+  if (!failure) co_return machine::Nothing();
+  CallError error = call_error_of(*failure);
+  error.retriable = error.status != 400;  // a quota may be raised
+  co_return tl::unexpected(std::move(error));
+}
+
 // Calls do not refer to the port, because they may outlive it.
-class BrokerAdapter final : public BrokerPort {
+class BrokerAdapter final : public BrokerPort, ErasurePort {
  public:
   BrokerAdapter(broker::Broker& broker, std::string tenant, Clock& clock, Random& random,
                 FetchThreads fetch_threads)
@@ -129,6 +147,11 @@ class BrokerAdapter final : public BrokerPort {
     start(run_kv(broker_, {tenant_, request_id, machine::KvCommand{.ops = std::move(ops)}}), std::move(done));
   }
 
+  bool reads_beyond_retention(const std::string& queue) const override {
+    const broker::History* history = broker_.queries().history();
+    return history != nullptr && history->enabled(tenant_, queue);
+  }
+
   void list_queues(CallDone<std::vector<std::string>> done) override {
     broker_.queries().post([&broker = broker_, tenant = tenant_, done = std::move(done)]() mutable {
       std::vector<std::string> names;
@@ -138,8 +161,19 @@ class BrokerAdapter final : public BrokerPort {
     });
   }
 
+  ErasurePort* erasures() override { return this; }
+
  private:
+  const broker::ErasureReads& reads() const override { return erasures_; }
+  void submit(ErasureChange change, CallDone<machine::Nothing> done) override {
+    const auto command_of = [this](auto& body) {
+      return machine::Command{tenant_, make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
+    };
+    start(run_erasure(broker_, std::visit(command_of, change)), std::move(done));
+  }
+
   broker::Broker& broker_;
+  const broker::ErasureReads erasures_{broker_.queries().state()};
   const std::string tenant_;
   Clock& clock_;
   Random& random_;
@@ -156,10 +190,11 @@ CallError call_error_of(const RequestError& error) {
   return make_call_error(CallClass::status, http_status(error.code), std::move(text));
 }
 
-RecordList records_of(const broker::Messages& messages) {
+RecordList records_of(const broker::Messages& messages, const Uuid& incarnation) {
   std::vector<RecordView> records;
   records.reserve(messages.messages.size());
-  for (const broker::Message& message : messages.messages) records.push_back(record_of(message));
+  for (const broker::Message& message : messages.messages)
+    records.push_back(record_of(message, incarnation.view()));
   return RecordList(records);
 }
 

@@ -17,6 +17,10 @@
 #include "machine/model/commands.h"
 #include "sink/window/record_list.h"
 
+namespace queen::broker {
+class ErasureReads;
+}
+
 namespace queen::sink {
 
 // Namespace of every KV document of the sink.
@@ -94,6 +98,16 @@ struct ChangedPage {
   // Read after the rows, with the last page or kErrorUnknown, so that a pass misses no partition.
   std::vector<Tombstone> tombstones = {};
   bool more_tombstones = false;
+  bool maintenance_allowed = true;  // the cluster's data version has maintenance windows
+};
+
+using ErasureChange = std::variant<machine::EraseCommand, machine::ErasureProgressCommand>;
+// The part of a BrokerPort that concerns erasures.
+class ErasurePort {
+ public:
+  virtual ~ErasurePort() = default;
+  virtual const broker::ErasureReads& reads() const = 0;
+  virtual void submit(ErasureChange change, CallDone<machine::Nothing> done) = 0;
 };
 
 // Thread-safe. Every call returns immediately and calls `done` exactly once, on an unspecified thread. A
@@ -110,6 +124,10 @@ class BrokerPort {
   virtual void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) = 0;
   // Returns the names of the tenant's queues, omitting the empty name.
   virtual void list_queues(CallDone<std::vector<std::string>> done) = 0;
+  // Null for a broker that erases nothing. It lives as long as this port.
+  virtual ErasurePort* erasures() { return nullptr; }
+  // Returns at once whether the queue has this option in the applied state.
+  virtual bool reads_beyond_retention(const std::string& /*queue*/) const { return false; }
 };
 
 }  // namespace queen::sink

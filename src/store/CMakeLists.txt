@@ -14,6 +14,7 @@ queen_add_module(store
   schema/keys.cc
   schema/rows.cc
   schema/tables.cc
+  schema/topic_rows.cc
   table/block.cc
   table/key_order.cc
   table/table.cc

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -27,9 +28,17 @@ void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, s
     case eph_config:
     case traces:
     case trace_names:
+    case topics:
+    case sequences:
+    case transactors:
+    case staged:
       return charge_tenant(key, bytes);
+    case erasures:
+      return charge_tenant(after(key, sizeof(ErasureStage)), bytes);
     case timers_due:
       return charge_tenant(after(key, sizeof(std::int64_t)), bytes);
+    case producer_expiry:
+      return charge_tenant(after(key, sizeof(Keyspace) + sizeof(std::int64_t)), bytes);
     case quotas:
       return charge_tenant(after(key, sizeof(QuotaKind)), bytes);
     case kv_expiry:

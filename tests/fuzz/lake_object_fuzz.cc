@@ -10,7 +10,9 @@
 #include "base/text.h"
 #include "lake/detail/writers.h"
 #include "lake/record_reader.h"
+#include "lake/row_group.h"
 #include "lake/statistics.h"
+#include "sink/history/decoded_rows.h"
 
 namespace {
 
@@ -83,12 +85,18 @@ void expect_typed_round_trip(BytesView payload) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size == 0) return 0;
   const BytesView object(reinterpret_cast<const char*>(data) + 1, size - 1);
+  ignore(lake::check_footer_memory(object, 0), "it must only return");
   ignore(lake::read_statistics(object), "it must only return");
   ignore(lake::verify_typed_values(object), "it must only return");
+  for (const auto& group :
+       lake::read_row_groups(object, object.size()).value_or(std::vector<lake::RowGroup>()))
+    if (const auto rows = lake::open_row_group(group, object.substr(group.position, group.bytes), 1 << 20))
+      ignore(sink::DecodedRows::decode([&rows] { return (*rows)->next(); }, 1 << 20), "it must only return");
   expect_typed_round_trip(object);
   auto records = read_all(kKeys[data[0] % std::size(kKeys)], object);
   expect_round_trip(
-      *lake::make_parquet_writer(lake::Codec::snappy, {}, {3, 100}, {}, lake::MessageColumns::yes),
+      *lake::make_parquet_writer(lake::Codec::snappy, {}, {3, 100, true, lake::IdentityColumns::yes}, {},
+                                 lake::MessageColumns::yes),
       "w.parquet", records);
   std::erase_if(records, [](const lake::ReadRecord& record) { return !representable_in_jsonl(record); });
   expect_round_trip(

@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "base/invariant.h"
+#include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -25,6 +26,7 @@ void decode_small(BytesView bytes, Decode decode, Encode encode) {
 }
 
 void decode_small_rows(BytesView bytes) {
+  decode_row<ErasureRow>(bytes);
   decode_row<RedriveRow>(bytes);
   decode_small(bytes, decode_i64_row, encode_i64_row);
   decode_small(bytes, decode_uuids_row, encode_uuids_row);

@@ -22,7 +22,7 @@ using namespace queen;
 constexpr std::int64_t kFirstHourUs = 1'794'038'400'000'000;  // 2026-11-07T08:00:00Z
 constexpr std::uint64_t kRowsOfHour = 1250;
 constexpr std::uint64_t kSteadyRows = 25'000;
-constexpr lake::RowGroupLimits kSmall{500, 1 << 30};
+constexpr lake::ParquetLayout kSmall{500, 1 << 30};
 
 constexpr lake::Kind kKinds[] = {{lake::Format::jsonl, lake::Codec::zstd},
                                  {lake::Format::jsonl, lake::Codec::gzip},
@@ -115,7 +115,8 @@ bool write_typed(const std::filesystem::path& path) {
     std::string payload = fmt::format(
         R"({{"even":{},"n":{},"half":{}.5,"to":[{{"city":"\u00e8{}"}}],"seen":"2026-11-07T09:00:00.{:06}+01:00","fare":{}.25}})",
         i % 2 == 0, i * i - 1000, i, i % 300, i, i - 1000);
-    if (i % 7 == 3) payload = R"({"even":0,"n":0.5,"half":"x","to":[{"city":1}],"seen":"today","fare":1e30})";
+    if (i % 7 == 3)
+      payload = R"({"even":0,"n":0.5,"half":"x","to":[{"city":[]}],"seen":"today","fare":1e30})";
     if (i % 7 == 5) payload = "{}";
     rows.push_back({"one", static_cast<std::uint64_t>(i), "t", kFirstHourUs + i * i, std::move(payload)});
   }

@@ -18,6 +18,17 @@ add_library(sim_cluster OBJECT
   workloads/fetches.cc)
 target_link_libraries(sim_cluster PRIVATE crash_support sim_checkers sim_scheduler queen_cli)
 
+add_library(sim_kafka OBJECT kafka_plan.cc models/kafka_model.cc workloads/kafka.cc)
+target_link_libraries(sim_kafka PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
+
+add_library(sim_lifecycle OBJECT
+  lifecycle_plan.cc
+  models/lifecycle_model.cc
+  workloads/history_reader.cc
+  workloads/lifecycle.cc
+  workloads/table_observer.cc)
+target_link_libraries(sim_lifecycle PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
+
 add_executable(sim
   history.cc
   main.cc
@@ -63,12 +74,14 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_scheduler queen_cli CLI11::CLI11)
+target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_scheduler queen_cli queen_kafka CLI11::CLI11)
 set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS $<$<BOOL:${QUEEN_COVERAGE}>:QUEEN_COVERAGE>)
 
 add_test(NAME sim COMMAND sim)
 add_test(NAME sim_cluster COMMAND sim --cluster)
-set_tests_properties(sim sim_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
+add_test(NAME sim_kafka COMMAND sim --only kafka --seeds 1..2000)
+add_test(NAME sim_lifecycle COMMAND sim --only lifecycle --seeds 1..2000)
+set_tests_properties(sim sim_cluster sim_kafka sim_lifecycle PROPERTIES LABELS sim RUN_SERIAL ON)
 # Seeds that once failed. They reproduce those histories as long as plan.cc draws the same random numbers.
 foreach(seed 101814 357811 371136 675520)
   add_test(NAME sim_seed_${seed} COMMAND sim --replay ${seed})

@@ -137,7 +137,7 @@ void History::begin(const Fault& fault) {
       network_lane_.post_after(fault.us, [this] { backup_->bucket_puts = bucket_.puts().size(); });
       break;
     case Fault::Kind::bucket:
-      bucket_.faults = {2 * kSecondUs, 5, 30, 15, 10};
+      bucket_.faults = plan_.degraded_bucket;
       undo_after(fault.us, [this] { bucket_.faults = plan_.bucket; });
       break;
   }
@@ -153,7 +153,7 @@ void History::undo_due(std::int64_t now) {
 
 // An operator restarts the node with another format, codec, table, layout, alignment and prefix.
 void History::change_sink_settings() {
-  if (!plan_.node.sink || !plan_.node.sink->environment || node_.boots() == 0) return;
+  if (!plan_.node.sink || !plan_.node.sink->environment || node_.boots() == 0 || plan_.lake.lifecycle) return;
   Rng& rng = scheduler_.rng();
   sink::UnitSettings& unit = *plan_.node.sink->environment;
   // The table changes at other restarts too, because adoption needs earlier Parquet windows.
@@ -262,7 +262,8 @@ void History::make_workloads() {
     plan_.node.sink = quick_sink_node();
     workloads_.push_back(make_tenants(harness_, *plan_.tenants));
   }
-  if (plan_.tenants || plan_.lake.sink) workloads_.push_back(make_sink_monitor(harness_));
+  if (plan_.tenants || (plan_.lake.sink && !plan_.lake.lifecycle))
+    workloads_.push_back(make_sink_monitor(harness_));
   if (!plan_.lake.sink) return;
   plan_.node.sink = round_trip_settings(trace_, *plan_.lake.sink, plan_.sink_mistake);
   workloads_.push_back(make_lake(harness_, plan_.lake));

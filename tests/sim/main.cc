@@ -100,7 +100,11 @@ void explain(const Failure& failure, const Arguments& arguments) {
   if (!arguments.no_shrink) reductions = shrink(plan, fails, kShrinkTries);
   apply_reductions(plan, reductions);
   print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
-  std::printf("again: scripts/test sim%s --replay %lu%s%s%s%s\n", plan.cluster ? " --cluster" : "",
+  std::printf("again: scripts/test sim%s --replay %lu%s%s%s%s\n",
+              plan.state.kafka      ? " --only kafka"
+              : plan.lake.lifecycle ? " --only lifecycle"
+              : plan.cluster        ? " --cluster"
+                                    : "",
               failure.seed, reductions.empty() ? "" : " --reductions ", join(reductions).c_str(),
               arguments.mutation.empty() ? "" : " --mutation ", arguments.mutation.c_str());
 }
@@ -134,6 +138,19 @@ bool print_coverage(const RunReport& report) {
     std::printf("  %9lu %s%s\n", count, kClusterEventNames[event], missing ? ": NOT COVERED" : "");
     covered = covered && !missing;
   }
+  return covered;
+}
+
+bool print_lifecycle_coverage(const RunReport& report) {
+  const SinkScenarioCounts& sink = report.sink_scenarios;
+  const bool covered = report.histories < kCoverageHistoriesMin ||
+                       std::min({sink.compacted, sink.expired, sink.erased, sink.swept, sink.table_adopted,
+                                 sink.read_from_lake}) > 0;
+  std::printf(
+      "  files were compacted in %lu, expired in %lu, erased in %lu and deleted in %lu;\n"
+      "  %lu rebuilt a maintained table, and %lu fetched from the bucket%s\n",
+      sink.compacted, sink.expired, sink.erased, sink.swept, sink.table_adopted, sink.read_from_lake,
+      covered ? "" : ": NOT COVERED");
   return covered;
 }
 
@@ -174,7 +191,9 @@ int run(const Arguments& arguments) {
   std::printf("sim: seeds %lu..%lu\n", options.first, options.last);
   const RunReport report = run_seeds(options);
   print(report);
-  const bool covered = options.only != Only::cluster || print_coverage(report);
+  const bool covered = options.only == Only::lifecycle
+                           ? print_lifecycle_coverage(report)
+                           : options.only != Only::cluster || print_coverage(report);
   for (const auto& failure : report.failures)
     std::printf("seed %lu: %s: %s\n", failure.seed, failure.rule.c_str(), failure.what.c_str());
   if (report.failures.empty()) {
@@ -200,7 +219,9 @@ int detect_mutations(const Arguments& arguments) {
     if (!arguments.mutation.empty() && arguments.mutation != mutation) continue;
     RunOptions options;
     if (mutation.starts_with("cluster_")) options.only = Only::cluster;
-    if (arguments.only == Only::cluster && options.only != Only::cluster) continue;
+    if (mutation.starts_with("kafka_")) options.only = Only::kafka;
+    if (mutation.starts_with("lifecycle_")) options.only = Only::lifecycle;
+    if (arguments.only >= Only::cluster && options.only != arguments.only) continue;
     options.last = kMutationSeedMax;
     options.jobs = arguments.jobs;
     options.failures_max = 1;
@@ -240,10 +261,12 @@ int main(int argc, char** argv) {
   app.add_option("--jobs", arguments.jobs, "Processes")->capture_default_str()->check(CLI::Range(1, 64));
   app.add_option("--twice", arguments.twice_every, "Rerun every Nth seed to check determinism; 0 disables")
       ->capture_default_str();
-  const std::map<std::string, Only> kinds{
-      {"all", Only::all}, {"small", Only::small}, {"sink", Only::sink}, {"cluster", Only::cluster}};
-  app.add_option("--only", arguments.only,
-                 "Run only histories of this kind: small (a node alone), sink, all; or cluster")
+  const std::map<std::string, Only> kinds{{"all", Only::all},     {"small", Only::small},
+                                          {"sink", Only::sink},   {"cluster", Only::cluster},
+                                          {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle}};
+  app.add_option(
+         "--only", arguments.only,
+         "Run only histories of this kind: small (a node alone), sink, all; or kafka, lifecycle, cluster")
       ->transform(CLI::CheckedTransformer(kinds));
   app.add_flag_callback(
       "--cluster", [&arguments] { arguments.only = Only::cluster; },

@@ -56,6 +56,7 @@ struct HistoryPlan {
   bool encrypted = false;
   LinkFaults network;
   BucketFaults bucket;
+  BucketFaults degraded_bucket{2 * kSecondUs, 5, 30, 15, 10};  // during a fault
   BrokerFaults sink_calls;
   std::uint32_t page_rows_max = 1000;  // the sink's discovery page size
   std::int64_t stall_us_max = 0;       // of the node's slow lanes
@@ -71,6 +72,10 @@ enum class Size : std::uint8_t {
   large,   // many workloads and faults
 };
 HistoryPlan make_plan(std::uint64_t seed, Size size);
+// Of a cluster if the seed is even, and with an Iceberg table if it is a multiple of 3.
+HistoryPlan make_kafka_plan(std::uint64_t seed);
+// Of a cluster if the seed is a multiple of 32.
+HistoryPlan make_lifecycle_plan(std::uint64_t seed);
 HistoryPlan make_cluster_plan(std::uint64_t seed);
 
 // Parts of both kinds of plan.

@@ -185,6 +185,8 @@ Size size_of(std::uint64_t seed) {
 }
 
 HistoryPlan plan_of(std::uint64_t seed, Only only) {
+  if (only == Only::lifecycle) return make_lifecycle_plan(seed);
+  if (only == Only::kafka) return make_kafka_plan(seed);
   return only == Only::cluster ? make_cluster_plan(seed) : make_plan(seed, size_of(seed));
 }
 

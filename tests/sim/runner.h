@@ -17,8 +17,10 @@ Size size_of(std::uint64_t seed);
 enum class Only : std::uint8_t {
   all,
   small,
-  sink,     // histories with a sink, large ones too
-  cluster,  // not among `all`: here a seed means another history, of three or five nodes
+  sink,       // histories with a sink, large ones too
+  cluster,    // not among `all`: here a seed means another history, of three or five nodes
+  kafka,      // likewise, with Kafka producers
+  lifecycle,  // likewise, with lake maintenance
 };
 HistoryPlan plan_of(std::uint64_t seed, Only only);
 

@@ -12,6 +12,7 @@ struct SinkScenarioCounts {
   std::uint64_t records_lost = 0, redo_waited = 0;
   std::uint64_t with_table = 0, table_adopted = 0;
   std::uint64_t before_baseline = 0;  // see LakeCheckResult
+  std::uint64_t compacted = 0, expired = 0, erased = 0, swept = 0, read_from_lake = 0;
 
   void operator+=(const SinkScenarioCounts& other) {
     queue_deleted += other.queue_deleted;
@@ -24,6 +25,11 @@ struct SinkScenarioCounts {
     with_table += other.with_table;
     table_adopted += other.table_adopted;
     before_baseline += other.before_baseline;
+    compacted += other.compacted;
+    expired += other.expired;
+    erased += other.erased;
+    swept += other.swept;
+    read_from_lake += other.read_from_lake;
   }
 };
 

@@ -38,6 +38,7 @@ void make_state_workloads(Harness& harness, const StatePlans& plans,
   if (plans.cold_reads) workloads.push_back(make_cold_reads(harness, *plans.cold_reads));
   if (plans.admin) workloads.push_back(make_admin(harness, *plans.admin));
   if (plans.controls) workloads.push_back(make_controls(harness, *plans.controls));
+  if (plans.kafka) workloads.push_back(make_kafka(harness, *plans.kafka));
   if (plans.keys) workloads.push_back(make_kv(harness, *plans.keys));
   if (plans.dead_letters) workloads.push_back(make_dead_letters(harness, *plans.dead_letters));
   if (plans.locks) workloads.push_back(make_locks(harness, *plans.locks));

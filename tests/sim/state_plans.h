@@ -10,6 +10,7 @@
 #include "sim/workloads/cold_reads.h"
 #include "sim/workloads/controls.h"
 #include "sim/workloads/dead_letters.h"
+#include "sim/workloads/kafka.h"
 #include "sim/workloads/kv.h"
 #include "sim/workloads/locks.h"
 #include "sim/workloads/recreate.h"
@@ -24,6 +25,7 @@ struct StatePlans {
   std::optional<ColdReadsPlan> cold_reads;
   std::optional<AdminPlan> admin;
   std::optional<ControlsPlan> controls;
+  std::optional<KafkaPlan> kafka;
   std::optional<KvPlan> keys;
   std::optional<DeadLettersPlan> dead_letters;
   std::optional<LocksPlan> locks;

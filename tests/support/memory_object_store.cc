@@ -69,10 +69,10 @@ struct MemoryObjectStore::State {
   mutable std::mutex mutex;  // guards the members below and every Pending
   std::map<std::string, Bytes, std::less<>> objects;
   std::vector<PutRecord> puts;
-  std::array<std::uint64_t, 4> calls{};
+  std::array<std::uint64_t, 5> calls{};
   std::vector<std::shared_ptr<Pending>> in_flight;
   std::deque<std::shared_ptr<Pending>> held;
-  std::array<std::deque<InjectedFailure>, 4> failures;
+  std::array<std::deque<InjectedFailure>, 5> failures;
   std::optional<int> put_error_status;
   std::int64_t delay_us = 0;
   std::uint64_t threshold_bytes = 64 << 20;
@@ -221,6 +221,22 @@ void MemoryObjectStore::get(std::string key, std::uint64_t bytes_max, Done<std::
                                                                                  std::move(done)));
 }
 
+void MemoryObjectStore::get_range(std::string key, ByteRange range, Done<std::optional<Bytes>> done) {
+  const auto effect = [key, range](State& state) -> Outcome<std::optional<Bytes>> {
+    const auto at = state.objects.find(key);
+    if (state.hides_read() || at == state.objects.end()) return {std::optional<Bytes>(), std::nullopt};
+    if (range.position + range.bytes <= at->second.size())
+      return {at->second.substr(range.position, range.bytes), std::nullopt};
+    S3Error error;
+    error.failure = Failure::body;
+    error.retriable = false;
+    error.message = fmt::format("get of {}: the object is truncated", key);
+    return {std::nullopt, std::move(error)};
+  };
+  State::begin(state_, std::make_shared<State::PendingFor<std::optional<Bytes>>>(Kind::get, key, effect,
+                                                                                 std::move(done)));
+}
+
 void MemoryObjectStore::head(std::string key, Done<std::optional<std::uint64_t>> done) {
   using Size = std::optional<std::uint64_t>;
   const auto effect = [key](State& state) -> Outcome<Size> {
@@ -229,6 +245,15 @@ void MemoryObjectStore::head(std::string key, Done<std::optional<std::uint64_t>>
     return {Size(at->second.size()), std::nullopt};
   };
   State::begin(state_, std::make_shared<State::PendingFor<Size>>(Kind::head, key, effect, std::move(done)));
+}
+
+void MemoryObjectStore::remove(std::string key, Done<RemoveDone> done) {
+  const auto effect = [key](State& state) -> Outcome<RemoveDone> {
+    state.objects.erase(key);
+    return {RemoveDone(), std::nullopt};
+  };
+  State::begin(state_,
+               std::make_shared<State::PendingFor<RemoveDone>>(Kind::remove, key, effect, std::move(done)));
 }
 
 void MemoryObjectStore::list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) {

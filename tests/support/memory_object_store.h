@@ -17,7 +17,7 @@ namespace queen::s3 {
 // Callbacks run on `executor`, which must outlive the store. Thread-safe.
 class MemoryObjectStore final : public ObjectStore {
  public:
-  enum class Kind : std::uint8_t { put, get, head, list };
+  enum class Kind : std::uint8_t { put, get, head, list, remove };
   // Whether a failed operation still takes effect, as when only its response is lost.
   enum class Effect : bool { none, happened };
 
@@ -34,8 +34,10 @@ class MemoryObjectStore final : public ObjectStore {
   void put(std::string key, std::shared_ptr<const Bytes> body, PutOptions options,
            Done<PutDone> done) override;
   void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override;
+  void get_range(std::string key, ByteRange range, Done<std::optional<Bytes>> done) override;
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override;
   void list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) override;
+  void remove(std::string key, Done<RemoveDone> done) override;
   void cancel() override;
   void resume() override;
   void cancel_keys(const std::vector<std::string>& prefixes) override;

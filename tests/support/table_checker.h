@@ -98,12 +98,15 @@ class TableChecker {
       found.insert({file.location, {file.records, file.bytes}});
       total = {total.files + 1, total.records + file.records, total.bytes + file.bytes};
     }
+    iceberg::Fields fields = *report_.metadata.fields_for(snapshot.schema_id);
+    fields.resize(snapshot.schema_id % iceberg::kMessageSchemaId);
     for (const auto& [k, window] : windows_) {
       if (k > snapshot.id) break;
       if (window.bounds.t_end > snapshot.timestamp_ms * 1000)
         fail("snapshot {} is dated too early", snapshot.id);
-      if (window.columns.size() > snapshot.schema_id % iceberg::kMessageSchemaId ||
-          (window.message_columns && snapshot.schema_id < iceberg::kMessageSchemaId))
+      if (!lake::check_evolution(iceberg::fields_of(window.columns), fields) ||
+          (window.message_columns &&
+           snapshot.schema_id % iceberg::kRevisionSchemaId < iceberg::kMessageSchemaId))
         fail("snapshot {} lacks a column", snapshot.id);
       for (const sink::ManifestObject& object : window.objects)
         if (object.records > 0)

@@ -28,6 +28,11 @@ proxy:
   enabled: false
   serviceType: ClusterIP
 
+# Serves the Kafka protocol on port 9092; see docs/guides/kafka.md. Clients bootstrap from the main Service and then connect to
+# each pod by its name, so they must run in the cluster, and a TLS certificate must also cover *.NAME-peers.NAMESPACE.svc.
+kafka:
+  enabled: false
+
 storage:
   size: 20Gi
   className: ""
@@ -49,7 +54,7 @@ serviceAccountAnnotations: {}
 
 networkPolicy:
   enabled: true
-  # Who may connect to port 6632, as NetworkPolicy peers. If empty, every source may, or with proxy.enabled none.
+  # Who may connect to ports 6632 and 9092, as NetworkPolicy peers. If empty, every source may, or with proxy.enabled none.
   # With podMonitor, include Prometheus.
   clients: []
 

@@ -3,6 +3,7 @@
 #include <cmath>
 
 #include "api/routes/views.h"
+#include "broker/history/history.h"
 #include "broker/query/state/state_reads.h"
 
 namespace queen::api::configure_routes {
@@ -31,7 +32,8 @@ struct OptionChanges {
       retention_sink_hold_max_seconds, priority, retry_delay, max_deliveries, ttl, max_queue_size, max_size,
       min_pop_wait_time, retry_delay_max;
   Option<double> retry_multiplier, retry_jitter;
-  Option<bool> dead_letter_queue, dlq_after_max_retries, retention_enabled, encryption_enabled;
+  Option<bool> dead_letter_queue, dlq_after_max_retries, retention_enabled, encryption_enabled,
+      read_beyond_retention;
   Option<std::string> namespace_, task, retention_sink_hold;
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
   static constexpr std::array kFields{
@@ -52,6 +54,8 @@ struct OptionChanges {
       integer("max_wait_time_seconds", "Removes messages of this age in any case; 0 is off."),
       field("retention_sink_hold", "A sink that must commit a message before retention removes it."),
       integer("retention_sink_hold_max_seconds", "The age at which that hold ends; 60 to 31,536,000."),
+      field("read_beyond_retention",
+            "Reads what retention has removed from the lake. Sets the hold, without an end."),
       field("dead_letter_queue", "Keeps a message that exceeds `retryLimit`, as `dlqAfterMaxRetries` does."),
       field("encryption_enabled", "Encrypts new payloads with QUEEN_ENCRYPTION_KEY."),
       integer("priority", kUnused),
@@ -66,7 +70,8 @@ BOOST_DESCRIBE_STRUCT(OptionChanges, (),
                        max_wait_time_seconds, retention_sink_hold_max_seconds, priority, retry_delay,
                        max_deliveries, ttl, max_queue_size, max_size, min_pop_wait_time, dead_letter_queue,
                        dlq_after_max_retries, retention_enabled, encryption_enabled, namespace_, task,
-                       retention_sink_hold, retry_multiplier, retry_delay_max, retry_jitter))
+                       retention_sink_hold, retry_multiplier, retry_delay_max, retry_jitter,
+                       read_beyond_retention))
 
 BOOST_DEFINE_ENUM_CLASS(Mode, merge, replace)
 
@@ -123,6 +128,21 @@ std::optional<RequestError> check_backoff(const Request& request, const OptionCh
   if (max_ms < 0) return bad_request("retryDelayMax must be within 0..2147483647");
   if (multiplier == 1 && jitter == 0 && max_ms == 0) return std::nullopt;
   return request.broker().queries().state().require_data_version("backoff");
+}
+
+// Points the hold at the sink that will serve the reads.
+std::optional<RequestError> hold_for_history(const Request& request, const std::string& queue,
+                                             OptionChanges& options) {
+  if (!options.read_beyond_retention || *options.read_beyond_retention != true) return std::nullopt;
+  broker::QueryService& queries = request.broker().queries();
+  if (queries.history() == nullptr) return broker::no_maintained_lake();
+  const auto sink = queries.history()->sink_of(request.tenant, queue);
+  if (!sink) return sink.error();
+  if (const auto& hold = options.retention_sink_hold; hold && !hold->value_or("").empty() && **hold != *sink)
+    return bad_request(
+        fmt::format("with readBeyondRetention, retentionSinkHold must be {}; leave it out", *sink));
+  options.retention_sink_hold.emplace(*sink);
+  return queries.state().require_data_version("readBeyondRetention", machine::kLakeLifecycleVersion);
 }
 
 // The command has each option under its name in JSON.
@@ -223,9 +243,10 @@ BOOST_DESCRIBE_STRUCT(Configured, (),
 
 Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (!names_fit(request.tenant, in.queue, {})) co_return name_too_long();
-  const auto options = read_options(request, in);
+  auto options = read_options(request, in);
   if (!options) co_return options.error();
   if (auto error = check_backoff(request, *options)) co_return *error;
+  if (auto error = hold_for_history(request, in.queue, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
   add_options(command, *options);
   if (auto error = check_limits(command)) co_return *error;

@@ -145,7 +145,7 @@ struct PartitionDescription {
   Uuid id = source.row.uuid;
   wire::Digits partition_id = source.pid.value;
   Instant created_at = source.row.created_at, last_activity = source.row.last_write_at, now = source.now_us;
-  std::int64_t log_start_offset = source.row.log_start, high_watermark = source.row.last_offset + 1;
+  std::int64_t log_start_offset = source.first_readable, high_watermark = source.row.last_offset + 1;
   std::int64_t retained_bytes = source.row.retained_bytes;
   PartitionCounts messages{source.stats};
   std::vector<GroupDelivery> groups{};

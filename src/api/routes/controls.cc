@@ -14,15 +14,6 @@ Logger audit_log(const Request& request) {
       .with_field({"queue", request.param("queue")});
 }
 
-// Such a field may be meant to narrow the change.
-std::optional<RequestError> check_unread_body(const Request& request) {
-  if (request.route.input.body != nullptr) return std::nullopt;
-  if (const auto fields = body_fields(request.http.body))
-    for (const std::string_view name : fields->names())
-      return bad_request("this route takes no body; remove the field " + quoted_excerpt(name));
-  return std::nullopt;
-}
-
 // Submits a command that is made of the names in the path.
 template <class Command>
 Task<RequestResult<typename Command::Outcome>> control(Request& request, Command command) {

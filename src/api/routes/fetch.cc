@@ -2,6 +2,7 @@
 #include "api/route.h"
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "broker/history/history.h"
 
 namespace queen::api::fetch_routes {
 namespace {
@@ -42,14 +43,15 @@ struct FetchRequest {
   std::int64_t max_wait_ms = 0;
   std::uint64_t min_bytes = 1;
   std::optional<std::uint64_t> max_bytes;
+  bool local_only = false;
   std::vector<FetchEntry> entries;
   static constexpr std::array kFields{
       field("max_wait_ms", "How long to wait for minBytes.").literal().clamp(0, 30'000),
       field("min_bytes").literal().clamp(0),
       field("max_bytes", "Of all payloads.").literal().range(1).expected("an integer of at least 1"),
-      kEntries};
+      field("local_only", "Ignores the queue option `readBeyondRetention`."), kEntries};
 };
-BOOST_DESCRIBE_STRUCT(FetchRequest, (), (max_wait_ms, min_bytes, max_bytes, entries))
+BOOST_DESCRIBE_STRUCT(FetchRequest, (), (max_wait_ms, min_bytes, max_bytes, local_only, entries))
 
 struct Record {
   std::uint64_t offset;
@@ -72,10 +74,16 @@ struct FetchResult {
   Omitted<std::string_view> error;
   std::vector<Record> records;
   std::uint64_t high_watermark, log_start_offset;
+  Omitted<std::string_view> detail{};
   static constexpr std::array kFields{
-      field("error", "UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE or ENCRYPTION_KEY_MISSING.")};
+      field("error",
+            "UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, ENCRYPTION_KEY_MISSING, LAKE_UNAVAILABLE or "
+            "LAKE_RANGE_LOST."),
+      field("detail", "For the last two: the offsets, and the reason."),
+      field("log_start_offset", "With `readBeyondRetention` it is 0, unless the offset is below it.")};
 };
-BOOST_DESCRIBE_STRUCT(FetchResult, (), (queue, partition, error, records, high_watermark, log_start_offset))
+BOOST_DESCRIBE_STRUCT(FetchResult, (),
+                      (queue, partition, error, records, high_watermark, log_start_offset, detail))
 struct FetchResponse {
   std::vector<FetchResult> entries;
 };
@@ -85,6 +93,7 @@ struct FetchPlan {
   std::vector<broker::FetchEntry> entries;
   std::optional<std::uint64_t> bytes_max;  // request total; entries past it return no records
   std::uint64_t response_bytes_max;        // likewise, but for the size of the response
+  bool local_only = false;
 };
 using Results = std::vector<broker::FetchEntryResponse>;
 
@@ -201,8 +210,10 @@ http::Response render_fetch(const FetchPlan& plan, const Results& results) {
     for (const broker::Message& message : result.messages.messages) records.push_back(record_of(message));
     bytes += rendered_bytes(result);
     count += records.size();
-    body.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), std::move(records),
-                            result.high_watermark, result.log_start});
+    body.entries.push_back(
+        {entry.queue, entry.partition, unless_empty(result.error), std::move(records), result.high_watermark,
+         plan.local_only ? result.log_start : result.first_readable.value_or(result.log_start)});
+    if (result.lake_error) body.entries.back().detail = result.lake_error->error;
   }
   std::string text;
   text.reserve(bytes);  // growing by doubling would take up to three times as much
@@ -211,20 +222,67 @@ http::Response render_fetch(const FetchPlan& plan, const Results& results) {
   return text_response(200, std::move(text), count);
 }
 
+// Appends what the log has to an entry that the lake has served up to there, within its `bytes_max`.
+void continue_in_log(Request& request, broker::FetchEntry entry, broker::FetchEntryResponse& result,
+                     std::uint64_t& left) {
+  std::vector<broker::Message>& messages = result.messages.messages;
+  if (!result.in_lake || messages.empty() || messages.back().offset + 1 < result.log_start) return;
+  entry.offset = messages.back().offset + 1;
+  entry.bytes_max = std::min(left, entry.bytes_max - std::min(entry.bytes_max, payload_bytes(result)));
+  if (entry.bytes_max == 0) return;
+  const auto read = request.broker().queries().fetch(request.tenant, std::span(&entry, 1));
+  if (!read) return;  // the next fetch reports it
+  left -= std::min(left, rendered_bytes(read->front()));
+  for (const broker::Message& message : read->front().messages.messages) {
+    if (message.offset >= result.high_watermark || message.payload.size() > entry.bytes_max) break;
+    entry.bytes_max -= message.payload.size();
+    messages.push_back(message);
+  }
+  std::ranges::copy(read->front().messages.buffers, std::back_inserter(result.messages.buffers));
+}
+
+// Fails only if every entry does, so that a partition does not stop the others.
+Task<RequestResult<void>> add_history(Request& request, const FetchPlan& plan, Results& results,
+                                      std::uint64_t bytes_max) {
+  const auto used = [&results] {
+    std::uint64_t bytes = 0;
+    for (const broker::FetchEntryResponse& result : results) bytes += payload_bytes(result);
+    return bytes;
+  };
+  broker::QueryService& queries = request.broker().queries();
+  const auto charge = request.settings().responses->charge(used());
+  bytes_max = std::min({bytes_max, plan.bytes_max.value_or(bytes_max), plan.response_bytes_max / 2});
+  // Without the client's own limit, a backlog in the log must not starve the lake.
+  const std::uint64_t share =
+      std::max(bytes_max - std::min(bytes_max, used()), plan.bytes_max ? 0 : bytes_max / 4 + 1);
+  co_await queries.history()->fetch(request.tenant, plan.entries, results, share);
+  co_await resume_on(queries);
+  if (std::ranges::all_of(results, [](const auto& one) { return one.lake_error.has_value(); }))
+    co_return *results.front().lake_error;
+  std::uint64_t left = bytes_max - std::min(bytes_max, used());
+  for (std::size_t i = 0; i < results.size(); ++i)
+    continue_in_log(request, plan.entries[i], results[i], left);
+  co_return RequestResult<void>();
+}
+
 // Reads once. Returns nullopt if there are fewer than `bytes_min` bytes of payloads.
-std::optional<http::Response> try_fetch(Request& request, FetchPlan plan, std::uint64_t bytes_min) {
+Task<std::optional<http::Response>> try_fetch(Request& request, FetchPlan plan, std::uint64_t bytes_min) {
   ResponseBudget& budget = *request.settings().responses;
   const std::uint64_t allowance = std::min(request.settings().fetch_bytes_max, budget.allowance());
   // Beyond the allowance there is room for metadata, and for the first records of the remaining entries.
   plan.response_bytes_max = std::min(plan.response_bytes_max, 2 * budget.allowance());
   auto results = read_entries(request.broker(), request.tenant, plan, allowance);
-  if (!results) return error_response(results.error());
-  if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) return std::nullopt;
-  if (!withhold_large_records(budget, *results)) return error_response(response_budget_error());
+  if (!results) co_return error_response(results.error());
+  if (!plan.local_only && std::ranges::any_of(*results, &broker::FetchEntryResponse::in_lake)) {
+    const auto added = co_await add_history(request, plan, *results, allowance);
+    if (!added) co_return error_response(added.error());
+  }
+  if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) co_return std::nullopt;
+  if (!withhold_large_records(budget, *results)) co_return error_response(response_budget_error());
   http::Response response = render_fetch(plan, *results);
   response.undelivered =
       std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});
-  return response;
+  co_return response;
 }
 
 // Reads again after each append to one of the queues, until `end_us`.
@@ -239,7 +297,7 @@ Task<http::Response> poll(Request& request, FetchPlan plan, std::uint64_t bytes_
     // Register the wait before reading and before checking for a drain, so that neither is missed.
     const auto wait = queries.on_append(request.tenant, {queues.begin(), queues.end()}, wake);
     const bool last = request.broker().draining() || deadlines.now_us() >= end_us;
-    auto response = try_fetch(request, plan, last ? 0 : bytes_min);
+    auto response = co_await try_fetch(request, plan, last ? 0 : bytes_min);
     if (!response) {
       const Deadlines::Timer timer = deadlines.add(end_us, wake);
       const std::stop_callback on_gone(gone, wake);
@@ -257,14 +315,14 @@ Task<Reply<FetchResponse>> fetch(Request& request, Body<FetchRequest> in) {
   if (in.entries.empty()) co_return FetchResponse{};
   const bool waits = in.max_wait_ms > 0 && in.min_bytes > 0;
   if (auto denial = request.check_policy({.waits = waits})) co_return *denial;
-  FetchPlan plan{{}, in.max_bytes, request.decompressed_limit(128ULL << 20)};
+  FetchPlan plan{{}, in.max_bytes, request.decompressed_limit(128ULL << 20), in.local_only};
   for (FetchEntry& entry : std::exchange(in.entries, {}))
     plan.entries.push_back(
         {std::move(entry.queue), std::move(entry.partition.text), entry.offset, entry.max_bytes});
   if (request.broker().cluster() != nullptr &&
       is_ahead_of_node(request.broker(), request.tenant, plan.entries))
     if (const auto caught_up = co_await request.catch_up(); !caught_up) co_return caught_up.error();
-  if (!waits) co_return *try_fetch(request, std::move(plan), 0);
+  if (!waits) co_return *co_await try_fetch(request, std::move(plan), 0);
   const std::uint64_t bytes_min = std::min(in.min_bytes, in.max_bytes.value_or(in.min_bytes));
   co_return co_await poll(request, std::move(plan), bytes_min, request.context->deadline_us(in.max_wait_ms));
 }
@@ -309,8 +367,13 @@ Task<Reply<OffsetsResponse>> offsets(Request& request, Body<OffsetsRequest> in) 
   for (const OffsetEntry& one : in.entries)
     entries.push_back({one.queue, one.partition.text, one.since_us()});
   co_await resume_on(request.broker().queries());  // the lookup may read a log index from disk
-  const auto results = request.broker().queries().offsets(request.tenant, entries);
+  auto results = request.broker().queries().offsets(request.tenant, entries);
   if (!results) co_return results.error();
+  if (std::ranges::any_of(*results, &broker::OffsetEntryResponse::in_lake)) {
+    const auto found =
+        co_await request.broker().queries().history()->offsets(request.tenant, entries, *results);
+    if (!found) co_return found.error();
+  }
   OffsetsResponse out;
   for (const broker::OffsetEntryResponse& result : *results) {
     const broker::OffsetEntry& entry = entries[out.entries.size()];
@@ -389,6 +452,7 @@ std::vector<Route> routes() {
           .describe("fetch", "Read records by offset",
                     "Returns one result for each entry, in order. Once the response has 128 MiB, or less on "
                     "a node that is short of memory, the entries that were not read yet have no records.")
+          .responds(410, "Every entry is in a range that the lake has lost.")
           .example(R"({"entries":[{"queue":"orders","partition":"ada","offset":0}]})", {}),
       route<offsets>(Method::post, "/api/v1/fetch/offsets", kReadOffsets, Cost::bounded)
           .consistent()

@@ -20,19 +20,25 @@ bool conflates(const broker::GroupOnQueue& group) {
   return group.registration && group.registration->conflation;
 }
 
+store::GroupKind kind_of(const broker::GroupOnQueue& group) {
+  return group.registration ? group.registration->kind : store::GroupKind::queen;
+}
+
 struct ConsumerGroup {
   std::string_view name;
   std::array<std::string_view, 1> topics;
   std::string_view queue_name = topics[0];
   std::uint64_t members, partition_cursors = members, partitions_with_lag, total_lag;
   std::int64_t max_time_lag;
-  std::string_view state, storage = "segments", kind = "queen";
+  std::string_view state, storage = "segments";
+  store::GroupKind kind;
   std::optional<std::string_view> subscription_mode{};
   std::optional<Instant> subscription_timestamp{}, subscription_created_at{};
   bool conflation;
   static constexpr std::array kFields{
       field("max_time_lag", "The age in seconds of the oldest message that it has not consumed."),
       field("state", "Lagging (by over 5 minutes), Dead (has consumed nothing) or Stable."),
+      field("kind", "`kafka` for a Kafka consumer group, and `share` for a Kafka share group."),
       field("subscription_mode", "Where it starts in a partition that it has not read; null in queue mode.")};
 };
 BOOST_DESCRIBE_STRUCT(ConsumerGroup, (),
@@ -48,6 +54,7 @@ ConsumerGroup summarize(const broker::GroupOnQueue& group) {
                     .total_lag = group.lag,
                     .max_time_lag = group.lag_us_max / kSecondUs,
                     .state = group.consumed ? "Stable" : "Dead",
+                    .kind = kind_of(group),
                     .conflation = conflates(group)};
   if (out.max_time_lag > kLaggingSeconds) out.state = "Lagging";
   if (!group.registration || group.group == machine::kQueueMode) return out;
@@ -86,7 +93,7 @@ BOOST_DESCRIBE_STRUCT(GroupPartition, (),
                        lease_active))
 struct GroupQueue {
   bool conflation;
-  std::string_view kind = "queen";
+  store::GroupKind kind;
   std::vector<GroupPartition> partitions{};
 };
 BOOST_DESCRIBE_STRUCT(GroupQueue, (), (conflation, kind, partitions))
@@ -97,7 +104,8 @@ Reply<GroupByQueue> get_group(Request& request) {
   if (queues.empty()) return not_found("Consumer group not found");
   GroupByQueue out;
   for (const broker::GroupOnQueue& queue : queues) {
-    auto& partitions = out.emplace_back(queue.queue, GroupQueue{conflates(queue)}).second.partitions;
+    auto& partitions =
+        out.emplace_back(queue.queue, GroupQueue{conflates(queue), kind_of(queue)}).second.partitions;
     for (const broker::GroupCursor& at : queue.cursors)
       partitions.push_back(
           {at.partition, lease_text(at), {}, at.total_consumed, at.lag, at.lag_us / kSecondUs});
@@ -120,7 +128,7 @@ struct LaggingCursor {
   std::string_view consumer_group, queue_name, partition_name;
   Uuid partition_id;
   std::optional<std::string> worker_id;
-  std::string_view kind;
+  store::GroupKind kind;
   std::uint64_t offset_lag;
   std::int64_t time_lag_seconds;
   Hours lag_hours;
@@ -136,7 +144,7 @@ Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> 
   const auto all = request.broker().admin().groups().lagging(request.tenant, in.min_lag_seconds * kSecondUs);
   std::vector<LaggingCursor> out;
   for (const broker::GroupCursor& at : all)
-    out.push_back({at.group, at.queue, at.partition, at.partition_id, lease_text(at), "queen", at.lag,
+    out.push_back({at.group, at.queue, at.partition, at.partition_id, lease_text(at), at.kind, at.lag,
                    at.lag_us / kSecondUs, Hours{at.lag_us}, at.oldest_us});
   return out;
 }

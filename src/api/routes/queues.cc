@@ -406,9 +406,11 @@ struct GroupBacklog {
   std::string_view name = group.first;
   Backlog backlog{group.second, counted_at};
   bool paused = false;
-  static constexpr std::array kFields{field("backlog").flatten()};
+  Omitted<store::GroupKind> kind{};
+  static constexpr std::array kFields{field("kind", "Only for a Kafka consumer group or share group."),
+                                      field("backlog").flatten()};
 };
-BOOST_DESCRIBE_STRUCT(GroupBacklog, (), (name, paused, backlog))
+BOOST_DESCRIBE_STRUCT(GroupBacklog, (), (name, paused, kind, backlog))
 struct QueueCounts {
   const broker::QueueCounts& source;
   std::int64_t age_seconds;
@@ -424,6 +426,12 @@ struct QueueRates {
   Decimal pushed, consumed;
 };
 BOOST_DESCRIBE_STRUCT(QueueRates, (), (pushed, consumed))
+struct QueueTopic {
+  std::string_view partitioning;
+  std::int32_t partitions;
+  static constexpr std::array kFields{field("partitioning", "`number` or `key`.")};
+};
+BOOST_DESCRIBE_STRUCT(QueueTopic, (), (partitioning, partitions))
 struct QueueSummary {
   const broker::QueueSummaryView& source;
   std::string_view name = source.name;
@@ -434,12 +442,14 @@ struct QueueSummary {
   std::optional<QueueCounts> counts{};
   std::optional<QueueRates> rates{};
   Omitted<QueueOptions> options{};
+  Omitted<QueueTopic> topic{};
   static constexpr std::array kFields{
+      field("topic", "Only if a Kafka client has created the queue or produced to it."),
       field("rates", "Messages per second on all nodes, between the last two counts.")};
 };
 BOOST_DESCRIBE_STRUCT(QueueSummary, (),
                       (name, namespace_, task, dead_letters, retained_bytes, paused, paused_partitions,
-                       counts, rates, options))
+                       counts, rates, options, topic))
 struct QueueSummaries {
   std::vector<QueueSummary> queues;
 };
@@ -454,8 +464,14 @@ Reply<QueueSummaries> summary(Request& request, Query<SummaryQuery> in) {
     if (const auto& counts = queue.source.counts)
       queue.counts.emplace(QueueCounts{*counts, seconds_between(counts->counted_at, now_us)});
     if (queue.counts)
-      for (GroupBacklog& group : queue.counts->groups)
+      for (GroupBacklog& group : queue.counts->groups) {
         group.paused = source.row.pauses.of_group(group.name).has_value();
+        const auto& kinds = source.counts->kafka_groups;
+        if (const auto found = kinds.find(group.name); found != kinds.end())
+          group.kind.emplace(found->second);
+      }
+    if (source.topic_partitions > 0)
+      queue.topic.emplace(QueueTopic{source.keyed ? "key" : "number", source.topic_partitions});
     if (const auto& rates = queue.source.rates) queue.rates = QueueRates{rates->pushed, rates->consumed};
     if (in.queue) queue.options.emplace(QueueOptions{queue.source.row});
   }

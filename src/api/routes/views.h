@@ -55,6 +55,7 @@ struct QueueOptions {
   double retry_jitter = row.retry_jitter_permille / double{store::QueueRow::kPermille};
   std::int32_t retry_delay_max = row.retry_delay_max, max_deliveries = row.max_deliveries;
   std::int32_t max_size = row.max_queue_size, max_queue_size = max_size, ttl = row.ttl;
+  bool read_beyond_retention = row.read_beyond_retention;
   bool dead_letter_queue = row.dead_letter_queue, dlq_after_max_retries = row.dlq_after_max_retries;
   std::int32_t delayed_processing = row.delayed_processing;
   std::int32_t window_buffer = row.window_buffer, window_buffer_max_seconds = row.window_buffer_max_seconds;
@@ -74,7 +75,8 @@ BOOST_DESCRIBE_STRUCT(QueueOptions, (),
                        window_buffer, window_buffer_max_seconds, retention_seconds,
                        completed_retention_seconds, retention_enabled, encryption_enabled,
                        max_wait_time_seconds, min_pop_wait_time, dedup_window_seconds, retention_sink_hold,
-                       retention_sink_hold_max_seconds, retry_multiplier, retry_delay_max, retry_jitter))
+                       retention_sink_hold_max_seconds, retry_multiplier, retry_delay_max, retry_jitter,
+                       read_beyond_retention))
 
 template <std::size_t LimitDefault>
 struct PageQuery {

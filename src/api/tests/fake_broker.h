@@ -226,6 +226,10 @@ class FakeBroker final : public broker::Broker,
   const broker::DeadLetters& dead_letters() const override { return dead_letter_reads; }
   const broker::Traces& traces() const override { return stored_traces; }
   const broker::StateReads& state() const override { return state_reads; }
+  WaitId on_partition_append(const std::string& tenant, std::span<const broker::FetchEntry>,
+                             UniqueFunction<void()> wake) override {
+    return on_append(tenant, {}, std::move(wake));
+  }
   WaitId on_append(const std::string&, std::vector<std::string> queues,
                    UniqueFunction<void()> wake) override {
     waited_queues.push_back(std::move(queues));

@@ -9,6 +9,8 @@
 #include "config/address.h"
 #include "machine/apply/apply.h"
 #include "machine/model/control_entry.h"
+#include "machine/model/erasures.h"
+#include "machine/model/sink_keys.h"
 #include "replica/raft/log/entries.h"
 
 namespace queen::broker {
@@ -60,6 +62,17 @@ class GroupRestore {
     return std::max(parts_.clock.wall_us(), machine::safe_time_us(*storage_.store));
   }
 
+  bool had_sink() const {
+    bool found = false;
+    storage_.store->scan(store::Keyspace::kv, {}, {}, [&found](BytesView key, BytesView) {
+      const auto name = store::parse_kv_key(key);
+      found =
+          name && name->ns == machine::kSinkNamespace && name->key.starts_with(machine::kErasureSyncPrefix);
+      return !found;
+    });
+    return found;
+  }
+
   // Writes and applies `entry`, writes a checkpoint and closes the logs.
   Status append_last(const replica::LogEntry& entry) {
     const qlog::EntryToWrite record = entry.to_write();
@@ -71,6 +84,9 @@ class GroupRestore {
     if (auto applied = machine::apply_entry(*storage_.store, entry.index, entry.term, *decoded); !applied)
       return std::move(applied).error();
 
+    if (had_sink())
+      storage_.store->put(store::Keyspace::flags, store::flag_key(machine::kRestoredAtFlag),
+                          store::encode_bytes_row(store::encode_i64_row(entry.now_us)));
     ThreadExecutor stopped("queen-restore", parts_.clock);  // finish() runs on this thread
     stopped.stop();
     Checkpointer checkpointer(*storage_.store, *storage_.checkpoint, *storage_.logs, stopped, stopped,

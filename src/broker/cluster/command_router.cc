@@ -53,6 +53,10 @@ void CommandRouter::attempt(Sequence previous) {
   const auto found = calls_.find(previous);
   if (found == calls_.end() || found->second->state != Call::State::waiting) return;
   const CallPtr call = found->second;
+  if (const std::uint64_t term = call->command->leader_term; term != 0 && (!here || term != leader.term)) {
+    lock.unlock();
+    return finish(previous, RequestError{ErrorCode::not_leader, "the leader has changed"});
+  }
   const Sequence sequence = ++last_sequence_;
   auto moved = calls_.extract(found);
   moved.key() = sequence;

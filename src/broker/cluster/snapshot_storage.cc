@@ -40,19 +40,6 @@ class StoreSample {
   store::Store rows_;
 };
 
-// Copies row by row, which verifies every checksum and leaves out the file's journal and free pages.
-Status copy_checkpoint_rows(store::CheckpointFile& from, store::CheckpointFile& to, StoreSample& sample) {
-  constexpr std::size_t kBatchBytes = 8 << 20;
-  store::Delta batch;
-  auto scanned =
-      from.scan([&](store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
-        if (Status added = sample.add(keyspace, key, value, checksum); !added) return added;
-        batch.put(keyspace, key, value, checksum);
-        return batch.bytes() < kBatchBytes ? Status() : to.write(std::exchange(batch, {}));
-      });
-  return scanned ? to.write(batch) : scanned;
-}
-
 Result<std::unique_ptr<store::CheckpointFile>> open_snapshot_store(const SnapshotHost& host,
                                                                    const std::string& directory) {
   if (auto made = host.disk.make_dirs(directory); !made) return std::move(made).error();
@@ -165,7 +152,7 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
     // Errc::corrupt would mean that this node's own data is damaged.
     if (!copy && copy.error().code == Errc::corrupt) return Error{Errc::unavailable, copy.error().what};
     if (!copy) return copy.error();
-    Status copied = copy_checkpoint_rows(node_.checkpoint, **copy, sample);
+    Status copied = node_.checkpoint.copy_to(**copy, std::bind_front(&StoreSample::add, &sample));
     if (!copied && copied.error().code == Errc::corrupt) abort_on_corruption(node_.store, copied.error());
     return copied;
   }

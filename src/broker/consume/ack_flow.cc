@@ -7,6 +7,7 @@
 #include <span>
 #include <vector>
 
+#include "broker/history/cold_lake.h"
 #include "broker/query/dead_letter_payload.h"
 #include "machine/model/lease_group.h"
 #include "machine/model/row_lookup.h"
@@ -17,9 +18,7 @@ namespace {
 using machine::AckCommand;
 
 bool may_dead_letter(const AckCommand& ack) {
-  return std::any_of(ack.items.begin(), ack.items.end(), [](const machine::AckItem& item) {
-    return item.status == machine::AckStatus::failed || item.status == machine::AckStatus::dlq;
-  });
+  return std::ranges::any_of(ack.items, &machine::AckItem::may_dead_letter);
 }
 
 // Returns the size that the entry limit applies to. Of a single ack only the error counts: its message was
@@ -180,6 +179,7 @@ OutcomeTask AckFlow::ack(machine::Command& command) {
   auto* acked = result && result->ok() ? std::get_if<machine::AckOutcome>(&result->body) : nullptr;
   if (acked != nullptr && !acked->look_back.empty()) {
     co_await resume_on(*node.threads.readers);
+    if (node.lake != nullptr) co_await node.lake->look_back(acks_of(command).front(), *acked);
     ignore(reads_.cold().look_back(acks_of(command).front(), *acked), "the items keep the planner's results");
   }
   co_return result;

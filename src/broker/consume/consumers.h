@@ -91,6 +91,12 @@ class Consumers {
     Entry* entry_ = nullptr;
   };
 
+  // Records a member of a Kafka consumer group as an empty pop would.
+  void heartbeat(std::string_view tenant, std::string_view queue, std::string_view group,
+                 const ConsumerView& who) {
+    leave(enter(tenant, queue, group, who), {}, 0);
+  }
+
   // Returns this node's active consumers, in no particular order. Call it through AdminService::post().
   ConsumerList list(const ConsumerQuery& query);
 

@@ -206,7 +206,7 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
 // What is claimed but not read is released by trim_claims(). Reading starts at a random claim, because the
 // planner returns the same ones in the same order, and a busy partition would starve those behind it.
 PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& outcome,
-                                 const RecentMessages::Copy& recent) {
+                                 const RecentMessages::Copy& recent, ColdLake::Claimed from_lake) {
   ResponseBudget& responses = *node_.settings.responses;
   PopResponse response = empty_response(outcome);
   const auto all = std::make_shared<Messages>();
@@ -229,14 +229,20 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
     const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
     const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
     const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
+    // If the lake fails, the log may still have the messages: it keeps those that were redriven from it.
+    const auto old = from_lake.find(claim.pid);
+    const bool in_lake = old != from_lake.end() && old->second;
     // Only damaged memory fails to decode. With all claims in memory, this thread must not read the log.
-    if (!recent.read(claim.pid, claim.deliver_from, last, left, read) && recent.claims() < count)
+    if (in_lake)
+      read = std::move(*old->second);
+    else if (!recent.read(claim.pid, claim.deliver_from, last, left, read) && recent.claims() < count)
       read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from, last, left);
-    over_budget = !claim.exhausted && !responses.admits(read.bytes());
+    over_budget = (!claim.exhausted && !responses.admits(read.bytes())) || (in_lake && read.messages.empty());
     if (over_budget) read = {};
     if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
-    reads_.decryptor().decrypt(pop.name.tenant, read);
+    if (!in_lake) reads_.decryptor().decrypt(pop.name.tenant, read);
     key_error = std::exchange(read.key_error, std::nullopt);
+    if (old != from_lake.end() && !in_lake && !key_error) key_error = old->second.error();
     places[i % count] = {all->messages.size(), read.messages.size()};
     move_messages(read, *all);
   }
@@ -253,6 +259,12 @@ Task<PopResponse> PopFlow::read_messages(const PopCall& pop, Uuid lease_id, PopO
     co_await resume_on(pop.client);
   else
     co_await defer_to(*node_.threads.readers);
+  ColdLake::Claimed from_lake;
+  if (node_.lake != nullptr && std::ranges::any_of(outcome.claims, &machine::PopClaim::cold)) {
+    from_lake =
+        co_await node_.lake->read_claims(pop.group, outcome.claims, node_.settings.responses->allowance());
+    if (!from_lake.empty()) co_await resume_on(*node_.threads.readers);
+  }
   const RecentMessages::Copy recent = recent_.copy(outcome.claims);
   const std::size_t missing = outcome.claims.size() - recent.claims();
   claims_.from_memory += recent.claims();
@@ -261,7 +273,7 @@ Task<PopResponse> PopFlow::read_messages(const PopCall& pop, Uuid lease_id, PopO
     const auto charge = node_.settings.responses->charge(recent.bytes());
     co_await resume_on(*node_.threads.readers);
   }
-  co_return read_claims(pop, lease_id, outcome, recent);
+  co_return read_claims(pop, lease_id, outcome, recent, std::move(from_lake));
 }
 
 void PopFlow::on_appended(std::span<const qlog::MessageToWrite> records) {

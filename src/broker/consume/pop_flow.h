@@ -16,6 +16,7 @@
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/pop_waiters.h"
 #include "broker/consume/recent_messages.h"
+#include "broker/history/cold_lake.h"
 
 namespace queen::broker {
 
@@ -84,7 +85,7 @@ class PopFlow {
                                                           machine::PopOutcome& outcome,
                                                           std::set<std::uint64_t>& unreadable_queues);
   PopResponse read_claims(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome,
-                          const RecentMessages::Copy& recent);
+                          const RecentMessages::Copy& recent, ColdLake::Claimed from_lake);
   Task<PopResponse> read_messages(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);
   bool should_queue_up(const PopCall& pop) const;
   std::int64_t soon_us() const;

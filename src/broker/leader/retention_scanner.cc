@@ -409,7 +409,7 @@ std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_vie
                                         std::int64_t now_us) {
   if (row.retention_sink_hold.empty()) return std::nullopt;
   const auto us = machine::mirrored_before_us(view, tenant, queue, row.retention_sink_hold, now_us);
-  if (!us) return std::nullopt;
+  if (!us || row.read_beyond_retention) return us;
   return *us / 1000 * 1000;
 }
 

@@ -87,7 +87,7 @@ std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(stor
   const store::Queue* queue = store_.queue(id);
   if (queue == nullptr || !queue->row) return std::nullopt;
   const machine::Cutoffs at_zero = machine::cutoffs_without_hold(*queue->row, 0, settings_.txn_window_min_us);
-  Lifetimes out{std::nullopt, -at_zero.txns, -at_zero.rows};
+  Lifetimes out{std::nullopt, -at_zero.txns, -at_zero.rows, queue->row->read_beyond_retention};
   if (at_zero.furthest() != machine::Cutoffs::kNever) out.messages_us = -at_zero.furthest();
   return out;
 }
@@ -107,7 +107,7 @@ std::int64_t RetentionSchedule::expiry_us(Pid pid, const store::Partition& parti
   if (settings_.rows_window) due_us = std::min(due_us, rows_at + lifetimes.rows_us);
   if (partition.txns_start < partition.log_start)
     due_us = std::min(due_us, hashes_at ? *hashes_at + lifetimes.hashes_us : 0);
-  if (settings_.cleanup_us > 0 && partition.txns_start > partition.last_offset)
+  if (settings_.cleanup_us > 0 && partition.txns_start > partition.last_offset && !lifetimes.keeps_partitions)
     due_us = std::min(due_us, std::max(partition.created_at, partition.last_write_at) + settings_.cleanup_us);
   return due_us;
 }

@@ -45,6 +45,7 @@ class RetentionSchedule {
   struct Lifetimes {
     std::optional<std::int64_t> messages_us;
     std::int64_t hashes_us = 0, rows_us = 0;
+    bool keeps_partitions = false;
     bool operator==(const Lifetimes&) const = default;
   };
   // Seconds since the epoch, rounded down; 0 = no partition.

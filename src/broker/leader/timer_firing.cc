@@ -7,7 +7,9 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "broker/query/dead_letter_payload.h"
+#include "broker/query/state/erasure_reads.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/erasures.h"
 #include "qlog/format/record.h"
 
 namespace queen::broker {
@@ -36,9 +38,23 @@ void TimerFiring::tick() {
   deps_.timers.post_after(settings_.tick_us, [this] { tick(); });
 }
 
+// The timer of an entity that was erased after the backup would become a message that no erasure covers. The
+// sink may never run again, so the wait has an end, and happens once for a restore.
+bool TimerFiring::waits_for_erasures(const std::string& tenant) {
+  constexpr std::int64_t kErasureWaitUs = 60 * kSecondUs;
+  if (!ErasureReads(deps_.state).may_lack_erasures(tenant)) return false;
+  if (!erasure_wait_end_us_) erasure_wait_end_us_ = deps_.clock.mono_us() + kErasureWaitUs;
+  if (deps_.clock.mono_us() < *erasure_wait_end_us_) return true;
+  deps_.log.warn("timers_fire_before_erasures", {{"tenant", tenant}});
+  machine::FlagCommand clear{std::string(machine::kRestoredAtFlag), std::nullopt};
+  queen::start(submit_(internal_command(std::move(clear), deps_.clock, deps_.random)));
+  return false;
+}
+
 Task<void> TimerFiring::fire_due() {
   while (!in_flight_ && deps_.clock.mono_us() >= retry_at_ && deps_.state.on(kTimersFireSwitch)) {
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_);
+    std::erase_if(due.tenants, [this](const auto& one) { return waits_for_erasures(one.tenant); });
     if (due.tenants.empty()) co_return;
     std::vector<OutcomeTask> step;
     step.reserve(due.tenants.size());

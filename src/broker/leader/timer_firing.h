@@ -58,6 +58,7 @@ class TimerFiring {
   std::int64_t now_us() const { return deps_.clock.wall_us() + deps_.lead_us(); }
   void tick();
   Task<void> fire_due();
+  bool waits_for_erasures(const std::string& tenant);
   bool record(const RequestResult<machine::Outcome>& response);
 
   Submit submit_;
@@ -68,7 +69,8 @@ class TimerFiring {
   // Accessed only on the `timers` executor.
   bool in_flight_ = false;
   std::int64_t retry_at_ = 0;
-  ErrorCode last_error_ = ErrorCode::none;  // the error code last logged; cleared on success
+  std::optional<std::int64_t> erasure_wait_end_us_;  // monotonic
+  ErrorCode last_error_ = ErrorCode::none;           // the error code last logged; cleared on success
 };
 
 }  // namespace queen::broker

@@ -107,7 +107,13 @@ void Compactor::tick_idle() {
 
 void Compactor::tick_reclaim() {
   if (!should_continue()) return;
+  if (before_pass_) before_pass_();
   const auto report = compaction_->reclaim_pass();
+  if (!purged_) {
+    const auto done = compaction_->purge_pass(log_time_us(store_, executor_.clock()));
+    if (!done) return failure_.stop_node(done.error());
+    purged_ = *done;
+  }
   if (report.unlinked + report.rewritten > 0)
     log_.info("reclaimed", {{"unlinked", report.unlinked},
                             {"rewritten", report.rewritten},

@@ -33,6 +33,14 @@ class Compactor final : public qlog::CompactionHost {
   // Without a tracker, every file is scanned again and again. Call it before start(); `releases` must outlive
   // this.
   void set_releases(ReleaseTracker& releases) { releases_ = &releases; }
+  // `work` runs before each reclaim pass. Call it before start().
+  void before_each_pass(std::function<void()> work) { before_pass_ = std::move(work); }
+  // See LogCompaction::begin_purge().
+  void begin_purge(EntryIndex index) {
+    compaction_->begin_purge(index);
+    purged_ = false;
+  }
+  bool purged() const { return purged_; }
   void start();
   // Ends the current pass at its next step and prevents new ones.
   void stop() { stopping_.store(true, std::memory_order_relaxed); }
@@ -62,6 +70,8 @@ class Compactor final : public qlog::CompactionHost {
   const CompactionFailure failure_;
   Logger log_;
   std::unique_ptr<qlog::LogCompaction> compaction_;
+  std::function<void()> before_pass_;
+  bool purged_ = true;
   std::atomic<bool> stopping_{false};
 };
 

@@ -14,6 +14,7 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
                   {[&pipeline] { return pipeline.sequencer().stopped_cause().empty(); },
                    [&pipeline](const Error& cause) { pipeline.sequencer().poison(cause); }},
                   node.log),
+      eraser_(node, pipeline, compaction_),
       log_scrub_(node.logs, *node.threads.log_scrub, node.settings.scrub_bytes_per_second, node.log),
       store_scrub_(
           node.store, node.checkpoint, *node.threads.checkpoint,
@@ -27,6 +28,7 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
                 [&pipeline] { return pipeline.checkpointer().durable(); },
                 [&pipeline] { return pipeline.memory().closed(); },
                 [&pipeline] { return pipeline.watermark().closed(); }}) {
+  compaction_.before_each_pass([this] { eraser_.poll(); });
   compaction_.set_releases(releases_);
   compaction_.set_floor([&pipeline] { return pipeline.compaction_floor(); });
 }

@@ -4,6 +4,7 @@
 
 #include "broker/dedup/row_evictor.h"
 #include "broker/maintenance/compactor.h"
+#include "broker/maintenance/eraser.h"
 #include "broker/maintenance/log_scrub.h"
 #include "broker/maintenance/store_scrub.h"
 #include "broker/pipeline/pipeline.h"
@@ -25,6 +26,7 @@ class Maintenance {
   ReleaseTracker& releases() { return releases_; }
   // Thread-safe.
   ScrubStats store_scrub_stats() const { return store_scrub_.stats(); }
+  std::uint64_t erasures_running() const { return eraser_.running(); }
 
  private:
   void check_watermarks();
@@ -36,6 +38,7 @@ class Maintenance {
   const std::function<std::optional<std::string>()> disk_hint_;
   ReleaseTracker releases_{node_.store, node_.logs.layout()};
   Compactor compaction_;
+  Eraser eraser_;
   LogScrub log_scrub_;
   StoreScrub store_scrub_;
   RowEvictor evictor_;

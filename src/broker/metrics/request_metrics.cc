@@ -230,6 +230,22 @@ RequestMetrics::Count<machine::Outcome> RequestMetrics::ack(const machine::Comma
   return [plan = std::move(plan)](const RequestResult<machine::Outcome>& response) { plan.count(response); };
 }
 
+void RequestMetrics::produced(std::string_view tenant, const RequestResult<machine::Outcome>& result) {
+  if (!result || !result->ok())
+    return metrics_.node().add(Op::errors,
+                               is_node_error(result ? result->code : result.error().code) ? 1 : 0);
+  const auto* step = std::get_if<machine::ProducerOutcome>(&result->body);
+  const auto& appended =
+      step != nullptr ? step->appended : std::get<machine::ProduceOutcome>(result->body).appended;
+  const Op call = step != nullptr ? Op::transactions : Op::push_requests;
+  metrics_.node().add(call, appended.empty() ? 0 : 1);
+  for (const auto& [queue, messages] : appended) {
+    const CounterHandle handle = metrics_.of(tenant, queue);
+    if (handle.queue) handle.queue->add(call, 1);
+    handle.add(Op::push_messages, messages);
+  }
+}
+
 void RequestMetrics::other(const machine::Outcome& outcome) {
   OpCounters& node = metrics_.node();
   if (const auto* timers = std::get_if<machine::TimerFireOutcome>(&outcome.body)) {

@@ -27,6 +27,8 @@ class RequestMetrics {
   Count<PopResponse> pop(const machine::Command& command);
   // `command` must hold an AckCommand or a TransactionCommand.
   Count<machine::Outcome> ack(const machine::Command& command);
+  // Counts a Kafka Produce as a push, and a commit with records as a transaction.
+  void produced(std::string_view tenant, const RequestResult<machine::Outcome>& result);
   // Counts a timer firing or a stream cycle, and ignores other outcomes.
   void other(const machine::Outcome& outcome);
   // Counts the partitions that an entry creates and deletes and the messages that retention removes, and

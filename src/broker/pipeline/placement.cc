@@ -71,6 +71,8 @@ struct LogOf {
   LogId operator()(const machine::KvDelete&) const { return kSystemLog; }
   LogId operator()(const machine::TraceAppend&) const { return kSystemLog; }
   LogId operator()(const machine::TraceExpire&) const { return kSystemLog; }
+  LogId operator()(const machine::TraceDelete&) const { return kSystemLog; }
+  LogId operator()(const machine::ErasureSet&) const { return kSystemLog; }
   LogId operator()(const machine::TimerUpsert&) const { return kSystemLog; }
   LogId operator()(const machine::TimerDelete&) const { return kSystemLog; }
   LogId operator()(const machine::TimerBackoff&) const { return kSystemLog; }
@@ -81,6 +83,12 @@ struct LogOf {
   LogId operator()(const machine::QuotaSet&) const { return kSystemLog; }
   LogId operator()(const machine::EphemeralConfigSet&) const { return kSystemLog; }
   LogId operator()(const machine::EphemeralConfigDelete&) const { return kSystemLog; }
+  LogId operator()(const machine::TopicSet& effect) const {
+    return layout.of_queue(effect.tenant, effect.queue);
+  }
+  LogId operator()(const machine::SequenceSet&) const { return kSystemLog; }
+  LogId operator()(const machine::TransactorSet&) const { return kSystemLog; }
+  LogId operator()(const machine::StagedInsert&) const { return kSystemLog; }
   LogId operator()(const machine::MembershipSet&) const { return kSystemLog; }
   LogId operator()(const machine::TenantPurge&) const { return kSystemLog; }
 };
@@ -98,6 +106,10 @@ std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout&
   std::vector<LogId> logs;
   const LogOf log_of{layout, view, exists};
   for (const auto& effect : entry.effects) {
+    // These accompany appends, and must not cost them the sync of a second log.
+    if (std::holds_alternative<machine::SequenceSet>(effect) ||
+        std::holds_alternative<machine::TransactorSet>(effect))
+      continue;
     const LogId log = std::visit(log_of, effect);
     if (logs.empty() || logs.back() != log) logs.push_back(log);
   }

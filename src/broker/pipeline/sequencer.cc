@@ -116,6 +116,7 @@ std::optional<RequestError> Sequencer::check_accepting(const machine::Command& c
   if (stopping_) return RequestError{ErrorCode::retry, "this node is stopping"};
   // Its origin forwards a command again once a later term has begun without it.
   if (!epoch_ || (command.origin && command.origin->term != epoch_->term)) return not_leader_error();
+  if (command.leader_term != 0 && command.leader_term != epoch_->term) return not_leader_error();
   if (watermark_.closed() && grows(command))
     return RequestError{
         ErrorCode::storage_full,

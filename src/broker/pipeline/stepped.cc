@@ -1,6 +1,7 @@
 #include "broker/pipeline/stepped.h"
 
 #include "base/time_units.h"
+#include "broker/history/cold_lake.h"
 #include "broker/query/reads.h"
 #include "broker/query/stats/group_reads.h"
 
@@ -77,6 +78,17 @@ OutcomeTask purge(const Submitter& submitter, machine::Command command) {
   }
 }
 
+OutcomeTask erase_entity(const Submitter& submitter, machine::Command command) {
+  while (true) {
+    auto result = co_await submitter.run_step(command);
+    if (failure_of(result)) co_return result;
+    const auto& outcome = std::get<machine::EraseOutcome>(result->body);
+    if (outcome.row) co_return result;
+    std::get<machine::EraseCommand>(command.body).cursor = outcome.cursor;
+    command.deadline_mono_us = 0;  // an erasure that has begun is completed
+  }
+}
+
 OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command command) {
   auto& step = std::get<machine::UnblockCommand>(command.body);
   while (true) {
@@ -90,6 +102,14 @@ OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command c
     if (const auto passed = co_await submitter.barrier(command.deadline_mono_us); !passed)
       co_return passed.error();
     co_await resume_on(*submitter.node().threads.readers);
+    step.offset = head.offset;
+    if (reads.history_of(head.pid)) {
+      auto copy = co_await submitter.node().lake->dead_letter(head.pid, head.offset);
+      if (!copy) co_return copy.error();
+      step.message = *std::move(copy);
+      if (step.message) continue;
+      co_await resume_on(*submitter.node().threads.readers);
+    }
     const auto offset = static_cast<std::uint64_t>(head.offset);
     const Messages read =
         reads.range(head.pid, store::queue_hash(command.tenant, step.queue), offset, offset, 1);
@@ -97,7 +117,6 @@ OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command c
       co_return RequestError{
           ErrorCode::conflict,
           fmt::format("the message at offset {} is removed or damaged; skip it instead", offset)};
-    step.offset = head.offset;
     step.message = machine::UnblockCommand::Message{head.pid, head.offset,
                                                     std::string(read.messages.front().transaction_id)};
   }

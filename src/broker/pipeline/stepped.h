@@ -16,6 +16,7 @@ OutcomeTask subscribe(const Submitter& submitter, machine::Command command);
 OutcomeTask delete_queue(const Submitter& submitter, machine::Command command);
 OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command command);
 OutcomeTask purge(const Submitter& submitter, machine::Command command);
+OutcomeTask erase_entity(const Submitter& submitter, machine::Command command);
 // Reads the head message from the log if it becomes a dead letter.
 OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command command);
 // Ends after five seconds even if the purge is not done.

@@ -1,5 +1,6 @@
 #include "broker/pipeline/submitter.h"
 
+#include "broker/history/cold_lake.h"
 #include "broker/query/cold_log.h"
 
 namespace queen::broker {
@@ -7,9 +8,26 @@ namespace {
 
 // While the log is read, more rows may be evicted and other pops may claim, which requires another read.
 constexpr int kEvictedRoundsMax = 16;
+// A pop may pass many partitions whose history has expired or is lost.
+constexpr int kLakeRoundsMax = 4096;
+
+// The failed lake reads of a pop, which returns the first only if it claims nothing else.
+struct LakeFailures {
+  static constexpr int kOutagesMax = 3;  // each takes long
+  std::vector<RequestError> all;
+  int outages = 0;
+  bool exhausted = false;
+
+  // An error names its partition, so one that repeats shows that the pop has been round the queue.
+  void add(const RequestError& error) {
+    if (error.code != ErrorCode::lake_range_lost) ++outages;
+    exhausted = outages == kOutagesMax || std::ranges::count(all, error.error, &RequestError::error) > 0;
+    all.push_back(error);
+  }
+};
 
 struct EvictedRows {
-  std::span<const machine::ColdRead> lookups;
+  std::vector<machine::ColdRead> lookups;
   machine::ColdData* into;
 };
 
@@ -27,6 +45,8 @@ std::vector<EvictedRows> evicted_rows_of(machine::Command& command, const machin
     for (std::size_t i = 0; i < transaction->acks.size(); ++i) add(transaction->acks[i], acks_of(command)[i]);
   } else if (const auto* head = std::get_if<machine::UnblockOutcome>(&outcome.body)) {
     add(*head, std::get<machine::UnblockCommand>(command.body));
+  } else if (const auto* erased = std::get_if<machine::EraseOutcome>(&outcome.body)) {
+    add(*erased, std::get<machine::EraseCommand>(command.body));
   } else if (const auto* seek = std::get_if<machine::SeekOutcome>(&outcome.body)) {
     auto& step = std::get<machine::SeekCommand>(command.body);
     step.pid_end = seek->pid_end;  // so that the next round covers the same partitions
@@ -35,21 +55,49 @@ std::vector<EvictedRows> evicted_rows_of(machine::Command& command, const machin
   return rows;
 }
 
+bool needs_lake(const ColdLake* lake, const EvictedRows& rows) {
+  return lake != nullptr && std::ranges::any_of(rows.lookups, [lake](const auto& one) {
+           return lake->history_for(one).has_value();
+         });
+}
+
+Task<RequestResult<void>> read_lake(ColdLake& lake, machine::Command& command,
+                                    const machine::Outcome& outcome, EvictedRows& rows) {
+  if (auto* pop = std::get_if<machine::PopCommand>(&command.body))
+    return lake.serve(*pop, std::get<machine::PopOutcome>(outcome.body), rows.lookups);
+  for (machine::AckCommand& ack : acks_of(command))
+    if (&ack.cold == rows.into) return lake.serve(ack, rows.lookups);
+  return lake.serve(*rows.into, rows.lookups);
+}
+
 }  // namespace
 
 OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give_up) const {
-  for (int round = 0;; ++round) {
+  LakeFailures failures;
+  for (int round = 0, rounds_max = kEvictedRoundsMax;; ++round) {
     auto result = co_await completion<RequestResult<machine::Outcome>>(
         [&](auto done) { send_({std::move(command), std::move(done), &command}); });
     if (!result || !result->ok()) co_return result;
-    const std::vector<EvictedRows> evicted = evicted_rows_of(command, *result);
-    if (evicted.empty() || (give_up && give_up())) co_return result;
-    if (round == kEvictedRoundsMax) {
+    std::vector<EvictedRows> evicted = evicted_rows_of(command, *result);
+    const auto* pop = std::get_if<machine::PopOutcome>(&result->body);
+    const bool ends = evicted.empty() || (give_up && give_up()) || failures.exhausted;
+    if ((ends || round == rounds_max) && !failures.all.empty() && pop->claims.empty())
+      co_return failures.all.front();
+    if (ends) co_return result;
+    if (round == rounds_max) {
       const std::string what = acks_of(command).empty() ? "partitions" : "partition";
       co_return refusal_of(command, {ErrorCode::retry, what + " changed during the read; retry"});
     }
     co_await resume_on(*node_.threads.readers);
-    for (const EvictedRows& rows : evicted) {
+    for (EvictedRows& rows : evicted) {
+      if (needs_lake(node_.lake, rows)) {
+        const auto served = co_await read_lake(*node_.lake, command, *result, rows);
+        if (!served && pop == nullptr) co_return refusal_of(command, served.error());
+        if (!served && give_up && give_up()) co_return served.error();
+        if (!served) failures.add(served.error());
+        if (pop != nullptr) rounds_max = kLakeRoundsMax;
+        co_await resume_on(*node_.threads.readers);
+      }
       const Status read = ColdLog(node_.logs).read(rows.lookups, *rows.into);
       if (!read) co_return read_failure_of(command, read.error());
     }

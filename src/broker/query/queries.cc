@@ -20,8 +20,12 @@ std::optional<Queries::PartitionBounds> Queries::bounds_of(const std::string& te
   const auto pid = store::pid_of(store_, tenant, queue, partition);
   const auto row = pid ? store_.partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
-  return PartitionBounds{*pid, store_.queue(row->queue)->hash, static_cast<std::uint64_t>(row->log_start),
-                         static_cast<std::uint64_t>(row->last_offset + 1), row->uuid};
+  return PartitionBounds{*pid,
+                         store_.queue(row->queue)->hash,
+                         static_cast<std::uint64_t>(row->log_start),
+                         static_cast<std::uint64_t>(row->last_offset + 1),
+                         row->uuid,
+                         store::first_readable(store_, *row) < row->log_start};
 }
 
 RequestResult<void> Queries::fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
@@ -30,6 +34,8 @@ RequestResult<void> Queries::fetch_one(const FetchEntry& entry, const std::optio
     response.high_watermark = at->end;
     response.log_start = at->log_start;
     response.partition_id = at->id;
+    if (at->has_history) response.first_readable = 0;
+    response.in_lake = at->has_history && entry.offset < at->log_start;
   }
   if (entry.offset < response.log_start || entry.offset > response.high_watermark) {
     response.error = "OFFSET_OUT_OF_RANGE";
@@ -83,6 +89,7 @@ RequestResult<OffsetEntryResponse> Queries::offset_of(const std::string& tenant,
   if (!at) return out;
   out.high_watermark = at->end;
   out.log_start = at->log_start;
+  out.in_lake = at->has_history;
   if (at->log_start >= at->end) return out;
   const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
   const auto found = logs_.offset_for_timestamp(log, at->pid, at->log_start, at->end, entry.since_us);
@@ -155,10 +162,30 @@ ChangedResponse Queries::changed(const std::string& tenant, std::span<const Chan
 
 Queries::WaitId Queries::on_append(const std::string& tenant, std::vector<std::string> queues,
                                    UniqueFunction<void()> wake) {
+  return add_wait({tenant, std::move(queues), std::move(wake)});
+}
+
+// For a partition that does not exist yet, it waits for the whole queue.
+Queries::WaitId Queries::on_partition_append(const std::string& tenant, std::span<const FetchEntry> entries,
+                                             UniqueFunction<void()> wake) {
+  Wait wait{tenant, {}, std::move(wake)};
+  for (const FetchEntry& entry : entries) {
+    const auto store_lock = store_.read_lock();
+    if (const auto pid = store::pid_of(store_, tenant, entry.queue, entry.partition)) {
+      wait.partitions.push_back(*pid);
+    } else if (wait.queues.empty() || wait.queues.back() != entry.queue) {
+      wait.queues.push_back(entry.queue);
+    }
+  }
+  return add_wait(std::move(wait));
+}
+
+Queries::WaitId Queries::add_wait(Wait wait) {
   const std::lock_guard lock(mutex_);
   const WaitId id = ++last_wait_;
-  for (const auto& queue : queues) waits_by_queue_[{tenant, queue}].insert(id);
-  waits_.emplace(id, Wait{tenant, std::move(queues), std::move(wake)});
+  for (const auto& queue : wait.queues) waits_by_queue_[{wait.tenant, queue}].insert(id);
+  for (const Pid pid : wait.partitions) waits_by_partition_.emplace(pid, id);
+  waits_.emplace(id, std::move(wait));
   return id;
 }
 
@@ -174,6 +201,7 @@ UniqueFunction<void()> Queries::take_wait(WaitId id) {
     ids->second.erase(id);
     if (ids->second.empty()) waits_by_queue_.erase(ids);
   }
+  for (const Pid pid : wait.partitions) waits_by_partition_.erase({pid, id});
   return std::move(wait.wake);
 }
 
@@ -186,10 +214,24 @@ void Queries::wake(const QueueName& name) {
     if (auto callback = take_wait(id)) callback();
 }
 
+void Queries::wake_partitions(std::span<const qlog::MessageToWrite> records) {
+  std::unique_lock lock(mutex_);
+  if (waits_by_partition_.empty()) return;
+  std::vector<WaitId> ids;
+  for (const qlog::MessageToWrite& record : records)
+    for (auto at = waits_by_partition_.lower_bound({record.pid, 0});
+         at != waits_by_partition_.end() && at->first == record.pid; at = waits_by_partition_.erase(at))
+      ids.push_back(at->second);
+  lock.unlock();
+  for (const WaitId id : ids)
+    if (auto callback = take_wait(id)) callback();
+}
+
 void Queries::wake_all() {
   std::unique_lock lock(mutex_);
   auto waits = std::exchange(waits_, {});
   waits_by_queue_.clear();
+  waits_by_partition_.clear();
   lock.unlock();
   for (auto& [id, wait] : waits) wait.wake();
 }

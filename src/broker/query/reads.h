@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "broker/broker.h"
+#include "broker/history/history.h"
 #include "broker/query/cold_log.h"
 #include "broker/query/payload_decryptor.h"
 #include "store/store.h"
@@ -25,12 +26,22 @@ class Reads {
  public:
   // `cipher` must outlive this. It is null on a node without a key.
   Reads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock,
-        const crypto::PayloadCipher* cipher = nullptr)
-      : store_(store), logs_(logs), clock_(clock), cold_(logs), decryptor_(cipher, store) {}
+        const crypto::PayloadCipher* cipher = nullptr, const History* history = nullptr)
+      : store_(store),
+        logs_(logs),
+        clock_(clock),
+        cold_(logs),
+        decryptor_(cipher, store),
+        history_(history) {}
 
   const store::Store& store() const { return store_; }
   const ColdLog& cold() const { return cold_; }
   const PayloadDecryptor& decryptor() const { return decryptor_; }
+  // It is not null if history_of() has returned a partition.
+  const History* history() const { return history_; }
+  std::optional<PartitionHistory> history_of(Pid pid) const {
+    return history_ != nullptr ? history_->of(pid) : std::nullopt;
+  }
 
   // Returns the messages `first`..`last` of a partition without decrypting them, stopping before a corrupt or
   // missing record, or at about `bytes_max`. The first message may have any size.
@@ -78,6 +89,7 @@ class Reads {
   Clock& clock_;
   ColdLog cold_;
   PayloadDecryptor decryptor_;
+  const History* history_;
 };
 
 }  // namespace queen::broker

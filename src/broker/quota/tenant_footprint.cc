@@ -3,13 +3,15 @@
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/commands.h"
+#include "store/schema/topic_rows.h"
 
 namespace queen::broker {
 
 TenantFootprint measure_footprint(const StateReads& state, const std::string& tenant, NameDetail detail) {
   const store::Store& rows = state.rows();
   TenantFootprint out;
-  // Timers come before queues, so that one which fires during the scan is not missed by both.
+  // Timers and open Kafka transactions come before queues, so that one which ends during the scan is not
+  // missed by both.
   {
     const auto store_lock = rows.read_lock();
     out.bytes = rows.memory_of(tenant);
@@ -19,6 +21,12 @@ TenantFootprint measure_footprint(const StateReads& state, const std::string& te
     const auto name = intact(store::parse_timer_key(key));
     auto& partitions = out.names[name.queue];
     if (detail == NameDetail::partitions) partitions.insert(decode_row<store::TimerRow>(value).partition);
+    return true;
+  });
+  each_row(rows, store::Keyspace::staged, store::staged_prefix(tenant), [&](BytesView, BytesView value) {
+    if (detail != NameDetail::partitions) return false;
+    const auto staged = decode_row<store::StagedRow>(value);
+    for (const store::StagedAppend& append : staged.appends) out.names[staged.topic].insert(append.partition);
     return true;
   });
   each_row(rows, store::Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView) {

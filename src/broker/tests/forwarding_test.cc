@@ -107,6 +107,22 @@ class ForwardingTest : public ::testing::Test {
   std::vector<std::unique_ptr<Broker>> brokers_{3};
 };
 
+TEST_F(ForwardingTest, ACommandForOneTermRunsOnlyOnTheLeaderOfThatTerm) {
+  const auto code_at = [this](NodeId node, std::uint64_t leader_term) {
+    machine::Command command{std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
+                             machine::BarrierCommand{}};
+    command.leader_term = leader_term;
+    Response response;
+    queen::start(broker(node).writes().submit(std::move(command)), response.callback());
+    const auto outcome = response.get();
+    return outcome ? outcome->code : outcome.error().code;
+  };
+  const std::uint64_t term = broker(leader_).cluster()->replication().leader().term;
+  EXPECT_EQ(code_at(leader_, term), ErrorCode::none);
+  EXPECT_EQ(code_at(leader_, term + 1), ErrorCode::not_leader);
+  EXPECT_EQ(code_at(follower_, term), ErrorCode::not_leader);
+}
+
 TEST_F(ForwardingTest, ACommandThatArrivesTwiceYieldsOneEntryAlsoAcrossALeaderChange) {
   network_.set_filter([this](const Packet& packet) {
     if (capture(packet, follower_)) network_.inject(packet);

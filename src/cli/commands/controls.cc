@@ -1,6 +1,10 @@
 // The commands of `queue`, `partition` and `cg` that pause, free and purge.
+#include <fmt/format.h>
+
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
+#include "cli/framework/interrupt.h"
+#include "cli/framework/json_view.h"
 
 namespace queen::cli {
 namespace {
@@ -16,6 +20,67 @@ auto sets_pause(std::string_view path, std::string_view done) {
 Group with_commands(Group group, std::initializer_list<Command> more) {
   group.commands.insert(group.commands.end(), more);
   return group;
+}
+
+constexpr std::string_view kErasurePath = "/api/v1/resources/queues/{QUEUE}/partitions/{PARTITION}/erasure";
+constexpr Option kWaitForReceipt{"--wait", Type::flag, "Wait until the erasure is completed"};
+
+std::string receipt_text(const JsonView& erasure) {
+  const auto at = [&](std::string_view path) { return erasure[path].text(); };
+  std::string text = fmt::format("The erasure of {} in {}, up to {}, is {}\n", at("partition"), at("queue"),
+                                 at("erasedBefore"), at("state"));
+  text += fmt::format(
+      "Removed: {} messages, {} dead letters, {} timers, {} trace events, {} keys of stream state, {} rows "
+      "of the lake",
+      at("removed.messages"), at("removed.deadLetters"), at("removed.timers"), at("removed.traces"),
+      at("removed.streamState"), at("lake.rows"));
+  for (const JsonView& line : erasure["waitingFor"].elements()) text += "\nWaiting: " + line.text();
+  for (const JsonView& line : erasure["remains"].elements()) text += "\nRemains: " + line.text();
+  return text;
+}
+
+auto shows_erasure(ApiCall first) {
+  return [call = std::move(first)](Invocation& in) -> Outcome {
+    auto json = fetch_json(in, call);
+    while (json && in.flag("wait") && JsonView(*json)["state"].text() == "running" && sleep_ms(1000))
+      json = fetch_json(in, {.path = kErasurePath});
+    if (!json) return json.error();
+    if (in.out().format() == Format::table)
+      in.out().line(receipt_text(JsonView(*json)));
+    else
+      in.out().document(*json);
+    return {};
+  };
+}
+
+Group with_erasure(Group group) {
+  return with_commands(
+      std::move(group),
+      {{.name = "erase",
+        .summary = "Erase an entity from every node's files and from the lake",
+        .options = {kQueueArgument, kControlledPartition, kWaitForReceipt, kYesOption},
+        .examples = {"queenctl partition erase orders cust-7 --yes"},
+        .run = shows_erasure({.method = "POST",
+                              .path = kErasurePath,
+                              .confirm = "Erase all data of partition {PARTITION} of {QUEUE}"}),
+        .details = "Removes its messages, dead letters, timers, traces and stream state. Its offsets go on."},
+       {.name = "erasure",
+        .summary = "Show the progress or the receipt of an erasure",
+        .options = {kQueueArgument, kControlledPartition, kWaitForReceipt},
+        .examples = {"queenctl partition erasure orders cust-7"},
+        .run = shows_erasure({.path = kErasurePath})},
+       {.name = "erasures",
+        .summary = "List erasures",
+        .options = {{"--queue", Type::text, "Only those in this queue", "?queue"},
+                    {"--limit", Type::integer, "The number of erasures", "?limit"}},
+        .examples = {"queenctl partition erasures --queue orders"},
+        .run = calls({.path = "/api/v1/erasures",
+                      .view = {"erasures",
+                               {{"QUEUE", "queue"},
+                                {"PARTITION", "partition"},
+                                {"STATE", "state"},
+                                {"LAKE", "lake.state"},
+                                {"BEFORE", "erasedBefore"}}}})}});
 }
 
 }  // namespace
@@ -58,7 +123,7 @@ Group with_partition_controls(Group group) {
   constexpr Option kGroup{"--cg", Type::text, "The consumer group", {}, "__QUEUE_MODE__"};
   constexpr Option kHead{"--offset", Type::integer, "Fail unless the head message has this offset", "offset"};
   return with_commands(
-      std::move(group),
+      with_erasure(std::move(group)),
       {{.name = "release",
         .summary = "End a lease or a retry delay, so that the messages are delivered again now",
         .options = {kQueueArgument,

@@ -21,6 +21,7 @@ Group dlq_commands();  // in messages.cc
 Group kv_commands();
 Group s3_commands();
 Group lake_commands();
+Group with_lake_maintenance(Group group);
 Group data_commands();
 Group backup_commands();  // backup, verify-backup, restore
 Group tenant_commands();

@@ -120,6 +120,8 @@ const std::vector<Option>& queue_options() {
       {"--retention", Type::seconds, "Remove messages of this age", "options.retentionSeconds"},
       {"--completed-retention", Type::seconds, "Remove acknowledged messages of this age",
        "options.completedRetentionSeconds"},
+      {"--read-beyond-retention", Type::flag, "Read removed messages from the lake",
+       "options.readBeyondRetention"},
       {"--sink-hold", Type::text, "Keep messages until this sink has copied them",
        "options.retentionSinkHold"},
       {"--sink-hold-max", Type::seconds, "The age at which that hold ends",

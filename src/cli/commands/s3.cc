@@ -10,7 +10,7 @@ namespace {
 constexpr std::string_view kColumnsPath = "/api/v1/lake/queues/{QUEUE}/columns";
 
 View columns_view() {
-  return {"columns", {{"NAME", "name"}, {"POINTER", "pointer"}, {"TYPE", "type"}}};
+  return {"columns", {{"NAME", "name"}, {"POINTER", "pointer"}, {"TYPE", "type"}, {"UNIT", "unit"}}};
 }
 
 Outcome show_sink(Invocation& in) {
@@ -39,23 +39,59 @@ Outcome show_sink(Invocation& in) {
   return {Exit::server, "the sink is not healthy: " + (error.empty() ? "see its queues" : error)};
 }
 
+Outcome show_columns(Invocation& in) {
+  const auto body = fetch_json(in, {.path = kColumnsPath});
+  if (!body) return body.error();
+  in.out().document(*body, columns_view());
+  for (const auto& [name, count] : JsonView(*body)["misfits"].fields())
+    if (count.integer() > 0 && in.out().format() == Format::table)
+      in.out().note(fmt::format("Values that did not fit {} and are NULL: {}", name, count.integer()));
+  return {};
+}
+
+enum class ColumnEdit : std::uint8_t { add, alter, drop };
+
+void write_altered(JsonWriter& out, JsonView column, JsonView changes) {
+  out.open('{');
+  for (const auto& [name, value] : column.fields())
+    if (changes[name].is_null()) out.name(name).raw(value.json());
+  for (const auto& [name, value] : changes.fields()) out.name(name).raw(value.json());
+  out.close('}');
+}
+
 // The route takes the whole list, and rejects it if the version has changed since it was read.
-Outcome add_column(Invocation& in) {
+template <ColumnEdit edit>
+Outcome edit_columns(Invocation& in) {
   const auto body = fetch_json(in, {.path = kColumnsPath});
   if (!body) return body.error();
   const JsonView current(*body);
+  const auto columns = current["columns"].elements();
+  const auto is_target = [&](JsonView column) {
+    return edit != ColumnEdit::add && column["name"].text() == in.text("NAME");
+  };
+  if (edit != ColumnEdit::add && std::ranges::none_of(columns, is_target))
+    return {Exit::user,
+            fmt::format("there is no column {}; `queenctl s3 columns` lists them", *in.text("NAME"))};
   return run_call(in, {.method = "PUT", .path = kColumnsPath, .view = columns_view()}, [&](Request& request) {
-    const std::string column = std::exchange(request.body, {});
+    const std::string given = std::exchange(request.body, {});
     JsonWriter out(request.body);
     out.open('{').name("version").raw(current["version"].json()).name("columns").open('[');
-    for (const JsonView existing : current["columns"].elements()) out.raw(existing.json());
-    out.raw(column).close(']').close('}');
+    for (const JsonView column : columns) {
+      if (!is_target(column))
+        out.raw(column.json());
+      else if (edit == ColumnEdit::alter)
+        write_altered(out, column, JsonView(given));
+    }
+    if (edit == ColumnEdit::add) out.raw(given);
+    out.close(']').close('}');
   });
 }
 
 }  // namespace
 
 Group s3_commands() {
+  const Option unit{"--unit", Type::text,
+                    "For a timestamp, what a number counts since 1970: d, s, ms, us or ns", "unit"};
   return {
       .name = "s3",
       .summary = "Inspect the S3 sink and manage typed columns",
@@ -97,7 +133,7 @@ Group s3_commands() {
            .summary = "List the typed columns of a queue's Parquet files",
            .options = {kQueueArgument},
            .examples = {"queenctl s3 columns orders"},
-           .run = calls({.path = kColumnsPath, .view = columns_view()})},
+           .run = show_columns},
           {.name = "add-column",
            .summary = "Copy a field of the payload into a typed column",
            .options = {kQueueArgument,
@@ -105,11 +141,29 @@ Group s3_commands() {
                        {"POINTER", Type::text, "The JSON pointer of the field, such as /customer/id",
                         "pointer"},
                        {"TYPE", Type::text, "An Iceberg type, such as string, long, double or decimal(12,2)",
-                        "type"}},
+                        "type"},
+                       unit},
            .examples = {"queenctl s3 add-column orders total /total 'decimal(12,2)'"},
-           .run = add_column,
+           .run = edit_columns<ColumnEdit::add>,
            .details =
-               "A column cannot be changed or removed. Windows that are already written do not get it."}}};
+               "It applies from the next window. With maintenance on, compaction fills it for older rows."},
+          {.name = "alter-column",
+           .summary = "Rename, correct or widen a typed column",
+           .options = {kQueueArgument,
+                       {"NAME", Type::text, "The column"},
+                       {"--name", Type::text, "Its new name", "name"},
+                       {"--pointer", Type::text, "Its new JSON pointer", "pointer"},
+                       {"--type", Type::text, "A decimal with more digits and the same scale", "type"},
+                       unit},
+           .examples = {"queenctl s3 alter-column orders total --type 'decimal(18,2)'"},
+           .run = edit_columns<ColumnEdit::alter>,
+           .details = "With a new name and a new pointer, it is a new column."},
+          {.name = "drop-column",
+           .summary = "Remove a typed column",
+           .options = {kQueueArgument, {"NAME", Type::text, "The column"}},
+           .examples = {"queenctl s3 drop-column orders total"},
+           .run = edit_columns<ColumnEdit::drop>,
+           .details = "Its values stay in the payloads."}}};
 }
 
 }  // namespace queen::cli

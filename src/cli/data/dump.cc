@@ -20,7 +20,7 @@ namespace queen::cli {
 namespace {
 
 // Members with these names hold user data, in every row that has one.
-constexpr std::array<std::string_view, 4> kPayloadMembers{"value", "payload", "data", "outcome"};
+constexpr std::array<std::string_view, 5> kPayloadMembers{"frames", "value", "payload", "data", "outcome"};
 
 // Returns the member's name in camel case, without the suffix of `namespace_name`.
 std::string printed_name(std::string_view member) {
@@ -62,6 +62,9 @@ class RowPrinter {
  private:
   void add(JsonObject& out, std::string_view member, const auto& value) const {
     out.raw(printed_name(member), json(value));
+  }
+  void add(JsonObject& out, std::string_view member, const SharedBytes& bytes) const {
+    add(out, member, bytes.str());
   }
   void add(JsonObject& out, std::string_view member, const Bytes& bytes) const {
     const bool payload = std::ranges::count(kPayloadMembers, member) > 0;

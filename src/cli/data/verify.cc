@@ -22,6 +22,7 @@
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
+#include "store/typed/lookups.h"
 
 namespace queen::cli {
 namespace {
@@ -167,6 +168,8 @@ void Coverage::finish() {
   for (const auto& [pid, offset] : pinned_) {
     const Partition& partition = partition_of(pid);
     if (offset >= partition.log_start) continue;
+    // A message that was redriven from the lake is read from there.
+    if (offset >= store::first_readable(input_.store, *input_.store.partition(pid))) continue;
     Finding finding;
     finding.kind = FindingKind::message_coverage;
     finding.path = input_.directory;

@@ -190,11 +190,11 @@ class HttpBrokerLog final : public BrokerLog {
 
   Result<LogBatch> fetch_once(const std::string& partition, std::uint64_t offset, std::uint64_t bytes_max,
                               std::string& error) {
-    auto response =
-        post("/api/v1/fetch",
-             fmt::format(R"({{"entries":[{{"queue":{},"partition":{},"offset":{},"maxBytes":{}}}]}})",
-                         json_string(queue_), json_string(partition), offset,
-                         std::min(bytes_max, kFetchBytesMax)));
+    auto response = post(
+        "/api/v1/fetch",
+        fmt::format(
+            R"({{"localOnly":true,"entries":[{{"queue":{},"partition":{},"offset":{},"maxBytes":{}}}]}})",
+            json_string(queue_), json_string(partition), offset, std::min(bytes_max, kFetchBytesMax)));
     if (!response) return std::move(response).error();
     LogBatch batch;
     ResponseParser& page = **response;

@@ -42,20 +42,6 @@ Result<std::unique_ptr<BrokerLog>> broker_to_compare(const Invocation& in, const
                         settings.path.queue);
 }
 
-Outcome run_lake_verify(Invocation& in) {
-  const auto settings = read_lake_settings(in);
-  if (!settings) return lake_failure(settings.error());
-  const auto log = broker_to_compare(in, *settings);
-  if (!log) return lake_failure(log.error());
-  const LakeConnection lake(*settings);
-  LakeBucket bucket(*lake.store, settings->path);
-  const auto report =
-      verify_lake(bucket, {settings->sink, settings->align, log->get(), settings->client.bucket});
-  if (!report) return {Exit::unusable, report.error().what};
-  in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
-  return report->findings.any() ? Exit::damaged : Exit::ok;
-}
-
 Result<LakeTimeRange> parse_range(const Invocation& in) {
   LakeTimeRange range;
   const auto read = [&in](std::string_view option, std::int64_t& into) -> Status {
@@ -72,6 +58,22 @@ Result<LakeTimeRange> parse_range(const Invocation& in) {
   if (auto to = read("to", range.to); !to) return to.error();
   if (range.from >= range.to) return Error{Errc::invalid, "--from is not before --to"};
   return range;
+}
+
+Outcome run_lake_verify(Invocation& in) {
+  const auto range = parse_range(in);
+  if (!range) return lake_failure(range.error());
+  const auto settings = read_lake_settings(in);
+  if (!settings) return lake_failure(settings.error());
+  const auto log = broker_to_compare(in, *settings);
+  if (!log) return lake_failure(log.error());
+  const LakeConnection lake(*settings);
+  LakeBucket bucket(*lake.store, settings->path);
+  const auto report = verify_lake(
+      bucket, {settings->sink, settings->align, log->get(), settings->client.bucket, range->from});
+  if (!report) return {Exit::unusable, report.error().what};
+  in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
+  return report->findings.any() ? Exit::damaged : Exit::ok;
 }
 
 Outcome run_lake_show(Invocation& in) {
@@ -149,7 +151,7 @@ Outcome run_lake_gc(Invocation& in) {
   const auto collected = collect_garbage(in, *settings);
   if (!collected) return lake_failure(collected.error());
   const bool dry_run = !in.flag("delete");
-  const std::string amount = fmt::format("{} unreferenced metadata files ({})", collected->files,
+  const std::string amount = fmt::format("{} unreferenced files ({})", collected->files,
                                          human_bytes(static_cast<double>(collected->bytes)));
   JsonObject json;
   json.add("dryRun", dry_run).add("files", collected->files).add("bytes", collected->bytes);
@@ -190,7 +192,7 @@ Command lake_restore_command() {
 
 Command lake_gc_command() {
   return {.name = "gc",
-          .summary = "Find or delete Iceberg metadata files that are no longer referenced",
+          .summary = "Find or delete the files of a table that are no longer referenced",
           .options = lake_options(
               {{"--delete", Type::flag, "Delete the files; without it they are only counted"},
                {"--grace", Type::duration,
@@ -205,13 +207,15 @@ Command lake_gc_command() {
 
 Group lake_commands() {
   return {.name = "lake",
-          .summary = "Inspect and restore a queue's objects in a bucket",
+          .summary = "Inspect, maintain and restore a queue's objects in a bucket",
           .commands =
               {{.name = "verify",
                 .summary = "Check for missing, duplicate and unexpected records, and check the Iceberg table",
                 .options = lake_options(
                     {{"--url", Type::text,
                       "Also compare with the log of the broker at http(s)://host[:port], using QUEEN_TOKEN"},
+                     {"--from", Type::text,
+                      "Only objects that may have a record at or after this time (ISO, UTC)"},
                      {"--sink", Type::text, "The name of the sink (QUEEN_S3_SINK, else default)"},
                      {"--align", Type::text,
                       "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any"},

@@ -48,6 +48,6 @@ Outcome lake_failure(const Error& error) {
 }
 
 LakeConnection::LakeConnection(const LakeSettings& settings)
-    : store(s3::make_deleting_s3_client(settings.client, clock, random, Logger(null_log(), "s3"))) {}
+    : store(s3::make_s3_client(settings.client, clock, random, Logger(null_log(), "s3"))) {}
 
 }  // namespace queen::cli

@@ -37,7 +37,7 @@ struct LakeConnection {
 
   SystemClock clock;
   SystemRandom random;
-  std::unique_ptr<s3::DeletingObjectStore> store;
+  std::unique_ptr<s3::ObjectStore> store;
 };
 
 // Calls `begin` with the callback of one ObjectStore request, and waits for its outcome.

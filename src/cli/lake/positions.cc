@@ -30,6 +30,8 @@ void LakePositions::add_record(const lake::ReadRecord& record) {
     seen.recreated = true;
     if (recreated_) recreated_(record.partition);
   }
+  if (seen.runs.size() == 1 && record.offset > seen.end() && erasures_.covers(record.partition, seen.ts_max))
+    seen.runs.clear();
   // A partition may start at any offset, so losses before its first record are irrelevant, as are its
   // predecessor's.
   for (const sink::LostRange& range : lost)

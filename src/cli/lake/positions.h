@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "cli/lake/findings.h"
+#include "cli/lake/windows.h"
 #include "lake/record_reader.h"
 #include "sink/format/manifest.h"
 
@@ -36,6 +37,8 @@ class LakePositions {
   using RecreatedCallback = std::function<void(const std::string& partition)>;
 
   explicit LakePositions(LakeFindings& findings) : findings_(findings) {}
+  // Erased records that never reached the lake leave a gap.
+  void set_erasures(LakeErasures erasures) { erasures_ = std::move(erasures); }
   void on_lost_range(LostRangeCallback call) { lost_range_ = std::move(call); }
   void on_recreated(RecreatedCallback call) { recreated_ = std::move(call); }
 
@@ -53,6 +56,7 @@ class LakePositions {
   void add(const lake::ReadRecord& record, PartitionOffsets& seen);
 
   LakeFindings& findings_;
+  LakeErasures erasures_;
   LostRangeCallback lost_range_;
   RecreatedCallback recreated_;
   std::map<std::string, PartitionOffsets> partitions_;

@@ -12,54 +12,21 @@ namespace {
 
 using EachWindow = std::function<Result<bool>(const sink::Manifest& manifest)>;  // false stops
 
-// Returns nullopt past the last window, or `corrupt` if window `k` is missing but later ones exist.
-Result<std::optional<sink::Manifest>> window(LakeBucket& bucket, std::uint64_t k) {
-  auto manifest = bucket.manifest(k);
-  const std::string key = sink::manifest_key(bucket.path(), k);
-  if (!manifest && manifest.error().code == Errc::corrupt)
-    return Error{Errc::corrupt, key + ": " + manifest.error().what};
-  if (!manifest || *manifest) return manifest;
-  const auto above = bucket.window_above(k);
-  if (!above) return above.error();
-  if (*above) return Error{Errc::corrupt, fmt::format("{} is missing, but window {} exists", key, **above)};
-  if (k == 1)
-    return Error{Errc::not_found, fmt::format("no windows found for queue {}: {} is not in the bucket",
-                                              bucket.path().queue, key)};
-  return std::optional<sink::Manifest>();
-}
-
-// Uses exponential search to find the first window that ends after `from`, or one past the last.
-Result<std::uint64_t> first_window(LakeBucket& bucket, std::int64_t from) {
-  std::uint64_t low = 1, high = 1;
-  for (;; high *= 2) {
-    const auto found = window(bucket, high);
-    if (!found) return found.error();
-    if (!*found || (*found)->bounds.t_end > from) break;
-    low = high + 1;
-  }
-  while (low < high) {
-    const std::uint64_t middle = low + (high - low) / 2;
-    const auto found = window(bucket, middle);
-    if (!found) return found.error();
-    if (!*found || (*found)->bounds.t_end > from)
-      high = middle;
-    else
-      low = middle + 1;
-  }
-  return low;
-}
-
 Status each_window(LakeBucket& bucket, const LakeTimeRange& range, const EachWindow& each) {
-  const auto first = first_window(bucket, range.from);
+  auto windows = LakeWindows::find(bucket);
+  if (!windows) return windows.error();
+  if (auto loaded = windows->load_inventory(std::nullopt, range); !loaded) return loaded;
+  const auto first = windows->first_ending_after(range.from);
   if (!first) return first.error();
-  for (std::uint64_t k = *first;; ++k) {
-    const auto found = window(bucket, k);
+  for (std::uint64_t k = *first; k <= windows->last(); ++k) {
+    const auto found = windows->read(k);
     if (!found) return found.error();
-    if (!*found || (*found)->bounds.t_start >= range.to) return {};
-    const auto more = each(**found);
+    if (found->bounds.t_start >= range.to) break;
+    const auto more = each(*found);
     if (!more) return more.error();
-    if (!*more) return {};
+    if (!*more) break;
   }
+  return {};
 }
 
 std::string line_of(const sink::Manifest& manifest, ListFormat text) {

@@ -3,21 +3,14 @@
 
 #include <cstdint>
 #include <functional>
-#include <limits>
 #include <optional>
 #include <string>
 
 #include "base/result.h"
-#include "cli/lake/bucket.h"
+#include "cli/lake/windows.h"
 
 namespace queen::cli {
 
-// The interval [from, to) in microseconds. Unbounded by default.
-struct LakeTimeRange {
-  std::int64_t from = std::numeric_limits<std::int64_t>::min();
-  std::int64_t to = std::numeric_limits<std::int64_t>::max();
-  bool has(std::int64_t us) const { return us >= from && us < to; }
-};
 // Receives one line without its line feed. Returns false to stop.
 using LineCallback = std::function<bool(const std::string& line)>;
 

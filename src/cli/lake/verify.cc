@@ -39,6 +39,8 @@ class LakeObjectChecker {
   // Checks keys, totals, checksums, order and time bounds, one object at a time. Errors: unavailable, or the
   // error from `each`.
   Status check(const sink::Manifest& manifest, const EachRecord& each);
+  // The same for a file of the inventory that ends with window `k`.
+  Status check(std::uint64_t k, const sink::LiveFile& file, const EachRecord& each);
 
  private:
   struct Totals {  // over the records of a window
@@ -113,7 +115,7 @@ void LakeObjectChecker::check_list(const sink::Manifest& manifest, lake::Kind ki
   const bool merged = manifest.layout == sink::name_of(sink::Layout::merged);
   if (!merged && manifest.layout != sink::name_of(sink::Layout::per_partition))
     add_finding("manifest", manifest, "", fmt::format("unknown layout {}", json_string(manifest.layout)));
-  if ((manifest.objects.empty() && manifest.lost.empty()) || (merged && manifest.objects.size() != 1))
+  if (merged && manifest.objects.size() != 1)
     add_finding("manifest", manifest, "", fmt::format("unexpected object count {}", manifest.objects.size()));
   std::uint64_t records = 0, bytes = 0;
   for (const sink::ManifestObject& object : manifest.objects) {
@@ -140,12 +142,21 @@ Status LakeObjectChecker::check(const sink::Manifest& manifest, const EachRecord
                             json_string(manifest.compression)));
     return {};
   }
+  if (manifest.operation != sink::Operation::append && manifest.objects.empty()) return {};
   check_list(manifest, *kind);
   Totals totals;
   for (const sink::ManifestObject& object : manifest.objects)
     if (auto done = check_object(manifest, object, totals, each); !done) return done;
   if (totals.whole) check_totals(manifest, totals);
   return {};
+}
+
+Status LakeObjectChecker::check(std::uint64_t k, const sink::LiveFile& file, const EachRecord& each) {
+  sink::Manifest window;
+  window.bounds = {k, file.min_ts, std::min(file.max_ts, INT64_MAX - 1) + 1};
+  if (file.columns_hash != 0) window.columns.emplace_back();  // the object says which they are
+  Totals totals;
+  return check_object(window, file.object, totals, each);
 }
 
 Status LakeObjectChecker::check_object(const sink::Manifest& manifest, const sink::ManifestObject& object,
@@ -460,14 +471,16 @@ class LakeVerification {
 
   Result<LakeReport> run() {
     if (auto checked = load_state_and_check_table(); !checked) return checked.error();
-    if (auto found = find_earlier_prefixes(); !found) return found.error();
+    if (auto found = find_first_window(); !found) return found.error();
     if (auto walked = walk(); !walked) return walked.error();
     check_pointer();
     if (auto checked = check_orphans(); !checked) return checked.error();
     if (compare_ && report_.begin)
-      if (auto done = compare_->finish(positions_, *report_.begin, *report_.end); !done) return done.error();
+      if (auto done = compare_->finish(positions_, std::max(*report_.begin, continued_at()), *report_.end);
+          !done)
+        return done.error();
     if (compare_) report_.compared = compare_->compared();
-    if (report_.windows == 0 && !report_.findings.any() && !compare_)
+    if (report_.windows == 0 && first_k_ == 1 && !report_.findings.any() && !compare_)
       return Error{Errc::not_found, fmt::format("no windows found for queue {}: {} is not in the bucket",
                                                 bucket_.path().queue, sink::manifest_key(bucket_.path(), 1))};
     return std::move(report_);
@@ -489,6 +502,7 @@ class LakeVerification {
     if (options_.log != nullptr) {
       if (auto loaded = load_broker_state(); !loaded) return loaded;
       roots.committed = pointer_ ? pointer_->table : "";
+      if (pointer_ && pointer_->dropped) roots.hinted.reset();  // it stays for the grace period
     }
     auto table = check_table(files, roots, report_.findings);
     if (!table) return table.error();
@@ -514,15 +528,53 @@ class LakeVerification {
   }
 
   // walk() reports what is missing or corrupt.
-  Status find_earlier_prefixes() {
-    const auto windows = LakeWindows::find(bucket_);
-    if (!windows && windows.error().code == Errc::unavailable) return windows.error();
-    if (windows) bucket_.set_prefixes(windows->prefixes());
+  Status find_first_window() {
+    auto windows = LakeWindows::find(bucket_);
+    if (!windows) return windows.error().code == Errc::unavailable ? Status(windows.error()) : Status();
+    bucket_.set_prefixes(windows->prefixes());
+    const auto erasures = windows->erasures();
+    if (!erasures && erasures.error().code != Errc::corrupt) return erasures.error();
+    if (!erasures)
+      report_.findings.add({"erasure", 0, "", std::nullopt, std::nullopt, erasures.error().what});
+    positions_.set_erasures(erasures.value_or(LakeErasures()));
+    const auto committed = pointer_ ? std::optional(pointer_->inventory) : std::nullopt;
+    if (const Status loaded = windows->load_inventory(committed, {.from = options_.from}); !loaded) {
+      if (loaded.error().code != Errc::corrupt) return loaded;
+      report_.findings.add({"inventory", 0, "", std::nullopt, std::nullopt, loaded.error().what});
+      first_k_ = windows->last();
+      return {};
+    }
+    if (options_.from != INT64_MIN) {
+      const auto first = windows->first_ending_after(options_.from);
+      if (!first) return first.error();
+      first_k_ = *first;
+    }
+    const auto& summarized = windows->summarized();
+    return summarized && first_k_ <= summarized->inventory.through_k ? check_summarized(*summarized)
+                                                                     : Status();
+  }
+
+  Status check_summarized(const SummarizedWindows& summarized) {
+    const sink::Manifest whole = summarized.as_window();
+    k_ = whole.bounds.k;
+    first_k_ = k_ + 1;
+    count_window(whole);
+    report_.windows = first_k_ - std::min(k_, summarized.inventory.first_k);
+    if (options_.from == INT64_MIN && summarized.inventory.expired_before > 0)
+      report_.begin = std::min(summarized.inventory.expired_before, whole.bounds.t_end);
+    previous_end_ = whole.bounds.t_end;
+    positions_.begin_window(whole);
+    for (const sink::LiveFile& file : summarized.content.files) {
+      auto done =
+          objects_.check(k_, file, [this](const lake::ReadRecord& record) { return add_record(record); });
+      if (!done) return done;
+      positions_.end_window();
+    }
     return {};
   }
 
   Status walk() {
-    for (k_ = 1; !options_.log || k_ <= report_.windows_committed; ++k_) {
+    for (k_ = first_k_; !options_.log || k_ <= report_.windows_committed; ++k_) {
       auto manifest = bucket_.manifest(k_);
       if (manifest && *manifest) {
         if (auto done = check_window(**manifest); !done) return done;
@@ -545,7 +597,7 @@ class LakeVerification {
     return {};
   }
 
-  Status check_window(const sink::Manifest& manifest) {
+  void count_window(const sink::Manifest& manifest) {
     ++report_.windows;
     report_.objects += manifest.objects.size();
     report_.records += manifest.records;
@@ -553,6 +605,10 @@ class LakeVerification {
     report_.lost += sink::count_of(manifest.lost);
     if (!report_.begin) report_.begin = manifest.bounds.t_start;
     report_.end = std::max(report_.end.value_or(manifest.bounds.t_end), manifest.bounds.t_end);
+  }
+
+  Status check_window(const sink::Manifest& manifest) {
+    count_window(manifest);
     const sink::LakePath& path = bucket_.path();
     if (manifest.bounds.k != k_ || manifest.sink != options_.sink || manifest.tenant != path.tenant ||
         manifest.queue != path.queue)
@@ -560,7 +616,7 @@ class LakeVerification {
           "names", k_,
           fmt::format("manifest belongs to window {} of sink {}, tenant {}, queue {}", manifest.bounds.k,
                       json_string(manifest.sink), json_string(manifest.tenant), json_string(manifest.queue)));
-    check_tiling(manifest.bounds);
+    check_tiling(manifest.bounds, manifest.operation);
     previous_end_ = manifest.bounds.t_end;
     positions_.begin_window(manifest);
     auto done =
@@ -570,14 +626,20 @@ class LakeVerification {
     return done;
   }
 
+  // Older records are from the log before its restore.
+  std::int64_t continued_at() const {
+    return pointer_ && !pointer_->abandoned.empty() ? pointer_->abandoned.back().to : 0;
+  }
+
   Status add_record(const lake::ReadRecord& record) {
     positions_.add_record(record);
     if (!lost_range_status_) return lost_range_status_;
-    return compare_ ? compare_->add_record(k_, record) : Status{};
+    return compare_ && record.ts >= continued_at() ? compare_->add_record(k_, record) : Status{};
   }
 
-  void check_tiling(const sink::WindowBounds& bounds) {
-    if (bounds.t_start >= bounds.t_end)
+  void check_tiling(const sink::WindowBounds& bounds, sink::Operation operation) {
+    if (operation == sink::Operation::append ? bounds.t_start >= bounds.t_end
+                                             : bounds.t_start != bounds.t_end)
       add_finding("tiling", k_,
                   fmt::format("window starts at {} and ends at {}", bounds.t_start, bounds.t_end));
     const auto boundary = sink::next_boundary(options_.align.value_or(sink::Align::none), bounds.t_start);
@@ -612,8 +674,9 @@ class LakeVerification {
   }
 
   Status check_referenced(const std::string& key, std::optional<sink::Manifest>& manifest) {
+    if (key == sink::maintained_key(bucket_.path())) return {};
     const auto k = window_of_key(key);
-    if (k && *k >= k_) return {};
+    if (k && (*k >= k_ || (*k < first_k_ && first_k_ > 1))) return {};
     if (k && (!manifest || manifest->bounds.k != *k)) {
       auto read = bucket_.manifest(*k);
       if (!read && read.error().code != Errc::corrupt) return std::move(read).error();
@@ -638,7 +701,8 @@ class LakeVerification {
   std::optional<sink::Committed> pointer_;
   std::optional<sink::Manifest> last_;
   std::optional<std::int64_t> previous_end_;
-  std::uint64_t k_ = 1;  // current window; after walk(), the first unchecked one
+  std::uint64_t first_k_ = 1;  // of the manifests to check
+  std::uint64_t k_ = 1;        // current window; after walk(), the first unchecked one
   Status lost_range_status_;
 };
 

@@ -19,6 +19,7 @@ struct LakeVerifyOptions {
   std::optional<sink::Align> align;  // unset: accept any alignment
   BrokerLog* log = nullptr;          // to compare with; may be null
   std::string bucket = {};           // its name, for the locations in the Iceberg table
+  std::int64_t from = INT64_MIN;     // µs; windows and files that end before it are not read
 };
 
 struct LakeReport {

@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include "sink/format/erasure_record.h"
+#include "sink/format/live_files.h"
+
 namespace queen::cli {
 namespace {
 
@@ -26,6 +29,56 @@ Result<WindowRun> last_run(LakeBucket& bucket, const std::string& folder, std::u
 }
 
 }  // namespace
+
+sink::Manifest SummarizedWindows::as_window() const {
+  sink::Manifest out;
+  out.bounds = {inventory.through_k, inventory.t_end, inventory.t_end};
+  out.layout = "inventory";
+  out.lost = content.lost;
+  for (const sink::LiveFile& file : content.files) {
+    out.bounds.t_start = std::min(out.bounds.t_start, file.min_ts);
+    out.objects.push_back(file.object);
+    out.records += file.object.records;
+    out.bytes += file.object.bytes;
+  }
+  return out;
+}
+
+Result<SummarizedWindows> read_summarized(LakeBucket& bucket, const std::string& key,
+                                          const LakeTimeRange& range) {
+  constexpr std::uint64_t kInventoryPartBytesMax = 64ULL << 20;
+  if (!sink::is_data_key_of(sink::table_key(bucket.path()), key))
+    return Error{Errc::corrupt, key + " is not an inventory of this queue"};
+  sink::Committed head;
+  head.inventory = key;
+  sink::LiveFiles live(head);
+  sink::FilePage all;
+  while (!live.done()) {
+    const auto text = bucket.get(live.next_key(), kInventoryPartBytesMax);
+    if (!text) return Error{text.error().code, live.next_key() + ": " + text.error().what};
+    auto page = live.read(*text);
+    if (!page) return Error{Errc::corrupt, page.error().what};
+    sink::append_ranges(all.lost, page->lost);
+    for (auto file = page->files.rbegin(); file != page->files.rend(); ++file)
+      if (file->max_ts >= range.from && file->min_ts < range.to) all.files.push_back(std::move(*file));
+  }
+  std::ranges::reverse(all.files);
+  return SummarizedWindows{key, live.inventory(), std::move(all)};
+}
+
+Status LakeWindows::load_inventory(std::optional<std::string> key, const LakeTimeRange& range) {
+  for (std::uint64_t k = last_; !key && k >= first(); --k) {
+    const auto manifest = read(k);
+    if (manifest) key = manifest->inventory;
+    if (!manifest && manifest.error().code != Errc::corrupt) return manifest.error();
+  }
+  if (!key || key->empty()) return {};
+  auto loaded = read_summarized(*bucket_, *key, range);
+  if (!loaded) return std::move(loaded).error();
+  if (loaded->inventory.through_k > last_) return Error{Errc::corrupt, *key + " is ahead of the windows"};
+  summarized_ = *std::move(loaded);
+  return {};
+}
 
 Result<LakeWindows> LakeWindows::find(LakeBucket& bucket) {
   LakeWindows windows(bucket);
@@ -56,8 +109,30 @@ std::map<std::uint64_t, std::string> LakeWindows::prefixes() const {
   return out;
 }
 
+Result<LakeErasures> LakeWindows::erasures() const {
+  LakeErasures out;
+  const auto add = [&](const std::string& key, const s3::ObjectDetails&) -> Status {
+    if (!sink::is_erasure_of(key, bucket_->path().queue)) return {};
+    const auto text = bucket_->get(key, sink::kErasureRecordBytesMax);
+    if (!text) return Error{text.error().code, key + ": " + text.error().what};
+    const auto record = sink::parse_erasure_record(key, text->value_or(""));
+    if (!record) return record.error();
+    std::int64_t& before = out.before[record->partition];
+    before = std::max(before, record->before);
+    return {};
+  };
+  std::string last;
+  for (const auto& [k, prefix] : prefixes()) {
+    if (std::exchange(last, prefix) == prefix) continue;
+    const Status listed = bucket_->each_key(sink::erasures_folder(prefix, bucket_->path().tenant), add);
+    if (!listed) return listed.error();
+  }
+  return out;
+}
+
 Result<sink::Manifest> LakeWindows::read(std::uint64_t k) const {
-  if (k < first() || k > last_)
+  if (summarized_ && k == first()) return summarized_->as_window();
+  if (k < first() || k < folders_.begin()->first || k > last_)
     return Error{Errc::corrupt, fmt::format("the manifest of window {} is missing", k)};
   const std::string key = fmt::format("{}{:010}.json", std::prev(folders_.upper_bound(k))->second, k);
   auto manifest = bucket_->manifest_at(key);
@@ -78,7 +153,7 @@ Result<std::optional<sink::Manifest>> LakeWindows::next_readable(std::uint64_t k
 }
 
 Result<std::uint64_t> LakeWindows::first_ending_after(std::int64_t us) const {
-  std::uint64_t low = 1, high = last_ + 1;
+  std::uint64_t low = summarized_ ? first() : 1, high = last_ + 1;
   while (low < high) {
     const std::uint64_t middle = low + (high - low) / 2;
     const auto manifest = next_readable(middle);
@@ -88,7 +163,9 @@ Result<std::uint64_t> LakeWindows::first_ending_after(std::int64_t us) const {
     else
       low = (*manifest)->bounds.k + 1;
   }
-  return low;
+  const auto readable = next_readable(low);
+  if (!readable) return readable.error();
+  return *readable && (*readable)->bounds.t_start <= us ? (*readable)->bounds.k : low;
 }
 
 }  // namespace queen::cli

@@ -108,7 +108,7 @@ TEST(LakeList, FailsOnMissingWindow) {
   lake.store.erase(sink::manifest_key(kPath, 2));
   const auto done = list_windows(lake.bucket, {}, ListFormat::plain, [](const std::string&) { return true; });
   EXPECT_EQ(done.error().code, Errc::corrupt);
-  EXPECT_THAT(done.error().what, HasSubstr("windows/0000000002.json is missing, but window 3 exists"));
+  EXPECT_THAT(done.error().what, HasSubstr("windows/0000000002.json is missing"));
 }
 
 TEST(LakeList, FailsOnEmptyLake) {

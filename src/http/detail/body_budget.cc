@@ -2,6 +2,13 @@
 
 namespace queen::http::detail {
 
+std::shared_ptr<BodyBudget> BodyBudget::of_account(std::string_view name) {
+  const std::lock_guard lock(mutex_);
+  if (const auto found = accounts_.find(name); found != accounts_.end()) return found->second;
+  std::erase_if(accounts_, [](const auto& account) { return account.second.use_count() == 1; });
+  return accounts_.emplace(name, std::make_shared<BodyBudget>(bytes_max_ / 4)).first->second;
+}
+
 BodyCharge::~BodyCharge() {
   set_waiting(false);
   const std::lock_guard lock(budget_->mutex_);

@@ -4,8 +4,10 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <utility>
 
 #include "base/time_units.h"
@@ -21,14 +23,17 @@ class BodyBudget {
   explicit BodyBudget(std::uint64_t bytes_max) : bytes_max_(bytes_max) {}
   // Whether some body is waiting for memory.
   bool contended() const { return waiting_.load(std::memory_order_relaxed) > 0; }
+  // Returns the budget of one account, a quarter of this one. A body of that account is charged to both.
+  std::shared_ptr<BodyBudget> of_account(std::string_view name);
 
  private:
   friend class BodyCharge;
   const std::uint64_t bytes_max_;
   std::atomic<int> waiting_ = 0;
-  std::mutex mutex_;        // guards the next two
+  std::mutex mutex_;        // guards the rest
   std::uint64_t used_ = 0;  // at most bytes_max_: the overdraft is not counted
   const BodyCharge* overdraft_ = nullptr;
+  std::map<std::string, std::shared_ptr<BodyBudget>, std::less<>> accounts_;
 };
 
 // One body's share of the budget, released on destruction. One thread at a time.
@@ -62,5 +67,8 @@ struct MinimumRate {
                                            static_cast<std::int64_t>(bytes) * kSecondUs / bytes_per_s);
   }
 };
+
+// A body that holds memory which others are waiting for must arrive this fast.
+inline constexpr MinimumRate kContendedRate{.bytes_per_s = 1 << 20, .grace_us = 2 * kSecondUs};
 
 }  // namespace queen::http::detail

@@ -12,8 +12,6 @@ namespace {
 constexpr std::size_t kReadBytesMin = 1U << 10;
 // The read buffer is released after this much inactivity.
 constexpr std::int64_t kKeepBufferUs = 5'000'000;
-// A body that holds memory which others are waiting for must arrive this fast.
-constexpr MinimumRate kContendedRate{.bytes_per_s = 1 << 20, .grace_us = 2 * kSecondUs};
 // A body up to this size is copied behind its head, and waits for the end of the turn.
 constexpr std::size_t kCopiedBodyBytesMax = 2U << 10;
 
@@ -32,7 +30,7 @@ Connection::~Connection() = default;
 
 void Connection::start(Handle handle) {
   handle_ = handle;
-  if (!worker_.poller().watch(stream_.descriptor(), this)) return close();
+  if (!worker_.poller().watch(stream_.descriptor(), static_cast<WorkerConnection*>(this))) return close();
   active_us_ = worker_.now_us();
   deadline_us_ = active_us_ + worker_.shared().settings.idle_timeout_us;
   start_read();

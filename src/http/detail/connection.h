@@ -15,31 +15,24 @@
 
 namespace queen::http::detail {
 
-class Connection : public std::enable_shared_from_this<Connection> {
+class Connection final : public WorkerConnection, public std::enable_shared_from_this<Connection> {
  public:
-  using Handle = std::list<std::shared_ptr<Connection>>::iterator;
-
   Connection(Worker& worker, Socket socket);
-  ~Connection();
+  ~Connection() override;
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
 
-  // `handle` is this connection's position in the worker's list.
-  void start(Handle handle);
-  // Takes the events of the Poller. It closes no connection, so the owners of the other events stay valid.
-  void on_events(std::uint32_t events);
-  // The steps of a worker's turn: one read, at most one request, and one write.
-  void receive();
-  void process();
-  void send();
-  // Tries again to get memory for the body.
-  void retry_body();
+  void start(Handle handle) override;
+  void on_events(std::uint32_t events) override;
+  void receive() override;
+  void process() override;  // at most one request
+  void send() override;
+  void retry_body() override;
+  void sweep(std::int64_t now_us) override;
+  void close_if_idle() override;
+  void close() override;
   // Takes the response to the current request.
   void write(Response response);
-  // Enforces timeouts and releases the buffer of an idle connection.
-  void sweep(std::int64_t now_us);
-  void close_if_idle();
-  void close();
 
   // Runs the disconnect callback. Returns false if none is registered.
   static bool notify_disconnect(Responder::Impl& impl);

@@ -35,6 +35,7 @@ class Stream {
   bool encrypted() const { return session_ != nullptr; }
   bool handshaking() const { return handshaking_; }
   const std::string& peer_address() const { return socket_.peer_address; }
+  const std::string& local_address() const { return socket_.local_address; }
   std::uint16_t peer_port() const { return socket_.peer_port; }
   // Whether received bytes are waiting to be read.
   bool has_input() const;

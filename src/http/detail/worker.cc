@@ -7,6 +7,7 @@
 
 #include "base/async/wake_batch.h"
 #include "http/detail/connection.h"
+#include "http/detail/frame_connection.h"
 #include "http/detail/response_head.h"
 
 namespace queen::http::detail {
@@ -36,6 +37,30 @@ void block_sigpipe() {
   ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
 }
 
+class WorkerExecutor final : public Executor {
+ public:
+  explicit WorkerExecutor(Worker& worker) : worker_(worker) {}
+
+  void post(Work work) override { worker_.post_task(std::move(work)); }
+  void post_at(std::int64_t mono_us, Work work) override {
+    worker_.shared().protocol->timers.post_at(
+        mono_us, [worker = worker_.shared_from_this(), work = std::move(work)]() mutable {
+          worker->post_task(std::move(work));
+        });
+  }
+  Clock& clock() override { return worker_.shared().clock; }
+  void stop() override {
+    worker_.post_close();
+    worker_.join();
+  }
+  void run_until(const std::function<bool()>& done) override {
+    while (!done()) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+
+ private:
+  Worker& worker_;
+};
+
 }  // namespace
 
 void Shared::maybe_drained(Force force) {
@@ -50,7 +75,9 @@ void Shared::maybe_drained(Force force) {
 }
 
 Worker::Worker(std::shared_ptr<Shared> shared)
-    : shared_(std::move(shared)), date_(http_date(shared_->clock.wall_us())) {}
+    : shared_(std::move(shared)),
+      executor_(std::make_unique<WorkerExecutor>(*this)),
+      date_(http_date(shared_->clock.wall_us())) {}
 
 Worker::~Worker() = default;
 
@@ -58,7 +85,7 @@ void Worker::start(int number) {
   sweep_timer_.expire_after(sweep_period(shared_->settings));
   // `this` outlives the thread because the server joins it before releasing the worker.
   thread_ = std::jthread([this, number] {
-    const std::string name = "http-" + std::to_string(number);
+    const std::string name = shared_->name() + "-" + std::to_string(number);
     ::pthread_setname_np(::pthread_self(), name.c_str());
     block_sigpipe();
     thread_id_.store(std::this_thread::get_id());
@@ -85,7 +112,7 @@ void Worker::run_turn() {
     } else if (event.data.ptr == &retry_timer_) {
       retry_due = true;
     } else if (event.data.ptr != nullptr) {
-      static_cast<Connection*>(event.data.ptr)->on_events(event.events);
+      static_cast<WorkerConnection*>(event.data.ptr)->on_events(event.events);
     }
   }
   running_.swap(runnable_);
@@ -114,7 +141,7 @@ void Worker::send_responses() {
   running_.clear();
 }
 
-void Worker::retry_soon(std::shared_ptr<Connection> connection) {
+void Worker::retry_soon(std::shared_ptr<WorkerConnection> connection) {
   if (throttled_.empty()) retry_timer_.expire_after(kBudgetPollInterval);
   throttled_.push_back(std::move(connection));
 }
@@ -192,11 +219,15 @@ void Worker::adopt(Socket socket) {
     shared_->maybe_drained();
     return;
   }
-  connections_.push_back(std::make_shared<Connection>(*this, std::move(socket)));
+  if (shared_->protocol) {
+    connections_.push_back(std::make_shared<FrameConnection>(*this, std::move(socket)));
+  } else {
+    connections_.push_back(std::make_shared<Connection>(*this, std::move(socket)));
+  }
   connections_.back()->start(std::prev(connections_.end()));
 }
 
-void Worker::remove(std::list<std::shared_ptr<Connection>>::iterator handle) {
+void Worker::remove(WorkerConnection::Handle handle) {
   connections_.erase(handle);
   shared_->connections.fetch_sub(1);
   shared_->maybe_drained();
@@ -206,7 +237,7 @@ void Worker::post_drain(std::int64_t deadline_us) {
   post_task([this, deadline_us] {
     drain_deadline_us_ = deadline_us;
     for (auto next = connections_.begin(); next != connections_.end();) {
-      const std::shared_ptr<Connection> connection = *next++;
+      const std::shared_ptr<WorkerConnection> connection = *next++;
       connection->close_if_idle();
     }
     shared_->maybe_drained();
@@ -226,7 +257,7 @@ void Worker::close_all() {
   }
   for (Message& message : unread) message.abandon();
   while (!connections_.empty()) {
-    const std::shared_ptr<Connection> connection = connections_.front();
+    const std::shared_ptr<WorkerConnection> connection = connections_.front();
     connection->close();
   }
   runnable_ = unsent_ = throttled_ = {};
@@ -252,7 +283,7 @@ void Worker::sweep() {
   date_ = http_date(shared_->clock.wall_us());
   const std::int64_t now = now_us();
   for (auto next = connections_.begin(); next != connections_.end();) {
-    const std::shared_ptr<Connection> connection = *next++;
+    const std::shared_ptr<WorkerConnection> connection = *next++;
     connection->sweep(now);
   }
   if (timeout_lines_left_ < 0) {

@@ -20,6 +20,7 @@
 #include "http/detail/responder_impl.h"
 #include "http/detail/spare_buffers.h"
 #include "http/detail/tls_certificate.h"
+#include "http/frames.h"
 #include "http/server.h"
 
 namespace queen::http::detail {
@@ -29,6 +30,29 @@ struct Socket {
   Descriptor fd;
   std::string peer_address;
   std::uint16_t peer_port = 0;
+  std::string local_address{};  // only for a FrameProtocol
+};
+
+// What a worker needs from a connection.
+class WorkerConnection {
+ public:
+  using Handle = std::list<std::shared_ptr<WorkerConnection>>::iterator;
+
+  virtual ~WorkerConnection() = default;
+  // `handle` is this connection's position in the worker's list.
+  virtual void start(Handle handle) = 0;
+  // Takes the events of the Poller. It closes no connection, so the owners of the other events stay valid.
+  virtual void on_events(std::uint32_t events) = 0;
+  // The steps of a worker's turn: reading once, running handlers, and writing.
+  virtual void receive() = 0;
+  virtual void process() = 0;
+  virtual void send() = 0;
+  // Tries again to get memory for the body.
+  virtual void retry_body() = 0;
+  // Enforces timeouts and releases the buffer of an idle connection.
+  virtual void sweep(std::int64_t now_us) = 0;
+  virtual void close_if_idle() = 0;
+  virtual void close() = 0;
 };
 
 // State shared by all workers of a server.
@@ -38,7 +62,9 @@ struct Shared {
   const ServerSettings settings;
   Clock& clock;
   Logger log;
-  const std::shared_ptr<BodyBudget> body_budget = std::make_shared<BodyBudget>(settings.body_budget_bytes);
+  // These two are set before the workers start.
+  std::optional<FrameProtocol> protocol;  // empty for HTTP
+  std::shared_ptr<BodyBudget> body_budget = std::make_shared<BodyBudget>(settings.body_budget_bytes);
   // Null on a plain port. Set before the workers start and reset after they have stopped.
   std::unique_ptr<TlsCertificate> certificate;
 
@@ -57,6 +83,7 @@ struct Shared {
   // Runs `drained`, once, if draining and no connection is left (or `force`).
   enum class Force : bool { no, yes };
   void maybe_drained(Force force = Force::no);
+  std::string name() const { return protocol ? protocol->name : "http"; }
 };
 
 class Worker : public std::enable_shared_from_this<Worker> {
@@ -69,6 +96,8 @@ class Worker : public std::enable_shared_from_this<Worker> {
   // The following methods are thread-safe.
   Shared& shared() { return *shared_; }
   void start(int number);
+  // Runs work on this thread. Requires a FrameProtocol.
+  Executor& executor() { return *executor_; }
   // `task` is dropped if the worker has closed.
   void post_task(UniqueFunction<void()> task) { post({nullptr, std::nullopt, std::move(task)}); }
   void post_response(std::shared_ptr<Responder::Impl> impl, Response response);
@@ -89,11 +118,11 @@ class Worker : public std::enable_shared_from_this<Worker> {
   Poller& poller() { return poller_; }
   // These call Connection::receive() and process() in the next turn, send() at the end of this turn, and
   // retry_body() within 10 ms.
-  void run_soon(std::shared_ptr<Connection> connection) { runnable_.push_back(std::move(connection)); }
-  void send_soon(std::shared_ptr<Connection> connection) { unsent_.push_back(std::move(connection)); }
-  void retry_soon(std::shared_ptr<Connection> connection);
+  void run_soon(std::shared_ptr<WorkerConnection> connection) { runnable_.push_back(std::move(connection)); }
+  void send_soon(std::shared_ptr<WorkerConnection> connection) { unsent_.push_back(std::move(connection)); }
+  void retry_soon(std::shared_ptr<WorkerConnection> connection);
   SpareBuffers& spare() { return spare_; }
-  void remove(std::list<std::shared_ptr<Connection>>::iterator handle);
+  void remove(WorkerConnection::Handle handle);
   void log_write_timeout(const std::string& peer, const std::string& path, std::size_t unsent_bytes);
 
  private:
@@ -116,6 +145,7 @@ class Worker : public std::enable_shared_from_this<Worker> {
   void close_all();
 
   std::shared_ptr<Shared> shared_;
+  const std::unique_ptr<Executor> executor_;
   Poller poller_;
   Poller::Timer sweep_timer_{poller_}, retry_timer_{poller_};
   std::jthread thread_;
@@ -130,8 +160,8 @@ class Worker : public std::enable_shared_from_this<Worker> {
   } mailbox_;
 
   // Only the worker's thread uses the remaining members.
-  std::list<std::shared_ptr<Connection>> connections_;
-  std::vector<std::shared_ptr<Connection>> runnable_, running_, unsent_, throttled_;
+  std::list<std::shared_ptr<WorkerConnection>> connections_;
+  std::vector<std::shared_ptr<WorkerConnection>> runnable_, running_, unsent_, throttled_;
   std::vector<Message> delivering_;  // trades its memory with the mailbox
   bool closing_ = false;
   struct CachedRoutes {

@@ -36,7 +36,7 @@ TEST(IcebergTable, FilesDecodeToWhatWasWritten) {
   TableInMemory memory;
   append(memory);
   SnapshotBuilder builder = memory.begin(kStartUs, Partitioning::day);
-  ASSERT_TRUE(builder.add_fields({{"total", "decimal(12,2)"}}));
+  ASSERT_TRUE(builder.add_fields({{"total", "", lake::ColumnType::decimal, 12, 2}}));
   builder.add_file(sample_file(7), kStartUs, kStartUs);
   builder.count_lost_records(4);
   builder.count_omitted_windows(2);
@@ -82,6 +82,23 @@ TEST(IcebergTable, MergeKeepsTheSnapshotOfEachFile) {
   for (std::size_t i = 0; i < 8; ++i) EXPECT_EQ(files.at(i).snapshot_id, i + 1);
 }
 
+TEST(IcebergTable, RemovalKeepsTheOtherEntriesAndListsDeletedOnesForOneSnapshot) {
+  TableInMemory memory;
+  append(memory, 2);
+  SnapshotBuilder builder = memory.begin(kStartUs);
+  std::set<std::string> locations{sample_file(0).location, "absent"};
+  ASSERT_TRUE(builder.remove_files(0, memory.files.at(builder.manifests()[0].location), locations));
+  EXPECT_THAT(locations, ElementsAre("absent"));
+  memory.commit(std::move(builder));
+  const Table& table = memory.table;
+  EXPECT_EQ(parse_table_metadata(memory.files.at(memory.metadata_location)).value(), table.metadata);
+  EXPECT_EQ(table.metadata.snapshots.back().total, (Totals{1, 3, 900}));
+  EXPECT_EQ(table.manifests.at(0).deleted_records, 3U);
+  EXPECT_EQ(decode_manifest(memory.files.at(table.manifests.at(1).location)).value().at(0).snapshot_id, 1U);
+  append(memory);
+  for (const ManifestFile& manifest : table.manifests) EXPECT_EQ(manifest.deleted_files, 0U);
+}
+
 TEST(IcebergTable, LargeWindowIsSplitIntoManifests) {
   TableInMemory memory;
   SnapshotBuilder builder = memory.begin(kStartUs);
@@ -117,13 +134,13 @@ TEST(IcebergTable, ManifestsAndRewritesStayFewAtAnyAge) {
 TEST(IcebergTable, OldSnapshotsAndTheirSchemasAreDropped) {
   TableInMemory memory;
   append(memory);
-  for (std::size_t i = 0; i < kSnapshotsMax; ++i) {
+  for (std::size_t i = 0; i < SnapshotOptions().snapshots_min; ++i) {
     SnapshotBuilder builder = memory.begin(kStartUs);
-    ASSERT_TRUE(builder.add_fields({{"n", "long"}}));
+    ASSERT_TRUE(builder.add_fields({{"n", "", lake::ColumnType::int64}}));
     memory.commit(std::move(builder));
   }
   const std::vector<Snapshot>& snapshots = memory.table.metadata.snapshots;
-  ASSERT_EQ(snapshots.size(), kSnapshotsMax);
+  ASSERT_EQ(snapshots.size(), SnapshotOptions().snapshots_min);
   EXPECT_EQ(snapshots.front().id, 2U);
   EXPECT_EQ(snapshots.back().total.records, 3U);
   EXPECT_EQ(snapshots.back().timestamp_ms, kStartUs / 1000 + 101) << "rounded up, and strictly increasing";
@@ -140,9 +157,9 @@ TEST(IcebergTable, FileThatSpansPartitionsGetsACoarserSpec) {
 
 TEST(IcebergTable, FieldIdsNeverChangeTheirMeaning) {
   SnapshotBuilder builder = TableInMemory().begin(kStartUs);
-  EXPECT_TRUE(builder.add_fields({{"a", "long"}, {"b", "long"}}));
-  EXPECT_TRUE(builder.add_fields({{"a", "long"}}));
-  EXPECT_FALSE(builder.add_fields({{"a", "long"}, {"b", "string"}, {"c", "long"}}));
+  EXPECT_TRUE(builder.add_fields({{"a", ""}, {"b", ""}}));
+  EXPECT_TRUE(builder.add_fields({{"a", ""}}));
+  EXPECT_FALSE(builder.add_fields({{"a", ""}, {"b", "", lake::ColumnType::int64}, {"c", ""}}));
   EXPECT_EQ(std::move(builder).finish()->table.metadata.fields.size(), 2U);
 }
 

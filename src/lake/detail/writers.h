@@ -10,12 +10,14 @@ namespace queen::lake {
 
 std::unique_ptr<RecordWriter> make_jsonl_writer(Codec codec, MessageColumns message_columns);
 
-// Production uses the defaults. Tests may set smaller limits.
-struct RowGroupLimits {
-  std::uint64_t rows = kRowGroupRowsMax;
+struct ParquetLayout {
+  std::uint64_t rows = kRowGroupRowsMax;    // of a row group
   std::uint64_t bytes = kRowGroupBytesMax;  // uncompressed; a larger record gets its own group
+  bool ranged = false;                      // pages have checksums, and `bytes` grows after kEqualRowGroups
+  IdentityColumns identity_columns = IdentityColumns::no;
+  std::uint64_t expected_bytes = 0;
 };
-std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits = {},
+std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, ParquetLayout layout = {},
                                                   const Columns& columns = {},
                                                   MessageColumns message_columns = MessageColumns::no);
 

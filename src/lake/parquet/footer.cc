@@ -69,8 +69,10 @@ Result<Footer> decode_footer(BytesView thrift) {
   if (size != thrift.size()) return bad_footer("trailing bytes");
   auto columns = typed_columns_of(*metadata);
   if (!columns) return std::move(columns).error();
-  const MessageColumns message_columns{metadata->num_columns() > kPayloadFieldId + std::ssize(*columns)};
-  if (!metadata->schema()->group_node()->Equals(make_schema(*columns, message_columns).get()))
+  const parquet::schema::GroupNode& schema = *metadata->schema()->group_node();
+  const MessageColumns message_columns{schema.FieldIndex("_key") >= 0};
+  const IdentityColumns identity_columns{schema.FieldIndex("_message_id") >= 0};
+  if (!schema.Equals(make_schema(*columns, message_columns, identity_columns).get()))
     return bad_footer("the schema is not that of a Queen object");
   const auto pages_end = check_row_groups(*metadata);
   if (!pages_end) return pages_end.error();
@@ -103,6 +105,7 @@ parquet::ReaderProperties reader_properties(arrow::MemoryPool* pool) {
   parquet::ReaderProperties properties(pool);
   properties.set_thrift_string_size_limit(kStringBytesMax);
   properties.set_thrift_container_size_limit(kRowGroupsMax);
+  properties.set_page_checksum_verification(true);
   return properties;
 }
 

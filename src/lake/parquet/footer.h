@@ -11,8 +11,8 @@
 
 namespace queen::lake {
 
-// The schema is the fixed columns followed by `typed_columns` and any message columns. Each row group has 1
-// to kRowGroupRowsMax rows. The chunks are contiguous from the magic to `pages_end`.
+// The schema is the fixed columns followed by `typed_columns` and any message and identity columns. Each row
+// group has 1 to kRowGroupRowsMax rows. The chunks are contiguous from the magic to `pages_end`.
 struct Footer {
   std::shared_ptr<parquet::FileMetaData> metadata;  // as libparquet returns it
   Columns typed_columns;

@@ -11,6 +11,11 @@ inline constexpr std::uint64_t kRowGroupBytesMax = 512ULL << 20;
 // Also the limit of every list in a footer. libparquet allocates a list's declared length, and its recursion
 // is as deep as the list of schema elements is long.
 inline constexpr int kRowGroupsMax = 4096;
+// A lookup of one partition reads a whole row group.
+inline constexpr std::uint64_t kLookupGroupBytes = 1 << 20;
+// Records that compress very well would reach kRowGroupsMax before their file reaches its target size. After
+// this many small row groups, the size therefore doubles at intervals.
+inline constexpr int kEqualRowGroups = 1024, kRowGroupsPerDoubling = 256;
 inline constexpr std::int64_t kPageRowsMax = 20'000;
 inline constexpr std::int64_t kPageBytesMax = 256 << 10;  // only a record above kBatchBytesMax can exceed it
 // Rows reach libparquet in batches that fit in the processor's cache. A larger record gets its own batch.

@@ -3,7 +3,10 @@
 #include <arrow/memory_pool.h>
 #include <fmt/format.h>
 #include <parquet/column_reader.h>
+#include <parquet/statistics.h>
 
+#include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/time_units.h"
@@ -13,142 +16,243 @@
 #include "lake/parquet/footer.h"
 #include "lake/parquet/headers.h"
 #include "lake/parquet/schema.h"
+#include "lake/row_group.h"
 #include "lake/statistics.h"
 #include "lake/typed/extractor.h"
 
 namespace queen::lake {
 namespace {
 
-template <class Reader, class Convert = std::identity>
-Cell read_as(parquet::ColumnReader& reader, const Convert& to_cell = {}) {
-  typename Reader::T value{};
-  std::int16_t level = 0;
-  std::int64_t values = 0;
-  if (static_cast<Reader&>(reader).ReadBatch(1, &level, nullptr, &value, &values) != 1 ||
-      (values == 0 && reader.descr()->max_definition_level() == 0))
-    throw parquet::ParquetException("column ", reader.descr()->name(), " has fewer values than rows");
-  return values == 0 ? Cell() : Cell(to_cell(value));
-}
+// Bounds decompression, whatever size a page declares. A CappedMemoryPool compares its limit with the total
+// of the pool below it, so the system pool would charge one reader for the pages of all others.
+struct PagePool {
+  explicit PagePool(std::int64_t bytes_max) : capped(&counted, bytes_max) {}
+  arrow::ProxyMemoryPool counted{arrow::system_memory_pool()};
+  arrow::CappedMemoryPool capped;
+};
 
-// The result borrows from `reader` until its next use.
-Cell read_cell(parquet::ColumnReader& reader) {
-  switch (reader.type()) {
-    case parquet::Type::BOOLEAN:
-      return read_as<parquet::BoolReader>(reader);
-    case parquet::Type::INT32:
-      return read_as<parquet::Int32Reader>(reader);
-    case parquet::Type::INT64:
-      return read_as<parquet::Int64Reader>(reader);
-    case parquet::Type::DOUBLE:
-      return read_as<parquet::DoubleReader>(reader);
-    case parquet::Type::FIXED_LEN_BYTE_ARRAY:
-      return read_as<parquet::FixedLenByteArrayReader>(reader, [&](parquet::FixedLenByteArray value) {
-        return BytesView(reinterpret_cast<const char*>(value.ptr),
-                         static_cast<std::size_t>(reader.descr()->type_length()));
-      });
-    default:
-      return read_as<parquet::ByteArrayReader>(reader,
-                                               [](parquet::ByteArray value) { return BytesView(value); });
-  }
-}
-
-// What a RowReader reads after the fixed columns.
-enum class OtherColumns : bool { typed, message };
-
-// A row has one cell for each leaf, except that the cell of the header names has all its headers.
-class RowReader {
+// Decodes one column that is not repeated, in batches. A batch never spans two pages.
+class CellReader {
  public:
-  RowReader(BytesView object, Footer footer, OtherColumns others, std::int64_t memory_bytes_max)
-      : object_(object), footer_(std::move(footer)), pool_(arrow::system_memory_pool(), memory_bytes_max) {
-    for (int i = 0; i < footer_.metadata->num_columns(); ++i) {
-      const int id = footer_.metadata->schema()->Column(i)->schema_node()->field_id();
-      if (id <= kPayloadFieldId || (id >= kKeyFieldId) == (others == OtherColumns::message))
-        leaves_.push_back(i);
-    }
-  }
+  explicit CellReader(std::shared_ptr<parquet::ColumnReader> reader) : reader_(std::move(reader)) {}
 
-  // Returns no cells at the end. They are valid until the next call. Throws if a page is damaged.
-  std::span<const Cell> next() {
-    if (rows_left_ == 0) {
-      close_row_group();
-      if (next_group_ == footer_.metadata->num_row_groups()) return {};
-      open_row_group(*footer_.metadata->RowGroup(next_group_++));
-    }
-    row_.clear();
-    for (const auto& chunk : std::span(chunks_).first(chunks_.size() - (headers_ ? 2 : 0)))
-      row_.push_back(read_cell(*chunk));
-    if (headers_) row_.emplace_back(headers_->next().encoded);
-    --rows_left_;
-    return row_;
+  // The result is valid until the next call. Throws if a page is damaged.
+  const Cell& next() {
+    if (at_ == count_) refill();
+    return cells_[at_++];
+  }
+  void check_end() {
+    if (at_ < count_ || reader_->HasNext())
+      throw parquet::ParquetException("column ", reader_->descr()->name(), " has more values than rows");
   }
 
  private:
-  void open_row_group(const parquet::RowGroupMetaData& group) {
-    rows_left_ = group.num_rows();
-    for (const int i : leaves_) {
-      const auto chunk = group.ColumnChunk(i);
-      const parquet::ColumnDescriptor* column = group.schema()->Column(i);
-      const BytesView bytes = object_.substr(static_cast<std::size_t>(start_of(*chunk)),
-                                             static_cast<std::size_t>(chunk->total_compressed_size()));
-      auto stream = std::make_shared<arrow::io::BufferReader>(std::make_shared<arrow::Buffer>(bytes));
-      auto pages = parquet::PageReader::Open(std::move(stream), chunk->num_values(), chunk->compression(),
-                                             reader_properties(&pool_), *column);
-      chunks_.push_back(parquet::ColumnReader::Make(column, std::move(pages), &pool_));
+  static constexpr std::size_t kBatchCells = 128;
+
+  void refill() {
+    switch (reader_->type()) {
+      case parquet::Type::BOOLEAN:
+        return read_as<parquet::BoolReader>();
+      case parquet::Type::INT32:
+        return read_as<parquet::Int32Reader>();
+      case parquet::Type::INT64:
+        return read_as<parquet::Int64Reader>();
+      case parquet::Type::DOUBLE:
+        return read_as<parquet::DoubleReader>();
+      case parquet::Type::FIXED_LEN_BYTE_ARRAY:
+        return read_as<parquet::FixedLenByteArrayReader>([&](parquet::FixedLenByteArray value) {
+          return BytesView(reinterpret_cast<const char*>(value.ptr),
+                           static_cast<std::size_t>(reader_->descr()->type_length()));
+        });
+      default:
+        return read_as<parquet::ByteArrayReader>([](parquet::ByteArray value) { return BytesView(value); });
     }
-    if (chunks_.back()->descr()->max_repetition_level() > 0)
-      headers_ = std::make_unique<HeaderColumnReader>(*chunks_[chunks_.size() - 2], *chunks_.back());
   }
 
-  void close_row_group() {
-    for (const auto& chunk : chunks_)
-      if (chunk->HasNext())
-        throw parquet::ParquetException("column ", chunk->descr()->name(), " has more values than rows");
-    if (headers_ && !headers_->at_end())
-      throw parquet::ParquetException("column _headers has more values than rows");
-    headers_.reset();
-    chunks_.clear();
+  template <class Reader, class Convert = std::identity>
+  void read_as(const Convert& to_cell = {}) {
+    std::array<typename Reader::T, kBatchCells> values{};
+    std::array<std::int16_t, kBatchCells> levels{};
+    std::int64_t values_read = 0;
+    count_ = static_cast<std::size_t>(static_cast<Reader&>(*reader_).ReadBatch(
+        kBatchCells, levels.data(), nullptr, values.data(), &values_read));
+    const std::int16_t defined = reader_->descr()->max_definition_level();
+    std::size_t used = 0;
+    for (std::size_t i = 0; i < count_; ++i)
+      cells_[i] = levels[i] == defined ? Cell(to_cell(values[used++])) : Cell();
+    if (count_ == 0 || std::cmp_not_equal(used, values_read))
+      throw parquet::ParquetException("column ", reader_->descr()->name(), " has fewer values than rows");
+    at_ = 0;
   }
 
-  const BytesView object_;
-  const Footer footer_;
-  arrow::CappedMemoryPool pool_;  // bounds decompression, whatever size a page declares
-  std::vector<std::shared_ptr<parquet::ColumnReader>> chunks_;
-  std::unique_ptr<HeaderColumnReader> headers_;  // reads the last two chunks
-  std::vector<int> leaves_;                      // the index of each chunk in the schema
-  std::vector<Cell> row_;
-  int next_group_ = 0;
-  std::int64_t rows_left_ = 0;
+  std::shared_ptr<parquet::ColumnReader> reader_;
+  std::array<Cell, kBatchCells> cells_;
+  std::size_t at_ = 0, count_ = 0;
 };
 
-// Field ids count from 1, in the order of the schema.
-template <class T>
-T field_of(std::span<const Cell> row, int field_id) {
-  return std::get<T>(row[static_cast<std::size_t>(field_id - 1)]);
+// `pages`, `column` and `pool` must outlive the result.
+std::shared_ptr<parquet::ColumnReader> open_chunk(BytesView pages, std::int64_t values,
+                                                  parquet::Compression::type codec,
+                                                  const parquet::ColumnDescriptor& column,
+                                                  arrow::MemoryPool& pool) {
+  auto stream = std::make_shared<arrow::io::BufferReader>(std::make_shared<arrow::Buffer>(pages));
+  return parquet::ColumnReader::Make(
+      &column, parquet::PageReader::Open(std::move(stream), values, codec, reader_properties(&pool), column),
+      &pool);
 }
 
-std::optional<BytesView> payload_of(std::span<const Cell> row) {
-  if (is_null(row[kPayloadFieldId - 1])) return std::nullopt;
-  return field_of<BytesView>(row, kPayloadFieldId);
+// Returns null for a typed column. The others are the same in every object that has them.
+const parquet::ColumnDescriptor* standard_column(int field_id) {
+  struct Schema : parquet::SchemaDescriptor {
+    Schema() { Init(make_schema({}, MessageColumns::yes, IdentityColumns::yes)); }
+  };
+  static const Schema kSchema;
+  for (int i = 0; i < kSchema.num_columns(); ++i)
+    if (kSchema.Column(i)->schema_node()->field_id() == field_id) return kSchema.Column(i);
+  return nullptr;
 }
 
-Result<std::optional<Bytes>> payload_of_row(std::span<const Cell> row) {
-  MessageContent content{.value = payload_of(row).value_or("")};
-  const std::span<const Cell> leaves = row.subspan(std::size(kFixedColumnNames));
-  if (leaves.empty()) return joined_payload(content);
-  if (const auto* value = std::get_if<BytesView>(&leaves[kValueLeaf])) {
-    if (payload_of(row)) return Error{Errc::corrupt, "a record has both payload and _value"};
-    content = {.value = *value, .binary = true};
+BytesView bytes_or_empty(const Cell& cell) {
+  return is_null(cell) ? BytesView() : std::get<BytesView>(cell);
+}
+
+class GroupCursor final : public RowCursor {
+ public:
+  // Throws if the group is damaged.
+  GroupCursor(const RowGroup& group, BytesView bytes, std::int64_t memory_bytes_max)
+      : pool_(memory_bytes_max), rows_left_(group.rows) {
+    const auto add = [&](std::vector<CellReader>& columns, int first_id, int last_id) {
+      columns.reserve(static_cast<std::size_t>(last_id - first_id) + 1);
+      for (int id = first_id; id <= last_id; ++id) columns.emplace_back(open_field(group, bytes, id));
+    };
+    add(fixed_, kPartitionFieldId, kPayloadFieldId);
+    if (group.has_field(kMessageIdFieldId)) add(identity_, kMessageIdFieldId, kIncarnationFieldId);
+    if (!group.has_field(kKeyFieldId)) return;
+    add(message_, kKeyFieldId, kTimestampFieldId);
+    header_names_ = open_field(group, bytes, kHeaderNameFieldId);
+    header_values_ = open_field(group, bytes, kHeaderValueFieldId);
+    headers_ = std::make_unique<HeaderColumnReader>(*header_names_, *header_values_);
   }
-  if (const auto* key = std::get_if<BytesView>(&leaves[kKeyLeaf])) content.key = *key;
-  if (const auto* us = std::get_if<std::int64_t>(&leaves[kTimestampLeaf])) content.timestamp_ms = *us / kMsUs;
-  content.headers.encoded = std::get<BytesView>(leaves[kHeaderNameLeaf]);
-  return joined_payload(content);
+
+  Result<const Record*> next() override {
+    return catch_parquet(Errc::corrupt,
+                         [&] { return Result<const Record*>(rows_left_ > 0 ? read_row() : check_end()); });
+  }
+
+  std::uint64_t memory_bytes() const override {
+    return static_cast<std::uint64_t>(pool_.counted.bytes_allocated()) + joined_.size();
+  }
+
+ private:
+  std::shared_ptr<parquet::ColumnReader> open_field(const RowGroup& group, BytesView bytes, int id) {
+    const auto chunk =
+        std::ranges::find(group.chunks, static_cast<std::uint32_t>(id), &ColumnChunk::field_id);
+    if (chunk == group.chunks.end() || chunk->position > bytes.size() ||
+        chunk->bytes > bytes.size() - chunk->position)
+      throw parquet::ParquetException("column ", standard_column(id)->name(), " is outside its row group");
+    return open_chunk(bytes.substr(chunk->position, chunk->bytes), static_cast<std::int64_t>(chunk->values),
+                      group.codec == Codec::zstd ? parquet::Compression::ZSTD : parquet::Compression::SNAPPY,
+                      *standard_column(id), pool_.capped);
+  }
+
+  const Record* read_row() {
+    --rows_left_;
+    const auto offset = std::get<std::int64_t>(fixed_[kOffsetFieldId - 1].next());
+    if (offset < 0) throw parquet::ParquetException("negative record offset ", offset);
+    record_.partition = std::get<BytesView>(fixed_[kPartitionFieldId - 1].next());
+    record_.offset = static_cast<std::uint64_t>(offset);
+    record_.transaction_id = std::get<BytesView>(fixed_[kTransactionIdFieldId - 1].next());
+    record_.ts = std::get<std::int64_t>(fixed_[kTsFieldId - 1].next());
+    record_.payload = read_payload();
+    if (!identity_.empty())
+      record_.identity = {bytes_or_empty(identity_[0].next()), bytes_or_empty(identity_[1].next()),
+                          bytes_or_empty(identity_[2].next()), bytes_or_empty(identity_[3].next())};
+    return &record_;
+  }
+
+  BytesView read_payload() {
+    const Cell& payload = fixed_[kPayloadFieldId - 1].next();
+    MessageContent content{.value = bytes_or_empty(payload)};
+    if (headers_) {
+      if (const auto* value = std::get_if<BytesView>(&message_[kValueLeaf].next())) {
+        if (!is_null(payload)) throw parquet::ParquetException("a record has both payload and _value");
+        content = {.value = *value, .binary = true};
+      }
+      if (const auto* key = std::get_if<BytesView>(&message_[kKeyLeaf].next())) content.key = *key;
+      if (const auto* us = std::get_if<std::int64_t>(&message_[kTimestampLeaf].next()))
+        content.timestamp_ms = *us / kMsUs;
+      content.headers = headers_->next();
+    } else if (!is_extended_payload(content.value) && content.value != "null") {
+      return content.value;
+    }
+    auto joined = joined_payload(content);
+    if (!joined) throw parquet::ParquetException(joined.error().what);
+    joined_ = std::move(*joined).value_or(Bytes());
+    return joined_;
+  }
+
+  const Record* check_end() {
+    for (auto* columns : {&fixed_, &message_, &identity_})
+      for (CellReader& column : *columns) column.check_end();
+    if (headers_ && !headers_->at_end())
+      throw parquet::ParquetException("column _headers has more values than rows");
+    return nullptr;
+  }
+
+  PagePool pool_;
+  std::vector<CellReader> fixed_, message_, identity_;  // by ascending field id
+  std::shared_ptr<parquet::ColumnReader> header_names_, header_values_;
+  std::unique_ptr<HeaderColumnReader> headers_;
+  std::uint64_t rows_left_;
+  Record record_;
+  Bytes joined_;
+};
+
+void add_bounds(const parquet::RowGroupMetaData& metadata, RowGroup& group) {
+  const auto bounds_of = [&metadata](int id, std::size_t bytes_min, std::size_t bytes_max) {
+    auto stored = metadata.ColumnChunk(id - 1)->encoded_statistics();
+    const auto fits = [&](BytesView bound) { return bound.size() >= bytes_min && bound.size() <= bytes_max; };
+    return stored && stored->has_min && stored->has_max && fits(stored->min()) && fits(stored->max())
+               ? stored
+               : nullptr;
+  };
+  if (const auto names = bounds_of(kPartitionFieldId, 0, kBoundBytesMax)) {
+    group.min_partition = names->min();
+    group.max_partition = names->max();
+  }
+  if (const auto offsets = bounds_of(kOffsetFieldId, 8, 8))
+    group.max_offset = load_le<std::int64_t>(offsets->max().data());
+  if (const auto times = bounds_of(kTsFieldId, 8, 8)) {
+    group.min_ts = load_le<std::int64_t>(times->min().data());
+    group.max_ts = load_le<std::int64_t>(times->max().data());
+  }
+}
+
+RowGroup describe_group(const parquet::RowGroupMetaData& metadata) {
+  const auto first = metadata.ColumnChunk(0);
+  RowGroup group{.position = static_cast<std::uint64_t>(start_of(*first)),
+                 .rows = static_cast<std::uint64_t>(metadata.num_rows()),
+                 .codec = first->compression() == parquet::Compression::ZSTD ? Codec::zstd : Codec::snappy};
+  for (int i = 0; i < metadata.num_columns(); ++i) {
+    const auto chunk = metadata.ColumnChunk(i);
+    const auto bytes = static_cast<std::uint64_t>(chunk->total_compressed_size());
+    if (const int id = metadata.schema()->Column(i)->schema_node()->field_id();
+        standard_column(id) != nullptr) {
+      group.chunks.push_back({static_cast<std::uint32_t>(id), group.bytes, bytes,
+                              static_cast<std::uint64_t>(chunk->num_values())});
+      group.decoded_bytes += static_cast<std::uint64_t>(
+          std::clamp<std::int64_t>(chunk->total_uncompressed_size(), 0, kReaderBytesMax));
+    }
+    group.bytes += bytes;
+  }
+  add_bounds(metadata, group);
+  return group;
 }
 
 class ParquetReader final : public RecordReader {
  public:
-  ParquetReader(BytesView object, Footer footer, std::int64_t memory_bytes_max)
-      : rows_(object, std::move(footer), OtherColumns::message, memory_bytes_max) {}
+  ParquetReader(BytesView object, std::vector<RowGroup> groups, std::uint64_t memory_bytes_max)
+      : object_(object), groups_(std::move(groups)), memory_bytes_max_(memory_bytes_max) {}
 
   Result<std::optional<ReadRecord>> next() override {
     if (failed_) return *failed_;
@@ -159,66 +263,122 @@ class ParquetReader final : public RecordReader {
 
  private:
   Result<std::optional<ReadRecord>> read_record() {
-    const std::span<const Cell> row = rows_.next();
-    if (row.empty()) return std::nullopt;
-    const auto offset = field_of<std::int64_t>(row, kOffsetFieldId);
-    if (offset < 0) return Error{Errc::corrupt, fmt::format("negative record offset {}", offset)};
-    auto payload = payload_of_row(row);
-    if (!payload) return std::move(payload).error();
-    return ReadRecord{std::string(field_of<BytesView>(row, kPartitionFieldId)),
-                      static_cast<std::uint64_t>(offset),
-                      std::string(field_of<BytesView>(row, kTransactionIdFieldId)),
-                      field_of<std::int64_t>(row, kTsFieldId), *std::move(payload)};
+    for (; group_ < groups_.size(); ++group_, cursor_.reset()) {
+      if (!cursor_) {
+        const RowGroup& group = groups_[group_];
+        auto opened = open_row_group(group, object_.substr(group.position, group.bytes), memory_bytes_max_);
+        if (!opened) return std::move(opened).error();
+        cursor_ = *std::move(opened);
+      }
+      const auto row = cursor_->next();
+      if (!row) return row.error();
+      if (const Record* record = *row)
+        return ReadRecord{std::string(record->partition), record->offset, std::string(record->transaction_id),
+                          record->ts,
+                          record->payload.empty() ? std::nullopt : std::optional(Bytes(record->payload))};
+    }
+    return std::nullopt;
   }
 
-  RowReader rows_;
+  const BytesView object_;
+  const std::vector<RowGroup> groups_;
+  const std::uint64_t memory_bytes_max_;
+  std::size_t group_ = 0;
+  std::unique_ptr<RowCursor> cursor_;
   std::optional<Error> failed_;
 };
 
 // Also checks that the chunks fill the object between the magic and the footer.
-Result<Footer> footer_of_object(BytesView object) {
-  auto footer = read_footer(object);
+Result<Footer> footer_of_object(BytesView tail, std::uint64_t object_bytes) {
+  auto footer = read_footer(tail);
   if (!footer) return footer;
-  if (!object.starts_with(kMagic)) return Error{Errc::corrupt, "not a Parquet file: missing PAR1 magic"};
-  const std::size_t footer_start = object.size() - *footer_bytes(object);
-  if (static_cast<std::size_t>(footer->pages_end) != footer_start)
+  if (tail.size() == object_bytes && !tail.starts_with(kMagic))
+    return Error{Errc::corrupt, "not a Parquet file: missing PAR1 magic"};
+  const std::uint64_t footer_start = object_bytes - *footer_bytes(tail);
+  if (static_cast<std::uint64_t>(footer->pages_end) != footer_start)
     return Error{Errc::corrupt, fmt::format("Parquet pages end at byte {}, but the footer starts at byte {}",
                                             footer->pages_end, footer_start)};
   return footer;
 }
 
-Status compare_typed_values(BytesView object, const Footer& footer) {
+Status compare_typed_values(BytesView object, const parquet::RowGroupMetaData& group, const Footer& footer) {
   const Columns& columns = footer.typed_columns;
-  RowReader rows(object, footer, OtherColumns::typed, kReaderBytesMax);
+  // Generation 3 converted fewer values.
+  const bool may_be_null = footer.metadata->created_by().ends_with("(build 3)");
+  const auto matches = [&](const Cell& value, const Cell& stored) {
+    return stored == value || (may_be_null && is_null(stored));
+  };
+  PagePool pool(kReaderBytesMax);
+  std::vector<CellReader> readers;
+  for (int i = 0; i < kPayloadFieldId + std::ssize(columns); ++i) {
+    const auto chunk = group.ColumnChunk(i);
+    const BytesView pages = object.substr(static_cast<std::size_t>(start_of(*chunk)),
+                                          static_cast<std::size_t>(chunk->total_compressed_size()));
+    readers.emplace_back(open_chunk(pages, chunk->num_values(), chunk->compression(),
+                                    *group.schema()->Column(i), pool.capped));
+  }
   Extractor extractor(columns);
-  std::vector<Cell> expected(columns.size());
-  for (auto row = rows.next(); !row.empty(); row = rows.next()) {
-    extractor.extract(payload_of(row).value_or(""), expected);
-    const auto differs = std::ranges::mismatch(expected, row.last(columns.size())).in1;
+  std::vector<Cell> row(readers.size()), expected(columns.size());
+  for (std::int64_t left = group.num_rows(); left > 0; --left) {
+    std::ranges::transform(readers, row.begin(), &CellReader::next);
+    extractor.extract(bytes_or_empty(row[kPayloadFieldId - 1]), expected);
+    const auto differs = std::ranges::mismatch(expected, std::span(row).last(columns.size()), matches).in1;
     if (differs == expected.end()) continue;
     return Error{Errc::corrupt,
                  fmt::format("column {} of partition {} offset {} does not match the payload",
                              columns[static_cast<std::size_t>(differs - expected.begin())].name,
-                             field_of<BytesView>(row, kPartitionFieldId),
-                             field_of<std::int64_t>(row, kOffsetFieldId))};
+                             std::get<BytesView>(row[kPartitionFieldId - 1]),
+                             std::get<std::int64_t>(row[kOffsetFieldId - 1]))};
   }
+  for (CellReader& reader : readers) reader.check_end();
   return {};
 }
 
 }  // namespace
 
+bool RowGroup::has_field(int field_id) const {
+  return std::ranges::count(chunks, static_cast<std::uint32_t>(field_id), &ColumnChunk::field_id) > 0;
+}
+
+Result<std::vector<RowGroup>> read_row_groups(BytesView tail, std::uint64_t object_bytes) {
+  const auto footer = footer_of_object(tail, object_bytes);
+  if (!footer) return footer.error();
+  return catch_parquet(Errc::corrupt, [&]() -> Result<std::vector<RowGroup>> {
+    std::vector<RowGroup> groups;
+    for (int g = 0; g < footer->metadata->num_row_groups(); ++g)
+      groups.push_back(describe_group(*footer->metadata->RowGroup(g)));
+    return groups;
+  });
+}
+
+Result<std::unique_ptr<RowCursor>> open_row_group(const RowGroup& group, BytesView bytes,
+                                                  std::uint64_t memory_bytes_max) {
+  if (group.rows > kRowGroupRowsMax)
+    return Error{Errc::corrupt,
+                 fmt::format("a row group has {} rows; the limit is {}", group.rows, kRowGroupRowsMax)};
+  const auto limit = static_cast<std::int64_t>(std::min<std::uint64_t>(memory_bytes_max, kReaderBytesMax));
+  return catch_parquet(Errc::corrupt, [&]() -> Result<std::unique_ptr<RowCursor>> {
+    return std::unique_ptr<RowCursor>(std::make_unique<GroupCursor>(group, bytes, limit));
+  });
+}
+
 Result<std::unique_ptr<RecordReader>> open_parquet(BytesView object, std::int64_t memory_bytes_max) {
-  auto footer = footer_of_object(object);
-  if (!footer) return std::move(footer).error();
-  return std::unique_ptr<RecordReader>(
-      std::make_unique<ParquetReader>(object, *std::move(footer), memory_bytes_max));
+  auto groups = read_row_groups(object, object.size());
+  if (!groups) return std::move(groups).error();
+  return std::unique_ptr<RecordReader>(std::make_unique<ParquetReader>(
+      object, *std::move(groups), static_cast<std::uint64_t>(memory_bytes_max)));
 }
 
 Status verify_typed_values(BytesView object) {
-  const auto footer = footer_of_object(object);
+  const auto footer = footer_of_object(object, object.size());
   if (!footer) return footer.error();
   if (footer->typed_columns.empty()) return {};
-  return catch_parquet(Errc::corrupt, [&] { return compare_typed_values(object, *footer); });
+  return catch_parquet(Errc::corrupt, [&] {
+    Status status;
+    for (int g = 0; status && g < footer->metadata->num_row_groups(); ++g)
+      status = compare_typed_values(object, *footer->metadata->RowGroup(g), *footer);
+    return status;
+  });
 }
 
 }  // namespace queen::lake

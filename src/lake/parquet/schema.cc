@@ -57,10 +57,21 @@ void add_message_columns(parquet::schema::NodeVector& fields) {
       GroupNode::Make("_headers", Repetition::OPTIONAL, {list}, LogicalType::List(), kHeadersFieldId));
 }
 
+void add_identity_columns(parquet::schema::NodeVector& fields) {
+  int id = kMessageIdFieldId;
+  for (const char* name : {"_message_id", "_trace_id", "_producer", "_incarnation"}) {
+    const auto logical =
+        id == kProducerFieldId ? parquet::LogicalType::String() : parquet::LogicalType::None();
+    fields.push_back(parquet::schema::PrimitiveNode::Make(name, parquet::Repetition::OPTIONAL, logical,
+                                                          parquet::Type::BYTE_ARRAY, -1, id++));
+  }
+}
+
 }  // namespace
 
 std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
-                                                        MessageColumns message_columns) {
+                                                        MessageColumns message_columns,
+                                                        IdentityColumns identity_columns) {
   using parquet::Repetition;
   Columns all;
   for (const ColumnType type :
@@ -70,13 +81,14 @@ std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
 
   parquet::schema::NodeVector fields;
   for (const Column& column : all) {
-    const int id = static_cast<int>(fields.size()) + 1;
+    const int id = column.id != 0 ? column.id : static_cast<int>(fields.size()) + 1;
     const ParquetType type = parquet_type_of(column);
     fields.push_back(parquet::schema::PrimitiveNode::Make(
         column.name, id < kPayloadFieldId ? Repetition::REQUIRED : Repetition::OPTIONAL, type.logical,
         type.physical, type.length, id));
   }
   if (message_columns == MessageColumns::yes) add_message_columns(fields);
+  if (identity_columns == IdentityColumns::yes) add_identity_columns(fields);
   return std::static_pointer_cast<parquet::schema::GroupNode>(
       parquet::schema::GroupNode::Make("queen_record", Repetition::REQUIRED, fields));
 }

@@ -13,7 +13,7 @@ namespace queen::lake {
 inline constexpr BytesView kMagic = "PAR1";  // at both ends of a file
 inline constexpr char kColumnsKey[] = "queen.columns";
 
-// The leaves of the message columns, in the order in which they end a row.
+// The leaves of the message columns, in order.
 enum MessageLeaf : std::size_t {
   kKeyLeaf,
   kValueLeaf,
@@ -23,8 +23,11 @@ enum MessageLeaf : std::size_t {
   kMessageLeaves
 };
 
+inline constexpr std::size_t kIdentityLeaves = 4;
+
 // Requires validate_columns(columns).
 std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
-                                                        MessageColumns message_columns);
+                                                        MessageColumns message_columns,
+                                                        IdentityColumns identity_columns);
 
 }  // namespace queen::lake

@@ -97,6 +97,7 @@ Result<ObjectStatistics> object_statistics(const Footer& footer) {
     if (!column) return std::move(column).error();
     out.columns.push_back(*std::move(column));
   }
+  std::ranges::sort(out.columns, {}, &ColumnStatistics::field_id);
   for (int g = 0; g < metadata.num_row_groups(); ++g)
     out.split_offsets.push_back(start_of(*metadata.RowGroup(g)->ColumnChunk(0)));
   return out;

@@ -45,6 +45,8 @@ class BytesStream final : public arrow::io::OutputStream {
   arrow::Result<std::int64_t> Tell() const override { return static_cast<std::int64_t>(bytes_.size()); }
   arrow::Status Close() override { return arrow::Status::OK(); }
   bool closed() const override { return false; }
+  std::size_t size() const { return bytes_.size(); }
+  void reserve(std::size_t size) { bytes_.reserve(size); }
   Bytes take() { return std::move(bytes_); }
 
  private:
@@ -52,13 +54,13 @@ class BytesStream final : public arrow::io::OutputStream {
 };
 
 bool is_typed_column(const parquet::ColumnDescriptor& column) {
-  const int id = column.schema_node()->field_id();
-  return id > kPayloadFieldId && id < kKeyFieldId;
+  return is_typed_field_id(column.schema_node()->field_id());
 }
 
 // Everything that affects the output is set, so that it does not follow libparquet's defaults.
 std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const Origin& origin,
-                                                             const parquet::SchemaDescriptor& schema) {
+                                                             const parquet::SchemaDescriptor& schema,
+                                                             const ParquetLayout& layout) {
   parquet::WriterProperties::Builder builder;
   builder.memory_pool(arrow::system_memory_pool())
       ->created_by(fmt::format("queen-s3 version {} (build {})", origin.product_version, kWriterGeneration))
@@ -75,6 +77,7 @@ std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const 
       ->set_size_statistics_level(parquet::SizeStatisticsLevel::None)
       ->disable_write_page_index()
       ->disable_page_checksum();
+  if (layout.ranged) builder.enable_page_checksum();
   for (int i = 0; i < schema.num_columns(); ++i) {
     const parquet::ColumnDescriptor& column = *schema.Column(i);
     const int id = column.schema_node()->field_id();
@@ -83,7 +86,8 @@ std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const 
     const parquet::Type::type type = column.physical_type();
     const bool typed_and_repetitive =
         is_typed_column(column) && type != parquet::Type::DOUBLE && type != parquet::Type::BOOLEAN;
-    if (id == kPartitionFieldId || id == kKeyFieldId || id == kHeaderNameFieldId || typed_and_repetitive)
+    if (id == kPartitionFieldId || id == kKeyFieldId || id == kHeaderNameFieldId || id == kProducerFieldId ||
+        id == kIncarnationFieldId || typed_and_repetitive)
       builder.enable_dictionary(column.path());
     if (type == parquet::Type::BYTE_ARRAY) builder.disable_statistics(column.path());  // see ChunkWriter
   }
@@ -91,7 +95,7 @@ std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const 
 }
 
 std::unique_ptr<parquet::PageWriter> make_page_writer(std::shared_ptr<BytesStream> file,
-                                                      parquet::Compression::type codec,
+                                                      const parquet::WriterProperties& properties,
                                                       parquet::ColumnChunkMetaDataBuilder& metadata) {
   arrow::util::ZstdCodecOptions options;  // Snappy ignores them
   for (const auto& [name, value] : kZstdParameters)
@@ -100,10 +104,11 @@ std::unique_ptr<parquet::PageWriter> make_page_writer(std::shared_ptr<BytesStrea
   options.compression_context_params.emplace_back(ZSTD_c_hashLog, 15);
   options.compression_context_params.emplace_back(ZSTD_c_chainLog, 14);
   // The pages are buffered, compressed, until the chunk is closed.
-  return parquet::PageWriter::Open(std::move(file), codec, &metadata, /*row_group_ordinal=*/-1,
+  return parquet::PageWriter::Open(std::move(file), properties.compression(metadata.descr()->path()),
+                                   &metadata, /*row_group_ordinal=*/-1,
                                    /*column_chunk_ordinal=*/-1, arrow::system_memory_pool(),
                                    /*buffered_row_group=*/true, nullptr, nullptr,
-                                   /*page_write_checksum_enabled=*/false, nullptr, nullptr, options);
+                                   properties.page_checksum_enabled(), nullptr, nullptr, options);
 }
 
 // One column of a batch.
@@ -143,9 +148,7 @@ class ChunkWriter {
               parquet::ColumnChunkMetaDataBuilder& metadata)
       : metadata_(metadata),
         writer_(parquet::ColumnWriter::Make(
-            &metadata,
-            make_page_writer(std::move(file), properties.compression(metadata.descr()->path()), metadata),
-            &properties)) {}
+            &metadata, make_page_writer(std::move(file), properties, metadata), &properties)) {}
 
   void write(const ColumnCells& cells) {
     if (is_header_leaf()) return encode_headers(cells);
@@ -247,10 +250,12 @@ class ChunkWriter {
 // which the object must be discarded. Not thread-safe.
 class FileEncoder {
  public:
-  FileEncoder(Codec codec, Origin origin, const Columns& columns, MessageColumns message_columns)
+  FileEncoder(Codec codec, Origin origin, const Columns& columns, MessageColumns message_columns,
+              const ParquetLayout& layout)
       : origin_(std::move(origin)), columns_(columns) {
-    schema_.Init(make_schema(columns, message_columns));
-    properties_ = writer_properties(codec, origin_, schema_);
+    file_->reserve(layout.expected_bytes);
+    schema_.Init(make_schema(columns, message_columns, layout.identity_columns));
+    properties_ = writer_properties(codec, origin_, schema_, layout);
     metadata_ = parquet::FileMetaDataBuilder::Make(&schema_, properties_);
   }
 
@@ -278,6 +283,9 @@ class FileEncoder {
     group_->set_num_rows(std::exchange(group_rows_, 0));
     std::exchange(group_, nullptr)->Finish(bytes, closed_groups_++);
   }
+
+  int closed_groups() const { return closed_groups_; }
+  std::uint64_t bytes() const { return file_->size(); }
 
   // Closes the row group and returns the file.
   Bytes finish() {
@@ -320,15 +328,18 @@ std::uint64_t bytes_of(std::span<const Cell> row) {
 class Batcher {
  public:
   Batcher(Codec codec, Origin origin, const Columns& columns, MessageColumns message_columns,
-          RowGroupLimits limits)
-      : limits_(limits), file_(codec, std::move(origin), columns, message_columns) {}
+          ParquetLayout layout)
+      : layout_(layout), file_(codec, std::move(origin), columns, message_columns, layout) {}
 
   void add(std::span<const Cell> row) {
     const std::uint64_t bytes = bytes_of(row);
-    if (group_rows_ == limits_.rows || group_bytes_ + bytes > limits_.bytes) {
+    if (group_rows_ == layout_.rows || group_bytes_ + bytes > layout_.bytes) {
       flush();
       file_.close_row_group();
       group_rows_ = group_bytes_ = 0;
+      const int groups = file_.closed_groups();
+      if (layout_.ranged && groups >= kEqualRowGroups && groups % kRowGroupsPerDoubling == 0)
+        layout_.bytes = std::min(2 * layout_.bytes, kRowGroupBytesMax);
     }
     ++group_rows_;
     group_bytes_ += bytes;
@@ -339,6 +350,8 @@ class Batcher {
     for (Cell& cell : std::span(cells_).last(row.size()))
       if (auto* text = std::get_if<BytesView>(&cell)) *text = copy_of(*text);
   }
+
+  std::uint64_t encoded_bytes() const { return file_.bytes(); }
 
   Bytes finish() {
     flush();
@@ -360,7 +373,7 @@ class Batcher {
     batch_bytes_ = 0;
   }
 
-  const RowGroupLimits limits_;
+  ParquetLayout layout_;
   FileEncoder file_;
   std::uint64_t group_rows_ = 0, group_bytes_ = 0, batch_bytes_ = 0;
   std::vector<Cell> cells_;
@@ -370,12 +383,13 @@ class Batcher {
 
 class ParquetWriter final : public RecordWriter {
  public:
-  ParquetWriter(Codec codec, Origin origin, RowGroupLimits limits, const Columns& columns,
+  ParquetWriter(Codec codec, Origin origin, ParquetLayout layout, const Columns& columns,
                 MessageColumns message_columns)
-      : batcher_(codec, std::move(origin), columns, message_columns, limits),
+      : batcher_(codec, std::move(origin), columns, message_columns, layout),
         extractor_(columns),
         message_columns_(message_columns),
-        row_(kFixedColumns + columns.size() +
+        identity_leaves_(layout.identity_columns == IdentityColumns::yes ? kIdentityLeaves : 0),
+        row_(kFixedColumns + columns.size() + identity_leaves_ +
              (message_columns == MessageColumns::yes ? std::size_t{kMessageLeaves} : 0)) {}
 
   Status push(const Record& record) override {
@@ -403,6 +417,7 @@ class ParquetWriter final : public RecordWriter {
   }
 
   std::uint64_t records() const override { return records_; }
+  std::uint64_t encoded_bytes() const override { return batcher_.encoded_bytes(); }
   std::vector<std::uint64_t> misfits() const override {
     std::vector<std::uint64_t> counts = extractor_.misfits();
     for (std::uint64_t& count : counts) count += binary_values_;
@@ -417,7 +432,13 @@ class ParquetWriter final : public RecordWriter {
     row_[kTransactionIdFieldId - 1] = record.transaction_id;
     row_[kTsFieldId - 1] = record.ts;
     row_[kPayloadFieldId - 1] = payload.empty() ? Cell() : Cell(payload);
-    const std::span<Cell> rest = std::span(row_).subspan(kFixedColumns);
+    if (identity_leaves_ > 0) {
+      const auto& [message_id, trace_id, producer, incarnation] = record.identity;
+      auto cell = std::span(row_).last(kIdentityLeaves).begin();
+      for (const BytesView value : {message_id, trace_id, producer, incarnation})
+        *cell++ = value.empty() ? Cell() : Cell(value);
+    }
+    const std::span<Cell> rest = std::span(row_).first(row_.size() - identity_leaves_).subspan(kFixedColumns);
     if (message_columns_ == MessageColumns::no) return extractor_.extract(payload, rest);
     extractor_.extract(payload, rest.first(rest.size() - kMessageLeaves));
     const std::span<Cell> leaves = rest.last(kMessageLeaves);
@@ -441,6 +462,7 @@ class ParquetWriter final : public RecordWriter {
   Batcher batcher_;
   Extractor extractor_;
   const MessageColumns message_columns_;
+  const std::size_t identity_leaves_;
   std::vector<Cell> row_;
   RecordOrder order_;
   std::uint64_t records_ = 0, binary_values_ = 0;
@@ -449,11 +471,11 @@ class ParquetWriter final : public RecordWriter {
 
 }  // namespace
 
-std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits,
+std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, ParquetLayout layout,
                                                   const Columns& columns, MessageColumns message_columns) {
-  INVARIANT(limits.rows > 0 && limits.rows <= kRowGroupRowsMax, "row groups of {} rows", limits.rows);
+  INVARIANT(layout.rows > 0 && layout.rows <= kRowGroupRowsMax, "row groups of {} rows", layout.rows);
   INVARIANT(validate_columns(columns).has_value(), "invalid columns {}", encode_columns(columns));
-  return std::make_unique<ParquetWriter>(codec, std::move(origin), limits, columns, message_columns);
+  return std::make_unique<ParquetWriter>(codec, std::move(origin), layout, columns, message_columns);
 }
 
 }  // namespace queen::lake

@@ -53,7 +53,7 @@ TEST(Columns, RejectOtherShapes) {
     EXPECT_EQ(error_of(json), "columns must be a JSON array");
   EXPECT_THAT(error_of("[1]"), HasSubstr("must be an object"));
   EXPECT_THAT(error_of(R"([{"name":"a","pointer":"","type":"long","x":1}])"), HasSubstr("only the fields"));
-  EXPECT_THAT(error_of(R"([{"name":"a","path":"","type":"long"}])"), HasSubstr("pointer is required"));
+  EXPECT_THAT(error_of(R"([{"name":"a","type":"long"}])"), HasSubstr("pointer is required"));
 }
 
 TEST(Columns, LimitsAreInclusive) {
@@ -80,14 +80,53 @@ TEST(Columns, RejectTheSamePointerWithTheSameKindOfType) {
       validate_columns({cents, {"b", "/a", ColumnType::string}, {"c", "/a", ColumnType::decimal, 10, 2}}));
 }
 
-TEST(Columns, CanOnlyBeAppended) {
-  const Column a{"a", "/a", ColumnType::int64}, b{"b", "/b", ColumnType::string};
-  EXPECT_TRUE(check_append_only({}, {a}));
-  EXPECT_TRUE(check_append_only({a}, {a}));
-  EXPECT_TRUE(check_append_only({a}, {a, b}));
-  for (const Columns& next :
-       {Columns{a}, Columns{b, a}, Columns{a, {"b", "/b", ColumnType::int64}}, Columns{a, {"b", "/c"}}})
-    EXPECT_EQ(check_append_only({a, b}, next).error().code, Errc::conflict);
+TEST(Columns, OnlyATimestampHasAUnit) {
+  const std::string json = R"([{"name":"a","pointer":"","type":"timestamp","unit":"ms"}])";
+  EXPECT_EQ(encode_columns(parse_columns(json).value()), json);
+  EXPECT_THAT(error_of(R"([{"name":"a","pointer":"","type":"long","unit":"ms"}])"),
+              HasSubstr("only a timestamp"));
+  EXPECT_THAT(error_of(R"([{"name":"a","pointer":"","type":"timestamp","unit":""}])"),
+              HasSubstr("unit must be"));
+}
+
+const Column kTotal{"total", "/total", ColumnType::decimal, 6, 2}, kCity{"city", "/ctiy"};
+
+TEST(Columns, AppendingKeepsTheFormThatOlderBuildsRead) {
+  EXPECT_EQ(evolve_columns({kTotal}, {kTotal, kCity}).value(), (Columns{kTotal, kCity}));
+}
+
+TEST(Columns, KeepTheirIdsWhenWidenedCorrectedRenamedOrMoved) {
+  const Columns wanted{{"city", "/city"}, {"sum", "/total", ColumnType::decimal, 9, 2}};
+  const Columns next = evolve_columns({kTotal, kCity}, wanted).value();
+  EXPECT_EQ(encode_columns(next),
+            R"({"revision":1,"columns":[{"name":"city","pointer":"/city","type":"string","id":7},)"
+            R"j({"name":"sum","pointer":"/total","type":"decimal(9,2)","id":6}]})j");
+  EXPECT_EQ(parse_columns(encode_columns(next)).value(), next);
+  EXPECT_EQ(evolve_columns(next, wanted).value(), next);
+  EXPECT_FALSE(check_evolution(next, {kTotal, kCity}));
+  EXPECT_EQ(evolve_columns({{"a", "/a"}, {"b", "/b"}}, {{"a", "/b"}, {"b", "/a"}})->field_id(0), 7)
+      << "values follow pointers";
+}
+
+TEST(Columns, NeverUseTheIdOfADroppedOneAgain) {
+  const Columns none = parse_columns(encode_columns(evolve_columns({kCity}, {}).value())).value();
+  Columns again = evolve_columns(none, {kCity}).value();
+  EXPECT_EQ(again.field_id(0), 10'200);
+  again[0].id = 6;
+  EXPECT_THAT(check_evolution(none, again).error().what, HasSubstr("dropped column"));
+  for (const int id : {0, kPayloadFieldId, kKeyFieldId, 10'300}) {
+    again[0].id = id;
+    EXPECT_THAT(error_of(encode_columns(again)), HasSubstr("id is invalid")) << id;
+  }
+}
+
+TEST(Columns, RejectOtherChangesOfType) {
+  for (const char* type : {"decimal(5,2)", "decimal(9,3)", "double"}) {
+    Column changed{"total", "/total"};
+    ASSERT_TRUE(parse_type(type, changed));
+    EXPECT_THAT(evolve_columns({kTotal}, {changed}).error().what,
+                HasSubstr("total cannot change from decimal(6,2)"));
+  }
 }
 
 }  // namespace

@@ -46,8 +46,9 @@ Columns longs_at(std::initializer_list<const char*> pointers) {
 }
 
 TEST(Extractor, ConvertsBooleans) {
-  expect_conversions({"v", "/v", ColumnType::boolean},
-                     {{"true", "true"}, {"false", "false"}, {"1", "misfit"}, {R"("true")", "misfit"}});
+  expect_conversions(
+      {"v", "/v", ColumnType::boolean},
+      {{"true", "true"}, {"false", "false"}, {"1", "misfit"}, {R"("true")", "true"}, {R"("yes")", "misfit"}});
 }
 
 TEST(Extractor, ConvertsLongsExactly) {
@@ -61,7 +62,9 @@ TEST(Extractor, ConvertsLongsExactly) {
                                                       {"-0", "0"},
                                                       {"1.5", "misfit"},
                                                       {"1.00000000000000000001", "misfit"},
-                                                      {R"("1")", "misfit"},
+                                                      {R"("352")", "352"},
+                                                      {R"(" 1")", "misfit"},
+                                                      {R"("")", "misfit"},
                                                       {"1e99999999999999999999", "misfit"},
                                                       {"0e99999999999999999999", "0"},
                                                       {std::string(100'000, '9'), "misfit"},
@@ -74,6 +77,7 @@ TEST(Extractor, ConvertsFiniteDoubles) {
                                                         {"1e308", "1e+308"},
                                                         {"1e309", "misfit"},
                                                         {"1e-999", "misfit"},
+                                                        {R"("1.5")", "1.5"},
                                                         {R"("NaN")", "misfit"},
                                                         {std::string(100'000, '9'), "misfit"}});
 }
@@ -84,7 +88,10 @@ TEST(Extractor, ConvertsStrings) {
                                                        {R"("a\n\ud83d\ude00")", "a\n\xF0\x9F\x98\x80"},
                                                        {R"("\ud83d")", "misfit"},
                                                        {"\"\xFF\"", "misfit"},
-                                                       {"7", "misfit"},
+                                                       {"42", "42"},
+                                                       {"1.50 ", "1.50"},
+                                                       {"true", "true"},
+                                                       {"1x", "misfit"},
                                                        {'"' + longest + '"', longest},
                                                        {'"' + longest + "w\"", "misfit"},
                                                        {'"' + longest + "\\n\"", "misfit"}});
@@ -101,7 +108,22 @@ TEST(Extractor, ConvertsTimestampsWithAnOffset) {
                       {R"("2026-11-07T09:04:50")", "misfit"},
                       {R"("2026-11-07")", "misfit"},
                       {R"("2026-02-30T09:04:50Z")", "misfit"},
+                      {R"("2026-03-29 01:30:00+00")", "1774747800000000"},
+                      {R"("2026-03-29 00:30:00.5-01")", "1774747800500000"},
                       {"1794042290", "misfit"}});
+}
+
+TEST(Extractor, TimestampWithAUnitAlsoAcceptsNumbers) {
+  const auto in = [](EpochUnit unit) { return Column{"v", "/v", ColumnType::timestamp, 0, 0, unit}; };
+  expect_conversions(in(EpochUnit::d),
+                     {{"20541", "1774742400000000"}, {"1.5", "misfit"}, {"9e23", "misfit"}});
+  expect_conversions(in(EpochUnit::s),
+                     {{"1774747800.1234567", "1774747800123456"}, {"1774747800000", "misfit"}});
+  expect_conversions(in(EpochUnit::ms), {{"1774747800000", "1774747800000000"},
+                                         {R"("-1")", "-1000"},
+                                         {R"("1970-01-01T00:00:01Z")", "1000000"}});
+  expect_conversions(in(EpochUnit::us), {{"1774747800000001", "1774747800000001"}});
+  expect_conversions(in(EpochUnit::ns), {{"1774747800000001999", "1774747800000001"}, {"-1", "-1"}});
 }
 
 TEST(Extractor, ConvertsDecimalsWithoutRounding) {

@@ -44,7 +44,7 @@ Bytes pledged_size_frame(BytesView text) {
 
 // Changing these bytes requires a new kWriterGeneration and new golden files.
 TEST(JsonlWriter, EncodesExactlyAsGolden) {
-  ASSERT_EQ(kWriterGeneration, 3);
+  ASSERT_EQ(kWriterGeneration, 4);
   EXPECT_EQ(hex_lower(object_of(Codec::zstd, sample_records())), hex_lower(golden("jsonl-zstd-v1.hex")));
   EXPECT_EQ(hex_lower(object_of(Codec::gzip, sample_records())), hex_lower(golden("jsonl-gzip-v1.hex")));
   EXPECT_EQ(hex_lower(object_of(Codec::none, sample_records())), hex_lower(golden("jsonl-none-v1.hex")));

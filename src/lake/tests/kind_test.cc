@@ -33,11 +33,11 @@ TEST(Kind, ExtensionsAndContentTypes) {
 }
 
 TEST(Kind, WriterStringsNameFormatCodecAndGeneration) {
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 jsonl+zstd/3");
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::gzip}, "1.2.3"), "queen-s3/1.2.3 jsonl+gzip/3");
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::none}, "1.2.3"), "queen-s3/1.2.3 jsonl/3");
-  EXPECT_EQ(writer_string({Format::parquet, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 parquet+zstd/3");
-  EXPECT_EQ(writer_string({Format::parquet, Codec::snappy}, "1.2.3"), "queen-s3/1.2.3 parquet+snappy/3");
+  EXPECT_EQ(writer_string({Format::jsonl, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 jsonl+zstd/4");
+  EXPECT_EQ(writer_string({Format::jsonl, Codec::gzip}, "1.2.3"), "queen-s3/1.2.3 jsonl+gzip/4");
+  EXPECT_EQ(writer_string({Format::jsonl, Codec::none}, "1.2.3"), "queen-s3/1.2.3 jsonl/4");
+  EXPECT_EQ(writer_string({Format::parquet, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 parquet+zstd/4");
+  EXPECT_EQ(writer_string({Format::parquet, Codec::snappy}, "1.2.3"), "queen-s3/1.2.3 parquet+snappy/4");
 }
 
 // Properties common to all writers.

@@ -68,7 +68,7 @@ inline Bytes object_of(Codec codec, const std::vector<Record>& records) {
   return object_of({Format::jsonl, codec}, records);
 }
 
-inline Bytes parquet_of(Codec codec, RowGroupLimits limits, const std::vector<Record>& records,
+inline Bytes parquet_of(Codec codec, ParquetLayout limits, const std::vector<Record>& records,
                         const Columns& columns = {}) {
   return write_all(*make_parquet_writer(codec, sample_origin(), limits, columns), records);
 }

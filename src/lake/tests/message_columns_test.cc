@@ -67,7 +67,7 @@ TEST(MessageColumnsTest, EncodesAsTheGoldenFiles) {
             R"({"name":"a","valueBase64":"/w=="},{"name":"b","value":null}],)"
             R"("timestamp":1767225600000,"payload":null})"
             "\n");
-  EXPECT_EQ(hex_lower(parquet_with({full_payload(), "1"})), hex_lower(golden("parquet-message-v3.hex")));
+  EXPECT_EQ(hex_lower(parquet_with({full_payload(), "1"})), hex_lower(golden("parquet-message-v4.hex")));
 }
 
 TEST(MessageColumnsTest, HeadersSpanPages) {

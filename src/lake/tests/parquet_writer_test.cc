@@ -65,11 +65,11 @@ Pages pages_of(const Bytes& object, int column, int group = 0) {
 
 // Changing these bytes requires a new kWriterGeneration and new golden files.
 TEST(ParquetWriter, EncodesExactlyAsGolden) {
-  ASSERT_EQ(kWriterGeneration, 3);
-  EXPECT_EQ(hex_lower(sample_object(Codec::zstd)), hex_lower(golden("parquet-zstd-v3.hex")));
-  EXPECT_EQ(hex_lower(sample_object(Codec::snappy)), hex_lower(golden("parquet-snappy-v3.hex")));
+  ASSERT_EQ(kWriterGeneration, 4);
+  EXPECT_EQ(hex_lower(sample_object(Codec::zstd)), hex_lower(golden("parquet-zstd-v4.hex")));
+  EXPECT_EQ(hex_lower(sample_object(Codec::snappy)), hex_lower(golden("parquet-snappy-v4.hex")));
   EXPECT_EQ(hex_lower(parquet_of(Codec::snappy, {}, records_of(typed_payloads()), sample_columns())),
-            hex_lower(golden("parquet-typed-v3.hex")));
+            hex_lower(golden("parquet-typed-v4.hex")));
 }
 
 TEST(ParquetFooter, HasExpectedSchema) {
@@ -101,7 +101,7 @@ TEST(ParquetFooter, RecordsVersionWriterOrderAndOrigin) {
   const auto footer = footer_of(sample_object(Codec::snappy));
   EXPECT_EQ(footer->version(), parquet::ParquetVersion::PARQUET_2_6);
   EXPECT_EQ(footer->num_rows(), 4);
-  EXPECT_EQ(footer->created_by(), "queen-s3 version 1.2.3 (build 3)");
+  EXPECT_EQ(footer->created_by(), "queen-s3 version 1.2.3 (build 4)");
   for (int i = 0; i < footer->num_columns(); ++i)
     EXPECT_EQ(footer->schema()->Column(i)->column_order().get_order(),
               parquet::ColumnOrder::TYPE_DEFINED_ORDER);
@@ -174,7 +174,7 @@ TEST(ParquetFooter, StatisticsOfEachRowGroup) {
 }
 
 TEST(ParquetWriter, ClosesRowGroupsByRowsAndLeavesNoEmptyOne) {
-  const RowGroupLimits limits{1000, kRowGroupBytesMax};
+  const ParquetLayout limits{1000, kRowGroupBytesMax};
   EXPECT_EQ(rows_of_groups(footer_of(parquet_of(Codec::zstd, limits, many_records(2500)))),
             (std::vector<std::int64_t>{1000, 1000, 500}));
   EXPECT_EQ(rows_of_groups(footer_of(parquet_of(Codec::zstd, limits, many_records(2000)))),

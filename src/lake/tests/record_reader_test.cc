@@ -51,7 +51,7 @@ TEST(RecordReader, ReadsTheGoldenParquetFiles) {
   const Read expected = read_all("w.parquet", object_of({Format::parquet, Codec::zstd}, sample_records()));
   ASSERT_EQ(expected.records.size(), sample_records().size());
   for (const char* codec : {"zstd", "snappy"}) {
-    const Read read = read_all("w.parquet", golden(fmt::format("parquet-{}-v3.hex", codec)));
+    const Read read = read_all("w.parquet", golden(fmt::format("parquet-{}-v4.hex", codec)));
     EXPECT_FALSE(read.error) << read.error->what;
     EXPECT_EQ(describe(read.records), describe(expected.records));
   }
@@ -70,10 +70,20 @@ TEST(VerifyTypedValues, FindsAValueThatThePayloadDoesNotYield) {
   Bytes object =
       parquet_of(Codec::zstd, {2, kRowGroupBytesMax}, records_of(typed_payloads()), sample_columns());
   EXPECT_TRUE(verify_typed_values(object));
-  EXPECT_TRUE(verify_typed_values(golden("parquet-zstd-v3.hex")));
+  EXPECT_TRUE(verify_typed_values(golden("parquet-zstd-v4.hex")));
   object.replace(object.rfind("/to/city"), 8, "/to/town");
   EXPECT_EQ(verify_typed_values(object).error().what,
             "column city of partition p offset 0 does not match the payload");
+}
+
+TEST(VerifyTypedValues, AcceptsTheNullsOfGeneration3) {
+  EXPECT_TRUE(verify_typed_values(golden("parquet-typed-v3.hex")));
+  const std::vector<std::string> payloads{R"({"text":"352"})"};
+  Bytes object = parquet_of(Codec::zstd, {}, records_of(payloads), {{"n", "/none", ColumnType::int64}});
+  object.replace(object.rfind("/none"), 5, "/text");
+  EXPECT_FALSE(verify_typed_values(object));
+  object.replace(object.rfind("(build 4)"), 9, "(build 3)");
+  EXPECT_TRUE(verify_typed_values(object));
 }
 
 TEST(RecordReader, DetectsFormatFromExtension) {
@@ -236,7 +246,7 @@ TEST(RecordReader, KeepsToTheCallersMemoryLimit) {
     EXPECT_TRUE((*open_object(key_of(kind), object, 16 << 20))->next());
     EXPECT_FALSE((*open_object(key_of(kind), object, 4 << 20))->next());
   }
-  EXPECT_FALSE(open_object("w.parquet", parquet_of(Codec::zstd, {}, records), 16 << 10)) << "the footer";
+  EXPECT_FALSE(open_object("w.parquet", parquet_of(Codec::zstd, {}, records), 8 << 10)) << "the footer";
 }
 
 // libparquet builds a schema recursively. The footers are in Thrift's compact protocol.

@@ -38,7 +38,7 @@ TEST(Statistics, BoundsAreInIcebergsSerializationAcrossRowGroups) {
 TEST(Statistics, AreTheSameForEveryCodec) {
   const auto current = read_statistics(object_of({Format::parquet, Codec::zstd}, sample_records()));
   EXPECT_EQ(describe(*current)[kOffsetFieldId - 1], "2 4 0 0000000000000000 9003000000000000");
-  EXPECT_EQ(describe(read_statistics(golden("parquet-snappy-v3.hex")).value()), describe(*current));
+  EXPECT_EQ(describe(read_statistics(golden("parquet-snappy-v4.hex")).value()), describe(*current));
 }
 
 TEST(Statistics, NeedOnlyTheFooter) {

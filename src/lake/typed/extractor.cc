@@ -36,38 +36,7 @@ std::optional<BytesView> text_of(const JsonValue& value, Bytes& storage) {
   return text;
 }
 
-Cell to_long(const JsonValue& value) {
-  using Limits = std::numeric_limits<std::int64_t>;
-  if (value.kind != JsonKind::number) return {};
-  const auto number = unscaled_of(value.text, Limits::digits10 + 1, 0);
-  if (!number || *number < Limits::min() || *number > Limits::max()) return {};
-  return static_cast<std::int64_t>(*number);
-}
-
-Cell to_double(const JsonValue& value) {
-  if (value.kind != JsonKind::number) return {};
-  double number = 0;
-  const auto parsed = std::from_chars(value.text.data(), value.text.data() + value.text.size(), number);
-  return parsed.ec == std::errc{} && std::isfinite(number) ? Cell(number) : Cell();
-}
-
-Cell to_text(const JsonValue& value, Bytes& storage) {
-  const auto text = text_of(value, storage);
-  return text ? Cell(*text) : Cell();
-}
-
-Cell to_timestamp(const JsonValue& value, Bytes& storage) {
-  constexpr std::size_t kSecondsEnd = sizeof "2026-11-07T09:04:50" - 1;
-  // The years 1 to 9999, outside which Python's readers fail.
-  constexpr std::int64_t kFirstUs = -719'162 * kDayUs, kEndUs = 2'932'897 * kDayUs;
-  const auto text = text_of(value, storage);
-  // A time without an offset is not an instant, although parse_iso_micros() takes it for UTC.
-  if (!text || text->find_first_of("Zz+-", kSecondsEnd) == BytesView::npos) return {};
-  const auto us = parse_iso_micros(*text);
-  return us && *us >= kFirstUs && *us < kEndUs ? Cell(*us) : Cell();
-}
-
-// Amounts are often sent as strings, to keep them out of floating point.
+// Amounts and ids are often sent as strings, to keep them out of floating point.
 std::optional<BytesView> number_of(const JsonValue& value) {
   if (value.kind == JsonKind::number) return value.text;
   if (value.kind != JsonKind::string) return std::nullopt;
@@ -76,6 +45,65 @@ std::optional<BytesView> number_of(const JsonValue& value) {
       JsonScanner(value.unquoted()).value(inner) && inner.text.size() == value.unquoted().size();
   if (!whole || inner.kind != JsonKind::number) return std::nullopt;
   return inner.text;
+}
+
+Cell to_boolean(const JsonValue& value) {
+  const BytesView text = value.kind == JsonKind::string ? value.unquoted() : value.text;
+  return text == "true" || text == "false" ? Cell(text == "true") : Cell();
+}
+
+Cell to_long(const JsonValue& value) {
+  using Limits = std::numeric_limits<std::int64_t>;
+  const auto text = number_of(value);
+  const auto number = text ? unscaled_of(*text, Limits::digits10 + 1, 0) : std::nullopt;
+  if (!number || *number < Limits::min() || *number > Limits::max()) return {};
+  return static_cast<std::int64_t>(*number);
+}
+
+Cell to_double(const JsonValue& value) {
+  const auto text = number_of(value);
+  if (!text) return {};
+  double number = 0;
+  const auto parsed = std::from_chars(text->data(), text->data() + text->size(), number);
+  return parsed.ec == std::errc{} && std::isfinite(number) ? Cell(number) : Cell();
+}
+
+Cell to_text(const JsonValue& value, Bytes& storage) {
+  if (value.kind == JsonKind::number || value.kind == JsonKind::boolean)
+    return value.text.size() <= kStringValueBytesMax && is_json(value.text) ? Cell(value.text) : Cell();
+  const auto text = text_of(value, storage);
+  return text ? Cell(*text) : Cell();
+}
+
+// Rounds down to microseconds.
+std::optional<Int128> epoch_micros(BytesView number, EpochUnit unit) {
+  constexpr int kDigitsMax = 24;
+  constexpr Int128 kMicrosecondPs = 1'000'000;
+  const int scale = unit == EpochUnit::s ? 12 : unit == EpochUnit::ms ? 9 : unit == EpochUnit::us ? 6 : 3;
+  const auto value =
+      unscaled_of(number, kDigitsMax, unit == EpochUnit::d ? 0 : scale);  // days or picoseconds
+  if (!value) return std::nullopt;
+  if (unit == EpochUnit::d) return *value * kDayUs;
+  return *value / kMicrosecondPs - (*value % kMicrosecondPs < 0 ? 1 : 0);
+}
+
+std::optional<Int128> text_micros(const JsonValue& value, Bytes& storage) {
+  constexpr std::size_t kSecondsEnd = sizeof "2026-11-07T09:04:50" - 1;
+  const auto text = text_of(value, storage);
+  const std::size_t offset = text ? text->find_first_of("Zz+-", kSecondsEnd) : BytesView::npos;
+  // A time without an offset is not an instant, although parse_iso_micros() takes it for UTC.
+  if (offset == BytesView::npos) return std::nullopt;
+  // PostgreSQL leaves out the minutes of an offset, as ISO 8601 allows.
+  if (text->size() - offset == sizeof "+00" - 1) return parse_iso_micros(Bytes(*text) + ":00");
+  return parse_iso_micros(*text);
+}
+
+Cell to_timestamp(const JsonValue& value, EpochUnit unit, Bytes& storage) {
+  // The years 1 to 9999, outside which Python's readers fail.
+  constexpr std::int64_t kFirstUs = -719'162 * kDayUs, kEndUs = 2'932'897 * kDayUs;
+  const auto number = unit != EpochUnit::none ? number_of(value) : std::nullopt;
+  const auto us = number ? epoch_micros(*number, unit) : text_micros(value, storage);
+  return us && *us >= kFirstUs && *us < kEndUs ? Cell(static_cast<std::int64_t>(*us)) : Cell();
 }
 
 Cell to_decimal(const JsonValue& value, const Column& column, Bytes& storage) {
@@ -94,7 +122,7 @@ Cell to_decimal(const JsonValue& value, const Column& column, Bytes& storage) {
 [[gnu::flatten]] Cell convert(const JsonValue& value, const Column& column, Bytes& storage) {
   switch (column.type) {
     case ColumnType::boolean:
-      return value.kind == JsonKind::boolean ? Cell(value.is_true()) : Cell();
+      return to_boolean(value);
     case ColumnType::int64:
       return to_long(value);
     case ColumnType::float64:
@@ -102,7 +130,7 @@ Cell to_decimal(const JsonValue& value, const Column& column, Bytes& storage) {
     case ColumnType::string:
       return to_text(value, storage);
     case ColumnType::timestamp:
-      return to_timestamp(value, storage);
+      return to_timestamp(value, column.unit, storage);
     case ColumnType::decimal:
       break;
   }

@@ -192,6 +192,7 @@ Status run(const EffectContext& context, const QueueDelete& effect) {
   for (const store::RedriveState state : store::kRedriveStates)
     erase_front(context.view, Keyspace::redrives, store::redrives_prefix(state, effect.tenant, effect.queue),
                 kAll);
+  context.view.erase(Keyspace::topics, store::queue_key(effect.tenant, effect.queue));
   context.view.erase(Keyspace::queues, store::queue_key(effect.tenant, effect.queue));
   context.view.erase_queue(queue->id);
   return {};
@@ -251,6 +252,16 @@ Status run(const EffectContext& context, const DeleteChunk& effect) {
     if (chunk.spent()) return {};
     if (Status status = chunk.take(pid); !status) return status;
   }
+  return {};
+}
+
+Status run(const EffectContext& context, const ErasureSet& effect) {
+  const auto& [stage, tenant, queue, partition_hash] = effect.key;
+  const Bytes key = store::erasure_key(stage, tenant, queue, partition_hash);
+  if (effect.row)
+    context.put(Keyspace::erasures, key, effect.row->encode());
+  else
+    context.view.erase(Keyspace::erasures, key);
   return {};
 }
 

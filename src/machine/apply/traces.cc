@@ -61,6 +61,12 @@ Status run(const EffectContext& context, const TraceAppend& effect) {
   return {};
 }
 
+Status run(const EffectContext& context, const TraceDelete& effect) {
+  const auto& [tenant, pid, transaction_id, sequence] = effect.key;
+  const Bytes key = store::trace_key(tenant, pid, transaction_id, sequence);
+  return context.view.find(Keyspace::traces, key) ? erase_trace(context.view, key) : Status();
+}
+
 Status run(const EffectContext& context, const TraceExpire& effect) {
   const auto expired = expired_before(context.view, effect);
   if (!expired) return expired.error();

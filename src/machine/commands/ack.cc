@@ -17,6 +17,8 @@ constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
 constexpr std::string_view kNoPayload =
     "the queue's options or the lease changed while the dead letter was prepared; repeat the acknowledgment";
+constexpr std::string_view kNoCopy =
+    "the dead letters were not all copied from the lake; repeat the acknowledgment, with fewer messages";
 constexpr std::string_view kSearchTooLong =
     "the request names too many messages that are far from their cursors; send this one in a smaller request";
 constexpr std::string_view kTooManyFailures =
@@ -61,6 +63,25 @@ int precedence(AckStatus status) {
   return 0;
 }
 
+// Like cold_ahead(), for a head cursor whose next message only the lake has. Conflated and redriven messages
+// resolve without it, but their dead letters need a copy.
+std::optional<ColdRead> lake_ahead(const AckTarget& target, const store::CursorRow& head, bool live) {
+  const std::int64_t to = live ? *head.batch_end : head.committed + kColdAheadMessages;
+  const bool conflated = live && head.lease_conflated;
+  const std::int64_t from = conflated ? to : head.committed + 1;
+  const auto fails = [&target](std::size_t item) { return target.command.items[item].may_dead_letter(); };
+  if (!target.only_in_lake(from) ||
+      ((conflated || head.on_redriven()) && std::ranges::none_of(target.items, fails)))
+    return std::nullopt;
+  return ColdRead{ColdRead::Kind::appends,
+                  target.pid,
+                  target.queue.hash,
+                  from,
+                  std::min(to, target.partition.rows_start - 1),
+                  0,
+                  0};
+}
+
 // Returns a read for the cold offsets that resolve_ahead() or accept_retried_ack() will search, if any.
 std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
@@ -70,6 +91,11 @@ std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& t
     if (context.retries == AckRetries::rejected || !released || released->worker != target.lease)
       return std::nullopt;
     return cold_part(target, released->first, released->last);
+  }
+  if (target.options().read_beyond_retention) {
+    store::CursorRow head = cursor;
+    to_head_cursor(head);
+    if (const auto read = lake_ahead(target, head, live)) return read;
   }
   const std::int64_t from = cursor.committed + 1;
   if (from >= target.partition.rows_start || cursor.on_redriven()) return std::nullopt;
@@ -121,7 +147,8 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   effect.row.group = target.group.name;
   effect.row.offset = message.offset;
   effect.row.transaction_id = message.item->transaction_id;
-  effect.row.in_log = data_version(context.cycle.view) >= kDeadLetterInLogVersion;
+  effect.row.in_log = data_version(context.cycle.view) >= kDeadLetterInLogVersion &&
+                      !(message.item->payload && target.only_in_lake(message.offset));
   if (!effect.row.in_log) {
     effect.row.message_id = message.item->message_id;
     effect.row.payload = *message.item->payload;
@@ -211,6 +238,11 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
 std::string_view check_dead_letters(const AckContext& context, const AckTarget& target,
                                     const std::vector<const ResolvedAck*>& messages) {
   if (messages.empty() || target.cursor.on_redriven()) return {};
+  const auto lacks_copy = [&target](const ResolvedAck* message) {
+    return target.only_in_lake(message->offset) && !message->item->payload;
+  };
+  if (target.only_in_lake(messages.front()->offset))
+    return std::ranges::any_of(messages, lacks_copy) ? kNoCopy : std::string_view();
   // Compaction may already have removed a record below txns_start.
   if (data_version(context.cycle.view) >= kDeadLetterInLogVersion)
     return messages.front()->offset < target.partition.txns_start ? kUnresolvable : std::string_view();
@@ -237,7 +269,8 @@ void ack_target(const AckContext& context, AckTarget& target) {
       !error.empty())
     return context.fail(target.items, error);
   if (!live && passes_too_many_failures(context.cycle, target.pid, target.group.name.view(),
-                                        std::max(target.cursor.committed + 1, target.partition.log_start),
+                                        std::max(target.cursor.committed + 1,
+                                                 store::first_readable(target.queue, target.partition)),
                                         settlement.cursor.committed))
     return context.fail(target.items, kTooManyFailures);
   set_item_outcomes(context, target, offsets, settlement);

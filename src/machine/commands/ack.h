@@ -17,9 +17,12 @@ struct AckItem {
   AckStatus status = AckStatus::completed;
   std::optional<std::string> error;
   Uuid dlq_id;  // generated for every item that is not completed
-  // The original message, if the item may be dead-lettered. Only below kDeadLetterInLogVersion.
+  // The original message, if the item may be dead-lettered. Only below kDeadLetterInLogVersion, or from the
+  // lake.
   std::optional<Uuid> message_id;
   std::optional<Bytes> payload;
+
+  bool may_dead_letter() const { return status == AckStatus::failed || status == AckStatus::dlq; }
 };
 BOOST_DESCRIBE_STRUCT(AckItem, (),
                       (partition_id, lease_id, hash, transaction_id, status, error, dlq_id, message_id,

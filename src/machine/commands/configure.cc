@@ -4,6 +4,7 @@
 #include <array>
 #include <limits>
 
+#include "machine/model/retention_policy.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -49,6 +50,7 @@ constexpr std::array kBooleans = {
     BooleanOption{"deadLetterQueue", &store::QueueRow::dead_letter_queue},
     BooleanOption{"dlqAfterMaxRetries", &store::QueueRow::dlq_after_max_retries},
     BooleanOption{"retentionEnabled", &store::QueueRow::retention_enabled},
+    BooleanOption{"readBeyondRetention", &store::QueueRow::read_beyond_retention},
     BooleanOption{"encryptionEnabled", &store::QueueRow::encryption_enabled},
 };
 
@@ -104,6 +106,10 @@ std::string set_all(store::QueueRow& row, const ConfigureCommand& configure) {
     if (std::string error = set_integer(row, name, value); !error.empty()) return error;
   for (const auto& [name, value] : configure.texts)
     if (std::string error = set_text(row, name, value); !error.empty()) return error;
+  if (row.read_beyond_retention && row.retention_sink_hold.empty())
+    return "readBeyondRetention needs retentionSinkHold; turn both off, or neither";
+  if (row.read_beyond_retention && row.max_wait_time_seconds > 0)
+    return "maxWaitTimeSeconds discards messages, and readBeyondRetention keeps them; use retentionSeconds";
   return {};
 }
 
@@ -118,6 +124,7 @@ RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
   if (old) row.pauses = old->pauses;
   if (std::string error = set_all(row, configure); !error.empty())
     return RequestError{ErrorCode::bad_request, std::move(error)};
+  if (old) keep_history_times(row, *old, cycle.now);
   if (!old || *old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});
   return ConfigureOutcome{std::move(row)};
 }

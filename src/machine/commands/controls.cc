@@ -7,6 +7,7 @@
 #include "machine/model/lease_expiry.h"
 #include "machine/model/mirrors.h"
 #include "machine/model/retry_policy.h"
+#include "machine/model/topic.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
@@ -29,6 +30,12 @@ RequestResult<Controlled> find_controlled(const View& view, std::string_view ten
   out.pid = view.find_partition(out.queue->id, *partition);
   if (out.pid) return out;
   return RequestError{ErrorCode::not_found, fmt::format("queue {} has no partition {}", queue, *partition)};
+}
+
+// A Fetch names no group, so nothing can be withheld from such a group or delivered to it again.
+RequestError reads_by_offset(std::string_view group, std::string_view remedy) {
+  return {ErrorCode::conflict,
+          fmt::format("{} is a Kafka consumer group, which reads by offset; {}", group, remedy)};
 }
 
 // Adds `pause` to the sorted `list`, or removes the one with its key.
@@ -80,6 +87,9 @@ struct Unblocker {
     if (body.action == UnblockCommand::Action::dead_letter) {
       out.needs_message = !body.message || body.message->pid != out.pid || body.message->offset != out.offset;
       if (out.needs_message) return out;
+      if (!body.message->id && !cursor->on_redriven() && out.offset < partition.txns_start)
+        return RequestError{ErrorCode::conflict,
+                            "the message has left the log; repeat the request, or skip it"};
       add_dead_letter();
     }
     advance_cursor(*cursor, out.offset);
@@ -102,7 +112,8 @@ struct Unblocker {
 
   std::optional<RequestError> find_head() {
     const bool redriven = cursor->on_redriven();
-    const std::int64_t first = std::max(cursor->committed + 1, redriven ? 0 : partition.log_start);
+    const std::int64_t first =
+        std::max(cursor->committed + 1, redriven ? 0 : store::first_readable(queue, partition));
     if (first > partition.last_offset)
       return RequestError{ErrorCode::conflict,
                           fmt::format("consumer group {} has no unacknowledged message in partition {}",
@@ -129,7 +140,9 @@ struct Unblocker {
       row.error += ": " + failure->error;
     row.retry_count = cursor->batch_retry_count + expired_leases(*cursor, out.offset, cycle.now);
     row.failed_at = cycle.now;
-    row.in_log = true;
+    row.in_log = !body.message->id;
+    row.message_id = body.message->id;
+    if (!row.in_log) row.payload = body.message->payload;
     out.dlq_id = derived_uuid(command.request_id, "dead letter", 0);
     cycle.emit(DlqInsert{*out.dlq_id, queue.tenant, queue.name, std::move(row)});
   }
@@ -224,7 +237,10 @@ RequestResult<PauseOutcome> plan(Cycle& cycle, const Command& command, const Pau
   store::QueueRow row = *found->queue->row;
   Pauses& pauses = row.pauses;
   if (body.group) {
-    if (!pauses.of_group(*body.group) && !cycle.view.find_group(found->queue->id, *body.group))
+    const store::Group* group = cycle.view.find_group(found->queue->id, *body.group);
+    if (body.paused && group != nullptr && group->commits_offsets())
+      return reads_by_offset(*body.group, "pause or stop its consumers");
+    if (!pauses.of_group(*body.group) && group == nullptr)
       return RequestError{ErrorCode::not_found,
                           fmt::format("queue {} has no consumer group {}", body.queue, *body.group)};
     set_pause(pauses.groups, &store::GroupPause::group, {*body.group, cycle.now}, body.paused);
@@ -256,6 +272,7 @@ RequestResult<UnblockOutcome> plan(Cycle& cycle, const Command& command, const U
     return RequestError{ErrorCode::not_found,
                         fmt::format("consumer group {} does not read partition {} of queue {}", body.group,
                                     body.partition, body.queue)};
+  if (group->commits_offsets()) return reads_by_offset(body.group, "stop its consumers, and seek");
   return Unblocker{cycle, command, body, *found->queue, *group, {*found->pid}}.run();
 }
 
@@ -265,12 +282,26 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
   const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
   if (!found && first_step) return found.error();
   if (!found || found->pid >= Pid{out.pid_end}) return out;  // it was deleted between two steps
+  store::QueueRow options = *found->queue->row;
+  if (found->pid && is_numbered_partition(cycle.view, *found->queue, *found->pid))
+    return RequestError{ErrorCode::conflict,
+                        "Kafka consumers would miss records if the offsets of this partition restarted; "
+                        "erase it, delete its records, or purge the queue"};
+  if (found->pid && options.read_beyond_retention)
+    return RequestError{
+        ErrorCode::conflict,
+        "the offsets of a queue with readBeyondRetention never restart; erase the partition instead"};
   if (!body.force)
     if (auto error = check_mirrored(cycle, *found)) return *error;
   if (found->pid)
     delete_partition(cycle, command, *found, out);
   else
     purge_queue(cycle, *found->queue, out);
+  if (options.read_beyond_retention) {
+    options.removed_before = std::max(cycle.now, cycle.view.counters(found->queue->id).last_push_us);
+    if (first_step) options.purged_before = cycle.view.counters(found->queue->id).last_push_us + 1;
+    if (first_step || out.done) cycle.emit(QueueUpsert{command.tenant, body.queue, std::move(options)});
+  }
   return out;
 }
 

@@ -37,9 +37,13 @@ struct UnblockCommand {
   enum class Action : std::uint8_t { release, skip, dead_letter };
   // What a dead letter needs from the log. The broker reads it when the outcome asks for it.
   struct Message {
+    static constexpr std::size_t kOriginalFields = 3;
     Pid pid;
     std::int64_t offset = 0;
     std::string transaction_id;
+    // The copy of a message from the lake.
+    std::optional<Uuid> id = {};
+    Bytes payload = {};
   };
 
   std::string queue, partition, group;
@@ -52,12 +56,13 @@ struct UnblockCommand {
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const {
-    return 3 * kCommandBytes + error.size() + (message ? message->transaction_id.size() : 0);
+    return 3 * kCommandBytes + error.size() +
+           (message ? message->transaction_id.size() + message->payload.size() : 0);
   }
   bool grows() const { return false; }
 };
 BOOST_DESCRIBE_ENUM(UnblockCommand::Action, release, skip, dead_letter)
-BOOST_DESCRIBE_STRUCT(UnblockCommand::Message, (), (pid, offset, transaction_id))
+BOOST_DESCRIBE_STRUCT(UnblockCommand::Message, (), (pid, offset, transaction_id, id, payload))
 BOOST_DESCRIBE_STRUCT(UnblockCommand, (),
                       (queue, partition, group, action, offset, lease_id, error, message, cold))
 

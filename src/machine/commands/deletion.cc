@@ -5,6 +5,7 @@
 #include "machine/model/tenant_rows.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
+#include "machine/plan/producers.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -35,7 +36,9 @@ class PurgeStep {
   // registrations of sinks would make a deleted queue leave tombstones.
   TenantPurgeOutcome run() {
     out_.found = tenant_has_rows(cycle_.view, tenant());
-    if (delete_timers() || delete_kv() || delete_declarations() || delete_queue()) return out_;
+    if (delete_timers() || delete_kv() || delete_declarations() || delete_producers() || delete_erasures() ||
+        delete_queue())
+      return out_;
     // Garbage rows name no tenant, so all of them have to go.
     if (plan(cycle_, command_, GarbageCommand{}).more) return out_;
     for (const store::QuotaKind kind : kQuotaKinds)
@@ -76,6 +79,28 @@ class PurgeStep {
         Keyspace::eph_config, kDeleteChunkRowsMax, store::parse_eph_config_key,
         [this](const store::QueueKey& name) { cycle_.emit(EphemeralConfigDelete{name.tenant, name.queue}); });
   }
+  // A transaction may have many staged rows, so each open one ends the step.
+  bool delete_producers() {
+    bool staged = false;
+    const auto delete_transactor = [&](const store::TransactorKey& key) {
+      if (staged) return;
+      const Bytes row =
+          cycle_.view.get(Keyspace::transactors, store::transactor_key(key.tenant, key.transactional_id))
+              .value();
+      staged = must(store::TransactorRow::decode(row)).staged.rows > 0;
+      cycle_.emit(TransactorSet{key, std::nullopt});
+    };
+    return remove_first(Keyspace::transactors, kStep, store::parse_transactor_key, delete_transactor) ||
+           remove_first(
+               Keyspace::sequences, kStep, store::parse_sequence_key,
+               [this](const store::SequenceKey& key) { cycle_.emit(SequenceSet{key, std::nullopt}); });
+  }
+
+  bool delete_erasures() {
+    return remove_first(Keyspace::erasures, kDeleteChunkRowsMax, store::parse_erasure_key,
+                        [this](const store::ErasureKey& key) { cycle_.emit(ErasureSet{key, std::nullopt}); });
+  }
+
   bool delete_queue() {
     return remove_first(Keyspace::queues, 1, store::parse_queue_key, [this](const store::QueueKey& name) {
       // A step of a queue's deletion takes no more than these.
@@ -173,6 +198,7 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
 }
 
 GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
+  bool more = expire_producers(cycle);
   DeleteChunk chunk;
   chunk.limit = kDeleteChunkRowsMax;
   cycle.view.scan(Keyspace::garbage, {}, {}, [&](BytesView key, BytesView) {
@@ -181,9 +207,8 @@ GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
     chunk.pids.push_back(*pid);
     return chunk.pids.size() < kChunkPids;
   });
-  if (chunk.pids.empty()) return {};
+  if (chunk.pids.empty()) return {more};
   cycle.emit(std::move(chunk));
-  bool more = false;
   cycle.view.scan(Keyspace::garbage, {}, {}, [&](BytesView, BytesView) {
     more = true;
     return false;

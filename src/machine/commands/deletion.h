@@ -52,7 +52,7 @@ struct GroupDeleteOutcome {
 };
 BOOST_DESCRIBE_STRUCT(GroupDeleteOutcome, (), (registration_deleted, cursors, resume_from))
 
-// Deletes up to kDeleteChunkRowsMax rows left by deleted partitions.
+// Deletes up to kDeleteChunkRowsMax rows left by deleted partitions, and expires Kafka producers.
 struct GarbageCommand {
   static constexpr std::size_t kCommandId = 10;
   using Outcome = struct GarbageOutcome;

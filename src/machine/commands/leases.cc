@@ -71,6 +71,7 @@ RenewOutcome plan(Cycle& cycle, const Command& command, const RenewCommand& rene
   if (!lease) return out;
   for (auto claim = cycle.view.next_claim(*lease, {}); claim;
        claim = cycle.view.next_claim(*lease, Pid{claim->pid.value + 1})) {
+    if (!renew.pids.empty() && !std::ranges::binary_search(renew.pids, claim->pid)) continue;
     const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, claim->pid);
     auto cursor = cycle.view.cursor(claim->pid, claim->group);
     if (queue == nullptr || !lease_live(cursor.value(), cycle.now)) continue;

@@ -42,15 +42,19 @@ BOOST_DESCRIBE_STRUCT(ReleaseOutcome, (), (lost))
 struct RenewCommand {
   static constexpr std::size_t kCommandId = 19;
   using Outcome = struct RenewOutcome;
+  static constexpr std::size_t kOriginalFields = 2;
   static constexpr std::uint64_t kPartitionsMax = 64;  // per lease id
   std::string lease_id;                                // as sent
   std::int64_t seconds = 60;                           // 1..2^31-1
+  std::vector<Pid> pids = {};                          // if not empty, only in these partitions; sorted
 
   void check(CommandRules& rules) const { rules.within("seconds", seconds, 1, INT32_MAX); }
-  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kPartitionsMax); }
+  std::uint64_t estimated_bytes() const {
+    return kCommandBytes * (1 + (pids.empty() ? kPartitionsMax : pids.size()));
+  }
   bool grows() const { return false; }
 };
-BOOST_DESCRIBE_STRUCT(RenewCommand, (), (lease_id, seconds))
+BOOST_DESCRIBE_STRUCT(RenewCommand, (), (lease_id, seconds, pids))
 
 struct RenewOutcome {
   static constexpr std::size_t kOutcomeId = 18;

@@ -63,7 +63,8 @@ std::size_t concurrent_pops(Cycle& cycle, const PopTarget& target) {
 void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, PopOutcome& out) {
   const PopCommand& command = target.pop;
   out.batch = std::max<std::uint32_t>(command.batch, 1);
-  out.partitions_max = std::clamp<std::uint32_t>(command.partitions_max, 1, kPartitionsMax);
+  out.partitions_max = std::clamp<std::uint32_t>(
+      command.partitions_max, 1, command.share ? PopCommand::kSharePartitionsMax : kPartitionsMax);
   if (command.partition) out.partitions_max = 1;
   if (command.partition || command.labels || target.conflation) return;
   if (command.autopilot_batch)
@@ -109,7 +110,7 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
   const auto names = labelled_queues(cycle, command.tenant, *pop.labels, from);
   for (const std::string& name : names) {
     PopTarget target{command.tenant, pop, name};
-    prepare_target(cycle, target, out);
+    if (prepare_target(cycle, target, out).has_value()) continue;
     PopContext context{cycle, target, out, budget};
     if (context.full()) continue;
     GroupHint& hint = cycle.hints.of(target.group_id());
@@ -131,8 +132,7 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
 PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop) {
   PopTarget target{command.tenant, pop, pop.queue};
   PopOutcome out;
-  prepare_target(cycle, target, out);
-  if (!out.cold_reads.empty()) return out;
+  if (cycle.reject(prepare_target(cycle, target, out)) || !out.cold_reads.empty()) return out;
   GroupHint& hint = cycle.hints.of(target.group_id());
   choose_dimensions(cycle, target, hint, out);
   if (!target.queue) return out;

@@ -46,12 +46,10 @@ struct Target {
   std::optional<store::Partition> partition = {};
 };
 
-std::uint16_t bucket_of(std::string_view tenant, const PushBatch& batch) {
+std::uint16_t bucket_of(std::string_view tenant, std::string_view queue, std::string_view partition) {
   constexpr std::string_view kSeparator = "\x1F";
   fmt::memory_buffer name;  // valid names fit without an allocation
-  for (const std::string_view part :
-       {tenant, kSeparator, batch.queue.view(), kSeparator, batch.partition.view()})
-    name.append(part);
+  for (const std::string_view part : {tenant, kSeparator, queue, kSeparator, partition}) name.append(part);
   return static_cast<std::uint16_t>(xxh3_64(BytesView(name.data(), name.size())) % kBuckets);
 }
 
@@ -148,18 +146,23 @@ void create_missing(Cycle& cycle, Target& target) {
   target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
 }
 
+// Returns an append at the end of the partition, without its messages.
+Append next_append_of(const Cycle& cycle, Pid pid, const store::Partition& partition, std::size_t count) {
+  Append append;
+  append.pid = pid;
+  append.base_offset = static_cast<std::uint64_t>(partition.last_offset + 1);
+  append.count = static_cast<std::uint32_t>(count);
+  append.created_at = std::max({cycle.now, partition.created_at, partition.last_created_at + 1});
+  return append;
+}
+
 void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcome& out) {
   create_missing(cycle, target);
-  Append append;
-  append.pid = *target.pid;
-  append.bucket = bucket_of(target.command.tenant, target.batch);
-  append.base_offset = static_cast<std::uint64_t>(target.partition->last_offset + 1);
-  append.count = static_cast<std::uint32_t>(kept);
-  append.created_at =
-      std::max({cycle.now, target.partition->created_at, target.partition->last_created_at + 1});
+  Append append = next_append_of(cycle, *target.pid, *target.partition, kept);
+  append.bucket = bucket_of(target.command.tenant, target.batch.queue, target.batch.partition);
   if (const PushBatch& batch = target.batch; kept == batch.items()) {
     append.hashes = batch.hashes;
-    append.payload = batch.stored ? *batch.stored : raw_payload(batch.frames);
+    append.payload = stored_payload(batch);
   } else {
     copy_queued_items(batch, out, append);
   }
@@ -226,6 +229,32 @@ Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queu
   return create_partition(cycle, command, destination);
 }
 
+StoredPayload stored_payload(const PushBatch& batch) {
+  return batch.stored ? *batch.stored : raw_payload(batch.frames);
+}
+
+std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store::Queue& queue,
+                              NewMessages messages) {
+  auto pid = cycle.view.find_partition(queue.id, messages.partition);
+  if (!pid) pid = create_partition(cycle, command, {queue.name, messages.partition, cycle.log.next_pid});
+  const store::Partition partition = cycle.view.partition(*pid).value();
+  Append append = next_append_of(cycle, *pid, partition, messages.hashes.size() / kHashBytes);
+  append.bucket = bucket_of(queue.tenant, queue.name, messages.partition);
+  append.hashes = std::move(messages.hashes);
+  append.payload_bytes = messages.payload.raw_bytes;
+  append.payload = std::move(messages.payload);
+  append.queue_id = queue.hash;
+  cycle.emit(std::move(append));
+  return partition.last_offset + 1;
+}
+
+RequestError plaintext_error(std::string_view queue) {
+  return {ErrorCode::encryption_required,
+          fmt::format(
+              "queue {} is encrypted, and the payloads are not: the node has no encryption key, or it failed",
+              queue)};
+}
+
 RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const PushCommand& push) {
   PushQueue queue;
   std::string_view resolved;
@@ -237,11 +266,7 @@ RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const Push
   };
   // Reject the whole push rather than store plaintext in an encrypted queue.
   for (const PushBatch& batch : push.batches) {
-    if (!batch.encrypted && resolve(batch).encrypted)
-      return RequestError{
-          ErrorCode::encryption_required,
-          "queue " + batch.queue.str() +
-              " is encrypted, and the payloads are not: the node has no encryption key, or it failed"};
+    if (!batch.encrypted && resolve(batch).encrypted) return plaintext_error(batch.queue);
   }
   PushOutcome out;
   out.batches.resize(push.batches.size());

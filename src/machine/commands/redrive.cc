@@ -135,7 +135,9 @@ std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_vie
 
 bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter) {
   if (dead_letter.offset < 0 || !store::cursor_of(view, dead_letter.pid, dead_letter.group)) return false;
-  return dead_letter.in_log || dead_letter.offset >= view.partition(dead_letter.pid).value().txns_start;
+  if (dead_letter.in_log) return true;
+  const store::Partition partition = view.partition(dead_letter.pid).value();
+  return dead_letter.offset >= std::min(partition.txns_start, store::first_readable(view, partition));
 }
 
 void RedriveStartCommand::check(CommandRules& rules) const {

@@ -49,11 +49,12 @@ RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const Seek
     const auto partition = cycle.view.partition(pid);
     INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, seek.queue);
     std::int64_t committed = partition->last_offset;
+    const std::int64_t oldest = store::first_readable(cycle.view, *partition);
     if (seek.offset) {
-      if (*seek.offset < partition->log_start || *seek.offset > committed + 1)
+      if (*seek.offset < oldest || *seek.offset > committed + 1)
         return RequestError{ErrorCode::bad_request,
                             fmt::format("offset is {}, outside {} (the oldest message) to {} (the end)",
-                                        *seek.offset, partition->log_start, committed + 1)};
+                                        *seek.offset, oldest, committed + 1)};
       committed = *seek.offset - 1;
     } else if (seek.since_us) {
       ColdRead cold_read;

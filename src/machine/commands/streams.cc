@@ -125,13 +125,13 @@ void StreamsCyclePlanner::state() {
   }
 }
 
-StreamsClaimOutcome::Status claim_status(const store::Partition& partition,
+StreamsClaimOutcome::Status claim_status(const View& view, const store::Partition& partition,
                                          const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
   using Status = StreamsClaimOutcome::Status;
   if (cursor && lease_live(*cursor, now_us)) return Status::busy;
   if (cursor && cursor->redrive) return Status::backlog;
   const std::int64_t next = cursor ? cursor->committed + 1 : 0;
-  if (std::max(next, partition.log_start) <= partition.last_offset) return Status::backlog;
+  if (std::max(next, store::first_readable(view, partition)) <= partition.last_offset) return Status::backlog;
   return cursor ? Status::claimed : Status::missing;
 }
 
@@ -196,7 +196,7 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
     if (queue == nullptr || queue->name != query.source) continue;
     result.name = cycle.view.partition_name(pid);
     auto cursor = store::cursor_of(cycle.view, pid, group);
-    result.status = claim_status(cycle.view.partition(pid).value(), cursor, cycle.now);
+    result.status = claim_status(cycle.view, cycle.view.partition(pid).value(), cursor, cycle.now);
     if (queue->row && (queue->row->pauses.stops(group.view()) || queue->row->pauses.stops(pid)))
       result.status = StreamsClaimOutcome::Status::busy;
     if (result.status != StreamsClaimOutcome::Status::claimed) continue;

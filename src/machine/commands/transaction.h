@@ -12,13 +12,28 @@ namespace queen::machine {
 
 // Sets or deletes a group's cursor in a partition.
 struct Position {
+  static constexpr std::size_t kOriginalFields = 6;
   std::string queue, partition, group;
   std::optional<std::int64_t>
       offset;  // next offset to read, >= 0, possibly past the end; nullopt deletes the cursor
   std::string metadata;
   Subscription subscription;  // used if the group is not registered yet
+  // It is an offset of a Kafka consumer group. Codes: conflict, if the group pops from the queue.
+  bool kafka = false;
 };
-BOOST_DESCRIBE_STRUCT(Position, (), (queue, partition, group, offset, metadata, subscription))
+BOOST_DESCRIBE_STRUCT(Position, (), (queue, partition, group, offset, metadata, subscription, kafka))
+
+// A negative offset deletes the cursor. Partitions without an offset count as unread, for lag and retention.
+inline Position kafka_position(std::string_view topic, std::int32_t partition, std::string_view group,
+                               std::int64_t offset, std::string_view metadata) {
+  return {.queue = std::string(topic),
+          .partition = std::to_string(partition),
+          .group = std::string(group),
+          .offset = offset < 0 ? std::nullopt : std::optional(offset),
+          .metadata = std::string(metadata),
+          .subscription = {Subscription::Mode::all},
+          .kafka = true};
+}
 
 // Operations that commit atomically in one entry.
 struct TransactionCommand {

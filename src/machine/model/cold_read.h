@@ -1,6 +1,7 @@
 // Cold reads. An append is cold if its row was evicted from memory while it is still in the log; a
 // partition's cold range is [txns_start, rows_start). The planner does no I/O, so it returns a ColdRead when
 // it needs a cold append. The caller reads the log and resubmits the command with the results in ColdData.
+// In a queue that is read beyond retention, all offsets below log_start are cold too, and come from the lake.
 #pragma once
 
 #include <algorithm>
@@ -68,6 +69,24 @@ struct ColdData {
              return range.pid == pid && range.from <= from && to <= range.to;
            });
   }
+  // For a pop: the lake has nothing to deliver below `offset`.
+  void set_history_start(Pid pid, std::int64_t offset) {
+    starts.push_back({{ColdRead::Kind::appends, pid}, offset, 0});
+  }
+  std::int64_t history_start(Pid pid) const {
+    std::int64_t offset = 0;
+    for (const ColdStart& start : starts)
+      if (start.cold_read.kind == ColdRead::Kind::appends && start.cold_read.pid == pid)
+        offset = std::max(offset, start.offset);
+    return offset;
+  }
+  // For a pop: the read of the partition's history has failed.
+  void set_unreadable(Pid pid) { covered.push_back({pid, 0, -1}); }
+  bool unreadable(Pid pid) const {
+    return std::ranges::any_of(covered,
+                               [pid](const Range& range) { return range.pid == pid && range.to < 0; });
+  }
+
   // Returns the partition's first append that ends at or after `offset`. If there is none, returns end() or
   // an append of a later partition.
   std::map<Key, ColdAppend>::const_iterator at(Pid pid, std::int64_t offset) const {

@@ -10,15 +10,18 @@
 #include "machine/commands/controls.h"
 #include "machine/commands/dead_letters.h"
 #include "machine/commands/deletion.h"
+#include "machine/commands/erasure.h"
 #include "machine/commands/kv.h"
 #include "machine/commands/leases.h"
 #include "machine/commands/pop.h"
+#include "machine/commands/produce.h"
 #include "machine/commands/push.h"
 #include "machine/commands/redrive.h"
 #include "machine/commands/retention.h"
 #include "machine/commands/seek.h"
 #include "machine/commands/streams.h"
 #include "machine/commands/timers.h"
+#include "machine/commands/topics.h"
 #include "machine/commands/traces.h"
 #include "machine/commands/transaction.h"
 #include "machine/model/evicted_ids.h"
@@ -26,10 +29,11 @@
 namespace queen::machine {
 namespace detail {
 
-using AllCommands = boost::mp11::mp_append<AckFamily, AdminFamily, ConfigureFamily, ControlFamily,
-                                           DeadLetterFamily, DeletionFamily, KvFamily, LeaseFamily, PopFamily,
-                                           PushFamily, RedriveFamily, RetentionFamily, SeekFamily,
-                                           StreamsFamily, TimerFamily, TraceFamily, TransactionFamily>;
+using AllCommands =
+    boost::mp11::mp_append<AckFamily, AdminFamily, ConfigureFamily, ControlFamily, DeadLetterFamily,
+                           DeletionFamily, ErasureFamily, KvFamily, LeaseFamily, PopFamily, ProduceFamily,
+                           PushFamily, RedriveFamily, RetentionFamily, SeekFamily, StreamsFamily, TimerFamily,
+                           TopicFamily, TraceFamily, TransactionFamily>;
 
 template <class Body>
 using OutcomeOf = typename Body::Outcome;
@@ -72,6 +76,9 @@ struct Command {
   // Set if another node forwarded the command. If it has effects, its outcome is then recorded in the entry.
   std::optional<Origin> origin = std::nullopt;
   IdAnswers evicted_ids = {};  // answers to Outcome::id_lookups; never sent to another node
+  // If it is not 0, the command rests on what this node knows as the leader of that term. It is never
+  // forwarded, and fails with not_leader in any other term.
+  std::uint64_t leader_term = 0;
 
   // See CommandBody.
   bool grows() const;

@@ -36,6 +36,8 @@ BOOST_DESCRIBE_STRUCT(GarbageAdd, (), (queue_uuid, deleted_at, pids))
 BOOST_DESCRIBE_STRUCT(DeleteChunk, (), (limit, pids))
 BOOST_DESCRIBE_STRUCT(TraceAppend, (), (tenant, pid, transaction_id, row))
 BOOST_DESCRIBE_STRUCT(TraceExpire, (), (cutoff, limit))
+BOOST_DESCRIBE_STRUCT(TraceDelete, (), (key))
+BOOST_DESCRIBE_STRUCT(ErasureSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(TimerUpsert, (), (tenant, queue, key, row))
 BOOST_DESCRIBE_STRUCT(TimerDelete, (), (tenant, queue, key))
 BOOST_DESCRIBE_STRUCT(TimerBackoff, (), (tenant, queue, key, visible_at, attempts, last_error, updated_at))
@@ -46,6 +48,10 @@ BOOST_DESCRIBE_STRUCT(FlagSet, (), (name, value))
 BOOST_DESCRIBE_STRUCT(QuotaSet, (), (kind, tenant, row))
 BOOST_DESCRIBE_STRUCT(EphemeralConfigSet, (), (tenant, queue, row))
 BOOST_DESCRIBE_STRUCT(EphemeralConfigDelete, (), (tenant, queue))
+BOOST_DESCRIBE_STRUCT(TopicSet, (), (tenant, queue, row))
+BOOST_DESCRIBE_STRUCT(SequenceSet, (), (key, row))
+BOOST_DESCRIBE_STRUCT(TransactorSet, (), (key, row))
+BOOST_DESCRIBE_STRUCT(StagedInsert, (), (key, row))
 BOOST_DESCRIBE_STRUCT(MembershipSet, (), (membership, data_version))
 BOOST_DESCRIBE_STRUCT(TenantPurge, (), (tenant, limit))
 
@@ -127,6 +133,7 @@ static_assert(std::ranges::all_of(kKinds,
 std::uint16_t version_of(const Effect& effect) {
   if (const auto* cursor = std::get_if<CursorSet>(&effect)) return cursor->row.version();
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) return queue->row.version();
+  if (const auto* group = std::get_if<GroupUpsert>(&effect)) return group->row.version();
   if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
   return std::holds_alternative<Watermark>(effect) ? 2 : 1;
 }

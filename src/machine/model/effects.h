@@ -16,18 +16,13 @@
 #include "base/ids.h"
 #include "base/result.h"
 #include "base/shared_bytes.h"
+#include "machine/model/data_version.h"
+#include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/schema/topic_rows.h"
 
 namespace queen::machine {
-
-// The data version says which effects, rows and messages may be in use (docs/formats/entry.md). This build
-// opens data from kDataVersionMin to kDataVersion. A cluster uses the highest version that all members read.
-inline constexpr std::uint32_t kDataVersionMin = 9, kDataVersion = 11;
-// From this data version on, a dead letter refers to its message in the log instead of holding a copy.
-inline constexpr std::uint32_t kDeadLetterInLogVersion = 10;
-// This one added full messages, backoff, pauses and the other controls, and redrive.
-inline constexpr std::uint32_t kControlsVersion = 11;
 
 struct EffectKind {
   std::uint16_t id = 0;  // never changes and is never reused
@@ -49,7 +44,7 @@ struct Noop {
   static constexpr EffectKind kKind{0, {1}};
 };
 struct QueueUpsert {
-  static constexpr EffectKind kKind{1, {1, 3, 5, kControlsVersion}};
+  static constexpr EffectKind kKind{1, {1, 3, 5, kControlsVersion, kLakeLifecycleVersion}};
   std::string tenant, queue;
   store::QueueRow row;
 };
@@ -60,7 +55,7 @@ struct QueueDelete {
   std::string tenant, queue;
 };
 struct GroupUpsert {
-  static constexpr EffectKind kKind{3, {1}};
+  static constexpr EffectKind kKind{3, {1, kKafkaVersion}};
   std::string tenant, queue, group;
   store::GroupRow row;
 };
@@ -196,6 +191,16 @@ struct TraceExpire {
   std::int64_t cutoff = 0;
   std::uint32_t limit = 0;
 };
+struct TraceDelete {
+  static constexpr EffectKind kKind{43, {kLakeLifecycleVersion}};
+  store::TraceKey key;
+};
+// Without a row the erasure is deleted.
+struct ErasureSet {
+  static constexpr EffectKind kKind{44, {kLakeLifecycleVersion}};
+  store::ErasureKey key;
+  std::optional<store::ErasureRow> row;
+};
 struct TimerUpsert {
   static constexpr EffectKind kKind{15, {4}};
   std::string tenant, queue, key;
@@ -271,12 +276,40 @@ struct TenantPurge {
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
 };
 
+// Ignored if the queue does not exist. QueueDelete removes the row.
+struct TopicSet {
+  static constexpr EffectKind kKind{50, {kKafkaVersion}};
+  std::string tenant, queue;
+  store::TopicRow row;
+};
+
+// Without a row it is deleted.
+struct SequenceSet {
+  static constexpr EffectKind kKind{51, {kKafkaVersion}};
+  store::SequenceKey key;
+  std::optional<store::SequenceRow> row;
+};
+
+// Without a row it is deleted. Unless the row is open, what the former one had staged is deleted too.
+struct TransactorSet {
+  static constexpr EffectKind kKind{52, {kKafkaVersion}};
+  store::TransactorKey key;
+  std::optional<store::TransactorRow> row;
+};
+
+struct StagedInsert {
+  static constexpr EffectKind kKind{53, {kKafkaVersion}};
+  store::StagedKey key;
+  store::StagedRow row;
+};
+
 using Effect = std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate,
                             PartitionDelete, Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark,
                             KvPut, KvDelete, GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert,
                             TimerDelete, TimerBackoff, StreamsQueryUpsert, StreamsStatePut,
                             StreamsStateDelete, FlagSet, QuotaSet, EphemeralConfigSet, EphemeralConfigDelete,
-                            MembershipSet, TenantPurge, RedriveSet, RedrivenInsert, RedrivenDelete>;
+                            MembershipSet, TenantPurge, RedriveSet, RedrivenInsert, RedrivenDelete, TopicSet,
+                            SequenceSet, TransactorSet, StagedInsert, TraceDelete, ErasureSet>;
 
 // Returns the id of the effect's kind.
 std::uint16_t kind_of(const Effect& effect);

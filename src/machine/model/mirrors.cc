@@ -30,13 +30,41 @@ std::set<std::string> sinks_mirroring(const store::View& view, std::string_view 
   return sinks;
 }
 
-std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::string_view tenant,
-                                               std::string_view queue, std::string_view sink,
-                                               std::int64_t now_us) {
+std::optional<store::KvRow> commit_pointer(const store::View& view, std::string_view tenant,
+                                           std::string_view queue, std::string_view sink) {
   const std::string name = sink_document_key(sink, queue, "committed");
   const auto bytes = view.get(store::Keyspace::kv, store::kv_key(tenant, kSinkNamespace, name));
   if (!bytes) return std::nullopt;
-  const auto pointer = store::KvRow::decode(*bytes);
+  auto pointer = store::KvRow::decode(*bytes);
+  return pointer ? std::optional(*std::move(pointer)) : std::nullopt;
+}
+
+std::set<std::string> sinks_with_lake(const store::View& view, std::string_view tenant,
+                                      std::string_view queue) {
+  constexpr int kSinksExaminedMax = 1024;
+  std::set<std::string> sinks = sinks_mirroring(view, tenant, queue);
+  const Bytes prefix = store::kv_prefix(tenant, kSinkNamespace) + "s3:";
+  Bytes from;
+  for (int i = 0; i < kSinksExaminedMax; ++i) {
+    std::optional<std::string> sink;
+    view.scan(store::Keyspace::kv, prefix, from, [&](BytesView key, BytesView) {
+      key.remove_prefix(prefix.size());
+      sink = key.substr(0, key.find(':'));
+      return false;
+    });
+    if (!sink) break;
+    if (view.find(store::Keyspace::kv,
+                  store::kv_key(tenant, kSinkNamespace, sink_document_key(*sink, queue, "committed"))))
+      sinks.insert(*sink);
+    from = prefix + *sink + ";";  // follows all of its keys
+  }
+  return sinks;
+}
+
+std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::string_view tenant,
+                                               std::string_view queue, std::string_view sink,
+                                               std::int64_t now_us) {
+  const auto pointer = commit_pointer(view, tenant, queue, sink);
   if (!pointer || !pointer->live_at(now_us)) return std::nullopt;
   simdjson::dom::parser parser;
   std::string_view text;

@@ -13,10 +13,18 @@ namespace queen::machine {
 std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
                                       std::string_view queue);
 
+// Returns the row of the sink's commit pointer for the queue, which may have expired.
+std::optional<store::KvRow> commit_pointer(const store::View& view, std::string_view tenant,
+                                           std::string_view queue, std::string_view sink);
+
 // Returns the time, in µs, before which the sink has committed all messages of the queue. Returns nullopt if
 // its commit pointer is absent, expired or invalid.
 std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::string_view tenant,
                                                std::string_view queue, std::string_view sink,
                                                std::int64_t now_us);
+
+// Returns the sinks that mirror the queue or have a commit pointer for it, so also retired ones.
+std::set<std::string> sinks_with_lake(const store::View& view, std::string_view tenant,
+                                      std::string_view queue);
 
 }  // namespace queen::machine

@@ -4,6 +4,7 @@
 #include <boost/container/small_vector.hpp>
 
 #include "machine/model/row_lookup.h"
+#include "machine/model/topic.h"
 #include "store/typed/lookups.h"
 
 namespace queen::machine {
@@ -24,6 +25,7 @@ std::int64_t ago(std::int64_t now_us, std::int64_t seconds) {
 // Returns the timestamp from which the sink hold protects messages from retention.
 std::int64_t hold_floor(const store::QueueRow& queue, std::int64_t now_us,
                         std::optional<std::int64_t> sink_end) {
+  if (queue.read_beyond_retention) return sink_end.value_or(Cutoffs::kNever);
   const std::int64_t seconds = queue.retention_sink_hold_max_seconds == 0
                                    ? kHoldSecondsDefault
                                    : queue.retention_sink_hold_max_seconds;
@@ -63,6 +65,17 @@ Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
   out.txns = now_us - std::max(window * kSecondUs, txn_window_min_us);
   out.rows = std::min(out.txns, rows_needed_from(queue, now_us));
   return out;
+}
+
+std::int64_t removed_before_us(const store::QueueRow& queue, std::int64_t now_us) {
+  return std::max(queue.removed_before, cutoffs_without_hold(queue, now_us, 0).furthest());
+}
+
+void keep_history_times(store::QueueRow& row, const store::QueueRow& old, std::int64_t now_us) {
+  row.purged_before = old.purged_before;
+  row.removed_before = old.removed_before;
+  if (row.read_beyond_retention && row != old)
+    row.removed_before = old.read_beyond_retention ? removed_before_us(old, now_us) : now_us;
 }
 
 std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us) {
@@ -130,7 +143,10 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
   if (std::min({partition.log_start, partition.txns_start, partition.rows_start}) <= partition.last_offset)
     return false;
   if (count_rows(view, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), 1) > 0) return false;
-  if (const auto& queue = view.queue(partition.queue)->row; queue && queue->pauses.stops(pid)) return false;
+  if (const auto& queue = view.queue(partition.queue)->row;
+      queue && (queue->pauses.stops(pid) || queue->read_beyond_retention))
+    return false;
+  if (is_numbered_partition(view, *view.queue(partition.queue), pid)) return false;
   bool idle = true;
   view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
     idle = !cursor.redrive && cursor_idle(cursor, before);

@@ -39,6 +39,11 @@ Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optio
 Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
                              std::int64_t txn_window_min_us);
 
+// For a queue that is read beyond retention: returns a time after which no message has left the log by age.
+std::int64_t removed_before_us(const store::QueueRow& queue, std::int64_t now_us);
+// Carries that time, and that of the last purge, over to the options that replace `old`.
+void keep_history_times(store::QueueRow& row, const store::QueueRow& old, std::int64_t now_us);
+
 // Returns the timestamp from which pops need the append rows in memory, to evaluate a delay or window buffer.
 std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us);
 

@@ -59,13 +59,14 @@ std::uint64_t data_version(const View& view) {
   return must(meta_number(view, store::kMetaClusterVersion, kDataVersion));
 }
 
-std::optional<RequestError> require_data_version(const View& view, std::string_view feature) {
+std::optional<RequestError> require_data_version(const View& view, std::string_view feature,
+                                                 std::uint32_t needed) {
   const std::uint64_t version = data_version(view);
-  if (version >= kControlsVersion) return std::nullopt;
+  if (version >= needed) return std::nullopt;
   return RequestError{ErrorCode::retry,
                       fmt::format("the request needs data version {} for {}, and the cluster has {}; every "
                                   "node must be upgraded first; nothing was changed",
-                                  kControlsVersion, feature, version)};
+                                  needed, feature, version)};
 }
 
 std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix, std::size_t count_max) {
@@ -107,6 +108,21 @@ std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_
     from = std::move(next);
   }
   return found;
+}
+
+std::vector<Bytes> staged_keys_of(const View& view, std::string_view tenant,
+                                  const store::TransactorRow& row) {
+  std::vector<Bytes> keys;
+  const auto add = [&](std::string_view group) {
+    view.scan(Keyspace::staged, store::staged_prefix(tenant, group, row.producer.id), {},
+              [&](BytesView key, BytesView) {
+                keys.emplace_back(key);
+                return true;
+              });
+  };
+  add({});
+  for (const std::string& group : row.staged.groups) add(group);
+  return keys;
 }
 
 }  // namespace queen::machine::detail

@@ -15,8 +15,10 @@
 #include "base/request_error.h"
 #include "base/result.h"
 #include "base/time_units.h"
+#include "machine/model/data_version.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/schema/topic_rows.h"
 #include "store/typed/lookups.h"
 #include "store/view.h"
 
@@ -62,15 +64,19 @@ struct LogState {
 Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::uint64_t otherwise);
 // Returns the highest data version that a new entry may use.
 std::uint64_t data_version(const View& view);
-// Refuses `feature`, such as "backoff", with the code `retry` until the cluster has kControlsVersion. The
+// Refuses `feature`, such as "backoff", with the code `retry` until the cluster has version `needed`. The
 // node that receives a request must call it, because an older leader may not decode the command, or may
 // ignore a part.
-std::optional<RequestError> require_data_version(const View& view, std::string_view feature);
+std::optional<RequestError> require_data_version(const View& view, std::string_view feature,
+                                                 std::uint32_t needed = kControlsVersion);
 // Returns the number of rows with `prefix`, counting no further than `count_max`.
 std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix,
                        std::size_t count_max = SIZE_MAX);
 
 // Returns up to `limit` of the partition's keys, in key order. Costs one or two seeks per query.
 std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t limit);
+
+// Returns the keys of what the transaction has staged: its records in order, then the offsets of each group.
+std::vector<Bytes> staged_keys_of(const View& view, std::string_view tenant, const store::TransactorRow& row);
 
 }  // namespace queen::machine::detail

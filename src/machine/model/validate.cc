@@ -111,6 +111,11 @@ struct WellFormedCheck {
     return non_empty(effect.tenant, effect.queue) && !effect.row.group.empty() &&
            effect.row.offset >= (effect.row.in_log ? 0 : -1);
   }
+  bool operator()(const TraceDelete& effect) const { return !effect.key.tenant.empty(); }
+  bool operator()(const ErasureSet& effect) const {
+    return non_empty(effect.key.tenant, effect.key.queue) &&
+           (!effect.row || effect.row->stage() == effect.key.stage);
+  }
   bool operator()(const RedriveSet& effect) const { return non_empty(effect.key.tenant, effect.key.queue); }
   bool operator()(const RedrivenInsert& effect) const {
     return effect.pid.value != 0 && !effect.group.empty() && effect.offset >= 0;
@@ -149,6 +154,15 @@ struct WellFormedCheck {
   bool operator()(const EphemeralConfigSet& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const EphemeralConfigDelete& effect) const {
     return non_empty(effect.tenant, effect.queue);
+  }
+  bool operator()(const TopicSet& effect) const { return non_empty(effect.tenant, effect.queue); }
+  bool operator()(const SequenceSet& effect) const { return non_empty(effect.key.tenant, effect.key.topic); }
+  bool operator()(const TransactorSet& effect) const {
+    return non_empty(effect.key.tenant, effect.key.transactional_id);
+  }
+  bool operator()(const StagedInsert& effect) const {
+    return non_empty(effect.key.tenant, effect.row.topic) &&
+           (effect.key.group.empty() ? effect.row.offsets.empty() : effect.row.appends.empty());
   }
   bool operator()(const MembershipSet& effect) const {
     return !effect.membership.empty() && effect.data_version > 0;

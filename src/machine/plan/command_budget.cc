@@ -22,7 +22,10 @@ bool is_one_of(const auto& variant) {
 // A deletion may leave garbage rows and tombstones. Timers that cannot fire would hold up those of other
 // tenants, so timers.cc postpones them instead. The sink must commit before retention removes its messages.
 // A redrive replaces dead letters, and is how a tenant at its limit gets rid of them.
+// A Kafka transaction was charged when it was staged.
 bool is_exempt(const Command& command) {
+  if (const auto* step = std::get_if<ProducerCommand>(&command.body))
+    return step->step == ProducerCommand::Step::commit;
   if (const auto* kv = std::get_if<KvCommand>(&command.body))
     return std::ranges::all_of(kv->ops, [](const KvOp& op) { return op.ns == kSinkNamespace; });
   return is_one_of<QueueDeleteCommand, GroupDeleteCommand, GarbageCommand, TenantPurgeCommand, PurgeCommand,
@@ -33,7 +36,7 @@ bool is_exempt(const Command& command) {
 // A queue's options are among these, because they turn on retention.
 bool may_use_reserve(const Effect& effect) {
   return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, KvDelete,
-                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete>(effect);
+                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet>(effect);
 }
 
 // Only the metadata of a position can make a cursor grow by more than a lease and an error.
@@ -76,6 +79,7 @@ std::optional<RequestError> CommandBudget::reserve_dead_letter(std::size_t row_b
 }
 
 std::optional<RequestError> CommandBudget::reserve(std::int64_t bytes) {
+  if (is_one_of<ProducerCommand>(command_.body) && is_exempt(command_)) return std::nullopt;
   reserved_bytes_ += bytes;
   if (auto rejection = check_account(reserved_bytes_, bytes_max_ + bytes_max_ / 2)) return rejection;
   return check_node(reserved_bytes_);
@@ -87,8 +91,8 @@ std::optional<RequestError> CommandBudget::check(std::span<const Effect> effects
   const store::Overlay::Growth growth = overlay.growth();
   growth_bytes_ = growth.bytes;
   if (is_exempt(command_) || only_moves_cursors(command_, effects, growth)) return std::nullopt;
-  const bool consumes =
-      is_one_of<DeadLetterReplayCommand>(command_.body) || std::ranges::all_of(effects, may_use_reserve);
+  const bool consumes = is_one_of<DeadLetterReplayCommand, EraseCommand>(command_.body) ||
+                        std::ranges::all_of(effects, may_use_reserve);
   if (auto rejection = check_account(growth.bytes, bytes_max_ + (consumes ? bytes_max_ / 2 : 0)))
     return rejection;
   return check_node(growth.bytes);

@@ -36,11 +36,12 @@ class CommandBudget {
   static constexpr std::uint64_t kSearchedIdsMax = 4 << 20;
   void add_searched_ids(std::uint64_t count) { searched_ids_ += count; }
   std::uint64_t searched_ids() const { return searched_ids_; }
+  // Checks only that the node has room for `bytes` and their copies.
+  std::optional<RequestError> check_node(std::int64_t bytes) const;
 
  private:
   std::optional<RequestError> reserve(std::int64_t bytes);
   std::optional<RequestError> check_account(std::int64_t bytes, std::int64_t ceiling) const;
-  std::optional<RequestError> check_node(std::int64_t bytes) const;
 
   const Command& command_;
   const StepLimits& limits_;

@@ -85,6 +85,20 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 // Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
+// The messages of one append. `hashes` has one for each.
+struct NewMessages {
+  std::string_view partition;
+  SharedBytes hashes;
+  StoredPayload payload;
+};
+// Returns all frames of the batch, in log form if it has that.
+StoredPayload stored_payload(const PushBatch& batch);
+// Appends without looking for duplicates, and creates a missing partition. Returns the first offset.
+std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store::Queue& queue,
+                              NewMessages messages);
+// Returns the error for plaintext that is pushed to an encrypted queue.
+RequestError plaintext_error(std::string_view queue);
+
 // Returns the number of groups of a queue, which is how many ready sets a write to one of its partitions
 // updates.
 std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue);
@@ -116,6 +130,9 @@ void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitio
 std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,
                                std::uint64_t from, std::uint64_t end, std::size_t limit);
 
+// Returns why a Kafka consumer group of this name cannot have offsets in the queue.
+std::optional<RequestError> check_kafka_group(const View& view, std::string_view tenant,
+                                              std::string_view queue, std::string_view group);
 // Estimates the bytes that a position adds to an entry.
 std::uint64_t position_bytes(const Position& position);
 // `ordinal` is the position's index in the command. Returns false, emitting nothing, if the queue is missing.

@@ -133,6 +133,11 @@ std::string_view key_fields(store::Keyspace keyspace) {
       return "transactionId";
     case trace_names:
       return "traceNames";
+    case transactors:
+    case producer_expiry:
+      return "transactional.id";
+    case staged:
+      return "group.id";
     case quotas:
       return "tenant";
     default:

@@ -34,6 +34,10 @@ struct Prefetcher {
     store.prefetch(pids);
   }
 
+  void operator()(const ProduceCommand& produce) const {
+    if (!produce.batches.empty()) (*this)(produce.batches.front().push);
+  }
+
   void operator()(const PopCommand& pop) const {
     if (pop.partitions_max < 2 && !pop.autopilot_partitions) return;
     const store::Group* group = store::group_of(store, tenant, pop.queue, pop.group);

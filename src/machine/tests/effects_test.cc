@@ -74,6 +74,30 @@ TEST(EntryCodec, EncodesATenantPurgeExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_8_purge.hex"));
 }
 
+TEST(EntryCodec, EncodesKafkaRowsExactlyAsGolden) {
+  const Uuid topic = numbered_uuid(2);
+  const store::TransactorRow transactor{
+      1, {2, 3}, store::Producer{4, 5}, 6, store::TransactorState::open, {7, 8, 9, {topic}, {"g"}}};
+  Entry entry;
+  entry.effects = {
+      TopicSet{kTenant, "q", {true, 3, {{"retention.ms", "4"}}}},
+      SequenceSet{{kTenant, 1, "q", 2}, store::SequenceRow{3, topic, 4, {{5, 6, 7}}}},
+      TransactorSet{{kTenant, "t"}, transactor},
+      StagedInsert{{kTenant, "g", 1, 2}, {"q", topic, {{"p", "hashes", "frames", true, 3}}, {{4, 5, "m"}}}}};
+  entry.commands = {{numbered_uuid(1), 0, 4}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_12_kafka.hex"));
+}
+
+TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
+  const store::ErasureRow row{
+      "p", 1, 2, 3, 4, {5, 6, 7, 8, 9}, true, {store::LakeErasureState::erased, 10, 11}, 12};
+  Entry entry;
+  entry.effects = {TraceDelete{{kTenant, Pid{41}, "t", 2}},
+                   ErasureSet{{row.stage(), kTenant, "q", numbered_uuid(2)}, row}};
+  entry.commands = {{numbered_uuid(1), 0, 2}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_12_erasure.hex"));
+}
+
 TEST(EntryCodec, EncodesARedriveExactlyAsGolden) {
   const store::RedriveRow row{
       {"g", "p", "timeout", "no <n>", 1, 2, {numbered_uuid(3)}}, 4, 5, 6, 7, 8, 9, 10};

@@ -162,6 +162,10 @@ class Commands {
       if (!body.group) body.partition = maybe(partition);
       return node_.command(body);
     }
+    if (kind == 2 && *rc::gen::arbitrary<bool>())
+      return node_.command(
+          EraseCommand{name, partition,
+                       *rc::gen::element<std::optional<std::int64_t>>(std::nullopt, node_.now - kSecond)});
     if (kind == 2) return node_.command(PurgeCommand{name, maybe(partition)});
     if (kind == 3)
       return node_.command(SeekCommand{name, group(), partition, {}, 0, 0, {}, *rc::gen::inRange(0, 6)});
@@ -301,14 +305,16 @@ RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
   RC_ASSERT(digest_chain(*replica) == digest_chain(node.store));
   RC_ASSERT(replica->digest() == node.store.digest());
 
-  // Deleting all queues and expiring all traces leaves no rows.
+  // Deleting all queues and expiring all traces leaves no rows, except for those of erasures.
   for (const char* queue : {"q", "r"}) node.one<QueueDeleteOutcome>(QueueDeleteCommand{queue, 0});
   while (node.one<GarbageOutcome>(GarbageCommand{}).more) {
   }
   node.now += 1'000 * kSecond;
   while (node.one<TraceExpireOutcome>(TraceExpireCommand{1, 7}).more) {
   }
-  RC_ASSERT(rows_of(node.store).empty());
+  const std::string flag = "flags " + hex_lower(store::flag_key("erased_through"));
+  for (const std::string& row : rows_of(node.store))
+    RC_ASSERT(row.starts_with("erasures ") || row.starts_with(flag));
   for (std::uint64_t id = 1; id < node.store.next_id(); ++id)
     RC_ASSERT(!node.store.group(store::GroupId{id}));
 }

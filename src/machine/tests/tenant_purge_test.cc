@@ -33,7 +33,9 @@ std::map<Keyspace, Rows> rows_by_keyspace(const store::Store& all) {
     if (keyspace == Keyspace::meta || kind_of(keyspace) == store::TableKind::derived) continue;
     Rows& rows = out[keyspace];
     all.scan_stored(keyspace, [&](BytesView key, BytesView value) {
-      rows.emplace(key, value);
+      // These counters belong to no tenant.
+      if (key != store::flag_key("last_producer_id") && key != store::flag_key("erased_through"))
+        rows.emplace(key, value);
       return true;
     });
   }
@@ -94,6 +96,19 @@ class TenantPurgeTest : public ::testing::Test {
     node_.one<StreamsCycleOutcome>(std::move(cycle), tenant);
   }
 
+  // Leaves an open Kafka transaction.
+  void stage(const std::string& tenant) {
+    using Step = ProducerCommand::Step;
+    const auto producer =
+        node_.one<ProducerOutcome>(ProducerCommand{Step::init, "t", {}, 60'000}, tenant).producer;
+    node_.one<ProducerOutcome>(ProducerCommand{Step::begin, "t", producer}, tenant);
+    node_.one<KafkaOutcome>(TopicCommand{"q", TopicCommand::Mode::create, 1, {{"queen.partitioning", "key"}}},
+                            tenant);
+    ProduceBatch batch{"q", node_.store.find_queue(tenant, "q")->row->uuid, true, 0, producer, 0, true};
+    batch.push.batches.push_back(batch_of("q", "key", {"a"}));
+    node_.one<ProduceOutcome>(ProduceCommand{"t", {batch}}, tenant);
+  }
+
   void populate(const std::string& tenant) {
     const Pid pid = push(tenant, "q");
     consume(tenant, pid);
@@ -106,7 +121,9 @@ class TenantPurgeTest : public ::testing::Test {
     node_.one<TimersOutcome>(TimersCommand{{timer}}, tenant);
     trace(tenant, pid);
     trace(tenant, std::nullopt);
+    stage(tenant);
     stream(tenant, pid);
+    node_.one<EraseOutcome>(EraseCommand{"q", "erased"}, tenant);
     node_.one<EphemeralConfigureOutcome>(EphemeralConfigureCommand{"inbox", {}}, tenant);
     for (const store::QuotaKind kind : kQuotaKinds)
       node_.one<Nothing>(QuotaCommand{kind, tenant, store::QuotaRow{}});

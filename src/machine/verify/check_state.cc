@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <unordered_map>
 
 #include "machine/model/control_entry.h"
 #include "machine/model/effects.h"
+#include "machine/model/erasures.h"
 #include "machine/model/row_lookup.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/typed/lookups.h"
@@ -59,7 +61,9 @@ class StateCheck {
     each(Keyspace::queues, [&](BytesView key, BytesView value) { paused_partitions(key, value); });
     each(Keyspace::cursors, [&](BytesView key, BytesView value) { cursor(key, value); });
     each(Keyspace::redriven, [&](BytesView key, BytesView) { redriven(key); });
+    each(Keyspace::erasures, [&](BytesView key, BytesView value) { erasure(key, value); });
     each(Keyspace::redrives, [&](BytesView key, BytesView) { redrive(key); });
+    producers();
     append_rows();
     each(Keyspace::dlq, [&](BytesView key, BytesView value) { dead_letter(key, value); });
     each(Keyspace::dlq_by_pos, [&](BytesView key, BytesView value) { dead_letters_at(key, value); });
@@ -197,10 +201,53 @@ class StateCheck {
     expect(row && row->redrive, key, "no cursor counts it, so it will not be delivered");
   }
 
+  void erasure(BytesView key, BytesView value) {
+    const auto name = store::parse_erasure_key(key);
+    const auto row = store::ErasureRow::decode(value);
+    if (name && row)
+      expect(name->stage == row->stage() && name->partition_hash == erasure_hash(row->partition), key,
+             "its key does not match its row");
+  }
+
   void redrive(BytesView key) {
     if (const auto name = store::parse_redrive_key(key))
       expect(has(Keyspace::queues, store::queue_key(name->tenant, name->queue)), key,
              "its queue does not exist");
+  }
+
+  template <class Row>
+  void expiring_rows(Keyspace table) {
+    each(table, [&](BytesView key, BytesView value) {
+      if (const auto row = Row::decode(value))
+        expect(has(Keyspace::producer_expiry, store::producer_expiry_key(table, row->expires_at, key)), key,
+               "producer_expiry has no row for it");
+    });
+    each(Keyspace::producer_expiry, [&](BytesView key, BytesView) {
+      const auto due = store::parse_producer_expiry_key(key);
+      if (!due || due->table != table) return;
+      if (const auto row = read_row<Row>(view_, table, due->key))
+        expect(*row && (*row)->expires_at == due->expires_at, key,
+               "its row does not exist, or has a different expiry");
+    });
+  }
+
+  void producers() {
+    each(Keyspace::topics, [&](BytesView key, BytesView) {
+      expect(has(Keyspace::queues, key), key, "its queue does not exist");
+    });
+    expiring_rows<store::SequenceRow>(Keyspace::sequences);
+    expiring_rows<store::TransactorRow>(Keyspace::transactors);
+    std::set<Bytes, std::less<>> owned;
+    each(Keyspace::transactors, [&](BytesView key, BytesView value) {
+      const auto name = store::parse_transactor_key(key);
+      const auto row = store::TransactorRow::decode(value);
+      if (!name || !row) return;
+      const std::vector<Bytes> staged = staged_keys_of(view_, name->tenant, *row);
+      expect(staged.size() == row->staged.rows, key, "its number of staged rows is wrong");
+      owned.insert(staged.begin(), staged.end());
+    });
+    each(Keyspace::staged,
+         [&](BytesView key, BytesView) { expect(owned.contains(key), key, "it belongs to no transaction"); });
   }
 
   // Checks that each partition's append rows are contiguous from rows_start to last_offset.

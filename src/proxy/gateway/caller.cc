@@ -31,16 +31,15 @@ Ref<Account> account_of_host(const Context& context, std::string_view host) {
 }
 
 CallerResult caller_with_key(const Context& context, const http::Request& head, std::string_view text) {
-  Ref<ApiKey> key = context.directory().key_by_hash(auth::hash_api_key(text));
-  Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
-  if (!account) return caller_error(ErrorCode::unauthorized, "unknown or revoked API key");
+  std::optional<Caller> caller = caller_of_key(context, text);
+  if (!caller) return caller_error(ErrorCode::unauthorized, kUnknownKey);
   if (const std::string host = auth::host_name_of(head.headers.get("host")); !is_shared_host(context, host)) {
     const Ref<Account> named = account_of_host(context, host);
     if (!named) return no_cluster_for_host();
-    if (named->cluster->id != key->cluster_id)
+    if (named->cluster->id != caller->key->cluster_id)
       return caller_error(ErrorCode::forbidden, "key/cluster mismatch");
   }
-  return Caller{std::move(account), std::move(key), std::nullopt};
+  return *std::move(caller);
 }
 
 CallerResult caller_with_session(const Context& context, const http::Request& head, Session session) {
@@ -74,6 +73,13 @@ CallerResult identify_caller(const Context& context, const Sessions& sessions, c
 }
 
 }  // namespace
+
+std::optional<Caller> caller_of_key(const Context& context, std::string_view text) {
+  Ref<ApiKey> key = context.directory().key_by_hash(auth::hash_api_key(text));
+  Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
+  if (!account) return std::nullopt;
+  return Caller{std::move(account), std::move(key), std::nullopt};
+}
 
 std::optional<http::Response> check_directory_loaded(const Context& context) {
   if (context.seeded && context.directory().revision() != 0) return std::nullopt;

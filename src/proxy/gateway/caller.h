@@ -32,6 +32,10 @@ struct Caller {
 tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const Sessions& sessions,
                                                    const http::Request& head, bool retried);
 
+// Returns the holder of an API key, or nullopt with this text for the client.
+std::optional<Caller> caller_of_key(const Context& context, std::string_view text);
+inline constexpr std::string_view kUnknownKey = "unknown or revoked API key";
+
 // Returns 503 until the node has caught up with the leader once. Before that, its directory is as old as its
 // last shutdown and may hold revoked credentials.
 std::optional<http::Response> check_directory_loaded(const Context& context);

@@ -38,17 +38,6 @@ bool is_suspended(const Ref<Account>& account) {
   return !account || account->status >= AccountStatus::suspended;
 }
 
-// Counts the response's bytes until it has been written or dropped. Both destroy the callback.
-void count_until_sent(http::Response& response, const std::shared_ptr<NodeLimiter::Entry>& entry) {
-  constexpr std::int64_t kCountedBytesMin = 64 << 10;
-  const std::int64_t bytes = std::ssize(response.body);
-  if (bytes < kCountedBytesMin) return;
-  entry->unsent_bytes += bytes;
-  const std::shared_ptr<void> count(nullptr, [entry, bytes](void*) { entry->unsent_bytes -= bytes; });
-  if (!response.undelivered) response.undelivered = std::make_shared<http::Undelivered>([] {});
-  response.undelivered->run = [count, run = std::move(response.undelivered->run)]() mutable { run(); };
-}
-
 }  // namespace
 
 TenantRequest::TenantRequest(const Services& services, const auth::RouteAccess& route, Caller caller)
@@ -96,11 +85,9 @@ void TenantRequest::check_again_and_run(const http::Handler& handler, http::Requ
     deleted_queue_ = request.params.at(0);
   if (entry_->limiter.is_measured(account().limits)) return handler(std::move(request), std::move(responder));
   // `request` keeps this object alive.
-  services_.context.broker_of(tenant).admin().post(
-      [this, &handler, request = std::move(request), responder = std::move(responder)]() mutable {
-        if (!entry_->limiter.is_measured(account().limits)) services_.limiter.measure(account(), *entry_);
-        handler(std::move(request), std::move(responder));
-      });
+  start(measure(), [&handler, request = std::move(request), responder = std::move(responder)]() mutable {
+    handler(std::move(request), std::move(responder));
+  });
 }
 
 std::optional<http::Response> TenantRequest::check(const api::RequestSummary& summary) const {
@@ -120,15 +107,34 @@ void TenantRequest::finish(http::Response& response) const {
   // Requests that were admitted together all passed the check in check_head().
   const bool only_reads = permission().access == auth::Access::read_only;
   if (auto backlog = only_reads ? check_unsent() : std::nullopt) response = *std::move(backlog);
-  count_until_sent(response, entry_);
+  if (deleted_queue_ && response.status < 300) entry_->limiter.queue_deleted(*deleted_queue_);
+  const auto unsent =
+      meter({static_cast<std::int64_t>(response.items), body_bytes_, std::ssize(response.body)});
+  if (!unsent) return;
+  // Both writing and dropping the response destroy the callback.
+  if (!response.undelivered) response.undelivered = std::make_shared<http::Undelivered>([] {});
+  response.undelivered->run = [unsent, run = std::move(response.undelivered->run)]() mutable { run(); };
+}
+
+Task<void> TenantRequest::measure() const {
+  if (entry_->limiter.is_measured(account().limits)) co_return;
+  co_await resume_on(services_.context.broker_of(tenant).admin());
+  if (!entry_->limiter.is_measured(account().limits)) services_.limiter.measure(account(), *entry_);
+}
+
+std::shared_ptr<void> TenantRequest::meter(const api::Usage& usage) const {
+  constexpr std::int64_t kCountedBytesMin = 64 << 10;
   cluster_slot_.reset();
   node_slot_.reset();
-  const auto messages = static_cast<std::int64_t>(response.items);
   if (permission().operation == Operation::delivery)
-    entry_->limiter.charge_delivered(messages, account().limits, services_.context.clock.mono_us());
-  if (deleted_queue_ && response.status < 300) entry_->limiter.queue_deleted(*deleted_queue_);
+    entry_->limiter.charge_delivered(usage.messages, account().limits, services_.context.clock.mono_us());
   services_.meter.record(account().cluster->id, caller_.key ? std::string_view(caller_.key->id) : "",
-                         permission().operation, {1, messages, body_bytes_, std::ssize(response.body)});
+                         permission().operation,
+                         {1, usage.messages, usage.request_bytes, usage.response_bytes});
+  if (usage.response_bytes < kCountedBytesMin) return nullptr;
+  entry_->unsent_bytes += usage.response_bytes;
+  return {entry_.get(),
+          [entry = entry_, bytes = usage.response_bytes](void*) { entry->unsent_bytes -= bytes; }};
 }
 
 std::optional<http::Response> TenantRequest::check_feature(Feature feature) const {
@@ -243,6 +249,24 @@ http::Verdict Gateway::decide(const auth::RouteAccess& route, http::Request& hea
             count(response);
             if (audit) audit(response);
           }};
+}
+
+Task<RequestResult<api::Grant>> Gateway::admit(std::string key, auth::Permission permission) const {
+  const Context& context = services_.context;
+  std::optional<Caller> caller = caller_of_key(context, key);
+  // The key may have just been created or revoked on another node.
+  if (!caller || check_directory_fresh(context)) {
+    co_await completion<void>([&](Completer<void> done) { context.store->catch_up_then(std::move(done)); });
+    if (const auto stale = check_directory_fresh(context)) co_return api::error_of_rejection(*stale);
+    caller = caller_of_key(context, key);
+  }
+  if (!caller) co_return RequestError{ErrorCode::unauthorized, std::string(kUnknownKey)};
+  const auto request = std::make_shared<const TenantRequest>(
+      services_, auth::RouteAccess{http::Method::other, "", permission}, *caller);
+  if (const auto rejection = request->check_head()) co_return api::error_of_rejection(*rejection);
+  co_await request->measure();
+  co_return api::Grant{request, caller->actor(), std::nullopt,
+                       std::bind_front(&TenantRequest::meter, request)};
 }
 
 void Gateway::count(const http::Response& response) {

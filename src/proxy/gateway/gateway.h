@@ -1,6 +1,7 @@
 // The proxy's data plane: the broker's routes, for tenants. See docs/reference/proxy.md.
 #pragma once
 
+#include "api/grant.h"
 #include "proxy/route.h"
 
 namespace queen::proxy {
@@ -18,6 +19,11 @@ class TenantRequest final : public api::RequestPolicy {
   std::optional<http::Response> check(const api::RequestSummary& summary) const override;
   // Releases the parked slot and meters the request. Replaces the response to a read if too much is unsent.
   void finish(http::Response& response) const;
+
+  // These replace forward() and finish() for a protocol other than HTTP. measure() may end on any thread. The
+  // response counts as unsent while the result of meter() lives, which is null for a small one.
+  Task<void> measure() const;
+  std::shared_ptr<void> meter(const api::Usage& usage) const;
 
  private:
   void check_again_and_run(const http::Handler& handler, http::Request request,
@@ -52,6 +58,8 @@ class Gateway {
   http::Verdict guard(const auth::RouteAccess* route, http::Request& head, bool retried);
   // Returns the handler of the requests that guard() admits.
   static http::Handler forward_to(const http::Handler& of_broker);
+  // See api::Authenticator. The cluster is that of the key.
+  Task<RequestResult<api::Grant>> admit(std::string key, auth::Permission permission) const;
   void write_metrics(MetricsPage& out) const;
 
  private:

@@ -21,6 +21,8 @@ class IdlePass {
 
   // Implements LogCompaction::idle_pass.
   Result<IdleReport> run(std::int64_t now_us);
+  // Returns false if it must be retried. An error means that the logs are poisoned.
+  Result<bool> seal(Log& log, std::int64_t now_us);
 
  private:
   struct Removal {
@@ -32,7 +34,6 @@ class IdlePass {
   bool old_enough(const ActiveFile& file, std::int64_t now_us) const;
   bool sealable(const ActiveFile& file) const;
   bool removable(const Log& log);
-  Result<bool> seal(Log& log, std::int64_t now_us);
   bool plan_removal(Log& log);
   Status finish_removals(IdleReport& report);
   // Returns false if the removal must be retried. An error means that the logs are poisoned.
@@ -223,6 +224,18 @@ class CompactionImpl final : public LogCompaction {
   }
 
   Result<IdleReport> idle_pass(std::int64_t now_us) override { return idle_.run(now_us); }
+  void begin_purge(EntryIndex index) override { reclaimer_.begin_purge(index); }
+  Result<bool> purge_pass(std::int64_t now_us) override {
+    const auto unsealed = reclaimer_.request_seals();
+    std::uint32_t steps = 0;
+    for (auto log = unsealed.begin(); log != unsealed.end() && steps < kStepsMax && !logs_.poisoned();
+         ++log) {
+      const auto sealed = idle_.seal(**log, now_us);
+      if (!sealed) return sealed;
+      if (*sealed) ++steps;
+    }
+    return unsealed.empty() && reclaimer_.finish_purge();
+  }
   ReclaimReport reclaim_pass() override {
     const ReclaimReport report = reclaimer_.pass();
     directories_.pass();

@@ -88,6 +88,12 @@ class LogCompaction {
   // Failures are logged and retried later. Also builds at most one directory file and, every 30 s, releases
   // the pages of idle indexes.
   virtual ReclaimReport reclaim_pass() = 0;
+
+  // Starts to remove from all files the entries up to `index`, which the host has applied, and the records
+  // that are dead now, however few they are. reclaim_pass() does the work, as the recovery floor allows.
+  virtual void begin_purge(EntryIndex index) = 0;
+  // Seals the active files that the purge needs, and returns whether it is complete. Errors: as idle_pass().
+  virtual Result<bool> purge_pass(std::int64_t now_us) = 0;
 };
 
 }  // namespace queen::qlog

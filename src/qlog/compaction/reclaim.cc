@@ -184,6 +184,12 @@ double LivenessScan::dead_pct() const {
   return total == 0 ? 0 : 100.0 * static_cast<double>(total - alive) / static_cast<double>(total);
 }
 
+bool LivenessScan::has_unindexed_records() const {
+  std::uint64_t bytes = kFileHeaderBytes;
+  index_->for_each(0, index_->count(), [&](const IndexRecord& record) { bytes += record.length; });
+  return bytes < file_.bytes;
+}
+
 std::vector<IndexRecord> LivenessScan::live() const {
   std::vector<IndexRecord> records;
   for (const auto& run : alive_)
@@ -446,7 +452,8 @@ bool Reclaimer::examine(Log& log, const SealedFile& file) {
   }
   LivenessScan scan(log.id(), file, std::move(*index), state.dead_prefix);
   // Skip the full scan if the sample is below half of the threshold.
-  if (min_dead_pct() > 0 && 2 * scan.sample_dead_pct(host_, budget_) < min_dead_pct()) {
+  if (min_dead_pct() > 0 && !must_purge(log.id(), file) &&
+      2 * scan.sample_dead_pct(host_, budget_) < min_dead_pct()) {
     scan.release_pages();
     return true;
   }
@@ -473,12 +480,23 @@ void Reclaimer::decide(const LivenessScan& scan) {
   const auto log = logs_.find(scan.log());
   if (!log) return;
   if (scan.all_dead()) return mark_obsolete(*log, scan.file());
-  if (!scan.any_dead() || (min_dead_pct() > 0 && scan.dead_pct() < min_dead_pct())) {
+  const bool stays = must_purge(scan.log(), scan.file())
+                         ? !scan.any_dead() && !scan.has_unindexed_records()
+                         : !scan.any_dead() || (min_dead_pct() > 0 && scan.dead_pct() < min_dead_pct());
+  if (stays) {
+    file_states_[log->key_of(scan.file())].purged = true;
     if (!scan.any_pinned()) file_states_[log->key_of(scan.file())].live_from_us = scan.oldest_live_us();
     return;
   }
   if (may_rewrite()) return rewrite(*log, scan);
   file_states_[log->key_of(scan.file())].recheck_at_us = 0;
+}
+
+// A purge may have thousands of small files, so it copies several in a pass, at the same average rate.
+bool Reclaimer::may_rewrite() const {
+  if (copy_) return false;
+  if (!purge_.last_files.empty()) return now() + kPassUs >= rewrite_not_before_us_;
+  return report_.rewritten == 0 && now() >= rewrite_not_before_us_;
 }
 
 void Reclaimer::mark_obsolete(Log& log, const SealedFile& file) {
@@ -500,12 +518,19 @@ void Reclaimer::rewrite(Log& log, const LivenessScan& scan) {
   }
   reach_point(shared.options.crash_points, CrashPoint::compaction_copied);
   ++report_.rewritten;
-  rewrite_not_before_us_ =
-      now() + static_cast<std::int64_t>(copy->fresh.bytes) * 1'000'000 / kCopyBytesPerSecond;
+  rewrite_not_before_us_ = std::max(now(), rewrite_not_before_us_) +
+                           static_cast<std::int64_t>(copy->fresh.bytes) * 1'000'000 / kCopyBytesPerSecond;
+  // Under steady retention, this file would take the turns of those that a purge needs.
+  if (!purge_.last_files.empty())
+    file_states_[log.key_of(copy->fresh)] = {0, now() + kRecheckAfterFailureUs, std::nullopt, true};
   // Triggers a checkpoint even on an idle node.
   logs_.mark_changed(log.id());
   copy_.emplace(
       Copy{.rewrite = std::move(*copy), .checkpoints_begun = host_.checkpoints_begun(), .published = false});
+  // A copy that has every message suits every checkpoint.
+  if (scan.any_dead()) return;
+  copy_->checkpoints_begun = 0;
+  finish_copy();
 }
 
 }  // namespace queen::qlog::detail

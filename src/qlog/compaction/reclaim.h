@@ -47,6 +47,8 @@ class LivenessScan {
   bool all_dead() const { return dead_prefix_ == index_->count(); }
   // Returns the percentage of message bytes that are dead. Requires a complete scan.
   double dead_pct() const;
+  // Returns whether the file has entry parts or padding, which a rewrite leaves out.
+  bool has_unindexed_records() const;
   // Returns the live records in file order. Requires a complete scan.
   std::vector<IndexRecord> live() const;
   // Releases the index pages that the scan made resident.
@@ -112,6 +114,14 @@ class Reclaimer {
   // Implements LogCompaction::reclaim_pass.
   ReclaimReport pass();
 
+  // Implements LogCompaction::begin_purge.
+  void begin_purge(EntryIndex index);
+  // Returns the logs whose active file is part of the purge. It also asks the writer to seal them, because a
+  // busy log always has an unsynced write.
+  std::vector<std::shared_ptr<Log>> request_seals();
+  // Ends the purge and returns true, unless it still needs a sealed file.
+  bool finish_purge();
+
  private:
   struct ObsoleteFile {
     LogId log;
@@ -129,12 +139,14 @@ class Reclaimer {
     std::int64_t recheck_at_us = 0;  // monotonic
     // Set while a scan would find nothing new: until a record of the log from this time on is released.
     std::optional<std::int64_t> live_from_us;
+    bool purged = false;  // since begin_purge()
   };
 
   bool stopped() { return logs_.poisoned() || !host_.should_continue(); }
   std::int64_t now() const { return settings_.clock->mono_us(); }
   double min_dead_pct() const;
 
+  bool must_purge(LogId log, const SealedFile& file) const;
   void unlink_obsolete();
   void hide_obsolete();
   bool unlink(const ObsoleteFile& obsolete);
@@ -153,7 +165,7 @@ class Reclaimer {
   void decide(const LivenessScan& scan);
   void mark_obsolete(Log& log, const SealedFile& file);
   void rewrite(Log& log, const LivenessScan& scan);
-  bool may_rewrite() const { return !copy_ && report_.rewritten == 0 && now() >= rewrite_not_before_us_; }
+  bool may_rewrite() const;
 
   QueueLogsImpl& logs_;
   CompactionHost& host_;
@@ -167,6 +179,10 @@ class Reclaimer {
   std::unordered_map<FileKey, FileState, FileKeyHash> file_states_;
   std::int64_t rewrite_not_before_us_ = 0;
 
+  struct Purge {
+    EntryIndex index;
+    std::map<LogId, std::uint32_t> last_files;  // that had records when it began; empty if there is no purge
+  } purge_;
   // Where the next pass resumes.
   struct Walk {
     std::vector<LogId> logs;  // the logs of this round, ascending

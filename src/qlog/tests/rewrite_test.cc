@@ -30,6 +30,36 @@ TEST(Rewrite, WaitsForCheckpointBegunAfterLivenessScan) {
   EXPECT_FALSE(node.has(node.compact_of(5, 1)));
 }
 
+TEST(Purge, RemovesEntriesAndDeadRecordsBelowTheThresholdOnceTheFloorAllows) {
+  CompactionNode node;
+  node.settings.min_dead_pct = 90;
+  one_sealed_file(node, 5, 30);
+  ASSERT_TRUE(node.append(6, 2, 0, {"live"}));
+  for (const std::uint64_t log : {6U, 7U})
+    ASSERT_TRUE(
+        node.put({{.index = node.written + 1, .messages = {}, .touched = {{log}}, .note = "secret"}}));
+  node.dead_below(1, 1);
+  const auto files_with = [&](std::string_view text) {
+    return std::ranges::count_if(node.disk.files(), [&](const auto& file) {
+      return node.bytes_of(file.first).find(text) != Bytes::npos;
+    });
+  };
+  node.compaction->begin_purge({node.written});
+  for (int i = 0; i < 5; ++i, node.pass()) ASSERT_FALSE(node.compaction->purge_pass(1).value());
+  ASSERT_EQ(files_with("secret") + files_with("text 0"), 3);
+  for (int i = 0; !node.compaction->purge_pass(1).value(); ++i, node.pass()) {
+    ASSERT_LT(i, 10);
+    node.checkpoint();
+  }
+  EXPECT_EQ(files_with("secret") + files_with("text 0"), 0);
+  EXPECT_EQ(files_with("live") + files_with("text 29"), 2);
+
+  node.compaction->begin_purge({node.written});
+  EXPECT_EQ(node.pass().rewritten, 0U);
+  EXPECT_TRUE(node.compaction->purge_pass(1).value());
+  node.must_start();
+}
+
 // The copy has the original header and only message records. Recovery accepts it with or without its index.
 TEST(Rewrite, RecoveryAcceptsRewrittenFile) {
   for (const bool with_index : {true, false}) {

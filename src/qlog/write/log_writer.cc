@@ -157,6 +157,7 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
 }
 
 bool Log::must_roll() const {
+  if (roll_requested_ == active_.id && !active_.empty()) return true;
   return active_.length >= shared_.options.segment_bytes || active_.index.size() >= ActiveIndex::kRecordsMax;
 }
 

@@ -71,6 +71,7 @@ class Call {
 // The operations of ObjectStore, in blocking form.
 CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView body, const PutOptions& options);
 CallResult<std::optional<Bytes>> get_object(Call& call, const std::string& key, std::uint64_t bytes_max);
+CallResult<std::optional<Bytes>> get_object_range(Call& call, const std::string& key, ByteRange range);
 CallResult<Listing> list_objects(Call& call, const std::string& prefix, const std::string& start_after,
                                  int max_keys);
 CallResult<RemoveDone> remove_object(Call& call, const std::string& key);

@@ -3,6 +3,7 @@
 #include <aws/s3/model/GetObjectRequest.h>
 #include <aws/s3/model/HeadObjectRequest.h>
 #include <aws/s3/model/ListObjectsV2Request.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>
@@ -68,6 +69,33 @@ CallResult<std::optional<Bytes>> get_object(Call& call, const std::string& key, 
                                 .key = key,
                                 .send = [&](const auto& s3) { return s3.GetObject(request).IsSuccess(); },
                                 .limit = {.bytes_max = bytes_max, .is_object = true},
+                                .key_may_be_missing = true});
+  if (!response) return tl::unexpected(std::move(response).error());
+  return response->status == 404 ? std::nullopt : std::optional(std::move(response->body));
+}
+
+CallResult<std::optional<Bytes>> get_object_range(Call& call, const std::string& key, ByteRange range) {
+  const std::string bounds = fmt::format("{}-{}", range.position, range.position + range.bytes - 1);
+  auto request = request_for<model::GetObjectRequest>(call, key);
+  request.SetRange("bytes=" + bounds);
+  // A server may ignore the header and send the whole object (RFC 9110, section 14.2).
+  const auto check = [&](const RequestInfo& info, const HttpResponse& response) -> std::optional<S3Error> {
+    const bool positioned = response.status == 206
+                                ? response.header("content-range").starts_with("bytes " + bounds + "/")
+                                : range.position == 0;
+    if (positioned && response.body.size() == range.bytes) return std::nullopt;
+    S3Error error = body_error(info, response,
+                               fmt::format("the response does not hold bytes {}; the object is truncated, or "
+                                           "the store ignores the Range header",
+                                           bounds));
+    error.retriable = false;
+    return error;
+  };
+  auto response = call.request({.operation = kGet,
+                                .key = key,
+                                .send = [&](const auto& s3) { return s3.GetObject(request).IsSuccess(); },
+                                .check = check,
+                                .limit = {.bytes_max = range.bytes, .is_object = true},
                                 .key_may_be_missing = true});
   if (!response) return tl::unexpected(std::move(response).error());
   return response->status == 404 ? std::nullopt : std::optional(std::move(response->body));

@@ -32,6 +32,26 @@ TEST(ClientFaults, RetriesServerErrors) {
   EXPECT_EQ(server.seen().size(), 3U);
 }
 
+TEST(ClientFaults, AcceptsOnlyTheRangeThatWasRequested) {
+  const auto get = [](const ServerReply& reply) {
+    RecordingServer server([&](const RecordedRequest&) { return reply; });
+    TestClient client(test_settings(server));
+    auto got = TestClient::future_of<std::optional<Bytes>>([&](auto done) {
+                 client.store->get_range("k", {2, 3}, std::move(done));
+               }).get();
+    EXPECT_EQ(server.seen().size(), 1U);
+    EXPECT_EQ(server.seen().at(0).header("range"), "bytes=2-4");
+    return got.ok() ? got.value->value_or("absent") : "error";
+  };
+  EXPECT_EQ(get({206, {{"Content-Range", "bytes 2-4/9"}}, "cde"}), "cde");
+  EXPECT_EQ(get({404, {}, error_xml("NoSuchKey")}), "absent");
+  EXPECT_EQ(get({206, {{"Content-Range", "bytes 2-3/4"}}, "cd"}), "error");
+  EXPECT_EQ(get({206, {{"Content-Range", "bytes 0-2/9"}}, "abc"}), "error");
+  EXPECT_EQ(get({200, {}, "abc"}), "error");
+  EXPECT_EQ(get({200, {}, "abcdefghi"}), "error");
+  EXPECT_EQ(get({416, {}, error_xml("InvalidRange")}), "error");
+}
+
 TEST(ClientFaults, SignsEachAttempt) {
   RecordingServer server(statuses({503}));
   ClientSettings settings = test_settings(server);

@@ -49,7 +49,7 @@ inline ClientSettings test_settings(const RecordingServer& server) {
 class TestClient {
  public:
   explicit TestClient(ClientSettings settings)
-      : store(make_deleting_s3_client(std::move(settings), clock_, random_, Logger(null_log(), "s3"))) {}
+      : store(make_s3_client(std::move(settings), clock_, random_, Logger(null_log(), "s3"))) {}
 
   Outcome<PutDone> put(std::string key, Bytes body, PutOptions options = {"text/plain", nullptr}) {
     return wait<PutDone>([&](auto done) {
@@ -95,7 +95,7 @@ class TestClient {
   SystemRandom random_;
 
  public:
-  std::unique_ptr<DeletingObjectStore> store;  // destroyed before the clock
+  std::unique_ptr<ObjectStore> store;  // destroyed before the clock
 };
 
 }  // namespace queen::s3

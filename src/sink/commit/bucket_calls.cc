@@ -111,11 +111,18 @@ Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(QueueConte
   return read_with_retries<std::optional<std::uint64_t>>(context, lease, "head " + key, request);
 }
 
+Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context, Lease& lease,
+                                                          const std::string& key) {
+  const auto request = [&context, key] { return context.sink.store.remove(key); };
+  return read_with_retries<s3::RemoveDone>(context, lease, "delete " + key, request);
+}
+
 Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
                                         std::shared_ptr<const Bytes> body, std::string content_type) {
   Backoff backoff;
   while (true) {
     if (lease.lost()) co_return lost_lease();
+    if (context.mirroring != nullptr && context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
     // The next owner waits only for requests that began while the lease was valid.
     if (lease.overdue()) {
       const auto refreshed = co_await lease.refresh();

@@ -42,7 +42,10 @@ Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& conte
                                                              const std::string& key, std::uint64_t bytes_max);
 Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(QueueContext& context, Lease& lease,
                                                                       const std::string& key);
-// Sends requests only while the lease is valid.
+Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context, Lease& lease,
+                                                          const std::string& key);
+
+// Sends requests only while the lease is valid. An interrupt ends only the uploads of maintenance.
 Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
                                         std::shared_ptr<const Bytes> body, std::string content_type);
 

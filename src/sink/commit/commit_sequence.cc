@@ -17,6 +17,7 @@
 #include "lake/columns.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/stored_window.h"
+#include "sink/erasure/erase_job.h"
 #include "sink/format/object_builder.h"
 #include "sink/runtime/on_builder.h"
 #include "sink/runtime/sink_context.h"
@@ -86,6 +87,17 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
   append_ranges(manifest.lost, subtract(subtract(action.redo->details.offsets, present), manifest.lost));
 }
 
+// An intent may list offsets that were erased before its redo. Returns how many those are.
+std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest) {
+  const std::uint64_t missing = count_of(manifest.lost);
+  for (LostRange& range : std::exchange(manifest.lost, {})) {
+    OffsetRange dated{range.partition, range.from, range.to,
+                      range.ts_min != 0 ? range.ts_min : manifest.bounds.t_start, manifest.bounds.t_end - 1};
+    if (trim_erased(context, dated)) manifest.lost.emplace_back(std::move(range)).from = dated.from;
+  }
+  return missing - count_of(manifest.lost);
+}
+
 // The log only ever loses records of a closed window. So an object that lacks some of `plan` was written from
 // a later state of the data directory. Returns null if there is none.
 const StoredObject* find_shorter_object(const WindowPlan& plan,
@@ -103,7 +115,7 @@ const StoredObject* find_shorter_object(const WindowPlan& plan,
 Result<lake::Columns> accept_columns(const machine::KvOpOutcome& read, const lake::Columns& current) {
   auto wanted = read.row ? parse_columns_document(read.row->value) : lake::Columns();
   if (!wanted) return wanted;
-  if (auto status = lake::check_append_only(current, *wanted); !status) return std::move(status).error();
+  if (auto status = lake::check_evolution(current, *wanted); !status) return std::move(status).error();
   return wanted;
 }
 
@@ -113,7 +125,7 @@ void set_columns_warning(QueueContext& context, std::string warning) {
   context.row.columns_warning = std::move(warning);
 }
 
-// Returns the columns of the queue's columns document if it is valid and only appends to `current`. Otherwise
+// Returns the columns of the queue's columns document if it is valid and can follow `current`. Otherwise
 // returns `current`, and says why in the queue's status. Retries transient errors.
 Task<tl::expected<lake::Columns, RunStop>> choose_columns(QueueContext& context, Lease& lease,
                                                           lake::Columns current) {
@@ -150,6 +162,7 @@ void CommitSequence::restored(const Restored& restored) {
   restored_at_us_ = context_.now_us();
   lost_ = restored.lost;
   if (restored.point.committed) pointer_ = *restored.point.committed;
+  context_.row.misfits = pointer_.total_misfits();
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
 }
 
@@ -280,6 +293,7 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
     auto columns = co_await choose_columns(context_, lease_, pointer_.columns);
     if (!columns) co_return std::move(columns.error());
     format.columns = std::move(*columns);
+    format.identity_columns = context_.sink.calls.reads_beyond_retention(context_.queue);
   }
   const std::string writer = lake::writer_string(format.kind, context_.sink.version);
   Intent intent = make_intent(action.bounds, format, writer);
@@ -289,16 +303,15 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
                                  .records = action.records,
                                  .offsets = std::move(action.offsets),
                                  .lost_ranges = action.lost_ranges};
-  auto stop = co_await store_intent(intent);
+  auto stop = co_await store_intent(encode(intent));
   if (stop) co_return stop;
   format_ = std::move(format);
   if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
   co_return std::nullopt;
 }
 
-Task<std::optional<RunStop>> CommitSequence::store_intent(const Intent& intent) {
+Task<std::optional<RunStop>> CommitSequence::store_intent(std::string value) {
   const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
-  const std::string value = encode(intent);
   auto version = co_await fenced_put("kv intent", key, value, intent_version_);
   if (!version) co_return std::move(version.error());
   intent_version_ = *version;
@@ -316,6 +329,7 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
   Manifest manifest = begin_manifest(*action.plan, format, sink.unit.sink, context_.path,
                                      lake::writer_string(format.kind, sink.version));
   if (action.redo) add_earlier_attempt(manifest, action, upload.kept);
+  if (action.redo) redo_records_ -= std::min(redo_records_, forget_erased(context_, manifest));
   const bool merged = format.layout == Layout::merged;
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
@@ -346,6 +360,7 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
 
 Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectSpec spec) {
   if (last_manifest() != manifest_key(spec.path, manifest.bounds.k - 1)) manifest.previous = last_manifest();
+  manifest.inventory = pointer_.inventory;
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
   const std::string key = manifest_key(spec.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
@@ -430,7 +445,7 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   // then replace a committed object with other bytes.
   Intent marked = intent;
   marked.details.other_writer = true;
-  co_return co_await store_intent(marked);
+  co_return co_await store_intent(encode(marked));
 }
 
 Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& adopted) {
@@ -474,8 +489,9 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   next.manifest = finished_->key;
   next.records = manifest.records;
   next.bytes = manifest.bytes;
+  next.dropped = false;
   if (manifest.message_columns) next.message_columns = true;
-  if (manifest.columns.size() > next.columns.size()) next.columns = manifest.columns;
+  next.advance_columns(manifest.columns, manifest.misfits);
   if (context_.sink.unit.table == TableFormat::iceberg) {
     auto table = co_await table_.append(pointer_, manifest);
     if (!table) co_return std::move(table.error());
@@ -492,6 +508,40 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   co_return co_await write_pointer(std::move(next), std::move(lost));
 }
 
+// All that the window refers to is in the bucket before its intent, and every attempt writes the same
+// manifest. So a redo needs no wait, and it is never abandoned: a late PUT could replace the manifest of
+// another window.
+Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceIntent intent, Redo redo) {
+  std::optional<RunStop> stop;
+  if (redo == Redo::no) stop = co_await store_intent(encode(intent));
+  if (stop) co_return stop;
+  if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
+  LakePath path = context_.path;
+  if (intent.bucket == context_.sink.unit.bucket) path.prefix = intent.prefix;
+  const Manifest window = maintenance_manifest(intent, pointer_, context_.sink.unit.sink, path);
+  Committed next = intent.operation == Operation::drop ? Committed() : pointer_;
+  next.k = next.maintained_k = intent.k;
+  next.t_end = pointer_.t_end;
+  next.manifest = manifest_key(path, intent.k);
+  next.records = next.bytes = 0;
+  next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
+  next.advance_columns(window.columns, {});
+  next.inventory = intent.inventory;
+  next.expired_before = intent.expired_before;
+  if (intent.operation == Operation::drop) next.dropped = true;
+  auto body = std::make_shared<const Bytes>(encode(window));
+  stop = co_await put_object(context_, lease_, next.manifest, std::move(body), "application/json");
+  if (stop) co_return stop;
+  if (maybe_crash(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);
+  auto location = co_await table_.append(pointer_, window);
+  if (!location) co_return std::move(location.error());
+  next.table = std::move(*location);
+  if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
+  std::optional<LossCount> carried;
+  if (lost_.uncommitted > 0) carried.emplace(lost_).k = intent.k;
+  co_return co_await write_pointer(std::move(next), std::move(carried));
+}
+
 Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::optional<LossCount> lost) {
   const std::string key = committed_key(context_.sink.unit.sink, context_.queue);
   const std::string value = encode(next);
@@ -503,6 +553,7 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
   if (lost) loss_count_stored(std::move(*lost));
   committed_version_ = *version;
   pointer_ = std::move(next);
+  context_.row.misfits = pointer_.total_misfits();
   co_return std::nullopt;
 }
 
@@ -537,7 +588,6 @@ void CommitSequence::committed(const EngineStatus& status) {
   row.records += done.records;
   row.bytes += done.bytes;
   const std::uint64_t misfits = std::reduce(done.misfits.begin(), done.misfits.end());
-  row.misfits += misfits;
   if (checkpoint_k_) row.checkpoint_age_windows = status.k - std::min(status.k, *checkpoint_k_);
   context_.sink.shared.metrics.count_window(
       context_.sink.tenant, context_.queue, lake::parse_format(done.format).value_or(lake::Format::jsonl),

@@ -46,11 +46,17 @@ class CommitSequence {
   // Updates metrics and logs the window. Call it after WindowEngine::on_committed().
   void committed(const EngineStatus& status);
   Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
+  // Returns whether the last committed window has a checkpoint.
+  bool checkpointed() const { return checkpoint_k_ == pointer_.k; }
   // Call it after each step. Updates the table's version hint, and adopts windows that the table lacks: a few
   // at a time, or all of them if the run is about to end.
   enum class LastStep : bool { no, yes };
   Task<std::optional<RunStop>> maintain_table(LastStep last);
 
+  // Commits a maintenance window, between two others. With Redo::yes, an earlier run has stored the intent.
+  enum class Redo : bool { no, yes };
+  Task<std::optional<RunStop>> commit_maintenance(MaintenanceIntent intent, Redo redo);
+  const Committed& pointer() const { return pointer_; }
   // Key of the manifest of the last committed window.
   const std::string& last_manifest() const { return pointer_.manifest; }
 
@@ -83,7 +89,7 @@ class CommitSequence {
   Task<void> delay_at_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);
-  Task<std::optional<RunStop>> store_intent(const Intent& intent);
+  Task<std::optional<RunStop>> store_intent(std::string value);
   Task<std::optional<RunStop>> write_pointer(Committed next, std::optional<LossCount> lost = std::nullopt);
   LossCount loss_count_with(std::uint64_t uncommitted) const;
   void loss_count_stored(LossCount count);

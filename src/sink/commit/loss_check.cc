@@ -17,9 +17,11 @@ constexpr int kWindowReadAttempts = 5;
 void LossCheck::restored(const Restored& restored) {
   const RestorePoint& point = restored.point;
   if (point.committed) inherit({point.committed->k, point.committed->t_end}, point.committed->manifest);
+  if (point.committed) abandoned_ = point.committed->abandoned;
   floor_k_ = newest_k_ - std::min(newest_k_, kWindowsSearchedMax);
   if (point.checkpoint) {
     checkpoint_k_ = point.checkpoint->k;
+    checkpoint_end_ = point.checkpoint->t_end;
     floor_k_ = std::min(floor_k_, checkpoint_k_);
   }
   mirrored_since_ = restored.mirrored_since;
@@ -40,8 +42,13 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
   newest_key_ = std::move(manifest_key);
 }
 
-void LossCheck::apply(const OffsetRanges& committed, Candidates& open) {
+void LossCheck::apply(const OffsetRanges& committed, Candidates& open) const {
   for (const OffsetRange& range : committed) {
+    // The log has given these offsets to other records.
+    const auto has_it = [&](const AbandonedSpan& span) {
+      return range.ts_min >= span.from && range.ts_min < span.to;
+    };
+    if (std::ranges::any_of(abandoned_, has_it)) continue;
     for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
@@ -71,7 +78,7 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   const Manifest& manifest = manifests_[k];
   apply(manifest.lost, open);
   for (const ManifestObject& object : manifest.objects) {
-    if (object.run) {
+    if (object.run && abandoned_.empty()) {
       // The manifest suffices if the partition existed throughout the window.
       const auto [first, end] = open.equal_range(object.run->partition);
       if (std::all_of(first, end, [&](const auto& one) {
@@ -111,6 +118,50 @@ Task<std::optional<RunStop>> LossCheck::search_with_retries(std::uint64_t k, std
   }
 }
 
+std::int64_t LossCheck::search_from(const Candidate& candidate) const {
+  return std::max(candidate.range.ts_min, candidate.after_checkpoint ? checkpoint_end_ : 0);
+}
+
+// The objects of these windows may have been merged or have expired, so files are chosen by time. Leaves the
+// candidates open if it cannot finish.
+Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& inventory, Candidates& open,
+                                                         Losses& out) {
+  const WindowSlot slot = co_await context_.sink.acquire_window_slot();
+  std::int64_t from = INT64_MAX;
+  for (const auto& [partition, candidate] : open) from = std::min(from, search_from(candidate));
+  std::uint64_t files_read = 0;
+  for (auto entry = inventory.pages.rbegin(); entry != inventory.pages.rend(); ++entry) {
+    if (entry->max_ts < from) continue;
+    const auto page = co_await read_file_page(context_, lease_, entry->key);
+    if (!page) co_return page.error();
+    for (auto file = page->files.rbegin(); file != page->files.rend(); ++file) {
+      const auto may_have = [&](const auto& one) {
+        return !one.second.found && file->max_ts >= search_from(one.second) &&
+               file->min_ts <= one.second.range.ts_max &&
+               (!file->object.run || file->object.run->partition == one.first);
+      };
+      if (std::ranges::none_of(open, may_have)) continue;
+      if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+      if (!file->object.run && ++files_read > kWindowsSearchedMax) co_return std::nullopt;
+      const auto read = co_await read_object(context_, lease_, file->object.key, Layout::merged);
+      if (!read) co_return read.error();
+      apply(read->offsets, open);
+    }
+    apply(page->lost, open);
+  }
+  for (const auto& [partition, candidate] : std::exchange(open, {})) {
+    if (candidate.range.ts_max < inventory.expired_before) continue;
+    const bool covered = search_from(candidate) >= inventory.expired_before &&
+                         inventory.first_k <= (candidate.after_checkpoint ? checkpoint_k_ : 0) + 1;
+    if (candidate.found || covered) {
+      settle(candidate, out);
+    } else {
+      out.unknown.push_back(candidate.range);
+    }
+  }
+  co_return std::nullopt;
+}
+
 void LossCheck::settle(const Candidate& candidate, Losses& out) {
   OffsetRange range = candidate.range;
   if (!candidate.found && !candidate.after_checkpoint && range.ts_min < mirrored_since_) {
@@ -124,10 +175,14 @@ void LossCheck::settle(const Candidate& candidate, Losses& out) {
   if (range.from <= range.to) out.lost.push_back(std::move(range));
 }
 
-Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed) {
+Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed,
+                                                                    std::string inventory) {
   Candidates open;
   for (const RemovedRange& one : removed) open.emplace(one.range.partition, Candidate{one});
   Losses out;
+  tl::expected<Inventory, RunStop> root;
+  if (!inventory.empty()) root = co_await read_inventory(context_, lease_, inventory);
+  if (!root && root.error().state != QueueState::failed) co_return tl::unexpected(std::move(root.error()));
   std::string key = newest_key_;
   std::int64_t end = newest_end_;  // window k ends at or before it
   for (std::uint64_t k = newest_k_;; --k) {
@@ -139,6 +194,12 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
       return searched;
     });
     if (open.empty() || k <= floor_k_) break;
+    if (root && k <= root->through_k) {
+      auto ended = co_await search_inventory(*root, open, out);
+      if (ended && ended->state != QueueState::failed) co_return tl::unexpected(std::move(*ended));
+      if (ended) context_.log.warn("window_unreadable", {{"k", k}, {"error", ended->why}});
+      break;
+    }
     auto stop = co_await search_with_retries(k, key, open);
     if (stop) co_return tl::unexpected(std::move(*stop));
     if (k == floor_k_) break;

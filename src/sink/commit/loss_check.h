@@ -29,8 +29,8 @@ class LossCheck {
     OffsetRanges unknown;  // may be in a window that was not searched, or older than the mirroring
   };
   // Classifies `removed`. The caller holds the recovery permit. Fails only if the lease is lost or the task
-  // is interrupted.
-  Task<tl::expected<Losses, RunStop>> find_lost(std::vector<RemovedRange> removed);
+  // is interrupted. `inventory` is that of the commit pointer.
+  Task<tl::expected<Losses, RunStop>> find_lost(std::vector<RemovedRange> removed, std::string inventory);
 
  private:
   struct Candidate : RemovedRange {
@@ -38,9 +38,11 @@ class LossCheck {
   };
   using Candidates = std::multimap<std::string, Candidate>;  // by partition
 
-  static void apply(const OffsetRanges& committed, Candidates& open);
+  void apply(const OffsetRanges& committed, Candidates& open) const;
   Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);
   Task<std::optional<RunStop>> search_with_retries(std::uint64_t k, std::string key, Candidates& open);
+  Task<std::optional<RunStop>> search_inventory(const Inventory& inventory, Candidates& open, Losses& out);
+  std::int64_t search_from(const Candidate& candidate) const;
   void limit_caches(std::uint64_t bytes_max);
   void settle(const Candidate& candidate, Losses& out);
 
@@ -49,9 +51,10 @@ class LossCheck {
   std::uint64_t newest_k_ = 0, checkpoint_k_ = 0;
   std::uint64_t floor_k_ = 0;  // windows up to this one are not read
   std::string newest_key_;
-  std::int64_t newest_end_ = 0;
+  std::int64_t newest_end_ = 0, checkpoint_end_ = 0;
   std::int64_t mirrored_since_ = INT64_MAX;
   Baseline baseline_;
+  std::vector<AbandonedSpan> abandoned_;
   // Download caches.
   std::map<std::uint64_t, Manifest> manifests_;
   std::map<std::string, OffsetRanges> objects_;

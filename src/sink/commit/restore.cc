@@ -8,6 +8,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "sink/commit/continuation.h"
 #include "sink/commit/stored_window.h"
 #include "sink/commit/tombstones.h"
 #include "sink/format/json_limit.h"
@@ -40,6 +41,7 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
              loss_total_key(context.sink.unit.sink, context.queue),
              loss_acknowledged_key(context.sink.unit.sink, context.queue),
              mirror_key(context.sink.unit.sink, context.queue),
+             continue_key(context.sink.unit.sink, context.queue),
              mirror_all_key(context.sink.unit.sink)};
   Backoff backoff;
   while (true) {
@@ -62,6 +64,10 @@ std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Re
   for (const machine::KvFound& row : rows) {
     if (row.key == intent_name) {
       out.intent_version = row.version;
+      if (auto maintenance = parse_maintenance_intent(row.value)) {
+        out.maintenance = std::move(*maintenance);
+        continue;
+      }
       auto intent = parse_intent(row.value);
       if (intent) out.point.intent = std::move(*intent);
       if (!intent) context.log.warn("intent_unreadable", {{"error", intent.error().what}});
@@ -77,6 +83,8 @@ std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Re
       out.point.committed = std::move(*committed);
     }
   }
+  if (out.maintenance && !(out.point.committed && out.maintenance->k == out.point.committed->k + 1))
+    out.maintenance.reset();
   return std::nullopt;
 }
 
@@ -174,27 +182,17 @@ std::uint64_t window_number(std::string_view key) {
   return k;
 }
 
-// The key of a data object of window `k` or later, under any alignment; empty if there is none, or if the
-// bucket cannot be listed. Such a window starts at or after `t_end`, and keys sort by day, hour and window,
-// so one request usually suffices.
-Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
-                                                           std::uint64_t k, std::int64_t t_end) {
-  const auto first_beside = [k](const std::string& key) {
-    return fmt::format("{}/w-{:010}", key.substr(0, key.rfind('/')), k);
-  };
-  const std::string prefix = queue_prefixes(context.path).front();
-  std::string after = first_beside(window_prefix(context.path, Align::hour, {k, t_end, t_end}));
-  while (true) {
-    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
-    const auto page = co_await list_page(context, lease, prefix, after);
-    if (!page) co_return tl::unexpected(page.error());
-    if (!*page) co_return std::string();
-    const std::vector<std::string>& keys = (*page)->keys;
-    for (const std::string& key : keys)
-      if (window_number(key) >= k) co_return key;
-    if (!(*page)->truncated || keys.empty() || keys.back() <= after) co_return std::string();
-    after = window_number(keys.back()) == 0 ? keys.back() : std::max(keys.back(), first_beside(keys.back()));
-  }
+// Maintenance may have deleted window `k`. Returns the key that shows it, or an empty one. The marker is read
+// last, because it is written before anything is deleted.
+Task<tl::expected<std::string, RunStop>> find_later_marker(QueueContext& context, Lease& lease,
+                                                           std::uint64_t k) {
+  constexpr std::uint64_t kMarkerBytesMax = 1024;
+  const std::string key = maintained_key(context.path);
+  const auto text = co_await get_object(context, lease, key, kMarkerBytesMax);
+  if (!text) co_return tl::unexpected(text.error());
+  const Result<std::uint64_t> reached = *text ? parse_maintained(**text) : Result<std::uint64_t>(0);
+  if (!reached) co_return tl::unexpected(cannot_read(key, reached.error().what));
+  co_return *reached >= k ? key : std::string();
 }
 
 // A manifest or data object that neither the pointer nor the intent explains was written from a later state
@@ -366,12 +364,37 @@ std::string baseline_pages_prefix(const QueueContext& context) {
   return fmt::format("baseline:{}:{}:", context.sink.unit.sink, hex_lower(xxh3_128(context.queue).view()));
 }
 
+Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
+                                                           std::uint64_t k, std::int64_t t_end) {
+  const auto first_beside = [k](const std::string& key) {
+    return fmt::format("{}/w-{:010}", key.substr(0, key.rfind('/')), k);
+  };
+  const std::string prefix = queue_prefixes(context.path).front();
+  std::string after = first_beside(window_prefix(context.path, Align::hour, {k, t_end, t_end}));
+  while (true) {
+    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
+    const auto page = co_await list_page(context, lease, prefix, after);
+    if (!page) co_return tl::unexpected(page.error());
+    if (!*page) co_return co_await find_later_marker(context, lease, k);
+    const std::vector<std::string>& keys = (*page)->keys;
+    for (const std::string& key : keys)
+      if (window_number(key) >= k) co_return key;
+    if (std::ranges::count(keys, maintained_key(context.path)) > 0)
+      co_return co_await find_later_marker(context, lease, k);
+    if (!(*page)->truncated || keys.empty() || keys.back() <= after) co_return std::string();
+    after = window_number(keys.back()) == 0 ? keys.back() : std::max(keys.back(), first_beside(keys.back()));
+  }
+}
+
 RunStop bucket_ahead(const LakePath& path, const std::string& key) {
   return {QueueState::failed,
-          fmt::format("the bucket is ahead of the data directory: the bucket holds windows of this queue "
-                      "under the prefix {} that the data directory has no record of ({}). Nothing is "
-                      "written. Set another QUEEN_S3_PREFIX, or restore the data directory that wrote them",
-                      path.prefix, key)};
+          fmt::format(
+              "the bucket is ahead of the data directory: the bucket holds windows of this queue "
+              "under the prefix {} that the data directory has no record of ({}). Nothing is "
+              "written. After restoring a backup, stop the old broker and run `queenctl lake continue`. Set "
+              "another QUEEN_S3_PREFIX, or restore the data directory that wrote them, in other cases",
+              path.prefix, key),
+          true};
 }
 
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease) {
@@ -379,8 +402,14 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   auto rows = co_await read_pointers(context, lease);
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
   if (auto corrupt = load_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*corrupt));
-  load_coverage(context, *rows, out);
   load_loss_count(context, *rows, out);
+  if (std::ranges::count(*rows, continue_key(context.sink.unit.sink, context.queue), &machine::KvFound::key) >
+      0) {
+    auto failure = co_await continue_lake(context, lease, out);
+    if (failure) co_return tl::unexpected(std::move(*failure));
+    co_return co_await restore(context, lease);
+  }
+  load_coverage(context, *rows, out);
   auto stop = co_await resolve_start(context, lease, *rows, out);
   if (!stop) resolve_redo_path(context, out.point);
   if (!stop && out.baseline && out.baseline->size() >= kBaselinePageEntries)
@@ -388,13 +417,16 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (stop) co_return tl::unexpected(std::move(*stop));
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
   // A pending intent explains one more manifest, under its own prefix.
-  const bool pending = pending_intent(out.point) != nullptr;
+  const bool pending = pending_intent(out.point) != nullptr || out.maintenance;
   const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
   // A queue that does not exist starts a run every few seconds.
   const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
   if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, committed_k);
+  // Its positions may be past the offsets that the restored log has given to other records.
+  if (out.point.checkpoint && out.point.checkpoint->k <= out.point.committed->continued_k)
+    out.point.checkpoint.reset();
   const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
   if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
   if (stop) co_return tl::unexpected(std::move(*stop));

@@ -20,6 +20,7 @@ struct Restored {
   std::int64_t mirrored_since = INT64_MAX;
   std::optional<Baseline> baseline;
   LossCount lost;
+  std::optional<MaintenanceIntent> maintenance;  // of the window after the committed one
 };
 
 // A baseline is stored in KV rows of this many partitions. All rows but the first are under this prefix.
@@ -28,6 +29,12 @@ std::string baseline_pages_prefix(const QueueContext& context);
 
 // The failure of a queue whose bucket holds `key`, which the data directory cannot have written.
 RunStop bucket_ahead(const LakePath& path, const std::string& key);
+
+// The key of a data object of window `k` or later, under any alignment; empty if there is none, or if the
+// bucket cannot be listed. Such a window starts at or after `t_end`, and keys sort by day, hour and window,
+// so one request usually suffices.
+Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
+                                                           std::uint64_t k, std::int64_t t_end);
 
 // Loads the state, retrying transient errors. Returns `drained` if interrupted, `fenced` if the lease is
 // lost.

@@ -57,6 +57,17 @@ Result<StoredObject> decode_object(const std::string& key, const Bytes& body, La
   return out;
 }
 
+template <class T>
+Task<tl::expected<T, RunStop>> read_document(QueueContext& context, Lease& lease, std::string key,
+                                             Result<T> (*parse)(std::string_view, std::string_view)) {
+  auto text = co_await get_manifest_text(context, lease, key);
+  if (!text) co_return tl::unexpected(std::move(text.error()));
+  if (!*text) co_return tl::unexpected(cannot_read(key, "no such key"));
+  auto document = parse(key, **text);
+  if (!document) co_return tl::unexpected(cannot_read(key, document.error().what));
+  co_return std::move(*document);
+}
+
 }  // namespace
 
 std::uint64_t decoding_bytes_max(const SinkContext& sink) {
@@ -83,12 +94,15 @@ Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lea
 }
 
 Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease& lease, std::string key) {
-  auto text = co_await get_manifest_text(context, lease, key);
-  if (!text) co_return tl::unexpected(std::move(text.error()));
-  if (!*text) co_return tl::unexpected(cannot_read(key, "no such key"));
-  auto manifest = parse_manifest_at(key, **text);
-  if (!manifest) co_return tl::unexpected(cannot_read(key, manifest.error().what));
-  co_return std::move(*manifest);
+  return read_document(context, lease, std::move(key), parse_manifest_at);
+}
+
+Task<tl::expected<Inventory, RunStop>> read_inventory(QueueContext& context, Lease& lease, std::string key) {
+  return read_document(context, lease, std::move(key), parse_inventory);
+}
+
+Task<tl::expected<FilePage, RunStop>> read_file_page(QueueContext& context, Lease& lease, std::string key) {
+  return read_document(context, lease, std::move(key), parse_page);
 }
 
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_manifest_text(QueueContext& context, Lease& lease,

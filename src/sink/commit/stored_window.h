@@ -7,7 +7,7 @@
 #include <tl/expected.hpp>
 
 #include "sink/commit/bucket_calls.h"
-#include "sink/format/manifest.h"
+#include "sink/format/inventory.h"
 #include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
@@ -27,10 +27,13 @@ struct StoredObject {
   bool message_columns = false;                // a record has a value in one of them
 };
 
-// Downloads and decodes one object or manifest. Retries transient errors. Fails if it is absent or damaged.
+// Downloads and decodes one object, manifest or part of an inventory. Retries transient errors. Fails if it
+// is absent or damaged.
 Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lease& lease, std::string key,
                                                       Layout layout);
 
+Task<tl::expected<Inventory, RunStop>> read_inventory(QueueContext& context, Lease& lease, std::string key);
+Task<tl::expected<FilePage, RunStop>> read_file_page(QueueContext& context, Lease& lease, std::string key);
 Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease& lease, std::string key);
 // Returns nullopt if the key is absent. Fails if parsing the text would exceed decoding_bytes_max().
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_manifest_text(QueueContext& context, Lease& lease,

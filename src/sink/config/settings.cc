@@ -178,6 +178,14 @@ void read_table(Reader& in, UnitSettings& unit) {
       in.choice(unit.table, "QUEEN_S3_TABLE",
                 {"a table format", {{"none", TableFormat::none}, {"iceberg", TableFormat::iceberg}}},
                 "Maintains an Iceberg table for each queue; requires the format parquet.");
+  in.integer(unit.snapshot_days, "QUEEN_S3_SNAPSHOT_DAYS", {0, 30},
+             "For how many days a table keeps its snapshots, up to 1,000 for each day and 10,000 in all.");
+  const Setting& maintenance =
+      in.boolean(unit.maintenance, "QUEEN_S3_MAINTENANCE",
+                 "Compacts, expires and deletes objects; requires the table iceberg and s3:DeleteObject.");
+  if (unit.maintenance && unit.table == TableFormat::none)
+    in.reject(maintenance, "requires {}=iceberg, because only the table tells readers which files to read",
+              in.label("QUEEN_S3_TABLE"));
   if (unit.table == TableFormat::none) return;
   if (unit.kind.format != lake::Format::parquet)
     in.reject(table, "requires Parquet: set {}=parquet", in.label("QUEEN_S3_FORMAT"));
@@ -272,6 +280,9 @@ NodeSettings read_node_settings(Reader& in, const SettingsContext& context) {
   config::fit_budget(node.memory_bytes, context.memory_bytes / 4);
   in.integer(node.memory_bytes, "QUEEN_S3_MEMORY_MB", {1, 1'048'576, kMiBAsBytes},
              "How many MiB of records all sinks of the node may buffer.");
+  config::fit_budget(node.read_cache_bytes, context.memory_bytes / 8);
+  in.integer(node.read_cache_bytes, "QUEEN_S3_READ_CACHE_MB", {1, 1'048'576, kMiBAsBytes},
+             "How many MiB of row groups and indexes the node caches for reads beyond retention.");
   in.integer(node.fetch_concurrency, "QUEEN_S3_FETCH_CONCURRENCY", {1, 256},
              "Maximum concurrent log reads, per queue and per node.");
   in.integer(node.discovery_interval_us, "QUEEN_S3_DISCOVERY_INTERVAL_MS", {10, 3'600'000, kMsAsUs},
@@ -287,6 +298,11 @@ NodeSettings read_node_settings(Reader& in, const SettingsContext& context) {
              "An object larger than this many MiB is uploaded in parts of 16 MiB.");
   in.integer(node.checkpoint_every, "QUEEN_S3_CHECKPOINT_EVERY", {1, 100'000},
              "Number of windows between checkpoints.");
+  in.integer(node.maintenance_interval_us, "QUEEN_S3_MAINTENANCE_INTERVAL_MS", {100, 86'400'000, kMsAsUs},
+             "How often a table is checked for missing files and for maintenance to do, in milliseconds.");
+  in.integer(node.delete_grace_us, "QUEEN_S3_DELETE_GRACE_MS", {0, 604'800'000, kMsAsUs},
+             "How long maintenance keeps an unreferenced object, in milliseconds. It must exceed the longest "
+             "query. QUEEN_S3_REDO_WAIT_MS applies if that is longer.");
   node.instance = read_instance(in, context);
   in.choice(node.crash_at, "QUEEN_S3_CRASH_AT", crash_point_words(),
             "Aborts the broker at a point of the commit sequence, for crash tests.");
@@ -329,6 +345,7 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
                      name_of(unit.align), unit.target_bytes / kMiB, unit.max_window_us / 1000,
                      start_text(unit.start));
   if (unit.table != TableFormat::none) out += fmt::format(" table={}", name_of(unit.table));
+  if (unit.maintenance) out += " maintenance=true";
   out += fmt::format(
       " checkpoint_every={} memory_mb={} fetch_concurrency={} discovery_interval_ms={} safe_guard_ms={} "
       "lease_ttl_ms={} multipart_threshold_mb={} crash_at={}",
@@ -340,6 +357,10 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
 
 std::uint64_t download_bytes_max(const UnitSettings& unit, const NodeSettings& node) {
   return unit.untrusted_endpoint ? node.memory_bytes / 4 : UINT64_MAX;
+}
+
+std::int64_t delete_grace_us(const NodeSettings& node) {
+  return std::max(node.delete_grace_us, node.redo_wait_us);
 }
 
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node) {

@@ -57,6 +57,8 @@ struct UnitSettings {
   Layout layout = Layout::merged;
   Align align = Align::hour;
   TableFormat table = TableFormat::none;  // `iceberg` only with Parquet
+  bool maintenance = false;               // only with `iceberg`
+  int snapshot_days = 1;
   StartFrom start = StartFrom::latest;
   std::uint64_t target_bytes = 128ULL << 20;
   std::int64_t max_window_us = 300'000'000;
@@ -69,6 +71,7 @@ struct NodeSettings {
   int threads = 1;  // object encoding threads
   std::int64_t shutdown_grace_us = 30'000'000;
   std::uint64_t memory_bytes = 512ULL << 20;
+  std::uint64_t read_cache_bytes = 256ULL << 20;
   int fetch_concurrency = 4;
   std::int64_t discovery_interval_us = 2'000'000;
   std::int64_t safe_guard_us = 5'000'000;
@@ -76,6 +79,8 @@ struct NodeSettings {
   std::int64_t lease_ttl_us = 30'000'000;
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
   std::uint64_t checkpoint_every = 20;
+  std::int64_t maintenance_interval_us = 300'000'000;
+  std::int64_t delete_grace_us = 3'600'000'000;
   std::string instance;  // never blank
   CrashPoint crash_at = CrashPoint::never;
 };
@@ -113,6 +118,9 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
 // Returns the limit on what is read from the bucket at a time. Downloads are not charged to the memory
 // budget, so an untrusted endpoint could otherwise exhaust the node's memory.
 std::uint64_t download_bytes_max(const UnitSettings& unit, const NodeSettings& node);
+
+// How long maintenance keeps an unreferenced object, in µs.
+std::int64_t delete_grace_us(const NodeSettings& node);
 
 // Returns the S3 client settings for `unit`.
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node);

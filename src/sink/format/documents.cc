@@ -4,6 +4,7 @@
 #include <simdjson.h>
 
 #include <algorithm>
+#include <numeric>
 
 #include "base/text.h"
 #include "wire/json.h"
@@ -12,6 +13,11 @@ namespace queen::sink {
 
 BOOST_DESCRIBE_STRUCT(LeaseRow, (), (instance, incarnation, since_ms))
 BOOST_DESCRIBE_STRUCT(UnknownLoss, (), (queue, ranges, partition, from, to))
+BOOST_DESCRIBE_STRUCT(MaintenanceIntent, (),
+                      (k, operation, bucket, prefix, writer, inventory, at, expired_before))
+BOOST_DESCRIBE_STRUCT(TablePolicy, (), (queue, retention_seconds, compact_before, repair_at, drop_before))
+BOOST_DESCRIBE_STRUCT(MaintenanceState, (),
+                      (queue, marked_k, table, inventory, marked_at, swept_k, repaired_at))
 BOOST_DESCRIBE_STRUCT(LossCount, (), (queue, records, uncommitted, k))
 
 namespace {
@@ -31,12 +37,12 @@ struct IntentDocument {
   std::string format, compression, layout, writer, bucket, prefix, align;
   std::uint64_t records = 0;
   std::vector<IntentRange> offsets{};
-  wire::Omitted<bool> other_writer{};
+  wire::Omitted<bool> other_writer{}, identity_columns{};
   wire::Omitted<JsonValue> columns{};
 };
 BOOST_DESCRIBE_STRUCT(IntentDocument, (),
                       (k, t_start, t_end, format, compression, layout, writer, bucket, prefix, align, records,
-                       offsets, other_writer, columns))
+                       offsets, other_writer, identity_columns, columns))
 
 struct PointerDocument {
   static constexpr bool kAllRequired = true;
@@ -48,9 +54,28 @@ struct PointerDocument {
   wire::Omitted<std::string> table{};
   wire::Omitted<bool> message_columns{};
   wire::Omitted<JsonValue> columns{};
+  wire::Omitted<std::string> inventory{};
+  wire::Omitted<std::uint64_t> maintained_k{};
+  wire::Omitted<std::int64_t> expired_before{};
+  wire::Omitted<bool> dropped{};
+  wire::Omitted<std::uint64_t> continued_k{};
+  wire::Omitted<std::vector<AbandonedSpan>> abandoned{};
+  wire::Omitted<std::vector<std::uint64_t>> misfits{};
 };
 BOOST_DESCRIBE_STRUCT(PointerDocument, (),
-                      (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns))
+                      (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns,
+                       inventory, maintained_k, expired_before, dropped, continued_k, abandoned, misfits))
+
+struct ColumnsField {
+  wire::Omitted<JsonValue> columns{};
+};
+BOOST_DESCRIBE_STRUCT(ColumnsField, (), (columns))
+
+struct MaintainedDocument {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t k = 0;
+};
+BOOST_DESCRIBE_STRUCT(MaintainedDocument, (), (k))
 
 struct StartDocument {
   static constexpr bool kAllRequired = true;
@@ -75,7 +100,7 @@ std::string stored_form(const T& document, std::string_view columns = {}) {
 }
 
 std::string columns_or_empty(const lake::Columns& columns) {
-  return columns.empty() ? "" : lake::encode_columns(columns);
+  return columns == lake::Columns() ? "" : lake::encode_columns(columns);
 }
 
 }  // namespace
@@ -87,7 +112,8 @@ Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::
                 std::string(name_of(format.layout)),
                 std::move(writer),
                 {},
-                columns_or_empty(format.columns)};
+                columns_or_empty(format.columns),
+                format.identity_columns};
 }
 
 Result<WindowFormat> format_of(const Intent& intent) {
@@ -103,7 +129,7 @@ Result<WindowFormat> format_of(const Intent& intent) {
   if (!parse_align(intent.details.align)) return unsupported("align", intent.details.align);
   auto columns = intent.columns.empty() ? lake::Columns() : lake::parse_columns(intent.columns);
   if (!columns) return Error{Errc::invalid, "this build cannot write the columns: " + columns.error().what};
-  return WindowFormat{{*format, *codec}, *layout, *std::move(columns)};
+  return WindowFormat{{*format, *codec}, *layout, *std::move(columns), false, intent.identity_columns};
 }
 
 std::string encode(const LeaseRow& row) {
@@ -116,7 +142,7 @@ Result<LeaseRow> parse_lease_row(std::string_view json) {
 
 std::string encode(const Intent& intent) {
   constexpr std::size_t kOffsetsBytesMax = 16 << 10;
-  const auto& [bounds, format, compression, layout, writer, details, columns] = intent;
+  const auto& [bounds, format, compression, layout, writer, details, columns, identity_columns] = intent;
   IntentDocument out{bounds.k, bounds.t_start, bounds.t_end,   format,        compression,    layout,
                      writer,   details.bucket, details.prefix, details.align, details.records};
   std::size_t bytes = 0;
@@ -128,6 +154,7 @@ std::string encode(const Intent& intent) {
     out.offsets.push_back(std::move(item));
   }
   if (details.other_writer) out.other_writer = true;
+  if (identity_columns) out.identity_columns = true;
   return stored_form(out, columns);
 }
 
@@ -144,8 +171,28 @@ Result<Intent> parse_intent(std::string_view json) {
     out.details.offsets.push_back({partition, from, to, created_at.value_or(0)});
     if (created_at) out.details.lost_ranges = out.details.offsets.size();
   }
+  out.identity_columns = in->identity_columns.has_value();
   if (in->columns) out.columns = in->columns->text;
   return out;
+}
+
+void Committed::advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits) {
+  if (!lake::check_evolution(columns, next)) return;  // a JSONL window has none
+  const auto source = [](const lake::Column& column) {
+    return std::tie(column.pointer, column.precision, column.unit);
+  };
+  window_misfits.resize(next.size());
+  for (std::size_t i = 0; i < misfits.size(); ++i)
+    if (const auto kept = next.index_of(columns.field_id(i));
+        kept && source(next[*kept]) == source(columns[i]))
+      window_misfits[*kept] += misfits[i];
+  columns = next;
+  misfits = std::move(window_misfits);
+  if (total_misfits() == 0) misfits.clear();
+}
+
+std::uint64_t Committed::total_misfits() const {
+  return std::reduce(misfits.begin(), misfits.end());
 }
 
 std::string encode(const Committed& committed) {
@@ -153,6 +200,17 @@ std::string encode(const Committed& committed) {
                       committed.bytes, committed.committed_at_ms};
   if (!committed.table.empty()) out.table = committed.table;
   if (committed.message_columns) out.message_columns = true;
+  if (!committed.inventory.empty()) {
+    out.inventory = committed.inventory;
+    out.maintained_k = committed.maintained_k;
+    out.expired_before = committed.expired_before;
+  }
+  if (committed.dropped) out.dropped = true;
+  if (!committed.abandoned.empty()) {
+    out.continued_k = committed.continued_k;
+    out.abandoned = committed.abandoned;
+  }
+  if (!committed.misfits.empty()) out.misfits = committed.misfits;
   return stored_form(out, columns_or_empty(committed.columns));
 }
 
@@ -167,6 +225,7 @@ Result<Committed> parse_committed(std::string_view json) {
   if (!t_end) return corrupt("has a tEnd that is not a UTC timestamp");
   const auto columns = in->columns ? lake::parse_columns(in->columns->text) : lake::Columns();
   if (!columns) return corrupt("has invalid columns: " + columns.error().what);
+  if (in->misfits && in->misfits->size() != columns->size()) return corrupt("lacks the misfits of a column");
   if (in->k == 0) return corrupt("has k 0, but windows are numbered from 1");
   return Committed{in->k,
                    *t_end,
@@ -176,7 +235,51 @@ Result<Committed> parse_committed(std::string_view json) {
                    in->committed_at_ms,
                    in->table.value_or(""),
                    *columns,
-                   in->message_columns.value_or(false)};
+                   in->message_columns.value_or(false),
+                   in->inventory.value_or(""),
+                   in->maintained_k.value_or(0),
+                   in->expired_before.value_or(0),
+                   in->dropped.value_or(false),
+                   in->continued_k.value_or(0),
+                   in->abandoned.value_or(std::vector<AbandonedSpan>()),
+                   in->misfits.value_or(std::vector<std::uint64_t>())};
+}
+
+std::string encode(const MaintenanceIntent& intent) {
+  return stored_form(intent, intent.columns);
+}
+
+Result<MaintenanceIntent> parse_maintenance_intent(std::string_view json) {
+  auto intent = wire::from_json<MaintenanceIntent>(json, "the maintenance intent");
+  const auto rest = wire::from_json<ColumnsField>(json, "the maintenance intent");
+  if (intent && rest && rest->columns) intent->columns = rest->columns->text;
+  return intent;
+}
+
+std::string encode(const TablePolicy& policy) {
+  return stored_form(policy);
+}
+
+Result<TablePolicy> parse_table_policy(std::string_view json) {
+  return wire::from_json<TablePolicy>(json, "the table policy");
+}
+
+std::string encode(const MaintenanceState& state) {
+  return stored_form(state);
+}
+
+Result<MaintenanceState> parse_maintenance_state(std::string_view json) {
+  return wire::from_json<MaintenanceState>(json, "the maintenance state");
+}
+
+std::string encode_maintained(std::uint64_t k) {
+  return stored_form(MaintainedDocument{k});
+}
+
+Result<std::uint64_t> parse_maintained(std::string_view json) {
+  const auto document = wire::from_json<MaintainedDocument>(json, "the maintenance marker");
+  if (!document) return document.error();
+  return document->k;
 }
 
 std::string encode_start(std::int64_t t_start) {
@@ -190,15 +293,17 @@ Result<std::int64_t> parse_start(std::string_view json) {
 }
 
 std::string encode_columns_document(const lake::Columns& columns) {
+  if (columns.revision > 0) return lake::encode_columns(columns);
   return fmt::format(R"({{"columns": {}}})", lake::encode_columns(columns));
 }
 
 Result<lake::Columns> parse_columns_document(std::string_view json) {
   simdjson::dom::parser parser;
-  simdjson::dom::element list;
-  if (parser.parse(json.data(), json.size()).at_key("columns").get(list) != simdjson::SUCCESS)
+  simdjson::dom::element document;
+  if (parser.parse(json.data(), json.size()).get(document) != simdjson::SUCCESS ||
+      document.at_key("columns").error() != simdjson::SUCCESS)
     return Error{Errc::invalid, "expected a JSON object with the field columns"};
-  auto columns = lake::parse_columns(simdjson::minify(list));
+  auto columns = lake::parse_columns(simdjson::minify(document));
   const std::size_t bytes = columns ? encode_columns_document(*columns).size() : 0;
   if (bytes > kColumnsDocumentBytesMax)
     return Error{Errc::invalid,

@@ -11,6 +11,7 @@
 #include "lake/record_writer.h"
 #include "sink/format/layout.h"
 #include "sink/window/offset_range.h"
+#include "wire/fields.h"
 
 namespace queen::sink {
 
@@ -36,13 +37,63 @@ struct IntentDetails {
   bool operator==(const IntentDetails&) const = default;
 };
 
+// What a window does. All but `append` are maintenance windows, which have no length and no objects, and
+// replace the inventory (docs/formats/maintenance.md).
+BOOST_DEFINE_FIXED_ENUM_CLASS(Operation, std::uint8_t, append, summarize, compact, expire, repair, erase,
+                              drop)
+
+// The intent of a maintenance window, stored under the same key as any other. With the commit pointer, it
+// determines the bytes of the manifest.
+struct MaintenanceIntent {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t k = 0;
+  Operation operation = Operation::summarize;
+  std::string bucket, prefix, writer;
+  std::string inventory;            // key of the new root
+  std::int64_t at = 0;              // µs; the time of its snapshot
+  std::int64_t expired_before = 0;  // as in the new root
+  std::string columns = {};         // the typed columns as JSON, if it changes them
+};
+
+// What operators have asked of a queue's table. Times are in µs, and 0 if nothing was asked.
+struct TablePolicy {
+  std::string queue;
+  std::uint32_t retention_seconds = 0;  // 0: for ever
+  std::int64_t compact_before = 0, repair_at = 0, drop_before = 0;
+  bool operator==(const TablePolicy&) const = default;
+};
+
+// The progress of a queue's maintenance. Only the queue's owner writes it.
+struct MaintenanceState {
+  std::string queue;
+  // The mark: the commit pointer's `k`, `table` and `inventory` at the log time `marked_at`. What was
+  // unreferenced then is deleted after the grace period. `marked_k` is 0 if there is none.
+  std::uint64_t marked_k = 0;
+  std::string table = {}, inventory = {};
+  std::int64_t marked_at = 0;    // µs; stored as 0 if it is the time of the row's last write
+  std::uint64_t swept_k = 0;     // what the windows up to this one removed has been deleted
+  std::int64_t repaired_at = 0;  // the last TablePolicy::repair_at that was carried out
+};
+
+std::string encode(const MaintenanceIntent& intent);
+std::string encode(const TablePolicy& policy);
+std::string encode(const MaintenanceState& state);
+// Errors: corrupt.
+Result<MaintenanceIntent> parse_maintenance_intent(std::string_view json);
+Result<TablePolicy> parse_table_policy(std::string_view json);
+Result<MaintenanceState> parse_maintenance_state(std::string_view json);
+// The object at maintained_key(): the number of a committed window. Errors: corrupt.
+std::string encode_maintained(std::uint64_t k);
+Result<std::uint64_t> parse_maintained(std::string_view json);
+
 // The window being committed. The format fields are strings, so that an intent from another build can be
 // parsed and its unsupported values reported.
 struct Intent {
   WindowBounds bounds;
   std::string format, compression, layout, writer;
   IntentDetails details = {};
-  std::string columns = {};  // the typed columns as a JSON list; empty if there are none
+  std::string columns = {};  // the typed columns as JSON; empty if there are none
+  bool identity_columns = false;
   bool operator==(const Intent&) const = default;
 };
 
@@ -51,11 +102,21 @@ struct WindowFormat {
   Layout layout = Layout::merged;
   lake::Columns columns = {};
   bool message_columns = false;  // not in the intent: it follows from the commit pointer and the records
+  bool identity_columns = false;
 };
 Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer);
 // Returns the format that a redo must use, regardless of the current settings. Errors: invalid, naming the
 // field and value that this build cannot write.
 Result<WindowFormat> format_of(const Intent& intent);
+
+// The lake's records in [from, to), in µs, are not in the log, which was restored from a backup. Later
+// records may have their offsets.
+struct AbandonedSpan {
+  static constexpr bool kAllRequired = true;
+  std::int64_t from = 0, to = 0;
+  bool operator==(const AbandonedSpan&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(AbandonedSpan, (), (from, to))
 
 // The commit pointer.
 struct Committed {
@@ -67,8 +128,21 @@ struct Committed {
   // The location of the Iceberg table's metadata file; empty if there is no table. The table is behind `k`
   // while it is turned off or adopts earlier windows.
   std::string table = {};
-  lake::Columns columns = {};    // the typed columns in use, which later windows can only extend
-  bool message_columns = false;  // once a window has them, all later ones do
+  lake::Columns columns = {};       // the typed columns in use
+  bool message_columns = false;     // once a window has them, all later ones do
+  std::string inventory = {};       // key of its root; empty if there has been no maintenance window
+  std::uint64_t maintained_k = 0;   // the last maintenance window
+  std::int64_t expired_before = 0;  // µs; older records may have been removed by the table's retention
+  bool dropped = false;             // there is no table until a window has records again
+  std::uint64_t continued_k = 0;    // the last window that was taken over after a restore
+  std::vector<AbandonedSpan> abandoned = {};  // one for each restore, in order
+  // For each of `columns`, the values that did not fit since its pointer, type or unit last changed. Empty if
+  // all are 0.
+  std::vector<std::uint64_t> misfits = {};
+
+  // Takes the columns of the next window, unless they cannot follow these, and adds its misfits.
+  void advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits);
+  std::uint64_t total_misfits() const;
   bool operator==(const Committed&) const = default;
 };
 

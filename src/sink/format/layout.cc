@@ -123,6 +123,25 @@ std::vector<std::string> queue_prefixes(const LakePath& path) {
   return {root_of(path, "") + "/", root_of(path, "_queen/") + "/"};
 }
 
+std::string maintenance_key(const LakePath& path, std::uint64_t generation, std::string_view sha256,
+                            std::string_view extension) {
+  return fmt::format("{}/data/{:010}-{:.32}.{}", root_of(path, "_queen/"), generation, sha256, extension);
+}
+
+std::string maintained_key(const LakePath& path) {
+  return root_of(path, "") + "/maintained";
+}
+
+bool is_data_key_of(std::string_view beside, std::string_view key) {
+  const std::size_t own = beside.rfind("/tenant="), other = key.rfind("/tenant=");
+  if (own == std::string_view::npos || other == std::string_view::npos) return false;
+  if (key.size() > kObjectKeyBytesMax || is_relative_key(key)) return false;
+  const std::string_view tenant = beside.substr(own, beside.find('/', own + 1) - own);
+  const std::string folder = fmt::format("{}/{}/", tenant, queue_segment_of(beside));
+  key.remove_prefix(other);
+  return key.starts_with(folder + "dt=") || key.starts_with(folder + "data/");
+}
+
 std::string probe_key(std::string_view prefix) {
   return fmt::format("{}/_queen/probe", prefix);
 }
@@ -172,12 +191,27 @@ std::string committed_key(std::string_view sink, std::string_view queue) {
 std::string start_key(std::string_view sink, std::string_view queue) {
   return machine::sink_document_key(sink, queue, "start");
 }
+std::string continue_key(std::string_view sink, std::string_view queue) {
+  return machine::sink_document_key(sink, queue, "continue");
+}
 std::string baseline_key(std::string_view sink, std::string_view queue) {
   return machine::sink_document_key(sink, queue, "baseline");
 }
 std::string columns_key(std::string_view queue) {
   return machine::sink_key("columns:", queue, "");
 }
+std::string table_policy_key(std::string_view queue) {
+  return machine::sink_key(std::string(kTablePolicyPrefix), queue, "");
+}
+
+std::string maintenance_state_prefix(std::string_view sink) {
+  return fmt::format("maintenance:{}:", sink);
+}
+
+std::string maintenance_state_key(std::string_view sink, std::string_view queue) {
+  return machine::sink_key(maintenance_state_prefix(sink), queue, "");
+}
+
 std::string first_start_key(std::string_view sink) {
   return fmt::format("s3:{}:first-start", sink);
 }

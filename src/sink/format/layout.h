@@ -63,6 +63,16 @@ std::string checkpoint_prefix(const LakePath& path);
 std::string table_key(const LakePath& path);
 // Returns the prefix of the queue's data objects, then that of its manifests and checkpoints.
 std::vector<std::string> queue_prefixes(const LakePath& path);
+// `<prefix>/_queen/tenant=…/queue=…/data/<generation>-<hash>.<extension>`: an object that maintenance wrote
+// after the maintenance window `generation`. `sha256` is of its content, in hex.
+std::string maintenance_key(const LakePath& path, std::uint64_t generation, std::string_view sha256,
+                            std::string_view extension);
+// The object that shows how far the windows have got, once their manifests are being deleted. It sorts after
+// the data objects, so a listing of the newest ones finds it.
+std::string maintained_key(const LakePath& path);
+// Returns whether `key` is a data object or a maintenance_key() of the queue that `beside` belongs to, under
+// any prefix.
+bool is_data_key_of(std::string_view beside, std::string_view key);
 // A key that is never written. Reading it shows whether the bucket responds.
 std::string probe_key(std::string_view prefix);
 // Returns whether an object store could resolve `key` to another folder: it has the segment `..`, between
@@ -78,9 +88,14 @@ std::string lease_key(std::string_view sink, std::string_view queue);
 std::string intent_key(std::string_view sink, std::string_view queue);
 std::string committed_key(std::string_view sink, std::string_view queue);
 std::string start_key(std::string_view sink, std::string_view queue);
+std::string continue_key(std::string_view sink, std::string_view queue);
 std::string baseline_key(std::string_view sink, std::string_view queue);
 // Shared by all sinks of the tenant.
 std::string columns_key(std::string_view queue);
+inline constexpr std::string_view kTablePolicyPrefix = "table:";
+std::string table_policy_key(std::string_view queue);
+std::string maintenance_state_prefix(std::string_view sink);
+std::string maintenance_state_key(std::string_view sink, std::string_view queue);
 std::string first_start_key(std::string_view sink);
 std::string clock_key(std::string_view sink);
 std::string unknown_loss_prefix(std::string_view sink);

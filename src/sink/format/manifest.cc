@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include "base/hash.h"
 #include "base/text.h"
+#include "iceberg/file_names.h"
+#include "sink/format/inventory.h"
 #include "wire/hex.h"
 #include "wire/json.h"
 
@@ -31,9 +34,11 @@ struct ObjectEntry {
   Omitted<std::string> partition{};
   Omitted<std::uint64_t> first_offset{}, last_offset{};
   Omitted<std::vector<ColumnEntry>> statistics{};
+  Omitted<std::string> footer_sha256{};
 };
 BOOST_DESCRIBE_STRUCT(ObjectEntry, (),
-                      (key, bytes, records, sha256, partition, first_offset, last_offset, statistics))
+                      (key, bytes, records, sha256, partition, first_offset, last_offset, statistics,
+                       footer_sha256))
 
 struct LostEntry {
   static constexpr bool kAllRequired = true;
@@ -42,6 +47,21 @@ struct LostEntry {
   Omitted<std::int64_t> created_at{};
 };
 BOOST_DESCRIBE_STRUCT(LostEntry, (), (partition, from, to, created_at))
+
+struct LiveFileEntry {
+  static constexpr bool kAllRequired = true;
+  ObjectEntry object;
+  std::int64_t min_ts = 0, max_ts = 0;
+  std::uint32_t columns_hash = 0;
+};
+BOOST_DESCRIBE_STRUCT(LiveFileEntry, (), (object, min_ts, max_ts, columns_hash))
+
+struct PageDocument {
+  static constexpr bool kAllRequired = true;
+  std::vector<LiveFileEntry> files;
+  std::vector<LostEntry> lost;
+};
+BOOST_DESCRIBE_STRUCT(PageDocument, (), (files, lost))
 
 struct ManifestDocument {
   static constexpr bool kAllRequired = true;
@@ -62,11 +82,13 @@ struct ManifestDocument {
   Omitted<bool> message_columns{};
   Omitted<std::string> previous{};
   std::string writer{}, committed_at{};
+  Omitted<Operation> operation{};
+  Omitted<std::string> inventory{};
 };
 BOOST_DESCRIBE_STRUCT(ManifestDocument, (),
                       (sink, tenant, queue, k, t_start, t_end, format, compression, layout, objects, records,
                        bytes, partitions, min_ts, max_ts, lost, columns, misfits, message_columns, previous,
-                       writer, committed_at))
+                       writer, committed_at, operation, inventory))
 
 Error corrupt_manifest(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
@@ -79,6 +101,7 @@ ObjectEntry to_object_entry(const ManifestObject& object) {
     out.first_offset = object.run->first_offset;
     out.last_offset = object.run->last_offset;
   }
+  if (!object.footer_sha256.empty()) out.footer_sha256 = object.footer_sha256;
   if (!object.statistics.empty()) out.statistics.emplace();
   for (const lake::ColumnStatistics& column : object.statistics)
     out.statistics->push_back(
@@ -91,6 +114,7 @@ Status from_object_entry(ObjectEntry in, ManifestObject& out) {
   if (in.partition && !(in.first_offset && in.last_offset))
     return corrupt_manifest("has an object with a partition but no offsets");
   if (in.partition) out.run = PartitionRun{*in.partition, *in.first_offset, *in.last_offset};
+  if (in.footer_sha256) out.footer_sha256 = *in.footer_sha256;
   if (!in.statistics) return {};
   for (const auto& [id, bytes, nulls, lower, upper] : *in.statistics) {
     const int previous_id = out.statistics.empty() ? 0 : out.statistics.back().field_id;
@@ -104,7 +128,59 @@ Status from_object_entry(ObjectEntry in, ManifestObject& out) {
   return {};
 }
 
+std::vector<LostEntry> to_lost_entries(const std::vector<LostRange>& ranges) {
+  std::vector<LostEntry> out;
+  for (const LostRange& range : ranges) {
+    out.push_back({range.partition, range.from, range.to});
+    if (range.ts_min != 0) out.back().created_at = range.ts_min;
+  }
+  return out;
+}
+
+Status from_lost_entries(const std::vector<LostEntry>& in, std::vector<LostRange>& out) {
+  for (const auto& [partition, from, to, created_at] : in) {
+    if (to < from) return corrupt_manifest("has a lost range that ends before it begins");
+    out.push_back({partition, from, to, created_at.value_or(0), created_at.value_or(INT64_MAX)});
+  }
+  return {};
+}
+
+template <class T>
+Result<T> parse_inventory_part(std::string_view key, std::string_view json) {
+  if (!iceberg::matches_name(key, json))
+    return Error{Errc::corrupt, "its content does not match the hash in its name"};
+  return wire::from_json<T>(json, "the inventory");
+}
+
+Error foreign_key(std::string_view key) {
+  return {Errc::corrupt, fmt::format("it names {}, which is not an object of this queue", json_string(key))};
+}
+
 }  // namespace
+
+Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& pointer, std::string sink,
+                              const LakePath& path) {
+  Manifest out;
+  out.sink = std::move(sink);
+  out.tenant = path.tenant;
+  out.queue = path.queue;
+  out.bounds = {intent.k, pointer.t_end, pointer.t_end};
+  out.format = lake::name_of(lake::Format::parquet);
+  out.compression = lake::name_of(lake::Codec::zstd);
+  out.layout = name_of(Layout::merged);
+  if (pointer.manifest != manifest_key(path, pointer.k)) out.previous = pointer.manifest;
+  out.writer = intent.writer;
+  out.committed_at_us = intent.at;
+  out.operation = intent.operation;
+  out.inventory = intent.inventory;
+  if (intent.operation == Operation::drop) return out;
+  // A window since the pass may have taken newer columns.
+  const auto changed = lake::parse_columns(intent.columns);
+  out.columns = changed && lake::check_evolution(pointer.columns, *changed) ? *changed : pointer.columns;
+  out.misfits.resize(out.columns.size());
+  out.message_columns = pointer.message_columns;
+  return out;
+}
 
 std::string encode(const Manifest& manifest) {
   ManifestDocument out{manifest.sink,           manifest.tenant,
@@ -116,13 +192,11 @@ std::string encode(const Manifest& manifest) {
                        manifest.partitions,     manifest.min_ts,
                        manifest.max_ts};
   for (const ManifestObject& object : manifest.objects) out.objects.push_back(to_object_entry(object));
-  out.lost.emplace();
-  for (const LostRange& range : manifest.lost) {
-    out.lost->push_back({range.partition, range.from, range.to});
-    if (range.ts_min != 0) out.lost->back().created_at = range.ts_min;
-  }
+  out.lost = to_lost_entries(manifest.lost);
+  if (manifest.operation != Operation::append) out.operation = manifest.operation;
+  if (!manifest.inventory.empty()) out.inventory = manifest.inventory;
   const std::string columns = lake::encode_columns(manifest.columns);
-  if (!manifest.columns.empty()) {
+  if (manifest.columns != lake::Columns()) {
     out.columns = wire::raw(columns);
     out.misfits = manifest.misfits;
   }
@@ -165,11 +239,10 @@ Result<Manifest> parse_manifest(std::string_view json) {
   for (ObjectEntry& entry : in->objects)
     if (auto status = from_object_entry(std::move(entry), out.objects.emplace_back()); !status)
       return status.error();
+  out.operation = in->operation.value_or(Operation::append);
+  out.inventory = in->inventory.value_or("");
   if (!in->lost) return out;
-  for (const auto& [partition, from, to, created_at] : *in->lost) {
-    if (to < from) return corrupt_manifest("has a lost range that ends before it begins");
-    out.lost.push_back({partition, from, to, created_at.value_or(0), created_at.value_or(INT64_MAX)});
-  }
+  if (auto status = from_lost_entries(*in->lost, out.lost); !status) return status.error();
   return out;
 }
 
@@ -188,6 +261,8 @@ Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json) 
       return Error{Errc::corrupt, fmt::format("the manifest names the object {}, which is outside {}",
                                               json_string(object.key), folder)};
   }
+  if (!manifest->inventory.empty() && !is_data_key_of(key, manifest->inventory))
+    return foreign_key(manifest->inventory);
   const std::string& previous = manifest->previous;
   const std::string ending = fmt::format("{}{}/windows/{:010}.json", kSidecar, queue, manifest->bounds.k - 1);
   if (!previous.empty() && (!previous.ends_with(ending) || is_relative_key(previous)))
@@ -208,6 +283,70 @@ bool matches(const Manifest& manifest, const Intent& intent, std::string_view si
   const bool same_owner =
       manifest.sink == sink && manifest.tenant == path.tenant && manifest.queue == path.queue;
   return same_window && same_format && same_owner;
+}
+
+std::uint32_t hash_of(const lake::Columns& columns) {
+  // Tables find columns by id, so names and order are no reason to rewrite a file.
+  std::uint32_t hash = 0;
+  for (std::size_t i = 0; i < columns.size(); ++i)
+    hash += static_cast<std::uint32_t>(
+        xxh3_64(fmt::format("{} {} {} {}", columns.field_id(i), lake::type_name(columns[i]),
+                            static_cast<int>(columns[i].unit), columns[i].pointer)));
+  return hash;
+}
+
+FilePage page_of(const Manifest& window) {
+  FilePage page{{}, window.lost};
+  const std::int64_t min_ts = window.min_ts.value_or(window.bounds.t_start);
+  const std::int64_t max_ts = window.max_ts.value_or(window.bounds.t_end);
+  const std::uint32_t columns_hash = hash_of(window.columns);
+  for (const ManifestObject& object : window.objects)
+    if (object.records > 0) page.files.push_back({object, min_ts, max_ts, columns_hash});
+  return page;
+}
+
+std::string encode(const FilePage& page) {
+  PageDocument out{{}, to_lost_entries(page.lost)};
+  for (const LiveFile& file : page.files)
+    out.files.push_back({to_object_entry(file.object), file.min_ts, file.max_ts, file.columns_hash});
+  return wire::to_json(out);
+}
+
+Result<FilePage> parse_page(std::string_view key, std::string_view json) {
+  auto in = parse_inventory_part<PageDocument>(key, json);
+  if (!in) return in.error();
+  FilePage out;
+  for (LiveFileEntry& entry : in->files) {
+    if (!is_data_key_of(key, entry.object.key)) return foreign_key(entry.object.key);
+    out.files.push_back({{}, entry.min_ts, entry.max_ts, entry.columns_hash});
+    if (auto status = from_object_entry(std::move(entry.object), out.files.back().object); !status)
+      return status.error();
+  }
+  if (auto status = from_lost_entries(in->lost, out.lost); !status) return status.error();
+  return out;
+}
+
+std::string encode(const Inventory& inventory) {
+  return wire::to_json(inventory);
+}
+
+Result<Inventory> parse_inventory(std::string_view key, std::string_view json) {
+  auto inventory = parse_inventory_part<Inventory>(key, json);
+  if (!inventory) return inventory;
+  if (inventory->index.before < 0 || !std::ranges::all_of(inventory->index.segments, &IndexSegment::valid))
+    return Error{Errc::corrupt, "its index is malformed"};
+  for (const std::string& named : keys_of(*inventory))
+    if (!is_data_key_of(key, named)) return foreign_key(named);
+  return inventory;
+}
+
+std::vector<std::string> keys_of(const Inventory& inventory) {
+  std::vector<std::string> keys;
+  for (const PageEntry& page : inventory.pages) keys.push_back(page.key);
+  for (const IndexSegment& segment : inventory.index.segments) keys.push_back(segment.key);
+  for (const auto* list : {&inventory.removed, &inventory.added})
+    keys.insert(keys.end(), list->begin(), list->end());
+  return keys;
 }
 
 }  // namespace queen::sink

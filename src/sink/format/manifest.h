@@ -24,6 +24,7 @@ struct ManifestObject {
   std::optional<PartitionRun> run;  // layout per-partition only
   // Only of Parquet objects with records. `payload` has no bounds.
   std::vector<lake::ColumnStatistics> statistics = {};
+  std::string footer_sha256 = {};  // only with identity columns, for readers of ranges
   bool operator==(const ManifestObject&) const = default;
 };
 
@@ -42,8 +43,14 @@ struct Manifest {
   lake::Columns columns = {};
   std::vector<std::uint64_t> misfits = {};  // for each of `columns`: values stored as NULL for not fitting
   bool message_columns = false;
+  Operation operation = Operation::append;
+  std::string inventory = {};  // key of the root that applies from this window on; empty if there is none
   bool operator==(const Manifest&) const = default;
 };
+
+// The manifest of the maintenance window that follows the window of `pointer`.
+Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& pointer, std::string sink,
+                              const LakePath& path);
 
 // Returns compact JSON in the documented field order.
 std::string encode(const Manifest& manifest);

@@ -10,8 +10,8 @@ namespace {
 
 Status push_all(lake::RecordWriter& writer, const PlannedPartition& partition) {
   for (const RecordView record : partition.records) {
-    auto status =
-        writer.push({partition.name, record.offset, record.transaction_id, record.ts, record.payload});
+    auto status = writer.push(
+        {partition.name, record.offset, record.transaction_id, record.ts, record.payload, record.identity});
     if (!status) return status;
   }
   return {};
@@ -40,7 +40,8 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
   INVARIANT(index < object_count(plan, format.layout), "object {} of {}", index,
             object_count(plan, format.layout));
   const auto writer = lake::make_writer(format.kind, {path.queue, path.tenant, product_version},
-                                        format.columns, lake::MessageColumns{format.message_columns});
+                                        format.columns, lake::MessageColumns{format.message_columns},
+                                        {lake::IdentityColumns{format.identity_columns}});
   const bool merged = format.layout == Layout::merged;
   const std::size_t first = merged ? 0 : index;
   const std::size_t end = merged ? plan.partitions.size() : index + 1;
@@ -73,6 +74,13 @@ Status add_statistics(ManifestObject& entry, BytesView object) {
   auto statistics = lake::read_statistics(object);
   if (!statistics) return std::move(statistics).error();
   entry.statistics = std::move(statistics->columns);
+  // The identity columns are not in the table's schema.
+  const std::size_t identity_columns =
+      std::erase_if(entry.statistics, [](const lake::ColumnStatistics& column) {
+        return column.field_id >= lake::kMessageIdFieldId && column.field_id <= lake::kIncarnationFieldId;
+      });
+  if (identity_columns > 0)
+    entry.footer_sha256 = s3::sha256_hex(object.substr(object.size() - *lake::footer_bytes(object)));
   // The first bytes of a JSON document prune nothing, and payloads do not belong in metadata.
   for (lake::ColumnStatistics& column : entry.statistics)
     if (column.field_id == lake::kPayloadFieldId) column.lower_bound = column.upper_bound = std::nullopt;

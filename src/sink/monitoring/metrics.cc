@@ -117,6 +117,30 @@ void write_reads(MetricsPage& out, const Counters& counters, const SinkQueues& r
   });
 }
 
+void write_maintenance(MetricsPage& out, const SinkQueues& running) {
+  using Count = std::optional<std::uint64_t>;
+  out.family("queen_s3_table_files", Type::Gauge, "Data files in the current snapshot of the Iceberg table.");
+  gauge_of_queues(out, running, [](const QueueRow& row) { return row.table ? row.table->files : Count(); });
+  out.family("queen_s3_table_missing_files", Type::Gauge,
+             "Files of the table that were not found in the bucket, up to 10.");
+  gauge_of_queues(out, running,
+                  [](const QueueRow& row) { return row.table ? row.missing_files.size() : Count(); });
+  const auto family = [&](const char* name, Type type, const char* help, auto value) {
+    out.family(name, type, help);
+    gauge_of_queues(out, running, [&](const QueueRow& row) {
+      return row.maintenance ? Count(std::invoke(value, *row.maintenance)) : Count();
+    });
+  };
+  family("queen_s3_maintenance_failing", Type::Gauge, "1 if the last pass of maintenance had an error.",
+         [](const MaintenanceStatus& status) { return !status.error.empty(); });
+  family("queen_s3_maintenance_files_removed_total", Type::Counter,
+         "Files that maintenance removed from the table.", &MaintenanceStatus::files_removed);
+  family("queen_s3_maintenance_bytes_written_total", Type::Counter,
+         "Bytes of the files that maintenance added.", &MaintenanceStatus::bytes_written);
+  family("queen_s3_objects_deleted_total", Type::Counter, "Objects that maintenance deleted from the bucket.",
+         &MaintenanceStatus::objects_deleted);
+}
+
 void write_placement(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
   out.family("queen_s3_commit_precondition_lost_total", Type::Counter,
              "Intents and commits that lost a precondition, because another node owns the queue.");
@@ -201,6 +225,7 @@ std::string metrics_text(const std::map<std::string, TenantCounters>& counters, 
   out.sample({}, buffered_bytes);
   write_reads(out, counters, running);
   write_placement(out, counters, running);
+  write_maintenance(out, running);
   return out.text();
 }
 

@@ -27,6 +27,8 @@ std::string queue_json(const std::string& name, const QueueRow& row) {
   out.add("recordsLost", row.records_lost).add("recordsSkipped", row.records_skipped);
   out.raw("table", row.table ? table_json(*row.table) : "null");
   out.add("misfits", row.misfits).text_or_null("columnsWarning", row.columns_warning);
+  if (!row.missing_files.empty()) out.text("missingFile", row.missing_files.front());
+  if (row.maintenance) out.text_or_null("maintenanceError", row.maintenance->error);
   std::string error = "null";
   if (row.last_error) {
     JsonObject last;
@@ -95,7 +97,7 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
   // Any response for an object shows that the bucket is reachable. The probe evaluates its listing itself.
   if (attempt.status == 0 || !segment.empty()) bucket_.reachable = attempt.status != 0;
   if (!error.empty() && !segment.empty()) attempt_errors_[std::string(segment)] = {wall_us, error};
-  if (attempt.op == "list") return;
+  if (attempt.op == "list" || attempt.op == "delete") return;
   const bool probe = segment.empty();
   if (attempt.error != nullptr) {
     ++failures_.count;
@@ -172,10 +174,14 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
     if (attempt != attempt_errors_.end() &&
         (!row.last_error || row.last_error->at_us < attempt->second.at_us))
       row.last_error = attempt->second;
+    if (!row.missing_files.empty()) {
+      row.healthy = false;
+      if (std::exchange(out.health.ok, false)) out.health.queue = name;
+    }
     const auto stale_us = health_.stale_us(name, now_us);
     if (!stale_us) continue;
     const bool stale = *stale_us > out.health.limit_us;
-    row.healthy = !row.failing && !stale;
+    row.healthy = !row.failing && !stale && row.missing_files.empty();
     if (row.failing && out.health.ok) {
       out.health.ok = false;
       out.health.queue = name;

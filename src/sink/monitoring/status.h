@@ -30,6 +30,20 @@ struct TableStatus {
   std::uint64_t snapshot = 0;
   std::uint64_t windows_omitted = 0;  // JSONL, or no longer in the bucket
   std::string error;                  // why the table cannot catch up with the committed windows
+  std::uint64_t rows = 0, files = 0, bytes = 0, snapshots = 0;
+  std::int64_t oldest_snapshot_us = 0;
+  bool snapshots_capped = false;  // their number, not their age, decides which are kept
+};
+
+// The maintenance of a queue, as its owner last saw it.
+struct MaintenanceStatus {
+  bool running = false;
+  std::uint64_t last_k = 0;         // the last maintenance window
+  std::uint64_t swept_k = 0;        // see MaintenanceState
+  std::int64_t expired_before = 0;  // µs
+  // Since the sink started here.
+  std::uint64_t files_removed = 0, files_written = 0, bytes_written = 0, objects_deleted = 0;
+  std::string error;  // of the last pass
 };
 
 // The status of one queue on this node. Times are log timestamps in µs.
@@ -46,13 +60,15 @@ struct QueueRow {
   std::optional<std::uint64_t> swept_partitions;  // count from the last complete full sweep
   std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
   std::optional<LastError> last_error;
-  std::uint64_t records_skipped = 0;  // older than the starting point of `latest`
-  std::string key_segment;            // `queue=…`, to match requests to the queue
-  bool failing = false;               // the last run failed, and no retry has succeeded yet
-  std::optional<bool> healthy;        // in snapshots, for a queue that runs or failed on this node
-  std::optional<TableStatus> table;   // unset if it is turned off, or there is no window yet
-  std::uint64_t misfits = 0;          // typed values stored as NULL, since the sink started here
-  std::string columns_warning;        // why the queue's columns document is ignored
+  std::uint64_t records_skipped = 0;             // older than the starting point of `latest`
+  std::string key_segment;                       // `queue=…`, to match requests to the queue
+  bool failing = false;                          // the last run failed, and no retry has succeeded yet
+  std::optional<bool> healthy;                   // in snapshots, for a queue that runs or failed on this node
+  std::optional<TableStatus> table;              // unset if it is turned off, or there is no window yet
+  std::optional<MaintenanceStatus> maintenance;  // unset if it is turned off
+  std::vector<std::string> missing_files;        // keys of some files of the table that are not in the bucket
+  std::uint64_t misfits = 0;                     // the sum of Committed::misfits
+  std::string columns_warning;                   // why the queue's columns document is ignored
 };
 
 struct BucketState {
@@ -60,7 +76,7 @@ struct BucketState {
   std::string error;
   std::optional<std::int64_t> checked_at_us;  // wall clock
 };
-// The failed attempts of a node since its last successful one. Listings do not count.
+// The failed attempts of a node since its last successful one. Listings and deletions do not count.
 struct BucketFailures {
   std::uint64_t count = 0;  // of all failed attempts so far
   std::uint64_t first = 0;  // `count` at the first of the current failures; 0 if the last attempt succeeded

@@ -49,6 +49,12 @@ Task<CallOutcome<ChangedPage>> BrokerCalls::changed(std::string queue, ChangedRe
       [&](auto done) { port_.changed(std::move(queue), std::move(request), std::move(done)); });
 }
 
+Task<CallOutcome<machine::Nothing>> BrokerCalls::erase(ErasureChange change) {
+  co_return co_await call_with_timeout<machine::Nothing>(executor_, kKvTimeoutUs, "erasure", [&](auto done) {
+    port_.erasures()->submit(std::move(change), std::move(done));
+  });
+}
+
 Task<CallOutcome<machine::KvOutcome>> BrokerCalls::kv(std::vector<machine::KvOp> ops) {
   const std::size_t requested = ops.size();
   CallOutcome<machine::KvOutcome> out = co_await call_with_timeout<machine::KvOutcome>(
@@ -79,6 +85,11 @@ Task<s3::Outcome<std::optional<Bytes>>> StoreCalls::get(std::string key, std::ui
       executor_, [&](auto done) { store_.get(std::move(key), bytes_max, std::move(done)); });
 }
 
+Task<s3::Outcome<std::optional<Bytes>>> StoreCalls::get_range(std::string key, s3::ByteRange range) {
+  co_return co_await callback_result<s3::Outcome<std::optional<Bytes>>>(
+      executor_, [&](auto done) { store_.get_range(std::move(key), range, std::move(done)); });
+}
+
 Task<s3::Outcome<std::optional<std::uint64_t>>> StoreCalls::head(std::string key) {
   co_return co_await callback_result<s3::Outcome<std::optional<std::uint64_t>>>(
       executor_, [&](auto done) { store_.head(std::move(key), std::move(done)); });
@@ -88,6 +99,11 @@ Task<s3::Outcome<s3::Listing>> StoreCalls::list(std::string prefix, std::string 
   co_return co_await callback_result<s3::Outcome<s3::Listing>>(executor_, [&](auto done) {
     store_.list(std::move(prefix), std::move(start_after), max_keys, std::move(done));
   });
+}
+
+Task<s3::Outcome<s3::RemoveDone>> StoreCalls::remove(std::string key) {
+  co_return co_await callback_result<s3::Outcome<s3::RemoveDone>>(
+      executor_, [&](auto done) { store_.remove(std::move(key), std::move(done)); });
 }
 
 Task<std::optional<s3::S3Error>> StoreCalls::probe(std::string prefix) {

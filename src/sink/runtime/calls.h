@@ -22,6 +22,10 @@ class BrokerCalls {
   Task<CallOutcome<ChangedPage>> changed(std::string queue, ChangedRequest request);
   Task<CallOutcome<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops);
   Task<CallOutcome<std::vector<std::string>>> list_queues();
+  // Null if the broker erases nothing; erase() must then not be called.
+  const broker::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }
+  Task<CallOutcome<machine::Nothing>> erase(ErasureChange change);
+  bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
   Executor& executor() { return executor_; }
 
  private:
@@ -36,8 +40,10 @@ class StoreCalls {
   Task<s3::Outcome<s3::PutDone>> put(std::string key, std::shared_ptr<const Bytes> body,
                                      s3::PutOptions options);
   Task<s3::Outcome<std::optional<Bytes>>> get(std::string key, std::uint64_t bytes_max);
+  Task<s3::Outcome<std::optional<Bytes>>> get_range(std::string key, s3::ByteRange range);
   Task<s3::Outcome<std::optional<std::uint64_t>>> head(std::string key);
   Task<s3::Outcome<s3::Listing>> list(std::string prefix, std::string start_after, int max_keys);
+  Task<s3::Outcome<s3::RemoveDone>> remove(std::string key);
   // Reads probe_key(), and returns the error if that fails. Unlike HEAD, GET fails if the bucket is missing.
   Task<std::optional<s3::S3Error>> probe(std::string prefix);
   s3::ObjectStore& store() { return store_; }

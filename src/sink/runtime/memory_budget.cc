@@ -23,7 +23,15 @@ void MemoryBudget::leave(const std::string& key) {
   report(key, 0);
   const auto tenant = tenants_.find(tenant_of_budget_key(key));
   tenant->second.queues.erase(key);
-  if (tenant->second.queues.empty()) tenants_.erase(tenant);
+  if (tenant->second.queues.empty() && tenant->second.bytes == 0) tenants_.erase(tenant);
+}
+
+void MemoryBudget::report_rewrite(const std::string& key, std::uint64_t old_bytes, std::uint64_t new_bytes) {
+  const auto tenant = tenants_.try_emplace(tenant_of_budget_key(key)).first;
+  total_ += new_bytes - old_bytes;
+  rewrite_bytes_ += new_bytes - old_bytes;
+  tenant->second.bytes += new_bytes - old_bytes;
+  if (tenant->second.queues.empty() && tenant->second.bytes == 0) tenants_.erase(tenant);
 }
 
 bool MemoryBudget::exceeded(const std::string& key) const {

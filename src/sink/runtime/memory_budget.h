@@ -18,6 +18,13 @@ class MemoryBudget {
   // Sets the weight, in bytes, that a queue has buffered. `key` is `<tenant>/<queue>`, each percent-encoded.
   void report(const std::string& key, std::uint64_t bytes);
   void leave(const std::string& key);
+  // Changes what a rewrite of the queue's files holds. That counts for the tenant but not for the queue,
+  // which cannot free it by closing a window.
+  void report_rewrite(const std::string& key, std::uint64_t old_bytes, std::uint64_t new_bytes);
+  // The rewrites of all tenants share half of the budget, but one may always run.
+  bool admits_rewrite(std::uint64_t bytes) const {
+    return rewrite_bytes_ == 0 || rewrite_bytes_ + bytes <= limit_ / 2;
+  }
   // Returns true if the queue's tenant has used its reservation and the shared half is full.
   bool exceeded(const std::string& key) const;
   // Returns true if exceeded() and this is the tenant's largest queue, which must then close its window.
@@ -36,6 +43,7 @@ class MemoryBudget {
   bool is_largest(const std::string& key) const;
 
   std::uint64_t limit_;
+  std::uint64_t rewrite_bytes_ = 0;
   std::atomic<std::uint64_t> total_ = 0;
   std::map<std::string, Tenant> tenants_;  // bounded by the queues of the node
 };

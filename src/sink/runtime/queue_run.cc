@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "sink/commit/tombstones.h"
+#include "sink/erasure/erase_job.h"
 
 namespace queen::sink {
 namespace {
@@ -18,8 +19,10 @@ constexpr std::int64_t kWatchIntervalUs = kSecondUs;
 constexpr int kProbeTries = 3;
 constexpr std::int64_t kProbeWaitUs = 200'000;
 
-EngineSettings engine_settings(const SinkContext& sink, StartFrom start) {
+EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
+  const SinkContext& sink = context.sink;
   EngineSettings out;
+  out.trim_erased = [&context](OffsetRange& range) { return trim_erased(context, range); };
   out.target_bytes = sink.unit.target_bytes;
   out.max_window_us = sink.unit.max_window_us;
   out.guard_us = sink.node.safe_guard_us;
@@ -96,6 +99,7 @@ Task<RunStop> QueueRun::run() {
       // A redo may yet find that the bucket is ahead, and then nothing must have been written.
       if (!stop && !engine_->redo())
         stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
+      if (!stop) stop = co_await maintain();
     }
     publish();
     if (!stop && engine_->draining() && !acted_) co_return RunStop{QueueState::drained, ""};
@@ -110,6 +114,7 @@ Task<void> QueueRun::watch(Signal& end) {
     const bool over = co_await end.wait_for(kWatchIntervalUs);
     if (over) co_return;
     const std::int64_t now = context_.now_us();
+    if (context_.interrupt.any() || lease_.lost()) maintainer_.interrupt();
     if (context_.interrupt.stopping() && !give_up_at_us) give_up_at_us = now + node.shutdown_grace_us;
     // The intent remains for the next run, which may have corrected tenant settings.
     if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
@@ -129,14 +134,19 @@ Task<std::optional<RunStop>> QueueRun::start() {
   auto restored = co_await restore(context_, lease_);
   if (!restored) co_return std::move(restored.error());
   sequence_.restored(*restored);
+  if (restored->maintenance) {
+    auto stop = co_await sequence_.commit_maintenance(*restored->maintenance, CommitSequence::Redo::yes);
+    if (stop) co_return stop;
+    restored->point.committed = sequence_.pointer();
+  }
   loss_check_.restored(*restored);
   baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
   const std::uint64_t committed_k = restored->point.committed ? restored->point.committed->k : 0;
   const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
   const std::size_t positions = restored->point.checkpoint ? restored->point.checkpoint->positions.size() : 0;
   std::optional<Committed> last = restored->point.committed;
-  engine_ = std::make_unique<WindowEngine>(engine_settings(context_.sink, restored->start),
-                                           std::move(restored->point));
+  engine_ =
+      std::make_unique<WindowEngine>(engine_settings(context_, restored->start), std::move(restored->point));
   context_.log.info("queue_restored", {{"committed_k", committed_k},
                                        {"redo", engine_->redo().has_value()},
                                        {"checkpoint_k", checkpoint_k},
@@ -157,6 +167,39 @@ Task<std::optional<RunStop>> QueueRun::start() {
   if (last && !lease_.lost()) co_await warn_if_alignment_changed(context_, std::move(*last));
   publish();
   co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> QueueRun::maintain() {
+  if (!engine_->between_windows() || last_page_.safe_time == 0 || context_.interrupt.any())
+    co_return std::nullopt;
+  const Committed& pointer = sequence_.pointer();
+  const auto complete_through = [&] {
+    return std::max(pointer.t_end, engine_->missing()
+                                       ? last_page_.safe_time - context_.sink.node.safe_guard_us
+                                       : engine_->complete_through().value_or(0));
+  };
+  if (pointer.k == 0) co_await erase_from_empty_lake(context_, complete_through());
+  if (maintainer_.due(pointer))
+    maintainer_.start({pointer, complete_through(), last_page_.safe_time, last_page_.maintenance_allowed});
+  // The run of a deleted queue ends after this step.
+  if (engine_->missing()) {
+    if (context_.sink.unit.maintenance) context_.sink.board.health_forget(context_.queue);
+    co_await maintainer_.wait();
+  }
+  if (!maintainer_.has_window()) co_return std::nullopt;
+  const MaintenanceIntent intent = maintainer_.window(pointer, complete_through());
+  // Once records have left the lake, only a checkpoint shows the next owner that they were mirrored.
+  if (intent.operation == Operation::expire && engine_->rereading()) co_return std::nullopt;
+  const bool removes = intent.operation != Operation::summarize && intent.operation != Operation::compact;
+  if (auto positions = removes && !sequence_.checkpointed() ? engine_->checkpoint() : std::nullopt) {
+    auto ended = co_await sequence_.write_checkpoint(*std::move(positions));
+    if (ended || !sequence_.checkpointed()) co_return ended;
+  }
+  auto stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
+  if (stop) co_return stop;
+  engine_->on_maintenance_committed();
+  maintainer_.committed(intent);
+  co_return co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
 }
 
 Task<std::optional<RunStop>> QueueRun::record_start() {
@@ -186,7 +229,7 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
   if (removed.empty()) co_return std::nullopt;
   RecoveryPermit permit;
   if (!recovery_) permit = co_await context_.sink.acquire_recovery_permit();
-  auto losses = co_await loss_check_.find_lost(std::move(removed));
+  auto losses = co_await loss_check_.find_lost(std::move(removed), sequence_.pointer().inventory);
   if (!losses) co_return std::move(losses.error());
   // Stored before any later checkpoint, after which no run would find these ranges again.
   if (!losses->unknown.empty()) {
@@ -349,6 +392,7 @@ Task<void> QueueRun::discover(ChangedRequest request) {
   std::optional<std::int64_t> retry_after_us;
   if (page) {
     engine_->on_discovered(*page);
+    last_page_ = {page->safe_time, page->maintenance_allowed};
     if (page->error.empty()) {
       context_.set_absent(false);
       update_safe_time(page->safe_time);

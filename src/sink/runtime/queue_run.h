@@ -10,6 +10,7 @@
 
 #include "sink/commit/commit_sequence.h"
 #include "sink/commit/loss_check.h"
+#include "sink/maintenance/maintainer.h"
 #include "sink/runtime/sink_context.h"
 #include "sink/window/window_engine.h"
 
@@ -24,10 +25,13 @@ class QueueRun {
   // Runs concurrently with run() until `end` is set. Keeps the lag current during long steps, and aborts the
   // run when the shutdown grace period expires.
   Task<void> watch(Signal& end);
+  // Ends the work that run() has started in the background. Await it after run(), however that has ended.
+  Task<void> finish() { return maintainer_.stop(); }
 
  private:
   Task<std::optional<RunStop>> start();
   Task<std::optional<RunStop>> step();
+  Task<std::optional<RunStop>> maintain();
   Task<std::optional<RunStop>> perform(Action action);
   Task<std::optional<RunStop>> perform_intent(IntentAction action);
   Task<std::optional<RunStop>> perform_upload(UploadAction action);
@@ -58,6 +62,11 @@ class QueueRun {
   std::unique_ptr<WindowEngine> engine_;
   std::optional<std::int64_t> safe_time_;  // the highest reported by the broker
   std::int64_t safe_time_seen_us_ = 0;     // monotonic time of the last report
+  Maintainer maintainer_{context_, lease_};
+  struct {
+    std::int64_t safe_time = 0;
+    bool maintenance_allowed = false;
+  } last_page_;  // of discovery, even if the queue was missing
   LossCheck loss_check_{context_, lease_};
   struct {
     std::string after;                              // key of the last tombstone passed to the engine

@@ -4,6 +4,7 @@
 #include <exception>
 #include <utility>
 
+#include "sink/commit/continuation.h"
 #include "sink/runtime/queue_run.h"
 
 namespace queen::sink {
@@ -197,6 +198,7 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   row.buffered_bytes = row.partitions = 0;
   row.redo = false;
   row.table.reset();
+  row.missing_files.clear();
   row.columns_warning.clear();
   sink.board.health_forget(context_.queue);
   context_.set_state(QueueState::held);
@@ -238,6 +240,7 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   } catch (const std::exception& thrown) {
     stop = stop_from_exception(thrown);
   }
+  co_await run.finish();
   end.set();
   try {
     co_await background.join();
@@ -303,7 +306,10 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
     co_return co_await wait_before_retry(sink.node.lease_ttl_us);
   }
   context_.log.error("queue_failed", {{"reason", stop.why}, {"retry_ms", 60000}});
-  co_return co_await wait_before_retry(kFailedWaitUs);
+  if (!stop.bucket_ahead) co_return co_await wait_before_retry(kFailedWaitUs);
+  drop_hand_off();
+  co_await wait_for_continuation(context_, kFailedWaitUs);
+  co_return co_await wait_before_retry(0);
 }
 
 }  // namespace queen::sink

@@ -23,6 +23,7 @@ std::string QueueContext::percent_name(std::string_view name) {
 }
 
 void QueueContext::record_error(const char* event, const std::string& message) {
+  if (mirroring != nullptr) return mirroring->record_error(event, message);
   row.last_error = LastError{.at_us = sink.executor.clock().wall_us(), .message = message};
   publish();
   if (const auto suppressed = sink.limit.allow(event, now_us(), kLogIntervalUs))
@@ -41,7 +42,8 @@ void QueueContext::set_absent(bool now) {
 }
 
 void QueueContext::report_memory(std::uint64_t bytes) {
-  sink.shared.memory.report(memory_key, bytes);
+  if (mirroring == nullptr) return sink.shared.memory.report(memory_key, bytes);
+  sink.shared.memory.report_rewrite(memory_key, std::exchange(job_bytes, bytes), bytes);
 }
 
 void QueueContext::set_checkpoint_bytes(std::uint64_t bytes) {

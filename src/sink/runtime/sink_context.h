@@ -77,8 +77,10 @@ struct SinkContext {
   AsyncSemaphore reserved_window{executor, 1};
   // Held while a queue has the files of windows in memory to add them to its table.
   AsyncSemaphore adoptions{executor, 4};
-  AsyncSemaphore recoveries{executor, 1};  // see acquire_recovery_permit()
-  std::uint64_t checkpoint_bytes = 0;      // the sum of QueueContext::checkpoint_bytes
+  AsyncSemaphore maintenance{executor, 1};  // held during a pass of a queue's maintenance
+  AsyncSemaphore recoveries{executor, 1};   // see acquire_recovery_permit()
+  std::uint64_t checkpoint_bytes = 0;       // the sum of QueueContext::checkpoint_bytes
+  std::int64_t started_at_us = executor.clock().wall_us();
 
   Task<WindowSlot> acquire_window_slot();
   // Held while a queue keeps manifests or offsets that it read from the bucket, so that a tenant cannot
@@ -95,6 +97,17 @@ struct SinkContext {
 struct RunStop {
   QueueState state = QueueState::failed;
   std::string why;
+  bool bucket_ahead = false;
+};
+
+// Where the maintenance of a queue has got to on this node. Losing it only repeats reads.
+struct MaintenanceSchedule {
+  std::int64_t pass_at_us = 0, poll_at_us = 0;  // monotonic
+  std::pair<std::uint64_t, bool> policy = {};   // its KV version, and whether the lake had reached its time
+  std::int64_t compacted_before = 0;            // log time
+  std::uint32_t columns_hash = 0;               // that `compacted_before` holds for
+  std::uint64_t files_checked = 0;
+  std::size_t next_job = 0;
 };
 
 // One queue of a sink.
@@ -122,10 +135,15 @@ struct QueueContext {
   std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
   std::uint64_t checkpoint_bytes = 0;   // restored positions whose partitions have not been discovered
   std::string hinted_table;             // the metadata file that this task last wrote a version hint for
+  bool maintenance_wanted = false;      // makes the next pass of maintenance start now
+  MaintenanceSchedule schedule{.pass_at_us = now_us() + sink.node.maintenance_interval_us};
+  // Set in the context of maintenance, which has its own interrupt, but no status.
+  QueueContext* mirroring = nullptr;
+  std::uint64_t job_bytes = 0;  // what that context last reported; a job ends by reporting 0
 
   std::int64_t now_us() const { return sink.executor.clock().mono_us(); }
   // Makes `row` visible to status requests.
-  void publish() { sink.board.set_queue(queue, row); }
+  void publish() { sink.board.set_queue(queue, mirroring != nullptr ? mirroring->row : row); }
   void set_state(QueueState state) {
     row.state = state;
     publish();

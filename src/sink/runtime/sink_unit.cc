@@ -6,6 +6,9 @@
 #include <exception>
 
 #include "sink/commit/tombstones.h"
+#include "sink/erasure/erasure_log.h"
+#include "sink/format/erasure_record.h"
+#include "sink/maintenance/maintainer.h"
 
 namespace queen::sink {
 namespace {
@@ -49,6 +52,9 @@ Task<void> SinkUnit::run(Registration registration) {
   background.start(stop_on_exception(rebalance_loop()));
   background.start(stop_on_exception(publish_placement()));
   if (sink_.unit.all_queues) background.start(stop_on_exception(watch_queues()));
+  if (sink_.calls.erasures() != nullptr)
+    background.start(stop_on_exception(
+        sync_erasures(sink_, interrupt_, [this](const std::string& queue) { add_queue(queue); })));
   co_await background.join();
   co_await tasks_.join();
   co_await stop_on_exception(presence_.leave());
@@ -70,6 +76,7 @@ void SinkUnit::stop() {
   // Cancel the probe's retries. No other request is in flight yet.
   if (probing_) sink_.store.store().cancel();
   monitor_.cancel_probe();
+  sink_.store.store().cancel_keys({erasures_folder(sink_.unit.prefix, sink_.tenant)});
   for (auto& [name, task] : queues_) task->stop();
 }
 
@@ -177,6 +184,10 @@ Task<void> SinkUnit::watch_queues() {
     if (names) {
       for (const std::string& name : *names) add_queue(name);
       names = co_await queues_with_tombstones(sink_.calls, sink_.unit.sink);
+    }
+    if (names && sink_.unit.maintenance) {
+      for (const std::string& name : *names) add_queue(name);
+      names = co_await maintained_queues(sink_.calls, sink_.unit.sink);
     }
     if (names) {
       for (const std::string& name : *names) add_queue(name);

@@ -17,57 +17,92 @@ Adoption::Adoption(QueueContext& context, Lease& lease, iceberg::SnapshotBuilder
     : context_(context),
       lease_(lease),
       builder_(std::move(builder)),
-      table_k_(table_k),
-      next_{pointer.k, pointer.manifest, pointer.t_end} {}
+      pointer_(pointer),
+      files_(pointer, table_k) {}
 
 Task<std::optional<RunStop>> Adoption::read_windows() {
   const std::int64_t until = context_.now_us() + kAdoptionSliceUs;
-  while (!complete() && builder_.pending_files() < iceberg::kManifestFilesMax && context_.now_us() < until) {
-    auto stop = co_await read_window();
+  // A window is finished within the slice, because its manifest may be large.
+  while (
+      (page_ && files_.window()) ||
+      (!complete() && builder_.pending_files() < iceberg::kManifestFilesMax && context_.now_us() < until)) {
+    auto step = !page_ ? read_page() : files_.window() ? add_window_objects() : add_next_file();
+    auto stop = co_await std::move(step);
     if (stop) co_return stop;
   }
   co_return std::nullopt;
 }
 
 // A lifecycle rule may have removed objects, and one missing file would fail every scan of the table.
-Task<tl::expected<bool, RunStop>> Adoption::has_objects(const Manifest& manifest) {
-  for (const ManifestObject& object : manifest.objects) {
+Task<tl::expected<bool, RunStop>> Adoption::has_objects(std::span<const ManifestObject> objects) {
+  for (const ManifestObject& object : objects) {
     if (context_.interrupt.any()) co_return tl::unexpected(RunStop{QueueState::drained, ""});
     auto bytes = co_await head_object(context_, lease_, object.key);
     if (!bytes) co_return tl::unexpected(std::move(bytes.error()));
     if (*bytes == object.bytes) continue;
     if (const auto suppressed = context_.sink.limit.allow("omit", context_.now_us(), kLogIntervalUs))
-      context_.log.warn("table_object_missing",
-                        {{"k", manifest.bounds.k}, {"key", object.key}, {"suppressed", *suppressed}});
+      context_.log.warn("table_object_missing", {{"key", object.key}, {"suppressed", *suppressed}});
     co_return false;
   }
   co_return true;
 }
 
-Task<std::optional<RunStop>> Adoption::read_window() {
-  auto text = co_await get_manifest_text(context_, lease_, next_.key);
+Task<std::optional<RunStop>> Adoption::read_page() {
+  const std::string key = files_.next_key();
+  auto text = co_await get_manifest_text(context_, lease_, key);
   if (!text) co_return std::move(text.error());
-  Result<Manifest> manifest =
-      *text ? parse_manifest_at(next_.key, **text) : Error{Errc::not_found, "no such key"};
-  if (manifest && (manifest->bounds.k != next_.k || manifest->bounds.t_end > next_.t_end_max))
-    manifest = Error{Errc::corrupt, "it is not the manifest of the committed window"};
-  if (!manifest) {
-    // Only this manifest could tell where the earlier ones are.
-    context_.log.warn("table_history_ends", {{"key", next_.key}, {"error", manifest.error().what}});
-    builder_.count_omitted_windows(next_.k - table_k_);
-    next_.k = table_k_;
+  auto page = files_.read(*text);
+  if (page) {
+    if (key == pointer_.inventory) builder_.count_omitted_windows(files_.inventory().first_k - 1);
+    page_ = std::move(*page);
     co_return std::nullopt;
   }
+  if (files_.next_window() != 0) {
+    // Only this manifest could tell where the earlier ones are.
+    builder_.count_omitted_windows(files_.skip_windows());
+  } else if (key == pointer_.inventory && !*text) {
+    // As in another bucket. Earlier manifests may exist, but their objects may have erased records.
+    builder_.count_omitted_windows(pointer_.maintained_k);
+    files_ = LiveFiles(pointer_, pointer_.maintained_k);
+  } else {
+    co_return RunStop{QueueState::failed, page.error().what};
+  }
+  context_.log.warn("table_history_ends", {{"key", key}, {"error", page.error().what}});
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> Adoption::add_window_objects() {
+  const Manifest& manifest = *files_.window();
   tl::expected<bool, RunStop> present = false;
-  if (lake::parse_format(manifest->format) == lake::Format::parquet)
-    present = co_await has_objects(*manifest);
+  if (lake::parse_format(manifest.format) == lake::Format::parquet)
+    present = co_await has_objects(manifest.objects);
   if (!present) co_return std::move(present.error());
   if (*present) {
-    add_window(builder_, *manifest, context_.sink.unit.bucket);
+    add_window(builder_, manifest, context_.sink.unit.bucket);
   } else {
     builder_.count_omitted_windows(1);
   }
-  next_ = {next_.k - 1, previous_manifest_key(*manifest, next_.key), manifest->bounds.t_start};
+  page_.reset();
+  files_.release_window();
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> Adoption::add_next_file() {
+  if (page_->files.empty()) {
+    builder_.count_lost_records(count_of(page_->lost));
+    page_.reset();
+    co_return std::nullopt;
+  }
+  const LiveFile& file = page_->files.back();
+  tl::expected<bool, RunStop> present = false;
+  if (file.parquet()) present = co_await has_objects(std::span(&file.object, 1));
+  if (!present) co_return std::move(present.error());
+  if (*present) {
+    add_live_file(builder_, file, context_.sink.unit.bucket);
+  } else {
+    builder_.count_omitted_windows(1);
+  }
+  page_->files.pop_back();
   co_return std::nullopt;
 }
 

@@ -1,4 +1,4 @@
-// Adds committed windows that a table lacks to one snapshot. It follows the manifests back from the commit
+// Adds committed windows that a table lacks to one snapshot. It follows LiveFiles back from the commit
 // pointer, so it needs no listing and cannot meet an uncommitted window.
 #pragma once
 
@@ -7,7 +7,7 @@
 #include <string>
 
 #include "iceberg/snapshot_builder.h"
-#include "sink/format/manifest.h"
+#include "sink/format/live_files.h"
 #include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
@@ -22,22 +22,21 @@ class Adoption {
   // Adds more windows to builder(), for about two seconds, so that the queue keeps being mirrored in between.
   // After a RunStop it can be called again.
   Task<std::optional<RunStop>> read_windows();
-  bool complete() const { return next_.k <= table_k_; }
+  bool complete() const { return files_.done() && !page_; }
   iceberg::SnapshotBuilder& builder() { return builder_; }
 
  private:
-  Task<std::optional<RunStop>> read_window();
-  Task<tl::expected<bool, RunStop>> has_objects(const Manifest& manifest);
+  Task<std::optional<RunStop>> read_page();
+  Task<std::optional<RunStop>> add_window_objects();
+  Task<tl::expected<bool, RunStop>> has_objects(std::span<const ManifestObject> objects);
+  Task<std::optional<RunStop>> add_next_file();
 
   QueueContext& context_;
   Lease& lease_;
   iceberg::SnapshotBuilder builder_;
-  std::uint64_t table_k_;
-  struct {
-    std::uint64_t k;
-    std::string key;         // of its manifest
-    std::int64_t t_end_max;  // µs
-  } next_;
+  Committed pointer_;
+  LiveFiles files_;
+  std::optional<FilePage> page_;  // read, and not yet added
 };
 
 }  // namespace queen::sink

@@ -4,8 +4,9 @@
 #include <utility>
 #include <vector>
 
-#include "sink/commit/bucket_calls.h"
+#include "sink/commit/stored_window.h"
 #include "sink/runtime/on_builder.h"
+#include "sink/table/window_files.h"
 
 namespace queen::sink {
 namespace {
@@ -49,18 +50,100 @@ Task<TableResult<void>> TableStore::upload(iceberg::File file, std::string conte
   co_return TableResult<void>();
 }
 
-Task<TableResult<StoredTable>> TableStore::load(std::string location) {
+Task<TableResult<StoredTable>> TableStore::load(std::string location, Listed listed) {
   const auto json = co_await download(location);
   if (!json) co_return tl::unexpected(json.error());
   auto metadata = iceberg::parse_table_metadata(*json);
   if (!metadata) co_return table_damaged(location, metadata.error().what);
-  const std::string list_location = metadata->snapshots.back().manifest_list;
+  const std::string list_location =
+      (listed == Listed::oldest ? metadata->snapshots.front() : metadata->snapshots.back()).manifest_list;
   const auto list = co_await download(list_location);
   if (!list) co_return tl::unexpected(list.error());
   const auto decode = [&list] { return iceberg::decode_manifest_list(*list); };
   auto manifests = co_await on_builder(context_.sink, decode);
   if (!manifests) co_return table_failed(manifests.error());
   co_return StoredTable{{*std::move(metadata), *std::move(manifests)}, std::move(location)};
+}
+
+Task<TableResult<std::vector<ManifestObject>>> TableStore::objects_in(iceberg::ManifestFile manifest) {
+  const auto content = co_await download(manifest.location);
+  if (!content) co_return tl::unexpected(content.error());
+  const auto decode = [&content] { return iceberg::decode_manifest(*content); };
+  const auto files = co_await on_builder(context_.sink, decode);
+  if (!files) co_return table_damaged(manifest.location, files.error().what);
+  std::vector<ManifestObject> objects;
+  for (const iceberg::DataFile& file : *files)
+    if (auto key = iceberg::key_of(file.location, context_.sink.unit.bucket))
+      objects.push_back({std::move(*key), file.bytes, file.records, "", std::nullopt, file.columns});
+  co_return objects;
+}
+
+Task<TableResult<std::vector<std::string>>> TableStore::keys_in(iceberg::ManifestFile manifest) {
+  auto objects = co_await objects_in(std::move(manifest));
+  if (!objects) co_return tl::unexpected(objects.error());
+  std::vector<std::string> keys;
+  for (ManifestObject& object : *objects) keys.push_back(std::move(object.key));
+  co_return keys;
+}
+
+template <class T>
+Task<TableResult<T>> TableStore::read_part(std::string key,
+                                           Result<T> (*parse)(std::string_view, std::string_view)) {
+  const auto text = co_await get_manifest_text(context_, lease_, key);
+  if (!text) co_return table_stopped(text.error());
+  if (!*text) co_return table_damaged(key, "no such key");
+  auto part = parse(key, **text);
+  if (!part) co_return table_damaged(key, part.error().what);
+  co_return std::move(*part);
+}
+
+Task<TableResult<void>> TableStore::apply_changes(iceberg::SnapshotBuilder& builder, std::string inventory) {
+  const auto root = co_await read_part(std::move(inventory), parse_inventory);
+  if (!root) co_return tl::unexpected(root.error());
+  std::vector<LiveFile> removed;
+  for (const std::string& key : root->removed) {
+    const auto page = co_await read_part(key, parse_page);
+    if (!page) co_return tl::unexpected(page.error());
+    std::ranges::copy_if(page->files, std::back_inserter(removed), &LiveFile::parquet);
+  }
+  const auto done = co_await remove_files(builder, std::move(removed));
+  if (!done) co_return done;
+  for (const std::string& key : root->added) {
+    const auto page = co_await read_part(key, parse_page);
+    if (!page) co_return tl::unexpected(page.error());
+    for (const LiveFile& file : page->files) add_live_file(builder, file, context_.sink.unit.bucket);
+  }
+  co_return done;
+}
+
+// Reads only the manifests whose partitions overlap the files, newest first, until it has found them all. A
+// file that the table has omitted is not found.
+Task<TableResult<void>> TableStore::remove_files(iceberg::SnapshotBuilder& builder,
+                                                 std::vector<LiveFile> files) {
+  std::set<std::string> locations, searched;
+  std::int64_t min_ts = INT64_MAX, max_ts = 0;
+  for (const LiveFile& file : files) {
+    locations.insert(iceberg::location_of(context_.sink.unit.bucket, file.object.key));
+    min_ts = std::min(min_ts, file.min_ts);
+    max_ts = std::max(max_ts, file.max_ts);
+  }
+  for (std::size_t index = builder.manifests().size(); index-- > 0 && !locations.empty();) {
+    const iceberg::ManifestFile manifest = builder.manifests()[index];
+    if (manifest.partition_max < iceberg::partition_of(manifest.partitioning, min_ts) ||
+        manifest.partition_min > iceberg::partition_of(manifest.partitioning, max_ts) ||
+        !searched.insert(manifest.location).second)
+      continue;
+    const auto content = co_await download(manifest.location);
+    if (!content) co_return tl::unexpected(content.error());
+    const auto remove = [&] { return builder.remove_files(index, *content, locations); };
+    const Status removed = co_await on_builder(context_.sink, remove);
+    if (!removed) co_return table_failed(removed.error());
+    if (builder.pending_files() < 2 * iceberg::kManifestFilesMax) continue;
+    const auto written = co_await write_manifests(builder);
+    if (!written) co_return written;
+    index = builder.manifests().size();  // it may have merged manifests that were not searched yet
+  }
+  co_return TableResult<void>();
 }
 
 Task<TableResult<void>> TableStore::write_manifests(iceberg::SnapshotBuilder& builder) {

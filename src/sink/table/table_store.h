@@ -6,6 +6,7 @@
 #include <tl/expected.hpp>
 
 #include "iceberg/snapshot_builder.h"
+#include "sink/format/inventory.h"
 #include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
@@ -32,7 +33,13 @@ class TableStore {
   TableStore(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
 
   // Reads two files, whatever the table's age. `location` is untrusted.
-  Task<TableResult<StoredTable>> load(std::string location);
+  enum class Listed : bool { current, oldest };  // the snapshot whose manifests the result has
+  Task<TableResult<StoredTable>> load(std::string location, Listed listed = Listed::current);
+  // A manifest's data files, without their SHA-256; and their keys.
+  Task<TableResult<std::vector<ManifestObject>>> objects_in(iceberg::ManifestFile manifest);
+  Task<TableResult<std::vector<std::string>>> keys_in(iceberg::ManifestFile manifest);
+  // Removes and adds the files that the maintenance window of this inventory did.
+  Task<TableResult<void>> apply_changes(iceberg::SnapshotBuilder& builder, std::string inventory);
   // Uploads manifests until the builder has no pending file.
   Task<TableResult<void>> write_manifests(iceberg::SnapshotBuilder& builder);
   // Uploads the rest of the snapshot, the metadata file last.
@@ -44,6 +51,9 @@ class TableStore {
   Task<bool> write_hint(std::string location);
 
  private:
+  Task<TableResult<void>> remove_files(iceberg::SnapshotBuilder& builder, std::vector<LiveFile> files);
+  template <class T>
+  Task<TableResult<T>> read_part(std::string key, Result<T> (*parse)(std::string_view, std::string_view));
   Task<TableResult<Bytes>> download(std::string location);
   Task<TableResult<void>> upload(iceberg::File file, std::string content_type);
 

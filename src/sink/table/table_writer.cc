@@ -11,12 +11,26 @@ constexpr std::int64_t kCatchUpRetryUs = 60 * kSecondUs;
 constexpr std::int64_t kHintRetryUs = 5 * kSecondUs;
 constexpr std::int64_t kAdoptionWaitUs = 50'000;
 
-iceberg::Partitioning partitioning_for(Align align) {
-  if (align == Align::hour) return iceberg::Partitioning::hour;
-  return align == Align::day ? iceberg::Partitioning::day : iceberg::Partitioning::none;
+const char* snapshot_operation(Operation operation) {
+  if (operation == Operation::append) return "append";
+  if (operation == Operation::erase) return "overwrite";
+  return operation == Operation::expire || operation == Operation::repair ? "delete" : "replace";
+}
+
+// Very short windows must not make every commit large, nor the metadata too large for the catalog to read.
+std::size_t snapshots_max(const SinkContext& sink) {
+  constexpr std::uint64_t kPerDay = 1000, kDownloadBytesEach = 16 << 10;
+  const std::uint64_t wanted = kPerDay * static_cast<std::uint64_t>(std::max(sink.unit.snapshot_days, 1));
+  const std::uint64_t readable = download_bytes_max(sink.unit, sink.node) / kDownloadBytesEach;
+  return std::clamp<std::size_t>(std::min(wanted, readable), 100, iceberg::kSnapshotsMax);
 }
 
 }  // namespace
+
+std::int64_t snapshot_age_us(const SinkContext& sink) {
+  return std::max(sink.unit.snapshot_days * *align_unit_us(Align::day),
+                  sink.unit.maintenance ? delete_grace_us(sink.node) : 0);
+}
 
 std::string TableWriter::table_location() const {
   return iceberg::location_of(context_.sink.unit.bucket, table_key(context_.path));
@@ -29,6 +43,7 @@ bool TableWriter::is_under_other_prefix() const {
 // The UUID is in every file, so a new table never reuses the key of a file that may be being deleted.
 void TableWriter::start_new_table() {
   adoption_.reset();
+  context_.row.missing_files.clear();
   stored_.emplace();
   stored_->table.metadata.uuid =
       make_uuid_v7(context_.sink.executor.clock().wall_us(), context_.sink.random).str();
@@ -46,14 +61,25 @@ void TableWriter::set_table(StoredTable stored) {
                       {{"windows", omitted}, {"reason", "they are JSONL, or no longer in the bucket"}});
   stored_ = std::move(stored);
   hint_due_us_ = INT64_MIN;
+  // A late request of this owner can put back an older hint too, whose metadata the sweep would delete.
+  if (context_.sink.unit.maintenance)
+    earlier_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;
 }
 
-iceberg::SnapshotBuilder TableWriter::begin_snapshot(std::uint64_t k, std::int64_t t_end) const {
-  return {stored_->table,
-          {.id = k,
-           .end_us = t_end,
-           .location = table_location(),
-           .partitioning = partitioning_for(context_.sink.unit.align)}};
+iceberg::SnapshotBuilder TableWriter::begin_snapshot(std::uint64_t k, std::int64_t end_us,
+                                                     std::string inventory, Operation operation) const {
+  iceberg::SnapshotOptions options{.id = k,
+                                   .end_us = end_us,
+                                   .location = table_location(),
+                                   .partitioning = partitioning_for(context_.sink.unit.align),
+                                   .operation = snapshot_operation(operation),
+                                   .inventory = std::move(inventory),
+                                   .snapshot_age_us = snapshot_age_us(context_.sink),
+                                   .snapshots_max = snapshots_max(context_.sink)};
+  // A minimum would keep the removed files of a quiet queue for ever.
+  if (context_.sink.unit.maintenance) options.snapshots_min = 1;
+  if (operation == Operation::erase) options.snapshots_min = options.snapshots_max = 1;
+  return {stored_->table, std::move(options)};
 }
 
 Task<TableResult<void>> TableWriter::load(const Committed& pointer) {
@@ -63,6 +89,9 @@ Task<TableResult<void>> TableWriter::load(const Committed& pointer) {
   if (loaded && loaded->table.snapshot_id() > pointer.k)
     loaded =
         tl::unexpected(TableError{{QueueState::failed, pointer.table + " is ahead of the windows"}, true});
+  if (loaded && loaded->table.metadata.snapshots.back().inventory != pointer.inventory)
+    loaded =
+        tl::unexpected(TableError{{QueueState::failed, pointer.table + " lacks a maintenance window"}, true});
   if (!loaded && !loaded.error().damaged) co_return tl::unexpected(std::move(loaded.error()));
   if (loaded) {
     set_table(std::move(*loaded));
@@ -76,10 +105,20 @@ Task<tl::expected<std::string, RunStop>> TableWriter::append(const Committed& po
                                                              const Manifest& window) {
   auto loaded = co_await load(pointer);
   if (!loaded) co_return tl::unexpected(std::move(loaded.error().stop));
+  const bool maintenance = window.operation != Operation::append;
+  if (window.operation == Operation::drop || (maintenance && stored_->table.snapshot_id() != pointer.k))
+    start_new_table();
   if (stored_->table.snapshot_id() != pointer.k) co_return stored_->location;
-  iceberg::SnapshotBuilder builder = begin_snapshot(window.bounds.k, window.bounds.t_end);
+  const std::int64_t end_us = maintenance ? window.committed_at_us : window.bounds.t_end;
+  iceberg::SnapshotBuilder builder = begin_snapshot(
+      window.bounds.k, end_us, maintenance ? window.inventory : pointer.inventory, window.operation);
   add_window(builder, window, context_.sink.unit.bucket);
-  auto written = co_await store_.write_snapshot(builder);
+  TableResult<StoredTable> written;
+  if (maintenance) {
+    auto applied = co_await store_.apply_changes(builder, window.inventory);
+    if (!applied) written = tl::unexpected(std::move(applied.error()));
+  }
+  if (written) written = co_await store_.write_snapshot(builder);
   if (!written && !written.error().damaged) co_return tl::unexpected(std::move(written.error().stop));
   if (written) {
     set_table(std::move(*written));
@@ -100,10 +139,11 @@ Task<TableResult<void>> TableWriter::move_to_prefix() {
 // Windows that are committed meanwhile are left to another, shorter adoption.
 Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
   const std::uint64_t table_k = stored_->table.snapshot_id();
-  if (table_k == pointer.k || context_.interrupt.any()) co_return TableResult<void>();
+  if (table_k == pointer.k || pointer.dropped || context_.interrupt.any()) co_return TableResult<void>();
   if (!adoption_) {
     context_.log.info("table_adopts_windows", {{"from", table_k + 1}, {"to", pointer.k}});
-    adoption_.emplace(context_, lease_, begin_snapshot(pointer.k, pointer.t_end), pointer, table_k);
+    adoption_.emplace(context_, lease_, begin_snapshot(pointer.k, pointer.t_end, pointer.inventory), pointer,
+                      table_k);
   }
   // Waiting for a permit would hold up the mirroring of this queue.
   if (!context_.sink.adoptions.available()) {
@@ -144,9 +184,20 @@ Task<tl::expected<std::string, RunStop>> TableWriter::catch_up(const Committed& 
 
 Task<void> TableWriter::publish() {
   TableStatus status{.metadata = "", .error = error_};
-  if (stored_)
-    status = {stored_->location, stored_->table.snapshot_id(), stored_->table.metadata.windows_omitted,
-              error_};
+  if (stored_ && stored_->table.snapshot_id() > 0) {
+    const iceberg::TableMetadata& metadata = stored_->table.metadata;
+    const iceberg::Snapshot& current = metadata.snapshots.back();
+    status = {stored_->location,
+              current.id,
+              metadata.windows_omitted,
+              error_,
+              current.total.records,
+              current.total.files,
+              current.total.bytes,
+              metadata.snapshots.size(),
+              metadata.snapshots.front().timestamp_ms * 1000};
+    status.snapshots_capped = status.snapshots >= snapshots_max(context_.sink);
+  }
   context_.row.table = status;
   // The lake under an earlier prefix may have newer snapshots, if the data directory is from a backup.
   if (status.metadata.empty() || is_under_other_prefix() || context_.now_us() < hint_due_us_) co_return;
@@ -154,7 +205,7 @@ Task<void> TableWriter::publish() {
   // A late request of the previous owner can put back an older hint, so it is written again afterwards.
   const bool final = context_.now_us() >= earlier_requests_end_us_;
   const bool written = co_await store_.write_hint(status.metadata);
-  if (written) context_.hinted_table = status.metadata;
+  context_.hinted_table = written ? status.metadata : "";
   hint_due_us_ = !written ? context_.now_us() + kHintRetryUs : final ? INT64_MAX : earlier_requests_end_us_;
 }
 

@@ -13,6 +13,9 @@
 
 namespace queen::sink {
 
+// How long a snapshot is kept after the next one, in µs.
+std::int64_t snapshot_age_us(const SinkContext& sink);
+
 // Belongs to one run of a queue, on the sink's executor. append() and catch_up() return the location that the
 // pointer must hold next, which is empty while there is no table. The caller stores it before any other call,
 // or ends the run.
@@ -21,7 +24,8 @@ class TableWriter {
   TableWriter(QueueContext& context, Lease& lease)
       : context_(context), lease_(lease), store_(context, lease) {}
 
-  // Adds a snapshot for the uploaded window after that of `pointer`, unless the table is behind.
+  // Adds a snapshot for the uploaded window after that of `pointer`, unless the table is behind. A table
+  // cannot catch up across a maintenance window, so it is then replaced.
   Task<tl::expected<std::string, RunStop>> append(const Committed& pointer, const Manifest& window);
   // Moves the table to the current prefix, and does a bounded part of adopting the windows that it lacks. A
   // permanent error does not end the run: it is shown in the status, and the work resumes later.
@@ -40,7 +44,8 @@ class TableWriter {
   void start_new_table();
   void discard_damaged(const TableError& error);
   void set_table(StoredTable stored);
-  iceberg::SnapshotBuilder begin_snapshot(std::uint64_t k, std::int64_t t_end) const;
+  iceberg::SnapshotBuilder begin_snapshot(std::uint64_t k, std::int64_t end_us, std::string inventory,
+                                          Operation operation = Operation::append) const;
 
   QueueContext& context_;
   Lease& lease_;

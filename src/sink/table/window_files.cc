@@ -10,16 +10,21 @@ void add_window(iceberg::SnapshotBuilder& builder, const Manifest& manifest, std
   if (!parquet || !builder.add_fields(iceberg::fields_of(manifest.columns)))
     return builder.count_omitted_windows(1);
   if (manifest.message_columns) builder.add_message_columns();
-  const std::int64_t min_ts = manifest.min_ts.value_or(manifest.bounds.t_start);
-  const std::int64_t max_ts = manifest.max_ts.value_or(manifest.bounds.t_end);
-  for (const ManifestObject& object : manifest.objects) {
-    if (object.records == 0) continue;
-    iceberg::DataFile file{.location = iceberg::location_of(bucket, object.key),
-                           .records = object.records,
-                           .bytes = object.bytes,
-                           .columns = object.statistics};
-    builder.add_file(std::move(file), min_ts, max_ts);
-  }
+  for (const LiveFile& file : page_of(manifest).files) add_live_file(builder, file, bucket);
+}
+
+void add_live_file(iceberg::SnapshotBuilder& builder, const LiveFile& file, std::string_view bucket) {
+  if (!file.parquet()) return;
+  builder.add_file({.location = iceberg::location_of(bucket, file.object.key),
+                    .records = file.object.records,
+                    .bytes = file.object.bytes,
+                    .columns = file.object.statistics},
+                   file.min_ts, file.max_ts);
+}
+
+iceberg::Partitioning partitioning_for(Align align) {
+  if (align == Align::hour) return iceberg::Partitioning::hour;
+  return align == Align::day ? iceberg::Partitioning::day : iceberg::Partitioning::none;
 }
 
 }  // namespace queen::sink

@@ -4,12 +4,17 @@
 #include <string_view>
 
 #include "iceberg/snapshot_builder.h"
-#include "sink/format/manifest.h"
+#include "sink/format/inventory.h"
 
 namespace queen::sink {
 
 // Adds the objects that have records, and the window's typed columns. A JSONL window, or one whose columns
 // contradict the table's, is counted as omitted instead.
 void add_window(iceberg::SnapshotBuilder& builder, const Manifest& manifest, std::string_view bucket);
+
+// Does nothing for a JSONL object.
+void add_live_file(iceberg::SnapshotBuilder& builder, const LiveFile& file, std::string_view bucket);
+
+iceberg::Partitioning partitioning_for(Align align);
 
 }  // namespace queen::sink

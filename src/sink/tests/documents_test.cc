@@ -8,9 +8,10 @@
 
 #include "base/bytes.h"
 #include "base/text.h"
+#include "s3/digests.h"
 #include "sink/commit/tombstones.h"
 #include "sink/format/checkpoint.h"
-#include "sink/format/manifest.h"
+#include "sink/format/inventory.h"
 #include "support/source_dir.h"
 
 namespace queen::sink::documents_test {
@@ -331,6 +332,18 @@ TEST(Checkpoint, IsNotParsedIfThatWouldExceedTheMemoryLimit) {
   const Bytes object = encode_checkpoint({1, 1, std::vector<CheckpointPosition>(10'000)});  // 70 kB of JSON
   EXPECT_TRUE(decode_checkpoint(object, 100'000, 1'000'000));
   EXPECT_FALSE(decode_checkpoint(object, 100'000, 500'000));
+}
+
+TEST(Inventory, EncodesAsItsGoldenFilesAndBelongsToOneQueue) {
+  const auto key = [](const char* queue, const std::string& json) {
+    return maintenance_key({"queen", "t", queue}, 1, s3::sha256_hex(json), "json");
+  };
+  const std::string root = golden("inventory-v1.json"), page = golden("inventory-page-v1.json");
+  EXPECT_EQ(encode(parse_inventory(key("q", root), root).value()), root);
+  EXPECT_EQ(encode(parse_page(key("q", page), page).value()), page);
+  EXPECT_FALSE(parse_inventory(key("other", root), root));
+  EXPECT_FALSE(parse_page(key("other", page), page));
+  EXPECT_FALSE(parse_page(key("q", root), page));
 }
 
 }  // namespace

@@ -44,7 +44,13 @@ TEST(SinkMetrics, DeclaresEachFamilyOnceAlsoWithoutASample) {
       {"queen_s3_s3_requests_total", "counter"},
       {"queen_s3_commit_precondition_lost_total", "counter"},
       {"queen_s3_checkpoint_age_windows", "gauge"},
-      {"queen_s3_queues_given_back_total", "counter"}};
+      {"queen_s3_queues_given_back_total", "counter"},
+      {"queen_s3_table_files", "gauge"},
+      {"queen_s3_table_missing_files", "gauge"},
+      {"queen_s3_maintenance_failing", "gauge"},
+      {"queen_s3_maintenance_files_removed_total", "counter"},
+      {"queen_s3_maintenance_bytes_written_total", "counter"},
+      {"queen_s3_objects_deleted_total", "counter"}};
   for (const auto& [name, type] : families) {
     const std::string declared = std::string("# TYPE ") + name + " " + type + "\n";
     const auto at = text.find(declared);

@@ -68,7 +68,7 @@ TEST(ObjectBuilder, AParquetObjectNamesItsQueueItsTenantAndTheProduct) {
   EXPECT_EQ(built->content_type, "application/vnd.apache.parquet");
   // Strings in Thrift's compact protocol are length-prefixed.
   for (const std::string_view expected :
-       {"\x0Bqueen.queue\x18\x01q", "\x0Cqueen.tenant\x18\x01t", "queen-s3 version 1.2.3 (build 3)"})
+       {"\x0Bqueen.queue\x18\x01q", "\x0Cqueen.tenant\x18\x01t", "queen-s3 version 1.2.3 (build 4)"})
     EXPECT_NE(built->body->find(expected), Bytes::npos) << expected;
 }
 

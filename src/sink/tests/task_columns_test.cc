@@ -26,8 +26,7 @@ TEST(QueueColumns, AddedColumnsBecomeNewSchemasAndMisfitsAreCounted) {
   env.commit_windows(1);
 
   const auto table = env.check_table();
-  EXPECT_THAT(table.metadata.fields,
-              ElementsAre(iceberg::Field{"n", "long"}, iceberg::Field{"at", "timestamptz"}));
+  EXPECT_EQ(table.metadata.fields, iceberg::fields_of({kCount, kWhen}));
   for (const iceberg::Snapshot& snapshot : table.metadata.snapshots)
     EXPECT_EQ(snapshot.schema_id, snapshot.id - 1);
   const lake::ColumnStatistics& counts = table.files.at(2).columns.at(5);
@@ -35,6 +34,25 @@ TEST(QueueColumns, AddedColumnsBecomeNewSchemasAndMisfitsAreCounted) {
   EXPECT_THAT(env.manifest(3).misfits, ElementsAre(0, 2));
   EXPECT_EQ(node.row().misfits, 2U);
   EXPECT_EQ(node.counters().queues.at(kQueue).misfits, 2U);
+}
+
+TEST(QueueColumns, MisfitsOutlastARestartAndARenameButNotACorrection) {
+  TableEnv env;
+  const auto commit_with = [&](const lake::Columns& wanted) {
+    set_columns(
+        env, env.committed_k() == 0 ? wanted : lake::evolve_columns(env.pointer().columns, wanted).value());
+    env.run_windows(1, table_unit());
+    return env.pointer().misfits;
+  };
+  EXPECT_THAT(commit_with({kCount, {"at", "/n", kWhen.type}}), ElementsAre(0, 2));
+  EXPECT_THAT(commit_with({{"time", "/n", kWhen.type}}), ElementsAre(4));
+  EXPECT_THAT(commit_with({{"time", "/time", kWhen.type}, kCount}), ElementsAre());
+  commit_with({});
+  std::vector<std::size_t> schemas;
+  const iceberg::TableMetadata table = env.check_table().metadata;
+  for (const iceberg::Snapshot& snapshot : table.snapshots) schemas.push_back(snapshot.schema_id);
+  EXPECT_THAT(schemas, ElementsAre(2, 1001, 2002, 3000));
+  EXPECT_EQ(*table.fields_for(2002), iceberg::fields_of(env.manifest(3).columns));
 }
 
 TEST(QueueColumns, RedoUsesTheColumnsOfTheIntent) {

@@ -85,7 +85,8 @@ TEST(TenantDocument, EveryFieldMatchesItsVariable) {
       {"layout", "per_partition"}, {"align", "Daily"},
       {"start", "beginning"},      {"targetMb", "7"},
       {"maxWindowMs", "1000"},     {"sink", "blue"},
-      {"table", "Iceberg"}};
+      {"table", "Iceberg"},        {"maintenance", "true"},
+      {"snapshotDays", "7"}};
   std::map<std::string, std::string, std::less<>> variables = {{"QUEEN_S3_SECRET_KEY", "hush-hush"}};
   Fields fields;
   for (const auto& [field, text] : texts) {
@@ -164,6 +165,7 @@ INSTANTIATE_TEST_SUITE_P(
         Bad{"targetMb", "true", "targetMb=true is not a whole number"},
         Bad{"targetMb", "\"x\"", "targetMb=x is not a whole number"},
         Bad{"targetMb", "0", "targetMb=0 is outside 1..=5120"},
+        Bad{"maintenance", "true", "maintenance=true requires table=iceberg"},
         Bad{"maxWindowMs", "50", "maxWindowMs=50 is outside 100..=86400000"},
         Bad{"format", "\"csv\"", "is not a format"}, Bad{"format", "[]", "format=[] is not a string"},
         Bad{"compression", "\"snappy\"", "the codec of Parquet is parquetCodec"},
@@ -197,7 +199,8 @@ TEST(TenantDocument, UnknownFieldErrorListsValidFields) {
       error_for(R"({"x":1})"),
       HasSubstr(
           "use queues, endpoint, region, bucket, accessKey, prefix, pathStyle, sse, sseKmsKeyId, format, "
-          "compression, parquetCodec, layout, align, table, start, targetMb, maxWindowMs, sink"));
+          "compression, parquetCodec, layout, align, table, snapshotDays, maintenance, start, targetMb, "
+          "maxWindowMs, sink"));
 }
 
 TEST(TenantDocument, NonObjectErrorNamesTheType) {

@@ -164,7 +164,7 @@ void WindowEngine::State::committed() {
   ceiling = kForever;
   pass.wanted = true;
   if (draining) committed_in_drain = true;
-  table.prune(k, settings.prune_after_windows);
+  table.prune(k - maintenance_windows, settings.prune_after_windows);
   // Before the first pass the positions are empty; such a checkpoint would shadow an older useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
   // A checkpoint also must not skip past a loss that no committed window reports.
@@ -202,7 +202,7 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.rows += page.partitions.size();
   // A partition absent from the first pass was created during this run, so it needs no seek.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
-  const detail::PageContext context{page.safe_time, pass.attempt, k + 1,
+  const detail::PageContext context{page.safe_time, pass.attempt, k + 1 - maintenance_windows,
                                     from_log_start, t_prev,       pass.completed == 0 && (k > 0 || redo)};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
   // Choose the starting point for `latest` after the merge, so that this page's partitions start at their

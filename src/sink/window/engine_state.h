@@ -47,7 +47,7 @@ struct WindowEngine::State {
     std::int64_t issued_at = detail::kNever;                               // safe time at request time
   };
 
-  explicit State(EngineSettings given) : settings(given) {}
+  explicit State(EngineSettings given) : settings(std::move(given)), table(settings.trim_erased) {}
 
   void restore(RestorePoint point);
   void try_close();
@@ -88,7 +88,8 @@ struct WindowEngine::State {
   bool draining = false, finish_open = false, committed_in_drain = false;
   ReadPace pace = ReadPace::full;
 
-  std::uint64_t k = 0;  // last committed window
+  std::uint64_t k = 0;                    // last committed window
+  std::uint64_t maintenance_windows = 0;  // of this run; they need no discovery pass, so pruning ignores them
   std::optional<std::int64_t> committed_end;
   std::optional<std::int64_t>
       t_prev;  // start of the open window; unset until `latest` has chosen a starting point

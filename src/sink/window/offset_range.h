@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,6 +26,9 @@ struct OffsetRange {
   }
 };
 using OffsetRanges = std::vector<OffsetRange>;
+
+// Takes the erased offsets out of a range, and returns false if none are left. May be empty.
+using TrimErased = std::function<bool(OffsetRange&)>;
 
 // Offsets that have left the log, and that an earlier run may have committed or skipped.
 struct RemovedRange {

@@ -209,10 +209,20 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Time
 void PartitionTable::record_loss(const Partition& partition, std::uint64_t from, std::uint64_t to) {
   LostRange range{partition.name, from, to, partition.created_at, partition.last_write_at};
   if (partition.replaying) {
-    unverified_lost_.push_back({std::move(range), from, partition.from_checkpoint});
+    add_unverified({std::move(range), from, partition.from_checkpoint});
   } else {
-    lost_.push_back(std::move(range));
+    add_lost(std::move(range));
   }
+}
+
+void PartitionTable::add_lost(LostRange range) {
+  if (!trim_erased_ || trim_erased_(range)) lost_.push_back(std::move(range));
+}
+
+void PartitionTable::add_unverified(RemovedRange removed) {
+  if (trim_erased_ && !trim_erased_(removed.range)) return;
+  removed.mirrored_from = std::max(removed.mirrored_from, removed.range.from);
+  unverified_lost_.push_back(std::move(removed));
 }
 
 void PartitionTable::release(Partition& partition) {
@@ -415,8 +425,7 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const 
 
 void PartitionTable::check_trimmed(const ChangedRow& row) {
   if (row.log_start == 0) return;
-  unverified_lost_.push_back(
-      {{row.name, 0, row.log_start - 1, row.created_at, row.last_write_at}, row.log_start});
+  add_unverified({{row.name, 0, row.log_start - 1, row.created_at, row.last_write_at}, row.log_start});
 }
 
 void PartitionTable::merge_tombstones(const ChangedPage& page, std::int64_t t_prev) {
@@ -439,20 +448,20 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
     partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
   } else if (const auto replaced = replaced_.find(row.id->str()); replaced != replaced_.end()) {
     range.from = replaced->second;
-    if (range.from <= range.to) lost_.push_back(std::move(range));
+    if (range.from <= range.to) add_lost(std::move(range));
   } else if (row.last_write_at < t_prev) {
     skipped_ += range.count() - row.log_start;
   } else if (restored != restored_.end() && restored->second.id == row.id) {
     range.from = restored->second.offset;
-    if (range.from <= range.to) unverified_lost_.push_back({range, range.from, true});
+    if (range.from <= range.to) add_unverified({range, range.from, true});
   } else {
     // Its last record, at least, belongs in the lake.
-    unverified_lost_.push_back({range, std::min(row.log_start, range.to)});
+    add_unverified({range, std::min(row.log_start, range.to)});
   }
 }
 
 void PartitionTable::keep_unverified_lost(const OffsetRanges& lost) {
-  for (const OffsetRange& range : lost) unverified_lost_.push_back({range, range.from, true});
+  for (const OffsetRange& range : lost) add_unverified({range, range.from, true});
 }
 
 bool PartitionTable::has_lost(std::int64_t created_before) const {

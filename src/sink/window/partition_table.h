@@ -73,6 +73,7 @@ inline std::uint64_t restored_bytes_of(const CheckpointPosition& position) {
 
 class PartitionTable {
  public:
+  explicit PartitionTable(TrimErased trim_erased = {}) : trim_erased_(std::move(trim_erased)) {}
   void restore_positions(const Checkpoint& checkpoint);
   std::uint64_t restored_bytes() const { return restored_bytes_; }
   void merge(const ChangedRow& row, const PageContext& page);
@@ -142,7 +143,10 @@ class PartitionTable {
   void out_of_range(Partition& partition, const FetchedEntry& entry);
   bool take_records(Partition& partition, RecordList records, TimeRange wanted);
   void record_loss(const Partition& partition, std::uint64_t from, std::uint64_t to);
+  void add_lost(LostRange range);
+  void add_unverified(RemovedRange removed);
 
+  TrimErased trim_erased_;
   std::unordered_map<std::string, Partition> partitions_;
   std::unordered_map<std::string, CheckpointPosition>
       restored_;  // consumed when discovery reports the partition

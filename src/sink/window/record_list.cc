@@ -1,7 +1,9 @@
 #include "sink/window/record_list.h"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
+#include <utility>
 
 namespace queen::sink {
 namespace {
@@ -9,16 +11,24 @@ namespace {
 // Small enough to stay below malloc's mmap threshold and to make splits cheap.
 constexpr std::size_t kBlockBytes = 64 << 10;
 
-// Precedes each record's transaction id and payload. This format is never persisted.
+// Precedes each record's texts_of(). This format is never persisted.
 struct RecordHeader {
   std::uint64_t offset;
   std::int64_t ts;
   std::uint32_t id_bytes, payload_bytes;
+  std::uint16_t message_id_bytes, trace_id_bytes, producer_bytes, incarnation_bytes;
 };
-static_assert(sizeof(RecordHeader) == 24);
+static_assert(sizeof(RecordHeader) == 32);
+
+std::array<std::string_view, 6> texts_of(const RecordView& record) {
+  const auto& [message_id, trace_id, producer, incarnation] = record.identity;
+  return {record.transaction_id, record.payload, message_id, trace_id, producer, incarnation};
+}
 
 std::size_t packed_bytes(const RecordView& record) {
-  return sizeof(RecordHeader) + record.transaction_id.size() + record.payload.size();
+  std::size_t bytes = sizeof(RecordHeader);
+  for (const std::string_view text : texts_of(record)) bytes += text.size();
+  return bytes;
 }
 
 }  // namespace
@@ -27,14 +37,23 @@ std::uint64_t weight_of(std::string_view partition, const RecordView& record) {
   constexpr std::uint64_t kPerRecord = 64;
   constexpr std::uint64_t kNull = 4;
   const std::uint64_t payload = record.payload.empty() ? kNull : record.payload.size();
-  return kPerRecord + record.transaction_id.size() + partition.size() + payload;
+  return kPerRecord + record.transaction_id.size() + partition.size() + payload +
+         record.identity.trace_id.size() + record.identity.producer.size();
 }
 
 RecordView RecordList::Iterator::operator*() const {
   RecordHeader head;
   std::memcpy(&head, block_->bytes.data() + at_, sizeof head);
-  const char* const texts = block_->bytes.data() + at_ + sizeof head;
-  return {head.offset, head.ts, {texts, head.id_bytes}, {texts + head.id_bytes, head.payload_bytes}};
+  const char* next = block_->bytes.data() + at_ + sizeof head;
+  const auto take = [&next](std::size_t bytes) {
+    return std::string_view(std::exchange(next, next + bytes), bytes);
+  };
+  return {head.offset,
+          head.ts,
+          take(head.id_bytes),
+          take(head.payload_bytes),
+          {take(head.message_id_bytes), take(head.trace_id_bytes), take(head.producer_bytes),
+           take(head.incarnation_bytes)}};
 }
 
 RecordList::Iterator& RecordList::Iterator::operator++() {
@@ -57,11 +76,18 @@ void RecordList::add_block(std::span<const RecordView> records, std::size_t byte
   block.bytes.reserve(bytes);
   block.records = records.size();
   for (const RecordView& record : records) {
-    const RecordHeader head{record.offset, record.ts,
+    const auto size = [](std::string_view text) { return static_cast<std::uint16_t>(text.size()); };
+    const lake::Identity& ids = record.identity;
+    const RecordHeader head{record.offset,
+                            record.ts,
                             static_cast<std::uint32_t>(record.transaction_id.size()),
-                            static_cast<std::uint32_t>(record.payload.size())};
+                            static_cast<std::uint32_t>(record.payload.size()),
+                            size(ids.message_id),
+                            size(ids.trace_id),
+                            size(ids.producer),
+                            size(ids.incarnation)};
     block.bytes.append(reinterpret_cast<const char*>(&head), sizeof head);
-    block.bytes.append(record.transaction_id).append(record.payload);
+    for (const std::string_view text : texts_of(record)) block.bytes.append(text);
     block.weight += weight_of("", record);
   }
 }

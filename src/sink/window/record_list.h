@@ -19,13 +19,15 @@ struct RecordView {
   std::int64_t ts = 0;  // µs
   std::string_view transaction_id;
   std::string_view payload;  // as in lake::Record; both strings are under 4 GiB
+  // Kept for every queue, because whether a window stores it is decided after its records are read.
+  lake::Identity identity = {};
 };
 
 // Returns the bytes charged to the window size and the memory budget: 64 plus the lengths of the transaction
-// id, partition name and payload (4 if null).
+// id, partition name, trace id, producer and payload (4 if null).
 std::uint64_t weight_of(std::string_view partition, const RecordView& record);
 
-// Stores records in exactly sized blocks of about 64 KiB, with 24 bytes of overhead per record. Appending and
+// Stores records in exactly sized blocks of about 64 KiB, with 32 bytes of overhead per record. Appending and
 // splitting move whole blocks. Not thread-safe.
 class RecordList {
   struct Block {

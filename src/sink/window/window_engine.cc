@@ -11,7 +11,7 @@
 namespace queen::sink {
 
 WindowEngine::WindowEngine(EngineSettings settings, RestorePoint restored)
-    : state_(std::make_unique<State>(settings)) {
+    : state_(std::make_unique<State>(std::move(settings))) {
   state_->restore(std::move(restored));
 }
 
@@ -56,6 +56,31 @@ void WindowEngine::adopt_finished() {
   s.plan.reset();
   s.phase = EngineState::commit;
   s.awaiting_completion = false;
+}
+
+bool WindowEngine::between_windows() const {
+  return state_->phase == EngineState::filling && !state_->redo;
+}
+
+bool WindowEngine::rereading() const {
+  State& s = *state_;
+  return !s.missing && (s.pass.completed == 0 ||
+                        s.table.queue_frontier(s.pass.last).value_or(detail::kForever) < *s.committed_end);
+}
+
+std::optional<Checkpoint> WindowEngine::checkpoint() const {
+  const State& s = *state_;
+  if (s.settings.checkpoint_every == 0 || s.missing || rereading() || s.table.has_lost()) return std::nullopt;
+  return s.table.positions(s.k, *s.committed_end);
+}
+
+void WindowEngine::on_maintenance_committed() {
+  State& s = *state_;
+  INVARIANT(between_windows(), "a maintenance window was committed during window {}", s.k + 1);
+  ++s.k;
+  ++s.maintenance_windows;
+  if (s.settings.checkpoint_every != 0 && s.k % s.settings.checkpoint_every == 0)
+    s.next_checkpoint = checkpoint();
 }
 
 void WindowEngine::on_discovered(const ChangedPage& page) {

@@ -44,6 +44,7 @@ struct EngineSettings {
   std::uint64_t full_sweep_every = 30;     // passes
   std::uint64_t prune_after_windows = 60;  // at least 2 × full_sweep_every
   std::uint64_t checkpoint_every = 20;     // windows; 0 = no checkpoints
+  TrimErased trim_erased = {};
 };
 
 // The state read from the KV store and the bucket after the lease was acquired.
@@ -127,6 +128,15 @@ class WindowEngine {
   // Skips to the commit because the upload of redo() has already finished. Requires that redo() is set and
   // on_uploaded() has not been called. The existing manifest defines the window's lost ranges.
   void adopt_finished();
+
+  // Returns whether the owner may give the next window number to a maintenance window.
+  bool between_windows() const;
+  // Returns whether a position may be before the last commit, as when a new owner starts. Requires a commit.
+  bool rereading() const;
+  // The positions as of the last commit, unless they are before it or past a loss that no window has
+  // reported. Requires between_windows() and a commit.
+  std::optional<Checkpoint> checkpoint() const;
+  void on_maintenance_committed();
 
   // Completion methods.
   void on_discovered(const ChangedPage& page);

@@ -35,6 +35,13 @@ class CheckpointFile {
   enum class Fold : bool { if_due, now };
   virtual Result<bool> fold(Fold) { return false; }
 
+  // Writes the rows to the empty file `to`, which verifies every checksum and leaves out the journal and the
+  // free pages. `check`, if set, sees each row first. Errors: as for scan() and write().
+  Status copy_to(CheckpointFile& to, const RowVisitor& check = {});
+  // Replaces the file by such a copy, so that it has no bytes of deleted rows. Durable on return. After an
+  // error, which is one of copy_to(), the file has the same rows and stays usable.
+  virtual Status rewrite() { return {}; }
+
   // Verifies up to `rows_max` stored rows or journal blocks after `from` in one read transaction. The default
   // does nothing. Errors: corrupt (names the keyspace, key and cause), unavailable.
   virtual Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) {

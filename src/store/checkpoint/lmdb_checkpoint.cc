@@ -269,7 +269,9 @@ VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::si
 
 // Goes from the newest block to the oldest, so that it ends however fast the journal grows.
 VerifyProgress verify_journal_blocks(LmdbTxn& txn, std::uint64_t below, std::size_t blocks_max) {
-  const std::uint64_t first = read_runs(txn).first_block();
+  const JournalRuns runs = read_runs(txn);
+  const std::uint64_t first = runs.first_block();
+  below = std::min(below, runs.end_block());  // the numbers start again when the file is rewritten
   LmdbTable journal(txn, kJournalTable);
   VerifyProgress out;
   for (; below > first && out.rows < blocks_max && txn.ok(); --below, ++out.rows) {
@@ -290,6 +292,7 @@ class LmdbCheckpoint final : public CheckpointFile {
   Status scan(const RowVisitor& visit) override;
   Status write(const Delta& delta) override;
   Result<bool> fold(Fold when) override;
+  Status rewrite() override;
   Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) override;
   bool fresh() const override { return file_.fresh(); }
   Usage usage() const override { return file_.usage(); }
@@ -364,6 +367,15 @@ Result<bool> LmdbCheckpoint::fold(Fold when) {
   return true;
 }
 
+Status LmdbCheckpoint::rewrite() {
+  fold_.reset();
+  return file_.replace([this](const std::string& directory, MapSizePolicy policy, const Logger& log) {
+    LmdbCheckpoint copy(directory, policy, limits_, log);
+    const Status opened = copy.open();
+    return opened ? copy_to(copy) : opened;
+  });
+}
+
 // Each step uses a new transaction, because a long-lived reader would prevent page reuse.
 Result<VerifyProgress> LmdbCheckpoint::verify(const ScanPosition& from, std::size_t rows_max) {
   VerifyProgress out;
@@ -430,6 +442,17 @@ Status CheckpointFile::load(Store& store, const RowVisitor& check) {
   });
   if (loaded) store.end_load();
   return loaded;
+}
+
+Status CheckpointFile::copy_to(CheckpointFile& to, const RowVisitor& check) {
+  constexpr std::size_t kBatchBytes = 8 << 20;
+  Delta batch;
+  Status scanned = scan([&](Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+    if (Status checked = check ? check(keyspace, key, value, checksum) : Status(); !checked) return checked;
+    batch.put(keyspace, key, value, checksum);
+    return batch.bytes() < kBatchBytes ? Status() : to.write(std::exchange(batch, {}));
+  });
+  return scanned ? to.write(batch) : scanned;
 }
 
 Result<bool> checkpoint_exists(const std::string& directory) {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <filesystem>
 #include <system_error>
 #include <utility>
 
@@ -207,17 +208,39 @@ Status LmdbFile::reopen() {
   const auto exists = checkpoint_exists(directory_);
   if (!exists) return exists.error();
   if (!*exists) return Error{Errc::unavailable, fmt::format("{} is missing or empty", path_)};
-  if (const auto opened = open_env(); !opened) {
+  Status opened = renamed_ ? sync_directory(directory_) : Status();
+  if (opened) opened = open_env();
+  if (!opened) {
     const int cause = opened.error().sys_errno;
     const bool transient = cause == EMFILE || cause == ENFILE;
     return Error{transient ? Errc::busy : Errc::unavailable, opened.error().what, cause};
   }
   MDB_envinfo info{};
   mdb_env_info(env_.get(), &info);
+  if (std::exchange(renamed_, false)) update_usage();
   if (info.me_last_txnid == transaction_) return {};
   env_.reset();
   return Error{Errc::unavailable, fmt::format("{} was replaced: its transaction id is {}, expected {}", path_,
                                               info.me_last_txnid, transaction_)};
+}
+
+Status LmdbFile::replace(FunctionRef<Status(const std::string&, MapSizePolicy, const Logger&)> make) {
+  const std::string staging = directory_ + "/rewrite";
+  std::error_code error;
+  std::filesystem::remove_all(staging, error);  // of a crash
+  const auto failed = [&] {
+    return Error{code_of(error.value()), fmt::format("replacing {}: {}", path_, error.message()),
+                 error.value()};
+  };
+  Status done = error ? Status(failed()) : make(staging, policy_, log_);
+  if (done) {
+    env_.reset();
+    std::filesystem::rename(staging + "/data.mdb", path_, error);
+    if (!error) renamed_ = true;
+    done = error ? Status(failed()) : reopen();
+  }
+  std::filesystem::remove_all(staging, error);
+  return done;
 }
 
 Status LmdbFile::read(Body body) {

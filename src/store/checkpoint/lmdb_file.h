@@ -103,6 +103,9 @@ class LmdbFile {
   // Durable on return. `added_bytes` is an estimate; if the map is too small, `body` runs again.
   Status write(std::uint64_t added_bytes, Body body);
 
+  // Has `make` create and close a file in a new directory, and renames that over this one. Durable on return.
+  Status replace(FunctionRef<Status(const std::string& directory, MapSizePolicy, const Logger&)> make);
+
   bool fresh() const { return transaction_ == 0; }
   CheckpointFile::Usage usage() const { return {used_bytes_.load(), map_bytes_.load()}; }
 
@@ -121,6 +124,7 @@ class LmdbFile {
   Logger log_;
   std::unique_ptr<MDB_env, void (*)(MDB_env*)> env_{nullptr, mdb_env_close};  // null while it is closed
   bool nearly_full_ = false;                                                  // the warning was logged
+  bool renamed_ = false;           // and the directory is not synced yet
   std::uint64_t transaction_ = 0;  // id of the last committed transaction
   std::uint64_t page_bytes_ = 0;
   std::uint64_t touched_bytes_ = 0;  // since the file was mapped

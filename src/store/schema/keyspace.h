@@ -15,7 +15,7 @@ BOOST_DEFINE_FIXED_ENUM_CLASS(Keyspace, std::uint8_t, meta, queues, groups, part
                               dlq_by_pos, kv, kv_expiry, timers, timers_due, request_ids, request_expiry,
                               counters, streams_queries, streams_state, flags, quotas, eph_config, traces,
                               trace_names, trace_expiry, garbage, partition_files, seg_loc, files, redrives,
-                              redriven)
+                              redriven, topics, sequences, transactors, staged, producer_expiry, erasures)
 
 template <template <class...> class List, class... Enumerator>
 constexpr auto enumerator_names(List<Enumerator...>) {

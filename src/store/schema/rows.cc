@@ -2,6 +2,7 @@
 
 #include "base/invariant.h"
 #include "base/varint.h"
+#include "store/schema/erasure_rows.h"
 #include "wire/binary.h"
 
 namespace queen::store {
@@ -54,9 +55,21 @@ void row_layout(auto& io, auto& row) {
 
 void row_layout(auto& io, Is<QueueRow> auto& row) {
   constexpr std::size_t kFieldsOfVersion1 = 23;  // versions 2 and 3 add one each
+  constexpr std::size_t kFieldsOfVersion4 = 29;
   std::uint8_t version = row.version();
   io(version);
-  first_fields(io, row, version < 4 ? kFieldsOfVersion1 + version - 1 : SIZE_MAX);
+  first_fields(io, row,
+               version < 4    ? kFieldsOfVersion1 + version - 1
+               : version == 4 ? kFieldsOfVersion4
+                              : SIZE_MAX);
+  io.require(version == row.version());
+}
+
+void row_layout(auto& io, Is<GroupRow> auto& row) {
+  constexpr std::size_t kFieldsOfVersion1 = 11;
+  std::uint8_t version = row.version();
+  io(version);
+  first_fields(io, row, version == 1 ? kFieldsOfVersion1 : SIZE_MAX);
   io.require(version == row.version());
 }
 
@@ -294,6 +307,7 @@ QueueRow QueueRow::configure_defaults() {
 }
 
 std::uint8_t QueueRow::version() const {
+  if (read_beyond_retention || purged_before != 0 || removed_before != 0) return 5;
   if (retry_multiplier_permille != kPermille || retry_delay_max != 0 || retry_jitter_permille != 0 ||
       pauses != Pauses{})
     return 4;
@@ -392,6 +406,13 @@ Bytes RedriveRow::encode() const {
 }
 Result<RedriveRow> RedriveRow::decode(BytesView bytes) {
   return decode_row<RedriveRow>(bytes, "redrive");
+}
+
+Bytes ErasureRow::encode() const {
+  return encode_row(*this);
+}
+Result<ErasureRow> ErasureRow::decode(BytesView bytes) {
+  return decode_row<ErasureRow>(bytes, "erasure");
 }
 
 Bytes TimerRow::encode() const {

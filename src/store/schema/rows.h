@@ -87,6 +87,10 @@ struct QueueRow {
   std::int32_t retry_delay_max = 0;  // ms; 0 = none
   std::int32_t retry_jitter_permille = 0;
   Pauses pauses = {};
+  // Version 5. Reads continue below log_start, in the lake of the sink `retention_sink_hold`.
+  bool read_beyond_retention = false;
+  std::int64_t purged_before = 0;   // older messages are not read from the lake
+  std::int64_t removed_before = 0;  // what left the log under earlier options is older
 
   // Returns how long the window buffer may delay a message when no others are waiting.
   std::int32_t window_hold_seconds() const {
@@ -109,10 +113,15 @@ BOOST_DESCRIBE_STRUCT(QueueRow, (),
                        max_wait_time_seconds, max_queue_size, min_pop_wait_time, dedup_window_seconds,
                        retention_sink_hold, retention_sink_hold_max_seconds, created_at,
                        window_buffer_max_seconds, max_deliveries, retry_multiplier_permille, retry_delay_max,
-                       retry_jitter_permille, pauses))
+                       retry_jitter_permille, pauses, read_beyond_retention, purged_before, removed_before))
 
 enum class GroupMode : std::uint8_t { all = 0, from_now = 1, timestamp = 2 };
 BOOST_DESCRIBE_ENUM(GroupMode, all, from_now, timestamp)
+
+// What registered a group: an HTTP request, an offset commit of a Kafka consumer group, or a Kafka share
+// group.
+enum class GroupKind : std::uint8_t { queen = 0, kafka = 1, share = 2 };
+BOOST_DESCRIBE_ENUM(GroupKind, queen, kafka, share)
 
 struct GroupRow {
   Uuid uuid;
@@ -124,16 +133,18 @@ struct GroupRow {
   bool conflation = false;
   bool seeded = false;
   std::int64_t registered_at = 0;
-  std::uint64_t reg_index = 0;   // index of the entry that first registered the group
-  std::uint32_t reg_effect = 0;  // position of the effect in that entry
+  std::uint64_t reg_index = 0;        // index of the entry that first registered the group
+  std::uint32_t reg_effect = 0;       // position of the effect in that entry
+  GroupKind kind = GroupKind::queen;  // version 2
 
   bool operator==(const GroupRow&) const = default;
+  std::uint8_t version() const { return kind == GroupKind::queen ? 1 : 2; }
   Bytes encode() const;
   static Result<GroupRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(GroupRow, (),
                       (uuid, partition_name, namespace_name, task, mode, subscription_ts, conflation, seeded,
-                       registered_at, reg_index, reg_effect))
+                       registered_at, reg_index, reg_effect, kind))
 
 // A partition with its names. In memory it is a Partition (store/typed/rows.h).
 struct PartitionRow {

@@ -3,8 +3,10 @@
 
 #include <bitset>
 
+#include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
+#include "store/schema/topic_rows.h"
 
 namespace queen::store {
 
@@ -35,6 +37,8 @@ auto visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& vi
       return visit(parse_dlq_by_pos_key(key), decode_uuids_row(value));
     case Keyspace::redrives:
       return visit(parse_redrive_key(key), RedriveRow::decode(value));
+    case Keyspace::erasures:
+      return visit(parse_erasure_key(key), ErasureRow::decode(value));
     case Keyspace::redriven:
       return visit(parse_redriven_key(key), decode_bytes_row(value));
     case Keyspace::kv:
@@ -69,6 +73,16 @@ auto visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& vi
       return visit(parse_trace_expiry_key(key), decode_bytes_row(value));
     case Keyspace::garbage:
       return visit(KeyParser<PidKey>()(key), GarbageRow::decode(value));
+    case Keyspace::topics:
+      return visit(parse_queue_key(key), TopicRow::decode(value));
+    case Keyspace::sequences:
+      return visit(parse_sequence_key(key), SequenceRow::decode(value));
+    case Keyspace::transactors:
+      return visit(parse_transactor_key(key), TransactorRow::decode(value));
+    case Keyspace::staged:
+      return visit(parse_staged_key(key), StagedRow::decode(value));
+    case Keyspace::producer_expiry:
+      return visit(parse_producer_expiry_key(key), EmptyRow::decode(value));
     case Keyspace::meta:
     case Keyspace::partitions_by_key:
     case Keyspace::queue_partitions:

@@ -3,7 +3,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <fstream>
 #include <map>
+#include <sstream>
 
 #include "base/ids.h"
 #include "base/text.h"
@@ -145,6 +147,28 @@ class JournalTest : public ::testing::Test {
   Store store_;
   std::unique_ptr<CheckpointFile> file_;
 };
+
+TEST_F(JournalTest, ARewriteDuringAFoldAndAScrubKeepsTheRowsAndNoDeletedBytes) {
+  const auto has_secret = [&] {
+    return (std::ostringstream() << std::ifstream(folder_.file()).rdbuf()).str().find("secret") !=
+           Bytes::npos;
+  };
+  store_.put(Keyspace::flags, flag_key("x"), encode_bytes_row("secret"));
+  write_scattered();
+  store_.erase(Keyspace::flags, flag_key("x"));
+  write_scattered();
+  ASSERT_TRUE(file_->fold(Fold::now).value());
+  ASSERT_TRUE(has_secret());
+  ASSERT_TRUE(file_->rewrite());
+  EXPECT_FALSE(has_secret());
+  EXPECT_TRUE(file_->verify({{}, {}, 5}, 10));
+  write_scattered();
+  fold_all(Fold::now);
+  reopen();
+  Store loaded;
+  ASSERT_TRUE(file_->load(loaded));
+  EXPECT_EQ(loaded.digest(), store_.digest());
+}
 
 TEST_F(JournalTest, TakesScatteredRowsAndWhateverFollowsThem) {
   EXPECT_EQ(expect_state(), 0U);

@@ -268,6 +268,16 @@ TEST(Rows, AllRowTypesRoundTrip) {
   EXPECT_EQ(RequestIdRow::decode(sample_request().encode()).value(), sample_request());
 }
 
+TEST(Rows, AKafkaGroupIsVersion1FollowedByItsKind) {
+  GroupRow row = sample_group();
+  const Bytes start = '\2' + row.encode().substr(1);
+  row.kind = GroupKind::kafka;
+  EXPECT_EQ(row.encode(), start + '\1');
+  EXPECT_EQ(GroupRow::decode(start + '\2').value().kind, GroupKind::share);
+  EXPECT_FALSE(GroupRow::decode(start + '\0'));
+  EXPECT_FALSE(GroupRow::decode(start + '\3'));
+}
+
 TEST(Rows, DeadLetterHeadMatchesRow) {
   DeadLetterRow without_id = sample_dead_letter();
   without_id.message_id.reset();

@@ -43,11 +43,12 @@ Hold hold_of(const Queue* queue) {
   return hold;
 }
 
-// Returns where a group without a cursor starts, or log_start if that may be among the evicted appends.
+// Returns where a group without a cursor starts, or first_readable() if that may be among the evicted
+// appends.
 std::int64_t first_unread(const TypedView& view, Pid pid, const Partition& partition, const GroupRow& group) {
   const std::int64_t oldest = std::max(partition.log_start, partition.rows_start);
   const auto found = bisect_appends(view, pid, partition, oldest, subscription_start_us(group));
-  return found > oldest ? *found : partition.log_start;
+  return found > oldest ? *found : first_readable(view, partition);
 }
 
 // Appends stay in memory for as long as a hold needs them, unless the hold was set after their eviction. A
@@ -63,9 +64,10 @@ bool reads(const Group& group, const std::optional<Partition>& partition) {
   return group.row && partition && partition->queue == group.queue && partition->last_offset >= 0;
 }
 
-bool is_behind(const GroupRow& group, const Partition& partition, const std::optional<CursorRow>& cursor) {
+bool is_behind(const TypedView& view, const GroupRow& group, const Partition& partition,
+               const std::optional<CursorRow>& cursor) {
   if (cursor) return cursor->committed < partition.last_offset || cursor->redrive;
-  return partition.log_start <= partition.last_offset &&
+  return (partition.log_start <= partition.last_offset || first_readable(view, partition) == 0) &&
          partition.last_created_at >= subscription_start_us(group);
 }
 
@@ -132,7 +134,8 @@ std::int64_t subscription_start_us(const GroupRow& group) {
 }
 
 std::int64_t estimated_start(const TypedView& view, Pid pid, const Partition& partition, std::int64_t since) {
-  if (partition.oldest_live_at.value_or(partition.created_at) >= since) return partition.log_start;
+  if (partition.created_at >= since) return first_readable(view, partition);
+  if (partition.oldest_live_at >= since) return partition.log_start;
   const std::int64_t oldest = std::max(partition.log_start, partition.rows_start);
   return std::min(bisect_appends(view, pid, partition, oldest, since).value_or(oldest),
                   partition.last_offset);
@@ -145,14 +148,14 @@ std::int64_t delayed_until(const TypedView& view, Pid pid, const Partition& part
 
 bool has_unread(const TypedView& view, Pid pid, const Group& group) {
   const auto partition = view.partition(pid);
-  return reads(group, partition) && is_behind(*group.row, *partition, view.cursor(pid, group.id));
+  return reads(group, partition) && is_behind(view, *group.row, *partition, view.cursor(pid, group.id));
 }
 
 std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group) {
   const auto partition = view.partition(pid);
   if (!reads(group, partition)) return kNever;
   const auto cursor = view.cursor(pid, group.id);
-  if (!is_behind(*group.row, *partition, cursor)) return kNever;
+  if (!is_behind(view, *group.row, *partition, cursor)) return kNever;
   const Queue* queue = view.queue(group.queue);
   if (queue->row && queue->row->pauses.stops(pid)) return kNever;
   const std::int64_t free_at =
@@ -161,13 +164,18 @@ std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group) {
   const Hold hold = hold_of(queue);
   // If retention has deleted the unread messages, a pop only moves the cursor.
   if (hold == Hold{} || partition->log_start > partition->last_offset) return free_at;
-  const std::int64_t first = cursor ? std::max(cursor->committed + 1, partition->log_start)
+  const std::int64_t first = cursor ? std::max(cursor->committed + 1, first_readable(*queue, *partition))
                                     : first_unread(view, pid, *partition, *group.row);
+  if (first < partition->log_start) return free_at;
   return std::max(free_at, held_until(hold, *partition, append_at(view, pid, first)));
 }
 
 bool changes_readiness(const Queue* before, const Queue& after) {
-  return hold_of(before) != hold_of(&after);
+  const auto history_from = [](const Queue* queue) {
+    return queue != nullptr && queue->row && queue->row->read_beyond_retention ? queue->row->purged_before
+                                                                               : kNever;
+  };
+  return hold_of(before) != hold_of(&after) || history_from(before) != history_from(&after);
 }
 
 bool changes_readiness(const Group* before, const Group& after) {

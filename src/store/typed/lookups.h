@@ -22,6 +22,17 @@ void each_pid(const TypedView& view, QueueId queue, Pid from, const auto& visit)
     pid = view.next_partition(queue, Pid{pid->value + 1});
 }
 
+// Returns the lowest offset that a read may ask for: log_start, or 0 if the queue is read beyond retention.
+// Only the lake knows how many of those have expired.
+inline std::int64_t first_readable(const Queue& queue, const Partition& partition) {
+  const bool beyond =
+      queue.row && queue.row->read_beyond_retention && partition.last_created_at >= queue.row->purged_before;
+  return beyond ? 0 : partition.log_start;
+}
+inline std::int64_t first_readable(const TypedView& view, const Partition& partition) {
+  return partition.log_start == 0 ? 0 : first_readable(*view.queue(partition.queue), partition);
+}
+
 // Returns the append that contains `offset`, or nullopt if it is not in the store.
 std::optional<AppendView> append_at(const TypedView& view, Pid pid, std::int64_t offset);
 // Calls `visit(append)` for the appends that end at or after `offset`, in order, until it returns false.

@@ -47,6 +47,9 @@ struct Group {
   std::string tenant;
   SharedBytes name;
   std::optional<GroupRow> row;  // its row of `groups`, if it is registered
+
+  // Returns whether it is a Kafka consumer group, which reads by offset and takes no leases.
+  bool commits_offsets() const { return row && row->kind == GroupKind::kafka; }
 };
 
 struct Partition {

@@ -29,7 +29,7 @@ void verify_read(const TypedState& state, Pid pid, const CursorSlot& slot) {
   if (state.verify_reads == VerifyReads::yes) detail::RowEncoder().cursor(pid, slot, abort_unless_intact);
 }
 
-// The options of a queue change when its partitions are ready, but not which have something to read.
+// Delays and windows change when partitions are ready, but not which have something to read.
 void retime_ready(const TypedView& view, GroupSlot& slot) {
   for (Pid from; const auto pid = slot.ready.next(from, kPidEnd, kNever).pid; from = Pid{pid->value + 1})
     slot.ready.set(*pid, ready_at(view, *pid, slot.group));
@@ -222,10 +222,20 @@ TableSize TypedTables::typed_size(Keyspace keyspace) const {
 void TypedTables::put_queue(Queue row) {
   const Queue* before = queue(row.id);
   const bool rebuilds = changes_readiness(before, row);
+  // Other options change when partitions are ready, but this one also which.
+  const auto has_history = [](const Queue* one) {
+    return one != nullptr && one->row && one->row->read_beyond_retention;
+  };
+  const bool changes_members = has_history(before) || has_history(&row);
   accounts().charge(row.tenant, charged_bytes(row) - (before != nullptr ? charged_bytes(*before) : 0));
   const QueueSlot& slot = typed_->rows.put_queue(std::move(row));
   if (!rebuilds) return;
-  for (GroupSlot* registered : slot.registered) retime_ready(*this, *registered);
+  for (GroupSlot* registered : slot.registered) {
+    if (changes_members)
+      typed_->build_ready(*this, *registered);
+    else
+      retime_ready(*this, *registered);
+  }
   typed_->ready_changes.push_back({slot.queue.id, 0});
 }
 

@@ -78,7 +78,10 @@ def test_the_sink_and_what_it_stored(make_broker, bucket):
     broker.wait_sink("q", lambda row: row["k"] >= 1 and row["state"] == "filling")
     ctl("s3", "add-column", "q", "total", "/total", "decimal(12,2)")
     ctl("s3", "add-column", "q", "id", "/id", "long")
-    assert ctl.table("s3", "columns", "q")[1:] == [["total", "/total", "decimal(12,2)"], ["id", "/id", "long"]]
+    ctl("s3", "add-column", "q", "at", "/at", "timestamp", "--unit", "ms")
+    ctl("s3", "alter-column", "q", "total", "--name", "sum", "--type", "decimal(18,2)")
+    ctl("s3", "drop-column", "q", "id")
+    assert ctl.table("s3", "columns", "q")[1:] == [["sum", "/total", "decimal(18,2)", "-"], ["at", "/at", "timestamp", "ms"]]
     assert wait_until(lambda: ctl("s3", "status", "-o", "table", status=None), lambda done: done.returncode == 0).stdout.split("\n")[1].startswith("q ")
     assert ctl.json("s3", "windows", "q")["windows"][-1]["records"] == 1
     assert results(findings(ctl, status=None), "bucket LIST", "bucket PUT", "bucket GET") == ["ok"] * 3

@@ -6,6 +6,7 @@ from campaign.client import outcome_of
 from campaign.history import Op, Outcome, Violation
 from campaign.scenarios import SCENARIOS, WORKLOADS
 from campaign.workloads.base import PROGRESS_MIN, Message, Record
+from campaign.workloads.kafka import value_of
 from replicas import differences
 
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN
@@ -319,6 +320,18 @@ def test_a_history_without_successes_lacks_progress(name):
     with pytest.raises(Violation, match="too little progress"):
         workload.check_progress(0)
     assert any(name in scenario.workloads.split() for scenario in SCENARIOS.values())
+
+
+@cases(
+    ("c-1 c-2", {}, None),
+    ("c-2 c-1", {}, "a producer's records are out of order"),
+    ("c-1 c-2 c-3", {}, "a failed write is stored"),
+    ("c-1 c-2", {"pad": "x"}, "a record has changed"),
+)
+def test_kafka(case):
+    stored, change, rule = case
+    ops = [op("commit", 0, records=[(PLACE, "c-1"), (PLACE, "c-2")]), op("abort", 1, outcome=FAILED, records=[(PLACE, "c-3")])]
+    assert verdict("kafka", ops, {"logs": {PLACE: [Record("", value_of(name) | change) for name in stored.split()]}}) == rule
 
 
 def test_only_successes_after_the_first_fault_are_progress():

@@ -11,6 +11,7 @@ import subprocess
 import pytest
 
 from harness import BINARY, ROOT
+from kafka_support import Kafka
 from ports import free_port, free_port_block
 from waiting import wait_until
 
@@ -74,6 +75,13 @@ def test_options_override_the_environment(work):
 def test_a_bad_option_is_named(option, value):
     result = queen(option, value)
     assert result.returncode != 0 and option in result.stderr
+
+
+def test_run_serves_kafka_clients(work):
+    port = free_port()
+    with running(ROOT / "scripts/run", "--no-build", "--port", free_port(), "--data-dir", work, "--kafka", "--kafka-port", port) as process:
+        suggested_commands(process)
+        assert Kafka(f"127.0.0.1:{port}").produce("clicks", [{"value": b"1"}]) == [0]
 
 
 def test_run_suggests_commands_that_work_and_keeps_data_between_runs(work):

@@ -14,6 +14,7 @@ import yaml
 from certificates import Authority
 from harness import BINARY, QUEENCTL, ROOT, Broker
 from iceberg_readers import PyIceberg, wait_committed
+from kafka_support import Kafka, bootstrap_of
 from ports import free_port
 from requirements import require
 from sink_settings import FAST
@@ -24,7 +25,7 @@ CHART = DEPLOY / "helm/queen"
 TOKEN = "a-token-of-the-cluster-that-is-long-enough"
 ALL_FEATURES = {"existingSecret": "queen", "tls": {"secretName": "tls", "peerSecretName": "peer-tls"}, "proxy": {"enabled": True},
                 "podMonitor": {"enabled": True}, "storage": {"className": "fast"}, "settings": {"QUEEN_LOG_JSON": "true"},
-                "networkPolicy": {"clients": [{"namespaceSelector": {"matchLabels": {"team": "orders"}}}]}}
+                "kafka": {"enabled": True}, "networkPolicy": {"clients": [{"namespaceSelector": {"matchLabels": {"team": "orders"}}}]}}
 
 
 def run(*command, **options) -> subprocess.CompletedProcess:
@@ -52,7 +53,7 @@ def start_nodes(work):
         for number, (host, settings) in enumerate(hosts.items()):
             peers = re.sub(r"[\w.-]+:\d+", lambda address: f"127.0.0.1:{addresses[address[0]]}", settings["QUEEN_RAFT_PEERS"])
             kept = {name: value for name, value in settings.items() if name not in ("PORT", "QUEEN_RAFT_DIR")}
-            node = Broker(work / f"node{number}", **{**kept, "QUEEN_RAFT_PEERS": peers,
+            node = Broker(work / f"node{number}", **{**kept, "QUEEN_RAFT_PEERS": peers, "QUEEN_KAFKA_PORT": str(free_port()),
                                                      "QUEEN_RAFT_LISTEN": f"127.0.0.1:{addresses[f'{host}:7400']}"})
             node.port = addresses[f"{host}:6632"]
             nodes.append((node.with_tls(pair) if pair else node).spawn())
@@ -89,6 +90,7 @@ def test_the_chart_passes_helm_lint():
     ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
     ({"existingSecret": "queen", "networkPolicy": {"client": []}}, "client"),
     ({"existingSecret": "queen", "proxy": {"enabled": True}, "podMonitor": {"enabled": True}}, "list Prometheus"),
+    ({"existingSecret": "queen", "proxy": {"enabled": True}, "kafka": {"enabled": True}}, "closes port 9092"),
 ])
 def test_the_chart_rejects_bad_values(values, error):
     done = run("helm", "template", "queen", CHART, "--values", "-", input=json.dumps(values))
@@ -98,7 +100,7 @@ def test_the_chart_rejects_bad_values(values, error):
 @pytest.mark.parametrize("values, ports, switches", [
     ({}, [6632], [None, None]),
     ({"proxy": {"enabled": True}}, [6711], ["true", "true"]),
-    ({**ALL_FEATURES, "settings": {"QUEEN_PROXY_ENFORCE": "false"}}, [6632, 6711], ["true", "false"]),
+    ({**ALL_FEATURES, "settings": {"QUEEN_PROXY_ENFORCE": "false"}}, [6632, 9092, 6711], ["true", "false"]),
 ])
 def test_the_proxy_closes_the_broker_port_and_enforces_plans(values, ports, switches):
     documents = rendered({"existingSecret": "queen", **values})
@@ -129,6 +131,10 @@ def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):
     push_orders(nodes[0])
     assert len(nodes[2].fetch_all("orders", "p")) == 3
     assert nodes[1].get("/api/v1/system/raft/membership").json()["membership"]["voters"] == [1, 2, 3]
+    kafka = Kafka(bootstrap_of(*nodes), options={
+        "security.protocol": "SASL_SSL", "ssl.ca.location": str(pair.ca_file), "sasl.mechanism": "PLAIN", "sasl.username": "operator",
+        "sasl.password": nodes[0].session.headers["Authorization"].removeprefix("Bearer ")})
+    assert kafka.produce("clicks", [{"value": "1"}]) == [0]
 
 
 @pytest.mark.parametrize("value, warns", [("false", True), ("true", False)])

@@ -14,7 +14,7 @@ def without_metadata(text: str) -> str:
 
 
 def call_every_route(api) -> None:
-    api.get("/api/v1/lake", mask="lagSeconds|state")
+    api.get("/api/v1/lake", mask="lagSeconds|state|rows|files|bytes|snapshots")
     api.get_each(QUEUE + "/windows", "", "limit=1", "before=2&extra=1", mask="bytes")
     api.get(QUEUE + "/columns")
     api.put(QUEUE + "/columns", {"columns": [COLUMN]}, mask="version")

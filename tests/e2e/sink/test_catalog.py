@@ -169,15 +169,15 @@ def test_a_window_shows_its_lost_ranges(node, store):
     assert (window["lostRecords"], window["lost"]) == (303, lost[:100])
 
 
-def test_columns_can_only_be_appended(node):
+def test_columns_keep_their_type_and_are_dropped_only_with_the_version(node):
     def put(queue: str = "a", **body):
         return call(node, "PUT", f"/api/v1/lake/queues/{queue}/columns", json=body)
 
-    assert node.get("/api/v1/lake/queues/a/columns").json() == {"queue": "a", "version": 0, "columns": []}
+    assert node.get("/api/v1/lake/queues/a/columns").json() == {"queue": "a", "version": 0, "columns": [], "misfits": {}}
     stored = put(columns=[TOTAL], version=0).json()
     assert stored["columns"] == [TOTAL] and stored == node.get("/api/v1/lake/queues/a/columns").json()
     second = {**TOTAL, "name": "second", "pointer": "/second"}
-    for body in ({"columns": []}, {"columns": [{**TOTAL, "type": "double"}]}, {"columns": [second, TOTAL]}, {"columns": [TOTAL, second], "version": 0}):
+    for body in ({"columns": []}, {"columns": [{**TOTAL, "type": "double"}]}, {"columns": [second]}, {"columns": [TOTAL, second], "version": 0}):
         assert api_error(put(**body)) == (409, "columns_conflict"), body
     for body in ({}, {"columns": [{**TOTAL, "name": "ts"}]}, {"columns": [{**TOTAL, "type": "int"}]}, {"columns": [TOTAL], "version": -1}):
         assert api_error(put(**body)) == (400, "bad_request"), body

@@ -41,7 +41,7 @@ def test_an_existing_lake_is_adopted_and_grows_through_new_columns_merges_and_al
         broker.start(QUEEN_S3_ALIGN=align)
         pushed.push(broker, [("p", f"t{n}", '{"km":"far"}')])
         table = open_table(bucket, 4 + n)
-    assert broker.sink_row(QUEUE)["misfits"] == 1
+    assert broker.sink_row(QUEUE)["misfits"] == 2
 
     rows = table.scan(row_filter="partition = 'p'").to_arrow().sort_by("offset").to_pylist()
     assert {("p", row["offset"]): (row["transaction_id"], row["payload"]) for row in rows} == pushed.records

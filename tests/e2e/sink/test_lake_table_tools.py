@@ -18,7 +18,7 @@ from waiting import wait_until
 
 FOLDER = LOCATION.side + "iceberg/metadata/"
 HINT = FOLDER + "version-hint.text"
-TABLE = {**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "100"}
+TABLE = {**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "100", "QUEEN_S3_SNAPSHOT_DAYS": "0"}
 
 
 def commit(broker, bucket, windows: range) -> None:

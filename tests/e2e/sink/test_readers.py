@@ -121,7 +121,7 @@ def test_an_independent_reader_parses_the_footer(lakes, reader):
     assert columns[1][1] == "RLE, DELTA_BINARY_PACKED"
     [(created_by, groups, version)] = duckdb.execute(
         f"SELECT created_by, num_row_groups, format_version FROM parquet_file_metadata('{file}')").fetchall()
-    assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 3)", 3, 2)
+    assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 4)", 3, 2)
     pairs = duckdb.execute(f"SELECT decode(key), decode(value) FROM parquet_kv_metadata('{file}') ORDER BY 1").fetchall()
     assert pairs == [("queen.envelope", "1"), ("queen.queue", "rides"), ("queen.tenant", "00000000-0000-0000-0000-000000000001")]
 

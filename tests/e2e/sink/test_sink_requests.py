@@ -37,12 +37,12 @@ def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
 
 
 def assert_allowed_requests(requests) -> None:
-    """Allows LIST only for the probe, checkpoint search, bucket-ahead check and a redo, and DELETE only to abort a multipart upload."""
+    """Allows LIST only for the probe, checkpoints, erasures, bucket-ahead check and a redo, and DELETE only to abort a multipart upload."""
     for request in requests:
         path, _, query = request.path.partition("?")
         if request.method == "GET" and "list-type=2" in query:
             probe = "max-keys=1&" in query and query.endswith("prefix=queen/")
-            search = re.search(r"prefix=queen/_queen/tenant=[^/]+/queue=[^/]+/checkpoint/(&|$)", query)
+            search = re.search(r"prefix=queen/_queen/tenant=[^/]+/(queue=[^/]+/checkpoint|erasures)/(&|$)", query)
             ahead = re.search(r"prefix=queen/tenant=[^/]+/queue=[^/]+/&start-after=.*/w-\d{10}$", query)
             redo = re.search(r"prefix=queen/tenant=[^&]+/w-\d{10}-\d+-\d+$", query)
             assert probe or search or ahead or redo, request.path

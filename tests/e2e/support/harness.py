@@ -21,6 +21,9 @@ from waiting import wait_until
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/quick/queen")).absolute()
 QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl")).absolute()
+# scripts/setup downloads the modules.
+GO_ENVIRONMENT = {"GOMODCACHE": str(ROOT / ".toolchain/go-modules"), "GOCACHE": str(ROOT / "build/go-cache"), "GOPROXY": "off",
+                  "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false -modcacherw", "CGO_ENABLED": "0"}
 LAKE_SAMPLE = BINARY.parent / "lake_sample"
 # The programs of the oldest version whose data this one must read; `scripts/build baseline` builds them.
 BASELINE = pathlib.Path(os.environ.get("QUEEN_BASELINE_DIR", ROOT / "build/baseline")).absolute()

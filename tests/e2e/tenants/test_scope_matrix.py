@@ -22,8 +22,8 @@ CLASSES = {
     "consume": r"GET /pop/.*|POST /(ack.*|lease/.*|fetch.*|partitions/changed|consumer-groups/positions)",
     "state read": r"GET /((kv|timers)/.*|ephemeral/queues.*|openapi.json)",
     "state write": r"\w+ /(kv|timers|ephemeral|locks|streams).*|POST /traces",
-    "read": r"GET /(advice|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
-    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(PUT|DELETE) /lake/.*",
+    "read": r"GET /(advice|erasures|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
+    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(POST|PUT|DELETE) /lake/.*",
 }
 SCOPE_MAY = {"read": {"read", "state read"}, "consume": {"consume", "state read", "state write"},
              "produce": {"produce", "state read", "state write"}, "admin": {"admin", "read", "state read"}}
@@ -150,7 +150,8 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
     seek = {"timestamp": "1970-01-01T00:00:00Z"}
     queue, group, partition = "/resources/queues/{queue}", "/consumer-groups/{group}/queues/{queue}", "/partitions/{partition}"
     controls = [f"{target}/{verb}" for target in (queue, group, queue + partition) for verb in ("pause", "resume")]
-    controls += [f"{queue}/purge", *(f"{group}{partition}/{verb}" for verb in ("release", "skip", "dead-letter"))]
+    controls += [f"{queue}/purge", f"{queue}{partition}/erasure", *(f"/lake/queues/{{queue}}/{verb}" for verb in ("compact", "repair", "continue")),
+                 *(f"{group}{partition}/{verb}" for verb in ("release", "skip", "dead-letter"))]
     return {
         **{path: {} for path in controls},
         "/push": {"items": [{**entry, "payload": 1}]}, "/ack": ack, "/ack/batch": {"consumerGroup": "g", "acknowledgments": [ack]},
@@ -166,7 +167,7 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/traces": {"transactionId": "dead", "partitionId": ids["partitionId"], "data": {"text": "other"}},
         "/ephemeral/push": {"queue": "q", "messages": [{"payload": 1}]}, "/ephemeral/ack": {"queue": "q", "acks": [{"id": "1"}]},
         "/ephemeral/configure": {"queue": "q", "options": {"maxLength": 5}}, "/ephemeral/reset": {"queue": "q"},
-        "/lake/queues/{queue}/columns": {"columns": []}, "/iceberg/v1/{path}": {},
+        "/lake/queues/{queue}/columns": {"columns": []}, "/lake/queues/{queue}/retention": {"retentionSeconds": 1}, "/iceberg/v1/{path}": {},
         "/iceberg/v1/namespaces/{namespace}/tables/{table}/metrics": {},
         "/streams/v1/queries": {"name": "s", "source_queue": "q", "config_hash": "other", "reset": True},
         "/streams/v1/state/get": stream, "/streams/v1/state/partitions": {"query_id": ids["queryId"]},
@@ -194,7 +195,8 @@ def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
 
 def state_of(tenant, ids: dict[str, str]) -> list:
     def without_ages(fields: dict) -> dict:
-        return {name: value for name, value in fields.items() if not re.search("(?i)lag|^timestamp$", name)}
+        # `segments` counts log files, and any erasure seals those of the whole node.
+        return {name: value for name, value in fields.items() if not re.search("(?i)lag|^timestamp$|^segments$", name)}
 
     reads = ["/resources/queues", "/resources/queues/q", "/resources/queues/q/pauses", "/consumer-groups/g", "/messages/{partitionId}/leased", "/dlq", "/kv/n/k",
              "/timers/q/t", "/traces/{partitionId}/dead", "/ephemeral/queues"]

@@ -112,7 +112,8 @@ void Machine::finish_stop() {
 }
 
 void Machine::on_exit(std::int64_t down_us) {
-  if (node_.open_calls() != 0)
+  // A read that waits for the bucket ends with the process.
+  if (node_.open_calls() != 0 && !node_.reads_lake())
     world_.trace.violate("callbacks run once", "node {} has stopped without running {}", id_.value,
                          node_.open_calls());
   transport_.reset();

@@ -24,8 +24,8 @@ constexpr std::array kInjectedErrors = {
     InjectedError{403, "AccessDenied", false},
 };
 
-s3::S3Error random_error(Rng& rng) {
-  const InjectedError& drawn = kInjectedErrors[rng.below(kInjectedErrors.size())];
+s3::S3Error random_error(Rng& rng, const BucketFaults& faults) {
+  const InjectedError& drawn = kInjectedErrors[rng.below(kInjectedErrors.size() - (faults.denies ? 0 : 1))];
   return {.failure = s3::Failure::status,
           .retriable = drawn.retriable,
           .status = drawn.status,
@@ -67,6 +67,7 @@ class SimBucketClient final : public s3::ObjectStore {
       network_.post_after(delay(), [bucket = &bucket_, key, body] { bucket->put(key, body); });
     };
     if (scheduler_.rng().chance(bucket_.faults.duplicated_pct)) twice();
+    maybe_repeat_late([bucket = &bucket_, key, body] { bucket->put(key, body); });
     send<s3::PutDone>(
         key,
         [bucket = &bucket_, key, body] {
@@ -85,6 +86,18 @@ class SimBucketClient final : public s3::ObjectStore {
         },
         std::move(done));
   }
+  void get_range(std::string key, s3::ByteRange range, Done<std::optional<Bytes>> done) override {
+    send<std::optional<Bytes>>(
+        key,
+        [bucket = &bucket_, key, range]() -> std::optional<Bytes> {
+          const auto found = bucket->objects().find(key);
+          if (found == bucket->objects().end() || found->second->size() < range.position + range.bytes)
+            return std::nullopt;
+          return found->second->substr(range.position, range.bytes);
+        },
+        std::move(done));
+  }
+
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
     send<std::optional<std::uint64_t>>(
         key,
@@ -112,6 +125,16 @@ class SimBucketClient final : public s3::ObjectStore {
         },
         std::move(done));
   }
+  void remove(std::string key, Done<s3::RemoveDone> done) override {
+    maybe_repeat_late([bucket = &bucket_, key] { bucket->remove(key); });
+    send<s3::RemoveDone>(
+        key,
+        [bucket = &bucket_, key] {
+          bucket->remove(key);
+          return s3::RemoveDone();
+        },
+        std::move(done));
+  }
   void cancel() override {
     cancelled_ = true;
     for (auto& [number, request] : std::exchange(in_flight_, {})) request.abort_call();
@@ -134,8 +157,14 @@ class SimBucketClient final : public s3::ObjectStore {
 
   std::int64_t delay() {
     Rng& rng = scheduler_.rng();
-    if (rng.chance(bucket_.faults.slow_pct)) return rng.between(0, kBucketDelayUsMax);
+    if (rng.chance(bucket_.faults.slow_pct)) return rng.between(0, bucket_.faults.slow_us_max);
     return rng.between(0, bucket_.faults.delay_us_max);
+  }
+
+  void maybe_repeat_late(Executor::Work request) {
+    const BucketFaults& faults = bucket_.faults;
+    if (faults.late_copy_pct > 0 && *alive_ && !cancelled_ && scheduler_.rng().chance(faults.late_copy_pct))
+      network_.post_after(scheduler_.rng().between(0, faults.slow_us_max), std::move(request));
   }
 
   template <class T, class Act>
@@ -160,7 +189,8 @@ class SimBucketClient final : public s3::ObjectStore {
     const std::int64_t request_delay = delay(), response_delay = delay();
     const bool rejected = rng.chance(bucket_.faults.rejected_pct);
     const bool lost = rng.chance(bucket_.faults.lost_response_pct);
-    const s3::S3Error why = rejected ? random_error(rng) : no_response(s3::Failure::transport);
+    const s3::S3Error why =
+        rejected ? random_error(rng, bucket_.faults) : no_response(s3::Failure::transport);
     network_.post_after(request_delay, [network = &network_, act = std::move(act), respond, rejected, lost,
                                         why, response_delay, alive = alive_]() mutable {
       s3::Outcome<T> outcome;
@@ -198,6 +228,10 @@ void SimBucket::put(const std::string& key, std::shared_ptr<const Bytes> body) {
   puts_.push_back({key, body});
   if (on_put) on_put(key, *body);
   objects_[key] = std::move(body);
+}
+
+void SimBucket::remove(const std::string& key) {
+  if (objects_.erase(key) > 0 && on_remove) on_remove(key);
 }
 
 std::unique_ptr<s3::ObjectStore> make_bucket_client(Scheduler& scheduler, SimBucket& bucket,

@@ -19,10 +19,14 @@ inline constexpr std::int64_t kBucketDelayUsMax = 40 * kSecondUs;
 // Percentages are independent probabilities per request.
 struct BucketFaults {
   std::int64_t delay_us_max = 20 * kMsUs;
-  std::uint64_t slow_pct = 0;           // take up to 40 s
+  std::uint64_t slow_pct = 0;           // take up to `slow_us_max`
   std::uint64_t rejected_pct = 0;       // fail with an S3 error and no effect
   std::uint64_t lost_response_pct = 0;  // take effect but report a failure
   std::uint64_t duplicated_pct = 0;     // a put that arrives a second time, later
+  std::int64_t slow_us_max = kBucketDelayUsMax;
+  std::uint64_t late_copy_pct =
+      0;               // a put or a deletion arrives again within `slow_us_max`, as after a retry
+  bool denies = true;  // some rejections are permanent
 };
 
 // Holds the objects and a history of all applied PUTs.
@@ -34,11 +38,13 @@ class SimBucket {
   };
 
   void put(const std::string& key, std::shared_ptr<const Bytes> body);
+  void remove(const std::string& key);
   const std::map<std::string, std::shared_ptr<const Bytes>>& objects() const { return objects_; }
   const std::vector<AppliedPut>& puts() const { return puts_; }
   BucketFaults faults;
   // Called for each put that takes effect.
   std::function<void(const std::string& key, const Bytes& body)> on_put;
+  std::function<void(const std::string& key)> on_remove;
 
  private:
   std::map<std::string, std::shared_ptr<const Bytes>> objects_;

@@ -16,7 +16,7 @@ void observe_rows(const BrokerPortControls& controls, const std::vector<machine:
   }
 }
 
-class FaultyBrokerPort final : public BrokerPort {
+class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
  public:
   FaultyBrokerPort(Scheduler& scheduler, BrokerPortControls& controls, Executor& lane,
                    std::unique_ptr<BrokerPort> port)
@@ -56,12 +56,23 @@ class FaultyBrokerPort final : public BrokerPort {
       });
     });
   }
+  bool reads_beyond_retention(const std::string& queue) const override {
+    return port_->reads_beyond_retention(queue);
+  }
   void list_queues(CallDone<std::vector<std::string>> done) override {
     send<std::vector<std::string>>(std::move(done),
                                    [port = port_](auto respond) { port->list_queues(std::move(respond)); });
   }
+  sink::ErasurePort* erasures() override { return controls_.erasures ? this : nullptr; }
 
  private:
+  const broker::ErasureReads& reads() const override { return port_->erasures()->reads(); }
+  void submit(sink::ErasureChange change, CallDone<machine::Nothing> done) override {
+    send<machine::Nothing>(std::move(done), [port = port_, change](auto respond) {
+      port->erasures()->submit(change, std::move(respond));
+    });
+  }
+
   static tl::unexpected<sink::CallError> no_response() {
     return tl::unexpected(sink::make_call_error(sink::CallClass::transport, 0, "no response"));
   }

@@ -19,6 +19,7 @@ struct BrokerFaults {
 struct BrokerPortControls {
   BrokerFaults faults;
   std::uint32_t page_rows_max = 1000;  // discovery page size
+  bool erasures = false;               // the sink takes part in them
   // These observe the broker's responses, including lost ones.
   std::function<void(const std::string& queue, const sink::ChangedRow&)> on_row;
   std::function<void(const std::string& queue, const std::string& partition, const sink::FetchedEntry&)>

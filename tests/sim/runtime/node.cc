@@ -2,7 +2,9 @@
 
 #include "base/invariant.h"
 #include "broker/cluster_service.h"
+#include "broker/history/history.h"
 #include "sink/broker_adapter.h"
+#include "sink/history/reader.h"
 
 namespace queen::sim {
 namespace {
@@ -54,7 +56,13 @@ Status SimNode::boot(const NodePlan& plan) {
     return opened.error();
   }
   broker_ = std::move(*opened);
+  const bool maintained = plan.sink && plan.sink->environment && plan.sink->environment->maintenance;
+  sink_port_.erasures = maintained;
   for (int i = 0; plan.sink && i < plan.sinks; ++i) start_sink(plan, i);
+  if (!maintained) return {};
+  lake_lane_ = process_->thread("queen-s3-read");
+  lake_reader_ = sink::make_lake_reader(*sinks_.front().manager, *lake_lane_, 64 << 20);
+  broker_->queries().history()->attach(*lake_reader_);
   return {};
 }
 
@@ -92,6 +100,13 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
                                      Logger(log_, "queen-s3"), "0.0.0");
   instance.manager->start();
   sinks_.push_back(std::move(instance));
+}
+
+KafkaPort& SimNode::kafka() {
+  if (!kafka_)
+    kafka_ = std::make_unique<KafkaPort>(
+        kafka::ServiceParts{{broker_.get()}, *calls_, *random_, Logger(log_, "kafka")});
+  return *kafka_;
 }
 
 void SimNode::freeze_sink(std::size_t number, std::int64_t us) {
@@ -157,9 +172,13 @@ void SimNode::tear_down() {
     sink.builder->stop();
   }
   broker_->stop();
+  if (lake_lane_) lake_lane_->stop();
   calls_->stop();
+  kafka_.reset();
   sinks_.clear();
+  lake_reader_.reset();
   broker_.reset();
+  lake_lane_.reset();
   calls_.reset();
   process_.reset();
 }

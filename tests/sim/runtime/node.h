@@ -7,11 +7,13 @@
 #include <vector>
 
 #include "broker/broker.h"
+#include "broker/history/lake_reader.h"
 #include "broker/settings.h"
 #include "crash/disk_checkpoint.h"
 #include "crypto/payload_cipher.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/faulty_broker.h"
+#include "sim/runtime/kafka_port.h"
 #include "sim/runtime/lmdb_directory.h"
 #include "sim/runtime/scheduler.h"
 #include "sim/runtime/trace.h"
@@ -78,6 +80,10 @@ class SimNode {
   std::int64_t request_deadline_us() { return request_us_ == 0 ? 0 : env_.clock.mono_us() + request_us_; }
   // The client calls whose callback has not run yet.
   std::int64_t& open_calls() { return open_calls_; }
+  // Starts the listener at its first use in this process.
+  KafkaPort& kafka();
+  // Returns whether the last boot had a maintained lake.
+  bool reads_lake() const { return sink_port_.erasures; }
   Process& process() { return *process_; }
   BrokerPortControls& sink_port() { return sink_port_; }
   // Returns the log time of the last applied entry.
@@ -123,6 +129,9 @@ class SimNode {
   };
   std::unique_ptr<Executor> calls_;
   std::unique_ptr<broker::Broker> broker_;
+  std::unique_ptr<KafkaPort> kafka_;
+  std::unique_ptr<Executor> lake_lane_;
+  std::unique_ptr<broker::LakeReader> lake_reader_;
   std::vector<Sink> sinks_;
 };
 

@@ -74,6 +74,10 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   out[parquet ? "QUEEN_S3_PARQUET_CODEC" : "QUEEN_S3_COMPRESSION"] = lake::name_of(unit.kind.codec);
   out["QUEEN_S3_LAYOUT"] = unit.layout == sink::Layout::merged ? "merged" : "per-partition";
   out["QUEEN_S3_TABLE"] = name_of(unit.table);
+  out["QUEEN_S3_MAINTENANCE"] = unit.maintenance ? "true" : "";
+  if (unit.maintenance) out["QUEEN_S3_SNAPSHOT_DAYS"] = std::to_string(unit.snapshot_days);
+  out["QUEEN_S3_MAINTENANCE_INTERVAL_MS"] = std::to_string(node.maintenance_interval_us / kUsPerMs);
+  out["QUEEN_S3_DELETE_GRACE_MS"] = std::to_string(node.delete_grace_us / kUsPerMs);
   out["QUEEN_S3_ALIGN"] = setting_text(unit.align);
   out["QUEEN_S3_START"] = unit.start == sink::StartFrom::earliest ? "earliest" : "now";
   out["QUEEN_S3_MAX_WINDOW_MS"] = std::to_string(unit.max_window_us / kUsPerMs);

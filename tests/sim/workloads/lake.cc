@@ -111,7 +111,7 @@ void LakeWorkload::observe_reads(BrokerPortControls& port) {
                         entry.records.size(), entry.log_start, entry.high_watermark,
                         entry.deferred ? "deferred" : entry.error);
     if (is_recreated(queue)) return deleted_.read(partition, entry);
-    if (std::ranges::count(unit().queues, queue) == 0) return;
+    if (std::ranges::count(unit().queues, queue) == 0 || plan_.topics.contains(queue)) return;
     for (const sink::RecordView record : entry.records)
       harness_.messages.seen(
           {queue, partition},
@@ -138,7 +138,7 @@ void LakeWorkload::read_logs() {
     for (const auto& partition : response.entries.at(0).partitions) {
       const PartitionName where{queue, partition.name};
       created_at_[where] = partition.created_at;
-      if (!is_recreated(queue)) continue;
+      if (!is_recreated(queue) && !plan_.topics.contains(queue)) continue;
       logs_[where] = harness_.messages.read(harness_.node, where).value_or(PartitionRead{});
       living_.push_back(partition.id);
     }
@@ -359,6 +359,7 @@ void LakeWorkload::check() {
 }  // namespace
 
 std::unique_ptr<Workload> make_lake(Harness& harness, LakePlan plan) {
+  if (plan.lifecycle) return make_lifecycle(harness, *plan.lifecycle, *plan.sink);
   return std::make_unique<LakeWorkload>(harness, std::move(plan));
 }
 

@@ -3,6 +3,8 @@ import { path, request } from './http';
 /** The group of consumers that name none. */
 export const DEFAULT_GROUP = '__QUEUE_MODE__';
 
+export const GROUP_KINDS = { kafka: 'Kafka consumer group', share: 'Kafka share group' };
+
 export type SeekTarget = { position: 'earliest' | 'latest' } | { timestamp: string };
 
 export const seekGroup = (group: string, queue: string, target: SeekTarget) =>

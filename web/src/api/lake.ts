@@ -1,5 +1,24 @@
 import { path, request } from './http';
 
+/** Of the table's current snapshot. */
+export interface Contents extends Record<'rows' | 'files' | 'bytes' | 'snapshots', number> {
+  oldestSnapshotAt: string;
+  /** The limit on their number has removed snapshots before their age did. */
+  snapshotsCapped: boolean;
+  missingFiles: string[];
+}
+
+export interface Maintenance extends Record<
+  'filesRemoved' | 'filesWritten' | 'bytesWritten' | 'objectsDeleted',
+  number
+> {
+  running: boolean;
+  lastWindow: number;
+  sweptWindow: number;
+  expiredBefore: string | null;
+  error: string | null;
+}
+
 export interface LakeQueue {
   name: string;
   state: string;
@@ -12,6 +31,10 @@ export interface LakeQueue {
   tableError: string | null;
   location: string;
   lastError: { at: string; message: string } | null;
+  contents: Contents | null;
+  /** Null if it is off. */
+  maintenance: Maintenance | null;
+  retentionSeconds: number;
 }
 
 export interface Bucket {
@@ -48,6 +71,13 @@ export interface LakeWindow {
   objects: number;
   lostRecords: number;
   lost: { partition: string; from: number; to: number }[];
+  /** Only of a maintenance window. */
+  operation?: string;
+}
+
+export interface TypedColumns {
+  columns: { name: string; pointer: string; type: string; unit?: string }[];
+  misfits: Record<string, number>;
 }
 
 export const getLake = (signal: AbortSignal) => request<Lake>('GET', 'api/v1/lake', { signal });
@@ -58,5 +88,16 @@ export const getWindows = (signal: AbortSignal, queue: string, before: string) =
     query: { before, limit: 40 },
     signal,
   });
+
+export const getColumns = (signal: AbortSignal, queue: string) =>
+  request<TypedColumns>('GET', path`api/v1/lake/queues/${queue}/columns`, { signal });
+
+export const setRetention = (queue: string, retentionSeconds: number) =>
+  request('PUT', path`api/v1/lake/queues/${queue}/retention`, { body: { retentionSeconds } });
+
+export const maintainTable = (queue: string, job: 'compact' | 'repair') =>
+  request('POST', path`api/v1/lake/queues/${queue}/${job}`);
+
+export const dropTable = (queue: string) => request('DELETE', path`api/v1/lake/queues/${queue}/table`);
 
 export const acknowledgeLoss = (queue: string) => request('DELETE', path`api/v1/lake/queues/${queue}/loss`);

@@ -8,7 +8,7 @@ export interface Backlog {
   oldestPartition: string | null;
 }
 
-export type Group = Backlog & { name: string; paused: boolean };
+export type Group = Backlog & { name: string; paused: boolean; kind?: 'kafka' | 'share' };
 
 export interface QueueCounts extends Backlog {
   ageSeconds: number;
@@ -37,6 +37,7 @@ export interface Queue {
   rates: Rates | null;
   /** Present if only this queue was requested. */
   options?: QueueOptions;
+  topic?: { partitioning: 'number' | 'key'; partitions: number };
 }
 
 export interface Partition {

@@ -41,6 +41,10 @@ QUEEN_RAFT_TLS_CERT: /etc/queen/peer-tls/tls.crt
 QUEEN_RAFT_TLS_KEY: /etc/queen/peer-tls/tls.key
 QUEEN_RAFT_TLS_CA: /etc/queen/peer-tls/ca.crt
 {{- end }}
+{{- if .Values.kafka.enabled }}
+QUEEN_KAFKA_EMBEDDED: "true"
+QUEEN_KAFKA_PORT: "9092"
+{{- end }}
 {{- if .Values.proxy.enabled }}
 QUEEN_PROXY_EMBEDDED: "true"
 QUEEN_PROXY_PORT: "6711"

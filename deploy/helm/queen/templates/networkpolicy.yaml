@@ -14,8 +14,10 @@ spec:
         - podSelector:
             matchLabels: {{- include "queen.selector" . | nindent 14 }}
     {{- if or .Values.networkPolicy.clients (not .Values.proxy.enabled) }}
-    - ports: [{port: 6632}]
+    - ports: [{port: 6632}{{ if .Values.kafka.enabled }}, {port: 9092}{{ end }}]
       from: {{- toYaml .Values.networkPolicy.clients | nindent 8 }}
+    {{- else if .Values.kafka.enabled }}
+    {{- fail "proxy.enabled closes port 9092, which kafka.enabled needs; list its clients in networkPolicy.clients" }}
     {{- else if .Values.podMonitor.enabled }}
     {{- fail "proxy.enabled closes port 6632, which podMonitor needs; list Prometheus in networkPolicy.clients" }}
     {{- end }}

@@ -8,6 +8,9 @@ spec:
   selector: {{- include "queen.selector" . | nindent 4 }}
   ports:
     - {name: http, port: 6632, targetPort: http}
+    {{- if .Values.kafka.enabled }}
+    - {name: kafka, port: 9092, targetPort: kafka}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

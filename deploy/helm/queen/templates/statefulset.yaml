@@ -75,6 +75,9 @@ spec:
           ports:
             - {name: http, containerPort: 6632}
             - {name: peer, containerPort: 7400}
+            {{- if .Values.kafka.enabled }}
+            - {name: kafka, containerPort: 9092}
+            {{- end }}
             {{- if .Values.proxy.enabled }}
             - {name: proxy, containerPort: 6711}
             {{- end }}

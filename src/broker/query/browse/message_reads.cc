@@ -50,37 +50,6 @@ bool MessageReads::Location::newer_than(const Location& other) const {
   return pid > other.pid;
 }
 
-class MessageReads::Newest {
- public:
-  explicit Newest(std::size_t max_count) : max_count_(max_count) {}
-  // Returns false if the heap is full and the message is older than everything in it.
-  bool add(const Location& location) {
-    if (heap_.size() == max_count_) {
-      if (!location.newer_than(heap_.front())) return false;
-      std::pop_heap(heap_.begin(), heap_.end(), newer);
-      heap_.pop_back();
-    }
-    heap_.push_back(location);
-    std::push_heap(heap_.begin(), heap_.end(), newer);
-    return true;
-  }
-  // Returns whether a message with this timestamp could still enter the heap.
-  bool wants(std::int64_t timestamp) const {
-    return heap_.size() < max_count_ || timestamp >= heap_.front().timestamp;
-  }
-  // Newest first, without the first `skip`.
-  std::vector<Location> page(std::size_t skip) {
-    std::sort_heap(heap_.begin(), heap_.end(), newer);
-    heap_.erase(heap_.begin(), heap_.begin() + static_cast<std::ptrdiff_t>(std::min(skip, heap_.size())));
-    return std::move(heap_);
-  }
-
- private:
-  static bool newer(const Location& a, const Location& b) { return a.newer_than(b); }
-  const std::size_t max_count_;
-  std::vector<Location> heap_;
-};
-
 void MessageReads::Readers::add(std::string group) {
   if (group == machine::kQueueMode)
     queue_mode = true;
@@ -162,12 +131,16 @@ Result<bool> MessageReads::collect(const Partition& partition, const MessageQuer
 }
 
 Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery& query,
-                                   const std::string& queue, Newest& newest) {
+                                   const std::string& queue, Newest& newest, std::optional<Pid>& latest) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   std::vector<Partition> found;
+  std::int64_t latest_us = 0;
   const auto take = [&](Pid pid, const store::Partition& row) {
+    const std::int64_t boundary_us = row.oldest_live_at.value_or(row.last_created_at);
+    if (boundary_us > latest_us && store::first_readable(store_, row) < row.log_start)
+      std::tie(latest, latest_us) = std::pair(pid, boundary_us);
     const bool some = row.log_start <= row.last_offset && row.last_created_at >= query.from_us;
-    if (some && newest.wants(row.last_created_at)) found.push_back({pid, queue_id, row});
+    if (some && row.last_created_at >= newest.oldest_wanted()) found.push_back({pid, queue_id, row});
     return true;
   };
   const auto collect_found = [&]() -> Status {
@@ -198,12 +171,18 @@ RequestResult<MessagesView> MessageReads::messages(const std::string& tenant, co
   Readers readers;
   Newest newest(query.offset + query.limit);
   const Queues queues = queues_of(tenant, query);
+  std::vector<std::optional<Pid>> histories;
   for (const auto& [name, facts] : queues) {
     add_registered(tenant, name, readers);
-    if (Status status = collect_queue(tenant, query, name, newest); !status)
+    if (Status status = collect_queue(tenant, query, name, newest, histories.emplace_back()); !status)
       return RequestError{ErrorCode::internal, status.error().what};
   }
-  fill_page(tenant, queues, query, newest.page(query.offset), readers, out.messages);
+  // The lakes come last, since the logs usually fill the page.
+  for (const std::optional<Pid>& pid : histories)
+    if (const auto latest = pid ? reads_.history_of(*pid) : std::nullopt)
+      if (const auto added = collect_lake(*latest, query, newest); !added) return added.error();
+  const auto filled = fill_page(tenant, queues, query, newest.page(query.offset), readers, out.messages);
+  if (!filled) return filled.error();
   out.mode = readers.mode();
   return out;
 }
@@ -239,14 +218,22 @@ MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_p
 }
 
 // A message that cannot be read is left without an id, and one whose key is missing without a payload.
-void MessageReads::read_into(const NamedPartition& partition, const std::vector<MessageView*>& ascending,
-                             std::uint64_t& payload_left) {
+RequestResult<void> MessageReads::read_into(const NamedPartition& partition,
+                                            const std::vector<MessageView*>& ascending,
+                                            std::uint64_t& payload_left) {
   std::size_t next = 0;
   while (next < ascending.size()) {
     std::size_t end = next + 1;
     while (end < ascending.size() && ascending[end]->offset == ascending[end - 1]->offset + 1) ++end;
-    const auto read = reads_.read_batch(partition.pid, partition.queue_id, ascending[next]->offset,
-                                        ascending[end - 1]->offset);
+    const std::uint64_t first = ascending[next]->offset, last = ascending[end - 1]->offset;
+    const auto history = reads_.history_of(partition.pid);
+    const bool in_lake = history && first < history->range.end;
+    const auto found = in_lake
+                           ? wait_for_lake(reads_.history()->read(history->only(first, last)))
+                           : RequestResult<LakeMessages>(LakeMessages{
+                                 first, reads_.read_batch(partition.pid, partition.queue_id, first, last)});
+    if (!found) return found.error();
+    const Messages& read = found->read;
     // Skip an unreadable first message.
     if (read.messages.empty()) ++next;
     for (const Message& message : read.messages) {
@@ -254,19 +241,21 @@ void MessageReads::read_into(const NamedPartition& partition, const std::vector<
       if (next == end) break;
       MessageView& view = *ascending[next++];
       copy_metadata(message, view);
-      auto payload = message.encrypted ? reads_.decryptor().decrypt(partition.tenant, message.payload)
-                                       : Bytes(message.payload);
+      auto payload = message.encrypted && !in_lake
+                         ? reads_.decryptor().decrypt(partition.tenant, message.payload)
+                         : Bytes(message.payload);
       view.payload_available = payload && payload->size() <= payload_left;
       if (!view.payload_available) continue;
       payload_left -= payload->size();
       view.payload = *std::move(payload);
     }
   }
+  return {};
 }
 
-void MessageReads::fill_page(const std::string& tenant, const Queues& queues, const MessageQuery& query,
-                             const std::vector<Location>& locations, Readers& readers,
-                             std::vector<MessageView>& page) {
+RequestResult<void> MessageReads::fill_page(const std::string& tenant, const Queues& queues,
+                                            const MessageQuery& query, const std::vector<Location>& locations,
+                                            Readers& readers, std::vector<MessageView>& page) {
   page.resize(locations.size());
   std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // newest first
   for (std::size_t i = 0; i < locations.size(); ++i) by_partition[locations[i].pid.value].push_back(i);
@@ -288,7 +277,7 @@ void MessageReads::fill_page(const std::string& tenant, const Queues& queues, co
         page[*at].lease_expires_at = statuses.leased_until(locations[*at].offset);
       ascending.push_back(&page[*at]);
     }
-    read_into(*partition, ascending, payload_left);
+    if (auto read = read_into(*partition, ascending, payload_left); !read) return read;
     // Drop messages that were deleted meanwhile, but keep corrupt ones.
     const auto later = partition_of(tenant, partition->pid);
     for (MessageView* view : ascending) {
@@ -297,6 +286,7 @@ void MessageReads::fill_page(const std::string& tenant, const Queues& queues, co
     }
   }
   std::erase_if(page, [](const MessageView& view) { return view.queue == nullptr; });
+  return {};
 }
 
 RequestResult<SearchPage> MessageReads::search(const SearchQuery& query) {
@@ -329,7 +319,8 @@ RequestResult<SearchPage> MessageReads::search(const SearchQuery& query) {
     return MessageSearch(reads_, logs_, clock_, query, describe).run();
   });
   auto page = step.get_future();
-  searcher_.post(std::move(step));
+  const bool may_wait = !queues.empty() && queues.begin()->second->row.read_beyond_retention;
+  (may_wait ? lake_searchers_ : searcher_).post(std::move(step));
   return page.get();
 }
 
@@ -384,6 +375,19 @@ RequestResult<std::optional<std::int64_t>> MessageReads::offset_of(const NamedPa
   return std::optional<std::int64_t>();
 }
 
+RequestResult<std::optional<MessageReads::Location>> MessageReads::locate(const NamedPartition& partition,
+                                                                          std::string_view transaction_id,
+                                                                          std::int64_t deadline_mono_us) {
+  const auto offset = offset_of(partition, xxh3_128(transaction_id), deadline_mono_us);
+  if (!offset) return offset.error();
+  if (!*offset) return locate_in_lake(partition.pid, transaction_id, deadline_mono_us);
+  const auto spans = appends_.down_from(partition.pid, partition.queue_id, **offset, **offset, 1);
+  if (!spans) return RequestError{ErrorCode::internal, spans.error().what};
+  if (spans->empty()) return std::optional<Location>();
+  const auto number = static_cast<std::uint32_t>(**offset - spans->front().base);
+  return std::optional(Location{spans->front().created_at, **offset, partition.pid, number});
+}
+
 void MessageReads::add_failures(const std::string& tenant, const NamedPartition& partition,
                                 const MessageStatuses& statuses, MessageDetail& out) const {
   const auto offset = static_cast<std::int64_t>(out.message.offset);
@@ -424,33 +428,27 @@ RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::str
   std::optional<MessageDetail> none;
   const auto partition = resolve_partition(tenant, partition_text);
   if (!partition) return none;
-  const auto offset = offset_of(*partition, xxh3_128(transaction_id), deadline_mono_us);
-  if (!offset) return tl::unexpected(offset.error());
-  if (!*offset) return none;
+  const auto located = locate(*partition, transaction_id, deadline_mono_us);
+  if (!located) return located.error();
+  if (!*located) return none;
+  const Location& location = **located;
   MessageQuery query;
   query.queue = partition->queue;
   const Queues queues = queues_of(tenant, query);
   if (queues.empty()) return none;
-  const auto spans = appends_.down_from(partition->pid, partition->queue_id, **offset, **offset, 1);
-  if (!spans) return RequestError{ErrorCode::internal, spans.error().what};
-  if (spans->empty()) return none;
-  const auto number = static_cast<std::uint32_t>(**offset - spans->front().base);
-  const Location location{spans->front().created_at, **offset, partition->pid, number,
-                          MessageStatus::pending};
-  const MessageStatuses statuses(store_, clock_, partition->pid, **offset, **offset);
-
+  const MessageStatuses statuses(store_, clock_, partition->pid, location.offset, location.offset);
   MessageDetail out;
   out.message = view_of(*partition, queues.begin()->second, location, statuses);
   std::uint64_t payload_left = UINT64_MAX;
-  read_into(*partition, {&out.message}, payload_left);
+  if (const auto read = read_into(*partition, {&out.message}, payload_left); !read) return read.error();
   if (!out.message.id)
     return RequestError{ErrorCode::internal, "the message cannot be read: its record is damaged"};
   Readers readers;
   add_registered(tenant, partition->queue, readers);
   for (const CursorState& cursor : statuses.cursors()) {
     readers.add(cursor.group.str());
-    out.groups.push_back(
-        {cursor.group.str(), cursor.committed, statuses.consumed(cursor, **offset), cursor.lease_expires});
+    out.groups.push_back({cursor.group.str(), cursor.committed, statuses.consumed(cursor, location.offset),
+                          cursor.lease_expires});
   }
   out.mode = readers.mode();
   add_failures(tenant, *partition, statuses, out);

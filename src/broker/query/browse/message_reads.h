@@ -86,19 +86,31 @@ class MessageReads {
 
   Queues queues_of(const std::string& tenant, const MessageQuery& query) const;
   void add_registered(const std::string& tenant, const std::string& queue, Readers& readers) const;
+  // Sets `latest` to the partition whose history may reach furthest, if any has one.
   Status collect_queue(const std::string& tenant, const MessageQuery& query, const std::string& queue,
-                       Newest& newest);
+                       Newest& newest, std::optional<Pid>& latest);
+  RequestResult<void> collect_lake(const PartitionHistory& latest, const MessageQuery& query, Newest& newest);
+  RequestResult<void> collect_history(const PartitionHistory& partition, const MessageQuery& query,
+                                      Newest& newest);
+  void add_history(const PartitionHistory& partition, std::span<const Message> messages,
+                   const MessageQuery& query, Newest& newest) const;
+  RequestResult<std::optional<Location>> locate_in_lake(Pid pid, std::string_view transaction_id,
+                                                        std::int64_t deadline_mono_us);
+  RequestResult<std::optional<Location>> locate(const NamedPartition& partition,
+                                                std::string_view transaction_id,
+                                                std::int64_t deadline_mono_us);
   // These return false once older messages are of no use.
   Result<bool> collect(const Partition& partition, const MessageQuery& query, Newest& newest);
   Result<bool> collect_range(const Partition& partition, const MessageQuery& query, OffsetRange wanted,
                              const MessageStatuses* statuses, Newest& newest);
-  void fill_page(const std::string& tenant, const Queues& queues, const MessageQuery& query,
-                 const std::vector<Location>& locations, Readers& readers, std::vector<MessageView>& page);
+  RequestResult<void> fill_page(const std::string& tenant, const Queues& queues, const MessageQuery& query,
+                                const std::vector<Location>& locations, Readers& readers,
+                                std::vector<MessageView>& page);
   std::optional<NamedPartition> partition_of(const std::string& tenant, Pid pid) const;
   MessageView view_of(const NamedPartition& partition, std::shared_ptr<const QueueInfo> queue,
                       const Location& location, const MessageStatuses& statuses) const;
-  void read_into(const NamedPartition& partition, const std::vector<MessageView*>& ascending,
-                 std::uint64_t& payload_left);
+  RequestResult<void> read_into(const NamedPartition& partition, const std::vector<MessageView*>& ascending,
+                                std::uint64_t& payload_left);
 
   std::optional<NamedPartition> resolve_partition(const std::string& tenant, std::string_view text) const;
   RequestResult<std::optional<std::int64_t>> offset_of(const NamedPartition& partition, const Hash128& hash,
@@ -112,7 +124,42 @@ class MessageReads {
   Clock& clock_;
   Reads& reads_;
   AppendIndex appends_;
-  ThreadPool searcher_{"queen-search", 1};
+  ThreadPool searcher_{"queen-search", 1}, lake_searchers_{"queen-search-l", History::kWaitingThreadsMax};
+};
+
+class MessageReads::Newest {
+ public:
+  explicit Newest(std::size_t max_count) : max_count_(max_count) {}
+  // Returns false if the heap is full and the message is older than everything in it.
+  bool add(const Location& location) {
+    if (heap_.size() == max_count_) {
+      if (!location.newer_than(heap_.front())) return false;
+      std::pop_heap(heap_.begin(), heap_.end(), newer);
+      heap_.pop_back();
+    }
+    heap_.push_back(location);
+    std::push_heap(heap_.begin(), heap_.end(), newer);
+    return true;
+  }
+  // No earlier message can still enter the heap.
+  std::int64_t oldest_wanted() const {
+    return heap_.size() < max_count_ ? INT64_MIN : heap_.front().timestamp;
+  }
+
+  // Newest first, without the first `skip`.
+  std::vector<Location> page(std::size_t skip) {
+    std::sort_heap(heap_.begin(), heap_.end(), newer);
+    heap_.erase(heap_.begin(), heap_.begin() + static_cast<std::ptrdiff_t>(std::min(skip, heap_.size())));
+    // Retention may have moved a message to the lake while both were searched.
+    const auto place = [](const Location& one) { return std::pair(one.pid, one.offset); };
+    heap_.erase(std::ranges::unique(heap_, {}, place).begin(), heap_.end());
+    return std::move(heap_);
+  }
+
+ private:
+  static bool newer(const Location& a, const Location& b) { return a.newer_than(b); }
+  const std::size_t max_count_;
+  std::vector<Location> heap_;
 };
 
 }  // namespace queen::broker

@@ -11,6 +11,7 @@
 #include "broker/query/stats/partition_stats.h"
 #include "json/pointer.h"
 #include "machine/apply/apply.h"
+#include "store/typed/lookups.h"
 
 namespace queen::broker {
 
@@ -58,7 +59,8 @@ RequestResult<SearchPage> MessageSearch::run() {
   const auto share = [](std::int64_t part, std::int64_t whole) {
     return static_cast<double>(part) / static_cast<double>(std::max<std::int64_t>({whole, part, 1}));
   };
-  const double in_partition = share(at_.offset - row->log_start, row->last_offset + 1 - row->log_start);
+  const double in_partition =
+      share(std::max<std::int64_t>(at_.offset - row->log_start, 0), row->last_offset + 1 - row->log_start);
   page_.progress = std::min(
       1.0, share(at_.bytes_done, scope_.bytes) + in_partition * share(row->retained_bytes, scope_.bytes));
   page_.next = at_;
@@ -89,13 +91,45 @@ std::optional<store::Partition> MessageSearch::next_partition() {
   const auto pid = scope_.only ? scope_.only : state.next_partition(scope_.queue, at_.pid);
   const auto row = pid && *pid >= at_.pid ? state.partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
-  at_.offset = std::max(*pid == at_.pid ? at_.offset : 0, row->log_start);
+  at_.offset = std::max(*pid == at_.pid ? at_.offset : 0, store::first_readable(state, *row));
   at_.pid = *pid;
   return row;
 }
 
+// Leaves the cursor in the log, unless the step must stop first.
+RequestResult<void> MessageSearch::search_history(const store::Partition& row) {
+  auto partition = reads_.history_of(at_.pid);
+  if (!partition) {
+    at_.offset = row.log_start;
+    return {};
+  }
+  const auto first = wait_for_lake(reads_.history()->find(*partition, query_.from_us));
+  const auto end =
+      first ? wait_for_lake(reads_.history()->find(*partition, std::min(query_.to_us, at_.until_us))) : first;
+  if (!end) return end.error();
+  for (auto next = std::max(static_cast<std::uint64_t>(at_.offset), first->offset); next < end->offset;) {
+    partition->range.bytes_max = 4 * kReadBytes;
+    const auto found = wait_for_lake(reads_.history()->read(partition->only(next, end->offset - 1)));
+    if (!found) return found.error();
+    next = found->start;
+    for (const Message& message : found->read.messages) {
+      ++next;
+      ++page_.scanned;
+      if (!query_.id || message.transaction_id == *query_.id || message.id == message_id_)
+        add_if_match(message);
+      if (is_full()) break;
+    }
+    at_.offset = static_cast<std::int64_t>(next);
+    if (must_stop()) return {};
+  }
+  at_.offset = partition->row.log_start;
+  return {};
+}
+
 // Leaves the cursor after the last offset, unless the step must stop first.
 RequestResult<void> MessageSearch::search_partition(const store::Partition& row) {
+  if (at_.offset < row.log_start)
+    if (auto searched = search_history(row); !searched || must_stop()) return searched;
   const auto offset_at = [&](std::int64_t time_us) -> Result<std::int64_t> {
     if (time_us > row.last_created_at || at_.offset > row.last_offset) return row.last_offset + 1;
     if (time_us <= row.oldest_live_at.value_or(0)) return at_.offset;
@@ -158,10 +192,14 @@ RequestResult<void> MessageSearch::examine(Message message) {
     if (!decrypted) return decrypted.error();
     message.payload = *decrypted;
   }
-  if (!matches_content(message.payload)) return {};
-  if (auto view = describe_(at_.pid, message)) page_.messages.push_back(*std::move(view));
-  payload_bytes_ += message.payload.size();
+  add_if_match(message);
   return {};
+}
+
+void MessageSearch::add_if_match(const Message& decrypted) {
+  if (!matches_content(decrypted.payload)) return;
+  if (auto view = describe_(at_.pid, decrypted)) page_.messages.push_back(*std::move(view));
+  payload_bytes_ += decrypted.payload.size();
 }
 
 bool MessageSearch::matches_content(BytesView payload) const {

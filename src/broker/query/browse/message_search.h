@@ -64,7 +64,7 @@ class MessageSearch {
                 Describe describe);
 
   // Call it once. The cursor always advances. Errors: not_found (the queue or partition),
-  // encryption_key_missing, internal (the log cannot be read).
+  // encryption_key_missing, internal (the log cannot be read), those of LakeReader.
   RequestResult<SearchPage> run();
 
  private:
@@ -78,9 +78,11 @@ class MessageSearch {
   RequestResult<void> begin();
   std::optional<store::Partition> next_partition();
   RequestResult<void> search_partition(const store::Partition& row);
+  RequestResult<void> search_history(const store::Partition& row);
   RequestResult<void> read_next(std::int64_t end);
   void skip_unreadable(std::int64_t end);
   RequestResult<void> examine(Message message);
+  void add_if_match(const Message& decrypted);
   bool matches_content(BytesView payload) const;
   bool matches_value(const JsonValue& found) const;
   void pace();

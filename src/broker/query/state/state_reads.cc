@@ -1,6 +1,7 @@
 #include "broker/query/state/state_reads.h"
 
 #include "base/invariant.h"
+#include "broker/query/state/queue_names.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/row_lookup.h"
 
@@ -22,9 +23,10 @@ bool StateReads::has_data_version() const {
   return store_.get(Keyspace::meta, store::kMetaClusterVersion).has_value();
 }
 
-std::optional<RequestError> StateReads::require_data_version(std::string_view feature) const {
+std::optional<RequestError> StateReads::require_data_version(std::string_view feature,
+                                                             std::uint32_t needed) const {
   const auto store_lock = store_.read_lock();
-  return machine::detail::require_data_version(store_, feature);
+  return machine::detail::require_data_version(store_, feature, needed);
 }
 
 std::optional<std::vector<StateReads::Pause>> StateReads::pauses(std::string_view tenant,
@@ -38,6 +40,10 @@ std::optional<std::vector<StateReads::Pause>> StateReads::pauses(std::string_vie
   for (const auto& [pid, at] : row->pauses.partitions)
     if (store_.partition(pid)) out.push_back({std::nullopt, std::string(store_.partition_name(pid)), at});
   return out;
+}
+
+std::string StateReads::queue_name(std::string_view tenant, const Uuid& id) const {
+  return names_ != nullptr ? names_->find(store_, tenant, id) : QueueNames().find(store_, tenant, id);
 }
 
 bool StateReads::encrypts(std::string_view tenant, std::string_view queue) const {

@@ -9,11 +9,14 @@
 #include <vector>
 
 #include "base/request_error.h"
+#include "machine/model/data_version.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
 
 namespace queen::broker {
+
+class QueueNames;
 
 // Operator switches. A feature is on while its flag is absent.
 inline constexpr std::string_view kKvSwitch = "kv_enabled";
@@ -25,12 +28,17 @@ inline constexpr std::string_view kSwitchedOff = "0";  // the flag's value when 
 // Thread-safe; lives as long as the broker. It never sees a partly applied entry.
 class StateReads {
  public:
-  explicit StateReads(const store::Store& store) : store_(store) {}
+  // Without `names`, each queue_name() is a scan.
+  explicit StateReads(const store::Store& store, QueueNames* names = nullptr)
+      : store_(store), names_(names) {}
 
   // False on a cluster node that has not applied a membership yet.
   bool has_data_version() const;
   // See machine::detail::require_data_version().
-  std::optional<RequestError> require_data_version(std::string_view feature) const;
+  std::optional<RequestError> require_data_version(std::string_view feature,
+                                                   std::uint32_t needed = machine::kControlsVersion) const;
+  // See QueueNames::find().
+  std::string queue_name(std::string_view tenant, const Uuid& id) const;
   // Returns true if the queue exists and has encryption enabled.
   bool encrypts(std::string_view tenant, std::string_view queue) const;
   std::optional<Bytes> flag(std::string_view name) const;
@@ -56,6 +64,7 @@ class StateReads {
 
  private:
   const store::Store& store_;
+  QueueNames* names_;
 };
 
 }  // namespace queen::broker

@@ -128,7 +128,9 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
   std::vector<GroupCursor> out;
   for (const std::string& queue : queue_names(tenant))
     each_cursor(tenant, queue, std::nullopt, [&](const GroupCursor& cursor) {
-      if (cursor.lag > 0 && cursor.lag_us > longer_than_us) out.push_back(cursor);
+      if (cursor.lag == 0 || cursor.lag_us <= longer_than_us) return;
+      out.push_back(cursor);
+      if (const auto row = registration(tenant, queue, cursor.group)) out.back().kind = row->kind;
     });
   std::stable_sort(out.begin(), out.end(),
                    [](const GroupCursor& a, const GroupCursor& b) { return a.lag_us > b.lag_us; });

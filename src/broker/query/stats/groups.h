@@ -15,12 +15,13 @@ namespace queen::broker {
 struct GroupCursor {
   std::string queue, group, partition;
   Uuid partition_id;
-  std::optional<store::LeaseId> lease_id;  // of the live lease
-  std::uint64_t total_consumed = 0;        // messages
-  std::uint64_t lag = 0;                   // retained messages after the cursor, and redriven ones
-  std::int64_t oldest_us = 0;              // timestamp of the first after the cursor, if any
-  std::int64_t lag_us = 0;                 // its age
-  bool implied = false;                    // the group has not read the partition yet
+  std::optional<store::LeaseId> lease_id;           // of the live lease
+  std::uint64_t total_consumed = 0;                 // messages
+  std::uint64_t lag = 0;                            // retained messages after the cursor, and redriven ones
+  std::int64_t oldest_us = 0;                       // timestamp of the first after the cursor, if any
+  std::int64_t lag_us = 0;                          // its age
+  bool implied = false;                             // the group has not read the partition yet
+  store::GroupKind kind = store::GroupKind::queen;  // set by lagging()
 };
 // A group on one queue.
 struct GroupOnQueue {

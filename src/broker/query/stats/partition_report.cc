@@ -87,6 +87,7 @@ RequestResult<PartitionReport> report_rows(const store::Store& store, Clock& clo
   PartitionReport out;
   out.pid = *pid;
   out.row = store.partition(*pid).value();
+  out.first_readable = store::first_readable(*queue, out.row);
   out.now_us = lease_now_us(store, clock);
   CursorReader reader(store, *queue);
   const CursorStates& cursors = reader.read(*pid, out.row, out.now_us);

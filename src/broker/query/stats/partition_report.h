@@ -50,6 +50,7 @@ struct PartitionReport {
 
   Pid pid;
   store::Partition row;
+  std::int64_t first_readable = 0;  // see store::first_readable()
   MessageStats stats;
   std::vector<GroupReport> groups;  // that are registered or have a cursor, by name
   bool truncated = false;           // there are more than kGroupsMax

@@ -63,18 +63,20 @@ CursorReader::CursorReader(const store::Store& store, const store::Queue& queue)
 
 const CursorStates& CursorReader::read(Pid pid, const store::Partition& partition, std::int64_t now_us) {
   cursors_.clear();
+  const std::int64_t oldest = store::first_readable(store_, partition);
   const auto imply = [&](const Registered& one) {
-    if (partition.log_start > partition.last_offset || partition.last_created_at < one.since_us) return;
+    if (oldest > partition.last_offset || partition.last_created_at < one.since_us) return;
     cursors_.push_back({one.group, store::estimated_start(store_, pid, partition, one.since_us) - 1, true});
   };
   auto next = registered_.begin();  // they are ordered by name, like the cursors
   store_.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
     for (; next != registered_.end() && next->group.view() <= group.name.view(); ++next)
       if (next->group.view() != group.name.view()) imply(*next);
-    cursors_.push_back(state_of(group.name, row, partition.log_start, now_us));
+    cursors_.push_back(state_of(group.name, row, oldest, now_us));
     return true;
   });
   std::for_each(next, registered_.end(), imply);
+  for (CursorState& cursor : cursors_) cursor.beyond_log = oldest < partition.log_start;
   return cursors_;
 }
 
@@ -136,7 +138,8 @@ Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition,
                      std::int64_t now_us) {
   auto failure = machine::last_failure(cursor, now_us);
   machine::to_head_cursor(cursor);
-  const std::int64_t first = std::max(cursor.committed + 1, cursor.on_redriven() ? 0 : partition.log_start);
+  const bool below_log = cursor.on_redriven() || offset < partition.log_start;
+  const std::int64_t first = std::max(cursor.committed + 1, below_log ? 0 : partition.log_start);
   const std::int64_t last =
       std::max({first, cursor.batch_end.value_or(first), failure ? failure->offset : first});
   if (offset < first || offset > last) return {};

@@ -34,10 +34,13 @@ struct CursorState {
   bool on_redriven = false;                      // they are of redriven messages
   std::int64_t redriven = 0;                     // unsettled messages at or below `committed`
   std::uint64_t consumed = 0;
+  bool beyond_log = false;  // the queue is read beyond retention
 
   bool queue_mode() const;
   // The next offset to read. It may be beyond the end.
-  std::int64_t next(const store::Partition& row) const { return std::max(committed + 1, row.log_start); }
+  std::int64_t next(const store::Partition& row) const {
+    return std::max(committed + 1, beyond_log ? 0 : row.log_start);
+  }
   // These count messages. The first two include leased ones.
   std::int64_t unread(const store::Partition& row) const {
     return std::max<std::int64_t>(0, row.last_offset + 1 - next(row));

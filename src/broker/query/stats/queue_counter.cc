@@ -20,6 +20,7 @@ QueueCounter::QueueCounter(const store::Store& store, AppendIndex& appends, Cloc
   each_group(store_, tenant_, queue_, [this](const std::string& name, BytesView) {
     const store::Group& group = *store::group_of(store_, tenant_, queue_, name);
     registrations_.push_back({group.id, &backlog_of(name), std::nullopt});
+    if (group.row->kind != store::GroupKind::queen) counts_.kafka_groups[name] = group.row->kind;
     if (group.row->mode != store::GroupMode::all)
       registrations_.back().since_us = store::subscription_start_us(*group.row);
     return true;
@@ -92,7 +93,9 @@ void QueueCounter::add_flow(Pid pid, const store::Partition& row, const CursorSt
 // Adds the messages of a partition in which the group has no cursor.
 void QueueCounter::add_unread(Backlog& backlog, const Registration& registration, Pid pid,
                               const store::Partition& row) {
-  if (!registration.since_us || row.oldest_live_at >= registration.since_us)
+  if (const std::int64_t first = store::first_readable(store_, row); registration.since_us <= row.created_at)
+    return add_backlog(backlog, pid, row, first, row.last_offset + 1 - first);
+  if (row.log_start > row.last_offset || row.oldest_live_at >= registration.since_us)
     return add_backlog(backlog, pid, row, row.log_start, row.last_offset + 1 - row.log_start);
   deferred_.push_back({&backlog, pid, row.log_start, row.last_offset + 1, registration.since_us});
 }
@@ -102,7 +105,8 @@ void QueueCounter::add_backlog(Backlog& backlog, Pid pid, const store::Partition
   if (messages == 0) return;
   backlog.messages += messages;
   ++backlog.partitions;
-  if (first > row.last_offset) return;  // redriven messages do not count towards the age
+  first = std::max(first, row.log_start);  // the age is that of what the log has
+  if (first > row.last_offset) return;     // redriven messages do not count towards the age
   // Most partitions have no message that is older than the oldest so far, and need no lookup.
   if (backlog.oldest_at && row.oldest_live_at >= backlog.oldest_at) return;
   if (first == row.log_start && row.oldest_live_at)

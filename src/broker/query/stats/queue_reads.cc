@@ -269,10 +269,11 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
       const CursorState* cursor = find_cursor(cursors, group);
       const store::Group* reader = store_.group(group_id);
       const bool waits = cursor || !registration || (reader && store::has_unread(store_, pid, *reader));
-      const CursorState state = cursor ? *cursor : CursorState{{}, waits ? -1 : row.last_offset};
+      CursorState state = cursor ? *cursor : CursorState{{}, waits ? -1 : row.last_offset};
+      state.beyond_log = store::first_readable(store_, row) < row.log_start;
       out.partitions.push_back(
           {std::string(store_.partition_name(pid)), state.backlog(row), state.processing()});
-      if (!cursor && waits && !wants_all)
+      if (!cursor && waits && !wants_all && store::subscription_start_us(*registration) > row.created_at)
         unread.push_back({pid, out.partitions.size() - 1, row.log_start, row.last_offset + 1});
       return true;
     });

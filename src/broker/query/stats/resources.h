@@ -53,6 +53,7 @@ struct QueueCounts {
   Backlog backlog;                        // as MessageStats::unconsumed
   std::map<std::string, Backlog, std::less<>> groups;     // as Resources::depth()
   std::map<std::string, GroupFlow, std::less<>> flows{};  // of the groups that have a backlog
+  std::map<std::string, store::GroupKind, std::less<>> kafka_groups{};
 };
 
 // Messages per second between two passes, over all nodes.
@@ -67,6 +68,8 @@ struct QueueSummaryView {
   std::optional<QueueCounts> counts;                  // empty until the first pass has ended
   std::optional<QueueRates> rates;                    // empty until the second
   std::optional<std::string> paused_partition{};      // the name of the first in `row.pauses`
+  std::int32_t topic_partitions = 0;                  // 0 unless it is a declared Kafka topic
+  bool keyed = false;
 };
 
 // Message counts of one partition, or the sum over several.

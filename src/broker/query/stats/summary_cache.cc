@@ -5,6 +5,7 @@
 
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/topic.h"
 
 namespace queen::broker {
 
@@ -97,6 +98,10 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
     const store::QueueCounters counters = counters_of(store_, tenant, view.name);
     if (const auto& paused = view.row.pauses.partitions; !paused.empty())
       view.paused_partition.emplace(store_.partition_name(paused.front().pid));
+    if (const auto topic = find_row<store::TopicRow>(store_, store::Keyspace::topics, key)) {
+      view.topic_partitions = topic->partitions;
+      view.keyed = topic->keyed;
+    }
     view.dead_letters = counters.dead_letters;
     view.retained_bytes = counters.retained_bytes;
     return true;

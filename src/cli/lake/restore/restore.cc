@@ -33,8 +33,8 @@ Status check_object_list(const sink::Manifest& manifest) {
 
 class LakeRestore {
  public:
-  LakeRestore(LakeBucket& bucket, const LakeWindows& windows, HttpClient& client,
-              const LakeRestoreOptions& options, const Output& out)
+  LakeRestore(LakeBucket& bucket, LakeWindows& windows, HttpClient& client, const LakeRestoreOptions& options,
+              const Output& out)
       : bucket_(bucket),
         windows_(windows),
         options_(options),
@@ -69,11 +69,16 @@ class LakeRestore {
   bool resumes() const { return target_.cursor() && !options_.restart; }
 
   Status plan() {
-    const auto first = first_window();
+    auto erasures = windows_.erasures();
+    if (!erasures) return erasures.error();
+    erasures_ = *std::move(erasures);
+    if (auto loaded = load_inventory(); !loaded) return loaded;
+    const auto first = windows_.first_ending_after(options_.range.from);
     if (!first) return first.error();
     if (resumes())
       if (auto same = check_same_lake(); !same) return same;
     start_ = resumes() ? *target_.cursor() : RestoreCursor{{*first, 0}};
+    if (windows_.summarized()) start_.inventory = windows_.summarized()->key;
     const std::uint64_t last = resumes() ? start_.last_window : windows_.last();
     std::optional<std::int64_t> end_us;  // of the window before end_
     for (end_ = *first; end_ <= last && end_us < options_.range.to; ++end_) {
@@ -113,13 +118,18 @@ class LakeRestore {
     return {};
   }
 
-  // Skips unreadable windows that must have ended before the range.
-  Result<std::uint64_t> first_window() const {
-    auto first = windows_.first_ending_after(options_.range.from);
-    if (!first) return first;
-    const auto readable = windows_.next_readable(*first);
-    if (!readable) return readable.error();
-    return *readable && (*readable)->bounds.t_start <= options_.range.from ? (*readable)->bounds.k : *first;
+  // A restore that resumes reads the same files in the same order, whatever maintenance has done since.
+  Status load_inventory() {
+    const auto pinned = resumes() ? std::optional(target_.cursor()->inventory) : std::nullopt;
+    Status loaded = windows_.load_inventory(pinned, options_.range);
+    if (!loaded && pinned && loaded.error().code == Errc::corrupt)
+      loaded.error().what +=
+          "; maintenance may have replaced the files that this restore began with, so restore --into a new "
+          "queue";
+    if (const auto& summarized = windows_.summarized(); summarized && summarized->inventory.first_k > 1)
+      out_.note(
+          fmt::format("The lake has no record of the windows before {}", summarized->inventory.first_k));
+    return loaded;
   }
 
   // Adds the ranges around window `k` that can be restored.
@@ -150,8 +160,9 @@ class LakeRestore {
   // A queue's lake outlives the queue, and the sink appends restored records to it like any others. The
   // broker continues this lake if it has committed the same window, under whatever prefix or bucket.
   Outcome check_not_mirrored() const {
-    const std::uint64_t k = start_.next.window;
+    std::uint64_t k = start_.next.window;
     if (options_.allow_duplicate_rows || options_.into != bucket_.path().queue || k >= end_) return {};
+    if (windows_.summarized()) k = std::max(k, windows_.summarized()->inventory.through_k + 1);
     const auto manifest = windows_.read(k);
     if (!manifest) return lake_failure(manifest.error());
     const auto response =
@@ -190,7 +201,7 @@ class LakeRestore {
     }
     if (Outcome claimed = target_.claim(resume ? std::nullopt : std::optional(start_)); !claimed.ok())
       return claimed;
-    if (target_.cursor()->last_end != start_.last_end)
+    if (target_.cursor()->last_end != start_.last_end || target_.cursor()->inventory != start_.inventory)
       return {Exit::user, "another queenctl has restarted this restore"};
     start_ = *target_.cursor();
     return {};
@@ -220,7 +231,9 @@ class LakeRestore {
     Outcome outcome;
     const auto read = bucket_.each_record(object, [&, at = first](const lake::ReadRecord& record) mutable {
       if (at >= start_.next && options_.range.has(record.ts)) {
-        if (options_.dry_run)
+        if (erasures_.covers(record.partition, record.ts))
+          ++report_.erased;
+        else if (options_.dry_run)
           ++report_.restored;
         else
           outcome = target_.add(at, record);
@@ -232,12 +245,13 @@ class LakeRestore {
   }
 
   LakeBucket& bucket_;
-  const LakeWindows& windows_;
+  LakeWindows& windows_;
   const LakeRestoreOptions& options_;
   const Output& out_;
   HttpClient& client_;
   TargetQueue target_;
   LakeRestoreReport report_;
+  LakeErasures erasures_;
   RestoreCursor start_;    // where this run began
   std::uint64_t end_ = 0;  // the first window after the range
   std::uint64_t records_to_read_ = 0;
@@ -265,6 +279,7 @@ std::string LakeRestoreReport::as_text() const {
                                  dry_run ? "Would restore" : "Restored", restored, windows, into);
   if (earlier > 0) text += fmt::format("; {} were restored earlier", earlier);
   if (skipped > 0) text += fmt::format("; {} were skipped as duplicates", skipped);
+  if (erased > 0) text += fmt::format("; {} were left out as erased", erased);
   if (lost > 0) text += fmt::format("\n{} records never reached the lake, including:", lost);
   for (const sink::LostRange& range : lost_ranges)
     text +=
@@ -277,6 +292,7 @@ std::string LakeRestoreReport::as_json() const {
   JsonWriter out(json);
   out.open('{').name("queue").text(into).name("dryRun").boolean(dry_run).name("windows").number(windows);
   out.name("restored").number(restored).name("restoredEarlier").number(earlier);
+  if (erased > 0) out.name("erased").number(erased);
   out.name("skipped").number(skipped).name("recordsLost").number(lost).name("lost").open('[');
   for (const sink::LostRange& range : lost_ranges) {
     out.open('{').name("partition").text(range.partition);

@@ -32,6 +32,7 @@ struct LakeRestoreReport {
   // Records. `restored` and `skipped` are of this run, `earlier` was restored by earlier runs, and `lost` is
   // what the windows declare lost.
   std::uint64_t restored = 0, skipped = 0, earlier = 0, lost = 0;
+  std::uint64_t erased = 0;                       // left out by this run
   std::vector<sink::LostRange> lost_ranges = {};  // the first ones
 
   std::string as_text() const;

@@ -31,6 +31,7 @@ std::string encode_cursor(const RestoreCursor& cursor, std::string_view queue, s
   out.add("window", cursor.next.window).add("record", cursor.next.record);
   out.add("lastWindow", cursor.last_window).add("lastEnd", cursor.last_end);
   out.add("lastRecords", cursor.last_records);
+  if (!cursor.inventory.empty()) out.add("inventory", cursor.inventory);
   return out.add("restored", cursor.restored).add("skipped", cursor.skipped).str();
 }
 
@@ -45,7 +46,8 @@ std::optional<RestoreCursor> parse_cursor(const JsonView& value) {
                              .last_end = value["lastEnd"].integer(),
                              .last_records = count("lastRecords"),
                              .restored = count("restored"),
-                             .skipped = count("skipped")};
+                             .skipped = count("skipped"),
+                             .inventory = value["inventory"].text()};
   return valid ? std::optional(cursor) : std::nullopt;
 }
 

@@ -30,6 +30,7 @@ struct RestoreCursor {
   std::int64_t last_end = 0;
   std::uint64_t last_records = 0;
   std::uint64_t restored = 0, skipped = 0;  // records, over all runs
+  std::string inventory = {};               // that `next` counts records in; compaction changes their order
 };
 
 // What to do with a record whose transaction id the target partition remembers.

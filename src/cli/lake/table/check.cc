@@ -135,7 +135,16 @@ class TableCheck {
     if (!windows && windows.error().code == Errc::not_found) return {};  // the prefix has just changed
     if (!windows) return windows.error();
     std::uint64_t omitted = 0, last_omitted = 0;
-    for (std::uint64_t k = windows->complete_from(); k <= table.snapshots.back().id; ++k) {
+    std::uint64_t first_k = windows->complete_from(), known_from = first_k;
+    if (const std::string& key = table.snapshots.back().inventory; !key.empty()) {
+      const auto summarized = read_summarized(files_.bucket(), key, {});
+      if (!summarized) return summarized.error();
+      known_from = summarized->inventory.first_k;
+      last_omitted = summarized->inventory.through_k;
+      first_k = last_omitted + 1;
+      omitted = compare_summarized(*summarized, table);
+    }
+    for (std::uint64_t k = first_k; k <= table.snapshots.back().id; ++k) {
       const auto manifest = windows->read(k);
       if (!manifest) return manifest.error();
       if (compare_window(*manifest, table)) continue;
@@ -147,9 +156,24 @@ class TableCheck {
                   fmt::format("the table lacks {} windows up to this one, but declares {} omitted", omitted,
                               table.windows_omitted));
     for (const auto& [location, entry] : entries_)
-      if (window_of_key(location).value_or(UINT64_MAX) >= windows->complete_from())
+      if (window_of_key(location).value_or(UINT64_MAX) >= known_from)
         add_finding("table", 0, location, "the table has this file, but none of its windows does");
     return {};
+  }
+
+  // Returns how many windows and rewritten files the table omits.
+  std::uint64_t compare_summarized(const SummarizedWindows& summarized, const iceberg::TableMetadata& table) {
+    std::set<std::string> omitted;
+    sink::Manifest one;
+    one.bounds.k = summarized.inventory.through_k;
+    for (const sink::LiveFile& file : summarized.content.files) {
+      one.objects = {file.object};
+      one.min_ts = file.min_ts;
+      one.max_ts = file.max_ts;
+      const auto k = window_of_key(file.object.key);
+      if (!compare_window(one, table)) omitted.insert(k ? std::to_string(*k) : file.object.key);
+    }
+    return omitted.size();
   }
 
   // Removes the window's objects from entries_. Returns false if the table omits the whole window.
@@ -167,8 +191,7 @@ class TableCheck {
     }
     if (!found) return absent.empty();
     for (const std::string& key : absent) add_finding("table", manifest.bounds.k, key, "not in the table");
-    const iceberg::Fields fields = iceberg::fields_of(manifest.columns);
-    if (fields.size() > table.fields.size() || !iceberg::compatible(fields, table.fields))
+    if (!lake::check_evolution(iceberg::fields_of(manifest.columns), table.fields))
       add_finding("table", manifest.bounds.k, "", "the table's schema lacks typed columns of the window");
     if (manifest.message_columns && !table.message_columns)
       add_finding("table", manifest.bounds.k, "", "the table's schema lacks the message columns");

@@ -5,7 +5,9 @@
 #include <map>
 #include <set>
 
+#include "cli/lake/windows.h"
 #include "iceberg/file_names.h"
+#include "sink/format/garbage.h"
 
 namespace queen::cli {
 namespace {
@@ -34,6 +36,7 @@ class UnreferencedSearch {
     const std::uint64_t oldest_kept = old->begin()->first;
     for (const std::string& location : old->begin()->second)
       if (auto marked = mark(location, Damage::ignored); !marked) return marked;
+    if (auto found = each_replaced(each); !found) return found;
     return each_old_file([&](const std::string& key, std::uint64_t snapshot, std::uint64_t bytes) {
       return snapshot >= oldest_kept || reachable_.contains(files_.location_of(key)) ? Status()
                                                                                      : each(key, bytes);
@@ -50,12 +53,36 @@ class UnreferencedSearch {
     };
     const auto table = files_.metadata(location);
     if (!table) return ignored(table.error()) ? Status() : Status(table.error());
+    if (damage == Damage::ignored)
+      inventories_[table->snapshots.front().id] = table->snapshots.front().inventory;
     for (const iceberg::Snapshot& snapshot : table->snapshots) {
       if (!reachable_.insert(snapshot.manifest_list).second) continue;
       const auto manifests = files_.manifest_list(snapshot);
       if (!manifests && !ignored(manifests.error())) return manifests.error();
       if (!manifests) continue;
       for (const iceberg::ManifestFile& manifest : *manifests) reachable_.insert(manifest.location);
+    }
+    return {};
+  }
+
+  // The rule of the broker's sweep. A manifest stays until the broker's marker covers it.
+  Status each_replaced(const EachUnreferenced& each) const {
+    if (inventories_.empty() || inventories_.begin()->second.empty()) return {};
+    LakeBucket& bucket = files_.bucket();
+    const auto live = read_summarized(bucket, inventories_.begin()->second, {});
+    if (!live) return live.error().code == Errc::corrupt ? Status() : Status(live.error());
+    const auto marker = bucket.get(sink::maintained_key(bucket.path()), 1024);
+    if (!marker) return marker.error();
+    const std::uint64_t marked_k = sink::parse_maintained(marker->value_or("")).value_or(0);
+    sink::Garbage garbage(bucket.path());
+    garbage.keep_from_inventory(live->key, live->inventory);
+    for (const sink::LiveFile& file : live->content.files) garbage.keep(file.object.key);
+    for (const std::string& folder : garbage.folders()) {
+      auto listed = bucket.each_key(folder, [&](const std::string& key, const s3::ObjectDetails& details) {
+        const bool covered = window_of_manifest_key(key, folder) <= marked_k;
+        return covered && garbage.contains(key) ? each(key, details.size_bytes) : Status();
+      });
+      if (!listed) return listed;
     }
     return {};
   }
@@ -87,7 +114,8 @@ class UnreferencedSearch {
 
   const TableFiles& files_;
   const std::int64_t cutoff_wall_us_;
-  std::set<std::string> reachable_;  // locations of manifest lists and manifests
+  std::map<std::uint64_t, std::string> inventories_;  // by the oldest snapshots at the cutoff
+  std::set<std::string> reachable_;                   // locations of manifest lists and manifests
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
-// `queenctl lake gc` finds the Iceberg metadata files that neither the sink nor a reader can still need
-// (docs/formats/iceberg.md, "Unreferenced files").
+// `queenctl lake gc` finds the Iceberg metadata files, and the objects that maintenance has replaced, that
+// neither the sink nor a reader can still need (docs/formats/iceberg.md, "Unreferenced files").
 #pragma once
 
 #include <cstdint>

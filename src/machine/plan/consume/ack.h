@@ -26,6 +26,10 @@ struct AckTarget {
   store::CursorRow cursor;    // a head cursor (redriven.h)
 
   const store::QueueRow& options() const { return *queue.row; }
+  // Returns whether the log may have lost the record at `offset`, and the lake may have it.
+  bool only_in_lake(std::int64_t offset) const {
+    return offset < partition.txns_start && offset >= store::first_readable(queue, partition);
+  }
 };
 
 // A value for each item of a target. Among many partitions, most targets have few.

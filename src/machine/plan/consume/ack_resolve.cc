@@ -12,7 +12,7 @@ namespace queen::machine::detail {
 namespace {
 
 constexpr std::int64_t kDuplicateAckSecondsMin = 900;
-constexpr std::int64_t kDuplicateAckMessages = 65'536;
+constexpr std::int64_t kDuplicateAckMessages = 65'536, kDuplicateAckLakeMessages = 1'024;
 // Limits the search on either side of the cursor. Far larger than any batch.
 constexpr std::int64_t kSearchMessagesMax = 1 << 20;
 // The backward search widens in steps, because a duplicate nearly always repeats the latest ack.
@@ -99,6 +99,15 @@ ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target) {
 
 std::optional<ColdRead> cold_look_back(const AckTarget& target) {
   const std::int64_t committed = target.cursor.committed;
+  if (const auto from = std::max<std::int64_t>(committed - kDuplicateAckLakeMessages + 1, 0);
+      target.only_in_lake(from))
+    return ColdRead{ColdRead::Kind::appends,
+                    target.pid,
+                    target.queue.hash,
+                    from,
+                    std::min(committed, target.partition.rows_start - 1),
+                    0,
+                    0};
   return cold_part(target, committed - kDuplicateAckMessages + 1, committed);
 }
 

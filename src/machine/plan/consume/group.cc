@@ -14,6 +14,7 @@ store::GroupRow registration(const Cycle& cycle, const PopTarget& target) {
   const Uuid uuid = pop.labels ? derived_uuid(pop.group_uuid, target.name, 0) : pop.group_uuid;
   store::GroupRow row = new_group(cycle, pop.group, uuid, pop.subscription);
   row.conflation = pop.group != kQueueMode && pop.conflation.value_or(false);
+  if (pop.share) row.kind = store::GroupKind::share;
   return row;
 }
 
@@ -62,6 +63,19 @@ bool pinned_registers(const Cycle& cycle, const PopTarget& target) {
   return !target.pinned || !cycle.view.cursor(*target.pinned, target.group_id());
 }
 
+std::optional<RequestError> check_target(const View& view, const PopTarget& target) {
+  if (target.group != nullptr && target.group->commits_offsets())
+    return RequestError{
+        ErrorCode::conflict,
+        fmt::format("group {} is a Kafka consumer group of {}, so it cannot lease messages; use "
+                    "another name, or delete the group",
+                    target.pop.group, target.name)};
+  if (!target.pop.share) return std::nullopt;
+  if (!target.queue || target.options().uuid != target.pop.queue_uuid)
+    return RequestError{ErrorCode::not_found, fmt::format("topic {} has been deleted", target.name)};
+  return require_data_version(view, "a share group", kKafkaVersion);
+}
+
 void decide_policy(PopTarget& target, PopOutcome& out) {
   const bool named = target.pop.group != kQueueMode;
   const bool requested = target.pop.conflation.value_or(false);
@@ -104,9 +118,10 @@ bool register_group(Cycle& cycle, GroupUpsert group) {
   return true;
 }
 
-void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
+std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   const PopCommand& pop = target.pop;
   resolve_names(cycle.view, target);
+  if (auto error = check_target(cycle.view, target)) return error;
   if (pop.partition) {
     if (pinned_registers(cycle, target)) register_pinned(cycle, target, out);
   } else {
@@ -118,6 +133,7 @@ void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
     if (!target.registration) register_target(cycle, target, registration(cycle, target));
   }
   decide_policy(target, out);
+  return std::nullopt;
 }
 
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,
@@ -125,7 +141,7 @@ std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget
   store::CursorRow row;
   row.created_at = cycle.now;
   const store::GroupRow group = target.registration ? *target.registration : registration(cycle, target);
-  row.committed = partition.log_start - 1;
+  row.committed = store::first_readable(*target.queue, partition) - 1;
   if (target.pop.group == kQueueMode || group.mode == store::GroupMode::all) return row;
   row.committed = partition.last_offset;
   if (!target.registration && group.mode == store::GroupMode::from_now) return row;
@@ -140,18 +156,17 @@ std::optional<std::int64_t> first_retained_since(const View& view, const ColdDat
                                                  const PartitionAt& at, std::int64_t since,
                                                  ColdRead& cold_read) {
   const store::Partition& partition = at.row;
-  const store::TimestampSearch found =
-      store::search_timestamp(view, at.pid, partition, partition.log_start, since);
+  const std::int64_t oldest = store::first_readable(view, partition);
+  const store::TimestampSearch found = store::search_timestamp(view, at.pid, partition, oldest, since);
   if (!found.cold) return found.offset;
-  cold_read = {
-      ColdRead::Kind::start, at.pid, at.queue_id, partition.log_start, partition.rows_start - 1, since, 0};
+  cold_read = {ColdRead::Kind::start, at.pid, at.queue_id, oldest, partition.rows_start - 1, since, 0};
   for (const ColdStart& start : known.starts) {
     if (start.cold_read.kind != cold_read.kind || start.cold_read.pid != at.pid ||
         start.cold_read.since_us != since)
       continue;
     // The earlier read found no match, and more rows have been evicted since.
     if (start.offset > start.cold_read.to && start.cold_read.to < cold_read.to) continue;
-    return std::max(start.offset, partition.log_start);
+    return std::max(start.offset, oldest);
   }
   return std::nullopt;
 }

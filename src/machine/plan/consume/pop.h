@@ -29,7 +29,8 @@ struct PopTarget {
 
 // Loads the queue, group and pinned partition into `target`, creates the queue and group where the pop
 // implies it, and sets the conflation policy. Registers nothing if it requests a cold read.
-void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
+// Returns why the group cannot pop from this queue, if so.
+std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
 // Returns the group's initial cursor in a partition, without writing it. Returns nullopt and sets `cold_read`
 // if the start must be looked up in the log.

@@ -23,7 +23,11 @@ struct Candidate {
   std::int64_t first = 0;                      // first offset to deliver
   std::optional<std::int64_t> head_timestamp;  // created_at of `first`, if known from a cold read
 
-  bool starts_cold() const { return first < partition.rows_start; }
+  bool is_cold(std::int64_t offset) const {
+    return offset < std::max(partition.rows_start, partition.log_start);
+  }
+  bool starts_cold() const { return is_cold(first); }
+  bool starts_in_lake() const { return first < partition.log_start; }
 };
 
 // Returns the last offset whose delay has elapsed, or first - 1 if there is none. Returns nullopt if a cold
@@ -116,11 +120,16 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
       std::find_if(cold_data.covered.begin(), cold_data.covered.end(), [&](const ColdData::Range& range) {
         return range.pid == candidate.pid && range.from == candidate.first;
       });
-  const std::int64_t cold_end = std::min(last, candidate.partition.rows_start - 1);
+  // A claim is read from the lake or from the log, not from both.
+  if (candidate.starts_in_lake()) last = std::min(last, candidate.partition.log_start - 1);
+  const std::int64_t cold_end =
+      candidate.starts_in_lake() ? last : std::min(last, candidate.partition.rows_start - 1);
   if (known != cold_data.covered.end())
     return within_bytes(pop, candidate, known->to < cold_end ? known->to : last);
   // A single message is delivered regardless of its size.
-  if (pop.budget.messages == 1 && pop.out.claims.empty()) return last;
+  if (pop.budget.messages == 1 && pop.out.claims.empty() && !candidate.starts_in_lake()) return last;
+  // A lookup for each message would cost as much as reading it. The broker keeps to its response budget.
+  if (pop.target.pop.share && !candidate.starts_in_lake()) return last;
   pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, candidate.first, cold_end,
                     0, kPopBytesMax});
   pop.budget.messages -=
@@ -135,7 +144,7 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
     return candidate.starts_cold() ? newest : within_bytes(pop, candidate, newest);
   if (pop.target.conflation) {
     const bool known =
-        newest >= candidate.partition.rows_start || pop.target.pop.cold.covers(candidate.pid, newest, newest);
+        !candidate.is_cold(newest) || pop.target.pop.cold.covers(candidate.pid, newest, newest);
     if (known) return newest;
     pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, newest, newest, 0, 0});
     return std::nullopt;
@@ -154,7 +163,11 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const std::int64_t max_deliveries = pop.target.options().max_deliveries;
   // An expired batch does not show which message stopped its worker, so they are redelivered one at a time.
   const bool isolating = expiries && max_deliveries > 0;
-  const auto taken = last_to_claim(pop, candidate, isolating ? head : newest);
+  if (isolating && pop.target.pop.share) {  // its batch spans partitions
+    pop.budget.stopped_early = true;
+    if (!pop.out.claims.empty()) return;
+  }
+  const auto taken = last_to_claim(pop, candidate, isolating || pop.target.pop.share ? head : newest);
   if (!taken || *taken < candidate.first) return;
   const std::int64_t last = *taken;
   if (!pop.out.cold_reads.empty()) {
@@ -246,6 +259,10 @@ void try_claim(PopContext& pop, Pid pid) {
     return pop.schedule_recheck(*candidate.cursor->lease_expires);
   if (candidate.cursor && candidate.cursor->retry_at > pop.cycle.now)
     return pop.schedule_recheck(*candidate.cursor->retry_at);
+  std::int64_t oldest = store::first_readable(*pop.target.queue, candidate.partition);
+  const bool has_history = oldest < candidate.partition.log_start;
+  if (has_history && pop.target.pop.cold.unreadable(pid)) return;
+  if (has_history) oldest = std::min(pop.target.pop.cold.history_start(pid), candidate.partition.log_start);
   const bool is_new_cursor = !candidate.cursor;
   if (is_new_cursor) {
     ColdRead cold_read;
@@ -255,9 +272,10 @@ void try_claim(PopContext& pop, Pid pid) {
   if (candidate.cursor->redrive)
     turn_to_redriven(pop.cycle.view, pid, pop.target.pop.group, *candidate.cursor);
   if (candidate.cursor->on_redriven()) return claim_redriven(pop, candidate);
-  candidate.first = std::max(candidate.cursor->committed + 1, candidate.partition.log_start);
+  candidate.first = std::max(candidate.cursor->committed + 1, oldest);
   if (candidate.first > candidate.partition.last_offset) return skip_to_end(pop, candidate, is_new_cursor);
   if (paused) return;
+  if (has_history) candidate.cursor->committed = candidate.first - 1;  // acks search from here
   if (in_window) {
     const std::int64_t ends = std::min(quiet_at, window_limit(pop, candidate));
     if (ends > pop.cycle.now) return pop.schedule_recheck(ends);

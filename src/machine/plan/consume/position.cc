@@ -11,8 +11,9 @@ constexpr std::uint64_t kPositionBytes = 256;
 bool ensure_group(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {
   if (group_row(cycle.view, command.tenant, position.queue, position.group)) return true;
   const Uuid uuid = derived_uuid(command.request_id, "position group", ordinal);
-  return register_group(cycle, {command.tenant, position.queue, position.group,
-                                new_group(cycle, position.group, uuid, position.subscription)});
+  store::GroupRow row = new_group(cycle, position.group, uuid, position.subscription);
+  if (position.kafka) row.kind = store::GroupKind::kafka;
+  return register_group(cycle, {command.tenant, position.queue, position.group, std::move(row)});
 }
 
 }  // namespace
@@ -36,8 +37,23 @@ std::uint64_t position_bytes(const Position& position) {
          position.metadata.size();
 }
 
+std::optional<RequestError> check_kafka_group(const View& view, std::string_view tenant,
+                                              std::string_view queue, std::string_view group) {
+  const store::Group* found = store::group_of(view, tenant, queue, group);
+  if (group == kQueueMode || (found != nullptr && !found->commits_offsets()))
+    return RequestError{
+        ErrorCode::conflict,
+        fmt::format("group {} leases the messages of {}, so a Kafka consumer group cannot commit "
+                    "offsets for it; use another group id, or delete the group",
+                    group, queue)};
+  return require_data_version(view, "a Kafka consumer group", kKafkaVersion);
+}
+
 bool plan_position(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {
   if (!queue_row(cycle.view, command.tenant, position.queue)) return false;
+  if (position.kafka &&
+      cycle.reject(check_kafka_group(cycle.view, command.tenant, position.queue, position.group)))
+    return true;
   const std::uint64_t queue = store::queue_hash(command.tenant, position.queue);
   auto pid = store::pid_of(cycle.view, command.tenant, position.queue, position.partition);
   auto cursor = pid ? store::cursor_of(cycle.view, *pid, position.group) : std::nullopt;
@@ -48,6 +64,12 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
                                 "group; consume them first"});
     else if (cursor)
       cycle.emit(CursorDelete{*pid, position.group, queue});
+    // With its last offset, a Kafka consumer group leaves the topic, and no longer delays its retention.
+    const store::Group* group =
+        position.kafka ? store::group_of(cycle.view, command.tenant, position.queue, position.group)
+                       : nullptr;
+    if (group != nullptr && cycle.view.cursor_count(group->id) == 0)
+      cycle.emit(GroupDelete{command.tenant, position.queue, position.group});
     return true;
   }
   if (!pid) {

@@ -16,11 +16,17 @@ class BorrowedStore final : public s3::ObjectStore {
   void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override {
     to_.get(std::move(key), bytes_max, std::move(done));
   }
+  void get_range(std::string key, s3::ByteRange range, Done<std::optional<Bytes>> done) override {
+    to_.get_range(std::move(key), range, std::move(done));
+  }
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
     to_.head(std::move(key), std::move(done));
   }
   void list(std::string prefix, std::string start_after, int max_keys, Done<s3::Listing> done) override {
     to_.list(std::move(prefix), std::move(start_after), max_keys, std::move(done));
+  }
+  void remove(std::string key, Done<s3::RemoveDone> done) override {
+    to_.remove(std::move(key), std::move(done));
   }
   void cancel() override { to_.cancel(); }
   void resume() override { to_.resume(); }

@@ -17,6 +17,7 @@ struct KvRow {
   std::string value;
   std::uint64_t version = 0;
   std::optional<std::int64_t> expires_at;  // wall clock, µs
+  std::int64_t updated_at = 0;
 };
 
 // Each call executes and completes on the executor after the configured latency.
@@ -32,6 +33,7 @@ class FakeBroker final : public BrokerPort {
   std::int64_t latency_us = 0, kv_latency_us = 0;
   std::int64_t log_time_lag_us = 0;  // how far the time that a KV write returns is behind the wall clock
   std::optional<std::int64_t> pinned_safe;
+  bool has_history = false;
   std::uint64_t peak_fetch_bytes = 0;  // the largest total byte limit of a fetch
   std::uint64_t payload_bytes_read = 0;
   std::uint64_t fetch_calls = 0, changed_calls = 0, kv_calls = 0, kv_writes = 0;
@@ -110,6 +112,7 @@ class FakeBroker final : public BrokerPort {
     executor_.post_after(kv_latency_us, std::move(respond));
   }
 
+  bool reads_beyond_retention(const std::string&) const override { return has_history; }
   void list_queues(CallDone<std::vector<std::string>> done) override {
     auto respond = [this, done = std::move(done)]() mutable {
       if (take(fail_lists)) return done(down());
@@ -172,6 +175,7 @@ class FakeBroker final : public BrokerPort {
     }
     const auto row = live(op.key);
     if (row) out.row = found_of(op.key, *row);
+    if (row) out.row->updated_at = row->updated_at;
     if (op.kind == machine::KvKind::get) return out;
     const std::uint64_t at_version = row ? row->version : 0;
     if (op.kind == machine::KvKind::put_if_absent && row) {
@@ -189,9 +193,10 @@ class FakeBroker final : public BrokerPort {
     }
     KvRow made{.value = op.value, .version = ++version_, .expires_at = std::nullopt};
     if (op.ttl_seconds) made.expires_at = executor_.clock().wall_us() + *op.ttl_seconds * 1'000'000;
+    made.updated_at = executor_.clock().wall_us() - log_time_lag_us;
     rows[op.key] = made;
     out.row = found_of(op.key, made);
-    out.row->updated_at = executor_.clock().wall_us() - log_time_lag_us;
+    out.row->updated_at = made.updated_at;
     return out;
   }
 

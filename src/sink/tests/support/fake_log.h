@@ -31,6 +31,7 @@ struct LogPartition {
   std::deque<LogRecord> records;
   std::uint64_t log_start = 0, next = 0;
   std::int64_t written_at = 0;
+  std::int64_t created_at = 0;  // 0 = unknown
 };
 
 class FakeLog {
@@ -39,7 +40,7 @@ class FakeLog {
   std::optional<std::int64_t> pinned_safe;
   std::map<std::string, LogPartition> partitions;
   std::vector<std::string> order;  // partition names in creation order
-  bool exists = true;
+  bool exists = true, maintenance_allowed = true;
   std::map<std::string, std::string> entry_errors;  // per partition
   std::uint64_t records_per_response = 10'000;
 
@@ -83,6 +84,7 @@ class FakeLog {
   ChangedPage changed(const ChangedRequest& request) const {
     ChangedPage page;
     page.safe_time = pinned_safe.value_or(now);
+    page.maintenance_allowed = maintenance_allowed;
     if (!exists) {
       page.error = kErrorUnknown;
       return page;
@@ -92,7 +94,7 @@ class FakeLog {
       const LogPartition& partition = partitions.at(order[at]);
       if (request.since_us && partition.written_at < *request.since_us) continue;
       page.partitions.push_back({order[at], partition.id, static_cast<std::int64_t>(partition.next) - 1,
-                                 partition.log_start, partition.written_at});
+                                 partition.log_start, partition.written_at, partition.created_at});
     }
     if (at < order.size()) page.next = std::to_string(at);
     return page;

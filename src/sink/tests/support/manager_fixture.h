@@ -49,6 +49,11 @@ class LinkedStore final : public s3::ObjectStore {
     if (!inject_failure(done) && !fail_attempt("get", key, done))
       env_.store.get(std::move(key), bytes_max, std::move(done));
   }
+  void get_range(std::string key, s3::ByteRange range, Done<std::optional<Bytes>> done) override {
+    requests_.push_back({StoreRequest::Kind::get, key});
+    if (!inject_failure(done) && !fail_attempt("get", key, done))
+      env_.store.get_range(std::move(key), range, std::move(done));
+  }
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
     requests_.push_back({StoreRequest::Kind::head, key});
     if (!inject_failure(done) && !fail_attempt("head", key, done))
@@ -65,6 +70,10 @@ class LinkedStore final : public s3::ObjectStore {
     }
     if (!inject_failure(done))
       env_.store.list(std::move(prefix), std::move(start_after), max_keys, std::move(done));
+  }
+  void remove(std::string key, Done<s3::RemoveDone> done) override {
+    if (!inject_failure(done) && !fail_attempt("delete", key, done))
+      env_.store.remove(std::move(key), std::move(done));
   }
   void cancel() override { env_.store.cancel(); }
   void resume() override { env_.store.resume(); }

@@ -8,12 +8,9 @@ import pathlib
 import subprocess
 
 from campaign.history import Op, require
-from harness import ROOT
+from harness import GO_ENVIRONMENT, ROOT
 
 NEVER = 1 << 62
-# scripts/setup downloads the modules.
-GO_ENVIRONMENT = {"GOMODCACHE": str(ROOT / ".toolchain/go-modules"), "GOCACHE": str(ROOT / "build/go-cache"), "GOPROXY": "off",
-                  "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false -modcacherw", "CGO_ENABLED": "0"}
 
 
 @functools.cache

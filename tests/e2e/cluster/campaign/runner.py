@@ -18,7 +18,9 @@ from campaign.scenarios import WORKLOADS, Scenario
 from campaign.workloads.base import PROGRESS_MIN, Workload
 from cluster import Cluster, Node
 from harness import Bucket, window_keys
+from iceberg_readers import DuckDb
 from lake_check import check_lake
+from ports import free_port
 from replicas import check_replicas_equal
 from sink_settings import FAST
 from waiting import wait_until
@@ -39,6 +41,8 @@ class Run:
         sink = bucket.settings(",".join(self.lake_queues), **FAST) if self.lake_queues else {}
         for node in cluster:
             node.settings.update({**SETTINGS, **sink, **self.nemesis.hosts[node].environment, **scenario.settings})
+            if "QUEEN_KAFKA_EMBEDDED" in node.settings:
+                node.settings["QUEEN_KAFKA_PORT"] = str(free_port())
         self.stopping = threading.Event()
         self.leader = cluster.nodes[0]
         self.problems: list[str] = []
@@ -155,8 +159,12 @@ class Run:
             return
         logs = {place: [record.id for record in records] for workload in self.workloads if workload.lake_queues
                 for place, records in workload.agreed("logs").items()}
-        wait_for_lake(self.bucket, sum(map(len, logs.values())), self.cluster.log_tails)
-        check_lake(self.bucket, logs)
+        if self.leader.settings.get("QUEEN_S3_TABLE") == "iceberg":
+            for workload in self.workloads:
+                workload.check_tables(DuckDb(self.leader.url(""), self.leader.settings))
+        else:
+            wait_for_lake(self.bucket, sum(map(len, logs.values())), self.cluster.log_tails)
+            check_lake(self.bucket, logs)
         for node in self.cluster:
             node.kill9()
             node.settings["QUEEN_S3_EMBEDDED"] = "false"

@@ -5,6 +5,7 @@ import functools
 
 from campaign import faults as f
 from campaign.workloads.dead_letters import DeadLetters
+from campaign.workloads.kafka import KafkaProducers
 from campaign.workloads.kv import Batches, Claim, Counter, Register
 from campaign.workloads.leases import LeaseQueue, Retention
 from campaign.workloads.locks import Locks
@@ -16,6 +17,7 @@ from replicas import SHORT_HOLD
 WORKLOADS = {
     "log": Log, "leases": LeaseQueue, "register": Register, "counter": Counter, "claim": Claim, "batches": Batches, "pipeline": Pipeline,
     "dedup": Dedup, "dead": DeadLetters, "retention": Retention, "streams": Streams, "timers": Timers, "locks": Locks,
+    "kafka": KafkaProducers,
     "semaphore": functools.partial(Locks, partition_count=1, limit=2),
     "leases400": functools.partial(LeaseQueue, partition_count=400), "leases2000": functools.partial(LeaseQueue, partition_count=2000),
     "locks12": functools.partial(Locks, partition_count=12), "semaphore8": functools.partial(Locks, partition_count=2, limit=8),
@@ -70,6 +72,8 @@ SCENARIOS = {
     "N-19": Scenario("log", (f.slow_disk,), clients_per_node=4, steady_leader=True),
     "N-20": Scenario("log register", (f.full_disk, f.full_disk, f.full_disk, f.long_quorum_loss, f.forced_recovery, f.token_rotation,
                                       f.empty_voter, f.wrong_peer_list), rate=100),
+    "kafka": Scenario("kafka", (*SEVEN, f.kill_leader, f.isolate_leader, f.total_power_loss), rate=50, settings={
+        "QUEEN_KAFKA_EMBEDDED": "true", "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_TABLE": "iceberg", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "5000"}),
     "rapid": Scenario(ALL, (*SEVEN, f.kill_leader, f.isolate_leader, f.slow_power_loss), rate=400, time_scale=0.2, settings={
         "QUEEN_RAFT_ELECTION_MS": "200", "QUEEN_RAFT_HEARTBEAT_MS": "40", "QUEEN_RAFT_DURABLE_EVERY_MS": "100", "QUEEN_RAFT_LOG_CACHE_MB": "1"}),
 }

@@ -7,17 +7,19 @@
   import Loaded from '../../ui/Loaded.svelte';
   import Table, { type Column } from '../../ui/Table.svelte';
 
-  let { queue, group }: { queue: string; group: string } = $props();
+  let { queue, group, kafka }: { queue: string; group: string; kafka: boolean } = $props();
 
-  const COLUMNS: Column<Consumer>[] = [
+  const IDENTITY: Column<Consumer>[] = [
     { title: 'Name', sortBy: (row) => row.name ?? '' },
     { title: 'Address', sortBy: (row) => row.address },
     { title: 'Token subject' },
+  ];
+  const POPS: Column<Consumer>[] = [
     { title: 'Leased partitions', numeric: true, sortBy: (row) => row.leasedPartitions },
     { title: 'Waiting pops', numeric: true },
     { title: 'Delivered', numeric: true, sortBy: (row) => row.delivered },
-    { title: 'Idle', numeric: true, sortBy: (row) => row.idleSeconds },
   ];
+  const IDLE: Column<Consumer> = { title: 'Idle', numeric: true, sortBy: (row) => row.idleSeconds };
   const active = poll((signal) => getConsumers(signal, group, queue), FAST_MS);
 </script>
 
@@ -26,7 +28,7 @@
     {#snippet children({ consumers })}
       <Table
         rows={consumers}
-        columns={COLUMNS}
+        columns={kafka ? [...IDENTITY, { ...IDLE, title: 'Since heartbeat' }] : [...IDENTITY, ...POPS, IDLE]}
         key={({ name, address, subject }) => JSON.stringify([name, address, subject])}
         sort="Name"
       >
@@ -34,13 +36,19 @@
           <td>{row.name ?? '(no name)'}</td>
           <td>{row.address}</td>
           <td>{row.subject ?? UNKNOWN}</td>
-          <td class="numeric">{count(row.leasedPartitions)}</td>
-          <td class="numeric">{count(row.waitingPops)}</td>
-          <td class="numeric">{count(row.delivered)}</td>
+          {#if !kafka}
+            <td class="numeric">{count(row.leasedPartitions)}</td>
+            <td class="numeric">{count(row.waitingPops)}</td>
+            <td class="numeric">{count(row.delivered)}</td>
+          {/if}
           <td class="numeric">{duration(row.idleSeconds)}</td>
         {/snippet}
         {#snippet empty()}
-          <Empty title="No active consumers">None has popped in the last minute or holds a lease.</Empty>
+          <Empty title="No active consumers">
+            {kafka
+              ? 'None has sent a heartbeat in the last minute.'
+              : 'None has popped in the last minute or holds a lease.'}
+          </Empty>
         {/snippet}
       </Table>
     {/snippet}

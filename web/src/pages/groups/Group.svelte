@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { GROUP_KINDS } from '../../api/groups';
   import { count, duration, groupName } from '../../lib/format';
   import { groupsOf, isLagging, pollQueues } from '../../lib/queues';
   import { href, route } from '../../lib/route.svelte';
@@ -19,11 +20,12 @@
 
   const queues = pollQueues(() => queue);
   const backlog = $derived(groupsOf(queues.data ?? []).find(({ name }) => name === group));
+  const kafka = $derived(backlog?.kind === 'kafka');
 </script>
 
 <Page
   title={groupName(group)}
-  subtitle="A consumer group of {queue}"
+  subtitle="A {backlog?.kind ? GROUP_KINDS[backlog.kind] : 'consumer group'} of {queue}"
   parent={{ title: queue, href: href('queues', { queue }) }}
 >
   {#snippet actions()}
@@ -33,8 +35,8 @@
         Partition furthest behind
       </a>
     {/if}
-    {#if queues.data?.length}<Pause {queue} {group} />{/if}
-    {#if backlog && session.can.configure}<Seek {queue} {group} />{/if}
+    {#if queues.data?.length && !kafka}<Pause {queue} {group} />{/if}
+    {#if backlog && session.can.configure}<Seek {queue} {group} {kafka} />{/if}
     {#if backlog && session.can.remove}<DeleteGroup
         {queue}
         {group}
@@ -57,7 +59,7 @@
           ]}
         />
         <LagHistory {queue} {group} />
-        <Consumers {queue} {group} />
+        <Consumers {queue} {group} {kafka} />
       {:else if found.every(({ counts }) => counts)}
         <Empty title="This group does not exist">It may have been deleted.</Empty>
       {/if}

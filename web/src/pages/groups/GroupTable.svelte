@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { GROUP_KINDS } from '../../api/groups';
   import { count, groupName, UNKNOWN } from '../../lib/format';
   import { isLagging, type GroupOnQueue } from '../../lib/queues';
   import { href } from '../../lib/route.svelte';
@@ -35,7 +36,10 @@
 <Table rows={groups} columns={COLUMNS} key={({ name, queue }) => JSON.stringify([name, queue])} sort="Lag">
   {#snippet cells(group)}
     {const { name, queue, oldestPartition: partition } = $derived(group)}
-    <td><a href={href('groups', { queue, group: name })}>{groupName(name)}</a></td>
+    <td>
+      <a href={href('groups', { queue, group: name })}>{groupName(name)}</a>
+      {#if group.kind}<Badge text={GROUP_KINDS[group.kind]} />{/if}
+    </td>
     <td><a href={href('queues', { queue })}>{queue}</a></td>
     <td><Badge {...statusOf(group)} /></td>
     <Lag backlog={group} />
@@ -48,7 +52,7 @@
         </a>{:else}{UNKNOWN}{/if}
     </td>
     <td class="numeric">
-      {#if session.can.configure}<Seek group={name} {queue} />{/if}
+      {#if session.can.configure}<Seek group={name} {queue} kafka={group.kind === 'kafka'} />{/if}
       {#if session.can.remove}<DeleteGroup group={name} {queue} />{/if}
     </td>
   {/snippet}

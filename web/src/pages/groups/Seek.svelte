@@ -5,7 +5,7 @@
   import Alert from '../../ui/Alert.svelte';
   import Field from '../../ui/Field.svelte';
 
-  let { group, queue }: { group: string; queue: string } = $props();
+  let { group, queue, kafka }: { group: string; queue: string; kafka: boolean } = $props();
 
   const EFFECTS = {
     time: 'The group continues with the first message from this time on. It skips or repeats messages to get there.',
@@ -35,5 +35,8 @@
       <input type="datetime-local" step="1" required bind:value={localTime} />
     </Field>
   {/if}
-  <Alert tone="warn">{EFFECTS[position]}</Alert>
+  <Alert tone="warn">
+    {EFFECTS[position]}
+    {#if kafka}Stop its Kafka consumers first, or their next commit undoes this.{/if}
+  </Alert>
 </Action>

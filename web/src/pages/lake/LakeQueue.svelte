@@ -1,12 +1,15 @@
 <script lang="ts">
   import { acknowledgeLoss, type Lake, type LakeQueue } from '../../api/lake';
-  import { count, duration, time, UNKNOWN } from '../../lib/format';
+  import { bytes, count, duration, time, UNKNOWN } from '../../lib/format';
   import { session } from '../../lib/session.svelte';
   import Action from '../../ui/Action.svelte';
   import Card from '../../ui/Card.svelte';
   import Code from '../../ui/Code.svelte';
   import Facts from '../../ui/Facts.svelte';
   import Stats from '../../ui/Stats.svelte';
+  import Columns from './Columns.svelte';
+  import Erasures from './Erasures.svelte';
+  import Maintenance from './Maintenance.svelte';
   import { duckdbQuery } from './query';
   import { statusOf } from './status';
   import Windows from './Windows.svelte';
@@ -53,13 +56,37 @@
     },
   ]}
 />
+{#if queue.contents}
+  {const table = $derived(queue.contents)}
+  <Stats
+    stats={[
+      { label: 'Rows', value: count(table.rows) },
+      {
+        label: 'Files',
+        value: count(table.files),
+        note: `${bytes(table.bytes / (table.files || 1))} on average`,
+      },
+      { label: 'Size', value: bytes(table.bytes), note: 'of the current snapshot' },
+      {
+        label: 'Snapshots',
+        value: count(table.snapshots),
+        note: `${table.snapshotsCapped ? 'at their limit; ' : ''}since ${time(table.oldestSnapshotAt)}`,
+        tone: table.snapshotsCapped && 'warn',
+      },
+    ]}
+  />
+{/if}
 <Card title="Query">
   <Facts
     facts={{
-      Location: queue.location,
+      // Compaction moves rows out of that folder, so only the table has them all.
+      Location: queue.maintenance ? undefined : queue.location,
       ...(queue.lastError && { 'Last error': `${time(queue.lastError.at)}: ${queue.lastError.message}` }),
     }}
   />
   <Code label="DuckDB" text={duckdbQuery(lake, queue, session.access?.credential !== 'not_needed')} />
 </Card>
+<Maintenance {queue} />
+{#if lake.format === 'parquet'}<Columns queue={name} />{/if}
+<Erasures queue={name} />
 <Windows queue={name} />

@@ -1,6 +1,6 @@
 <script lang="ts">
   import type { LakeQueue } from '../../api/lake';
-  import { count, duration, time, UNKNOWN } from '../../lib/format';
+  import { bytes, count, duration, time, UNKNOWN } from '../../lib/format';
   import { href } from '../../lib/route.svelte';
   import Badge from '../../ui/Badge.svelte';
   import Empty from '../../ui/Empty.svelte';
@@ -11,19 +11,26 @@
   let { queues, alarmSeconds }: { queues: LakeQueue[]; alarmSeconds: number } = $props();
 
   const ALARM_AT = 0.75; // of the width of a meter
-  const COLUMNS: Column<LakeQueue>[] = [
+  const TABLE_COLUMNS: Column<LakeQueue>[] = [
+    { title: 'Rows', numeric: true, sortBy: (queue) => queue.contents?.rows },
+    { title: 'Files', numeric: true, sortBy: (queue) => queue.contents?.files },
+    { title: 'Size', numeric: true, sortBy: (queue) => queue.contents?.bytes },
+  ];
+  const hasTables = $derived(queues.some((queue) => queue.contents));
+  const columns = $derived<Column<LakeQueue>[]>([
     { title: 'Queue', sortBy: (queue) => queue.name },
     { title: 'Status', sortBy: (queue) => statusOf(queue).text },
     { title: 'Lag', sortBy: (queue) => -(queue.lagSeconds ?? 0) },
     { title: 'Owner', sortBy: (queue) => queue.ownerNode ?? undefined },
     { title: 'Complete through' },
     { title: 'Windows', numeric: true, sortBy: (queue) => queue.lastWindow?.k },
+    ...(hasTables ? TABLE_COLUMNS : []),
     { title: 'Lost', numeric: true, sortBy: (queue) => queue.recordsLost },
     { title: 'Error' },
-  ];
+  ]);
 </script>
 
-<Table rows={queues} columns={COLUMNS} key={(queue) => queue.name} sort="Queue">
+<Table rows={queues} {columns} key={(queue) => queue.name} sort="Queue">
   {#snippet cells(queue)}
     <td><a href={href('lake', { queue: queue.name })}>{queue.name}</a></td>
     <td><Badge {...statusOf(queue)} /></td>
@@ -38,6 +45,11 @@
     <td>{queue.ownerNode ? `Node ${queue.ownerNode}` : UNKNOWN}</td>
     <td>{time(queue.lastWindow?.end)}</td>
     <td class="numeric">{count(queue.lastWindow?.k ?? 0)}</td>
+    {#if hasTables}
+      <td class="numeric">{count(queue.contents?.rows)}</td>
+      <td class="numeric">{count(queue.contents?.files)}</td>
+      <td class="numeric">{bytes(queue.contents?.bytes)}</td>
+    {/if}
     <td class={['numeric', queue.recordsLost > 0 && 'bad toned']}>{count(queue.recordsLost)}</td>
     <td title={currentError(queue)}>{currentError(queue) ?? UNKNOWN}</td>
   {/snippet}

@@ -3,6 +3,7 @@
   import { bytes, count, duration, time } from '../../lib/format';
   import { poll, SLOW_MS } from '../../lib/poll.svelte';
   import { route } from '../../lib/route.svelte';
+  import Badge from '../../ui/Badge.svelte';
   import Card from '../../ui/Card.svelte';
   import CursorPager from '../../ui/CursorPager.svelte';
   import Empty from '../../ui/Empty.svelte';
@@ -39,10 +40,14 @@
 <Card title="Windows" note="Records in each committed window" flush>
   <Loaded from={page}>
     {#snippet children({ windows, next })}
-      {#if windows.length}<Timeline windows={windows.toReversed()} />{/if}
+      {const appends = $derived(windows.filter(({ operation }) => !operation))}
+      {#if appends.length}<Timeline windows={appends.toReversed()} />{/if}
       <Table rows={windows} columns={COLUMNS} key={(window) => window.k}>
-        {#snippet cells({ k, end, committedAt, records, bytes: size, objects, lostRecords })}
-          <td>{count(k)}</td>
+        {#snippet cells({ k, end, committedAt, records, bytes: size, objects, lostRecords, operation })}
+          <td>
+            {count(k)}
+            {#if operation}<Badge text={operation} />{/if}
+          </td>
           <td>{time(end)}</td>
           <td class="numeric">{duration(Math.max(Date.parse(committedAt) - Date.parse(end), 0) / 1000)}</td>
           <td class="numeric">{count(records)}</td>

@@ -13,14 +13,15 @@ const STATUSES: Record<string, { text: string; tone: Tone }> = {
 };
 
 /** The sink's states change many times per window. This tells apart only those that an operator acts on. */
-export function statusOf({ state, healthy }: LakeQueue): { text: string; tone: Tone } {
+export function statusOf({ state, healthy, contents }: LakeQueue): { text: string; tone: Tone } {
   const status = STATUSES[state] ?? { text: 'Changing owner', tone: 'warn' };
+  if (status.tone === 'good' && contents?.missingFiles.length) return { text: 'Files missing', tone: 'bad' };
   return status.tone === 'good' && healthy === false ? { text: 'Behind', tone: 'bad' } : status;
 }
 
 /** An error stays in the status after the sink has recovered, so it counts only until the next window. */
-export function currentError({ lastError, lastWindow, healthy }: LakeQueue): string | undefined {
+export function currentError({ lastError, lastWindow, healthy, maintenance }: LakeQueue): string | undefined {
   const recovered =
     healthy && lastWindow && lastError && Date.parse(lastWindow.end) > Date.parse(lastError.at);
-  return recovered ? undefined : lastError?.message;
+  return (recovered ? undefined : lastError?.message) ?? maintenance?.error ?? undefined;
 }

@@ -1,9 +1,11 @@
 <script lang="ts">
+  import { erasePartition, getErasures } from '../../api/erasures';
   import { deletePartition, getPartition } from '../../api/partitions';
   import { bytes, count, plural } from '../../lib/format';
   import { FAST_MS, poll } from '../../lib/poll.svelte';
   import { href, route } from '../../lib/route.svelte';
   import { session } from '../../lib/session.svelte';
+  import Action from '../../ui/Action.svelte';
   import Alert from '../../ui/Alert.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Loaded from '../../ui/Loaded.svelte';
@@ -13,11 +15,13 @@
   import DeleteMessages from '../queues/DeleteMessages.svelte';
   import Pause from '../queues/Pause.svelte';
   import Cursor from './Cursor.svelte';
+  import Receipt from './Receipt.svelte';
 
   let { queue, name }: { queue: string; name: string } = $props();
 
   const group = $derived(route.param('group'));
   const detail = poll((signal) => getPartition(signal, queue, name, group), FAST_MS);
+  const erased = poll((signal) => getErasures(signal, queue, name), FAST_MS);
   const parent = $derived({ title: queue, href: href('queues', { queue, tab: 'partitions' }) });
 
   async function remove(force: boolean) {
@@ -25,6 +29,11 @@
     await deletePartition(queue, deleted, force);
     route.go(parent.href);
     return `Deleted ${deleted}.`;
+  }
+
+  async function erase() {
+    await erasePartition(queue, name);
+    return `Erasing ${name}.`;
   }
 </script>
 
@@ -38,7 +47,19 @@
         <p>This deletes its messages, dead letters and group positions. It cannot be undone.</p>
       </DeleteMessages>
     {/if}
+    <!-- The lake can hold the records of a partition that no longer exists. -->
+    {#if session.can.remove}
+      <Action label="Erase" title="Erase {name}?" kind="danger" confirmWith={name} run={erase}>
+        <p>
+          This removes its messages, dead letters, timers, traces and stream state from the files of every
+          node, and from the lake if maintenance is on. It cannot be undone. Later messages are kept, so stop
+          its producers first.
+        </p>
+      </Action>
+    {/if}
   {/snippet}
+  {#if erased.error && !detail.error}<Alert>Could not load the status of erasures: {erased.error}</Alert>{/if}
+  {#each erased.data?.erasures ?? [] as erasure}<Receipt {erasure} />{/each}
   <Loaded from={detail}>
     {#snippet children(partition)}
       {const { pending, processing, deadLetter, total } = $derived(partition.messages)}

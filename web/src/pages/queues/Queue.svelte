@@ -38,6 +38,9 @@
   const labels = $derived([
     queue?.namespace && `Namespace ${queue.namespace}`,
     queue?.task && `Task ${queue.task}`,
+    queue?.topic?.partitioning === 'key' && 'Kafka topic, partitioned by key',
+    queue?.topic?.partitioning === 'number' &&
+      `Kafka topic with ${plural(queue.topic.partitions, 'partition')}`,
   ]);
 
   async function purge(force: boolean) {

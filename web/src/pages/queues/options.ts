@@ -53,6 +53,12 @@ export const SECTIONS: Record<string, Option[]> = {
       hint: 'Age at which that hold ends',
       deletes: true,
     },
+    {
+      name: 'readBeyondRetention',
+      type: 'boolean',
+      hint: 'Reads older messages from the lake; the hold never ends',
+      deletes: true,
+    },
   ],
   Other: [
     { name: 'namespace', type: 'text', hint: 'A label by which a pop can select queues' },

@@ -74,6 +74,10 @@ class Workload:
         """Raises Violation unless the history and the final state satisfy the workload's rules."""
         raise NotImplementedError
 
+    def check_tables(self, reader) -> None:
+        """Checks its Iceberg tables, if the scenario has them."""
+        raise NotImplementedError
+
     def agreed(self, part: str) -> dict:
         return agreed({node: final[part] for node, final in self.final.items()}, f"the {part} of {self.name}")
 

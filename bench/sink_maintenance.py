@@ -1,0 +1,231 @@
+"""Small windows: --windows windows of 100 ms are committed, and the broker restarts with maintenance. DuckDB reads every payload before and
+  after, each time with a new connection; the median of three is reported.
+Compaction: --records messages are exported in windows of 16 MiB, and the broker restarts with maintenance. The rate is records rewritten per
+  second of the whole process's CPU time. In three more rounds, push p99 is measured for each second of compaction, and for as long after it.
+History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10 messages of 20 entities are
+  fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. All of it is written within
+  minutes: messages in different Iceberg partitions are in different files, and take one request each.
+Replay: every partition is fetched, 1,000 per request, from the log and then from the bucket. Only the time of the requests counts.
+  That is repeated with as many messages in 50 partitions, pushed 500 at a time, which the log reads much faster.
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import statistics
+import sys
+import time
+
+from push import load
+from servers import ROOT, run_program
+from sink_support import PUSH, Store, call, committed, metric, push, push_texts, wait_for
+from storage import MIB, Node
+
+sys.path.append(str(ROOT / "scripts"))
+import lake_query  # noqa: E402
+
+QUEUE = "readings"
+TABLE = {"QUEEN_S3_QUEUES": QUEUE, "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_TABLE": "iceberg", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "50"}
+MAINTAINED = {"QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "1000"}
+ROUNDS = 10
+
+
+@contextlib.contextmanager
+def running(directory: pathlib.Path, **settings: str):
+    node = Node(directory, **settings)
+    try:
+        yield node
+    finally:
+        node.stop(signal.SIGTERM)
+
+
+def status(node: Node) -> dict:
+    row = next(iter(json.loads(call(node, "/api/v1/lake"))["queues"]), {})
+    merged = {**(row.get("lastWindow") or {}), **(row.get("contents") or {}), **(row.get("maintenance") or {})}
+    if merged.get("error"):
+        raise SystemExit(f"maintenance failed: {merged['error']}")
+    return {"k": 0, "rows": 0, "running": False, "bytesWritten": 0, **merged}
+
+
+def compact(node: Node) -> None:
+    """Returns when maintenance has committed nothing for several passes."""
+    call(node, f"/api/v1/lake/queues/{QUEUE}/compact", {})
+    previous = None
+    while (now := status(node)) != previous or now["running"]:
+        previous = now
+        time.sleep(4)
+
+
+def scan(node: Node, settings: dict) -> tuple[float, list]:
+    """Seconds, and the rows, payload bytes and files of each hour."""
+    seconds = []
+    for _ in range(3):
+        connection = lake_query.attach(f"http://127.0.0.1:{node.port}", settings)
+        started = time.monotonic()
+        hours = connection.sql(f"SELECT count(*), sum(length(payload)), count(DISTINCT filename) FROM lake.queen.{QUEUE} "
+                               "GROUP BY epoch_us(ts) // 3600000000 ORDER BY min(ts)").fetchall()
+        seconds.append(time.monotonic() - started)
+    return statistics.median(seconds), hours
+
+
+def small_windows(work: pathlib.Path, store: Store, payloads: list[str], windows: int) -> list:
+    settings = store.settings("small", **TABLE, QUEEN_S3_MAX_WINDOW_MS="100")
+    with running(work / "small", **settings) as node:
+        rows = 0
+        while status(node)["k"] < windows:
+            push(node, [(f"device-{i % 50}", payloads[i % len(payloads)]) for i in range(rows, rows + 5)])
+            rows += 5
+            time.sleep(0.05)
+        wait_for("the last small window", lambda: status(node)["rows"] == rows)
+        slow, before = scan(node, settings)
+    with running(work / "small", **settings, **MAINTAINED) as node:
+        compact(node)
+        fast, after = scan(node, settings)
+    if [hour[:2] for hour in before] != [hour[:2] for hour in after]:
+        raise SystemExit(f"compaction changed the rows from {before} to {after}")
+    print(f"\nSmall windows: DuckDB reads {rows:,} rows in {slow:.2f} s from {sum(hour[2] for hour in before):,} files, "
+          f"and in {fast:.3f} s from {sum(hour[2] for hour in after)}")
+    return [("files per Iceberg partition after compaction", max(hour[2] for hour in after), "<=", 2),
+            ("DuckDB scan, time before compaction over after", slow / fast, ">=", 5)]
+
+
+@contextlib.contextmanager
+def compacting(directory: pathlib.Path, store: Store, name: str, records: int):
+    """Exports the log to a new table, and yields a node that has just begun to compact it."""
+    settings = store.settings(name, **TABLE, QUEEN_S3_SINK=name, QUEEN_S3_MAX_WINDOW_MS="2000")
+    with running(directory, **settings, QUEEN_S3_TARGET_MB="16") as node:
+        wait_for("the export", lambda: committed(node) == records)
+    with running(directory, **settings, **MAINTAINED) as node:
+        wait_for("the start of compaction", lambda: status(node)["running"], interval=0.01)
+        yield node
+
+
+def process_cpu_seconds(node: Node) -> float:
+    """Includes the threads that have ended, such as those of S3 requests."""
+    fields = pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def compaction(work: pathlib.Path, store: Store, text: pathlib.Path, records: int) -> list:
+    directory = work / "compaction"
+    with running(directory) as node:
+        push_texts(node, text, records)
+    with compacting(directory, store, "rate", records) as node:
+        started, cpu, memory = time.monotonic(), process_cpu_seconds(node), [node.memory()["RssAnon"]]
+        wait_for("compaction", lambda: memory.append(node.memory()["RssAnon"]) or status(node)["bytesWritten"])
+        seconds, cpu, done = time.monotonic() - started, process_cpu_seconds(node) - cpu, status(node)
+    rewritten = records * min(1, done["bytesWritten"] / done["bytes"])
+    writer = run_program("lake_bench", "parquet", "zstd", 300_000, 5)["records_per_s"]
+    print(f"\nCompaction of {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
+          f"of CPU, {rewritten / seconds:,.0f} of elapsed time; the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB")
+    during, after = [], []
+    for repetition in range(3):
+        with compacting(directory, store, f"p99-{repetition}", records) as node:
+            seconds_p99 = []
+            while not status(node)["bytesWritten"]:
+                seconds_p99.append(load("queen", node.port, 8, 10, 1)["push_p99_us"])
+            during += seconds_p99[:-1]  # compaction ended during the last
+            compact(node)
+            after += [load("queen", node.port, 8, 10, 1)["push_p99_us"] for _ in seconds_p99]
+    if not during:
+        raise SystemExit("compaction ended before latency was measured; raise --records")
+    print(f"  push p99: {statistics.median(during) / 1000:.2f} ms during compaction, {statistics.median(after) / 1000:.2f} ms after (medians of {len(during)} s)")
+    return [("compaction over the Parquet writer's rate", rewritten / cpu / writer, ">=", 0.4),
+            ("p99 during compaction over after", statistics.median(during) / statistics.median(after), "<=", 1.3)]
+
+
+def entity(number: int) -> str:
+    return f"customer-{number:07}"
+
+
+def fetch_first(node: Node, entities: range, count: int = ROUNDS) -> float:
+    """Fetches the first `count` messages of each entity, and returns the seconds that the requests took."""
+    offsets, seconds = dict.fromkeys(map(entity, entities), 0), 0.0
+    while offsets:
+        body = json.dumps({"entries": [{"queue": QUEUE, "partition": name, "offset": offset, "maxBytes": min(count - offset, 1000) * 256}
+                                       for name, offset in offsets.items()]})
+        started = time.monotonic()
+        response = call(node, "/api/v1/fetch", body)
+        seconds += time.monotonic() - started
+        entries = json.loads(response)["entries"]
+        if not any(entry["records"] for entry in entries):
+            raise SystemExit(f"a fetch returned no record: {entries[0]}")
+        offsets = {name: end for (name, offset), entry in zip(offsets.items(), entries) if (end := offset + len(entry["records"])) < count}
+    return seconds
+
+
+def replay_rate(node: Node, entities: int) -> float:
+    return ROUNDS * entities / sum(fetch_first(node, range(entities)[first:first + 1000]) for first in range(0, entities, 1000))
+
+
+def worst_lookup(node: Node, entities: int) -> tuple[float, float]:
+    """The requests and MiB of data that one entity takes."""
+    def totals():
+        return [metric(node, f"queen_s3_read_{name}_total", f'kind="{kind}"') for kind in ("data", "index") for name in ("requests", "bytes")]
+
+    costs = []
+    for number in range(0, entities, entities // 20):
+        before = totals()
+        fetch_first(node, range(number, number + 1))
+        costs.append([now - then for now, then in zip(totals(), before)])
+    gets, size, index_gets, index_size = map(max, zip(*costs))
+    if gets == 0:
+        raise SystemExit("no message was read from the bucket")
+    print(f"  one entity of a table with {status(node)['rows']:,} rows: {gets} GETs and {size / MIB:.2f} MiB; "
+          f"cold indexes add {index_gets} and {index_size / MIB:.2f} MiB")
+    return gets, size / MIB
+
+
+def add_rounds(node: Node, payloads: list[str], entities: int, rows: int) -> None:
+    numbers = range(ROUNDS * entities)
+    for first in numbers[::2000]:
+        push(node, [(entity(i % entities), payloads[i % len(payloads)]) for i in numbers[first:first + 2000]])
+    wait_for("the export", lambda: status(node)["rows"] == rows)
+    compact(node)
+
+
+def empty_the_log(node: Node) -> None:
+    call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"retentionEnabled": True, "retentionSeconds": 1}})
+    wait_for("retention", lambda: json.loads(call(node, "/api/v1/resources/summary"))["queues"][0]["retainedBytes"] == 0, interval=1)
+
+
+def replay_of_batches(directory: pathlib.Path, settings: dict, payloads: list[str], records: int) -> float:
+    partitions = 50
+    with running(directory, **settings) as node:
+        call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
+        each = max(PUSH, records // partitions // PUSH * PUSH)
+        for first in range(0, each * partitions, PUSH):
+            push(node, [(entity(first // PUSH % partitions), payloads[i % len(payloads)]) for i in range(first, first + PUSH)])
+        wait_for("the export", lambda: status(node)["rows"] == each * partitions)
+        compact(node)
+        local = each * partitions / fetch_first(node, range(partitions), each)
+        empty_the_log(node)
+        bucket = each * partitions / fetch_first(node, range(partitions), each)
+    print(f"  replay of {partitions} partitions: {bucket:,.0f} messages/s from the bucket, {local:,.0f} from the log")
+    return bucket / local
+
+
+def history(work: pathlib.Path, store: Store, payloads: list[str], entities: int) -> list:
+    settings = store.settings("history", **TABLE, **MAINTAINED, QUEEN_S3_MAX_WINDOW_MS="10000") | {"QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000"}
+    print(f"\nHistory of {entities:,} entities")
+    with running(work / "history", **settings) as node:
+        call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
+        add_rounds(node, payloads, entities, ROUNDS * entities)
+        local = replay_rate(node, entities)
+        empty_the_log(node)
+        young = worst_lookup(node, entities)
+    with running(work / "history", **settings) as node:  # with an empty cache
+        compact(node)
+        bucket = replay_rate(node, entities)
+        add_rounds(node, payloads, entities, 2 * ROUNDS * entities)
+    with running(work / "history", **settings) as node:
+        compact(node)
+        old = worst_lookup(node, entities)
+    print(f"  replay: {bucket:,.0f} messages/s from the bucket, {local:,.0f} from the log")
+    batches = replay_of_batches(work / "batches", settings | {"QUEEN_S3_PREFIX": "batches"}, payloads, ROUNDS * entities)
+    return [("GETs for 10 old messages of one entity", max(young[0], old[0]), "<=", 8),
+            ("MiB for 10 old messages of one entity", max(young[1], old[1]), "<=", 4),
+            ("replay from the bucket over the local fetch rate", bucket / local, ">=", 0.5),
+            ("the same for 50 long partitions", batches, ">=", 0.5)]

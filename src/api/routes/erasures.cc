@@ -1,0 +1,166 @@
+// Erasing an entity, and its receipt (docs/guides/erasure.md).
+#include "machine/model/erasures.h"
+
+#include <fmt/format.h>
+
+#include <map>
+
+#include "api/route.h"
+#include "broker/query/state/erasure_reads.h"
+
+namespace queen::api::erasure_routes {
+namespace {
+
+using LakeState = store::LakeErasureState;
+BOOST_DEFINE_FIXED_ENUM_CLASS(ErasureState, std::uint8_t, running, completed)
+
+struct Erasure {
+  std::string queue, partition;
+  ErasureState state;
+  Instant erased_before;
+  store::ErasedCounts removed;
+  store::LakeErasure lake;
+  std::optional<Instant> completed_at{};
+  std::vector<std::string> waiting_for{};
+  std::vector<std::string_view> remains{};
+  static constexpr std::array kFields{
+      field("erased_before", "Messages from this time on are not erased."),
+      field("removed", "From the broker. `lake` counts the rows of the table."),
+      field("waiting_for", "What has yet to happen, as sentences."),
+      field("remains", "Where data of the entity can remain afterwards, as sentences.")};
+};
+BOOST_DESCRIBE_STRUCT(Erasure, (),
+                      (queue, partition, state, erased_before, removed, lake, completed_at, waiting_for,
+                       remains))
+
+std::vector<std::string> waits_of(broker::Broker& self, const store::ErasureRow& row) {
+  const broker::ErasureReads reads(self.queries().state());
+  const broker::ErasureReads::InCluster in_cluster{self.cluster() != nullptr};
+  std::vector<std::string> out;
+  if (!row.files_purged)
+    for (const std::uint64_t node : reads.nodes_behind(row.index, in_cluster))
+      out.push_back(
+          fmt::format("{} has to rewrite its files.", node == 0 ? "The node" : fmt::format("Node {}", node)));
+  if (!out.empty() && !self.admin().health().damaged.empty())
+    out.emplace_back("A damaged log file, which /health names, has to be repaired or its queue deleted.");
+  if (row.lake.state == LakeState::pending)
+    out.emplace_back("The sink has to record the erasure in the bucket.");
+  if (row.lake.state == LakeState::rewriting)
+    out.emplace_back("Maintenance has to rewrite the table's files.");
+  if (row.lake.state == LakeState::deleting)
+    out.emplace_back("Maintenance deletes the table's old files after QUEEN_S3_DELETE_GRACE_MS.");
+  return out;
+}
+
+std::vector<std::string_view> remains_of(LakeState lake) {
+  std::vector<std::string_view> out;
+  if (lake == LakeState::kept)
+    out.emplace_back("The lake still has the records, because no sink with maintenance mirrors the queue.");
+  if (lake == LakeState::incomplete)
+    out.emplace_back(
+        "Records may remain in the lake of an earlier sink or prefix, or in files whose manifests are lost.");
+  if (lake != LakeState::none)
+    out.emplace_back("Old object versions and replicas, if the bucket keeps them.");
+  out.insert(
+      out.end(),
+      {"Backups, lakes that no sink writes any more, and the disks of former members.",
+       "The partition's name: in this receipt, the list of partitions, process logs and a lake's metadata.",
+       "KV entries, messages in other queues, and traces that are not linked to the partition."});
+  return out;
+}
+
+Erasure describe_erasure(Request& request, std::string queue, const store::ErasureRow& row) {
+  Erasure out{std::move(queue), row.partition, ErasureState::running, row.before, row.removed, row.lake};
+  if (row.completed_at != 0) {
+    out.state = ErasureState::completed;
+    out.completed_at = Instant(row.completed_at);
+  }
+  out.waiting_for = waits_of(request.broker(), row);
+  out.remains = remains_of(row.lake.state);
+  return out;
+}
+
+Task<Reply<Erasure>> erase_partition(Request& request) {
+  auto error = request.check_path_names();
+  if (!error) error = check_unread_body(request);
+  if (!error)
+    error =
+        request.broker().queries().state().require_data_version("an erasure", machine::kLakeLifecycleVersion);
+  if (error) co_return *error;
+  machine::EraseCommand command{request.param("queue"), request.param("partition")};
+  const auto done = co_await request.submit(std::move(command));
+  if (!done) co_return done.error();
+  co_return describe_erasure(request, request.param("queue"), *done->row);
+}
+
+Reply<Erasure> get_erasure(Request& request) {
+  if (auto error = request.check_path_names()) return *error;
+  const std::string &queue = request.param("queue"), &partition = request.param("partition");
+  const auto row =
+      broker::ErasureReads(request.broker().queries().state()).find(request.tenant, queue, partition);
+  if (row) return describe_erasure(request, queue, *row);
+  return RequestError{ErrorCode::not_found,
+                      fmt::format("partition {} of queue {} has no erasure", partition, queue)};
+}
+
+struct ErasuresQuery {
+  std::optional<std::string> queue, partition;
+  std::size_t limit = 100;
+  static constexpr std::array kFields{field("partition", "Needs `queue`."),
+                                      field("limit", "The number of erasures.").range(1, 1000)};
+};
+BOOST_DESCRIBE_STRUCT(ErasuresQuery, (), (queue, partition, limit))
+struct ErasureList {
+  std::vector<Erasure> erasures;
+  std::uint64_t total = 0;
+};
+BOOST_DESCRIBE_STRUCT(ErasureList, (), (erasures, total))
+
+Reply<ErasureList> list_erasures(Request& request, Query<ErasuresQuery> in) {
+  if (in.partition && !in.queue) return bad_request("partition needs queue");
+  ErasureList out;
+  std::multimap<std::pair<bool, std::int64_t>, std::pair<std::string, store::ErasureRow>, std::greater<>>
+      first;
+  const broker::ErasureReads reads(request.broker().queries().state());
+  for (const store::ErasureStage stage : store::kErasureStages) {
+    Bytes prefix = in.queue ? store::erasures_prefix(stage, request.tenant, *in.queue)
+                            : store::erasures_prefix(stage, request.tenant);
+    if (in.partition) prefix += machine::erasure_hash(*in.partition).view();
+    reads.each(prefix, [&](store::ErasureKey key, store::ErasureRow row) {
+      const std::pair rank(row.completed_at == 0, row.before);
+      first.emplace(rank, std::pair(std::move(key.queue), std::move(row)));
+      if (++out.total > in.limit) first.erase(std::prev(first.end()));
+      return true;
+    });
+  }
+  for (const auto& [rank, one] : first)
+    out.erasures.push_back(describe_erasure(request, one.first, one.second));
+  return out;
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  using enum Method;
+  using enum Cost;
+  return {
+      route<erase_partition>(post, "/api/v1/resources/queues/:queue/partitions/:partition/erasure",
+                             kAdminister, bounded)
+          .unknown_names(UnknownName::reject)
+          .describe(
+              "erasePartition", "Erase an entity",
+              "Removes its messages, dead letters, timers, traces and stream state. Their bytes then leave "
+              "the files of all nodes and a maintained lake, in the background.")
+          .responds(404, "The queue does not exist, and has no timers and no lake."),
+      route<get_erasure>(get, "/api/v1/resources/queues/:queue/partitions/:partition/erasure", kRead, bounded)
+          .consistent()
+          .describe("getErasure", "Show the last erasure of an entity",
+                    "Once it is completed, this is its receipt.")
+          .responds(404, "There is none."),
+      route<list_erasures>(get, "/api/v1/erasures", kRead, scan)
+          .consistent()
+          .describe("listErasures", "List erasures", "Running ones come first, and then the newest."),
+  };
+}
+
+}  // namespace queen::api::erasure_routes

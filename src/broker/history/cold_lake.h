@@ -1,0 +1,53 @@
+// Serves the planner's lookups below the start of the log (machine/model/cold_read.h), and reads the messages
+// that it then leases. A pop reads them before it claims them, so an outage costs no delivery attempt.
+#pragma once
+
+#include "broker/history/replay_order.h"
+#include "broker/node_context.h"
+#include "machine/model/commands.h"
+
+namespace queen::broker {
+
+// Thread-safe. Tasks borrow their arguments, may end on the reader's thread, and have the errors of
+// LakeReader.
+class ColdLake {
+ public:
+  // The arguments outlive it.
+  ColdLake(const NodeContext& node, const History& history) : node_(node), history_(history) {}
+
+  // Returns the partition if a part of the lookup is below its log.
+  std::optional<PartitionHistory> history_for(const machine::ColdRead& lookup) const;
+
+  // These three add what the lake has to the command's facts, and leave in `lookups` what the log must add.
+  // After an error, a pop can still be submitted: it passes over the partitions that failed.
+  Task<RequestResult<void>> serve(machine::PopCommand& pop, const machine::PopOutcome& asked,
+                                  std::vector<machine::ColdRead>& lookups);
+  // Also attaches the messages that may become dead letters, which the log cannot keep for them.
+  Task<RequestResult<void>> serve(machine::AckCommand& ack, std::vector<machine::ColdRead>& lookups);
+  // Only searches by time.
+  Task<RequestResult<void>> serve(machine::ColdData& facts, std::vector<machine::ColdRead>& lookups);
+
+  // Does the part of ColdLog::look_back() that only the lake can. Starts and ends on the broker's readers.
+  Task<void> look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome);
+
+  // Returns the messages of the claims that start below the log, in about `bytes_max`.
+  using Claimed = std::map<Pid, RequestResult<Messages>>;
+  Task<Claimed> read_claims(const std::string& group, std::span<const machine::PopClaim> claims,
+                            std::uint64_t bytes_max);
+  // Returns the message with the copy that its dead letter needs, or nullopt if it is not in the history.
+  Task<RequestResult<std::optional<machine::UnblockCommand::Message>>> dead_letter(Pid pid,
+                                                                                   std::int64_t offset);
+
+ private:
+  Task<RequestResult<void>> serve_sizes(machine::PopCommand& pop, std::vector<machine::ColdRead>& lookups);
+  Task<void> skip_expired_after(machine::PopCommand& pop, const PartitionHistory& expired);
+  Task<RequestResult<void>> serve_hashes(machine::AckCommand& ack, PartitionHistory partition,
+                                         std::uint64_t& attached);
+  RequestResult<Bytes> stored_copy(const PartitionHistory& partition, const Message& message) const;
+
+  const NodeContext& node_;
+  const History& history_;
+  ReplayOrder order_{node_.store, history_};
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,176 @@
+#include "broker/history/history.h"
+
+#include <fmt/format.h>
+
+#include "machine/apply/apply.h"
+#include "machine/model/erasures.h"
+#include "machine/model/mirrors.h"
+#include "machine/model/retention_policy.h"
+#include "store/store.h"
+#include "store/typed/lookups.h"
+
+namespace queen::broker {
+
+PartitionHistory PartitionHistory::only(std::uint64_t first, std::uint64_t last) const {
+  PartitionHistory out = *this;
+  out.range.from = first;
+  out.range.end = std::min(range.end, last + 1);
+  return out;
+}
+
+RequestResult<std::string> History::sink_of(const std::string& tenant, const std::string& queue) const {
+  if (reader_ == nullptr) return no_maintained_lake();
+  return reader_.load()->sink_of(tenant, queue);
+}
+
+bool History::enabled(const std::string& tenant, const std::string& queue) const {
+  const auto store_lock = store_.read_lock();
+  const store::Queue* found = store_.find_queue(tenant, queue);
+  return found != nullptr && found->row && found->row->read_beyond_retention;
+}
+
+std::optional<PartitionHistory> History::of(Pid pid) const {
+  const auto store_lock = store_.read_lock();
+  const auto row = store_.partition(pid);
+  if (!row || store::first_readable(store_, *row) == row->log_start) return std::nullopt;
+  const store::Queue& queue = *store_.queue(row->queue);
+  const store::QueueRow& options = *queue.row;
+  LakeRange range{
+      std::string(store_.partition_name(pid)),
+      {std::max(row->created_at, options.purged_before), row->oldest_live_at.value_or(row->last_created_at)},
+      0,
+      static_cast<std::uint64_t>(row->log_start)};
+  range.created_at = row->created_at;
+  if (const auto erasure = machine::find_erasure(store_, queue.tenant, queue.name, range.partition))
+    range.times.from = std::max(range.times.from, erasure->before);
+  const std::int64_t newest_us =
+      std::min(range.times.to, machine::removed_before_us(options, machine::safe_time_us(store_)));
+  return PartitionHistory{pid,
+                          *row,
+                          queue.tenant,
+                          queue.name,
+                          options.retention_sink_hold,
+                          options.encryption_enabled,
+                          std::move(range),
+                          newest_us};
+}
+
+std::optional<PartitionHistory> History::of(const std::string& tenant, const std::string& queue,
+                                            std::string_view partition) const {
+  const auto pid = [&] {
+    const auto store_lock = store_.read_lock();
+    return store::pid_of(store_, tenant, queue, partition);
+  }();
+  return pid ? of(*pid) : std::nullopt;
+}
+
+// The pointer is read after the partition, so it covers all that the hold has let retention remove.
+RequestResult<LakeSource> History::source_of(const PartitionHistory& at) const {
+  if (reader_ == nullptr)
+    return RequestError{ErrorCode::lake_unavailable,
+                        fmt::format("offsets {} to {} of partition {} of queue {} are in the lake, and this "
+                                    "node does not run the sink {}",
+                                    at.range.from, at.range.end - 1, at.range.partition, at.queue, at.sink)};
+  const auto store_lock = store_.read_lock();
+  auto pointer = machine::commit_pointer(store_, at.tenant, at.queue, at.sink);
+  return LakeSource{at.tenant, at.queue, at.sink, pointer ? std::move(pointer->value) : ""};
+}
+
+Task<std::vector<RequestResult<LakeMessages>>> History::read(std::span<const PartitionHistory> partitions,
+                                                             std::uint64_t bytes_max) const {
+  std::map<std::string_view, std::vector<std::size_t>> by_queue;
+  for (std::size_t i = 0; i < partitions.size(); ++i) by_queue[partitions[i].queue].push_back(i);
+  std::vector<RequestResult<LakeMessages>> out(partitions.size());
+  for (const auto& queue : by_queue) {
+    const std::vector<std::size_t>& indexes = queue.second;
+    const PartitionHistory& first = partitions[indexes.front()];
+    auto source = source_of(first);
+    if (!source) {
+      for (const std::size_t i : indexes) out[i] = source.error();
+      continue;
+    }
+    std::vector<LakeRange> ranges;
+    for (const std::size_t i : indexes) ranges.push_back(partitions[i].range);
+    auto results = co_await reader_.load()->read(*std::move(source), std::move(ranges), bytes_max);
+    for (std::size_t n = 0; n < indexes.size(); ++n) {
+      auto& result = out[indexes[n]] = std::move(results[n]);
+      if (!result) continue;
+      bytes_max -= std::min(bytes_max, result->read.bytes());
+      for (Message& message : result->read.messages) message.encrypted = first.encrypted;
+    }
+  }
+  co_return out;
+}
+
+Task<RequestResult<LakeMessages>> History::read(PartitionHistory partition) const {
+  auto results = co_await read(std::span(&partition, 1), 4 * LakeRange().bytes_max);
+  co_return std::move(results.front());
+}
+
+Task<RequestResult<LakeOffset>> History::find(PartitionHistory partition, std::int64_t since_us) const {
+  TimeSpan& times = partition.range.times;
+  times.from = std::max(times.from, since_us);
+  if (times.from > partition.newest_us) co_return LakeOffset{partition.range.end, 0};
+  auto source = source_of(partition);
+  if (!source) co_return source.error();
+  co_return co_await reader_.load()->find(*std::move(source), std::move(partition.range));
+}
+
+Task<RequestResult<LakeStep>> History::scan(const PartitionHistory& any, LakePosition position) const {
+  auto source = source_of(any);
+  if (!source) co_return source.error();
+  co_return co_await reader_.load()->scan(*std::move(source), std::move(position));
+}
+
+Task<RequestResult<void>> History::visit_newest(const PartitionHistory& any, TimeSpan times,
+                                                LakeReader::Visit visit) const {
+  auto source = source_of(any);
+  if (!source) co_return source.error();
+  co_return co_await reader_.load()->visit_newest(*std::move(source), times, std::move(visit));
+}
+
+Task<void> History::fetch(const std::string& tenant, std::span<const FetchEntry> entries,
+                          std::span<FetchEntryResponse> results, std::uint64_t bytes_max) const {
+  std::vector<PartitionHistory> partitions;
+  std::vector<FetchEntryResponse*> targets;
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    auto partition = results[i].in_lake ? of(tenant, entries[i].queue, entries[i].partition) : std::nullopt;
+    if (!partition || entries[i].offset >= partition->range.end) continue;
+    partition->range.from = entries[i].offset;
+    partition->range.bytes_max = entries[i].bytes_max;
+    partitions.push_back(*std::move(partition));
+    targets.push_back(&results[i]);
+  }
+  auto found = co_await read(partitions, bytes_max);
+  for (std::size_t i = 0; i < found.size(); ++i) {
+    FetchEntryResponse& result = *targets[i];
+    if (!found[i]) {
+      result.lake_error = found[i].error();
+      result.error =
+          result.lake_error->code == ErrorCode::lake_range_lost ? "LAKE_RANGE_LOST" : "LAKE_UNAVAILABLE";
+    } else if (found[i]->start > partitions[i].range.from) {
+      result.first_readable = found[i]->start;  // it stays out of range
+    } else {
+      result.error.clear();
+      result.messages = std::move(found[i]->read);
+    }
+  }
+}
+
+Task<RequestResult<void>> History::offsets(const std::string& tenant, std::span<const OffsetEntry> entries,
+                                           std::span<OffsetEntryResponse> results) const {
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    const auto partition =
+        results[i].in_lake ? of(tenant, entries[i].queue, entries[i].partition) : std::nullopt;
+    if (!partition) continue;
+    const auto found = co_await find(*partition, entries[i].since_us);
+    if (!found) co_return found.error();
+    results[i].log_start = entries[i].since_us <= partition->range.times.from ? found->offset : 0;
+    if (found->offset == partition->range.end) continue;
+    results[i].offset = found->offset;
+    results[i].ts_us = found->ts_us;
+  }
+  co_return RequestResult<void>();
+}
+
+}  // namespace queen::broker

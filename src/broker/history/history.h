@@ -1,0 +1,88 @@
+// The history of a queue with readBeyondRetention: the messages that have left the log and are in its lake.
+// See docs/internals/history.md.
+#pragma once
+
+#include <atomic>
+#include <future>
+
+#include "broker/history/lake_reader.h"
+#include "broker/query_service.h"
+#include "store/typed/rows.h"
+
+namespace queen::store {
+class Store;
+}
+
+namespace queen::broker {
+
+// A partition that has offsets below its log, as this node has applied it.
+struct PartitionHistory {
+  Pid pid;
+  store::Partition row;
+  std::string tenant, queue, sink;
+  bool encrypted = false;      // the queue is
+  LakeRange range;             // all of them, until the caller narrows it
+  std::int64_t newest_us = 0;  // none of them is later
+
+  // Narrows the range to the offsets `first`..`last`.
+  PartitionHistory only(std::uint64_t first, std::uint64_t last) const;
+};
+
+// Thread-safe. Methods take the store's read lock. Tasks borrow their arguments, may end on the reader's
+// thread, which must not block, and have the errors of LakeReader.
+class History {
+ public:
+  // Of each pool whose tasks call wait_for_lake(). A tenant uses one at a time.
+  static constexpr std::size_t kWaitingThreadsMax = 16;
+
+  explicit History(const store::Store& store) : store_(store) {}
+
+  // Until this call, reads fail. `reader` must outlive the broker's threads.
+  void attach(LakeReader& reader) { reader_ = &reader; }
+  bool serves(const std::string& tenant) const {
+    return reader_ != nullptr && reader_.load()->serves(tenant);
+  }
+  RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const;
+
+  bool enabled(const std::string& tenant, const std::string& queue) const;
+  // Return nullopt unless the partition has a history.
+  std::optional<PartitionHistory> of(Pid pid) const;
+  std::optional<PartitionHistory> of(const std::string& tenant, const std::string& queue,
+                                     std::string_view partition) const;
+
+  // As in LakeReader, but the partitions may be of several queues.
+  Task<std::vector<RequestResult<LakeMessages>>> read(std::span<const PartitionHistory> partitions,
+                                                      std::uint64_t bytes_max) const;
+  Task<RequestResult<LakeMessages>> read(PartitionHistory partition) const;
+  // Returns the first message at or after `since_us`, or the offset at which the log starts.
+  Task<RequestResult<LakeOffset>> find(PartitionHistory partition, std::int64_t since_us) const;
+  // These two concern the whole queue of `any`.
+  Task<RequestResult<LakeStep>> scan(const PartitionHistory& any, LakePosition position) const;
+  Task<RequestResult<void>> visit_newest(const PartitionHistory& any, TimeSpan times,
+                                         LakeReader::Visit visit) const;
+
+  // Complete the results of QueryService that are `in_lake`. An entry of a fetch ends where the log starts,
+  // and has `lake_error` if it fails. Once the messages have `bytes_max`, the others stay empty.
+  Task<void> fetch(const std::string& tenant, std::span<const FetchEntry> entries,
+                   std::span<FetchEntryResponse> results, std::uint64_t bytes_max) const;
+  Task<RequestResult<void>> offsets(const std::string& tenant, std::span<const OffsetEntry> entries,
+                                    std::span<OffsetEntryResponse> results) const;
+
+ private:
+  RequestResult<LakeSource> source_of(const PartitionHistory& partition) const;
+
+  const store::Store& store_;
+  std::atomic<LakeReader*> reader_ = nullptr;
+};
+
+// Blocks until `task` has ended. See AdminService::post_for().
+template <class T>
+RequestResult<T> wait_for_lake(Task<RequestResult<T>> task) {
+  std::promise<RequestResult<T>> promise;
+  auto result = promise.get_future();
+  start(std::move(task),
+        [done = std::move(promise)](RequestResult<T> value) mutable { done.set_value(std::move(value)); });
+  return result.get();
+}
+
+}  // namespace queen::broker

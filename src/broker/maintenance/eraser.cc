@@ -1,0 +1,155 @@
+#include "broker/maintenance/eraser.h"
+
+#include <fmt/format.h>
+
+#include "broker/query/store_scan.h"
+#include "machine/model/erasures.h"
+#include "machine/model/mirrors.h"
+#include "replica/raft/snapshot/file_tree.h"
+#include "replica/raft/snapshot/snapshot_format.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::int64_t kPurgePollUs = 250'000;
+// A purge seals every log and copies the store. While erasures keep coming, the rest between two purges
+// doubles up to this, and each covers more of them.
+constexpr std::int64_t kPurgeRestMaxUs = 600 * kSecondUs;
+
+// Files are removed without a sync, also by an earlier process, so a power loss could bring them back.
+Status sync_removals(disk::Disk& disk, const std::string& directory) {
+  std::vector<std::string> paths{directory + "/qlog", directory + "/cut",
+                                 replica::snapshots_directory(directory)};
+  const auto logs = disk.list(paths.front());
+  if (!logs) return logs.error();
+  for (const disk::DirEntry& log : *logs)
+    if (log.directory) paths.push_back(paths.front() + "/" + log.name);
+  for (const std::string& path : paths)
+    if (Status synced = disk.sync_dir(path); !synced && synced.error().code != Errc::not_found) return synced;
+  return {};
+}
+
+}  // namespace
+
+void Eraser::poll() {
+  const std::uint64_t erased = reads_.index_in(machine::kErasedThroughFlag);
+  if (erased == 0) return;
+  std::uint64_t count = 0;
+  each_row(node_.store, store::Keyspace::erasures, store::erasures_prefix(store::ErasureStage::running),
+           [&count](BytesView, BytesView) {
+             ++count;
+             return true;
+           });
+  running_ = count;
+  // An unreadable marker only causes another purge.
+  if (!purged_)
+    purged_ = store::decode_meta_u64(disk::read_file(node_.disk, marker_path(), sizeof erased).value_or(""))
+                  .value_or(0);
+  if (*purged_ > erased) purged_ = 0;
+  if (*purged_ < erased && node_.clock.mono_us() >= next_purge_us_ && !std::exchange(purging_, true))
+    start(purge(erased));
+  if (!std::exchange(reporting_, true)) start(report());
+}
+
+Task<void> Eraser::purge(std::uint64_t index) {
+  const std::int64_t began_us = node_.clock.mono_us();
+  const bool rested = began_us - next_purge_us_ > kPurgeRestMaxUs;
+  rest_us_ = rested ? kSecondUs : std::clamp(2 * rest_us_, kSecondUs, kPurgeRestMaxUs);
+  Logger log = node_.log.with_field({"index", index});
+  log.info("file_purge_started");
+  const Status done = co_await purge_files(index);
+  if (done) {
+    purged_ = index;
+    log.info("file_purge_completed", {{"ms", (node_.clock.mono_us() - began_us) / 1000}});
+  } else {
+    log.error("file_purge_failed", {{"reason", done.error().what}, {"retry_ms", rest_us_ / 1000}});
+  }
+  next_purge_us_ = node_.clock.mono_us() + rest_us_;
+  purging_ = false;
+}
+
+Task<Status> Eraser::purge_files(std::uint64_t index) {
+  compactor_.begin_purge(EntryIndex{index});
+  std::set<std::pair<LogId, std::uint32_t>> reported;
+  while (!compactor_.purged() || pipeline_.checkpointer().durable().value < index) {
+    for (const qlog::DamagedFile& file : node_.logs.damaged_files())
+      if (reported.emplace(file.log, file.file_id).second)
+        Logger(node_.log).error("file_purge_blocked", {{"log", file.log.value},
+                                                       {"file", file.file_id},
+                                                       {"reason",
+                                                        "a damaged file cannot be rewritten until it is "
+                                                        "repaired, or its damaged messages are deleted"}});
+    co_await sleep_for(thread(), kPurgePollUs);
+  }
+  Status done = co_await return_to(thread(), rewrite_store());
+  if (done) done = replica::clear_tree(node_.disk, node_.settings.directory + "/cut");
+  if (done) done = co_await wait_for_snapshots();
+  if (done) done = sync_removals(node_.disk, node_.settings.directory);
+  if (done) done = node_.disk.make_dirs(node_.settings.directory + "/store");
+  co_return done ? disk::replace_file(node_.disk, marker_path(), store::encode_meta_u64(index)) : done;
+}
+
+Task<Status> Eraser::rewrite_store() {
+  co_await resume_on(*node_.threads.checkpoint);
+  // A copy that fills the volume would fail the writes of clients too.
+  const std::uint64_t bytes = node_.checkpoint.usage().used_bytes;
+  if (const auto volume = node_.disk.volume(node_.settings.directory); volume && volume->free_bytes < bytes)
+    co_return Error{Errc::full, fmt::format("a copy of the store needs up to {} bytes, and {} are free",
+                                            bytes, volume->free_bytes)};
+  co_return node_.checkpoint.rewrite();
+}
+
+// A snapshot or backup that is in progress has links to the old files.
+Task<Status> Eraser::wait_for_snapshots() {
+  const std::string directory = replica::snapshots_directory(node_.settings.directory);
+  const auto snapshots = node_.disk.list(directory);
+  if (!snapshots) co_return snapshots.error().code == Errc::not_found ? Status() : Status(snapshots.error());
+  for (const disk::DirEntry& snapshot : *snapshots)
+    while (node_.disk.exists(directory + "/" + snapshot.name).value_or(true))
+      co_await sleep_for(thread(), kPurgePollUs);
+  co_return Status();
+}
+
+// After a snapshot or a restore, the node's report is withdrawn until it has purged the files that it got.
+Task<void> Eraser::report() {
+  replica::Replicator& replicator = pipeline_.sequencer().replicator();
+  const std::string flag =
+      purged_through_flag(replicator.cluster() ? replicator.cluster()->status().self.value : 0);
+  std::vector<machine::Command> commands;
+  if (reads_.index_in(flag) != *purged_) {
+    machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(*purged_))};
+    commands.push_back(internal_command(std::move(set), node_.clock, node_.random));
+  } else if (replicator.role() == replica::Role::leader) {
+    commands = progress_of_erasures();
+  }
+  for (machine::Command& command : commands) {
+    const auto result = co_await return_to(thread(), pipeline_.submitter().run_step(std::move(command)));
+    if (!result) break;  // the next poll tries again
+  }
+  reporting_ = false;
+}
+
+std::vector<machine::Command> Eraser::progress_of_erasures() const {
+  std::vector<std::pair<store::ErasureKey, store::ErasureRow>> running;
+  reads_.each(store::erasures_prefix(store::ErasureStage::running),
+              [&](store::ErasureKey key, store::ErasureRow row) {
+                if (row.index <= *purged_) running.emplace_back(std::move(key), std::move(row));
+                return true;
+              });
+  std::vector<machine::Command> commands;
+  for (const auto& [key, row] : running) {
+    machine::ErasureProgressCommand progress{key.queue, row.partition, row.before, {}, row.index};
+    if (row.files_purged) {
+      const auto store_lock = node_.store.read_lock();
+      if (!machine::sinks_mirroring(node_.store, key.tenant, key.queue).empty()) continue;
+      progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
+    } else if (!reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
+                    .empty()) {
+      continue;
+    }
+    commands.push_back({key.tenant, {}, std::move(progress)});
+  }
+  return commands;
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,41 @@
+// Reads erasures, and how far the nodes have purged their files (docs/internals/erasure.md).
+#pragma once
+
+#include "base/function_ref.h"
+#include "broker/query/state/state_reads.h"
+#include "store/schema/erasure_rows.h"
+
+namespace queen::broker {
+
+// The flag in which a node reports the entry through which it has purged its files. A single node is node 0.
+std::string purged_through_flag(std::uint64_t node);
+
+// Thread-safe. It shows what this node has applied.
+class ErasureReads {
+ public:
+  explicit ErasureReads(const StateReads& state) : store_(state.rows()) {}
+
+  std::optional<store::ErasureRow> find(std::string_view tenant, std::string_view queue,
+                                        std::string_view partition) const;
+  // Scans the rows under a store::erasures_prefix() until `visit` returns false. `visit` must not read the
+  // store.
+  void each(BytesView prefix, FunctionRef<bool(store::ErasureKey, store::ErasureRow)> visit) const;
+  // Returns the queues that have an erasure in this stage, with one lookup for each.
+  std::vector<std::string> queues(store::ErasureStage stage, std::string_view tenant) const;
+  // Returns whether a sink with another name than `sink` may have written a lake of the queue.
+  bool has_other_lake(std::string_view tenant, std::string_view queue, const std::string& sink) const;
+  // Returns whether the state was restored from a backup, and the tenant's sink has yet to repeat later
+  // erasures.
+  bool may_lack_erasures(std::string_view tenant) const;
+  // Returns the entry index in machine::kErasedThroughFlag or a purged_through_flag(); 0 if it is not set.
+  std::uint64_t index_in(std::string_view flag) const;
+  // Returns the members that have not reported a purge through entry `index`.
+  // A single node that was restored from a cluster still has its membership.
+  enum class InCluster : bool { no, yes };
+  std::vector<std::uint64_t> nodes_behind(std::uint64_t index, InCluster in_cluster) const;
+
+ private:
+  const store::Store& store_;
+};
+
+}  // namespace queen::broker

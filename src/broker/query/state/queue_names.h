@@ -1,0 +1,42 @@
+// Finds queues by their UUID, which the store does not index.
+#pragma once
+
+#include <map>
+#include <mutex>
+
+#include "broker/query/store_scan.h"
+
+namespace queen::broker {
+
+// Thread-safe. Scans a tenant's queues when it misses an id, unless no queue has been created since the last
+// scan.
+class QueueNames {
+ public:
+  // Returns the name that the queue has or had, or an empty one. Takes the store's read lock.
+  std::string find(const store::Store& store, std::string_view tenant, const Uuid& id) {
+    const std::lock_guard lock(mutex_);
+    if (std::string name = cached(tenant, id); !name.empty()) return name;
+    {
+      const auto store_lock = store.read_lock();
+      if (std::exchange(next_id_, store.next_id()) != store.next_id()) tenants_.clear();
+    }
+    if (const auto added = tenants_.try_emplace(std::string(tenant)); added.second)
+      each_queue(store, tenant, [&](const std::string& name, BytesView row) {
+        added.first->second.emplace(decode_row<store::QueueRow>(row).uuid, name);
+        return true;
+      });
+    return cached(tenant, id);
+  }
+
+ private:
+  std::string cached(std::string_view tenant, const Uuid& id) const {
+    const auto names = tenants_.find(tenant);
+    return names != tenants_.end() && names->second.contains(id) ? names->second.at(id) : std::string();
+  }
+
+  std::mutex mutex_;           // guards the rest; taken before the store's lock
+  std::uint64_t next_id_ = 0;  // of the store, before the scans
+  std::map<std::string, std::map<Uuid, std::string>, std::less<>> tenants_;
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,129 @@
+// The routes that ask for maintenance of a table (docs/guides/lake-maintenance.md). Each changes the queue's
+// TablePolicy, which its owner polls.
+#include <fmt/format.h>
+
+#include "catalog/lake.h"
+#include "sink/runtime/calls.h"
+
+namespace queen::catalog {
+namespace {
+
+struct TableRetention {
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+  static constexpr std::array kFields{
+      field("retention_seconds", "How long the table keeps a record; 0 keeps it for ever.")
+          .range(0, 100LL * 365 * 86'400)
+          .required()};
+  std::uint32_t retention_seconds = 0;
+};
+BOOST_DESCRIBE_STRUCT(TableRetention, (), (retention_seconds))
+
+struct LakeTablePolicy {
+  std::string queue;
+  std::uint32_t retention_seconds;
+};
+BOOST_DESCRIBE_STRUCT(LakeTablePolicy, (), (queue, retention_seconds))
+
+// Only queues that exist, are named in the settings or have a lake get a policy, which bounds their number.
+std::optional<RequestError> check_maintained(const Lake& lake, const std::string& queue, bool exists) {
+  const sink::UnitSettings& settings = lake.settings();
+  if (!settings.maintenance)
+    return RequestError{ErrorCode::lake_not_maintained,
+                        "the sink's maintenance is off; set QUEEN_S3_MAINTENANCE=true, or maintenance in a "
+                        "tenant's sink"};
+  if (settings.all_queues ? exists || lake.pointer(queue).value_or(std::nullopt).has_value()
+                          : std::ranges::count(settings.queues, queue) > 0)
+    return std::nullopt;
+  return RequestError{ErrorCode::queue_not_mirrored,
+                      fmt::format("the sink does not mirror the queue {}; see GET /api/v1/lake",
+                                  api::quoted_excerpt(to_valid_utf8(queue)))};
+}
+
+// Sets `time` to the current log time or, if it is null, the retention.
+Task<Reply<LakeTablePolicy>> change_policy(Request& request, std::int64_t sink::TablePolicy::* time,
+                                           std::uint32_t retention_seconds = 0) {
+  const auto lake = Lake::of(request);
+  if (!lake) co_return lake.error();
+  const std::string& queue = request.param("queue");
+  const broker::ChangedEntry entry{.queue = queue, .since_us = std::nullopt, .after = "", .limit = 1};
+  const auto log = request.broker().queries().changed(request.tenant, {&entry, 1});
+  const bool exists = log.entries[0].error != sink::kErrorUnknown;
+  if (auto error = check_maintained(*lake, queue, exists)) co_return *error;
+  const bool drops = time == &sink::TablePolicy::drop_before;
+  if (drops && exists)
+    co_return RequestError{ErrorCode::table_conflict,
+                           "the queue exists; delete it before dropping its table"};
+
+  const std::string key = sink::table_policy_key(queue);
+  const auto row = lake->find(key);
+  auto policy = sink::parse_table_policy(row ? row->value : "{}").value_or(sink::TablePolicy());
+  policy.queue = queue;
+  if (time != nullptr) policy.*time = log.safe_time_us;
+  if (time == nullptr || drops) policy.retention_seconds = retention_seconds;
+  machine::KvCommand command{
+      {sink::kv_put_required(key, encode(policy), std::nullopt, row ? row->version : 0)}};
+  if (drops) command.ops.push_back(sink::kv_delete(sink::columns_key(queue), std::nullopt));
+  if (auto rejection = request.check_policy({})) co_return *rejection;
+  request.set_timeout_ms(request.settings().stmt_timeout_ms);
+  const auto outcome = co_await request.submit(std::move(command));
+  if (!outcome) co_return outcome.error();
+  if (outcome->failed_index)
+    co_return RequestError{ErrorCode::table_conflict,
+                           "another request has changed the table's policy; retry"};
+  co_return LakeTablePolicy{queue, policy.retention_seconds};
+}
+
+Task<Reply<LakeTablePolicy>> set_table_retention(Request& request, api::Body<TableRetention> in) {
+  return change_policy(request, nullptr, in.retention_seconds);
+}
+
+Task<Reply<LakeTablePolicy>> compact_table(Request& request) {
+  return change_policy(request, &sink::TablePolicy::compact_before);
+}
+
+Task<Reply<LakeTablePolicy>> repair_table(Request& request) {
+  return change_policy(request, &sink::TablePolicy::repair_at);
+}
+
+Task<Reply<LakeTablePolicy>> drop_lake_table(Request& request) {
+  return change_policy(request, &sink::TablePolicy::drop_before);
+}
+
+}  // namespace
+
+std::vector<api::Route> maintenance_routes() {
+  using enum http::Method;
+  using enum api::Cost;
+  constexpr std::string_view kNoSink = "The tenant has no sink, or the sink does not mirror the queue.";
+  constexpr std::string_view kOff = "The sink's maintenance is off.";
+  return {
+      route<set_table_retention>(put, "/api/v1/lake/queues/:queue/retention", api::kAdminister, bounded)
+          .consistent()
+          .describe("setLakeRetention", "Set how long a table keeps records",
+                    "Whole files expire, in the background.")
+          .example(R"({"retentionSeconds":31536000})", {})
+          .responds(404, kNoSink)
+          .responds(409, kOff),
+      route<compact_table>(post, "/api/v1/lake/queues/:queue/compact", api::kAdminister, bounded)
+          .consistent()
+          .describe("compactLakeTable", "Compact a table now",
+                    "Merges the files of the current hour or day too, in the background.")
+          .responds(404, kNoSink)
+          .responds(409, kOff),
+      route<repair_table>(post, "/api/v1/lake/queues/:queue/repair", api::kAdminister, bounded)
+          .consistent()
+          .describe(
+              "repairLakeTable", "Remove missing files from a table",
+              "Looks for every file in the bucket, in the background, and gives up those that are not there.")
+          .responds(404, kNoSink)
+          .responds(409, kOff),
+      route<drop_lake_table>(del, "/api/v1/lake/queues/:queue/table", api::kAdminister, bounded)
+          .consistent()
+          .describe("dropLakeTable", "Drop the table of a deleted queue",
+                    "Its files are deleted after the grace period.")
+          .responds(404, kNoSink)
+          .responds(409, "The queue exists, or the sink's maintenance is off."),
+  };
+}
+
+}  // namespace queen::catalog

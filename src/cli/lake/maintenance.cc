@@ -1,0 +1,61 @@
+// The commands of `lake` that ask the broker for maintenance of a table.
+#include "cli/commands/groups.h"
+#include "cli/framework/api_call.h"
+
+namespace queen::cli {
+
+Group with_lake_maintenance(Group group) {
+  constexpr std::string_view kInBackground =
+      "The broker does this in the background, and needs QUEEN_S3_MAINTENANCE=true.";
+  group.commands.insert(
+      group.commands.end(),
+      {{.name = "retention",
+        .summary = "Set how long a queue's table keeps records",
+        .options = {kQueueArgument,
+                    {"AGE", Type::seconds, "Such as 365d; 0 keeps them for ever", "retentionSeconds"}},
+        .examples = {"queenctl lake retention orders 365d"},
+        .run = calls({.method = "PUT",
+                      .path = "/api/v1/lake/queues/{QUEUE}/retention",
+                      .done = "Set the table retention of {QUEUE} to {.retentionSeconds} seconds"}),
+        .details = kInBackground},
+       {.name = "compact",
+        .summary = "Merge a table's small files now, including those of the current hour",
+        .options = {kQueueArgument},
+        .examples = {"queenctl lake compact orders"},
+        .run = calls({.method = "POST",
+                      .path = "/api/v1/lake/queues/{QUEUE}/compact",
+                      .done = "Requested compaction of {QUEUE}"}),
+        .details = kInBackground},
+       {.name = "repair",
+        .summary = "Remove the files that are missing in the bucket from a table",
+        .options = {kQueueArgument, kYesOption},
+        .examples = {"queenctl lake repair orders --yes"},
+        .run = calls({.method = "POST",
+                      .path = "/api/v1/lake/queues/{QUEUE}/repair",
+                      .confirm = "Give up the missing files of table {QUEUE}",
+                      .done = "Requested repair of {QUEUE}"}),
+        .details = kInBackground},
+       {.name = "continue",
+        .summary = "Continue a queue's lake after restoring an older backup",
+        .options = {kQueueArgument, kYesOption},
+        .examples = {"queenctl lake continue orders --yes"},
+        .run = calls(
+            {.method = "POST",
+             .path = "/api/v1/lake/queues/{QUEUE}/continue",
+             .retry = Retry::idempotent,
+             .confirm = "Continue the lake of {QUEUE}, whose former broker has stopped",
+             .done = "Requested continuation of {QUEUE}; if its table had a retention, set that again"}),
+        .details = "The lake keeps all its records. New ones may repeat their offsets, with a later ts."},
+       {.name = "drop",
+        .summary = "Drop the table of a deleted queue, and delete its files",
+        .options = {kQueueArgument, kYesOption},
+        .examples = {"queenctl lake drop orders --yes"},
+        .run = calls({.method = "DELETE",
+                      .path = "/api/v1/lake/queues/{QUEUE}/table",
+                      .confirm = "Delete table {QUEUE} and all its records",
+                      .done = "Requested to drop the table of {QUEUE}"}),
+        .details = kInBackground}});
+  return group;
+}
+
+}  // namespace queen::cli

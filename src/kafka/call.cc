@@ -1,0 +1,159 @@
+#include "kafka/call.h"
+
+#include "base/time_units.h"
+#include "broker/cluster_service.h"
+#include "kafka/node_directory.h"
+#include "kafka/wakeup.h"
+
+namespace queen::kafka {
+namespace {
+
+// Each API has its own set of errors after which clients retry.
+Code retriable_code(const Api& api, ErrorCode cause) {
+  const bool moved = cause == ErrorCode::not_leader || cause == ErrorCode::no_leader;
+  switch (api.info.key) {
+    case ProduceRequest::kApi.key:
+      return moved ? Code::not_leader_or_follower : Code::request_timed_out;
+    case ShareFetchRequest::kApi.key:
+    case ShareAcknowledgeRequest::kApi.key:
+      return Code::not_leader_or_follower;
+    case MetadataRequest::kApi.key:
+      return Code::leader_not_available;
+    case FindCoordinatorRequest::kApi.key:
+    case InitProducerIdRequest::kApi.key:
+    case ListGroupsRequest::kApi.key:
+      return Code::coordinator_not_available;
+    default:
+      break;
+  }
+  if (api.target == Target::any_node) return Code::request_timed_out;
+  if (api.target == Target::partition_leader) return Code::not_leader_or_follower;
+  return moved ? Code::not_coordinator : Code::coordinator_not_available;
+}
+
+Code forbidden_code(const Api& api) {
+  if (api.target == Target::group_coordinator) return Code::group_authorization_failed;
+  if (api.target == Target::transaction_coordinator) return Code::transactional_id_authorization_failed;
+  const bool has_topics =
+      api.info.key != InitProducerIdRequest::kApi.key && api.info.key != ListGroupsRequest::kApi.key;
+  return has_topics ? Code::topic_authorization_failed : Code::cluster_authorization_failed;
+}
+
+Code code_for(const Api& api, ErrorCode cause) {
+  const int status = http_status(cause);
+  if (cause == ErrorCode::forbidden || cause == ErrorCode::cluster_suspended || status == 401)
+    return forbidden_code(api);
+  if (cause == ErrorCode::encryption_required || status == 403) return Code::policy_violation;
+  if (cause == ErrorCode::too_large || cause == ErrorCode::payload_too_large) return Code::message_too_large;
+  if (status == 429 || status > 500 || cause == ErrorCode::version) return retriable_code(api, cause);
+  return status == 400 || status == 413 ? Code::invalid_request : Code::unknown_server_error;
+}
+
+}  // namespace
+
+std::optional<std::uint64_t> Context::leading_term() const {
+  if (broker.cluster() == nullptr) return 0;
+  const auto leader = broker.cluster()->replication().leader();
+  if (node_id == 0) node_id = broker.cluster()->replication().status().self.value;
+  return leader.id.value != 0 && leader.id.value == node_id ? std::optional(leader.term) : std::nullopt;
+}
+
+void Context::warn(std::string_view event, std::initializer_list<LogField> fields) {
+  constexpr std::int64_t kBurstUs = 100 * kSecondUs;
+  const std::int64_t now_us = clock.mono_us(),
+                     refilled_us = std::max(warnings_refilled_us.load(), now_us) + kSecondUs;
+  if (refilled_us - now_us > kBurstUs) return;
+  warnings_refilled_us = refilled_us;
+  log.warn(event, fields);
+}
+
+std::string Call::producer() const {
+  return api::producer_of(principal.get());
+}
+
+const api::RequestPolicy* Call::policy() const {
+  return dynamic_cast<const api::RequestPolicy*>(principal.get());
+}
+
+Reply<void> Call::check_policy(const api::RequestSummary& summary) {
+  const auto rejected = policy() != nullptr ? policy()->check(summary) : std::nullopt;
+  if (!rejected) return {};
+  const RequestError error = api::error_of_rejection(*rejected);
+  if (error.code == ErrorCode::rate_limited) report.throttle_ms = kThrottleStepMs;
+  return failure(error);
+}
+
+// Many responses have no field for a text, so the log is the only place to find it.
+Failure Call::failure(const RequestError& error) const {
+  if (error.code != ErrorCode::not_leader && error.code != ErrorCode::rate_limited) warn(error.error);
+  // The text of a server error may name the node's files or peers.
+  const bool hidden = policy() != nullptr && http_status(error.code) >= 500;
+  return {code_for(api, error.code), hidden ? std::string(name_of(error.code)) : error.error};
+}
+
+Failure Call::out_of_memory() const {
+  return failure({ErrorCode::overloaded,
+                  "the memory for requests is exhausted; retry, or raise QUEEN_HTTP_BODY_BUDGET_MB"});
+}
+
+void Call::warn(std::string_view reason) const {
+  context.warn("request_rejected",
+               {{"api", api.info.name}, {"tenant", tenant}, {"address", client.address}, {"reason", reason}});
+}
+
+machine::Command Call::command(decltype(machine::Command::body) body) const {
+  return {tenant, context.new_id(), std::move(body), context.clock.mono_us() + 30 * kSecondUs};
+}
+
+Executor& Call::executor() const {
+  return api.target == Target::group_coordinator ? context.executor : host.executor();
+}
+
+Task<RequestResult<machine::Outcome>> Call::submit(machine::Command complete) const {
+  auto outcome = co_await broker().writes().submit(std::move(complete));
+  co_await resume_on(executor());
+  if (outcome && !outcome->ok()) co_return RequestError{outcome->code, std::move(outcome->error)};
+  co_return outcome;
+}
+
+Task<Reply<void>> Call::catch_up() const {
+  constexpr std::int64_t kWaitUs = 3 * kSecondUs;
+  if (broker().cluster() == nullptr) co_return {};
+  const Wakeup wakeup;
+  const auto passed = std::make_shared<std::atomic<bool>>(false);  // the barrier may outlive this call
+  start(broker().queries().barrier(), [wakeup, passed](const RequestResult<void>& result) {
+    *passed = result.has_value();
+    wakeup();
+  });
+  co_await wakeup.wait(context, context.clock.mono_us() + kWaitUs, std::stop_token());
+  co_await resume_on(executor());
+  if (*passed) co_return {};
+  co_return failure({ErrorCode::no_leader, "this node could not catch up with a leader; retry"});
+}
+
+Task<Reply<void>> Call::catch_up_or_close() {
+  const Reply<void> current = co_await catch_up();
+  if (!current) report.no_response = true;
+  co_return current;
+}
+
+Task<std::optional<NodeAddress>> Call::leader() const {
+  const ClusterView cluster = co_await context.nodes->view(client.local_address);
+  co_await resume_on(executor());
+  const auto found = std::ranges::find(cluster.nodes, cluster.leader, &NodeAddress::id);
+  co_return found != cluster.nodes.end() ? std::optional(*found) : std::nullopt;
+}
+
+// Steps are counted too, because without tail calls each one that never waits adds to the stack.
+Task<Reply<void>> ReadTurns::next() {
+  constexpr int kStepsMax = 64;
+  if (--steps_left_ < 0 || call_.context.clock.mono_us() >= ends_us_) {
+    co_await resume_on(call_.broker().queries());
+    steps_left_ = kStepsMax;
+    ends_us_ = call_.context.clock.mono_us() + kMsUs;
+  }
+  if (call_.client.closed.stop_requested()) co_return Failure{code_for(call_.api, ErrorCode::retry)};
+  co_return {};
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,377 @@
+// Fetch, ListOffsets and OffsetForLeaderEpoch: reads of numbered partitions. There are no fetch sessions
+// (KIP-227), and the log has only committed records, so both isolation levels read the same.
+#include <set>
+
+#include "base/time_units.h"
+#include "broker/history/history.h"
+#include "broker/query/state/topic_reads.h"
+#include "kafka/call.h"
+#include "kafka/protocol/record_batch.h"
+#include "kafka/wakeup.h"
+
+namespace queen::kafka {
+namespace {
+
+// Checks the partitions of one request, each of which it may name once.
+class PartitionCheck {
+ public:
+  explicit PartitionCheck(const Call& call) : call_(call) {}
+
+  // The leader epoch is the Raft term (KIP-320). Clients that do not know it send -1.
+  Code operator()(const std::optional<broker::Topic>& topic, std::int32_t partition,
+                  std::int32_t leader_epoch) {
+    if (!topic || !topic->has_partition(partition)) return Code::unknown_topic_or_partition;
+    if (!named_.emplace(topic->id, partition).second) return Code::invalid_request;
+    if (leader_epoch >= 0 && std::cmp_not_equal(leader_epoch, call_.term))
+      return std::cmp_less(leader_epoch, call_.term) ? Code::fenced_leader_epoch : Code::unknown_leader_epoch;
+    if (!topic->keyed) return Code::none;
+    call_.warn(fmt::format("the topic {} is partitioned by key and has no offsets; use a share consumer",
+                           topic->name));
+    return Code::invalid_topic_exception;
+  }
+
+ private:
+  const Call& call_;
+  std::set<std::pair<Uuid, std::int32_t>> named_;
+};
+
+// Never OFFSET_OUT_OF_RANGE, on which a consumer would skip the range. Consumers retry the storage error.
+Failure lake_failure(const Call& call, const RequestError& error) {
+  call.warn(error.error);
+  return Failure{error.code == ErrorCode::lake_range_lost ? Code::corrupt_message
+                                                          : Code::kafka_storage_error};
+}
+
+// Blocks on the disk, unless the entry asks only for the bounds.
+Task<Reply<broker::FetchEntryResponse>> read_partition(const Call& call, broker::FetchEntry entry) {
+  if (entry.queue == machine::kOffsetsTopic) co_return broker::FetchEntryResponse();
+  auto read = call.broker().queries().fetch(call.tenant, {&entry, 1});
+  if (!read) co_return Failure{Code::kafka_storage_error, call.failure(read.error()).message};
+  if (read->front().error == "UNKNOWN_TOPIC_OR_PARTITION")
+    co_return Failure{Code::unknown_topic_or_partition};
+  if (read->front().in_lake && entry.bounds_only) read->front().error.clear();
+  if (read->front().in_lake && !entry.bounds_only) {
+    // Its limit counts a message's memory too.
+    co_await call.broker().queries().history()->fetch(call.tenant, std::span(&entry, 1), *read,
+                                                      2 * entry.bytes_max);
+    co_await resume_on(call.broker().queries());
+    if (read->front().lake_error) co_return lake_failure(call, *read->front().lake_error);
+  }
+  co_return std::move(read->front());
+}
+
+// While a fetch waits for its minimum, the records that arrive are added to those that it has.
+class FetchJob {
+ public:
+  FetchJob(Call& call, const FetchRequest& request)
+      : call_(call), request_(request), response_(rejection(request, {Code::none})) {}
+
+  Task<FetchResponse> run() {
+    constexpr std::int32_t kWaitMsMax = 60'000;
+    broker::QueryService& queries = call_.broker().queries();
+    const std::int64_t end_us =
+        call_.context.clock.mono_us() + std::min(request_.max_wait_ms, kWaitMsMax) * kMsUs;
+    std::ignore = co_await turns_.next();  // read_all() reports the failure
+    resolve_partitions();
+    co_await read_all();
+    while (!is_complete(end_us)) {
+      // Read again after registering, so that no append is missed.
+      const Wakeup wakeup;
+      const auto wait = queries.on_partition_append(call_.tenant, entries_, wakeup);
+      const std::int64_t began_us = call_.context.clock.mono_us();
+      co_await read_all();
+      if (!is_complete(end_us)) {
+        // Each round visits every partition, so rounds towards a minimum take at most a tenth of the time.
+        const std::int64_t next_us = began_us + 20 * (call_.context.clock.mono_us() - began_us);
+        const Wakeup pause;
+        if (bytes_ > 0) co_await pause.wait(call_.context, std::min(next_us, end_us), call_.client.closed);
+        co_await wakeup.wait(call_.context, end_us, call_.client.closed);
+        co_await resume_on(queries);
+        if (topics_exist()) co_await read_all();
+      }
+      queries.cancel_wait(wait);
+    }
+    constexpr std::size_t kPartitionBytes = 320;  // at most, with the name of its topic
+    for (const auto* result : results_)
+      call_.report.response_bytes += result->records.size() + kPartitionBytes;
+    co_return std::move(response_);
+  }
+
+ private:
+  // At most, beyond the payloads.
+  static constexpr std::int64_t kBatchBytes = 61, kRecordBytes = 24;
+
+  void resolve_partitions() {
+    constexpr std::int16_t kTopicIdsFrom = 13;
+    const bool by_id = call_.version >= kTopicIdsFrom;
+    const broker::TopicReads topics(call_.state(), call_.tenant);
+    PartitionCheck check_readable(call_);
+    for (std::size_t t = 0; t < request_.topics.size(); ++t) {
+      const auto& asked = request_.topics[t];
+      const auto topic = by_id ? topics.find(asked.topic_id) : topics.find(asked.topic);
+      if (topic) topic_ids_.push_back(topic->id);
+      for (std::size_t p = 0; p < asked.partitions.size(); ++p) {
+        const auto& partition = asked.partitions[p];
+        auto& result = response_.responses[t].partitions[p];
+        const Code code = by_id && !topic
+                              ? Code::unknown_topic_id
+                              : check_readable(topic, partition.partition, partition.current_leader_epoch);
+        if (code != Code::none) {
+          fail(result, code);
+          continue;
+        }
+        entries_.push_back(
+            {topic->name, std::to_string(partition.partition),
+             static_cast<std::uint64_t>(partition.fetch_offset),
+             static_cast<std::uint64_t>(std::clamp(partition.partition_max_bytes, 1, 8 << 20))});
+        results_.push_back(&result);
+        compressions_.push_back(compression_of(*topic));
+      }
+    }
+  }
+
+  Compression compression_of(const broker::Topic& topic) const {
+    constexpr std::int16_t kZstdFrom = 10;  // KIP-110
+    const Compression compression = call_.context.compression.of(topic);
+    return compression == Compression::zstd && call_.version < kZstdFrom ? Compression::none : compression;
+  }
+
+  // Partitions are read by name, so a wait must end if a topic has been created again.
+  bool topics_exist() {
+    const broker::TopicReads topics(call_.state(), call_.tenant);
+    if (std::ranges::all_of(topic_ids_, [&](const Uuid& id) { return topics.find(id).has_value(); }))
+      return true;
+    call_.report.error = Code::unknown_topic_id;
+    return false;
+  }
+
+  bool is_complete(std::int64_t end_us) const {
+    // A fetch waits with its records only while three quarters of the response budget are free.
+    const ResponseBudget& budget = *call_.context.responses;
+    const bool needs_memory = bytes_ > 0 && 16 * budget.allowance() < 3 * budget.bytes_max();
+    return full_ || needs_memory || bytes_ >= request_.min_bytes || call_.report.error != Code::none ||
+           call_.context.clock.mono_us() >= end_us || call_.client.closed.stop_requested() ||
+           call_.broker().draining();
+  }
+
+  Task<void> read_all() {
+    ResponseBudget& budget = *call_.context.responses;
+    const std::uint64_t allowed = std::min(
+        budget.allowance(), call_.policy() != nullptr ? call_.policy()->decompressed_bytes_max : UINT64_MAX);
+    bytes_max_ = std::min<std::int64_t>(request_.max_bytes, static_cast<std::int64_t>(allowed));
+    // Few bytes can take long to read, if they are parts of large appends.
+    const std::int64_t enough_us = call_.context.clock.mono_us() + 250 * kMsUs;
+    for (std::size_t i = 0; i < entries_.size(); ++i) {
+      const Reply<void> turn = co_await turns_.next();
+      if (bytes_ > 0 && call_.context.clock.mono_us() >= enough_us) bytes_max_ = 0;
+      Code code = turn ? Code::none : turn.error().code;
+      if (turn) code = co_await read_one(entries_[i], compressions_[i], *results_[i]);
+      if (code != Code::none) fail(*results_[i], code);
+    }
+    if (bytes_ > 0) charge_ = budget.charge(static_cast<std::uint64_t>(bytes_));
+  }
+
+  Task<Code> read_one(broker::FetchEntry& entry, Compression compression,
+                      fetch_response::PartitionData& result) {
+    const std::int64_t room = std::min(
+        static_cast<std::int64_t>(entry.bytes_max) - std::ssize(result.records), bytes_max_ - bytes_);
+    broker::FetchEntry part = entry;
+    part.bytes_max = static_cast<std::uint64_t>(std::max<std::int64_t>(room, 1));
+    part.whole_appends = compression != Compression::none;
+    part.bounds_only = room <= 0 && bytes_ > 0;
+    auto read = co_await read_partition(call_, part);
+    // This node may have been deposed unawares, and must not make the consumer reset its position.
+    if (read && entry.offset > read->high_watermark && !caught_up_) {
+      const Reply<void> current = co_await call_.catch_up();
+      co_await resume_on(call_.broker().queries());
+      caught_up_ = current.has_value();
+      read = co_await read_partition(call_, part);
+    }
+    if (!read) co_return read.error().code;
+    if (!read->error.empty())
+      co_return caught_up_.value_or(true) ? Code::offset_out_of_range : Code::not_leader_or_follower;
+    result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read->high_watermark);
+    result.log_start_offset = static_cast<std::int64_t>(read->first_readable.value_or(read->log_start));
+    result.aborted_transactions.emplace();
+    append_records(read->messages.messages, room, compression, entry, result.records);
+    full_ = full_ || (bytes_ > 0 && entry.offset < read->high_watermark);
+    co_return Code::none;
+  }
+
+  // The first record of a partition may exceed its limit, and the first of the response any limit (KIP-74).
+  // Limits apply before compression, so then the whole first append may, as the producer's batch would in
+  // Kafka.
+  void append_records(std::span<const broker::Message> messages, std::int64_t room, Compression compression,
+                      broker::FetchEntry& entry, Bytes& out) {
+    std::int64_t bytes = kBatchBytes;
+    std::size_t count = 0;
+    for (; count < messages.size(); ++count) {
+      const std::int64_t with_next = bytes + std::ssize(messages[count].payload) + kRecordBytes;
+      const bool leads =
+          count == 0 || (compression != Compression::none && messages[count].ts_us == messages[0].ts_us);
+      const bool fits = bytes_ == 0 && count == 0
+                            ? call_.context.responses->admits(static_cast<std::uint64_t>(with_next))
+                            : with_next <= (leads ? bytes_max_ - bytes_ : room);
+      if (!fits) break;
+      bytes = with_next;
+    }
+    if (count == 0) {
+      if (!messages.empty() && bytes_ > 0) bytes_max_ = 0;  // spares the other partitions a read in vain
+      return;
+    }
+    bytes_ -= std::ssize(out);
+    out.reserve(out.size() + static_cast<std::size_t>(bytes));
+    BatchWriter batch(out, static_cast<std::int32_t>(call_.term));
+    for (const broker::Message& message : messages.first(count))
+      batch.add(static_cast<std::int64_t>(message.offset), message.ts_us / kMsUs,
+                MessageContent::of(message.payload));
+    bytes_ += std::ssize(out);
+    batch.finish(compression);
+    entry.offset = messages[count - 1].offset + 1;
+    call_.report.records += count;
+  }
+
+  void fail(fetch_response::PartitionData& result, Code code) {
+    call_.report.error = code;
+    if (result.records.empty())
+      result = {.partition_index = result.partition_index, .error_code = code, .high_watermark = -1};
+  }
+
+  Call& call_;
+  const FetchRequest& request_;
+  ReadTurns turns_{call_};
+  FetchResponse response_;
+  std::vector<broker::FetchEntry> entries_;              // with the next offset to read
+  std::vector<fetch_response::PartitionData*> results_;  // of each entry
+  std::vector<Compression> compressions_;                // the same
+  std::vector<Uuid> topic_ids_;
+  std::int64_t bytes_ = 0, bytes_max_ = 0;
+  ResponseBudget::Charge charge_;
+  bool full_ = false;              // a limit has kept records out
+  std::optional<bool> caught_up_;  // whether the read barrier has passed, if one was needed
+};
+
+Task<Reply<FetchResponse>> fetch(Call& call, const FetchRequest& request) {
+  if (request.session_epoch > 0) co_return FetchResponse{.error_code = Code::fetch_session_id_not_found};
+  if (const auto allowed = call.check_policy({.waits = request.max_wait_ms > 0 && request.min_bytes > 0});
+      !allowed)
+    co_return allowed.error();
+  FetchJob job(call, request);
+  co_return co_await job.run();
+}
+
+// The timestamps of ListOffsets that are not times. Lower ones ask about tiered storage.
+constexpr std::int64_t kLatestOffset = -1, kEarliestOffset = -2, kNewestRecord = -3,
+                       kEarliestLocalOffset = -4;
+
+struct FoundOffset {
+  std::int64_t offset = -1, time_ms = -1;
+};
+
+// Times are log times, which never fall within a partition. Blocks on the disk.
+Task<Reply<FoundOffset>> find_offset(const Call& call, std::string topic, std::int32_t partition,
+                                     std::int64_t timestamp) {
+  broker::FetchEntry entry{
+      .queue = topic, .partition = std::to_string(partition), .bytes_max = 1, .bounds_only = true};
+  auto read = co_await read_partition(call, entry);
+  if (!read) co_return read.error();
+  if (timestamp == kLatestOffset) co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};
+  if ((timestamp == kEarliestOffset && !read->first_readable) || timestamp == kEarliestLocalOffset)
+    co_return FoundOffset{static_cast<std::int64_t>(read->log_start)};
+  if (timestamp < kEarliestLocalOffset ||
+      read->first_readable.value_or(read->log_start) == read->high_watermark)
+    co_return FoundOffset();
+  if (timestamp == kNewestRecord) {
+    entry.offset = read->high_watermark - 1;
+    entry.bounds_only = false;
+    read = co_await read_partition(call, entry);
+    if (!read) co_return read.error();
+    if (read->messages.messages.empty()) co_return FoundOffset();
+    co_return FoundOffset{static_cast<std::int64_t>(entry.offset),
+                          read->messages.messages.front().ts_us / kMsUs};
+  }
+  const broker::OffsetEntry since{entry.queue, entry.partition,
+                                  std::min(timestamp, kMessageTimestampMsMax) * kMsUs};
+  auto found = call.broker().queries().offsets(call.tenant, {&since, 1});
+  if (!found) co_return call.failure(found.error());
+  if (found->front().in_lake) {
+    const auto older =
+        co_await call.broker().queries().history()->offsets(call.tenant, std::span(&since, 1), *found);
+    co_await resume_on(call.broker().queries());
+    if (!older) co_return lake_failure(call, older.error());
+  }
+  if (timestamp == kEarliestOffset)
+    co_return FoundOffset{static_cast<std::int64_t>(found->front().log_start)};
+  if (!found->front().offset) co_return FoundOffset();
+  co_return FoundOffset{static_cast<std::int64_t>(*found->front().offset), found->front().ts_us / kMsUs};
+}
+
+Task<Reply<ListOffsetsResponse>> list_offsets(Call& call, const ListOffsetsRequest& request) {
+  const Reply<void> current = co_await call.catch_up();
+  if (!current) co_return current.error();
+  ReadTurns turns(call);
+  PartitionCheck check_readable(call);
+  ListOffsetsResponse response;
+  for (const auto& [name, partitions] : request.topics) {
+    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+    response.topics.push_back({name});
+    for (const auto& asked : partitions) {
+      const Reply<void> turn = co_await turns.next();
+      if (!turn) co_return turn.error();
+      Reply<FoundOffset> found =
+          Failure{check_readable(topic, asked.partition_index, asked.current_leader_epoch)};
+      if (found.error().code == Code::none) {
+        found = co_await find_offset(call, name, asked.partition_index, asked.timestamp);
+      } else if (found.error().code == Code::invalid_topic_exception && asked.timestamp < 0) {
+        found = FoundOffset{0};  // consumers retry this request forever, but report the error of their Fetch
+      }
+      auto& results = response.topics.back().partitions;
+      if (found) {
+        results.push_back({asked.partition_index, Code::none, found->time_ms, found->offset,
+                           static_cast<std::int32_t>(call.term)});
+      } else {
+        results.push_back({asked.partition_index, call.report.error = found.error().code});
+      }
+    }
+  }
+  co_return response;
+}
+
+// Consumers ask this to detect a truncated log. They only ever see committed records, so the end of the
+// partition is a correct end of every epoch.
+Task<Reply<OffsetForLeaderEpochResponse>> offset_for_leader_epoch(
+    Call& call, const OffsetForLeaderEpochRequest& request) {
+  const Reply<void> current = co_await call.catch_up();
+  if (!current) co_return current.error();
+  ReadTurns turns(call);
+  PartitionCheck check_readable(call);
+  OffsetForLeaderEpochResponse response;
+  for (const auto& [name, partitions] : request.topics) {
+    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+    response.topics.push_back({name});
+    for (const auto& asked : partitions) {
+      const Reply<void> turn = co_await turns.next();
+      if (!turn) co_return turn.error();
+      Reply<FoundOffset> end = Failure{check_readable(topic, asked.partition, asked.current_leader_epoch)};
+      if (end.error().code == Code::none)
+        end = co_await find_offset(call, name, asked.partition, kLatestOffset);
+      auto& results = response.topics.back().partitions;
+      if (end) {
+        results.push_back({Code::none, asked.partition, asked.leader_epoch, end->offset});
+      } else {
+        results.push_back({call.report.error = end.error().code, asked.partition});
+      }
+    }
+  }
+  co_return response;
+}
+
+}  // namespace
+
+std::vector<Api> fetch_apis() {
+  return {serve<fetch>(kFetch, Target::partition_leader),
+          serve<list_offsets>(kReadAnyScope, Target::partition_leader),
+          serve<offset_for_leader_epoch>(kReadAnyScope, Target::partition_leader)};
+}
+
+}  // namespace queen::kafka

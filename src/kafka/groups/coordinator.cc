@@ -1,0 +1,104 @@
+#include "kafka/groups/coordinator.h"
+
+#include <fmt/format.h>
+
+namespace queen::kafka {
+
+Coordinator::Tenant& Coordinator::tenant(const Call& call) {
+  if (call.term > term_) {
+    drop_members();
+    term_ = call.term;
+  }
+  schedule_tick();
+  if (const auto found = tenants_.find(call.tenant); found != tenants_.end()) return found->second;
+  return tenants_.emplace(call.tenant, Tenant{{bytes_}, context_.clock.wall_us()}).first->second;
+}
+
+Coordinator::Group* Coordinator::find(const Call& call, const std::string& group) {
+  auto& groups = tenant(call).groups;
+  const auto found = groups.find(group);
+  const auto has_members = [](const auto& typed) { return typed.has_members(); };
+  return found != groups.end() && std::visit(has_members, found->second) ? &found->second : nullptr;
+}
+
+ClassicGroup* Coordinator::open_classic(const Call& call, const std::string& group) {
+  if (Group* found = find(call, group)) return std::get_if<ClassicGroup>(found);
+  Tenant& owner = tenant(call);
+  const auto empty = owner.groups.find(group);
+  if (empty != owner.groups.end() && !std::holds_alternative<ClassicGroup>(empty->second))
+    owner.groups.erase(empty);
+  const auto added = owner.groups.try_emplace(group, std::in_place_type<ClassicGroup>, owner.memory,
+                                              context_.clock, context_.settings.group_initial_delay_us);
+  return std::get_if<ClassicGroup>(&added.first->second);
+}
+
+AssignedGroup* Coordinator::open_assigned(const Call& call, const std::string& group, Sharing sharing) {
+  if (Group* found = find(call, group)) {
+    auto* assigned = std::get_if<AssignedGroup>(found);
+    return assigned != nullptr && assigned->sharing() == sharing ? assigned : nullptr;
+  }
+  // These members keep their ids when they join again. If epochs started at 1, a commit for the partitions
+  // that a member had under an earlier leader would look current.
+  const auto last_epoch = static_cast<std::int32_t>(context_.random.next() % (AssignedGroup::kEpochMax / 2));
+  Tenant& owner = tenant(call);
+  owner.groups.erase(group);
+  const auto added = owner.groups.try_emplace(group, std::in_place_type<AssignedGroup>, owner.memory,
+                                              context_.clock, sharing, last_epoch);
+  return std::get_if<AssignedGroup>(&added.first->second);
+}
+
+// Share sessions stay, because any node can pop and acknowledge.
+void Coordinator::drop_members() {
+  for (auto& [name, owner] : tenants_) owner.groups.clear();
+}
+
+void Coordinator::schedule_tick() {
+  constexpr std::int64_t kTickUs = 200 * kMsUs;
+  if (!std::exchange(tick_scheduled_, true)) context_.executor.post_after(kTickUs, [this] { tick(); });
+}
+
+void Coordinator::tick() {
+  if (context_.leading_term() != term_) drop_members();
+  const std::int64_t now_us = context_.clock.mono_us();
+  for (auto& [name, owner] : tenants_) {
+    for (auto& [id, group] : owner.groups) std::visit([](auto& typed) { typed.expire(); }, group);
+    std::erase_if(owner.groups, [](const auto& one) {
+      return std::visit([](const auto& typed) { return typed.unused(); }, one.second);
+    });
+    std::erase_if(owner.sessions, [&](const auto& one) { return one.second.expired(now_us); });
+  }
+  std::erase_if(tenants_,
+                [](const auto& one) { return one.second.groups.empty() && one.second.sessions.empty(); });
+  tick_scheduled_ = false;
+  if (!tenants_.empty()) schedule_tick();
+}
+
+std::shared_ptr<Coordinator> make_coordinator(Context& context) {
+  return std::make_shared<Coordinator>(context);
+}
+
+Reply<void> check_group_id(std::string_view group) {
+  constexpr std::size_t kBytesMax = 255;
+  if (!group.empty() && group.size() <= kBytesMax && group.find('\0') == group.npos &&
+      group != machine::kQueueMode)
+    return {};
+  return Failure{Code::invalid_group_id,
+                 fmt::format("group.id must have 1 to {} bytes and no NUL, and must not be {}", kBytesMax,
+                             machine::kQueueMode)};
+}
+
+Task<broker::OffsetReads::Groups> stored_groups(const Call& call) {
+  co_await resume_on(call.broker().admin());
+  auto groups = broker::OffsetReads(call.state(), call.tenant).groups();
+  co_await resume_on(call.context.executor);
+  co_return groups;
+}
+
+std::vector<Api> group_apis() {
+  std::vector<Api> all;
+  for (const auto& part : {membership_apis(), offset_apis(), group_admin_apis()})
+    all.insert(all.end(), part.begin(), part.end());
+  return all;
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,74 @@
+// Keeps the members of groups, and the sessions of share consumers. None of it is replicated: a new leader
+// starts without members, and clients join again. Committed offsets and leases are in the store.
+#pragma once
+
+#include <variant>
+
+#include "broker/query/state/offset_reads.h"
+#include "kafka/call.h"
+#include "kafka/groups/assigned_group.h"
+#include "kafka/groups/classic_group.h"
+#include "kafka/share/share_session.h"
+
+namespace queen::kafka {
+
+// Use it only on Context::executor. What it returns is valid until the caller next waits.
+class Coordinator {
+ public:
+  using Group = std::variant<ClassicGroup, AssignedGroup>;
+  struct Tenant {
+    MemberMemory memory;
+    // Numbers the deliveries to share consumers. It starts at the time in microseconds, so that an
+    // acknowledgement for another node or an earlier process does not match a delivery of this one.
+    std::int64_t next_delivery;
+    std::map<std::string, Group> groups{};
+    std::map<std::pair<std::string, std::string>, ShareSession> sessions{};  // by group and member
+  };
+
+  explicit Coordinator(Context& context) : context_(context) {}
+
+  Tenant& tenant(const Call& call);
+  // Both return null unless the group has members, and the second unless it is of that type.
+  Group* find(const Call& call, const std::string& group);
+  template <class Type>
+  Type* find(const Call& call, const std::string& group) {
+    return std::get_if<Type>(find(call, group));
+  }
+
+  // Return the group that a member wants to join, or null if it has members of another protocol.
+  ClassicGroup* open_classic(const Call& call, const std::string& group);
+  AssignedGroup* open_assigned(const Call& call, const std::string& group, Sharing sharing);
+
+ private:
+  void drop_members();
+  void schedule_tick();
+  void tick();
+
+  Context& context_;
+  std::uint64_t term_ = 0;  // in which the members have joined
+  std::size_t bytes_ = 0;
+  std::map<std::string, Tenant> tenants_;
+  bool tick_scheduled_ = false;
+};
+
+std::shared_ptr<Coordinator> make_coordinator(Context& context);
+
+// Errors: invalid_group_id.
+Reply<void> check_group_id(std::string_view group);
+// Checks the range of an offset to commit, and the size of its metadata.
+Code check_offset(std::int64_t offset, std::string_view metadata);
+// Checks that the sender may commit for the group (KIP-447). Call it on Context::executor, and submit the
+// command before waiting for anything, with Command::leader_term set, so that no rebalance comes between.
+Code check_transactional_commit(Call& call, const TxnOffsetCommitRequest& request);
+
+// Returns how operators see the sender. It borrows from the call.
+broker::ConsumerView consumer_of(const Call& call);
+// Reads the tenant's stored groups on an admin thread, and continues on Context::executor.
+Task<broker::OffsetReads::Groups> stored_groups(const Call& call);
+
+// The parts of group_apis().
+std::vector<Api> membership_apis();
+std::vector<Api> offset_apis();
+std::vector<Api> group_admin_apis();
+
+}  // namespace queen::kafka

@@ -1,0 +1,159 @@
+// Listing, describing and deleting groups. A group exists while it has members or is registered on a topic.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "base/text.h"
+#include "kafka/groups/coordinator.h"
+
+namespace queen::kafka {
+namespace group_admin {
+namespace {
+
+using Listed = list_groups_response::ListedGroup;
+using Stored = broker::OffsetReads::Groups;
+
+std::set<std::string> distinct(const std::vector<std::string>& names) {
+  return {names.begin(), names.end()};
+}
+
+// The type is empty if the group does not exist. Nothing records which protocol has committed an offset, so
+// a consumer group without members counts as classic.
+Listed summarize(const Call& call, const Stored& stored, const std::string& id) {
+  Coordinator& coordinator = *call.context.coordinator;
+  if (const auto* classic = coordinator.find<ClassicGroup>(call, id))
+    return {id, classic->protocol_type(), std::string(classic->state()), "classic"};
+  if (const auto* assigned = coordinator.find<AssignedGroup>(call, id)) {
+    const std::string type = assigned->sharing() == Sharing::shared ? "share" : "consumer";
+    return {id, type, std::string(assigned->state()), type};
+  }
+  const auto found = stored.find(id);
+  if (found == stored.end()) return {};
+  if (found->second.kind == store::GroupKind::share) return {id, "share", "Empty", "share"};
+  return {id, "consumer", "Empty", "classic"};
+}
+
+// An empty filter accepts everything.
+auto filter_of(const std::vector<std::string>& values) {
+  std::set<std::string> accepted;
+  for (const std::string& value : values) accepted.insert(lower_ascii(value));
+  return [accepted](const std::string& value) {
+    return accepted.empty() || accepted.contains(lower_ascii(value));
+  };
+}
+
+// Clients ask every node, and join the lists.
+Task<Reply<ListGroupsResponse>> list(Call& call, const ListGroupsRequest& request) {
+  const auto current = co_await call.catch_up();
+  if (!current) co_return Failure{Code::coordinator_load_in_progress};
+  ListGroupsResponse out;
+  if (!call.context.leading_term()) co_return out;
+  const Stored stored = co_await stored_groups(call);
+  std::set<std::string> ids;
+  for (const auto& [id, group] : stored) ids.insert(id);
+  for (const auto& [id, group] : call.context.coordinator->tenant(call).groups) ids.insert(id);
+  const auto has_state = filter_of(request.states_filter), has_type = filter_of(request.types_filter);
+  for (const std::string& id : ids) {
+    Listed group = summarize(call, stored, id);
+    if (!group.group_type.empty() && has_state(group.group_state) && has_type(group.group_type))
+      out.groups.push_back(std::move(group));
+  }
+  co_return out;
+}
+
+// Describes the groups that are of `type`, whose members a `Group` holds.
+template <class Group>
+auto describe(const Call& call, const Stored& stored, const std::vector<std::string>& ids,
+              std::string_view type) {
+  std::vector<decltype(std::declval<Group>().describe())> out;
+  for (const std::string& id : distinct(ids)) {
+    if (summarize(call, stored, id).group_type != type)
+      out.push_back({.error_code = Code::group_id_not_found,
+                     .error_message = fmt::format("there is no {} group {}", type, id),
+                     .group_state = "Dead"});
+    else if (const auto* group = call.context.coordinator->find<Group>(call, id))
+      out.push_back(group->describe());
+    else
+      out.push_back({.group_state = "Empty"});
+    out.back().group_id = id;
+  }
+  return out;
+}
+
+Task<Reply<DescribeGroupsResponse>> describe_classic(Call& call, const DescribeGroupsRequest& request) {
+  const Stored stored = co_await stored_groups(call);
+  DescribeGroupsResponse out{.groups = describe<ClassicGroup>(call, stored, request.groups, "classic")};
+  for (auto& group : out.groups) {
+    if (group.group_state == "Empty") group.protocol_type = "consumer";
+    if (call.version < 6) group.error_code = Code::none;  // KIP-1043
+  }
+  co_return out;
+}
+
+Task<Reply<ConsumerGroupDescribeResponse>> describe_consumer(Call& call,
+                                                             const ConsumerGroupDescribeRequest& request) {
+  co_return ConsumerGroupDescribeResponse{
+      .groups = describe<AssignedGroup>(call, {}, request.group_ids, "consumer")};
+}
+
+share_group_describe_response::Member share_member(const consumer_group_describe_response::Member& member) {
+  share_group_describe_response::Member out{member.member_id,    member.rack_id,
+                                            member.member_epoch, member.client_id,
+                                            member.client_host,  member.subscribed_topic_names};
+  for (const auto& [id, name, partitions] : member.assignment.topic_partitions)
+    out.assignment.topic_partitions.push_back({id, name, partitions});
+  return out;
+}
+
+Task<Reply<ShareGroupDescribeResponse>> describe_share(Call& call, const ShareGroupDescribeRequest& request) {
+  const Stored stored = co_await stored_groups(call);
+  ShareGroupDescribeResponse out;
+  for (const auto& group : describe<AssignedGroup>(call, stored, request.group_ids, "share")) {
+    out.groups.push_back({group.error_code, group.error_message, group.group_id, group.group_state,
+                          group.group_epoch, group.assignment_epoch, group.assignor_name});
+    for (const auto& member : group.members) out.groups.back().members.push_back(share_member(member));
+  }
+  co_return out;
+}
+
+// Groups of the same name that HTTP consumers have registered on other queues stay.
+Task<Code> delete_one(Call& call, const Stored& stored, const std::string& id) {
+  const auto has_members = [&] { return call.context.coordinator->find(call, id) != nullptr; };
+  const auto found = stored.find(id);
+  if (found == stored.end()) co_return has_members() ? Code::non_empty_group : Code::group_id_not_found;
+  for (const std::string& topic : found->second.topics) {
+    if (has_members()) co_return Code::non_empty_group;
+    auto deletion = call.broker().writes().delete_group(call.tenant, {id, topic});
+    const auto deleted = co_await return_to(call.context.executor, std::move(deletion));
+    if (!deleted) co_return call.failure(deleted.error()).code;
+  }
+  co_return Code::none;
+}
+
+Task<Reply<DeleteGroupsResponse>> delete_groups(Call& call, const DeleteGroupsRequest& request) {
+  const auto ids = distinct(request.groups_names);
+  call.report.resources = fmt::format("{}", fmt::join(ids, ","));
+  // A deposed leader does not know the members.
+  const auto current = co_await call.catch_up();
+  if (!current || call.context.leading_term() != call.term) co_return Failure{Code::not_coordinator};
+  const Stored stored = co_await stored_groups(call);
+  DeleteGroupsResponse out;
+  for (const std::string& id : ids) {
+    const Code code = co_await return_to(call.context.executor, delete_one(call, stored, id));
+    if (code != Code::none) call.report.error = code;
+    out.results.push_back({id, code});
+  }
+  co_return out;
+}
+
+}  // namespace
+}  // namespace group_admin
+
+std::vector<Api> group_admin_apis() {
+  return {serve<group_admin::list>(kRead, Target::any_node),
+          serve<group_admin::describe_classic>(kRead, Target::group_coordinator),
+          serve<group_admin::describe_consumer>(kRead, Target::group_coordinator),
+          serve<group_admin::describe_share>(kRead, Target::group_coordinator),
+          serve<group_admin::delete_groups>(kAdminister, Target::group_coordinator)};
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,119 @@
+#include "kafka/groups/group_config.h"
+
+#include <fmt/format.h>
+#include <re2/re2.h>
+
+#include <charconv>
+
+#include "base/text.h"
+#include "kafka/groups/coordinator.h"
+
+namespace queen::kafka {
+namespace {
+
+constexpr GroupConfig kShareStart{"share.auto.offset.reset", "latest"};
+constexpr GroupConfig kShareIsolation{"share.isolation.level", "read_committed"};
+constexpr std::array kGroupConfigs{kConsumerHeartbeatMs, kConsumerSessionMs, kShareStart,
+                                   kShareHeartbeatMs,    kShareIsolation,    kShareLockMs,
+                                   kShareSessionMs};
+
+std::optional<std::int32_t> whole_number(std::string_view text) {
+  std::int32_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
+}
+
+// Parses `by_duration:` and an ISO 8601 duration in days, hours, minutes and seconds (KIP-1106).
+std::optional<std::int64_t> look_back_us(std::string_view text) {
+  static const RE2 kPattern(
+      R"(by_duration:P(?:(\d{1,5})D)?(?:T(?:(\d{1,7})H)?(?:(\d{1,9})M)?(?:(\d{1,9})S)?)?)");
+  std::optional<std::int64_t> days, hours, minutes, seconds;
+  if (!RE2::FullMatch(text, kPattern, &days, &hours, &minutes, &seconds) ||
+      !(days || hours || minutes || seconds))
+    return std::nullopt;
+  return (days.value_or(0) * 24 + hours.value_or(0)) * kHourUs + minutes.value_or(0) * kMinuteUs +
+         seconds.value_or(0) * kSecondUs;
+}
+
+// Returns what the value would have to be, or nullopt if it is valid.
+std::optional<std::string> expected_instead(const GroupConfig& config, std::string_view value) {
+  if (value == config.default_value) return std::nullopt;
+  if (config.name == kShareStart.name) {
+    if (value == "earliest" || look_back_us(value)) return std::nullopt;
+    return "latest, earliest, or a duration such as by_duration:PT1H";
+  }
+  if (config.max_ms == 0) return std::string(config.default_value);
+  if (const auto ms = whole_number(value); ms && *ms >= config.min_ms && *ms <= config.max_ms)
+    return std::nullopt;
+  return fmt::format("{} to {}", config.min_ms, config.max_ms);
+}
+
+std::string group_config_key(std::string_view group, const GroupConfig& config) {
+  return fmt::format("{}:{}", group, config.name);
+}
+
+// A valid value needs no escapes in JSON. Anything else was written through the KV API, and is ignored.
+GroupConfigEntry read_group_config(const Call& call, std::string_view group, const GroupConfig& config) {
+  const auto json = broker::OffsetReads(call.state(), call.tenant).config(group_config_key(group, config));
+  const std::string value = json && json->starts_with('"') ? json->substr(1, json->size() - 2) : "";
+  const bool is_default = value.empty() || expected_instead(config, value);
+  return {std::string(config.name), is_default ? std::string(config.default_value) : value, is_default};
+}
+
+Reply<machine::KvCommand> group_config_writes(std::string_view group, const GroupConfigChange& change) {
+  if (const auto valid = check_group_id(group); !valid) return valid.error();
+  for (const auto& [name, value] : change.values) {
+    const auto config = std::ranges::find(kGroupConfigs, name, &GroupConfig::name);
+    if (config == kGroupConfigs.end())
+      return Failure{
+          Code::invalid_config,
+          fmt::format(
+              "the group config {} is not supported; retries and dead letters are options of the queue",
+              name)};
+    if (const auto expected = value ? expected_instead(*config, *value) : std::nullopt)
+      return Failure{Code::invalid_config, fmt::format("{} must be {}, not {}", name, *expected, *value)};
+  }
+  machine::KvCommand out;
+  for (const GroupConfig& config : kGroupConfigs) {
+    const auto given = change.values.find(std::string(config.name));
+    if (given == change.values.end() && !change.replace) continue;
+    machine::KvOp& op = out.ops.emplace_back();
+    op.ns = broker::kGroupConfigNamespace;
+    op.key = group_config_key(group, config);
+    if (given != change.values.end() && given->second) op.value = json_string(*given->second);
+    op.kind = op.value.empty() ? machine::KvKind::del : machine::KvKind::put;
+  }
+  return out;
+}
+
+}  // namespace
+
+std::int32_t group_config_ms(const Call& call, std::string_view group, const GroupConfig& config) {
+  return whole_number(read_group_config(call, group, config).value).value();
+}
+
+machine::Subscription share_start(const Call& call, std::string_view group) {
+  using Mode = machine::Subscription::Mode;
+  const std::string value = read_group_config(call, group, kShareStart).value;
+  if (const auto us = look_back_us(value))
+    return {Mode::timestamp, std::max<std::int64_t>(call.context.clock.wall_us() - *us, 0)};
+  return {value == "earliest" ? Mode::all : Mode::fresh};
+}
+
+std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::string_view group) {
+  std::vector<GroupConfigEntry> out;
+  for (const GroupConfig& config : kGroupConfigs) out.push_back(read_group_config(call, group, config));
+  return out;
+}
+
+Task<Reply<void>> alter_group_config(Call& call, std::string group, GroupConfigChange change) {
+  auto writes = group_config_writes(group, change);
+  if (!writes) co_return writes.error();
+  if (change.validate_only || writes->ops.empty()) co_return {};
+  if (const auto allowed = call.check_policy({.needs_storage = writes->grows()}); !allowed) co_return allowed;
+  const auto written = co_await call.submit(*std::move(writes));
+  if (!written) co_return written.error();
+  co_return {};
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,232 @@
+// The APIs with which a client finds its coordinator, joins a group, stays in it and leaves it.
+#include <fmt/format.h>
+#include <re2/re2.h>
+
+#include "base/text.h"
+#include "broker/consume/consumers.h"
+#include "broker/query/state/topic_reads.h"
+#include "kafka/groups/coordinator.h"
+#include "kafka/groups/group_config.h"
+
+namespace queen::kafka {
+namespace membership {
+namespace {
+
+Task<Reply<FindCoordinatorResponse>> find_coordinator(Call& call, const FindCoordinatorRequest& request) {
+  if (request.key_type != 0 && request.key_type != 1)
+    co_return Failure{Code::invalid_request, "KeyType must be 0 (group) or 1 (transaction)"};
+  const auto current = co_await call.catch_up_or_close();
+  if (!current) co_return current.error();
+  const auto leader = co_await call.leader();
+  const NodeAddress node = leader.value_or(NodeAddress{-1, "", -1});
+  const Code code = leader ? Code::none : Code::coordinator_not_available;
+  FindCoordinatorResponse out{.error_code = code, .node_id = node.id, .host = node.host, .port = node.port};
+  for (const std::string& key : request.coordinator_keys)
+    out.coordinators.push_back({key, node.id, node.host, node.port, code});
+  co_return out;
+}
+
+MemberClient client_of(const Call& call) {
+  return {call.client.id, "/" + call.client.address};
+}
+
+// Lists the sender among the active consumers of the queue. A share consumer is listed by its pops.
+void record_consumer(const Call& call, const std::string& group, const std::string& topic) {
+  if (!machine::is_topic_name(topic)) return;
+  call.broker().admin().consumers().heartbeat(call.tenant, topic, group, consumer_of(call));
+}
+
+// The planner has the last word. This tells a client before it has consumed anything.
+Reply<void> check_kind(const Call& call, const std::string& group, const std::string& topic,
+                       Sharing sharing) {
+  const auto kind = broker::OffsetReads(call.state(), call.tenant).kind(group, topic);
+  const bool commits = kind == store::GroupKind::kafka;
+  if (!kind || commits == (sharing == Sharing::exclusive)) return {};
+  const std::string reason =
+      fmt::format("group {} {} {}; use another group.id, or delete the group", group,
+                  commits ? "has committed offsets for" : "leases the messages of", topic);
+  call.warn(reason);
+  return Failure{Code::inconsistent_group_protocol, reason};
+}
+
+Task<Reply<JoinGroupResponse>> join_group(Call& call, const JoinGroupRequest& request) {
+  if (const auto valid = check_group_id(request.group_id); !valid) co_return valid.error();
+  ClassicGroup::Join join{request, call.version, consumer_of(call).name + "-" + call.context.new_id().str(),
+                          client_of(call)};
+  for (const std::string& topic : join.topics)
+    if (const auto usable = check_kind(call, request.group_id, topic, Sharing::exclusive); !usable)
+      co_return usable.error();
+  ClassicGroup* group = call.context.coordinator->open_classic(call, request.group_id);
+  if (group == nullptr) co_return Failure{Code::inconsistent_group_protocol};
+  auto response = co_await callback_result<JoinGroupResponse>(call.context.executor, [&](auto done) {
+    group->join(std::move(join), {std::move(done), call.client.closed});
+  });
+  if (response.member_id.empty()) response.member_id = request.member_id;
+  co_return response;
+}
+
+Task<Reply<SyncGroupResponse>> sync_group(Call& call, const SyncGroupRequest& request) {
+  auto* group = call.context.coordinator->find<ClassicGroup>(call, request.group_id);
+  if (group == nullptr) co_return Failure{Code::unknown_member_id};
+  co_return co_await callback_result<SyncGroupResponse>(
+      call.context.executor, [&](auto done) { group->sync(request, {std::move(done), call.client.closed}); });
+}
+
+Task<Reply<HeartbeatResponse>> heartbeat(Call& call, const HeartbeatRequest& request) {
+  auto* group = call.context.coordinator->find<ClassicGroup>(call, request.group_id);
+  if (group == nullptr) co_return Failure{Code::unknown_member_id};
+  const Code code = group->heartbeat({request.member_id, request.group_instance_id, request.generation_id});
+  if (code != Code::none) co_return Failure{code};
+  const auto topics = group->topics_of(request.member_id);
+  for (const std::string& topic : topics.first(std::min(topics.size(), broker::Consumers::kPerTenantMax)))
+    record_consumer(call, request.group_id, topic);
+  co_return HeartbeatResponse{};
+}
+
+Task<Reply<LeaveGroupResponse>> leave_group(Call& call, const LeaveGroupRequest& request) {
+  if (request.members.size() > kGroupMembersMax) co_return Failure{Code::invalid_request};
+  Coordinator::Group* group = call.context.coordinator->find(call, request.group_id);
+  const auto leave = [&](const std::string& member_id, const std::optional<std::string>& instance_id) {
+    if (group == nullptr) return Code::unknown_member_id;
+    return std::visit([&](auto& typed) { return typed.leave(member_id, instance_id); }, *group);
+  };
+  LeaveGroupResponse out;
+  if (call.version < 3) out.error_code = leave(request.member_id, std::nullopt);
+  for (const auto& member : request.members)
+    out.members.push_back(
+        {member.member_id, member.group_instance_id, leave(member.member_id, member.group_instance_id)});
+  co_return out;
+}
+
+// Leaves keyed topics out, so that creating one does not stop the consumers of a pattern.
+// It takes turns on the reader threads, because all tenants share the coordinator's.
+Task<Reply<std::vector<broker::Topic>>> matching_topics(Call& call, const std::string& regex) {
+  // RE2's memory limit applies only after it has expanded repetitions and Unicode classes.
+  constexpr int kBytesMax = 1024, kRepetitionsMax = 8, kInstructionsMax = 1200;
+  const Failure too_complex{Code::invalid_regular_expression,
+                            fmt::format("SubscribedTopicRegex may have {} bytes, {} counted repetitions and "
+                                        "{} compiled instructions, and no Unicode class; simplify it",
+                                        kBytesMax, kRepetitionsMax, kInstructionsMax)};
+  if (std::ssize(regex) > kBytesMax || std::ranges::count(regex, '{') > kRepetitionsMax ||
+      regex.find("\\p") != std::string::npos || regex.find("\\P") != std::string::npos)
+    co_return too_complex;
+  ReadTurns turns(call);
+  if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+  RE2::Options options(RE2::Quiet);
+  options.set_max_mem(256 << 10);
+  options.set_encoding(RE2::Options::EncodingLatin1);  // topic names are ASCII
+  const RE2 pattern(regex, options);
+  if (!pattern.ok())
+    co_return Failure{Code::invalid_regular_expression,
+                      "SubscribedTopicRegex: " + to_valid_utf8(pattern.error())};
+  if (pattern.ProgramSize() > kInstructionsMax) co_return too_complex;
+  std::vector<broker::Topic> all = broker::TopicReads(call.state(), call.tenant).all(), out;
+  for (broker::Topic& topic : all) {
+    if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+    if (!topic.keyed && RE2::FullMatch(topic.name, pattern)) out.push_back(std::move(topic));
+  }
+  co_return out;
+}
+
+// `topics` are those that match the subscription's regex.
+Reply<SubscribedTopics> find_topics(const Call& call, const std::string& group,
+                                    const TopicSubscription& subscription, Sharing sharing,
+                                    std::vector<broker::Topic> topics) {
+  const bool shared = sharing == Sharing::shared;
+  if (shared && subscription.names.size() > ShareSession::kTopicsMax)
+    return Failure{Code::invalid_request, fmt::format("a share consumer may subscribe to {} topics, not {}",
+                                                      ShareSession::kTopicsMax, subscription.names.size())};
+  const broker::TopicReads reads(call.state(), call.tenant);
+  for (const std::string& name : std::set(subscription.names.begin(), subscription.names.end()))
+    if (auto topic = reads.find(name)) topics.push_back(*std::move(topic));
+  SubscribedTopics out;
+  for (const broker::Topic& topic : topics) {
+    if (topic.keyed && !shared)
+      return Failure{
+          Code::invalid_request,
+          fmt::format("topic {} has queen.partitioning=key, and so no offsets; read it with a share group",
+                      topic.name)};
+    if (const auto usable = check_kind(call, group, topic.name, sharing); !usable)
+      return Failure{Code::invalid_request, usable.error().message};
+    if (!shared) record_consumer(call, group, topic.name);
+    out[topic.id] = {topic.name, shared ? 1 : topic.partitions};
+  }
+  return out;
+}
+
+Reply<ConsumerGroupHeartbeatResponse> assigned_heartbeat(const Call& call,
+                                                         const ConsumerGroupHeartbeatRequest& request,
+                                                         Sharing sharing,
+                                                         const std::vector<broker::Topic>& matches = {}) {
+  const std::string& id = request.group_id;
+  if (const auto valid = check_group_id(id); !valid)
+    return Failure{Code::invalid_request, valid.error().message};
+  AssignedGroup* group = call.context.coordinator->open_assigned(call, id, sharing);
+  if (group == nullptr)
+    return Failure{
+        Code::invalid_request,
+        fmt::format("group {} has members of another protocol; stop them first, or use another group.id",
+                    id)};
+  const bool shared = sharing == Sharing::shared;
+  const auto find = [&](const TopicSubscription& subscription) {
+    return find_topics(call, id, subscription, sharing, matches);
+  };
+  return group->heartbeat(
+      {request, find, group_config_ms(call, id, shared ? kShareSessionMs : kConsumerSessionMs),
+       group_config_ms(call, id, shared ? kShareHeartbeatMs : kConsumerHeartbeatMs), client_of(call)});
+}
+
+Task<Reply<ConsumerGroupHeartbeatResponse>> consumer_heartbeat(Call& call,
+                                                               ConsumerGroupHeartbeatRequest& request) {
+  if (call.version == 0 && request.member_id.empty()) request.member_id = call.context.new_id().str();
+  const auto* group = call.context.coordinator->find<AssignedGroup>(call, request.group_id);
+  const std::string regex = request.subscribed_topic_regex.value_or(
+      group != nullptr && request.member_epoch > 0 ? group->regex_of(request.member_id) : "");
+  if (regex.empty() || request.member_epoch < 0)
+    co_return assigned_heartbeat(call, request, Sharing::exclusive);
+  const auto matches = co_await matching_topics(call, regex);
+  co_await resume_on(call.context.executor);
+  if (!matches) co_return matches.error();
+  if (call.context.leading_term() != call.term) co_return Failure{Code::not_coordinator};
+  co_return assigned_heartbeat(call, request, Sharing::exclusive, *matches);
+}
+
+Task<Reply<ShareGroupHeartbeatResponse>> share_heartbeat(Call& call,
+                                                         const ShareGroupHeartbeatRequest& request) {
+  const ConsumerGroupHeartbeatRequest general{.group_id = request.group_id,
+                                              .member_id = request.member_id,
+                                              .member_epoch = request.member_epoch,
+                                              .rack_id = request.rack_id,
+                                              .subscribed_topic_names = request.subscribed_topic_names};
+  const auto result = assigned_heartbeat(call, general, Sharing::shared);
+  if (!result) co_return result.error();
+  ShareGroupHeartbeatResponse out{.member_id = result->member_id,
+                                  .member_epoch = result->member_epoch,
+                                  .heartbeat_interval_ms = result->heartbeat_interval_ms};
+  if (!result->assignment) co_return out;
+  out.assignment.emplace();
+  for (const auto& [topic, partitions] : result->assignment->topic_partitions)
+    out.assignment->topic_partitions.push_back({topic, partitions});
+  co_return out;
+}
+
+}  // namespace
+}  // namespace membership
+
+broker::ConsumerView consumer_of(const Call& call) {
+  constexpr std::size_t kNameBytesMax = 128;
+  return {to_valid_utf8(call.client.id.substr(0, kNameBytesMax)), call.client.address,
+          call.principal ? std::string_view(call.principal->subject) : ""};
+}
+
+std::vector<Api> membership_apis() {
+  return {serve<membership::find_coordinator>(kAnyClient, Target::any_node),
+          serve<membership::join_group>(kConsume, Target::group_coordinator),
+          serve<membership::sync_group>(kConsume, Target::group_coordinator),
+          serve<membership::heartbeat>(kConsume, Target::group_coordinator),
+          serve<membership::leave_group>(kConsume, Target::group_coordinator),
+          serve<membership::consumer_heartbeat>(kConsume, Target::group_coordinator),
+          serve<membership::share_heartbeat>(kConsume, Target::group_coordinator)};
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,108 @@
+// Metadata and DescribeCluster. The tenant's Raft leader leads every partition, and every voter is a replica.
+#include <set>
+
+#include "kafka/node_directory.h"
+#include "kafka/topics/topics.h"
+
+namespace queen::kafka {
+namespace {
+
+using TopicMetadata = metadata_response::MetadataResponseTopic;
+
+TopicMetadata metadata_of(Call& call, const broker::Topic& topic, const ClusterView& cluster) {
+  constexpr std::uint64_t kPartitionBytes = 256;
+  TopicMetadata out{Code::none, topic.name, topic.id, topic.is_internal()};
+  if (!call.host.reserve(kPartitionBytes * static_cast<std::uint64_t>(topic.partitions))) {
+    out.error_code = call.out_of_memory().code;
+    return out;
+  }
+  out.partitions.reserve(static_cast<std::size_t>(topic.partitions));
+  for (std::int32_t number = 0; number < topic.partitions; ++number)
+    out.partitions.push_back({cluster.leader < 0 ? Code::leader_not_available : Code::none, number,
+                              cluster.leader, cluster.leader_epoch, cluster.replicas, cluster.in_sync,
+                              cluster.offline});
+  return out;
+}
+
+// Finds the topics that a request names, and creates missing ones for a client that may produce.
+class TopicFinder {
+ public:
+  TopicFinder(Call& call, const MetadataRequest& request) : call_(call) {
+    if (!request.allow_auto_topic_creation || !call.context.settings.auto_create_topics) may_create_ = false;
+  }
+
+  Task<Reply<broker::Topic>> find(const metadata_request::MetadataRequestTopic& asked) {
+    constexpr int kCreationsMax = 100;  // the client asks again for the others
+    const bool by_id = asked.topic_id != Uuid() && asked.name.value_or("").empty();
+    const std::string name = asked.name.value_or("");
+    const broker::TopicReads topics(call_.state(), call_.tenant);
+    if (auto topic = by_id ? topics.find(asked.topic_id) : topics.find(name)) co_return *std::move(topic);
+    if (!by_id && !machine::is_topic_name(name)) co_return Failure{Code::invalid_topic_exception};
+    if (by_id) co_return Failure{Code::unknown_topic_id};
+    if (!may_create_) {
+      const Reply<void> allowed = co_await call_.host.authorize(kProduce.growing());
+      may_create_ = allowed.has_value();
+    }
+    if (!*may_create_) co_return Failure{Code::unknown_topic_or_partition};
+    if (++creations_ > kCreationsMax) co_return Failure{Code::leader_not_available};
+    const Reply<void> created = co_await create_default_topic(call_, name);
+    if (auto topic = topics.find(name)) co_return *std::move(topic);
+    co_return created ? Failure{Code::leader_not_available} : created.error();
+  }
+
+ private:
+  Call& call_;
+  std::optional<bool> may_create_;
+  int creations_ = 0;
+};
+
+Task<Reply<MetadataResponse>> metadata(Call& call, const MetadataRequest& request) {
+  const Reply<void> current = co_await call.catch_up_or_close();
+  if (!current) co_return current.error();
+  const ClusterView cluster = co_await call.context.nodes->view(call.client.local_address);
+  MetadataResponse response{.cluster_id = cluster.id, .controller_id = cluster.leader};
+  for (const NodeAddress& node : cluster.nodes) response.brokers.push_back({node.id, node.host, node.port});
+
+  if (!request.topics || (call.version == 0 && request.topics->empty())) {
+    const Reply<void> may_list = co_await call.host.authorize(kReadAnyScope);
+    if (!may_list && may_list.error().code != Code::topic_authorization_failed) co_return may_list.error();
+    if (!may_list) co_return response;
+    co_await resume_on(call.broker().queries());
+    for (const broker::Topic& topic : broker::TopicReads(call.state(), call.tenant).all())
+      response.topics.push_back(metadata_of(call, topic, cluster));
+    co_return response;
+  }
+  TopicFinder finder(call, request);
+  std::set<Uuid> listed;
+  ReadTurns turns(call);
+  for (const auto& asked : *request.topics) {
+    const Reply<void> turn = co_await turns.next();
+    if (!turn) co_return turn.error();
+    const Reply<broker::Topic> topic = co_await finder.find(asked);
+    if (!topic) {
+      response.topics.push_back({call.report.error = topic.error().code, asked.name, asked.topic_id});
+    } else if (listed.insert(topic->id).second) {
+      response.topics.push_back(metadata_of(call, *topic, cluster));
+    }
+  }
+  co_return response;
+}
+
+Task<Reply<DescribeClusterResponse>> describe_cluster(Call& call, const DescribeClusterRequest& request) {
+  if (request.endpoint_type != DescribeClusterResponse().endpoint_type)
+    co_return Failure{Code::mismatched_endpoint_type,
+                      "Queen has no controller endpoints; use bootstrap.servers"};
+  const ClusterView cluster = co_await call.context.nodes->view(call.client.local_address);
+  DescribeClusterResponse response{.cluster_id = cluster.id, .controller_id = cluster.leader};
+  for (const NodeAddress& node : cluster.nodes) response.brokers.push_back({node.id, node.host, node.port});
+  co_return response;
+}
+
+}  // namespace
+
+std::vector<Api> metadata_apis() {
+  return {serve<metadata>(kAnyClient, Target::any_node),
+          serve<describe_cluster>(kAnyClient, Target::any_node)};
+}
+
+}  // namespace queen::kafka

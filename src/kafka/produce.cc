@@ -1,0 +1,276 @@
+// Produce. The records of a request become one command, without an allocation for each.
+#include <fmt/ranges.h>
+
+#include <list>
+
+#include "api/names.h"
+#include "base/hash.h"
+#include "base/text.h"
+#include "base/time_units.h"
+#include "broker/query/state/topic_reads.h"
+#include "kafka/call.h"
+#include "kafka/protocol/compression.h"
+
+namespace queen::kafka {
+namespace {
+
+using ProduceResult = produce_response::PartitionProduceResponse;
+
+// Appends the name of the Queen partition of a key, with at most `bytes_max` bytes.
+void append_partition_name(Bytes& out, BytesView key, std::size_t bytes_max) {
+  if (!key.empty() && key.size() <= bytes_max && key.find('\0') == BytesView::npos && is_utf8(key)) {
+    out += key;
+  } else if (4 + 2 * key.size() <= bytes_max) {
+    fmt::format_to(std::back_inserter(out), "hex:{:02x}",
+                   fmt::join(std::span(reinterpret_cast<const std::uint8_t*>(key.data()), key.size()), ""));
+  } else {
+    fmt::format_to(std::back_inserter(out), "xxh3:{:02x}", fmt::join(xxh3_128(key).canonical, ""));
+  }
+}
+
+// The records of one batch, as the items of a push.
+struct DecodedBatch {
+  machine::ProduceBatch head;
+  ProduceResult& result;
+  Bytes bytes{};  // the partition names and payloads
+  std::vector<broker::PushItem> items{};
+};
+
+class ProduceJob {
+ public:
+  // What decoding may still make of a request.
+  struct Limits {
+    std::size_t bytes, records;
+  };
+
+  ProduceJob(Call& call, const ProduceRequest& request) : call_(call), request_(request) {}
+
+  Task<Reply<ProduceResponse>> run() {
+    // A larger request would keep the connection's thread from its other clients for milliseconds.
+    constexpr Limits kInline{2 << 20, 10'000};
+    constexpr std::size_t kRecordsMax = 250'000;
+    Context& context = call_.context;
+    const Limits limits{
+        std::min(context.request_bytes_max,
+                 call_.policy() != nullptr ? call_.policy()->decompressed_bytes_max : UINT64_MAX),
+        kRecordsMax};
+    const bool large =
+        !decode(context.parsers != nullptr ? Limits{std::min(kInline.bytes, limits.bytes), kInline.records}
+                                           : limits) &&
+        context.parsers != nullptr;
+    if (large) {
+      co_await resume_on(*context.parsers);
+      decode(limits);
+    }
+    if (batches_.empty()) co_return std::move(response_);
+    const Reply<void> admitted = co_await admit();
+    if (!admitted) co_return admitted.error();
+    if (large) co_await resume_on(*context.parsers);
+    machine::Command command = encode();
+    if (large) co_await resume_on(call_.executor());
+
+    call_.host.allow_next();
+    const auto outcome = co_await call_.submit(std::move(command));
+    if (outcome) co_return respond(std::get<machine::ProduceOutcome>(outcome->body));
+    // Encryption was enabled after the records had been encoded.
+    const bool raced = outcome.error().code == ErrorCode::encryption_required && context.cipher != nullptr;
+    co_return call_.failure({raced ? ErrorCode::retry : outcome.error().code, outcome.error().error});
+  }
+
+ private:
+  // Gives each invalid batch its error. Returns false if one of them exceeds `limits`.
+  bool decode(Limits limits) {
+    left_ = limits;
+    batches_.clear();
+    call_.report.error = Code::none;
+    response_ = rejection(request_, {Code::none});
+    bool fits = true;
+    for (std::size_t t = 0; t < request_.topic_data.size(); ++t) {
+      const auto& [name, partitions] = request_.topic_data[t];
+      const auto topic = broker::TopicReads(call_.state(), call_.tenant).find(name);
+      for (std::size_t p = 0; p < partitions.size(); ++p) {
+        ProduceResult& result = response_.responses[t].partition_responses[p];
+        const bool has_all_room = left_.bytes == limits.bytes;
+        const Reply<void> decoded = topic && topic->has_partition(result.index)
+                                        ? decode_batch(*topic, partitions[p].records, result)
+                                        : Failure{Code::unknown_topic_or_partition};
+        if (!decoded) set_result(result, decoded.error(), -1);
+        if (result.error_code != Code::message_too_large ||
+            std::ssize(partitions[p].records) > topic->batch_bytes_max())
+          continue;
+        fits = false;
+        if (!has_all_room) result.error_code = Code::request_timed_out;  // it may fit the next request
+      }
+    }
+    return fits;
+  }
+
+  Reply<void> decode_batch(const broker::Topic& topic, BytesView bytes, ProduceResult& result) {
+    if (topic.is_internal())
+      return Failure{Code::invalid_topic_exception, "clients cannot write to this topic"};
+    if (call_.context.cipher == nullptr && topic.encrypted)
+      return call_.failure(
+          {ErrorCode::encryption_required,
+           fmt::format("topic {} is encrypted; set QUEEN_ENCRYPTION_KEY on this node", topic.name)});
+    if (std::ssize(bytes) > topic.batch_bytes_max())
+      return Failure{
+          Code::message_too_large,
+          fmt::format("the batch has {} bytes; send less, or raise the topic's max.message.bytes ({})",
+                      bytes.size(), topic.batch_bytes_max())};
+    const auto batch = read_batch(bytes);
+    if (!batch) return batch.error();
+    Reply<Bytes> expanded;
+    if (batch->compression != Compression::none)
+      expanded = decompress(batch->compression, batch->records, left_.bytes,
+                            [this](std::size_t more) { return reserve(more); });
+    if (!expanded) {
+      left_.bytes /= 2;  // bounds the work for a request that consists of such batches
+      return expanded.error();
+    }
+    const BytesView records = batch->compression != Compression::none ? *expanded : batch->records;
+    if (const auto taken = take(records.size(), static_cast<std::size_t>(batch->count)); !taken) return taken;
+
+    const BatchProducer& producer = batch->producer;
+    batches_.push_back({{topic.name,
+                         topic.id,
+                         topic.keyed,
+                         result.index,
+                         {producer.id, producer.epoch},
+                         producer.first_sequence,
+                         producer.transactional},
+                        result});
+    const Reply<void> read = read_items(*batch, records, batches_.back());
+    if (!read) batches_.pop_back();
+    if (read) call_.context.compression.received(topic.id, batch->compression);
+    return read;
+  }
+
+  Reply<void> take(std::size_t bytes, std::size_t records) {
+    constexpr std::size_t kRecordBytesMin = 7, kRecordOverheadBytes = 256;
+    if (records * kRecordBytesMin > bytes)
+      return Failure{Code::invalid_record, "the batch has fewer records than its count"};
+    if (bytes > left_.bytes || records > left_.records)
+      return Failure{Code::message_too_large,
+                     fmt::format("the batch has {} records in {} bytes, and the request has room for {} in "
+                                 "{}; send smaller requests",
+                                 records, bytes, left_.records, left_.bytes)};
+    left_ = {left_.bytes - bytes, left_.records - records};
+    // The budget allows for the copies of a request, but not for the overhead of tiny records.
+    return reserve(records * kRecordOverheadBytes - std::min(records * kRecordOverheadBytes, 2 * bytes));
+  }
+
+  Reply<void> reserve(std::size_t bytes) {
+    return call_.host.reserve(bytes) ? Reply<void>() : call_.out_of_memory();
+  }
+
+  Reply<void> read_items(const RecordBatch& batch, BytesView records, DecodedBatch& out) const {
+    const auto count = static_cast<std::size_t>(batch.count);
+    const std::size_t name_bytes_max = api::kNameBudgetBytes - call_.tenant.size() - out.head.topic.size();
+    out.bytes.reserve(records.size() + count * (out.head.keyed ? 48 : 8) + 16);
+    out.bytes += std::to_string(out.head.partition);
+    std::size_t at = out.bytes.size();
+    std::vector<std::pair<std::size_t, std::size_t>>
+        ends;  // of each name and payload; `bytes` may still move
+    ends.reserve(count);
+    const Reply<void> read = read_records(batch, records, [&](const MessageContent& content) {
+      if (out.head.keyed && content.key) append_partition_name(out.bytes, *content.key, name_bytes_max);
+      const std::size_t name_end = out.bytes.size();
+      content.append_to(out.bytes);
+      ends.emplace_back(name_end, out.bytes.size());
+    });
+    const BytesView bytes = out.bytes, number = bytes.substr(0, at);
+    out.items.reserve(count);
+    for (const auto& [name_end, end] : ends) {
+      out.items.push_back({out.head.topic,
+                           name_end == at ? number : bytes.substr(at, name_end - at),
+                           bytes.substr(name_end, end - name_end),
+                           name_end == end,
+                           {},
+                           {},
+                           {}});
+      at = end;
+    }
+    return read;
+  }
+
+  // Applies the tenant's plan, and makes this node's encryption key usable if a topic needs it.
+  Task<Reply<void>> admit() {
+    if (call_.policy() != nullptr) {
+      api::RequestSummary summary;
+      for (const DecodedBatch& batch : batches_) summary.add(batch.items);
+      for (int step = 0;; ++step) {
+        const Reply<void> allowed = call_.check_policy(summary);
+        if (allowed) break;
+        if (step == kThrottleStepsMax || std::exchange(call_.report.throttle_ms, 0) == 0) co_return allowed;
+        co_await sleep_for(call_.executor(), kThrottleStepMs * kMsUs);
+      }
+    }
+    const broker::EncryptionKeys keys(call_.context.cipher, call_.state());
+    const auto encrypts = [this](const DecodedBatch& batch) {
+      return call_.state().encrypts(call_.tenant, batch.head.topic);
+    };
+    if (keys.cipher() == nullptr || std::ranges::none_of(batches_, encrypts) || keys.active()) co_return {};
+    const broker::Submit submit = [this](machine::Command step) { return call_.submit(std::move(step)); };
+    const auto activated = co_await keys.activate(submit, call_.context.new_id());
+    if (!activated) co_return call_.failure(activated.error());
+    co_return {};
+  }
+
+  machine::Command encode() {
+    Context& context = call_.context;
+    const broker::PayloadEncryptor encryptor(context.cipher, call_.state(), call_.tenant);
+    const auto limits = call_.broker().writes().options();
+    const broker::EncodeOptions options{context.clock.wall_us(), context.random,         context.compressors,
+                                        limits.zstd_level,       limits.entry_bytes_max, &encryptor,
+                                        call_.producer()};
+    machine::ProduceCommand body{request_.transactional_id.value_or("")};
+    body.batches.reserve(batches_.size());
+    for (; !batches_.empty(); batches_.pop_front()) {
+      DecodedBatch& batch = batches_.front();
+      batch.head.push = broker::encode_push(batch.items, options).command;
+      body.batches.push_back(std::move(batch.head));
+      submitted_.emplace_back(&batch.result, batch.items.size());
+    }
+    machine::Command command = call_.command(std::move(body));
+    command.leader_term = call_.term;  // forwarding could reorder the requests of a connection
+    return command;
+  }
+
+  ProduceResponse respond(const machine::ProduceOutcome& outcome) {
+    for (std::size_t i = 0; i < submitted_.size(); ++i) {
+      const machine::KafkaOutcome& batch = outcome.batches.at(i);
+      set_result(*submitted_[i].first, {static_cast<Code>(batch.code), batch.error}, batch.offset);
+      if (batch.ok()) call_.report.records += submitted_[i].second;
+    }
+    return std::move(response_);
+  }
+
+  void set_result(ProduceResult& result, const Failure& failure, std::int64_t offset) {
+    result.error_code = failure.code;
+    result.error_message = failure.message.empty() ? std::nullopt : std::optional(failure.message);
+    result.base_offset = offset;
+    if (failure.code != Code::none) call_.report.error = failure.code;
+  }
+
+  Call& call_;
+  const ProduceRequest& request_;
+  ProduceResponse response_;
+  Limits left_{};
+  std::list<DecodedBatch> batches_;                                // their items refer to them
+  std::vector<std::pair<ProduceResult*, std::size_t>> submitted_;  // with the numbers of their records
+};
+
+Task<Reply<ProduceResponse>> produce(Call& call, const ProduceRequest& request) {
+  if (request.acks < -1 || request.acks > 1)
+    co_return Failure{Code::invalid_required_acks, "acks must be 0, 1 or all"};
+  ProduceJob job(call, request);
+  co_return co_await job.run();
+}
+
+}  // namespace
+
+std::vector<Api> produce_apis() {
+  return {serve<produce>(kProduce.growing(), Target::partition_leader)};
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,365 @@
+#include "kafka/session.h"
+
+#include "base/time_units.h"
+#include "broker/proxy_tenant.h"
+#include "broker/query/state/state_reads.h"
+#include "kafka/sasl.h"
+
+namespace queen::kafka {
+namespace {
+
+std::int16_t api_key_of(const RequestFrame& frame) {
+  return static_cast<std::int16_t>(ByteReader(frame.bytes).be<std::uint16_t>());
+}
+
+bool is_login_api(std::int16_t key) {
+  return key == ApiVersionsRequest::kApi.key || key == SaslHandshakeRequest::kApi.key ||
+         key == SaslAuthenticateRequest::kApi.key;
+}
+
+ClientSession& session_of(const Call& call) {
+  return *static_cast<Exchange&>(call.host).session;
+}
+
+Task<Reply<ApiVersionsResponse>> api_versions(Call& call, const ApiVersionsRequest&) {
+  ApiVersionsResponse out;
+  if (call.version > call.api.info.version_max) out.error_code = Code::unsupported_version;
+  for (const Api& api : session_of(call).service.apis) {
+    out.api_keys.push_back({api.info.key, api.info.version_min, api.info.version_max});
+    // Older releases of librdkafka compress only if version 0 is listed (KAFKA-18659).
+    if (api.info.key == ProduceRequest::kApi.key) out.api_keys.back().min_version = 0;
+  }
+  co_return out;
+}
+
+Task<Reply<SaslHandshakeResponse>> sasl_handshake(Call& call, const SaslHandshakeRequest& request) {
+  SaslHandshakeResponse out{Code::none, {std::string(kPlainMechanism), std::string(kBearerMechanism)}};
+  if (std::ranges::count(out.mechanisms, request.mechanism) == 0) {
+    out.error_code = Code::unsupported_sasl_mechanism;
+  } else {
+    session_of(call).login.mechanism = request.mechanism;
+    session_of(call).login.bare_token = call.version == 0;
+  }
+  co_return out;
+}
+
+Task<Reply<SaslAuthenticateResponse>> sasl_authenticate(Call& call, const SaslAuthenticateRequest& request) {
+  const auto lifetime_ms = co_await session_of(call).log_in(request.auth_bytes);
+  if (!lifetime_ms) co_return lifetime_ms.error();
+  co_return SaslAuthenticateResponse{.session_lifetime_ms = *lifetime_ms};
+}
+
+// Like Kafka's quotas, a rate limit delays the client.
+Task<RequestResult<api::Grant>> ask_authenticator(ClientSession& session, std::string credential,
+                                                  auth::Permission permission) {
+  for (int step = 0;; ++step) {
+    auto grant = co_await session.service.parts.authenticator(credential, permission);
+    co_await resume_on(session.executor);
+    if (grant || grant.error().code != ErrorCode::rate_limited || step == kThrottleStepsMax ||
+        session.client.closed.stop_requested())
+      co_return grant;
+    co_await sleep_for(session.executor, kThrottleStepMs * kMsUs);
+  }
+}
+
+}  // namespace
+
+std::vector<Api> login_apis() {
+  return {serve<api_versions>(kAnyClient, Target::any_node),
+          serve<sasl_handshake>(kAnyClient, Target::any_node),
+          serve<sasl_authenticate>(kAnyClient, Target::any_node)};
+}
+
+ClientSession::ClientSession(ServiceState& state, Transport& transport, Executor& runs_on, Call::Client peer)
+    : service(state), executor(runs_on), client(std::move(peer)), transport_(&transport) {
+  client.closed = closed_.get_token();
+  ++service.metrics.connections;
+}
+
+void ClientSession::expect_login() {
+  const auto check = [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (self && self->needs_login()) self->fail("the client has not logged in within 30 s");
+  };
+  login_timer_ = service.context_of(login.tenant)
+                     .deadlines.add(executor.clock().mono_us() + 30 * kSecondUs,
+                                    [&on = executor, check] { on.post(check); });
+}
+
+bool ClientSession::accepts(std::uint32_t bytes) {
+  constexpr std::uint64_t kLoginBytesMax = 20 << 10;  // fits the largest token
+  const std::uint64_t limit =
+      needs_login() ? kLoginBytesMax : std::min(service.parts.request_bytes_max, login.request_bytes_max);
+  if (bytes <= limit) return true;
+  fail(fmt::format(
+      "a request has {} bytes, and the limit {} is {}; check the client's security.protocol and batch size",
+      bytes, needs_login() ? "before the login" : "(QUEEN_MAX_BODY_BYTES or QUEEN_PROXY_MAX_BODY_BYTES)",
+      limit));
+  return false;
+}
+
+void ClientSession::receive(RequestFrame frame) {
+  if (closed_.stop_requested()) return;
+  waiting_.push_back(std::move(frame));
+  advance();
+}
+
+void ClientSession::drain() {
+  closed_.request_stop();
+  advance();
+}
+
+// A producer with acks=0 may close the connection right after its last request.
+void ClientSession::disconnect() {
+  if (std::exchange(transport_, nullptr) == nullptr) return;
+  --service.metrics.connections;
+  login_timer_.reset();
+  std::erase_if(waiting_,
+                [](const RequestFrame& frame) { return api_key_of(frame) != ProduceRequest::kApi.key; });
+  drain();
+}
+
+void ClientSession::close() {
+  Transport* const transport = transport_;
+  waiting_.clear();
+  disconnect();
+  if (transport != nullptr) transport->close();
+}
+
+void ClientSession::fail(std::string_view reason) {
+  ++service.metrics.protocol_errors;
+  service.context_of(login.tenant)
+      .warn("connection_closed", {{"address", client.address}, {"reason", reason}});
+  close();
+}
+
+void ClientSession::allow_next() {
+  running_.back().allows_next = true;
+  if (!advancing_) executor.post([self = shared_from_this()] { self->advance(); });
+}
+
+void ClientSession::advance() {
+  const auto self = shared_from_this();
+  if (std::exchange(advancing_, true)) return;
+  while (true) {
+    if (!running_.empty() && running_.front().written) {
+      Slot first = std::move(running_.front());
+      running_.pop_front();
+      send(std::move(first.response), std::move(first.written));
+    } else if (!waiting_.empty() && may_start(waiting_.front())) {
+      RequestFrame frame = std::move(waiting_.front());
+      waiting_.pop_front();
+      start_request(std::move(frame));
+    } else {
+      break;
+    }
+  }
+  if (closed_.stop_requested() && running_.empty() && unwritten_ == 0) close();
+  advancing_ = false;
+}
+
+bool ClientSession::may_start(const RequestFrame& frame) const {
+  if (running_.empty()) return unwritten_ == 0 || transport_ == nullptr;
+  return running_.back().allows_next && running_.back().key == api_key_of(frame);
+}
+
+void ClientSession::start_request(RequestFrame frame) {
+  if (std::exchange(login.bare_token, false))
+    return start(log_in_without_header(std::move(frame), running_.emplace_back()),
+                 [self = shared_from_this()] { self->advance(); });
+  const std::int16_t key = api_key_of(frame);
+  const auto api = std::ranges::find(service.apis, key, [](const Api& one) { return one.info.key; });
+  if (api == service.apis.end()) return fail(fmt::format("the API with the key {} is not supported", key));
+  if (needs_login() && !is_login_api(key))
+    return fail("the client must log in with SASL/PLAIN or SASL/OAUTHBEARER");
+  const auto exchange = std::make_shared<Exchange>(shared_from_this(), *api, std::move(frame));
+  Slot& slot = running_.emplace_back();
+  slot.key = key;
+  start(exchange->run(), [this, exchange, &slot](Bytes response) {
+    const Call::Report& report = exchange->call.report;
+    // Without a response, closing is the only way to make the client look for the leader again.
+    if (report.no_response && report.error != Code::none) close();
+    if (!service.parts.responses->admits_write_result(response.size())) fail(ResponseBudget::kExhausted);
+    slot.written = exchange->finish(response.size());
+    slot.response = std::move(response);
+    advance();
+  });
+}
+
+void ClientSession::send(Bytes frame, UniqueFunction<void()> written) {
+  if (transport_ == nullptr) return;
+  ++unwritten_;
+  transport_->send(std::move(frame), [self = shared_from_this(), written = std::move(written)]() mutable {
+    written();
+    --self->unwritten_;
+    self->advance();
+  });
+}
+
+Task<void> ClientSession::log_in_without_header(RequestFrame frame, Slot& slot) {
+  const auto lifetime_ms = co_await log_in(frame.bytes);
+  if (lifetime_ms) append_be(slot.response, std::uint32_t{0});
+  slot.written = [] {};
+}
+
+Task<Reply<std::int64_t>> ClientSession::log_in(BytesView message) {
+  const auto lifetime_ms = co_await check_login(message);
+  if (lifetime_ms) co_return lifetime_ms;
+  ++service.metrics.login_failures;
+  service.context_of(login.tenant)
+      .warn("login_failed", {{"address", client.address}, {"reason", lifetime_ms.error().message}});
+  waiting_.clear();
+  closed_.request_stop();
+  co_return lifetime_ms;
+}
+
+// A client logs in again on the same connection before its token expires (KIP-368).
+Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
+  constexpr Code kFailed = Code::sasl_authentication_failed;
+  const std::string mechanism = std::exchange(login.mechanism, "");
+  if (mechanism.empty()) co_return Failure{Code::illegal_sasl_state, "send SaslHandshake first"};
+  const std::optional<SaslLogin> given = read_sasl_login(mechanism, message);
+  if (!given) co_return Failure{kFailed, fmt::format("the SASL/{} message is malformed", mechanism)};
+  RequestResult<api::Grant> grant = api::Grant{.actor = "anonymous"};
+  if (service.parts.authenticator) grant = co_await ask_authenticator(*this, given->credential, kAnyClient);
+  // Clients give up after a failed login, but not after a closed connection.
+  if (!grant && http_status(grant.error().code) >= 429) close();
+  if (!grant) co_return Failure{kFailed, grant.error().error};
+
+  std::optional<Uuid> named = service.parts.user_names_tenant ? Uuid::parse(given->user) : std::nullopt;
+  std::string tenant = grant->principal ? grant->principal->tenant : "";
+  if (!tenant.empty()) named = Uuid::parse(tenant);
+  if (named || tenant.empty()) tenant = named ? named->str() : std::string(kDefaultTenant);
+  if (tenant == broker::kProxyTenant) co_return Failure{kFailed, "this tenant is reserved"};
+  if (!login.actor.empty() && tenant != login.tenant)
+    co_return Failure{kFailed, "a connection cannot change its tenant"};
+  login = {"", false, given->credential, grant->actor, tenant};
+  if (const auto* policy = dynamic_cast<const api::RequestPolicy*>(grant->principal.get()))
+    login.request_bytes_max = policy->decompressed_bytes_max;
+  if (!grant->expires_wall_us) co_return 0;
+  co_return std::max<std::int64_t>((*grant->expires_wall_us - executor.clock().wall_us()) / kMsUs, 1000);
+}
+
+Exchange::Exchange(std::shared_ptr<ClientSession> owner, const Api& api, RequestFrame frame)
+    : session(std::move(owner)),
+      call{.host = *this,
+           .api = api,
+           .context = session->service.context_of(session->login.tenant),
+           .tenant = session->login.tenant,
+           .client = session->client},
+      frame_(std::move(frame)),
+      started_us_(call.context.clock.mono_us()) {}
+
+Task<Bytes> Exchange::run() {
+  const ApiInfo& info = call.api.info;
+  Codec header = Codec::reader(frame_.bytes, 0, false);
+  std::int16_t key = 0;
+  std::int32_t size = 0, correlation_id = 0;
+  header(key);
+  header(call.version);
+  header(correlation_id);
+  header(call.client.id);
+  // A newer client gets the versions in the layout of version 0, and never a flexible header (KIP-511).
+  const bool lists_versions = key == ApiVersionsRequest::kApi.key;
+  const std::int16_t version =
+      lists_versions && call.version > info.version_max ? std::int16_t{0} : call.version;
+
+  Bytes response;
+  if (!header.ok()) {
+    session->fail("the header of a request is malformed");
+  } else if (version < info.version_min || version > info.version_max) {
+    session->fail(fmt::format("version {} of {} is not supported; use {} to {}", version, info.name,
+                              info.version_min, info.version_max));
+  } else {
+    Codec in = Codec::reader(header.rest(), version, version >= info.flexible_from);
+    Codec out = Codec::writer(response, version, version >= info.flexible_from);
+    in.tagged_fields();
+    out(size);
+    out(correlation_id);
+    if (!lists_versions) out.tagged_fields();
+    co_await call.api.run(call, in, out);
+    Bytes prefix;
+    append_be(prefix, static_cast<std::uint32_t>(response.size() - sizeof size));
+    response.replace(0, prefix.size(), prefix);
+  }
+  if (call.report.no_response) response.clear();
+  co_await resume_on(executor());
+  co_return response;
+}
+
+Task<Reply<void>> Exchange::admit(const Codec& decoded) {
+  if (!decoded.ok()) {
+    session->fail(fmt::format("a {} request is malformed, or has more than {} array elements",
+                              call.api.info.name, Codec::kElementsMax));
+    co_return Failure{Code::invalid_request};
+  }
+  if (is_login_api(call.api.info.key)) co_return {};
+  if (!reserve(decoded.allocated_bytes())) co_return call.out_of_memory();
+  auto grant = co_await ask(call.api.permission);
+  if (!grant) co_return grant.error();
+  grant_ = *std::move(grant);
+  call.principal = grant_.principal;
+  const Reply<void> ready = co_await check_node();
+  if (ready && call.api.target == Target::group_coordinator) co_await resume_on(call.context.executor);
+  co_return ready;
+}
+
+// The credential is checked for every request, so that expiry and revocation apply to open connections.
+Task<Reply<api::Grant>> Exchange::ask(auth::Permission permission) {
+  if (!session->service.parts.authenticator) co_return api::Grant();
+  auto grant = co_await ask_authenticator(*session, session->login.credential, permission);
+  if (grant) co_return *std::move(grant);
+  if (grant.error().code == ErrorCode::unauthorized) session->close();
+  co_return call.failure(grant.error());
+}
+
+Task<Reply<void>> Exchange::authorize(auth::Permission permission) {
+  if (!session->service.parts.authenticator) co_return {};
+  const auto grant = co_await ask(permission);
+  co_await resume_on(call.executor());
+  if (!grant) co_return grant.error();
+  co_return {};
+}
+
+Task<Reply<void>> Exchange::check_node() {
+  Context& context = call.context;
+  const bool needs_leader = call.api.target != Target::any_node;
+  if (needs_leader) {
+    const auto term = context.leading_term();
+    if (!term) co_return call.failure({ErrorCode::not_leader, "this node is not the leader"});
+    call.term = *term;
+  }
+  const std::int64_t ready_term = context.ready_term;
+  if (std::cmp_greater_equal(ready_term, call.term)) co_return {};
+  const Reply<void> caught_up = co_await call.catch_up_or_close();
+  if (!caught_up) co_return caught_up;
+  if (const auto error = call.state().require_data_version("the Kafka protocol", machine::kKafkaVersion))
+    co_return call.failure({ErrorCode::retry, error->error});
+  context.ready_term = static_cast<std::int64_t>(call.term);
+  co_return {};
+}
+
+UniqueFunction<void()> Exchange::finish(std::size_t response_bytes) {
+  Context& context = call.context;
+  session->service.metrics.count(call, frame_.bytes.size(), response_bytes,
+                                 context.clock.mono_us() - started_us_);
+  if (call.api.permission.audited())
+    context.log.with_target("audit").info(
+        "kafka_call", {{"tenant", call.tenant},
+                       {"actor", session->login.actor.empty() ? "anonymous" : session->login.actor},
+                       {"address", call.client.address},
+                       {"api", call.api.info.name},
+                       {"resources", call.report.resources},
+                       {"error_code", static_cast<int>(call.report.error)}});
+  const api::Usage usage{static_cast<std::int64_t>(call.report.records), std::ssize(frame_.bytes),
+                         static_cast<std::int64_t>(response_bytes)};
+  return
+      [unsent = grant_.finish ? grant_.finish(usage) : nullptr,
+       charge = response_bytes >= ResponseBudget::kChargedBytesMin ? context.responses->charge(response_bytes)
+                                                                   : nullptr,
+       undelivered = std::make_unique<http::Undelivered>(std::move(call.report.undelivered))] {
+        undelivered->run = nullptr;
+      };
+}
+
+}  // namespace queen::kafka

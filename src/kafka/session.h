@@ -1,0 +1,118 @@
+// One client's connection: its login, and the way of each request from its frame to its response.
+#pragma once
+
+#include <deque>
+
+#include "kafka/metrics.h"
+#include "kafka/service.h"
+
+namespace queen::kafka {
+
+// The APIs that need no login.
+std::vector<Api> login_apis();
+
+// What all sessions share. Thread-safe.
+struct ServiceState {
+  const ServiceParts parts;
+  const std::vector<Api> apis;
+  Metrics metrics{apis};
+  std::vector<std::unique_ptr<Context>> contexts{};  // by Raft group
+
+  Context& context_of(std::string_view tenant) const {
+    return *contexts[contexts.size() == 1 ? 0 : parts.group_of(tenant)];
+  }
+};
+
+// As in Kafka, a request starts when the one before it has its response, so that it sees its effects. Only a
+// handler that calls allow_next() overlaps with the next request.
+class ClientSession final : public Session, public std::enable_shared_from_this<ClientSession> {
+ public:
+  ClientSession(ServiceState& state, Transport& transport, Executor& runs_on, Call::Client peer);
+
+  void receive(RequestFrame frame) override;
+  bool accepts(std::uint32_t bytes) override;
+  std::string_view account() const override {
+    return login.tenant == kDefaultTenant ? "" : std::string_view(login.tenant);
+  }
+  void drain() override;
+  void disconnect() override;
+
+  struct Login {
+    std::string mechanism;          // from SaslHandshake until SaslAuthenticate
+    bool bare_token = false;        // after SaslHandshake 0, the next frame is the SASL message itself
+    std::string credential, actor;  // the actor is empty before a login
+    std::string tenant{kDefaultTenant};
+    std::uint64_t request_bytes_max = UINT64_MAX;  // of the proxy
+  };
+  bool needs_login() const { return service.parts.authenticator && login.actor.empty(); }
+  // Closes the connection unless it logs in within 30 s. Call it once, after construction.
+  void expect_login();
+  // Checks a SASL message. Returns how long the login lasts, in milliseconds, or 0 if it does not end. After
+  // an error, the connection closes once the response is written.
+  Task<Reply<std::int64_t>> log_in(BytesView message);
+  // For the request that has started last. The next one never starts inside this call.
+  void allow_next();
+  // Closes the connection after a request that cannot have a response.
+  void fail(std::string_view reason);
+  void close();
+
+  ServiceState& service;
+  Executor& executor;
+  Call::Client client;
+  Login login;
+
+ private:
+  // A request that has started.
+  struct Slot {
+    std::int16_t key = 0;
+    bool allows_next = false;
+    Bytes response;
+    UniqueFunction<void()> written;  // set once it has ended
+  };
+
+  // Sends the responses that are ready and starts the requests that may start.
+  void advance();
+  bool may_start(const RequestFrame& frame) const;
+  void start_request(RequestFrame frame);
+  Task<void> log_in_without_header(RequestFrame frame, Slot& slot);
+  Task<Reply<std::int64_t>> check_login(BytesView message);
+  void send(Bytes frame, UniqueFunction<void()> written);
+
+  Transport* transport_;  // null once it is closed
+  std::stop_source closed_;
+  api::Deadlines::Timer login_timer_;
+  std::deque<RequestFrame> waiting_;
+  std::deque<Slot> running_;
+  std::size_t unwritten_ = 0;
+  bool advancing_ = false;
+};
+
+// One request that has started. Use it on the session's executor, unless Call::Host says otherwise.
+class Exchange final : public Call::Host {
+ public:
+  Exchange(std::shared_ptr<ClientSession> owner, const Api& api, RequestFrame frame);
+
+  // Runs the handler and returns the response, which is empty if there is none.
+  Task<Bytes> run();
+  // Counts the request, and returns the callback for Transport::send(), which holds the response's memory.
+  UniqueFunction<void()> finish(std::size_t response_bytes);
+
+  Task<Reply<void>> admit(const Codec& decoded) override;
+  Task<Reply<void>> authorize(auth::Permission permission) override;
+  bool reserve(std::uint64_t bytes) override { return frame_.reserve(bytes); }
+  void allow_next() override { session->allow_next(); }
+  Executor& executor() override { return session->executor; }
+
+  const std::shared_ptr<ClientSession> session;
+  Call call;
+
+ private:
+  Task<Reply<api::Grant>> ask(auth::Permission permission);
+  Task<Reply<void>> check_node();
+
+  RequestFrame frame_;
+  api::Grant grant_;
+  const std::int64_t started_us_;
+};
+
+}  // namespace queen::kafka

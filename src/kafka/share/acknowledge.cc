@@ -1,0 +1,114 @@
+// Turns a share consumer's acknowledgements into an ack and renewals.
+#include "kafka/share/share_call.h"
+
+namespace queen::kafka {
+namespace share_acks {
+namespace {
+
+void fail(ShareCall& share, TopicPartition partition, Failure failure) {
+  auto& result = share.result(partition);
+  share.call.report.error = result.acknowledge_error_code = failure.code;
+  result.acknowledge_error_message = std::move(failure.message);
+}
+
+Failure lease_ended() {
+  return {Code::invalid_record_state,
+          "a record is no longer acquired; acknowledge it sooner, renew it, or raise leaseTime"};
+}
+
+machine::AckItem item_of(const Context& context, const AckedDelivery& acked) {
+  machine::AckItem item;
+  item.partition_id = std::to_string(acked.delivery.pid.value);
+  item.lease_id = acked.delivery.lease.str();
+  item.transaction_id = acked.delivery.transaction_id;
+  item.hash = xxh3_128(acked.delivery.transaction_id);
+  if (acked.type == AckType::accept) return item;
+  // A delivery always has a record, so one that the client reports as a gap must not be lost.
+  const bool rejected = acked.type == AckType::reject;
+  item.status = rejected ? machine::AckStatus::dlq : machine::AckStatus::failed;
+  item.error = rejected ? "rejected by a share consumer" : "released by a share consumer";
+  item.dlq_id = context.new_id();
+  return item;
+}
+
+template <class Body>
+Task<Reply<typename Body::Outcome>> submit(const Call& call, Body body) {
+  auto outcome = co_await call.broker().writes().submit(call.command(std::move(body)));
+  co_await resume_on(call.context.executor);
+  if (!outcome) co_return call.failure(outcome.error());
+  if (!outcome->ok()) co_return call.failure({outcome->code, outcome->error});
+  co_return std::get<typename Body::Outcome>(std::move(outcome->body));
+}
+
+// `abandoned` deliveries are released without counting a failure.
+Task<void> settle(ShareCall& share, std::vector<AckedDelivery> acked, std::vector<Delivery> abandoned) {
+  machine::AckCommand command;
+  command.group = share.group;
+  for (const AckedDelivery& one : acked) command.items.push_back(item_of(share.call.context, one));
+  for (const Delivery& delivery : abandoned)
+    command.items.emplace_back(item_of(share.call.context, {delivery, AckType::accept})).status =
+        machine::AckStatus::retry;
+  if (command.items.empty()) co_return;
+  const auto outcome = co_await submit(share.call, std::move(command));
+  for (std::size_t i = 0; i < acked.size(); ++i)
+    if (!outcome || !outcome->items[i].success)
+      fail(share, {acked[i].delivery.topic}, outcome ? lease_ended() : outcome.error());
+}
+
+// The deliveries have one lease.
+Task<void> renew(ShareCall& share, std::vector<Delivery> deliveries) {
+  const Delivery& first = deliveries.front();
+  machine::RenewCommand command{first.lease.str(), first.lease_seconds};
+  for (const Delivery& delivery : deliveries) command.pids.push_back(delivery.pid);
+  std::ranges::sort(command.pids);
+  const auto outcome = co_await submit(share.call, std::move(command));
+  if (!outcome || outcome->renewed < deliveries.size())
+    fail(share, {first.topic}, outcome ? lease_ended() : outcome.error());
+}
+
+std::vector<AckedDelivery> take(ShareCall& share,
+                                const std::vector<share_acknowledge_request::AcknowledgeTopic>& topics) {
+  std::vector<AckedDelivery> out;
+  for (const auto& [topic, partitions] : topics) {
+    for (const auto& [number, batches] : partitions) {
+      const bool repeated = share.results.contains({topic, number});
+      share.result({topic, number});
+      if (batches.empty()) continue;
+      const bool valid = number == 0 && !repeated && share.results.size() <= 2 * ShareSession::kTopicsMax;
+      const Code code = valid ? share.session()->take(topic, batches, share.call.context.clock.mono_us(), out)
+                              : Code::invalid_request;
+      if (code == Code::invalid_record_state) fail(share, {topic, number}, lease_ended());
+      if (code == Code::invalid_request)
+        fail(share, {topic, number},
+             {code, "acknowledge each assigned partition once, in ascending batches with types from 0 to 4"});
+    }
+  }
+  return out;
+}
+
+}  // namespace
+}  // namespace share_acks
+
+Task<void> ShareCall::acknowledge(const std::vector<share_acknowledge_request::AcknowledgeTopic>& topics,
+                                  std::int32_t epoch) {
+  std::vector<AckedDelivery> settled;
+  std::map<Uuid, std::vector<Delivery>> renewed;  // by lease
+  for (AckedDelivery& one : share_acks::take(*this, topics)) {
+    lease_seconds = one.delivery.lease_seconds;
+    if (one.type == AckType::renew)
+      renewed[one.delivery.lease].push_back(one.delivery);
+    else
+      settled.push_back(std::move(one));
+  }
+  std::vector<Delivery> abandoned;
+  if (epoch == ShareSession::kCloseEpoch) {
+    abandoned = session()->remaining();
+    call.context.coordinator->tenant(call).sessions.erase({group, member});
+  }
+  std::vector<Task<void>> writes;
+  for (auto& [lease, deliveries] : renewed) writes.push_back(share_acks::renew(*this, std::move(deliveries)));
+  writes.push_back(share_acks::settle(*this, std::move(settled), std::move(abandoned)));
+  co_await when_all(std::move(writes));
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,182 @@
+// Turns a ShareFetch into pops, and their messages into records.
+#include "broker/query/state/topic_reads.h"
+#include "kafka/groups/group_config.h"
+#include "kafka/protocol/record_batch.h"
+#include "kafka/share/share_call.h"
+
+namespace queen::kafka {
+namespace share_pops {
+namespace {
+
+// A long poll is at most this long, and a shorter wait than the minimum is a pause instead.
+constexpr std::int64_t kWaitUsMin = 100 * kMsUs, kWaitUsMax = 30 * kSecondUs;
+
+// The pop of one topic.
+struct Source {
+  machine::PopCommand command;
+  Compression compression;
+  broker::PopResponse popped{};
+  bool failed = false;
+
+  bool has_records() const { return !popped.parts.empty(); }
+};
+
+void fail(ShareCall& share, const Uuid& topic, const Failure& failure) {
+  auto& result = share.result({topic});
+  // Java's consumer treats POLICY_VIOLATION as a bug of the broker.
+  result.error_code =
+      failure.code == Code::policy_violation ? Code::topic_authorization_failed : failure.code;
+  share.call.report.error = result.error_code;
+  result.error_message = failure.message;
+}
+
+std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& request) {
+  Call& call = share.call;
+  machine::PopCommand command;
+  command.share = true;
+  command.group = share.group;
+  command.batch = command.partitions_max = static_cast<std::uint32_t>(
+      std::min<std::size_t>({static_cast<std::size_t>(request.max_records), share.session()->capacity(),
+                             machine::PopCommand::kSharePartitionsMax}));
+  if (command.batch == 0) return {};
+  command.subscription = share_start(call, share.group);
+  const std::int32_t lock_ms = group_config_ms(call, share.group, kShareLockMs);
+  const broker::OffsetReads reads(call.state(), call.tenant);
+  api::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};
+  std::vector<Source> out;
+  for (const Uuid& id : share.session()->next_topics()) {
+    const auto topic = broker::TopicReads(call.state(), call.tenant).find(id);
+    if (!topic) fail(share, id, {Code::unknown_topic_id, "the topic has been deleted"});
+    if (!topic || topic->is_internal()) continue;
+    command.queue = topic->name;
+    command.queue_uuid = id;
+    command.group_uuid = call.context.new_id();
+    command.lease_id = call.context.new_id();
+    share.lease_seconds = command.lease_seconds =
+        lock_ms > 0 ? (lock_ms + 999) / 1000 : reads.lease_seconds(topic->name);
+    // A topic that is new to the group goes first, because its first pop decides where the group starts.
+    const bool is_new = !reads.kind(share.group, topic->name);
+    summary.needs_storage |= is_new;
+    out.insert(is_new ? out.begin() : out.end(), Source{command, call.context.compression.of(*topic)});
+  }
+  const auto allowed = call.check_policy(summary);
+  if (allowed) return out;
+  for (const Source& source : out) fail(share, source.command.queue_uuid, allowed.error());
+  return {};
+}
+
+// Waits if `until_us` is set. Stops `done` once it has records.
+Task<void> pop(ShareCall& share, Source& source, std::stop_source done,
+               std::optional<std::int64_t> until_us) {
+  const Call& call = share.call;
+  machine::Command command = call.command(source.command);
+  const std::int64_t deadline_us = until_us.value_or(command.deadline_mono_us);
+  broker::PopClient client{.cancelled = done.get_token(), .consumer = consumer_of(call)};
+  auto result = co_await call.broker().writes().pop(std::move(command), until_us.has_value(), deadline_us,
+                                                    std::move(client));
+  co_await resume_on(call.context.executor);
+  source.failed = !result && !(until_us && result.error().code == ErrorCode::timeout);
+  if (source.failed)
+    fail(share, source.command.queue_uuid,
+         result.error().code == ErrorCode::not_found ? Failure{Code::unknown_topic_id}
+                                                     : call.failure(result.error()));
+  if (result) source.popped = *std::move(result);
+  if (source.has_records()) done.request_stop();
+}
+
+// Tries the topics one by one, so that a busy consumer leases nothing in vain, and then waits for all.
+Task<void> pop_any(ShareCall& share, std::vector<Source>& sources, std::int64_t wait_us) {
+  Context& context = share.call.context;
+  const std::int64_t until_us = context.clock.mono_us() + wait_us;
+  std::stop_source done;
+  const std::stop_callback on_close(share.call.client.closed, [done]() mutable { done.request_stop(); });
+  for (Source& source : sources) {
+    co_await pop(share, source, done, std::nullopt);
+    if (done.stop_requested()) co_return;
+  }
+  const std::int64_t left_us = until_us - context.clock.mono_us();
+  std::vector<Task<void>> polls;
+  for (Source& source : sources)
+    if (!source.failed && left_us >= kWaitUsMin && !context.broker.draining())
+      polls.push_back(pop(share, source, done, until_us));
+  // Clients fetch again at once, also after an error.
+  if (polls.empty()) co_await sleep_for(context.executor, std::min(left_us, kWaitUsMin));
+  co_await when_all(std::move(polls));
+}
+
+// Returns work that releases the source's leases from the part at `from` on, without counting a delivery.
+UniqueFunction<void()> release_from(const Call& call, const Source& source, std::size_t from) {
+  broker::PopResponse claims;
+  for (const broker::PopPart& part : std::span(source.popped.parts).subspan(from))
+    claims.parts.emplace_back().claim.pid = part.claim.pid;
+  return [&writes = call.broker().writes(), tenant = call.tenant, group = source.command.group,
+          lease = source.command.lease_id,
+          unsent = std::move(claims)] { writes.release(tenant, group, lease, unsent); };
+}
+
+// Adds as many records to the session as it and the response can have, and returns their number.
+std::size_t remember(ShareCall& share, const Source& source, std::int64_t bytes_left) {
+  constexpr std::int64_t kRecordBytes = 128;
+  ShareSession* session = share.session();
+  if (session == nullptr) return 0;
+  std::int64_t& number = share.call.context.coordinator->tenant(share.call).next_delivery;
+  const std::int64_t now_us = share.call.context.clock.mono_us();
+  std::size_t count = 0;
+  for (const broker::PopPart& part : source.popped.parts) {
+    const broker::Message& message = part.messages.front();
+    bytes_left -=
+        kRecordBytes + static_cast<std::int64_t>(message.payload.size() + part.claim.partition.size());
+    if (bytes_left < 0 && count > 0) break;
+    const machine::PopCommand& command = source.command;
+    Delivery delivery{command.queue_uuid, command.lease_id, part.claim.pid,
+                      std::string(message.transaction_id), command.lease_seconds};
+    if (!session->add(number, std::move(delivery), now_us)) break;
+    ++number;
+    ++count;
+  }
+  return count;
+}
+
+void write_records(const Source& source, std::int64_t number, share_fetch_response::PartitionData& out) {
+  BatchWriter batch(out.records);
+  auto& ranges = out.acquired_records;
+  for (const broker::PopPart& part : source.popped.parts) {
+    const broker::Message& message = part.messages.front();
+    const std::string offset = std::to_string(message.offset);
+    const std::array headers{MessageHeader{"queen-partition", part.claim.partition.view()},
+                             MessageHeader{"queen-offset", offset}};
+    batch.add(number, message.ts_us / kMsUs, MessageContent::of(message.payload), headers);
+    const auto attempt =
+        static_cast<std::int16_t>(std::min<std::uint32_t>(part.claim.delivery_attempt, INT16_MAX));
+    if (ranges.empty() || ranges.back().delivery_count != attempt)
+      ranges.push_back({number, number, attempt});
+    ranges.back().last_offset = number++;
+  }
+  batch.finish(source.compression);
+}
+
+}  // namespace
+}  // namespace share_pops
+
+Task<void> ShareCall::acquire(const ShareFetchRequest& request) {
+  using share_pops::Source;
+  if (session() == nullptr) co_return;
+  std::vector<Source> sources = share_pops::sources_of(*this, request);
+  co_await share_pops::pop_any(*this, sources, std::min(request.max_wait_ms * kMsUs, share_pops::kWaitUsMax));
+  const auto chosen = std::ranges::find_if(sources, &Source::has_records);
+  if (chosen == sources.end()) co_return;
+
+  const std::int64_t first = call.context.coordinator->tenant(call).next_delivery;
+  const std::size_t count = share_pops::remember(*this, *chosen, request.max_bytes);
+  for (auto source = chosen; source != sources.end(); ++source)
+    share_pops::release_from(call, *source, source == chosen ? count : 0)();
+  if (count == 0) co_return co_await sleep_for(call.context.executor, share_pops::kWaitUsMin);
+  chosen->popped.parts.resize(count);
+  lease_seconds = chosen->command.lease_seconds;
+  call.report.records = count;
+  call.report.undelivered = share_pops::release_from(call, *chosen, 0);
+  co_await resume_on(call.broker().queries());  // all groups share the coordinator's thread
+  share_pops::write_records(*chosen, first, result({chosen->command.queue_uuid}));
+}
+
+}  // namespace queen::kafka

@@ -1,0 +1,118 @@
+#include <gtest/gtest.h>
+
+#include "base/text.h"
+#include "kafka/sasl.h"
+#include "support/kafka_node.h"
+
+namespace queen::kafka {
+namespace {
+
+bool decodes_as_metadata(BytesView bytes, std::int16_t version) {
+  MetadataRequest request;
+  Codec in = Codec::reader(bytes, version, version >= MetadataRequest::kApi.flexible_from);
+  in(request);
+  return in.ok();
+}
+
+TEST(KafkaCodec, RejectsEveryTruncationInEveryVersion) {
+  for (std::int16_t version = 0; version <= MetadataRequest::kApi.version_max; ++version) {
+    MetadataRequest request;
+    request.topics.emplace().push_back({{}, "orders"});
+    Bytes bytes;
+    Codec::writer(bytes, version, version >= MetadataRequest::kApi.flexible_from)(request);
+    EXPECT_TRUE(decodes_as_metadata(bytes, version));
+    for (std::size_t size = 0; size < bytes.size(); ++size)
+      EXPECT_FALSE(decodes_as_metadata(bytes.substr(0, size), version));
+  }
+}
+
+TEST(KafkaCodec, LimitsCountsByTheFrameAndInTotal) {
+  EXPECT_FALSE(decodes_as_metadata("\x7f\xff\xff\xff", 1));
+  for (const std::size_t count : {Codec::kElementsMax, Codec::kElementsMax + 1}) {
+    Bytes bytes;
+    append_be(bytes, static_cast<std::uint32_t>(count));
+    EXPECT_EQ(decodes_as_metadata(bytes + Bytes(2 * count, '\0'), 1), count == Codec::kElementsMax);
+  }
+}
+
+TEST(KafkaCodec, ReplacesInvalidUtf8) {
+  std::string text;
+  Codec in = Codec::reader("\4id\xeb", 0, true);
+  in(text);
+  EXPECT_TRUE(in.ok());
+  EXPECT_EQ(text, "id\uFFFD");
+}
+
+TEST(KafkaCodec, SkipsUnknownTaggedFields) {
+  EXPECT_TRUE(decodes_as_metadata(*hex_decode("000100"
+                                              "010902abcd"),
+                                  12));
+  EXPECT_FALSE(decodes_as_metadata(*hex_decode("000100"
+                                               "010903abcd"),
+                                   12));
+}
+
+// Returns the payloads.
+Reply<std::vector<Bytes>> read_whole_batch(BytesView bytes) {
+  const auto batch = read_batch(bytes);
+  if (!batch) return batch.error();
+  std::vector<Bytes> payloads;
+  const auto read = read_records(
+      *batch, batch->records, [&](const MessageContent& content) { payloads.push_back(content.encode()); });
+  if (!read) return read.error();
+  return payloads;
+}
+
+TEST(RecordBatch, KeepsEveryKindOfContent) {
+  Bytes headers;
+  append_header(headers, {"a", std::nullopt});
+  append_header(headers, {"a", ""});
+  const std::vector<MessageContent> contents{{},
+                                             {"", true},
+                                             {"null", true},
+                                             {" null", true},
+                                             {"{\"a\": 1}\n"},
+                                             {"\"\xff\"", true},
+                                             {"1 2", true, "", 0},
+                                             {"1", false, "key", kMessageTimestampMsMax, {headers}}};
+  const auto payloads = read_whole_batch(batch_of(contents)).value();
+  ASSERT_EQ(payloads.size(), contents.size());
+  for (std::size_t i = 0; i < contents.size(); ++i)
+    EXPECT_TRUE(MessageContent::of(payloads[i]) == contents[i]) << i;
+}
+
+TEST(RecordBatch, RejectsEveryTruncationAndEveryChangeThatTheCrcCovers) {
+  const Bytes bytes = batch_of({{"1"}, {"2"}});
+  for (std::size_t at = 0; at < bytes.size(); ++at) EXPECT_FALSE(read_batch(bytes.substr(0, at))) << at;
+  for (std::size_t at = 17; at < bytes.size(); ++at) {
+    Bytes changed = bytes;
+    changed[at] ^= 1;
+    EXPECT_EQ(read_batch(changed).error().code, Code::corrupt_message) << at;
+  }
+}
+
+TEST(RecordBatch, RejectsWhatAMessageCannotHold) {
+  const Bytes large(kMessageKeyBytesMax + 1, 'k');
+  Bytes many, not_text, heavy;
+  for (std::size_t i = 0; i <= kMessageHeadersMax; ++i) append_header(many, {"a", ""});
+  append_header(not_text, {"\xff", ""});
+  append_header(heavy, {"", large});
+  for (const MessageContent& content :
+       {MessageContent{.key = large}, {.headers = {many}}, {.headers = {not_text}}, {.headers = {heavy}}})
+    EXPECT_EQ(read_whole_batch(batch_of({content})).error().code, Code::invalid_record);
+  for (const std::int64_t ms : {std::int64_t{-2}, kMessageTimestampMsMax + 1})
+    EXPECT_EQ(read_whole_batch(batch_of({{.timestamp_ms = ms}})).error().code, Code::invalid_timestamp);
+}
+
+TEST(Sasl, FindsTheCredential) {
+  using namespace std::string_view_literals;
+  EXPECT_EQ(read_sasl_login(kPlainMechanism, "\0user\0secret"sv).value().credential, "secret");
+  EXPECT_FALSE(read_sasl_login(kPlainMechanism, "other\0user\0secret"sv));
+  EXPECT_FALSE(read_sasl_login(kPlainMechanism, "secret"));
+  EXPECT_EQ(read_sasl_login(kBearerMechanism, "n,,\1auth=Bearer Secret\1x=y\1\1").value().credential,
+            "Secret");
+  EXPECT_FALSE(read_sasl_login(kBearerMechanism, "n,,\1\1"));
+}
+
+}  // namespace
+}  // namespace queen::kafka

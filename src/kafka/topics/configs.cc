@@ -1,0 +1,161 @@
+// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs (KIP-133, KIP-339).
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <ranges>
+
+#include "kafka/groups/group_config.h"
+#include "kafka/topics/topics.h"
+
+namespace queen::kafka {
+namespace {
+
+using ConfigEntry = describe_configs_response::DescribeConfigsResourceResult;
+using ConfigValues = decltype(machine::TopicCommand::configs);
+
+// The protocol's numbers.
+constexpr std::int8_t kTopicResource = 2, kBrokerResource = 4, kGroupResource = 32;
+constexpr std::int8_t kFromTopic = 1, kFromBroker = 4, kFromDefault = 5, kFromGroup = 8;
+constexpr std::int8_t kSetConfig = 0, kDeleteConfig = 1, kAppendConfig = 2, kSubtractConfig = 3;
+
+std::vector<ConfigEntry> describe_broker_configs(const Call& call) {
+  const auto entry = [](const char* name, const auto& value) {
+    return ConfigEntry{name, fmt::to_string(value), true, kFromBroker};
+  };
+  return {entry("auto.create.topics.enable", call.context.settings.auto_create_topics),
+          entry("default.replication.factor", replication_factor(call)),
+          entry("delete.topic.enable", true),
+          entry("message.max.bytes", broker::Topic{}.batch_bytes_max()),
+          entry("min.insync.replicas", replication_factor(call) / 2 + 1),
+          entry("num.partitions", call.context.settings.default_partitions),
+          entry("transaction.max.timeout.ms", machine::ProducerCommand::kTimeoutMsMax)};
+}
+
+Reply<std::vector<ConfigEntry>> configs_of(const Call& call, std::int8_t type, const std::string& name) {
+  constexpr std::uint64_t kResourceBytes = 8192;
+  if (!call.host.reserve(kResourceBytes)) return call.out_of_memory();
+  std::vector<ConfigEntry> entries;
+  if (type == kBrokerResource) return name.empty() ? entries : describe_broker_configs(call);
+  if (type == kGroupResource) {
+    for (const auto& one : describe_group_config(call, name))
+      entries.push_back(
+          {std::string(one.name), std::string(one.value), false, one.is_default ? kFromDefault : kFromGroup});
+    return entries;
+  }
+  if (type != kTopicResource)
+    return Failure{Code::invalid_request, "only topics, groups and brokers have configs"};
+  const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+  if (!topic) return Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
+  return describe_topic_configs(*topic);
+}
+
+Task<Reply<DescribeConfigsResponse>> describe_configs(Call& call, const DescribeConfigsRequest& request) {
+  if (const auto current = co_await call.catch_up(); !current) co_return current.error();
+  DescribeConfigsResponse response;
+  for (const auto& [type, name, keys] : request.resources) {
+    response.results.push_back({.resource_type = type, .resource_name = name});
+    auto entries = configs_of(call, type, name);
+    report_result(call, response.results.back(), entries);
+    if (!entries) continue;
+    for (ConfigEntry& entry : *entries) {
+      if (keys && !keys->empty() && std::ranges::count(*keys, entry.name) == 0) continue;
+      if (request.include_synonyms) entry.synonyms.push_back({entry.name, entry.value, entry.config_source});
+      response.results.back().configs.push_back(std::move(entry));
+    }
+  }
+  co_return response;
+}
+
+std::set<std::string> list_items(std::string_view list) {
+  std::set<std::string> items;
+  for (const auto& item : std::views::split(list, ',')) items.emplace(item.begin(), item.end());
+  return items;
+}
+
+Reply<ConfigValues> values_of(const Call&, const alter_configs_request::AlterConfigsResource& resource) {
+  ConfigValues values;
+  for (const auto& [name, value] : resource.configs) values[name] = value;
+  return values;
+}
+
+Reply<ConfigValues> values_of(const Call& call,
+                              const incremental_alter_configs_request::AlterConfigsResource& resource) {
+  ConfigValues values;
+  for (const auto& [name, operation, value] : resource.configs) {
+    if (operation < kSetConfig || operation > kSubtractConfig || (!value && operation != kDeleteConfig) ||
+        values.contains(name))
+      return Failure{Code::invalid_request,
+                     fmt::format("config {:.100} needs one operation, with a value", name)};
+    values[name] = operation == kDeleteConfig ? std::nullopt : value;
+    if (operation < kAppendConfig) continue;
+    if (name != machine::kCleanupConfig)
+      return Failure{Code::invalid_config, fmt::format("config {:.100} is not a list; set it instead", name)};
+    const auto topic =
+        broker::TopicReads(call.state(), call.tenant).find(resource.resource_name).value_or(broker::Topic{});
+    std::set<std::string> items = list_items(topic.config(name).value_or("delete"));
+    for (const std::string& item : list_items(*value)) {
+      items.erase(item);
+      if (operation == kAppendConfig) items.insert(item);
+    }
+    values[name] = fmt::format("{}", fmt::join(items, ","));
+  }
+  return values;
+}
+
+template <class Request>
+Task<Reply<typename Request::Response>> alter_configs(Call& call, const Request& request) {
+  using Mode = machine::TopicCommand::Mode;
+  constexpr bool kReplaces = std::is_same_v<Request, AlterConfigsRequest>;
+  if (const auto current = co_await call.catch_up(); !current) co_return current.error();
+  typename Request::Response response;
+  std::vector<TopicChange> changes;
+  std::vector<std::size_t> results;  // of each change
+  for (const auto& resource : request.resources) {
+    co_await resume_on(call.executor());  // a long request must not hold the thread
+    response.responses.push_back(
+        {.resource_type = resource.resource_type, .resource_name = resource.resource_name});
+    auto values = values_of(call, resource);
+    if (resource.resource_type != kTopicResource && resource.resource_type != kGroupResource)
+      values = Failure{Code::invalid_request,
+                       "only topics and groups can be altered; use Queen's settings for a broker"};
+    if (!values) {
+      report_result(call, response.responses.back(), values);
+    } else if (resource.resource_type == kTopicResource) {
+      results.push_back(response.responses.size() - 1);
+      changes.emplace_back(machine::TopicCommand{resource.resource_name,
+                                                 kReplaces ? Mode::replace : Mode::alter,
+                                                 {},
+                                                 std::move(*values),
+                                                 request.validate_only});
+    } else {
+      report_resource(call, resource.resource_name);
+      GroupConfigChange change{{values->begin(), values->end()}, kReplaces, request.validate_only};
+      const auto altered = co_await alter_group_config(call, resource.resource_name, std::move(change));
+      report_result(call, response.responses.back(), altered);
+    }
+  }
+  if (!changes.empty()) co_await change_topics(call, changes);
+  for (std::size_t i = 0; i < changes.size(); ++i)
+    report_result(call, response.responses[results[i]], changes[i]);
+  co_return response;
+}
+
+}  // namespace
+
+std::vector<ConfigEntry> describe_topic_configs(const broker::Topic& topic) {
+  std::vector<ConfigEntry> entries;
+  for (const machine::TopicConfigRule& rule : machine::topic_config_rules()) {
+    const auto value = machine::topic_config_value(topic, rule.name);
+    entries.push_back({std::string(rule.name), value.value_or(std::string(rule.default_value)), false,
+                       value ? kFromTopic : kFromDefault});
+  }
+  return entries;
+}
+
+std::vector<Api> config_apis() {
+  return {serve<describe_configs>(kReadAnyScope, Target::any_node),
+          serve<alter_configs<AlterConfigsRequest>>(kConfigure, Target::any_node),
+          serve<alter_configs<IncrementalAlterConfigsRequest>>(kConfigure, Target::any_node)};
+}
+
+}  // namespace queen::kafka

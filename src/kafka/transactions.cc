@@ -1,0 +1,153 @@
+// InitProducerId and the transaction APIs (KIP-98, KIP-360, KIP-447). All their state is replicated; see
+// docs/internals/kafka-producers.md.
+#include <fmt/format.h>
+
+#include "broker/query/state/topic_reads.h"
+#include "kafka/call.h"
+#include "kafka/groups/coordinator.h"
+
+namespace queen::kafka {
+namespace {
+
+using machine::ProducerCommand;
+using ProducerStep = ProducerCommand::Step;
+
+// Requests below the version `fenced_from` do not know PRODUCER_FENCED (KIP-588).
+Task<Reply<store::Producer>> run_producer_step(Call& call, ProducerCommand body, int fenced_from) {
+  machine::Command command = call.command(std::move(body));
+  // Otherwise a step could be forwarded to the next leader after the client has repeated it there.
+  command.leader_term = call.term;
+  auto outcome = co_await call.submit(std::move(command));
+  if (!outcome && outcome.error().code == ErrorCode::conflict)
+    co_return Failure{Code::inconsistent_group_protocol, call.failure(outcome.error()).message};
+  if (!outcome) co_return call.failure(outcome.error());
+  const auto* step = std::get_if<machine::ProducerOutcome>(&outcome->body);
+  if (step == nullptr) co_return Failure{};
+  if (step->result.ok()) co_return step->producer;
+  call.warn(step->result.error);
+  const auto code = static_cast<Code>(step->result.code);
+  co_return Failure{
+      code == Code::producer_fenced && call.version < fenced_from ? Code::invalid_producer_epoch : code,
+      step->result.error};
+}
+
+ProducerCommand step_of(ProducerStep step, const auto& request) {
+  return {step, request.transactional_id, {request.producer_id, request.producer_epoch}};
+}
+
+Task<Reply<InitProducerIdResponse>> init_producer_id(Call& call, const InitProducerIdRequest& request) {
+  constexpr std::size_t kIdBytesMax = 450;  // leaves room in the keys of its rows
+  const auto& id = request.transactional_id;
+  if (id && (id->empty() || id->size() > kIdBytesMax))
+    co_return Failure{Code::invalid_request,
+                      fmt::format("transactional.id has {} bytes; use 1 to {}", id->size(), kIdBytesMax)};
+  // Any node issues a plain id. A forwarded request with a transactional id could arrive after its own retry,
+  // and fence it.
+  if (id) {
+    const auto term = call.context.leading_term();
+    if (!term) co_return Failure{Code::not_coordinator};
+    call.term = *term;
+  }
+  if (const auto allowed = call.check_policy({.needs_storage = id.has_value()}); !allowed)
+    co_return allowed.error();
+  ProducerCommand command{ProducerStep::init,
+                          id.value_or(""),
+                          {request.producer_id, request.producer_epoch},
+                          request.transaction_timeout_ms};
+  const auto producer = co_await run_producer_step(call, std::move(command), 4);
+  if (!producer) co_return producer.error();
+  co_return InitProducerIdResponse{.producer_id = producer->id, .producer_epoch = producer->epoch};
+}
+
+// A commit needs no markers, so the partitions are checked but not recorded.
+Task<Reply<AddPartitionsToTxnResponse>> add_partitions_to_txn(Call& call,
+                                                              const AddPartitionsToTxnRequest& request) {
+  AddPartitionsToTxnResponse response;
+  auto& results = response.results_by_topic_v3_and_below;
+  Code code = Code::none;
+  for (const auto& asked : request.v3_and_below_topics) {
+    const auto topic = broker::TopicReads(call.state(), call.tenant).find(asked.name);
+    results.push_back({asked.name});
+    for (const std::int32_t partition : asked.partitions) {
+      const bool exists = topic && topic->has_partition(partition);
+      results.back().results_by_partition.push_back(
+          {partition, exists ? Code::none : Code::unknown_topic_or_partition});
+      if (!exists) code = Code::operation_not_attempted;
+    }
+  }
+  if (code == Code::none) {
+    ProducerCommand command{ProducerStep::begin,
+                            request.v3_and_below_transactional_id,
+                            {request.v3_and_below_producer_id, request.v3_and_below_producer_epoch}};
+    const auto begun = co_await run_producer_step(call, std::move(command), 2);
+    if (!begun) code = begun.error().code;
+  }
+  for (auto& topic : results)
+    for (auto& partition : topic.results_by_partition)
+      if (partition.partition_error_code == Code::none) partition.partition_error_code = code;
+  call.report.error = code;
+  co_return response;
+}
+
+Task<Reply<AddOffsetsToTxnResponse>> add_offsets_to_txn(Call& call, const AddOffsetsToTxnRequest& request) {
+  const auto begun = co_await run_producer_step(call, step_of(ProducerStep::begin, request), 2);
+  if (!begun) co_return begun.error();
+  co_return AddOffsetsToTxnResponse{};
+}
+
+Task<Reply<EndTxnResponse>> end_txn(Call& call, const EndTxnRequest& request) {
+  const ProducerStep step = request.committed ? ProducerStep::commit : ProducerStep::abort;
+  const auto ended = co_await run_producer_step(call, step_of(step, request), 2);
+  if (!ended) co_return ended.error();
+  co_return EndTxnResponse{};
+}
+
+// Adds the valid offsets of one topic to `command`.
+auto add_staged_offsets(const Call& call, const txn_offset_commit_request::TxnOffsetCommitRequestTopic& asked,
+                        ProducerCommand& command) {
+  const auto topic = broker::TopicReads(call.state(), call.tenant).find(asked.name);
+  txn_offset_commit_response::TxnOffsetCommitResponseTopic result{asked.name};
+  std::vector<store::StagedOffset> offsets;
+  for (const auto& partition : asked.partitions) {
+    store::StagedOffset offset{partition.partition_index, partition.committed_offset,
+                               partition.committed_metadata.value_or("")};
+    Code code = check_offset(offset.offset, offset.metadata);
+    if (!topic || !topic->has_partition(offset.partition)) code = Code::unknown_topic_or_partition;
+    if (topic && (topic->keyed || topic->is_internal())) code = Code::invalid_topic_exception;
+    result.partitions.push_back({offset.partition, code});
+    if (code == Code::none) offsets.push_back(std::move(offset));
+  }
+  if (!offsets.empty()) command.offsets.push_back({topic->name, topic->id, {}, std::move(offsets)});
+  return result;
+}
+
+// Nothing is awaited between the check of the member and the submission, so no rebalance comes between them.
+Task<Reply<TxnOffsetCommitResponse>> txn_offset_commit(Call& call, const TxnOffsetCommitRequest& request) {
+  if (const Code code = check_transactional_commit(call, request); code != Code::none)
+    co_return Failure{code};
+  ProducerCommand command = step_of(ProducerStep::offsets, request);
+  command.group = request.group_id;
+  TxnOffsetCommitResponse response;
+  for (const auto& topic : request.topics)
+    response.topics.push_back(add_staged_offsets(call, topic, command));
+  if (!call.host.reserve(command.estimated_bytes())) co_return call.out_of_memory();
+  api::RequestSummary summary{.consumes = true};
+  for (const store::StagedRow& row : command.offsets)
+    for (const store::StagedOffset& offset : row.offsets) summary.add_row(offset.metadata.size());
+  if (const auto allowed = call.check_policy(summary); !allowed) co_return allowed.error();
+  const auto staged = co_await run_producer_step(call, std::move(command), INT16_MAX);
+  if (!staged) co_return staged.error();
+  co_return response;
+}
+
+}  // namespace
+
+std::vector<Api> transaction_apis() {
+  return {serve<init_producer_id>(kProduce, Target::any_node),
+          serve<add_partitions_to_txn>(kProduce, Target::transaction_coordinator),
+          serve<add_offsets_to_txn>(kProduce, Target::transaction_coordinator),
+          serve<end_txn>(kProduce, Target::transaction_coordinator),
+          serve<txn_offset_commit>(kConsume, Target::group_coordinator)};
+}
+
+}  // namespace queen::kafka

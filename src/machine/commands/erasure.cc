@@ -1,0 +1,290 @@
+#include "machine/commands/erasure.h"
+
+#include <fmt/format.h>
+
+#include "machine/model/erasures.h"
+#include "machine/model/mirrors.h"
+#include "machine/plan/consume/pop.h"
+#include "machine/plan/consume/redriven.h"
+#include "machine/plan/cycle.h"
+
+namespace queen::machine::detail {
+namespace {
+
+using store::ErasureRow, store::ErasureStage, store::LakeErasureState;
+
+// Timers have no index by partition, so a step reads this much of those of the queue.
+constexpr std::size_t kTimerBytesPerStep = 1 << 20;
+constexpr std::int64_t kReceiptLifetimeUs = kSecondUs * 86'400 * 365;
+// Each erasure examines this many receipts, so at most about a quarter of them outlive that time.
+constexpr std::size_t kReceiptsExamined = 4;
+
+// `key` has the stage under which the row was stored so far.
+void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
+  if (key.stage != row.stage()) cycle.emit(ErasureSet{key, std::nullopt});
+  key.stage = row.stage();
+  row.completed_at = key.stage == ErasureStage::running ? 0 : cycle.now;
+  cycle.emit(ErasureSet{std::move(key), std::move(row)});
+}
+
+// The messages go last, because a timer or a dead letter that is left can become one.
+class EraseStep {
+ public:
+  EraseStep(Cycle& cycle, const Command& command, const EraseCommand& body)
+      : cycle_(cycle),
+        command_(command),
+        body_(body),
+        queue_(cycle.view.find_queue(command.tenant, body.queue)) {}
+
+  RequestResult<EraseOutcome> run() {
+    const auto earlier = find_erasure(cycle_.view, command_.tenant, body_.queue, body_.partition);
+    if (earlier && body_.before && earlier->before >= *body_.before)
+      return EraseOutcome{out_.cursor, earlier};
+    if (auto error = check()) return *error;
+    if (!find_messages()) return out_;
+    if (out_.cursor.next_timer) delete_timers();
+    if (pid_) {
+      delete_dead_letters();
+      delete_redriven();
+      delete_traces();
+      delete_stream_state();
+    }
+    // Garbage may be of a deleted partition that had this name.
+    if (out_.cursor.next_timer || rows_left_ == 0 || plan(cycle_, command_, GarbageCommand{}).more)
+      return out_;
+    if (pid_) delete_messages();
+    finish(earlier);
+    return out_;
+  }
+
+ private:
+  bool covers(std::int64_t time) const { return !body_.before || time < *body_.before; }
+  store::ErasedCounts& removed() { return out_.cursor.removed; }
+
+  std::optional<RequestError> check() const {
+    if (body_.before > cycle_.now)
+      return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
+    const Bytes running = store::erasures_prefix(ErasureStage::running, command_.tenant);
+    if (count_rows(cycle_.view, Keyspace::erasures, running, EraseCommand::kRunningMax) ==
+        EraseCommand::kRunningMax)
+      return RequestError{
+          ErrorCode::overloaded,
+          fmt::format(
+              "{} erasures are running, which is the limit; see what they wait for in GET /api/v1/erasures",
+              EraseCommand::kRunningMax)};
+    if (queue_ != nullptr || body_.before || body_.cursor.next_timer != "" || has_timers_or_lake())
+      return std::nullopt;
+    return RequestError{ErrorCode::not_found,
+                        fmt::format("queue {} does not exist, and has no timers and no lake", body_.queue)};
+  }
+
+  bool has_timers_or_lake() const {
+    for (const std::string& sink : sinks_with_lake(cycle_.view, command_.tenant, body_.queue))
+      if (mirrored_before_us(cycle_.view, command_.tenant, body_.queue, sink, cycle_.now)) return true;
+    return count_rows(cycle_.view, Keyspace::timers, store::timers_prefix(command_.tenant, body_.queue), 1) >
+           0;
+  }
+
+  // Returns false if that needs a cold read.
+  bool find_messages() {
+    if (queue_ != nullptr) pid_ = cycle_.view.find_partition(queue_->id, body_.partition);
+    if (!pid_) return true;
+    partition_ = cycle_.view.partition(*pid_).value();
+    if (!covers(partition_.created_at)) pid_.reset();
+    end_ = pid_ ? partition_.last_offset + 1 : 0;
+    if (!pid_ || covers(partition_.last_created_at)) return true;
+    ColdRead cold_read;
+    const auto first = first_retained_since(cycle_.view, body_.cold, {*pid_, queue_->hash, partition_},
+                                            *body_.before, cold_read);
+    if (!first) out_.cold_reads.push_back(cold_read);
+    end_ = first.value_or(0);
+    return first.has_value();
+  }
+
+  void emit_all(std::vector<Effect> deletions, std::uint64_t& count) {
+    count += deletions.size();
+    rows_left_ -= std::min(rows_left_, deletions.size());
+    for (Effect& deletion : deletions) cycle_.emit(std::move(deletion));
+  }
+
+  void delete_timers() {
+    const Bytes from = store::timer_key(command_.tenant, body_.queue, *out_.cursor.next_timer);
+    out_.cursor.next_timer.reset();
+    std::vector<Effect> deletions;
+    std::size_t bytes = 0;
+    cycle_.view.scan(Keyspace::timers, store::timers_prefix(command_.tenant, body_.queue), from,
+                     [&](BytesView key, BytesView value) {
+                       if (bytes >= kTimerBytesPerStep || deletions.size() == rows_left_) {
+                         out_.cursor.next_timer = store::parse_timer_key(key).value().timer;
+                         return false;
+                       }
+                       bytes += key.size() + value.size();
+                       const auto row = must(store::TimerRow::decode(value));
+                       if (row.partition == body_.partition && covers(row.created))
+                         deletions.emplace_back(TimerDelete{command_.tenant, body_.queue,
+                                                            store::parse_timer_key(key).value().timer});
+                       return true;
+                     });
+    emit_all(std::move(deletions), removed().timers);
+  }
+
+  void delete_dead_letters() {
+    std::vector<Effect> deletions;
+    cycle_.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(*pid_), {},
+                     [&](BytesView key, BytesView value) {
+                       if (store::parse_dlq_by_pos_key(key).value().offset >= end_) return true;
+                       for (const Uuid& id : must(store::decode_uuids_row(value)))
+                         if (deletions.size() < rows_left_)
+                           deletions.emplace_back(DlqDelete{command_.tenant, body_.queue, id});
+                       return deletions.size() < rows_left_;
+                     });
+    emit_all(std::move(deletions), removed().dead_letters);
+  }
+
+  void delete_redriven() {
+    std::map<std::string, std::size_t> counts;  // by group
+    cycle_.view.scan(Keyspace::redriven, store::redriven_prefix(*pid_), {}, [&](BytesView key, BytesView) {
+      const auto at = store::parse_redriven_key(key).value();
+      if (rows_left_ > 0 && at.offset < end_) {
+        ++counts[at.group];
+        --rows_left_;
+      }
+      return rows_left_ > 0;
+    });
+    for (const auto& [group, count] : counts)
+      removed().dead_letters += drop_redriven(cycle_, *pid_, group, count);
+  }
+
+  void delete_traces() {
+    std::vector<Effect> deletions;
+    cycle_.view.scan(Keyspace::traces, store::traces_prefix(command_.tenant, pid_), {},
+                     [&](BytesView key, BytesView value) {
+                       if (deletions.size() == rows_left_) return false;
+                       if (covers(must(store::TraceRow::decode(value)).created_at))
+                         deletions.emplace_back(TraceDelete{store::parse_trace_key(key).value()});
+                       return true;
+                     });
+    emit_all(std::move(deletions), removed().traces);
+  }
+
+  // Also state that was written after `before`, because it may be computed from the erased messages.
+  void delete_stream_state() {
+    std::vector<Effect> deletions;
+    for (const Bytes& key : streams_state_of(cycle_.view, *pid_, rows_left_)) {
+      auto name = store::parse_streams_state_key(key).value();
+      deletions.emplace_back(StreamsStateDelete{name.query_id, name.pid, std::move(name.key)});
+    }
+    emit_all(std::move(deletions), removed().stream_state);
+  }
+
+  // A consumer's error may quote the message.
+  void move_cursors() {
+    std::vector<CursorSet> moves;
+    cycle_.view.each_cursor(*pid_, [&](const store::Group& group, const store::CursorRow& cursor) {
+      store::CursorRow row = cursor.committed < end_ - 1 ? moved_to(cursor, end_ - 1, cycle_.now) : cursor;
+      if (row.failure && row.failure->offset < end_) row.failure.reset();
+      if (row != cursor) moves.push_back({*pid_, group.name, std::move(row), 0, queue_->hash});
+      return true;
+    });
+    for (CursorSet& move : moves) cycle_.emit(std::move(move));
+  }
+
+  // Evicted appends do not show their size, so those that stay are taken to have the average.
+  std::int64_t erased_bytes() const {
+    if (end_ <= partition_.log_start) return 0;
+    std::int64_t bytes = partition_.retained_bytes;
+    const std::int64_t counted_from = std::max(end_, partition_.rows_start);
+    store::each_append(cycle_.view, *pid_, counted_from, [&](const store::AppendView& append) {
+      bytes -= append.retained_bytes.value_or(0);
+      return true;
+    });
+    bytes -= bytes / (counted_from - partition_.log_start) * (counted_from - end_);
+    return std::max<std::int64_t>(bytes, 0);
+  }
+
+  // The transaction ids go too, because the log keeps a record as long as its id.
+  void delete_messages() {
+    move_cursors();
+    removed().messages = static_cast<std::uint64_t>(std::max<std::int64_t>(end_ - partition_.log_start, 0));
+    const std::int64_t rows_start = std::max(end_, partition_.rows_start);
+    const auto next = store::append_at(cycle_.view, *pid_, end_);
+    cycle_.dedup.removed(*pid_, rows_start - partition_.rows_start);
+    cycle_.emit(Watermark{*pid_, end_, end_, rows_start, static_cast<std::uint64_t>(erased_bytes()),
+                          next ? std::optional(next->created_at) : body_.before, 0, queue_->hash});
+  }
+
+  void finish(const std::optional<ErasureRow>& earlier) {
+    ErasureRow& row = out_.row.emplace();
+    row.partition = body_.partition;
+    // The timestamp that a push would get now.
+    row.before = body_.before.value_or(
+        std::max(cycle_.now, pid_ ? partition_.last_created_at + 1 : cycle_.partition_created_min));
+    row.partition_created_at = pid_ ? partition_.created_at : row.before;
+    row.end_offset = static_cast<std::uint64_t>(end_);
+    row.index = cycle_.index.value;
+    row.removed = removed();
+    if (!sinks_mirroring(cycle_.view, command_.tenant, body_.queue).empty())
+      row.lake.state = LakeErasureState::pending;
+    else if (!sinks_with_lake(cycle_.view, command_.tenant, body_.queue).empty())
+      row.lake.state = LakeErasureState::kept;
+    const ErasureStage stage = earlier ? earlier->stage() : ErasureStage::running;
+    // It replaces one that has no receipt yet, as when a request is retried.
+    if (earlier && stage == ErasureStage::running)
+      boost::mp11::mp_for_each<
+          boost::describe::describe_members<store::ErasedCounts, boost::describe::mod_public>>(
+          [&](auto count) { row.removed.*count.pointer += earlier->removed.*count.pointer; });
+    store_erasure(cycle_, {stage, command_.tenant, body_.queue, erasure_hash(body_.partition)}, row);
+    cycle_.emit(FlagSet{std::string(kErasedThroughFlag),
+                        store::encode_i64_row(static_cast<std::int64_t>(row.index))});
+    expire_receipts();
+  }
+
+  // Starts at the hash of this partition's name, which is a random place.
+  void expire_receipts() {
+    std::vector<store::ErasureKey> expired;
+    std::size_t examined = 0;
+    const Bytes from = store::erasure_key(ErasureStage::completed, command_.tenant, body_.queue,
+                                          erasure_hash(body_.partition));
+    cycle_.view.scan(
+        Keyspace::erasures, store::erasures_prefix(ErasureStage::completed, command_.tenant, body_.queue),
+        from, [&](BytesView key, BytesView value) {
+          const auto row = must(ErasureRow::decode(value));
+          const bool in_use = queue_ != nullptr && cycle_.view.find_partition(queue_->id, row.partition);
+          if (!in_use && row.completed_at < cycle_.now - kReceiptLifetimeUs)
+            expired.push_back(store::parse_erasure_key(key).value());
+          return ++examined < kReceiptsExamined;
+        });
+    for (store::ErasureKey& key : expired) cycle_.emit(ErasureSet{std::move(key), std::nullopt});
+  }
+
+  Cycle& cycle_;
+  const Command& command_;
+  const EraseCommand& body_;
+  const store::Queue* const queue_;
+  std::optional<Pid> pid_;
+  store::Partition partition_;
+  std::int64_t end_ = 0;  // the first offset that stays
+  std::size_t rows_left_ = EraseCommand::kStep;
+  EraseOutcome out_{body_.cursor};
+};
+
+}  // namespace
+
+RequestResult<EraseOutcome> plan(Cycle& cycle, const Command& command, const EraseCommand& body) {
+  return EraseStep(cycle, command, body).run();
+}
+
+Nothing plan(Cycle& cycle, const Command& command, const ErasureProgressCommand& body) {
+  auto row = find_erasure(cycle.view, command.tenant, body.queue, body.partition);
+  if (!row || row->before != body.before || row->stage() == ErasureStage::completed) return {};
+  store::ErasureKey key{row->stage(), command.tenant, body.queue, erasure_hash(body.partition)};
+  const bool purged = !row->files_purged && body.purged_through >= row->index;
+  const bool advanced =
+      body.lake.state > row->lake.state || (body.lake.state == LakeErasureState::kept && row->lake.running());
+  if (purged) row->files_purged = true;
+  if (advanced) row->lake = body.lake;
+  if (purged || advanced) store_erasure(cycle, std::move(key), *std::move(row));
+  return {};
+}
+
+}  // namespace queen::machine::detail

@@ -1,0 +1,67 @@
+// Erasing an entity (docs/internals/erasure.md). The commands need kLakeLifecycleVersion.
+#pragma once
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// What one step of an erasure passes to the next.
+struct EraseCursor {
+  store::ErasedCounts removed = {};
+  std::optional<std::string> next_timer = std::string();  // nullopt once all timers have been examined
+};
+BOOST_DESCRIBE_STRUCT(EraseCursor, (), (removed, next_timer))
+
+// One step of removing a partition's timers, dead letters, traces and stream state; the broker repeats it
+// until the outcome has a row. The step that finds no more also removes the messages and stores that row. The
+// partition need not exist; if it does, it keeps its offsets.
+// Codes: not_found (nothing is known of the queue), overloaded (kRunningMax), retry (`before` is ahead).
+struct EraseCommand {
+  static constexpr std::size_t kCommandId = 41;
+  using Outcome = struct EraseOutcome;
+  static constexpr std::size_t kStep = 500;           // rows
+  static constexpr std::size_t kRunningMax = 10'000;  // of a tenant
+  std::string queue, partition;
+  // Repeats the erasure that had this ErasureRow::before, unless it or a later one is known. Later messages
+  // stay.
+  std::optional<std::int64_t> before = {};
+  EraseCursor cursor = {};
+  ColdData cold = {};  // results of earlier cold reads
+
+  void check(CommandRules& rules) const { rules.cold_data(cold); }
+  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kStep); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(EraseCommand, (), (queue, partition, before, cursor, cold))
+
+struct EraseOutcome {
+  static constexpr std::size_t kOutcomeId = 36;
+  EraseCursor cursor;
+  std::optional<store::ErasureRow> row = {};
+  std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
+};
+BOOST_DESCRIBE_STRUCT(EraseOutcome, (), (cursor, row, cold_reads))
+
+// Records the progress of the erasure with this `before`. Old news, and news of a replaced one, are ignored.
+struct ErasureProgressCommand {
+  static constexpr std::size_t kCommandId = 42;
+  using Outcome = Nothing;
+  std::string queue, partition;
+  std::int64_t before = 0;
+  store::LakeErasure lake = {};
+  std::uint64_t purged_through = 0;  // the entry through which every member has purged its files
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return 4 * kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(ErasureProgressCommand, (), (queue, partition, before, lake, purged_through))
+
+using ErasureFamily = Family<EraseCommand, ErasureProgressCommand>;
+
+namespace detail {
+RequestResult<EraseOutcome> plan(Cycle&, const Command&, const EraseCommand&);
+Nothing plan(Cycle&, const Command&, const ErasureProgressCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

@@ -1,0 +1,248 @@
+// Plans Kafka's record batches: checks their sequence numbers, then appends or stages them.
+#include "machine/commands/produce.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "machine/plan/producers.h"
+#include "machine/plan/tentative_cycle.h"
+
+namespace queen::machine {
+namespace detail {
+namespace {
+
+std::int32_t sequence_after(std::int32_t sequence, std::uint64_t count) {
+  return static_cast<std::int32_t>((static_cast<std::uint64_t>(sequence) + count) & INT32_MAX);
+}
+
+// The sequence numbers of one producer in one Kafka partition.
+class SequenceCheck {
+ public:
+  SequenceCheck(Cycle& cycle, const std::string& tenant, const ProduceBatch& batch, std::uint64_t records)
+      : cycle_(cycle),
+        batch_(batch),
+        key_{tenant, batch.producer.id, batch.topic, batch.partition},
+        last_(sequence_after(batch.sequence, records - 1)),
+        row_(must(read_row<store::SequenceRow>(
+            cycle.view, Keyspace::sequences,
+            store::sequence_key(tenant, batch.producer.id, batch.topic, batch.partition)))) {}
+
+  // Returns the outcome of a batch that must not be stored: an error, or the offset of its first copy.
+  std::optional<KafkaOutcome> refusal() const {
+    if (batch_.sequence < 0 || batch_.producer.epoch < 0)
+      return KafkaOutcome{KafkaCode::invalid_record,
+                          "a batch with a producer id needs an epoch and a sequence number"};
+    // A client goes on counting when its row has expired or its topic was recreated. A producer that is too
+    // young for the former must start at 0, or its second batch could overtake a first one that failed.
+    if (row_ ? row_->topic_id != batch_.topic_id : batch_.producer.id < cycle_.now - kSequenceExpiryUs)
+      return std::nullopt;
+    if (row_ && batch_.producer.epoch < row_->epoch)
+      return KafkaOutcome{KafkaCode::invalid_producer_epoch, fmt::format("the producer's epoch is {}, not {}",
+                                                                         row_->epoch, batch_.producer.epoch)};
+    std::int32_t expected = 0;
+    if (continues_row()) {
+      for (const store::SequencedBatch& stored : row_->batches)
+        if (stored.first == batch_.sequence && stored.last == last_)
+          return KafkaOutcome{.offset = stored.base_offset};
+      expected = sequence_after(row_->batches.back().last, 1);
+    }
+    if (batch_.sequence == expected) return std::nullopt;
+    return KafkaOutcome{
+        KafkaCode::out_of_order_sequence_number,
+        fmt::format("the batch has sequence number {}, and the next is {}", batch_.sequence, expected)};
+  }
+
+  void record(std::int64_t base_offset) && {
+    if (!continues_row())
+      row_ = store::SequenceRow{.topic_id = batch_.topic_id, .epoch = batch_.producer.epoch};
+    if (row_->batches.size() >= store::SequenceRow::kBatchesMax) row_->batches.erase(row_->batches.begin());
+    row_->batches.push_back({batch_.sequence, last_, base_offset});
+    constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;  // so that few batches change the expiry index
+    if (row_->expires_at < cycle_.now + kSequenceExpiryUs)
+      row_->expires_at = cycle_.now + kSequenceExpiryUs + kSlackUs;
+    cycle_.emit(SequenceSet{std::move(key_), std::move(row_)});
+  }
+
+ private:
+  bool continues_row() const {
+    return row_ && row_->topic_id == batch_.topic_id && row_->epoch == batch_.producer.epoch;
+  }
+
+  Cycle& cycle_;
+  const ProduceBatch& batch_;
+  store::SequenceKey key_;
+  const std::int32_t last_;
+  std::optional<store::SequenceRow> row_;
+};
+
+class ProducePlanner {
+ public:
+  ProducePlanner(Cycle& cycle, const Command& command, const ProduceCommand& body)
+      : cycle_(cycle), command_(command), body_(body) {}
+
+  ProduceOutcome run() && {
+    out_.batches.reserve(body_.batches.size());
+    for (const ProduceBatch& batch : body_.batches) out_.batches.push_back(plan_records(batch));
+    return std::move(out_);
+  }
+
+ private:
+  KafkaOutcome plan_records(const ProduceBatch& batch) {
+    if (!topic_ || topic_->name != batch.topic)
+      topic_ = find_topic(cycle_.view, command_.tenant, batch.topic);
+    if (!topic_ || topic_->id != batch.topic_id || topic_->keyed != batch.keyed ||
+        !topic_->has_partition(batch.partition))
+      return unknown_topic(batch.topic);
+    std::uint64_t records = 0;
+    for (const PushBatch& part : batch.push.batches) records += part.items();
+    if (records == 0) return {KafkaCode::invalid_record, "the batch has no records"};
+
+    std::optional<Transactor> transactor;
+    if (batch.transactional) {
+      transactor.emplace(cycle_, store::TransactorKey{command_.tenant, body_.transactional_id});
+      KafkaOutcome open = transactor->check_open(batch.producer);
+      if (open.code == KafkaCode::producer_fenced) open.code = KafkaCode::invalid_producer_epoch;  // KIP-588
+      if (!open.ok()) return open;
+    }
+    std::optional<SequenceCheck> sequence;
+    if (batch.producer.id >= 0)
+      if (auto refusal = sequence.emplace(cycle_, command_.tenant, batch, records).refusal())
+        return *std::move(refusal);
+    const CommitCost cost = cost_of(batch);
+    if (KafkaOutcome fits = admit(batch, cost); !fits.ok()) return fits;
+
+    KafkaOutcome stored = transactor ? stage(*transactor, batch, cost) : append(batch, records);
+    if (!stored.ok()) return stored;
+    if (sequence) std::move(*sequence).record(stored.offset);
+    if (!std::exchange(topic_->declared, true)) declare_topic(cycle_, command_, *topic_);
+    return stored;
+  }
+
+  CommitCost cost_of(const ProduceBatch& batch) const {
+    constexpr std::uint64_t kGroupsPerWrite = kFanOutMax / ProduceCommand::kWritesMax;
+    const std::uint64_t weight = fan_out_of(cycle_, command_.tenant, batch.topic) / kGroupsPerWrite;
+    return {batch.push.estimated_bytes(),
+            batch.push.batches.size() * std::clamp<std::uint64_t>(weight, 1, ProduceCommand::kWritesMax)};
+  }
+
+  // Clients split a batch that is too large, and repeat one that has timed out.
+  KafkaOutcome admit(const ProduceBatch& batch, CommitCost cost) {
+    constexpr std::uint64_t kMax = ProduceCommand::kWritesMax;
+    constexpr std::size_t kTopicsMax = 512;
+    if (cost.bytes > batch.push.batch_bytes_max)
+      return {KafkaCode::message_too_large,
+              entry_limit_error("the batch", cost.bytes, batch.push.batch_bytes_max)};
+    if (const std::size_t keys = batch.push.batches.size(); cost.writes > kMax)
+      return {KafkaCode::message_too_large,
+              fmt::format("the batch has {} keys and the limit is {}; lower batch.size", keys,
+                          kMax * keys / cost.writes)};
+    if (writes_ + cost.writes > kMax || out_.appended.size() > kTopicsMax)
+      return {KafkaCode::request_timed_out,
+              "the request writes to too many partitions at once; retry this batch"};
+    writes_ += cost.writes;
+    return {};
+  }
+
+  KafkaOutcome append(const ProduceBatch& batch, std::uint64_t records) {
+    const store::Queue& queue = *cycle_.view.find_queue(command_.tenant, batch.topic);
+    std::int64_t offset = -1;
+    for (const PushBatch& part : batch.push.batches)
+      offset = append_unchecked(cycle_, command_, queue, {part.partition, part.hashes, stored_payload(part)});
+    count_appended(out_.appended, batch.topic, records);
+    return {.offset = batch.keyed ? -1 : offset};
+  }
+
+  static KafkaOutcome stage(Transactor& transactor, const ProduceBatch& batch, CommitCost cost) {
+    store::StagedRow row{batch.topic, batch.topic_id};
+    row.appends.reserve(batch.push.batches.size());
+    for (const PushBatch& part : batch.push.batches) {
+      StoredPayload payload = stored_payload(part);
+      row.appends.push_back({part.partition.str(), part.hashes, std::move(payload.bytes), payload.compressed,
+                             payload.raw_bytes});
+    }
+    return transactor.stage({}, {&row, 1}, cost, batch.push.batch_bytes_max);
+  }
+
+  Cycle& cycle_;
+  const Command& command_;
+  const ProduceCommand& body_;
+  std::optional<Topic> topic_;  // of the last batch
+  std::uint64_t writes_ = 0;
+  ProduceOutcome out_;
+};
+
+// The offsets are tried now, so that the commit does not fail on them.
+KafkaOutcome stage_offsets(Cycle& cycle, const Command& command, const ProducerCommand& body,
+                           Transactor& transactor) {
+  if (KafkaOutcome open = transactor.check_open(body.producer); !open.ok()) return open;
+  if (body.group.empty()) return {KafkaCode::invalid_request, "the group id is empty"};
+  CommitCost cost{body.estimated_bytes()};
+  for (const store::StagedRow& row : body.offsets) cost.writes += row.offsets.size();
+  std::vector<store::StagedRow> rows = body.offsets;
+  if (KafkaOutcome staged = transactor.stage(body.group, rows, cost, body.bytes_max); !staged.ok())
+    return staged;
+  TentativeCycle trial(cycle);
+  for (const store::StagedRow& row : body.offsets) commit_offsets(trial.cycle(), command, body.group, row);
+  cycle.reject(std::move(trial.cycle().rejection));
+  return {};
+}
+
+}  // namespace
+
+RequestResult<ProduceOutcome> plan(Cycle& cycle, const Command& command, const ProduceCommand& body) {
+  for (const ProduceBatch& batch : body.batches) {
+    const store::QueueRow* queue = queue_row(cycle.view, command.tenant, batch.topic);
+    if (queue != nullptr && queue->encryption_enabled &&
+        !std::ranges::all_of(batch.push.batches, &PushBatch::encrypted))
+      return plaintext_error(batch.topic);
+  }
+  return ProducePlanner(cycle, command, body).run();
+}
+
+ProducerOutcome plan(Cycle& cycle, const Command& command, const ProducerCommand& body) {
+  using Step = ProducerCommand::Step;
+  if (body.step == Step::init && body.transactional_id.empty()) return {{}, new_producer(cycle)};
+  Transactor transactor(cycle, {command.tenant, body.transactional_id});
+  switch (body.step) {
+    case Step::init:
+      return transactor.init(body.producer, body.timeout_ms);
+    case Step::begin:
+      return {transactor.begin(body.producer)};
+    case Step::offsets:
+      return {stage_offsets(cycle, command, body, transactor)};
+    case Step::commit:
+      return transactor.commit(command, body.producer);
+    case Step::abort:
+      break;
+  }
+  return {transactor.abort(body.producer)};
+}
+
+}  // namespace detail
+
+void ProduceCommand::check(CommandRules& rules) const {
+  for (const ProduceBatch& batch : batches) batch.push.check(rules);
+}
+
+std::uint64_t ProduceCommand::estimated_bytes() const {
+  std::uint64_t bytes = 0;
+  for (const ProduceBatch& batch : batches) bytes += batch.push.estimated_bytes();
+  return bytes;
+}
+
+void ProducerCommand::check(CommandRules& rules) const {
+  rules.within("commit_bytes", static_cast<std::int64_t>(commit_bytes), 0);
+  for (const store::StagedRow& row : offsets)
+    for (const store::StagedOffset& one : row.offsets) rules.within("a staged offset", one.offset, INT64_MIN);
+}
+
+std::uint64_t ProducerCommand::estimated_bytes() const {
+  std::uint64_t bytes = kCommandBytes + commit_bytes;
+  for (const store::StagedRow& row : offsets)
+    for (const store::StagedOffset& one : row.offsets)
+      bytes += kCommandBytes + group.size() + one.metadata.size();
+  return bytes;
+}
+
+}  // namespace queen::machine

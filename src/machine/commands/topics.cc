@@ -1,0 +1,146 @@
+#include "machine/commands/topics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "machine/model/mirrors.h"
+#include "machine/model/retention_policy.h"
+#include "machine/plan/producers.h"
+
+namespace queen::machine {
+namespace detail {
+namespace {
+
+KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic& topic,
+                            const TopicCommand& body) {
+  if (!body.partitions) return {};
+  const std::int32_t min = body.mode == TopicCommand::Mode::create ? 1 : topic.partitions + 1;
+  const store::Queue* queue = cycle.view.find_queue(tenant, topic.name);
+  const std::int64_t groups = queue != nullptr ? cycle.view.counters(queue->id).groups : 0;
+  const std::int64_t added_max = std::max<std::int64_t>(std::int64_t{kFanOutMax} / (groups + 1), 1);
+  const auto max = std::min<std::int64_t>(kTopicPartitionsMax, min - 1 + added_max);
+  if (*body.partitions < min || *body.partitions > max)
+    return {KafkaCode::invalid_partitions,
+            fmt::format("topic {} cannot be given {} partitions; ask for {} to {}", topic.name,
+                        *body.partitions, min, max)};
+  topic.partitions = *body.partitions;
+  return {};
+}
+
+KafkaOutcome set_configs(Topic& topic, const TopicCommand& body) {
+  // The queue's retention may have been set over HTTP.
+  auto changes = body.configs;
+  if (body.mode == TopicCommand::Mode::replace)
+    topic.configs.clear();
+  else if (changes.contains(std::string(kCleanupConfig)))
+    changes.emplace(kRetentionConfig, topic_config_value(topic, kRetentionConfig));
+  for (const auto& [name, value] : changes) {
+    if (auto error = check_topic_config(name, value)) return {KafkaCode::invalid_config, std::move(*error)};
+    if (name == kPartitioningConfig) {
+      if (topic.declared && topic.keyed != (value == "key"))
+        return {KafkaCode::invalid_config, name + " is fixed when a topic is created; create another topic"};
+      topic.keyed = value == "key";
+      continue;
+    }
+    auto at = std::ranges::lower_bound(topic.configs, name, {}, &store::TopicConfig::name);
+    if (at != topic.configs.end() && at->name == name) at = topic.configs.erase(at);
+    if (value) topic.configs.insert(at, {name, *value});
+  }
+  if (body.mode == TopicCommand::Mode::replace || changes.contains(std::string(kRetentionConfig)))
+    topic.retention_seconds = configured_retention_seconds(topic);
+  return {};
+}
+
+void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
+  const store::QueueRow* old = queue_row(cycle.view, command.tenant, topic.name);
+  store::QueueRow row = old != nullptr ? *old : implicit_queue(topic.name, topic.id, cycle.now);
+  if (topic.retention_seconds > 0 && !row.retention_enabled) {
+    row.retention_enabled = true;
+    row.completed_retention_seconds = 0;  // it had no effect so far
+  }
+  if (row.retention_enabled) row.retention_seconds = topic.retention_seconds;
+  if (old != nullptr) keep_history_times(row, *old, cycle.now);
+  if (old == nullptr || *old != row) cycle.emit(QueueUpsert{command.tenant, topic.name, std::move(row)});
+}
+
+// Returns an offset below which every sink has committed the partition's messages.
+std::int64_t mirrored_end(const Cycle& cycle, const store::Queue& queue, Pid pid,
+                          const store::Partition& partition) {
+  std::int64_t end = partition.last_offset + 1;
+  for (const std::string& sink : sinks_mirroring(cycle.view, queue.tenant, queue.name)) {
+    const std::int64_t before_us =
+        mirrored_before_us(cycle.view, queue.tenant, queue.name, sink, cycle.now).value_or(0);
+    if (before_us > partition.last_created_at) continue;
+    const auto found = store::search_timestamp(cycle.view, pid, partition, partition.log_start, before_us);
+    end = std::min(end, found.cold ? partition.log_start : found.offset);
+  }
+  return end;
+}
+
+}  // namespace
+
+KafkaOutcome unknown_topic(std::string_view name) {
+  if (name == kOffsetsTopic) return {KafkaCode::invalid_topic, "an internal topic cannot be changed"};
+  return {KafkaCode::unknown_topic_or_partition,
+          fmt::format("topic {:.249} or its partition does not exist", name)};
+}
+
+void declare_topic(Cycle& cycle, const Command& command, const Topic& topic) {
+  cycle.emit(TopicSet{command.tenant, topic.name, topic});
+  for (std::int32_t number = 0; number < topic.partitions && !topic.keyed; ++number)
+    ensure_partition(cycle, command, topic.name, std::to_string(number), cycle.log.next_pid);
+}
+
+KafkaOutcome plan(Cycle& cycle, const Command& command, const TopicCommand& body) {
+  if (!is_topic_name(body.topic))
+    return {KafkaCode::invalid_topic,
+            "a topic name must be 1 to 249 of A-Z a-z 0-9 . _ -, and not ., .. or __consumer_offsets"};
+  auto topic = find_topic(cycle.view, command.tenant, body.topic);
+  const bool creates = body.mode == TopicCommand::Mode::create;
+  if (creates && topic && topic->declared)
+    return {KafkaCode::topic_already_exists, fmt::format("Topic '{}' already exists.", body.topic)};
+  if (!creates && !topic) return unknown_topic(body.topic);
+  if (!topic) topic = Topic{{}, body.topic, derived_uuid(command.request_id, "topic", 0)};
+  if (KafkaOutcome set = set_partitions(cycle, command.tenant, *topic, body); !set.ok()) return set;
+  if (KafkaOutcome set = set_configs(*topic, body); !set.ok()) return set;
+  if (body.validate_only) return {};
+  write_queue_of(cycle, command, *topic);
+  declare_topic(cycle, command, *topic);
+  return {};
+}
+
+KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsCommand& body) {
+  const auto topic = find_topic(cycle.view, command.tenant, body.topic);
+  if (!topic || !topic->has_partition(body.partition)) return unknown_topic(body.topic);
+  if (topic->keyed || !topic->deletes())
+    return {KafkaCode::policy_violation,
+            "only a numbered topic with cleanup.policy=delete can delete records"};
+  const store::Queue& queue = *cycle.view.find_queue(command.tenant, body.topic);
+  if (queue.row && queue.row->read_beyond_retention)
+    return {KafkaCode::policy_violation,
+            "with readBeyondRetention, the retention of the table removes records"};
+  const Pid pid = cycle.view.find_partition(queue.id, std::to_string(body.partition)).value_or(Pid{});
+  const store::Partition row = cycle.view.partition(pid).value_or(store::Partition{});
+  const std::int64_t end = row.last_offset + 1, before = body.before == -1 ? end : body.before;
+  if (before < 0 || before > end)
+    return {KafkaCode::offset_out_of_range, fmt::format("offset {} is outside 0 to {}", before, end)};
+  const std::int64_t start =
+      before <= row.log_start ? before : std::min(before, mirrored_end(cycle, queue, pid, row));
+  if (start <= row.log_start) return {.offset = row.log_start};
+  // As for evicted appends in retention, the size is estimated from the average message.
+  const std::int64_t bytes = row.retained_bytes / (end - row.log_start) * (start - row.log_start);
+  const auto first = store::append_at(cycle.view, pid, start);
+  cycle.emit(Watermark{pid, start, row.txns_start, row.rows_start, static_cast<std::uint64_t>(bytes),
+                       first ? first->created_at : row.oldest_live_at, 0, queue.hash});
+  return {.offset = start};
+}
+
+}  // namespace detail
+
+std::uint64_t TopicCommand::estimated_bytes() const {
+  const auto count = static_cast<std::uint64_t>(std::clamp(partitions.value_or(0), 0, kTopicPartitionsMax));
+  return 4 * kCommandBytes + count * (3 * kItemBytes + topic.size());
+}
+
+}  // namespace queen::machine

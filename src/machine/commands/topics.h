@@ -1,0 +1,92 @@
+// Creating and changing Kafka topics. A topic is the queue of that name (machine/model/topic.h).
+#pragma once
+
+#include <map>
+
+#include "machine/commands/command.h"
+
+namespace queen::machine {
+
+// The result of a Kafka command. The names and numbers are those of Kafka's error codes.
+enum class KafkaCode : std::uint8_t {
+  none = 0,
+  offset_out_of_range = 1,
+  unknown_topic_or_partition = 3,
+  request_timed_out = 7,
+  message_too_large = 10,
+  invalid_topic = 17,
+  record_list_too_large = 18,
+  invalid_commit_offset_size = 28,
+  topic_already_exists = 36,
+  invalid_partitions = 37,
+  invalid_config = 40,
+  invalid_request = 42,
+  policy_violation = 44,
+  out_of_order_sequence_number = 45,
+  invalid_producer_epoch = 47,
+  invalid_txn_state = 48,
+  invalid_producer_id_mapping = 49,
+  invalid_transaction_timeout = 50,
+  invalid_record = 87,
+  producer_fenced = 90,
+};
+BOOST_DESCRIBE_ENUM(KafkaCode, none, offset_out_of_range, unknown_topic_or_partition, request_timed_out,
+                    message_too_large, invalid_topic, record_list_too_large, invalid_commit_offset_size,
+                    topic_already_exists, invalid_partitions, invalid_config, invalid_request,
+                    policy_violation, out_of_order_sequence_number, invalid_producer_epoch, invalid_txn_state,
+                    invalid_producer_id_mapping, invalid_transaction_timeout, invalid_record, producer_fenced)
+
+// Unless the code is `none`, nothing was changed.
+struct KafkaOutcome {
+  static constexpr std::size_t kOutcomeId = 33;
+  KafkaCode code = KafkaCode::none;
+  std::string error = {};
+  std::int64_t offset = -1;  // see the command
+
+  bool ok() const { return code == KafkaCode::none; }
+};
+BOOST_DESCRIBE_STRUCT(KafkaOutcome, (), (code, error, offset))
+
+struct TopicCommand {
+  static constexpr std::size_t kCommandId = 37;
+  using Outcome = KafkaOutcome;
+  // `create` also accepts a queue that is not declared as a topic yet. `replace` resets the other configs.
+  enum class Mode : std::uint8_t { create, alter, replace };
+
+  std::string topic;
+  Mode mode = Mode::create;
+  std::optional<std::int32_t> partitions = {};  // 1..kTopicPartitionsMax; it can only be raised
+  std::map<std::string, std::optional<std::string>> configs = {};  // nullopt restores the default
+  bool validate_only = false;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const;
+  bool grows() const { return partitions.has_value(); }
+};
+BOOST_DESCRIBE_ENUM(TopicCommand::Mode, create, alter, replace)
+BOOST_DESCRIBE_STRUCT(TopicCommand, (), (topic, mode, partitions, configs, validate_only))
+
+// Moves the start of a numbered partition, but not past records that a sink has yet to mirror. The outcome's
+// offset is the new start.
+struct DeleteRecordsCommand {
+  static constexpr std::size_t kCommandId = 38;
+  using Outcome = KafkaOutcome;
+
+  std::string topic;
+  std::int32_t partition = 0;
+  std::int64_t before = -1;  // an offset; -1 = the end
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes; }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(DeleteRecordsCommand, (), (topic, partition, before))
+
+using TopicFamily = Family<TopicCommand, DeleteRecordsCommand>;
+
+namespace detail {
+KafkaOutcome plan(Cycle&, const Command&, const TopicCommand&);
+KafkaOutcome plan(Cycle&, const Command&, const DeleteRecordsCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

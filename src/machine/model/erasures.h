@@ -1,0 +1,33 @@
+// Finds erasures in the store (docs/internals/erasure.md).
+#pragma once
+
+#include "machine/model/row_lookup.h"
+#include "store/schema/erasure_rows.h"
+
+namespace queen::machine {
+
+// A flag with the highest ErasureRow::index, as an i64 row. Every node purges its files through that entry.
+inline constexpr std::string_view kErasedThroughFlag = "erased_through";
+
+// A sink rewrites its KV row with this prefix whenever it has repeated the erasures in its bucket.
+inline constexpr std::string_view kErasureSyncPrefix = "erasures:";
+// A flag with the log time of the restore, as an i64 row, if the backup had such a row.
+inline constexpr std::string_view kRestoredAtFlag = "restored_at";
+
+inline Uuid erasure_hash(std::string_view partition) {
+  return {xxh3_128(partition).canonical};
+}
+
+// Returns the last erasure of the partition's name. It is kept at least as long as a partition has that name.
+inline std::optional<store::ErasureRow> find_erasure(const store::View& view, std::string_view tenant,
+                                                     std::string_view queue, std::string_view partition) {
+  const Uuid hash = erasure_hash(partition);
+  for (const store::ErasureStage stage : store::kErasureStages) {
+    auto row = detail::must(detail::read_row<store::ErasureRow>(
+        view, store::Keyspace::erasures, store::erasure_key(stage, tenant, queue, hash)));
+    if (row && row->partition == partition) return row;
+  }
+  return std::nullopt;
+}
+
+}  // namespace queen::machine

@@ -1,0 +1,59 @@
+// Queues as Kafka topics, and the topic configs that they accept.
+#pragma once
+
+#include <span>
+
+#include "store/schema/topic_rows.h"
+#include "store/view.h"
+
+namespace queen::machine {
+
+inline constexpr std::int32_t kTopicPartitionsMax = 10'000;
+inline constexpr std::string_view kPartitioningConfig = "queen.partitioning",
+                                  kRetentionConfig = "retention.ms", kCleanupConfig = "cleanup.policy";
+
+// Clients expect this topic. It is always empty, because offsets are cursors, and it is not a queue.
+inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";
+
+// Every queue with a valid topic name is a topic. Until a Kafka client creates it, alters it or produces to
+// it, it is not declared: it is then numbered, up to the highest of its partitions "0" to "63" and those that
+// follow without a gap.
+struct Topic : store::TopicRow {
+  std::string name;
+  Uuid id;  // the queue's, so a recreated topic has another
+  bool declared = false;
+  std::int32_t retention_seconds = 0;  // the queue's; 0 = off
+  bool encrypted = false;
+
+  bool is_internal() const { return name == kOffsetsTopic; }
+  bool has_partition(std::int32_t number) const { return number >= 0 && number < partitions; }
+  // Returns `max.message.bytes`, which limits a record batch as it is sent.
+  std::int64_t batch_bytes_max() const;
+  // Returns whether `cleanup.policy` allows records to be deleted.
+  bool deletes() const;
+};
+
+// Kafka's rule: 1 to 249 of A-Z a-z 0-9 . _ -, other than ".", ".." and kOffsetsTopic.
+bool is_topic_name(std::string_view name);
+std::optional<Topic> find_topic(const store::View& view, std::string_view tenant, std::string_view name);
+// Returns whether the partition is one of the numbers of a declared topic, or has an offset of a Kafka group.
+// Its offsets must then never restart.
+bool is_numbered_partition(const store::View& view, const store::Queue& queue, Pid pid);
+
+struct TopicConfigRule {
+  std::string_view name, default_value;
+  std::string_view choices =
+      {};  // the values, separated by '|'; if empty, it is a number from `min` to `max`
+  std::int64_t min = 0, max = INT64_MAX;
+  bool fractional = false;
+};
+// Sorted by name.
+std::span<const TopicConfigRule> topic_config_rules();
+// Returns why a topic cannot have the config. Without a value, only the name is checked.
+std::optional<std::string> check_topic_config(std::string_view name, const std::optional<std::string>& value);
+// Returns the value in effect, or nullopt for the default. `retention.ms` follows the queue's options.
+std::optional<std::string> topic_config_value(const Topic& topic, std::string_view name);
+// Returns the retention that the topic's configs ask for, rounded up; 0 = off.
+std::int32_t configured_retention_seconds(const Topic& topic);
+
+}  // namespace queen::machine

@@ -1,0 +1,61 @@
+// What the plans of the Kafka commands share.
+#pragma once
+
+#include "machine/model/topic.h"
+#include "machine/plan/cycle.h"
+
+namespace queen::machine::detail {
+
+// How long an unused row is kept: Kafka's defaults for producer.id.expiration.ms and
+// transactional.id.expiration.ms.
+inline constexpr std::int64_t kSequenceExpiryUs = 86'400 * kSecondUs,
+                              kTransactorExpiryUs = 7 * kSequenceExpiryUs;
+
+KafkaOutcome unknown_topic(std::string_view name);
+// Writes the topic's row and creates its missing numbered partitions. Its queue must exist.
+void declare_topic(Cycle& cycle, const Command& command, const Topic& topic);
+
+// The size of something in an entry. A write is an append or an offset, weighted by the groups of its queue.
+struct CommitCost {
+  std::uint64_t bytes = 0, writes = 0;
+};
+
+// The row of a transactional id, for the duration of one command or batch.
+class Transactor {
+ public:
+  Transactor(Cycle& cycle, store::TransactorKey key);
+
+  ProducerOutcome init(const store::Producer& client, std::int32_t timeout_ms);
+  KafkaOutcome begin(const store::Producer& client);
+  KafkaOutcome abort(const store::Producer& client);
+  ProducerOutcome commit(const Command& command, const store::Producer& client);
+  // Fails unless `client` has the current epoch and an open transaction.
+  KafkaOutcome check_open(const store::Producer& client) const;
+  // Adds the rows to the open transaction, or none if it could then not be committed. Records have no
+  // `group`.
+  KafkaOutcome stage(const std::string& group, std::span<store::StagedRow> rows, CommitCost cost,
+                     std::uint64_t bytes_max);
+  // Aborts the open transaction, or deletes the row. Returns the number of rows deleted.
+  std::uint64_t expire();
+
+ private:
+  KafkaOutcome check_epoch(const store::Producer& client) const;
+  void raise_epoch();
+  void close(store::TransactorState state);
+
+  Cycle& cycle_;
+  const store::TransactorKey key_;
+  std::optional<store::TransactorRow> row_;
+};
+
+// An id is the time at which it was issued, or the next free number. It is therefore not issued again even
+// after an older backup has been restored.
+store::Producer new_producer(Cycle& cycle);
+// Sets the group's cursors. May reject the command.
+void commit_offsets(Cycle& cycle, const Command& command, const std::string& group,
+                    const store::StagedRow& row);
+void count_appended(std::vector<AppendedCount>& counts, std::string_view queue, std::uint64_t messages);
+// One bounded step of aborting late transactions and deleting unused rows. Returns whether more may be due.
+bool expire_producers(Cycle& cycle);
+
+}  // namespace queen::machine::detail

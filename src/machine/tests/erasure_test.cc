@@ -1,0 +1,147 @@
+#include <gtest/gtest.h>
+
+#include "machine/model/erasures.h"
+#include "machine/model/sink_keys.h"
+#include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
+
+namespace queen::machine::erasure_test {
+namespace {
+
+using namespace testing;
+using store::ErasureStage, store::Keyspace, store::LakeErasureState;
+
+// Partition p has a dead letter at offset 0, and a lease on offset 1.
+class Erasure : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    pid = node.push("p", {"a", "b", "c"}).pid;
+    node.pop(1);
+    AckCommand ack;
+    ack.items.push_back(node.ack_item(pid, "a", AckStatus::dlq, node.last_lease));
+    dead_letter = ack.items[0].dlq_id;
+    node.one<AckOutcome>(ack);
+    node.pop(1);
+  }
+  void TearDown() override {
+    FindingList found;
+    check_state(node.store, "store", found);
+    for (const Finding& finding : found.all) ADD_FAILURE() << finding.what;
+  }
+
+  store::ErasureRow erase(const std::string& partition = "p", std::optional<std::int64_t> before = {}) {
+    for (EraseCommand step{"q", partition, before};;) {
+      const auto outcome = node.one<EraseOutcome>(step);
+      EXPECT_LE(node.entries.back().effects.size(), EraseCommand::kStep + 8);
+      if (outcome.row) return *outcome.row;
+      step.cursor = outcome.cursor;
+    }
+  }
+  ErasureStage report(const store::ErasureRow& row, LakeErasureState lake, std::uint64_t purged = 0) {
+    node.one<Nothing>(ErasureProgressCommand{"q", row.partition, row.before, {lake}, purged});
+    return find_erasure(node.store, kTenant, "q", row.partition).value().stage();
+  }
+  void schedule(const std::string& partition, int count) {
+    TimersCommand timers;
+    for (int i = 0; i < count; ++i) {
+      TimerOp& timer = timers.ops.emplace_back();
+      timer.queue = "q";
+      timer.key = timer.transaction_id = std::to_string(node.next_uuid++);
+      timer.partition = partition;
+      timer.delay_us = 3600 * kSecond;
+    }
+    node.one<TimersOutcome>(timers);
+  }
+
+  Node node;
+  Pid pid;
+  Uuid dead_letter;
+};
+
+TEST_F(Erasure, RemovesOnlyItsPartitionInBoundedStepsAndKeepsTheOffsets) {
+  const Pid other = node.push("other", {"x"}).pid;
+  for (int i = 0; i < 24; ++i) schedule(i % 2 == 0 ? "p" : "other", 100);
+  const auto row = erase();
+  EXPECT_EQ(std::tuple(row.removed.messages, row.removed.dead_letters, row.removed.timers),
+            std::tuple(3U, 1U, 1200U));
+  EXPECT_EQ(node.store.rows(Keyspace::timers), 1200U);
+  EXPECT_EQ(node.store.partition(pid)->txns_start, 3);
+  EXPECT_EQ(node.store.partition(other)->log_start, 0);
+  EXPECT_EQ(node.lease_of(pid), "");
+  node.push("p", {"a"});
+  EXPECT_EQ(node.store.partition(pid)->last_offset, 3);
+}
+
+TEST_F(Erasure, ItsTimeSeparatesThePushesOfOneEntry) {
+  PushCommand first, second;
+  first.batches.push_back(batch_of("q", "p", {"d"}));
+  second.batches.push_back(batch_of("q", "p", {"e"}));
+  const auto outcomes =
+      node.run({node.command(first), node.command(EraseCommand{"q", "p"}), node.command(second)});
+  const auto row = std::get<EraseOutcome>(outcomes[1].body).row.value();
+  EXPECT_EQ(row.end_offset, 4U);
+  for (const Effect& effect : node.entries.back().effects) {
+    const auto* append = std::get_if<Append>(&effect);
+    EXPECT_TRUE(append == nullptr || (append->created_at < row.before) == (append->base_offset == 3));
+  }
+}
+
+TEST_F(Erasure, ReleasesRedrivenMessages) {
+  node.one<RedriveOutcome>(RedriveStartCommand{"q", numbered_uuid(900), {}, 100, 1, 0});
+  node.now += kSecond;
+  node.one<RedriveStepOutcome>(RedriveStepCommand{"q", numbered_uuid(900), {dead_letter}});
+  ASSERT_EQ(node.store.rows(Keyspace::redriven), 1U);
+  erase();
+  EXPECT_EQ(node.store.rows(Keyspace::redriven), 0U);
+  EXPECT_TRUE(node.pop().claims.empty());
+}
+
+TEST_F(Erasure, ARepetitionKeepsLaterDataAndHappensOnce) {
+  const std::int64_t before = node.now + kSecond;
+  EXPECT_EQ(node.run({node.command(EraseCommand{"q", "p", before})})[0].code, ErrorCode::retry);
+  node.now += 2 * kSecond;
+  node.push("p", {"new"});
+  schedule("p", 1);
+  EXPECT_EQ(erase("p", before).removed.messages, 3U);
+  EXPECT_EQ(node.store.partition(pid)->retained_bytes, 5);
+  EXPECT_EQ(node.store.rows(Keyspace::timers), 1U);
+  const std::size_t entries = node.entries.size();
+  erase("p", before);
+  EXPECT_EQ(node.entries.size(), entries);
+  EXPECT_EQ(node.pop().claims.at(0).first, 3U);
+}
+
+TEST_F(Erasure, CompletesOnlyWithTheFilesAndTheLakeOfTheLastRequest) {
+  using enum LakeErasureState;
+  KvOp mirror;
+  mirror.kind = KvKind::put;
+  mirror.ns = kSinkNamespace;
+  mirror.key = std::string(kMirrorAllPrefix) + "default";
+  mirror.value = "1";
+  node.one<KvOutcome>(KvCommand{{mirror}});
+  const auto replaced = erase();
+  node.now += kSecond;
+  const auto row = erase();
+  EXPECT_EQ(row.removed.messages, 3U);
+  EXPECT_EQ(report(replaced, erased, row.index), ErasureStage::running);
+  EXPECT_EQ(report(row, kept, row.index - 1), ErasureStage::running);
+  EXPECT_EQ(report(row, rewriting, row.index), ErasureStage::kept);
+  EXPECT_EQ(report(row, deleting), ErasureStage::running);
+  EXPECT_EQ(report(row, erased), ErasureStage::completed);
+  EXPECT_EQ(report(row, kept), ErasureStage::completed);
+  EXPECT_EQ(node.store.rows(Keyspace::erasures), 1U);
+}
+
+TEST_F(Erasure, OldReceiptsExpireUnlessTheirPartitionExists) {
+  for (const char* name : {"p", "gone"}) report(erase(name), LakeErasureState::none, UINT32_MAX);
+  for (const int days : {364, 2}) {
+    EXPECT_TRUE(find_erasure(node.store, kTenant, "q", "gone"));
+    node.now += days * 86'400 * kSecond;
+    for (int i = 0; i < 100; ++i) erase(std::to_string(i));
+  }
+  EXPECT_FALSE(find_erasure(node.store, kTenant, "q", "gone"));
+  EXPECT_TRUE(find_erasure(node.store, kTenant, "q", "p"));
+}
+
+}  // namespace
+}  // namespace queen::machine::erasure_test

@@ -1,0 +1,91 @@
+// Planning for a queue that is read beyond retention. The tests supply what the broker would read.
+#include "base/time_units.h"
+#include "machine/model/retention_policy.h"
+#include "machine/tests/harness.h"
+
+namespace queen::machine::testing::history_test {
+namespace {
+
+class BeyondRetention : public ::testing::Test, public Node {
+ protected:
+  // Offsets 0 to 2 have left the log.
+  BeyondRetention() {
+    configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}, {"dedupWindowSeconds", 0}});
+    push("p", {"a", "b", "c"});
+    RetentionCommand retention;
+    RetentionMove& move = retention.moves.emplace_back();
+    move.pid = kPid;
+    move.log_start = move.txns_start = 3;
+    move.log_timestamp = move.txns_timestamp = store.partition(kPid)->last_created_at;
+    now += 3600 * kSecondUs;
+    EXPECT_EQ(one<RetentionOutcome>(retention).moved, 1U);
+    EXPECT_TRUE(pop().claims.empty());  // registers the group, for which nothing is ready
+    ConfigureCommand change;
+    change.queue = "q";
+    change.integers["readBeyondRetention"] = 1;
+    change.texts["retentionSinkHold"] = "lake";
+    options_ = one<ConfigureOutcome>(change).row;
+  }
+
+  static ColdData from_lake(std::int64_t first) {
+    ColdData cold;
+    cold.covered.push_back({kPid, first, 2});
+    ColdAppend& append = cold.appends[{kPid, first}];
+    append.end = 2;
+    for (const char id : std::string("abc").substr(static_cast<std::size_t>(first)))
+      append.hashes += xxh3_128(std::string(1, id)).view();
+    cold.set_history_start(kPid, first);
+    return cold;
+  }
+  PopOutcome pop_with(ColdData cold) {
+    PopCommand body = pop_command();
+    body.cold = std::move(cold);
+    return one<PopOutcome>(body);
+  }
+
+  static constexpr Pid kPid{1};
+  store::QueueRow options_;
+};
+
+TEST_F(BeyondRetention, AClaimStartsWhereTheLakeDoesAndEndsAtTheLog) {
+  EXPECT_EQ(pop(1).cold_reads.size(), 1U);
+  push("p", {"d"});
+  const PopClaim claim = pop_with(from_lake(1)).claims.at(0);
+  EXPECT_EQ(claim.first, 1U);
+  EXPECT_EQ(claim.last, 2U);
+}
+
+TEST_F(BeyondRetention, AnUnreadablePartitionKeepsItsPlaceAndBlocksNoOther) {
+  push("other", {"x"});
+  ColdData cold;
+  cold.set_unreadable(kPid);
+  EXPECT_EQ(pop_with(cold).claims.at(0).partition, "other");
+  EXPECT_EQ(pop().cold_reads.at(0).from, 0);
+}
+
+TEST_F(BeyondRetention, ADeadLetterNeedsACopy) {
+  pop_with(from_lake(0));
+  AckCommand body;
+  body.items = {ack_item(kPid, "a", AckStatus::dlq, last_lease)};
+  EXPECT_EQ(one<AckOutcome>(body).cold_reads.size(), 1U);
+  body.cold = from_lake(0);
+  const auto copy = std::exchange(body.items[0].payload, std::nullopt);
+  EXPECT_FALSE(one<AckOutcome>(body).items[0].success);
+  body.items[0].payload = copy;
+  EXPECT_TRUE(one<AckOutcome>(body).items[0].dlq);
+  EXPECT_EQ(std::get<DlqInsert>(entries.back().effects.front()).row.payload, *copy);
+}
+
+TEST_F(BeyondRetention, NeitherTheHoldNorThePartitionEnds) {
+  const std::int64_t later = now + 400 * 86'400 * kSecondUs;
+  EXPECT_EQ(cutoffs_of(options_, later, now, 0).all, now);
+  EXPECT_EQ(cutoffs_of(options_, later, std::nullopt, 0).all, Cutoffs::kNever);
+  EXPECT_FALSE(partition_dead(store, kPid, *store.partition(kPid), later, kSecondUs));
+  EXPECT_EQ(store::QueueRow::decode(options_.encode()).value(), options_);
+  configure({{"readBeyondRetention", 0}});
+  EXPECT_TRUE(partition_dead(store, kPid, *store.partition(kPid), later, kSecondUs));
+  EXPECT_FALSE(pending(kPid));
+}
+
+}  // namespace
+}  // namespace queen::machine::testing::history_test

@@ -1,0 +1,65 @@
+#include "machine/tests/harness.h"
+
+namespace queen::machine::testing::kafka_groups_test {
+namespace {
+
+class KafkaGroupsTest : public ::testing::Test, protected Node {
+ protected:
+  void SetUp() override { push("0", {"a", "b"}); }
+
+  ErrorCode code_of(auto body) { return run({command(std::move(body))}).at(0).code; }
+  ErrorCode commit(std::int64_t offset) {
+    TransactionCommand body;
+    body.positions.push_back(kafka_position("q", 0, "g", offset, ""));
+    return code_of(body);
+  }
+  PopCommand share_pop() {
+    PopCommand body = pop_command();
+    body.group = "g";
+    body.share = true;
+    body.partitions_max = body.batch;
+    body.subscription.mode = Subscription::Mode::all;
+    body.queue_uuid = store.find_queue(kTenant, "q")->row->uuid;
+    return body;
+  }
+};
+
+TEST_F(KafkaGroupsTest, AGroupEitherCommitsOffsetsOrPops) {
+  EXPECT_EQ(commit(1), ErrorCode::none);
+  EXPECT_EQ(data_version_of(entries.back().effects.front()), kKafkaVersion);
+  EXPECT_EQ(code_of(share_pop()), ErrorCode::conflict);
+  EXPECT_EQ(commit(-1), ErrorCode::none);
+  EXPECT_EQ(code_of(share_pop()), ErrorCode::none);
+  EXPECT_EQ(commit(1), ErrorCode::conflict);
+}
+
+TEST_F(KafkaGroupsTest, ASharePopLeasesOneMessageOfEachOfManyPartitions) {
+  for (int i = 1; i < 100; ++i) push(std::to_string(i), {"a", "b"});
+  const auto claims = one<PopOutcome>(share_pop()).claims;
+  ASSERT_EQ(claims.size(), 100U);
+  for (const PopClaim& claim : claims) EXPECT_EQ(claim.last, 0U);
+
+  EXPECT_EQ(one<RenewOutcome>(RenewCommand{last_lease, 600, {claims[7].pid}}).renewed, 1U);
+  now += 100 * kSecond;
+  EXPECT_EQ(one<PopOutcome>(share_pop()).claims.size(), 99U);
+}
+
+TEST_F(KafkaGroupsTest, WithMaxDeliveriesASharePopDeliversAnExpiredMessageAlone) {
+  configure({{"maxDeliveries", 3}});
+  push("1", {"a"});
+  EXPECT_EQ(one<PopOutcome>(share_pop()).claims.size(), 2U);
+  now += 1000 * kSecond;
+  push("2", {"a"});
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(one<PopOutcome>(share_pop()).claims.size(), 1U);
+}
+
+TEST_F(KafkaGroupsTest, ASharePopNeitherCreatesATopicNorReadsItsSuccessor) {
+  PopCommand body = share_pop();
+  body.queue_uuid = {};
+  EXPECT_EQ(code_of(body), ErrorCode::not_found);
+  body.queue = "deleted";
+  EXPECT_EQ(code_of(body), ErrorCode::not_found);
+}
+
+}  // namespace
+}  // namespace queen::machine::testing::kafka_groups_test

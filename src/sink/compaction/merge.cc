@@ -1,0 +1,65 @@
+#include "sink/compaction/merge.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace queen::sink {
+
+bool Merge::Head::operator>(const Head& other) const {
+  const int order = record->partition.compare(other.record->partition);
+  return order != 0 ? order > 0 : input > other.input;
+}
+
+Merge::Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops)
+    : inputs_(inputs), limits_(limits), drops_(std::move(drops)) {}
+
+Result<Merge::Step> Merge::step(lake::RecordWriter& output) {
+  for (std::uint64_t bytes = 0; bytes < kMergeStepBytes;) {
+    if (current_.record == nullptr) {
+      if (auto status = read_current(); !status) return std::move(status).error();
+      if (memory_bytes_ > limits_.input_memory_bytes) return Step::out_of_memory;
+      if (inputs_[current_.input].wanted()) return Step::wants_range;
+      if (!choose_current()) return Step::done;
+      continue;
+    }
+    if (output.records() > 0 && output.encoded_bytes() >= limits_.output_bytes) return Step::output_full;
+    const lake::Record& record = *std::exchange(current_.record, nullptr);
+    bytes += step_bytes_of(record);
+    if (drops_ && drops_(record))
+      dropped_.add(record);
+    else if (auto status = output.push(record); !status)
+      return std::move(status).error();
+  }
+  return Step::paused;
+}
+
+Status Merge::read_current() {
+  FileScan& scan = inputs_[current_.input];
+  const auto record = scan.next();
+  if (!record) return record.error();
+  current_.record = *record;
+  memory_bytes_ -= std::exchange(current_.memory_bytes, scan.memory_bytes());
+  memory_bytes_ += current_.memory_bytes;
+  return {};
+}
+
+// Moves to an input that has not started, or else to the one with the least record. Returns false at the end.
+bool Merge::choose_current() {
+  const bool starting = started_ < inputs_.size();
+  if (current_.record != nullptr) {
+    if (!starting && (heap_.empty() || heap_.front() > current_)) return true;
+    heap_.push_back(current_);
+    std::ranges::push_heap(heap_, std::greater<>());
+  }
+  if (starting) {
+    current_ = {.input = started_++};
+    return true;
+  }
+  if (heap_.empty()) return false;
+  std::ranges::pop_heap(heap_, std::greater<>());
+  current_ = heap_.back();
+  heap_.pop_back();
+  return true;
+}
+
+}  // namespace queen::sink

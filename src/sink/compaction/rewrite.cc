@@ -1,0 +1,313 @@
+#include "sink/compaction/rewrite.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sink/commit/bucket_calls.h"
+#include "sink/compaction/merge.h"
+#include "sink/compaction/selection.h"
+#include "sink/runtime/on_builder.h"
+
+namespace queen::sink {
+namespace {
+
+constexpr std::size_t kRewriteOpensMax = 8;  // concurrent requests
+constexpr std::uint64_t kRewriteGroupBytes = 16 * kMiB;
+constexpr std::int64_t kRewritePauseUs = 100'000;
+// A queue that has been silent for this many windows is compacted as if its hour were over.
+constexpr std::int64_t kIdleWindows = 12;
+// Added to LiveFile::columns_hash if the file was rewritten for reads beyond retention.
+constexpr std::uint32_t kLookupHashIncrement = 1;
+
+// An output is built in memory.
+std::uint64_t compacted_file_bytes(const SinkContext& sink) {
+  return std::min(sink.unit.target_bytes, sink.node.memory_bytes / 4);
+}
+
+std::uint64_t stored_bytes_of(FileRun files) {
+  std::uint64_t bytes = 0;
+  for (const LiveFile& file : files) bytes += file.object.bytes;
+  return bytes;
+}
+
+// Returns whether the scan, which has its whole object, has ended.
+Result<bool> scan_one_step(FileScan& scan) {
+  for (std::uint64_t bytes = 0; bytes < kMergeStepBytes;) {
+    const auto record = scan.next();
+    if (!record) return record.error();
+    if (*record == nullptr) return true;
+    bytes += step_bytes_of(**record);
+  }
+  return false;
+}
+
+struct RewriteFailure {
+  RunStop stop;
+  std::optional<std::size_t> damaged_input = {};
+  bool out_of_memory = false;  // fewer inputs may fit
+};
+
+// One attempt to replace consecutive files. A failed one can leave outputs in the bucket for the sweep.
+class Rewrite {
+ public:
+  using Failure = std::optional<RewriteFailure>;
+
+  Rewrite(Draft& draft, FileRun inputs, RecordFilter drops)
+      : draft_(draft), sink_(draft.context.sink), inputs_(inputs), drops_(std::move(drops)) {}
+  Rewrite(const Rewrite&) = delete;
+  ~Rewrite() { draft_.context.report_memory(0); }
+
+  Task<Failure> run() {
+    Failure failure = co_await wait_for_memory();
+    if (!failure) failure = co_await open_inputs();
+    if (!failure) failure = co_await merge_inputs();
+    if (!failure) failure = check_inputs();
+    if (failure || unchanged()) co_return failure;
+    std::vector<LiveFile> removed(inputs_.begin(), inputs_.end());
+    auto replaced = co_await draft_.replace(std::move(removed), std::move(outputs_));
+    if (!replaced) co_return RewriteFailure{std::move(replaced.error())};
+    co_return std::nullopt;
+  }
+
+  // run() takes the first inputs that fit in memory, and two in any case.
+  std::size_t inputs_taken() const { return inputs_.size(); }
+  std::uint64_t dropped() const { return dropped_.count; }
+
+ private:
+  bool unchanged() const { return drops_ && dropped_.count == 0; }
+  std::uint64_t input_memory_bytes() const { return sink_.node.memory_bytes / 8; }
+  std::uint64_t output_memory_bytes() const {
+    return std::min(stored_bytes_of(inputs_), compacted_file_bytes(sink_));
+  }
+
+  RewriteFailure damaged(std::size_t input, std::string_view why) const {
+    return {cannot_read(inputs_[input].object.key, why), input};
+  }
+
+  RewriteFailure bad_output(std::string_view why) const {
+    return {{QueueState::failed, fmt::format("cannot rewrite {}: {}", inputs_.front().object.key, why)}};
+  }
+
+  Task<Failure> wait_for_memory() {
+    const std::uint64_t bytes =
+        output_memory_bytes() +
+        std::min(input_memory_bytes(), stored_bytes_of(inputs_) + inputs_.size() * kMiB);
+    while (!draft_.stopped() && !sink_.shared.memory.admits_rewrite(bytes))
+      co_await draft_.context.interrupt.pause(kRewritePauseUs);
+    draft_.context.report_memory(bytes);
+    co_return co_await yield();
+  }
+
+  // A builder runs its work in order, so a window waits for one step at most. When windows queue up for
+  // slots, the steps also become rare; they do not stop, because an erasure must end.
+  Task<Failure> yield() {
+    if (!sink_.shared.windows.available() || !sink_.windows.available())
+      co_await draft_.context.interrupt.pause(kRewritePauseUs);
+    if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
+    co_return std::nullopt;
+  }
+
+  // The client has already retried, and waiting longer would hold memory that mirroring may need.
+  Task<Failure> fetch(std::size_t input) {
+    FileScan& scan = scans_[input];
+    const std::string& key = inputs_[input].object.key;
+    auto got = co_await sink_.store.get_range(key, *scan.wanted());
+    if (!got.ok()) {
+      RewriteFailure failure{
+          draft_.stopped().value_or(RunStop{QueueState::failed, format_error("get " + key, *got.error)})};
+      if (!got.error->retriable && !draft_.stopped()) failure.damaged_input = input;
+      co_return failure;
+    }
+    if (!*got.value)
+      co_return damaged(input, "the object is missing; restore it, or run `queenctl lake repair`");
+    const Status status = co_await on_builder(
+        sink_, [&] { return scan.supply(std::make_shared<const Bytes>(std::move(**got.value))); });
+    if (!status) co_return damaged(input, status.error().what);
+    co_return std::nullopt;
+  }
+
+  Task<void> open_input(std::size_t input, Failure& failure) {
+    while (!failure && !scans_[input].opened()) failure = co_await fetch(input);
+  }
+
+  Task<Failure> open_inputs() {
+    std::vector<Failure> failures(inputs_.size());
+    std::uint64_t bytes = 0;
+    for (std::size_t i = 0; i < inputs_.size(); ++i) {
+      if (i == scans_.size()) {
+        if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
+        TaskGroup opens(sink_.executor);
+        for (std::size_t next = i; next < std::min(inputs_.size(), i + kRewriteOpensMax); ++next) {
+          scans_.emplace_back(inputs_[next].object, download_bytes_max(sink_.unit, sink_.node));
+          opens.start(open_input(next, failures[next]));
+        }
+        co_await opens.join();
+      }
+      if (failures[i]) co_return failures[i];
+      bytes += scans_[i].estimated_memory_bytes();
+      if (i >= 2 && bytes > input_memory_bytes()) inputs_ = inputs_.first(i);
+    }
+    while (scans_.size() > inputs_.size()) scans_.pop_back();
+    co_return std::nullopt;
+  }
+
+  // JSONL objects are not in the table, and a Parquet copy would add their records to it.
+  lake::Kind output_kind() const { return inputs_.front().parquet() ? sink_.unit.kind : lake::Kind(); }
+
+  std::unique_ptr<lake::RecordWriter> make_output() const {
+    const auto any_has = [&](int id) {
+      return std::ranges::any_of(scans_, [&](const FileScan& scan) { return scan.has_field(id); });
+    };
+    const std::uint64_t group_bytes = std::min(kRewriteGroupBytes, compacted_file_bytes(sink_) / 2);
+    return lake::make_writer(
+        output_kind(), {draft_.context.queue, sink_.tenant, sink_.version}, draft_.pointer.columns,
+        lake::MessageColumns{draft_.pointer.message_columns || any_has(lake::kKeyFieldId)},
+        {.identity_columns = lake::IdentityColumns{any_has(lake::kMessageIdFieldId) || small_groups_},
+         .row_group_bytes = group_bytes,
+         .expected_bytes = output_memory_bytes() + output_memory_bytes() / 4});
+  }
+
+  Task<Failure> merge_inputs() {
+    Merge::Limits limits;
+    // Splitting a single file would only make a small one.
+    if (inputs_.size() > 1) limits.output_bytes = compacted_file_bytes(sink_);
+    if (inputs_.size() > 2) limits.input_memory_bytes = 2 * input_memory_bytes();
+    Merge merge(scans_, limits, drops_);
+    std::unique_ptr<lake::RecordWriter> output;
+    while (true) {
+      if (!output) output = make_output();
+      const auto step = co_await on_builder(sink_, [&] { return merge.step(*output); });
+      if (!step) co_return damaged(merge.input(), step.error().what);
+      if (*step == Merge::Step::out_of_memory) co_return RewriteFailure{.stop = {}, .out_of_memory = true};
+      draft_.context.report_memory(
+          std::max(draft_.context.job_bytes, merge.input_memory_bytes() + output->encoded_bytes()));
+      dropped_ = merge.dropped();
+      if (*step == Merge::Step::done) break;
+      Failure failure = co_await yield();
+      if (!failure && *step == Merge::Step::wants_range) failure = co_await fetch(merge.input());
+      if (!failure && *step == Merge::Step::output_full) failure = co_await store(std::move(output));
+      if (failure) co_return failure;
+    }
+    if (output->records() == 0 || unchanged()) co_return std::nullopt;
+    co_return co_await store(std::move(output));
+  }
+
+  // Finishes an output, decodes it again, and uploads it.
+  Task<Failure> store(std::unique_ptr<lake::RecordWriter> output) {
+    const std::string extension(lake::extension(output_kind()));
+    // With the bounds of all inputs, retention cannot remove a partition's later records before its earlier
+    // ones.
+    LiveFile file{.object = {},
+                  .min_ts = std::ranges::min_element(inputs_, {}, &LiveFile::min_ts)->min_ts,
+                  .max_ts = std::ranges::max_element(inputs_, {}, &LiveFile::max_ts)->max_ts};
+    file.object.key = "output." + extension;
+    if (file.parquet())
+      file.columns_hash = hash_of(draft_.pointer.columns) + (small_groups_ ? kLookupHashIncrement : 0);
+    file.object.records = output->records();
+    FileScan scan(file.object, UINT64_MAX);
+    std::shared_ptr<const Bytes> body;
+    Result<bool> ended = co_await on_builder(sink_, [&]() -> Result<bool> {
+      auto bytes = std::exchange(output, nullptr)->finish();
+      if (!bytes) return std::move(bytes).error();
+      body = std::make_shared<const Bytes>(*std::move(bytes));
+      file.object.bytes = body->size();
+      Status status = scan.supply(body);
+      if (status && file.parquet()) status = add_statistics(file.object, *body);
+      if (!status) return std::move(status).error();
+      return scan_one_step(scan);
+    });
+    while (ended && !*ended) {
+      const Failure failure = co_await yield();
+      if (failure) co_return failure;
+      ended = co_await on_builder(sink_, [&] { return scan_one_step(scan); });
+    }
+    if (!ended) co_return bad_output(ended.error().what);
+    written_.add(scan.digest());
+    file.object.sha256 = scan.finish_sha256();
+    auto key = co_await draft_.upload(std::move(body), file.object.sha256, extension);
+    if (!key) co_return RewriteFailure{std::move(key.error())};
+    file.object.key = std::move(*key);
+    outputs_.push_back(std::move(file));
+    co_return std::nullopt;
+  }
+
+  Failure check_inputs() {
+    RecordDigest read, accounted = written_;
+    for (std::size_t i = 0; i < inputs_.size(); ++i) {
+      const ManifestObject& object = inputs_[i].object;
+      if (scans_[i].finish_sha256() != object.sha256 || scans_[i].digest().count != object.records)
+        return damaged(i, "its SHA-256 or its number of records differs from the manifest");
+      read.add(scans_[i].digest());
+    }
+    accounted.add(dropped_);
+    if (unchanged() || accounted == read) return std::nullopt;
+    return bad_output(
+        fmt::format("the {} records that were written or erased differ from the {} that were read",
+                    accounted.count, read.count));
+  }
+
+  Draft& draft_;
+  const bool small_groups_ = draft_.context.sink.calls.reads_beyond_retention(draft_.context.queue);
+  SinkContext& sink_;
+  FileRun inputs_;
+  const RecordFilter drops_;
+  std::deque<FileScan> scans_;  // of `inputs_`
+  std::vector<LiveFile> outputs_;
+  RecordDigest written_, dropped_;
+};
+
+CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool closed) {
+  const SinkContext& sink = draft.context.sink;
+  const std::int64_t idle_us =
+      std::max(kIdleWindows * sink.unit.max_window_us, 2 * sink.node.maintenance_interval_us);
+  // Other files may be from before the option was set, with row groups that are too large for a lookup.
+  const auto has_old_columns =
+      [hash = hash_of(draft.pointer.columns),
+       lookups = sink.calls.reads_beyond_retention(draft.context.queue)](const LiveFile& file) {
+        if (file.columns_hash == hash + kLookupHashIncrement) return false;
+        return file.columns_hash != hash || (lookups && file.object.bytes > kMiB);
+      };
+  return {.target_bytes = compacted_file_bytes(sink),
+          .settled = closed || (!group.empty() && group.back().max_ts + idle_us <= draft.complete_through),
+          .has_old_columns = has_old_columns};
+}
+
+}  // namespace
+
+Task<JobResult<std::string>> compact_group(Draft& draft, std::span<const LiveFile> group, bool closed) {
+  const CompactionPolicy policy = compaction_policy(draft, group, closed);
+  std::vector<FileRun> runs = choose_runs(group, policy);
+  std::ranges::reverse(runs);
+  std::string damage;
+  // A bounded round loses little in a failover, and lets an erasure go next.
+  while (!runs.empty() && !draft.full() &&
+         stored_bytes_of(draft.added) < kMergeTargetsMax * policy.target_bytes) {
+    const FileRun run = runs.back();
+    runs.pop_back();
+    if (!needs_rewrite(run, policy)) continue;
+    Rewrite rewrite(draft, run, nullptr);
+    auto failure = co_await rewrite.run();
+    if (!failure) {
+      runs.push_back(run.subspan(rewrite.inputs_taken()));
+    } else if (failure->out_of_memory) {
+      const std::size_t half = (rewrite.inputs_taken() + 1) / 2;
+      runs.insert(runs.end(), {run.subspan(half), run.first(half)});
+    } else if (const auto input = failure->damaged_input) {
+      damage = std::move(failure->stop.why);
+      runs.insert(runs.end(), {run.subspan(*input + 1), run.first(*input)});
+    } else {
+      co_return tl::unexpected(std::move(failure->stop));
+    }
+  }
+  co_return damage;
+}
+
+Task<JobResult<std::uint64_t>> rewrite_without(Draft& draft, LiveFile file, RecordFilter drops) {
+  Rewrite rewrite(draft, FileRun(&file, 1), std::move(drops));
+  auto failure = co_await rewrite.run();
+  if (failure) co_return tl::unexpected(std::move(failure->stop));
+  co_return rewrite.dropped();
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,27 @@
+// The maintenance jobs that rewrite data files (docs/formats/lake.md, "Rewritten objects"). They run on the
+// sink's executor, encode on its builder threads, and charge their memory to the tenant. Outputs have the
+// typed columns of the draft's pointer. They replace the inputs in the draft only after they have been
+// decoded again and compared with them. The caller sets the draft's operation.
+#pragma once
+
+#include <functional>
+#include <span>
+#include <string>
+
+#include "sink/maintenance/draft.h"
+
+namespace queen::sink {
+
+// Does one round of compaction, or nothing, on consecutive Parquet files of one Iceberg partition. `closed`
+// says that the partition gets no more files. A damaged or missing file stays, and the files around it are
+// compacted; the result is then the message that names it, and otherwise empty. Discard the draft on an
+// error.
+Task<JobResult<std::string>> compact_group(Draft& draft, std::span<const LiveFile> group, bool closed);
+
+// Replaces `file`, which may be JSONL, with a copy that lacks the records for which `drops` returns true, and
+// returns their number. If that is 0, nothing is uploaded or replaced. `drops` is called once for each
+// record, in order, on a builder thread.
+Task<JobResult<std::uint64_t>> rewrite_without(Draft& draft, LiveFile file,
+                                               std::function<bool(const lake::Record&)> drops);
+
+}  // namespace queen::sink

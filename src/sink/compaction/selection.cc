@@ -1,0 +1,63 @@
+#include "sink/compaction/selection.h"
+
+#include <algorithm>
+
+namespace queen::sink {
+namespace {
+
+constexpr std::ptrdiff_t kSettledSmallFilesMax = 2;
+// While files still arrive, a merge must fill a file, or make one that is several times its largest input.
+// The number of times that a record is rewritten is then logarithmic. An hour has only 12 default windows,
+// so they are rewritten once.
+constexpr std::size_t kTierFilesMin = 16;
+constexpr std::uint64_t kTierGrowthMin = 4;
+
+// The longest prefix of `files` that one merge takes.
+FileRun mergeable_prefix(FileRun files, const CompactionPolicy& policy) {
+  std::size_t count = 0;
+  for (std::uint64_t bytes = 0;
+       count < std::min(files.size(), kMergeFilesMax) && bytes < kMergeTargetsMax * policy.target_bytes;
+       ++count)
+    bytes += files[count].object.bytes;
+  return files.first(count);
+}
+
+bool is_worth_merging(FileRun run, const CompactionPolicy& policy) {
+  std::uint64_t bytes = 0, largest = 0;
+  for (const LiveFile& file : run) {
+    bytes += file.object.bytes;
+    largest = std::max(largest, file.object.bytes);
+  }
+  // The margin is for the overhead of small files, which the output does not have.
+  return bytes >= policy.target_bytes + policy.target_bytes / 2 ||
+         (run.size() >= kTierFilesMin && bytes >= kTierGrowthMin * largest);
+}
+
+}  // namespace
+
+std::vector<FileRun> choose_runs(FileRun group, const CompactionPolicy& policy) {
+  const auto is_small = [&](const LiveFile& file) { return file.object.bytes < policy.target_bytes; };
+  const bool must_merge = policy.settled && std::ranges::count_if(group, is_small) > kSettledSmallFilesMax;
+  std::vector<FileRun> runs;
+  for (FileRun rest = group; !rest.empty();) {
+    FileRun run = mergeable_prefix(rest, policy);
+    run = {run.begin(), std::ranges::find_if_not(run, is_small)};
+    const bool merges = run.size() > 1 && (must_merge || is_worth_merging(run, policy));
+    if (!merges) run = rest.first(1);
+    if (merges || (policy.settled && policy.has_old_columns(run.front()))) runs.push_back(run);
+    rest = rest.subspan(run.size());
+  }
+  if (!runs.empty() || !must_merge) return runs;
+  // Full files separate the small ones, and lake order forbids skipping them.
+  const auto first = std::ranges::find_if(group, is_small);
+  const auto second = std::find_if(first + 1, group.end(), is_small);
+  return {mergeable_prefix({first, second + 1}, policy)};
+}
+
+bool needs_rewrite(FileRun part, const CompactionPolicy& policy) {
+  if (part.empty()) return false;
+  return part.size() == 1 ? policy.has_old_columns(part.front())
+                          : part.front().object.bytes < policy.target_bytes;
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,33 @@
+// Chooses the files that compaction rewrites (docs/formats/lake.md, "Rewritten objects"). No I/O.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <vector>
+
+#include "sink/format/inventory.h"
+
+namespace queen::sink {
+
+inline constexpr std::size_t kMergeFilesMax = 128;
+// A merge takes no more files once it has this many times the target size.
+inline constexpr std::uint64_t kMergeTargetsMax = 4;
+
+struct CompactionPolicy {
+  std::uint64_t target_bytes = 0;  // a file below it is small
+  bool settled = false;            // no more files are expected soon
+  std::function<bool(const LiveFile&)> has_old_columns;
+};
+
+using FileRun = std::span<const LiveFile>;
+
+// Returns disjoint runs of `group`, which is consecutive files of one Iceberg partition. Rewriting each run
+// into files of the target size and at most one smaller file, and asking again, eventually returns nothing. A
+// settled group then has at most two small files, and none with old columns.
+std::vector<FileRun> choose_runs(FileRun group, const CompactionPolicy& policy);
+
+// Returns whether rewriting `part` of such a run still makes progress.
+bool needs_rewrite(FileRun part, const CompactionPolicy& policy);
+
+}  // namespace queen::sink

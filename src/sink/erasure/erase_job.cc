@@ -1,0 +1,209 @@
+#include "sink/erasure/erase_job.h"
+
+#include "broker/query/state/erasure_reads.h"
+#include "sink/compaction/rewrite.h"
+
+namespace queen::sink {
+namespace {
+
+using store::LakeErasureState;
+
+// One entity can be in every file, so erasures share a scan of the table.
+constexpr std::size_t kTableErasuresMax = 2'000;
+// After this long the scan commits its progress, and other queues get their turn.
+constexpr std::int64_t kErasureSliceUs = 120 * kSecondUs;
+
+// Returns the erasures that are recorded in the bucket, and whose records no later window can have.
+std::vector<TableErasure> due_erasures(const QueueContext& context, std::int64_t complete_through) {
+  std::vector<TableErasure> due;
+  for (const auto stage : {store::ErasureStage::running, store::ErasureStage::kept})
+    context.sink.calls.erasures()->each(store::erasures_prefix(stage, context.sink.tenant, context.queue),
+                                        [&](const store::ErasureKey&, store::ErasureRow row) {
+                                          if (row.before <= complete_through &&
+                                              row.lake.state > LakeErasureState::pending &&
+                                              row.lake.state < LakeErasureState::erased)
+                                            due.push_back({std::move(row.partition), row.before});
+                                          return due.size() < kTableErasuresMax;
+                                        });
+  return due;
+}
+
+// A later pass repeats a report that fails.
+Task<bool> report_erasure(QueueContext& context, const TableErasure& erasure, LakeErasureState state) {
+  const SinkContext& sink = context.sink;
+  if (state == LakeErasureState::erased &&
+      sink.calls.erasures()->has_other_lake(sink.tenant, context.queue, sink.unit.sink))
+    state = LakeErasureState::incomplete;
+  machine::ErasureProgressCommand progress{
+      context.queue, erasure.partition, erasure.before, {state, erasure.rows, erasure.files}};
+  const auto noted = co_await context.sink.calls.erase(std::move(progress));
+  co_return noted && !context.interrupt.any();
+}
+
+bool may_have_partition(const ManifestObject& object, const std::string& name) {
+  constexpr int kPartitionFieldId = 1;
+  if (object.run) return object.run->partition == name;
+  const auto column =
+      std::ranges::find(object.statistics, kPartitionFieldId, &lake::ColumnStatistics::field_id);
+  return column == object.statistics.end() ||
+         (column->lower_bound <= name && (!column->upper_bound || name <= *column->upper_bound));
+}
+
+// Progress is a time, not a file, so that it stays true when compaction replaces files.
+class ErasureScan {
+ public:
+  explicit ErasureScan(Draft& draft) : draft_(draft), erasures_(draft.inventory.erasures) {}
+
+  Task<void> report(std::uint64_t swept_k) {
+    QueueContext& context = draft_.context;
+    const Inventory& lake = draft_.inventory;
+    const auto last =
+        lake.first_k > 1 || lake.other_prefix ? LakeErasureState::incomplete : LakeErasureState::erased;
+    bool reporting = true;
+    std::vector<TableErasure> earlier = std::exchange(erasures_, {});
+    for (TableErasure& erasure : earlier) {
+      const auto row =
+          context.sink.calls.erasures()->find(context.sink.tenant, context.queue, erasure.partition);
+      if (!row || row->before != erasure.before || row->lake.state >= LakeErasureState::erased) continue;
+      if (erasure.rewritten() && erasure.k == 0) erasure.k = draft_.pointer.maintained_k;
+      const LakeErasureState state = erasure.k <= swept_k ? last : LakeErasureState::deleting;
+      if (reporting && erasure.rewritten() && state != row->lake.state)
+        reporting = co_await report_erasure(context, erasure, state);
+      erasures_.push_back(std::move(erasure));
+    }
+  }
+
+  // New erasures wait for the next scan. Otherwise a steady stream of them would keep it at the first file.
+  void select() {
+    const bool resumes = std::ranges::any_of(erasures_, &TableErasure::scanning);
+    if (!resumes)
+      for (TableErasure& due : due_erasures(draft_.context, draft_.complete_through))
+        if (erasures_.size() < kTableErasuresMax &&
+            std::ranges::count(erasures_, due.partition, &TableErasure::partition) == 0)
+          erasures_.push_back(std::move(due));
+    for (TableErasure& erasure : erasures_)
+      if (resumes ? erasure.scanning : !erasure.rewritten())
+        targets_.emplace(erasure.partition, Target{&erasure});
+  }
+
+  Task<JobResult<void>> run() {
+    if (targets_.empty()) co_return result_;
+    const std::int64_t reached = co_await scan();
+    bool changed = !draft_.removed.empty();
+    for (auto& [name, target] : targets_) {
+      TableErasure& erasure = *target.erasure;
+      const TableErasure earlier = erasure;
+      erasure.clean_before =
+          std::max(erasure.clean_before, std::min({reached, target.unreadable_from, erasure.before}));
+      erasure.scanning = !erasure.rewritten() && target.unreadable_from == INT64_MAX;
+      changed = changed || erasure != earlier;
+    }
+    // Also if no live file had a record, because the files of older snapshots may.
+    if (changed) draft_.operation = Operation::erase;
+    co_return result_;
+  }
+
+ private:
+  struct Target {
+    TableErasure* erasure;
+    std::int64_t unreadable_from = INT64_MAX;
+    std::uint64_t dropped = 0;  // from the current file
+
+    bool overlaps(const auto& part) const {
+      return part.max_ts >= erasure->clean_before && part.min_ts < erasure->before;
+    }
+  };
+
+  // Returns the earliest time of the files that it has not reached.
+  Task<std::int64_t> scan() {
+    const std::int64_t until = draft_.context.now_us() + kErasureSliceUs;
+    const std::vector<PageEntry>& pages = draft_.inventory.pages;
+    for (std::size_t index = 0; index < pages.size(); ++index) {
+      const auto concerned = [&](const Target& target) { return target.overlaps(pages[index]); };
+      if (std::ranges::none_of(std::views::values(targets_), concerned)) continue;
+      const auto page = co_await draft_.page(index);
+      if (!page) hold_up(concerned, pages[index].min_ts, page.error());
+      for (auto files = page ? std::span(page->files) : std::span<const LiveFile>(); !files.empty();
+           files = files.subspan(1)) {
+        std::int64_t rest = INT64_MAX;
+        for (const LiveFile& file : files) rest = std::min(rest, file.min_ts);
+        for (const PageEntry& later : std::span(pages).subspan(index + 1))
+          rest = std::min(rest, later.min_ts);
+        const bool advanced = rest > earliest_end_;
+        if (draft_.stopped() || draft_.full() || (advanced && draft_.context.now_us() > until))
+          co_return rest;
+        co_await rewrite(files.front());
+      }
+    }
+    co_return INT64_MAX;
+  }
+
+  Task<void> rewrite(const LiveFile& file) {
+    const auto concerned = [&](const Target& target) {
+      return target.overlaps(file) && may_have_partition(file.object, target.erasure->partition);
+    };
+    if (std::ranges::none_of(std::views::values(targets_), concerned)) co_return;
+    earliest_end_ = std::min(earliest_end_, file.max_ts);
+    const auto drops = [this](const lake::Record& record) {
+      const auto target = targets_.find(record.partition);
+      if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
+      ++target->second.dropped;
+      return true;
+    };
+    const auto done = co_await rewrite_without(draft_, file, drops);
+    if (!done) hold_up(concerned, file.min_ts, done.error());
+    for (auto& [name, target] : targets_) {
+      const std::uint64_t rows = std::exchange(target.dropped, 0);
+      if (!done || rows == 0) continue;
+      target.erasure->rows += rows;
+      ++target.erasure->files;
+    }
+  }
+
+  void hold_up(FunctionRef<bool(const Target&)> concerned, std::int64_t from, const RunStop& why) {
+    if (result_) result_ = tl::unexpected(why);
+    for (auto& [name, target] : targets_)
+      if (concerned(target)) target.unreadable_from = std::min(target.unreadable_from, from);
+  }
+
+  Draft& draft_;
+  std::vector<TableErasure>& erasures_;
+  std::map<std::string_view, Target> targets_;  // by partition
+  std::int64_t earliest_end_ = INT64_MAX;       // the lowest max_ts of the files that were read
+  JobResult<void> result_;                      // the first error
+};
+
+}  // namespace
+
+bool trim_erased(const QueueContext& context, OffsetRange& range) {
+  const broker::ErasureReads* erasures = context.sink.calls.erasures();
+  const auto erasure = erasures != nullptr
+                           ? erasures->find(context.sink.tenant, context.queue, range.partition)
+                           : std::nullopt;
+  if (!erasure || range.ts_min >= erasure->before) return true;
+  range.from = std::max(range.from, erasure->end_offset);
+  return range.from <= range.to && range.ts_max >= erasure->partition_created_at;
+}
+
+Task<void> report_erasures(Draft& draft, std::uint64_t swept_k) {
+  ErasureScan scan(draft);
+  if (draft.context.sink.calls.erasures() != nullptr) co_await scan.report(swept_k);
+}
+
+Task<JobResult<void>> erase_records(Draft& draft) {
+  if (draft.context.sink.calls.erasures() == nullptr) co_return JobResult<void>();
+  ErasureScan scan(draft);
+  scan.select();
+  co_return co_await scan.run();
+}
+
+Task<void> erase_from_empty_lake(QueueContext& context, std::int64_t complete_through) {
+  if (context.sink.calls.erasures() == nullptr) co_return;
+  const std::vector<TableErasure> due = due_erasures(context, complete_through);
+  for (const TableErasure& erasure : due) {
+    const bool reported = co_await report_erasure(context, erasure, LakeErasureState::erased);
+    if (!reported) co_return;
+  }
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,185 @@
+#include "sink/erasure/erasure_log.h"
+
+#include <fmt/format.h>
+
+#include "broker/query/state/erasure_reads.h"
+#include "machine/model/erasures.h"
+#include "s3/digests.h"
+#include "sink/format/erasure_record.h"
+#include "wire/json.h"
+
+namespace queen::sink {
+namespace {
+
+// The sink's KV row. A backup has it together with the erasures up to `known_before`.
+struct ErasureSyncDocument {
+  static constexpr bool kAllRequired = true;
+  std::string secret;
+  std::int64_t known_before = 0;  // µs; 0 until the bucket has been read once
+};
+BOOST_DESCRIBE_STRUCT(ErasureSyncDocument, (), (secret, known_before))
+
+class ErasureSync {
+ public:
+  ErasureSync(SinkContext& sink, Interrupt& interrupt) : sink_(sink), interrupt_(interrupt) {}
+
+  // Returns false if something failed.
+  Task<bool> step() {
+    if (document_.secret.empty()) {
+      const bool loaded = co_await load();
+      if (!loaded) co_return false;
+    }
+    const bool recorded = co_await record_new();
+    if (replay_due_) replay_due_ = !co_await replay();
+    co_return recorded && !replay_due_;
+  }
+
+  bool maintains(const std::string& queue) const {
+    return sink_.unit.maintenance &&
+           (sink_.unit.all_queues || std::ranges::count(sink_.unit.queues, queue) > 0);
+  }
+
+ private:
+  using State = store::LakeErasureState;
+  static constexpr std::size_t kBatch = 1000;
+
+  bool failed(const std::string& message) {
+    if (interrupt_.stopping()) return false;
+    if (const auto suppressed =
+            sink_.limit.allow("erasures", sink_.executor.clock().mono_us(), kLogIntervalUs))
+      sink_.log.warn("erasure_sync_failed", {{"error", message}, {"suppressed", *suppressed}});
+    return false;
+  }
+
+  Task<bool> load() {
+    // The generator is not cryptographic, and the bucket shows some of its output.
+    const std::string seed = fmt::format("{} {}", sink_.random.next(), sink_.executor.clock().mono_us());
+    const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed)};
+    std::vector<machine::KvOp> ops{kv_put(key_, wire::to_json(fresh), std::nullopt)};
+    ops[0].kind = machine::KvKind::put_if_absent;
+    const auto response = co_await sink_.calls.kv(std::move(ops));
+    if (!response) co_return failed(format_error("kv erasures", response.error()));
+    const machine::KvOpOutcome& outcome = response->ops.at(0);
+    const machine::KvFound row = outcome.row.value_or(machine::KvFound());
+    auto stored = outcome.applied ? Result<ErasureSyncDocument>(fresh)
+                                  : wire::from_json<ErasureSyncDocument>(row.value, key_);
+    if (!stored) co_return failed(stored.error().what);
+    document_ = *std::move(stored);
+    if (document_.known_before == 0) unsigned_before_ = row.updated_at;
+    co_return true;
+  }
+
+  Task<bool> record_new() {
+    std::vector<ErasureRecord> records;
+    sink_.calls.erasures()->each(
+        store::erasures_prefix(store::ErasureStage::running, sink_.tenant),
+        [&](store::ErasureKey key, store::ErasureRow row) {
+          if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
+            records.push_back({std::move(key.queue), std::move(row.partition), row.before});
+          return records.size() < kBatch;
+        });
+    for (ErasureRecord& record : records) {
+      const bool stored = co_await store_record(record);
+      if (!stored) co_return false;
+      machine::ErasureProgressCommand progress{record.queue, record.partition, record.before};
+      progress.lake.state = maintains(record.queue) ? State::rewriting : State::kept;
+      const auto noted = co_await sink_.calls.erase(std::move(progress));
+      if (!noted) co_return failed(format_error("erasure", noted.error()));
+      replay_due_ = true;  // to advance known_before
+    }
+    co_return true;
+  }
+
+  // An erasure that was repeated from the bucket has its record, perhaps with another signature.
+  Task<bool> store_record(ErasureRecord& record) {
+    if (interrupt_.stopping()) co_return false;
+    const std::string key = folder_ + erasure_name(record);
+    const auto found = co_await sink_.store.head(key);
+    if (!found.ok()) co_return failed(format_error("head " + key, *found.error));
+    if (*found.value || interrupt_.stopping()) co_return found.value->has_value();
+    record.signature = erasure_signature(record, document_.secret);
+    s3::PutOptions options;
+    options.content_type = "application/json";
+    auto body = std::make_shared<const Bytes>(encode(record));
+    const auto put = co_await sink_.store.put(key, std::move(body), std::move(options));
+    co_return put.ok() || failed(format_error("put " + key, *put.error));
+  }
+
+  Task<bool> replay() {
+    for (bool more = true; more;) {
+      if (interrupt_.stopping()) co_return false;
+      after_ = std::max(after_, folder_ + erasures_from(document_.known_before));
+      const auto page = co_await sink_.store.list(folder_, after_, int{kBatch});
+      if (!page.ok()) co_return failed(format_error("list " + folder_, *page.error));
+      const std::vector<std::string>& keys = page.value->keys;
+      more = page.value->truncated;
+      if (page.value->stuck || (more && (keys.empty() || keys.back() <= after_)))
+        co_return failed("the listing of " + folder_ + " does not advance");
+      for (const std::string& key : keys) {
+        const bool done = co_await replay_one(key);
+        if (!done) co_return false;
+        after_ = key;
+      }
+    }
+    after_.clear();
+    document_.known_before = std::max({document_.known_before, newest_, unsigned_before_});
+    std::vector<machine::KvOp> ops{kv_put(key_, wire::to_json(document_), std::nullopt)};
+    const auto written = co_await sink_.calls.kv(std::move(ops));
+    co_return written || failed(format_error("kv erasures", written.error()));
+  }
+
+  // Whoever can write to the bucket must not be able to erase the broker's messages.
+  Task<bool> replay_one(const std::string& key) {
+    if (interrupt_.stopping()) co_return false;
+    const auto bytes = co_await sink_.store.head(key);
+    if (!bytes.ok()) co_return failed(format_error("head " + key, *bytes.error));
+    if (bytes.value->value_or(0) > kErasureRecordBytesMax) co_return ignored(key, "it is too large");
+    if (interrupt_.stopping()) co_return false;
+    const auto object = co_await sink_.store.get(key, kErasureRecordBytesMax);
+    if (!object.ok()) co_return failed(format_error("get " + key, *object.error));
+    const auto record = parse_erasure_record(key, object.value->value_or(""));
+    if (!record) co_return ignored(key, record.error().what);
+    if (record->before >= unsigned_before_ &&
+        record->signature != erasure_signature(*record, document_.secret))
+      co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
+    machine::EraseCommand command{record->queue, record->partition, record->before};
+    const auto erased = co_await sink_.calls.erase(std::move(command));
+    if (!erased && erased.error().retriable) co_return failed(format_error(key, erased.error()));
+    if (!erased) co_return ignored(key, erased.error().text);
+    newest_ = std::max(newest_, record->before);
+    co_return true;
+  }
+
+  bool ignored(const std::string& key, const std::string& why) {
+    sink_.log.error("erasure_ignored", {{"key", key}, {"reason", why}});
+    return true;
+  }
+
+  SinkContext& sink_;
+  Interrupt& interrupt_;
+  const std::string key_ = std::string(machine::kErasureSyncPrefix) + sink_.unit.sink;
+  const std::string folder_ = erasures_folder(sink_.unit.prefix, sink_.tenant);
+  ErasureSyncDocument document_;
+  // The first reading of a bucket accepts the records that are older than the secret.
+  std::int64_t unsigned_before_ = 0;
+  bool replay_due_ = true;
+  std::string after_;        // where a replay that failed continues
+  std::int64_t newest_ = 0;  // of the records that it has repeated
+};
+
+}  // namespace
+
+Task<void> sync_erasures(SinkContext& sink, Interrupt& interrupt,
+                         std::function<void(const std::string&)> maintain) {
+  ErasureSync sync(sink, interrupt);
+  for (Backoff backoff; !interrupt.stopping();) {
+    const bool done = co_await sync.step();
+    if (done) backoff = Backoff();
+    for (const auto stage : {store::ErasureStage::running, store::ErasureStage::kept})
+      for (const std::string& queue : sink.calls.erasures()->queues(stage, sink.tenant))
+        if (sync.maintains(queue)) maintain(queue);
+    co_await interrupt.pause(kSecondUs + (done ? 0 : backoff.next_us(sink.random, std::nullopt)));
+  }
+}
+
+}  // namespace queen::sink

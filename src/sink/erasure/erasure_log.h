@@ -1,0 +1,15 @@
+// Keeps the erasures of a tenant and their records in the bucket equal: it writes a record for each new
+// erasure, and repeats in the broker those that it lacks because it was restored. Every node runs it without
+// a lease, because all write the same bytes. See docs/internals/erasure.md.
+#pragma once
+
+#include "sink/runtime/sink_context.h"
+
+namespace queen::sink {
+
+// Runs on the sink's executor until `interrupt` stops. Requires BrokerCalls::erasures(). Calls `maintain`
+// with each queue whose table has records to erase, which may be a deleted one.
+Task<void> sync_erasures(SinkContext& sink, Interrupt& interrupt,
+                         std::function<void(const std::string&)> maintain);
+
+}  // namespace queen::sink

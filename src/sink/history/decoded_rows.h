@@ -1,0 +1,42 @@
+// A row group of a data object, as the messages that a consumer receives. No I/O.
+#pragma once
+
+#include <span>
+
+#include "base/function_ref.h"
+#include "broker/response.h"
+#include "lake/record_writer.h"
+
+namespace queen::sink {
+
+class DecodedRows {
+ public:
+  struct Run {
+    std::string partition;
+    std::size_t begin = 0, end = 0;
+  };
+
+  // Reads untrusted records until `next` returns null. Responses embed payloads as they are, so it accepts
+  // only what a push does. Errors: those of `next`, corrupt, full (above `memory_bytes_max`).
+  static Result<DecodedRows> decode(FunctionRef<Result<const lake::Record*>()> next,
+                                    std::uint64_t memory_bytes_max);
+
+  // In name order; never empty.
+  const std::vector<Run>& runs() const { return runs_; }
+  // In time order.
+  std::span<const broker::Message> of(const Run& run) const {
+    return std::span(all_.messages).subspan(run.begin, run.end - run.begin);
+  }
+  std::span<const broker::Message> of(std::string_view partition) const;
+  std::uint64_t memory_bytes() const { return bytes_; }
+
+ private:
+  broker::Messages all_;
+  std::vector<Run> runs_;
+  std::uint64_t bytes_ = 0;
+};
+
+// Appends copies, so that a few messages do not keep their row group in memory.
+void copy_messages(std::span<const broker::Message> messages, broker::Messages& to);
+
+}  // namespace queen::sink

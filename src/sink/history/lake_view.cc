@@ -1,0 +1,341 @@
+#include "sink/history/lake_view.h"
+
+#include <fmt/format.h>
+
+#include "base/time_units.h"
+#include "sink/compaction/file_scan.h"
+#include "sink/format/json_limit.h"
+#include "sink/format/live_files.h"
+
+namespace queen::sink {
+namespace {
+
+constexpr std::int64_t kLakeCallUs = 15 * kSecondUs, kLakeRequestUs = 10 * kSecondUs;
+constexpr std::uint64_t kWholeObjectBytes = 256 << 10;
+// Of a file without a hash of its footer. Compaction rewrites the larger ones with a hash.
+constexpr std::uint64_t kWholeUnhashedBytes = 1 << 20;
+constexpr std::size_t kReadAheadGroups = 8;
+constexpr std::uint64_t kReadAheadBytesMax = 8 << 20;
+constexpr std::size_t kSearchedFilesMax = 32'768;
+
+// Each type of value has its own numbers, because a forged inventory may use one key for several.
+constexpr std::uint64_t kRootPart = 0, kPagePart = 1, kTextPart = 2, kWindowsPart = 3, kLayoutPart = 4,
+                        kBlockParts = 1ULL << 32, kRangeParts = 2ULL << 32, kRowsParts = 3ULL << 32;
+
+using GetOutcome = s3::Outcome<std::optional<Bytes>>;
+
+// The timer owns the waiting coroutine, because a client must not be destroyed from its own callback.
+UniqueFunction<void(GetOutcome)> with_timeout(Executor& executor, Completer<GetOutcome> done) {
+  const auto waiting = std::make_shared<Completer<GetOutcome>>(std::move(done));
+  executor.post_after(kLakeRequestUs, [waiting] {
+    GetOutcome late;
+    late.error.emplace().message = fmt::format("no response within {} s", kLakeRequestUs / kSecondUs);
+    if (*waiting) (*waiting)(std::move(late));
+  });
+  return [&executor, weak = std::weak_ptr(waiting)](GetOutcome outcome) {
+    executor.post([weak, result = std::move(outcome)]() mutable {
+      if (const auto waiter = weak.lock(); waiter && *waiter) (*waiter)(std::move(result));
+    });
+  };
+}
+
+Result<std::optional<Bytes>> unparsed(std::string_view, std::string_view json) {
+  return std::optional(Bytes(json));
+}
+
+}  // namespace
+
+LakeView::LakeView(ReadCache& cache, std::shared_ptr<TenantReads> tenant, AsyncSemaphore::Permit turn)
+    : cache_(cache),
+      tenant_(std::move(tenant)),
+      turn_(std::move(turn)),
+      lake_(tenant_->lake.lock()),
+      deadline_mono_us_(cache.executor.clock().mono_us() + kLakeCallUs) {}
+
+template <class T>
+Task<Cached<T>> LakeView::cached(const std::string& key, std::uint64_t part, Load load) {
+  if (ends_turn()) co_await resume_on(cache_.executor);
+  std::string name;
+  name.reserve(2 * sizeof part + key.size());
+  append_le(name, tenant_->id);
+  append_le(name, part);
+  Cached<void> value = cache_.values.find(name.append(key));
+  if (!*value) value = co_await load_once(std::move(name), key, std::move(load));
+  if (!value) co_return value.error();
+  co_return std::static_pointer_cast<const T>(*std::move(value));
+}
+
+Task<Cached<void>> LakeView::load_once(std::string name, const std::string& key, Load load) {
+  constexpr std::uint64_t kEntryBytes = 256;
+  std::vector<Completer<Cached<void>>> others;
+  const auto flight = cache_.loading.emplace(name, &others).first;
+  if (flight->second != &others)
+    co_return co_await callback_result<Cached<void>>(
+        cache_.executor, [&flight](auto done) { flight->second->push_back(std::move(done)); });
+  Result<Loaded> loaded;
+  try {
+    loaded = co_await load;
+  } catch (const std::exception& thrown) {
+    loaded = Error{Errc::unavailable, thrown.what()};
+  }
+  Cached<void> out;
+  if (loaded) {
+    out = cache_.values.insert(name, loaded->value, loaded->bytes + 2 * name.size() + kEntryBytes);
+  } else if (loaded.error().what.starts_with("cannot read ")) {
+    out = loaded.error();
+  } else {
+    const Error& error = loaded.error();
+    out = Error{error.code, fmt::format("cannot read {}: {}{}", key, error.what,
+                                        error.code == Errc::full ? "; raise QUEEN_S3_READ_CACHE_MB" : "")};
+  }
+  cache_.loading.erase(flight);
+  for (auto& other : others) other(out);
+  co_return out;
+}
+
+Task<Result<Bytes>> LakeView::get(const std::string& key, std::optional<s3::ByteRange> range,
+                                  ReadCache::Traffic& traffic) {
+  if (range && range->bytes == 0) co_return Bytes();
+  if (range && range->bytes > value_bytes_max())
+    co_return Error{Errc::full, fmt::format("{} bytes are more than half of the cache", range->bytes)};
+  const AsyncSemaphore::Permit permit = co_await tenant_->requests.acquire();
+  if (outage_) co_return *outage_;
+  if (cache_.executor.clock().mono_us() > deadline_mono_us_)
+    co_return Error{
+        Errc::unavailable,
+        fmt::format("the request has read for {} s; repeat it, or ask for less", kLakeCallUs / kSecondUs)};
+  ++requests_;
+  ++traffic.requests;
+  auto got = co_await completion<GetOutcome>([&](Completer<GetOutcome> done) {
+    auto callback = with_timeout(cache_.executor, std::move(done));
+    if (range) return lake_->store().get_range(key, *range, std::move(callback));
+    lake_->store().get(key, lake_->read_bytes_max() / kJsonCopies, std::move(callback));
+  });
+  if (!got.ok()) {
+    const Error error{Errc::unavailable, got.error->message};
+    if (got.error->retriable) outage_ = error;
+    co_return error;
+  }
+  if (!*got.value) co_return Error{Errc::not_found, "no such key"};
+  traffic.bytes += (*got.value)->size();
+  co_return std::move(**got.value);
+}
+
+template <class T>
+LakeView::Load LakeView::load_json(const std::string& key,
+                                   Result<T> (*parse)(std::string_view, std::string_view)) {
+  const auto json = co_await get(key, std::nullopt, cache_.index);
+  if (!json && json.error().code == Errc::not_found) co_return Error{Errc::unavailable, json.error().what};
+  if (!json) co_return json.error();
+  if (const Status fits = check_json_limit(*json, lake_->read_bytes_max()); !fits) co_return fits.error();
+  auto parsed = parse(key, *json);
+  if (!parsed) co_return parsed.error();
+  co_return Loaded{std::make_shared<const T>(*std::move(parsed)), 2 * json->size()};
+}
+
+Task<Status> LakeView::open(std::string queue, std::string pointer) {
+  root_ = std::make_shared<const Inventory>();
+  if (pointer.empty()) co_return Status();
+  auto parsed = parse_committed(pointer);
+  if (!parsed) co_return parsed.error();
+  pointer_ = *std::move(parsed);
+  const std::string own = manifest_key(lake_->path(std::move(queue)), pointer_.k);
+  if (!pointer_.manifest.ends_with(own.substr(lake_->settings().prefix.size())) || pointer_.t_end < 0 ||
+      (!pointer_.inventory.empty() && !is_data_key_of(own, pointer_.inventory)))
+    co_return Error{Errc::corrupt, "the commit pointer is not of this queue"};
+  if (pointer_.inventory.empty()) co_return Status();
+  auto root = co_await cached<Inventory>(pointer_.inventory, kRootPart,
+                                         load_json(pointer_.inventory, parse_inventory));
+  if (!root) co_return root.error();
+  root_ = *std::move(root);
+  co_return Status();
+}
+
+bool LakeView::abandoned(std::int64_t ts) const {
+  return std::ranges::any_of(pointer_.abandoned,
+                             [ts](const auto& span) { return span.from <= ts && ts < span.to; });
+}
+
+LakeView::Load LakeView::load_windows() {
+  FilePage all;
+  std::uint64_t bytes = 0;
+  for (LiveFiles windows(pointer_, root_->through_k); !windows.done();) {
+    const std::string key = windows.next_key();
+    const auto json = co_await cached<std::optional<Bytes>>(key, kTextPart, load_json(key, unparsed));
+    if (!json) co_return json.error();
+    auto older = windows.read(**json);
+    if (!older) co_return older.error();
+    bytes += 2 * (**json)->size();
+    if (bytes > value_bytes_max()) co_return Error{Errc::full, "too many windows wait for maintenance"};
+    std::move(older->files.rbegin(), older->files.rend(), std::back_inserter(all.files));
+    std::ranges::move(older->lost, std::back_inserter(all.lost));
+  }
+  std::ranges::reverse(all.files);
+  co_return Loaded{std::make_shared<const FilePage>(std::move(all)), bytes};
+}
+
+TimeSpan LakeView::times_of_page(std::size_t index) const {
+  if (index == root_->pages.size()) return {root_->t_end, pointer_.t_end - 1};
+  return {root_->pages[index].min_ts, root_->pages[index].max_ts};
+}
+
+Task<Cached<FilePage>> LakeView::page(std::size_t index) {
+  if (index == root_->pages.size()) return cached<FilePage>(pointer_.manifest, kWindowsPart, load_windows());
+  const std::string& key = root_->pages[index].key;
+  return cached<FilePage>(key, kPagePart, load_json(key, parse_page));
+}
+
+Task<Result<std::vector<FileRef>>> LakeView::files(TimeSpan times, std::size_t enough) {
+  if (ends_turn()) co_await resume_on(cache_.executor);
+  std::vector<FileRef> out;
+  for (std::size_t i = 0; i <= root_->pages.size() && out.size() < enough; ++i) {
+    if (!times_of_page(i).overlaps(times)) continue;
+    const auto listed = co_await page(i);
+    if (!listed) co_return listed.error();
+    for (const LiveFile& file : (*listed)->files)
+      if (times.overlaps({file.min_ts, file.max_ts})) out.emplace_back(*listed, &file);
+    if (out.size() > kSearchedFilesMax)
+      co_return Error{Errc::full,
+                      fmt::format("more than {} files would be searched; ask for a shorter time, or "
+                                  "wait until maintenance has indexed them",
+                                  kSearchedFilesMax)};
+  }
+  co_return out;
+}
+
+Task<Result<std::uint64_t>> LakeView::first_unindexed_loss(std::string_view partition, TimeSpan times) {
+  std::uint64_t first = UINT64_MAX;
+  for (std::size_t i = 0; i <= root_->pages.size(); ++i) {
+    if (!times_of_page(i).overlaps({root_->index.before})) continue;
+    const auto listed = co_await page(i);
+    if (!listed) co_return listed.error();
+    for (const LostRange& lost : (*listed)->lost)
+      if (lost.partition == partition && times.contains(lost.ts_min)) first = std::min(first, lost.from);
+  }
+  co_return first;
+}
+
+LakeView::Load LakeView::load_block(const IndexSegment& segment, std::size_t block) {
+  const s3::ByteRange range{segment.block_start(block), segment.block_bytes(block)};
+  const auto bytes = co_await get(segment.key, range, cache_.index);
+  if (!bytes && outage_) co_return bytes.error();
+  const auto out = std::make_shared<Extents>();
+  if (const Status read = bytes ? decode_block(*bytes, *out) : Status(bytes.error()); !read)
+    co_return Error{Errc::corrupt, read.error().what + "; queenctl lake repair rebuilds a damaged index"};
+  out->shrink_to_fit();
+  co_return Loaded{out, out->size() * sizeof(Extent)};
+}
+
+Task<Result<Extents>> LakeView::extents(std::string_view partition, TimeSpan times) {
+  const PartitionIndex& index = root_->index;
+  const std::uint64_t hash = partition_hash(partition);
+  Extents out{{hash, {index.before}, 0, UINT64_MAX, kUnindexed}};
+  for (const TimeSpan& skipped : index.skipped) out.push_back({hash, skipped, 0, UINT64_MAX, kUnindexed});
+  for (const IndexSegment& segment : index.segments) {
+    if (!segment.covers(hash) || segment.max_ts < times.from) continue;
+    const std::size_t number = segment.block_of(hash);
+    const auto block =
+        co_await cached<Extents>(segment.key, kBlockParts + number, load_block(segment, number));
+    if (!block) co_return block.error();
+    std::ranges::copy(std::ranges::equal_range(**block, hash, {}, &Extent::hash), std::back_inserter(out));
+    if (out.size() > 2 * kSegmentExtentsMax)
+      co_return Error{Errc::corrupt, segment.key + " has too many extents"};
+  }
+  std::erase_if(out, [&](const Extent& one) {
+    return !one.times.overlaps(times) || (abandoned(one.times.from) && abandoned(one.times.to));
+  });
+  std::ranges::sort(out);
+  co_return out;
+}
+
+LakeView::Load LakeView::load_layout(const LiveFile& file) {
+  const std::uint64_t footer_bytes_max = lake_->read_bytes_max() / 4;
+  const ManifestObject& object = file.object;
+  const bool whole = !file.parquet() ||
+                     object.bytes <= (object.footer_sha256.empty() ? kWholeUnhashedBytes : kWholeObjectBytes);
+  std::uint64_t size = whole ? object.bytes : std::min((32 << 10) + object.bytes / 128, footer_bytes_max);
+  ReadCache::Traffic& traffic = whole ? cache_.data : cache_.index;
+  auto tail = co_await get(object.key, s3::ByteRange{object.bytes - size, size}, traffic);
+  if (tail && !whole && lake::footer_bytes(*tail).value_or(0) > size) {
+    size = *lake::footer_bytes(*tail);
+    if (const std::uint64_t limit = std::min(object.bytes, footer_bytes_max); size > limit)
+      co_return Error{Errc::corrupt, fmt::format("its footer has {} bytes; the limit is {}", size, limit)};
+    tail = co_await get(object.key, s3::ByteRange{object.bytes - size, size}, traffic);
+  }
+  if (!tail) co_return tail.error();
+  if (whole && s3::sha256_hex(*tail) != object.sha256)
+    co_return Error{Errc::corrupt, "its SHA-256 differs from the manifest's"};
+  // Wrong bounds would hide records.
+  const BytesView footer =
+      BytesView(*tail).substr(size - std::min(size, lake::footer_bytes(*tail).value_or(0)));
+  if (!object.footer_sha256.empty() && s3::sha256_hex(footer) != object.footer_sha256)
+    co_return Error{Errc::corrupt, "the SHA-256 of its footer differs from the manifest's"};
+  Result<std::vector<lake::RowGroup>> groups = std::vector<lake::RowGroup>(1);
+  if (file.parquet()) {
+    if (const Status fits = lake::check_footer_memory(*tail, 16 * footer_bytes_max); !fits)
+      co_return fits.error();
+    groups = lake::read_row_groups(*tail, object.bytes);
+  }
+  if (!groups) co_return groups.error();
+  constexpr std::uint64_t kGroupBytes = 1024;
+  const std::uint64_t bytes = groups->size() * kGroupBytes + (whole ? size : 0);
+  FileLayout out{*std::move(groups), whole ? std::make_shared<const Bytes>(*std::move(tail)) : nullptr};
+  co_return Loaded{std::make_shared<const FileLayout>(std::move(out)), bytes};
+}
+
+Task<Cached<FileLayout>> LakeView::layout(const LiveFile& file) {
+  return cached<FileLayout>(file.object.key, kLayoutPart, load_layout(file));
+}
+
+LakeView::Load LakeView::load_range(const std::string& key, s3::ByteRange range) {
+  auto bytes = co_await get(key, range, cache_.data);
+  if (!bytes) co_return bytes.error();
+  co_return Loaded{std::make_shared<const Bytes>(*std::move(bytes)), range.bytes};
+}
+
+LakeView::Load LakeView::load_rows(const LiveFile& file, const FileLayout& layout, std::size_t index) {
+  const auto decode = [this](auto& records) -> Result<Loaded> {
+    auto decoded = DecodedRows::decode([&records] { return records.next(); }, value_bytes_max());
+    if (!decoded) return decoded.error();
+    const std::uint64_t bytes = decoded->memory_bytes();
+    return Loaded{std::make_shared<const DecodedRows>(*std::move(decoded)), bytes};
+  };
+  if (!file.parquet()) {
+    FileScan scan(file.object, value_bytes_max());
+    if (const Status taken = scan.supply(layout.whole); !taken) co_return taken.error();
+    co_return decode(scan);
+  }
+  const std::string& key = file.object.key;
+  const lake::RowGroup& group = layout.groups[index];
+  if (group.decoded_bytes > value_bytes_max())
+    co_return Error{Errc::full, fmt::format("a row group of {} bytes is more than half of the cache",
+                                            group.decoded_bytes)};
+  const std::size_t first = index - index % kReadAheadGroups;
+  const lake::RowGroup& last = layout.groups[std::min(first + kReadAheadGroups, layout.groups.size()) - 1];
+  s3::ByteRange range{layout.groups[first].position,
+                      last.position + last.bytes - layout.groups[first].position};
+  Cached<Bytes> stored = layout.whole;
+  if (layout.whole) {
+    range.position = 0;
+  } else if (read_ahead &&
+             range.bytes <= std::min({kReadAheadBytesMax, cache_.bytes_max / 16, lake_->read_bytes_max()})) {
+    stored = co_await cached<Bytes>(key, kRangeParts + first, load_range(key, range));
+  } else {
+    range = {group.position, group.bytes};
+    auto bytes = co_await get(key, range, cache_.data);
+    if (!bytes) co_return bytes.error();
+    stored = std::make_shared<const Bytes>(*std::move(bytes));
+  }
+  if (!stored) co_return stored.error();
+  co_await resume_on(cache_.executor);  // other calls get a turn between two row groups
+  const BytesView pages = BytesView(**stored).substr(group.position - range.position, group.bytes);
+  const auto cursor = lake::open_row_group(group, pages, value_bytes_max());
+  if (!cursor) co_return cursor.error();
+  co_return decode(**cursor);
+}
+
+Task<Cached<DecodedRows>> LakeView::rows(const LiveFile& file, const FileLayout& layout, std::size_t group) {
+  return cached<DecodedRows>(file.object.key, kRowsParts + group, load_rows(file, layout, group));
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,121 @@
+// One call's view of a queue's lake, as of one commit pointer: its files, row groups and index, read through
+// the node's cache. Used on the reader's executor.
+#pragma once
+
+#include <atomic>
+#include <map>
+
+#include "base/lru_cache.h"
+#include "lake/row_group.h"
+#include "sink/format/inventory.h"
+#include "sink/history/decoded_rows.h"
+#include "sink/runtime/async.h"
+#include "sink/tenant_lake.h"
+
+namespace queen::sink {
+
+// A value is shared with the cache, which may evict it while it is in use.
+template <class T>
+using Cached = Result<std::shared_ptr<const T>>;
+
+// What the reads of a node share. No key of a lake gets a second content, so nothing is ever invalidated.
+struct ReadCache {
+  struct Traffic {
+    std::atomic<std::uint64_t> requests{0}, bytes{0};
+  };
+
+  Executor& executor;
+  const std::uint64_t bytes_max;
+  LruCache<std::string, const void> values{bytes_max};
+  std::map<std::string, std::vector<Completer<Cached<void>>>*> loading = {};  // and who else waits for it
+  Traffic index = {}, data = {};
+};
+
+// What the reads of one configuration of a tenant's sink share.
+struct TenantReads {
+  const std::uint64_t id;  // separates its values in the cache
+  const std::weak_ptr<TenantLake> lake;
+  AsyncSemaphore calls, requests;
+};
+
+using FileRef = std::shared_ptr<const LiveFile>;
+
+struct FileLayout {
+  std::vector<lake::RowGroup> groups;  // a JSONL object counts as one, without bounds
+  std::shared_ptr<const Bytes> whole;  // of a small object, which came with its footer
+};
+
+// Errors: not_found (an object is missing), corrupt, full, unavailable. They name the object.
+class LakeView {
+ public:
+  // Holds `turn`, a permit of `tenant->calls`.
+  LakeView(ReadCache& cache, std::shared_ptr<TenantReads> tenant, AsyncSemaphore::Permit turn);
+
+  // Must succeed before any other call. `pointer` may be empty.
+  Task<Status> open(std::string queue, std::string pointer);
+
+  // The part of `times` that is committed and has not expired.
+  TimeSpan live(TimeSpan times) const { return times.within({pointer_.expired_before, pointer_.t_end - 1}); }
+  // Older records were mirrored, but the lists of their files are lost.
+  std::int64_t omitted_before() const { return root_->omitted_before; }
+  // Whether a record of this time was pushed after a backup from which the node was then restored.
+  bool abandoned(std::int64_t ts) const;
+
+  // The partition's extents that overlap `times`, in time order. Times that are not indexed yet appear as
+  // extents of all offsets, with the slice kUnindexed.
+  static constexpr std::uint64_t kUnindexed = UINT64_MAX;
+  Task<Result<Extents>> extents(std::string_view partition, TimeSpan times);
+  // The first offset of the partition that is recorded as lost and not indexed yet, or UINT64_MAX.
+  Task<Result<std::uint64_t>> first_unindexed_loss(std::string_view partition, TimeSpan times);
+
+  // The files that overlap `times`, in lake order: all, or at least `enough`.
+  Task<Result<std::vector<FileRef>>> files(TimeSpan times, std::size_t enough = SIZE_MAX);
+  Task<Cached<FileLayout>> layout(const LiveFile& file);
+  Task<Cached<DecodedRows>> rows(const LiveFile& file, const FileLayout& layout, std::size_t group);
+
+  std::uint64_t requests() const { return requests_; }
+  std::uint64_t cache_bytes() const { return cache_.bytes_max; }
+
+  bool read_ahead = false;  // rows() fetches eight row groups with one request
+
+ private:
+  struct Loaded {
+    std::shared_ptr<const void> value;
+    std::uint64_t bytes = 0;
+  };
+  using Load = Task<Result<Loaded>>;
+
+  // Runs `load` unless the value is cached or being loaded. `part` tells the values of one object apart.
+  template <class T>
+  Task<Cached<T>> cached(const std::string& key, std::uint64_t part, Load load);
+  Task<Cached<void>> load_once(std::string name, const std::string& key, Load load);
+
+  Task<Result<Bytes>> get(const std::string& key, std::optional<s3::ByteRange> range,
+                          ReadCache::Traffic& traffic);
+  template <class T>
+  Load load_json(const std::string& key, Result<T> (*parse)(std::string_view, std::string_view));
+  Load load_windows();
+  Load load_block(const IndexSegment& segment, std::size_t block);
+  Load load_layout(const LiveFile& file);
+  Load load_range(const std::string& key, s3::ByteRange range);
+  Load load_rows(const LiveFile& file, const FileLayout& layout, std::size_t index);
+
+  // The page after those of the inventory has the later windows.
+  TimeSpan times_of_page(std::size_t index) const;
+  Task<Cached<FilePage>> page(std::size_t index);
+  // A call that finds everything in the cache still lets others run, and unwinds its stack.
+  bool ends_turn() { return ++lookups_ % 128 == 0; }
+  std::uint64_t value_bytes_max() const { return cache_.bytes_max / 2; }
+
+  ReadCache& cache_;
+  const std::shared_ptr<TenantReads> tenant_;
+  const AsyncSemaphore::Permit turn_;
+  const std::shared_ptr<TenantLake> lake_;
+  const std::int64_t deadline_mono_us_;
+  Committed pointer_;
+  std::shared_ptr<const Inventory> root_;
+  std::optional<Error> outage_;  // fails the remaining requests at once
+  std::uint64_t requests_ = 0, lookups_ = 0;
+};
+
+}  // namespace queen::sink

@@ -1,0 +1,299 @@
+#include "sink/history/partition_reads.h"
+
+#include <fmt/format.h>
+
+#include "base/text.h"
+
+namespace queen::sink {
+namespace {
+
+constexpr std::size_t kConcurrentLookups = 8;
+constexpr std::size_t kPlannedStepsMax = 65'536;
+// From this many ranges, or this many bytes of one, neighbouring row groups are likely to be needed too.
+constexpr std::size_t kBulkRanges = 16;
+constexpr std::uint64_t kBulkBytes = 2 << 20;
+
+// Visits the records of one partition from an offset on, in the files of a span of time.
+struct PartitionWalk {
+  LakeView& view;
+  std::string_view partition;
+  TimeSpan times;
+  std::uint64_t from = 0;
+  // Gets the records of one row group, at least one. Returns whether it wants more.
+  std::function<bool(std::span<const broker::Message>)> visit;
+
+  bool may_be_in(const LiveFile& file) const {
+    for (const lake::ColumnStatistics& column : file.object.statistics) {
+      if (!column.lower_bound || !column.upper_bound) continue;
+      const BytesView lower = *column.lower_bound, upper = *column.upper_bound;
+      if (column.field_id == lake::kPartitionFieldId && (partition < lower || partition > upper))
+        return false;
+      if (column.field_id == lake::kOffsetFieldId && ByteReader(upper).le<std::uint64_t>() < from)
+        return false;
+    }
+    return true;
+  }
+
+  bool may_be_in(const lake::RowGroup& group) const {
+    return group.min_partition <= partition && (!group.max_partition || partition <= *group.max_partition) &&
+           std::cmp_less_equal(from, group.max_offset) && times.overlaps({group.min_ts, group.max_ts});
+  }
+
+  std::span<const broker::Message> wanted_of(const DecodedRows& rows) const {
+    const auto run = messages_within(rows.of(partition), times);
+    const auto wanted = [this](const broker::Message& one) {
+      return one.offset >= from && !view.abandoned(one.ts_us);
+    };
+    // Offsets are nearly always consecutive.
+    const std::uint64_t guess = run.empty() ? 0 : from - run.front().offset;
+    if (guess < run.size() && run[guess].offset == from && wanted(run[guess])) return run.subspan(guess);
+    return {std::ranges::find_if(run, wanted), run.end()};
+  }
+
+  // Returns whether `visit` wants more.
+  Task<Result<bool>> walk_file(const LiveFile& file) const {
+    const auto layout = co_await view.layout(file);
+    if (!layout) co_return layout.error();
+    std::vector<std::size_t> groups;
+    for (std::size_t i = 0; i < (*layout)->groups.size(); ++i)
+      if (may_be_in((*layout)->groups[i])) groups.push_back(i);
+    // Bounds are truncated, so names with a long common prefix are found by a binary search of the records.
+    std::size_t low = 0, high = partition.size() + 4 > lake::kBoundBytesMax ? groups.size() : 0;
+    while (low < groups.size()) {
+      const bool searching = low < high;
+      const std::size_t at = searching ? (low + high) / 2 : low;
+      const auto rows = co_await view.rows(file, **layout, groups[at]);
+      if (!rows) co_return rows.error();
+      const std::string_view last = (*rows)->runs().back().partition;
+      if (searching && last >= partition) {
+        high = at;
+        continue;
+      }
+      if (const auto wanted = wanted_of(**rows); !wanted.empty() && !visit(wanted)) co_return false;
+      if (last > partition) break;
+      low = at + 1;
+    }
+    co_return true;
+  }
+};
+
+Task<Status> walk_partition(PartitionWalk walk) {
+  const auto files = co_await walk.view.files(walk.times);
+  if (!files) co_return files.error();
+  for (const FileRef& file : *files) {
+    if (!walk.may_be_in(*file)) continue;
+    const auto more = co_await walk.walk_file(*file);
+    if (!more) co_return more.error();
+    if (!*more) break;
+  }
+  co_return Status();
+}
+
+// Reads several ranges in the order of the files, so that each row group is loaded once.
+class RangeReader {
+ public:
+  RangeReader(LakeView& view, std::span<const broker::LakeRange> ranges, std::uint64_t bytes_max)
+      : view_(view), bytes_max_(bytes_max) {
+    for (const broker::LakeRange& range : ranges) reads_.push_back({range, {range.from}});
+    view.read_ahead = ranges.size() >= kBulkRanges;
+  }
+
+  Task<std::vector<Result<broker::LakeMessages>>> run() {
+    for (std::size_t i = 0; i < reads_.size();) {
+      std::vector<Task<void>> lookups;
+      while (i < reads_.size() && lookups.size() < kConcurrentLookups) lookups.push_back(plan(reads_[i++]));
+      co_await when_all(std::move(lookups));
+    }
+    co_await take_steps();
+    std::vector<Result<broker::LakeMessages>> out;
+    for (Read& read : reads_) {
+      if (read.empty() && !read.error && (read.found || bytes_ < bytes_max_)) co_await explain_gap(read);
+      if (read.empty() && read.error)
+        out.emplace_back(*read.error);
+      else
+        out.emplace_back(std::move(read.out));
+    }
+    co_return out;
+  }
+
+ private:
+  struct Read {
+    const broker::LakeRange& range;
+    broker::LakeMessages out;
+    std::uint64_t bytes = 0;
+    bool full = false;
+    std::optional<std::uint64_t> found = {};  // the offset that came instead of next()
+    std::optional<Error> error = {};
+
+    bool empty() const { return out.read.messages.empty(); }
+    std::uint64_t next() const { return out.start + out.read.messages.size(); }
+    std::uint64_t end() const { return std::min(range.end, out.start + range.count_max); }
+    bool done() const { return full || found || error || next() >= end(); }
+  };
+  struct Step {
+    Read* read = nullptr;
+    Extent extent;
+  };
+
+  Task<void> plan(Read& read) {
+    const TimeSpan times = view_.live(read.range.times);
+    Result<Extents> extents =
+        Extents{{0, read.range.located.value_or(times), read.next(), read.end() - 1, 1}};
+    if (!read.range.located && !times.empty()) extents = co_await view_.extents(read.range.partition, times);
+    if (!extents) read.error = extents.error();
+    std::size_t left = kPlannedStepsMax / reads_.size() + 1;
+    std::uint64_t slice = 0;
+    for (std::size_t i = 0; extents && i < extents->size() && left > 0; ++i) {
+      Extent extent = (*extents)[i];
+      if (extent.slice == 0 || extent.last < read.next()) continue;
+      extent.slice = slice = std::max(slice, extent.slice);  // sorting must keep the order of one partition
+      extent.times = extent.times.within(times);
+      steps_.push_back({&read, extent});
+      --left;
+    }
+  }
+
+  Task<void> take_steps() {
+    std::ranges::stable_sort(steps_, {}, [](const Step& step) {
+      return std::pair(step.extent.slice, std::string_view(step.read->range.partition));
+    });
+    for (std::size_t i = 0, prefetched = 0; i < steps_.size() && bytes_ < bytes_max_; ++i) {
+      Read& read = *steps_[i].read;
+      const Extent& extent = steps_[i].extent;
+      if (!read.done() && extent.first > read.next()) read.found = extent.first;
+      if (read.done()) continue;
+      if (i >= prefetched && count_ > 0 && view_.requests() > 0) prefetched = co_await prefetch(i);
+      PartitionWalk walk{view_, read.range.partition, extent.times, read.next(),
+                         [&](auto messages) { return take(read, messages) && read.next() <= extent.last; }};
+      const Status walked = co_await walk_partition(std::move(walk));
+      if (!walked) read.error = walked.error();
+    }
+    steps_.clear();
+  }
+
+  // Hides the bucket's latency: loads the first row group of the next steps together, as far as the average
+  // message so far says that they will be needed. Returns the first step that it left out.
+  Task<std::size_t> prefetch(std::size_t i) {
+    constexpr std::uint64_t kCacheBytesEach = 8 << 20;
+    const std::uint64_t each = bytes_ / count_ + 1;
+    const std::size_t loads_max = std::min(kConcurrentLookups, view_.cache_bytes() / kCacheBytesEach);
+    std::vector<Task<Status>> loads;
+    for (std::uint64_t count = 0; i < steps_.size() && loads.size() < loads_max; ++i) {
+      const Read& read = *steps_[i].read;
+      const Extent& extent = steps_[i].extent;
+      const std::uint64_t first = std::max(extent.first, read.next());
+      if (extent.slice == LakeView::kUnindexed || bytes_ + count * each >= bytes_max_) break;
+      if (read.done() || first >= read.end() ||
+          read.bytes + (first - read.next()) * each >= read.range.bytes_max)
+        continue;
+      count += std::min(extent.last, read.end()) - first;
+      loads.push_back(
+          walk_partition({view_, read.range.partition, extent.times, first, [](auto) { return false; }}));
+    }
+    if (loads.size() > 1) co_await when_all(std::move(loads));  // the step itself reports an error
+    co_return i;
+  }
+
+  // Returns whether the read wants more.
+  bool take(Read& read, std::span<const broker::Message> messages) {
+    while (!messages.empty() && !read.done()) {
+      std::size_t count = 0;
+      for (const broker::Message& message :
+           messages.first(std::min(messages.size(), read.end() - read.next()))) {
+        if (message.offset < read.next() + count || view_.abandoned(message.ts_us)) break;
+        const std::uint64_t bytes = std::max<std::size_t>(message.payload.size(), 1);
+        if (message.offset != read.next() + count) read.found = message.offset;
+        read.full = read.bytes > 0 && (read.bytes + bytes > read.range.bytes_max || bytes_ >= bytes_max_);
+        if (read.found || read.full) break;
+        read.bytes += bytes;
+        bytes_ += bytes + message.transaction_id.size() + sizeof message;
+        ++count;
+      }
+      if (count > 0) copy_messages(messages.first(count), read.out.read);
+      count_ += count;
+      messages = messages.subspan(std::max<std::size_t>(count, 1));
+    }
+    if (read.bytes >= read.range.bytes_max) read.full = true;
+    if (read.bytes >= kBulkBytes) view_.read_ahead = true;
+    return !read.done();
+  }
+
+  // The first offset is in no file. That is a loss, unless it precedes all that the lake has or has lost, and
+  // either the reader is new or the start was removed on purpose.
+  Task<void> explain_gap(Read& read) {
+    const auto first = co_await find_first(view_, read.range);
+    const bool removed = view_.live(read.range.times).from > read.range.created_at;
+    if (!first) {
+      read.error = first.error();
+    } else if (first->offset > read.out.start && (removed || read.range.from == 0)) {
+      read.out.start = first->offset;
+      read.found.reset();
+      if (read.done() || bytes_ >= bytes_max_) co_return;
+      co_await plan(read);
+      co_await take_steps();
+    }
+    if (!read.empty() || read.error) co_return;
+    const std::uint64_t end = std::clamp(read.found.value_or(UINT64_MAX), read.next(), read.range.end);
+    read.error = Error{Errc::not_found, fmt::format("offsets {} to {} are lost; continue at offset {}",
+                                                    read.next(), end - 1, end)};
+  }
+
+  LakeView& view_;
+  const std::uint64_t bytes_max_;
+  std::vector<Read> reads_;
+  std::vector<Step> steps_;
+  std::uint64_t bytes_ = 0, count_ = 0;  // of all messages so far
+};
+
+}  // namespace
+
+std::span<const broker::Message> messages_within(std::span<const broker::Message> run, TimeSpan times) {
+  const auto begin = std::ranges::lower_bound(run, times.from, {}, &broker::Message::ts_us);
+  return {begin, std::ranges::upper_bound(begin, run.end(), times.to, {}, &broker::Message::ts_us)};
+}
+
+Task<std::vector<Result<broker::LakeMessages>>> read_ranges(LakeView& view,
+                                                            std::span<const broker::LakeRange> ranges,
+                                                            std::uint64_t bytes_max) {
+  RangeReader reader(view, ranges, bytes_max);
+  co_return co_await reader.run();
+}
+
+Task<Result<broker::LakeOffset>> find_first(LakeView& view, const broker::LakeRange& range) {
+  const TimeSpan times = view.live(range.times);
+  broker::LakeOffset out{range.end, 0};
+  if (times.empty()) co_return out;
+  const auto consider = [&out](std::uint64_t offset, std::int64_t ts) {
+    if (offset <= out.offset) out = {offset, ts};
+  };
+  const auto extents = co_await view.extents(range.partition, times);
+  if (!extents) co_return extents.error();
+  bool found = false;
+  for (auto extent = extents->begin(); extent != extents->end() && !found; ++extent) {
+    const std::int64_t ts = extent->times.from;
+    if (extent->slice != LakeView::kUnindexed && ts >= times.from && !view.abandoned(ts)) {
+      consider(extent->first, ts);
+      found = extent->slice != 0;
+      continue;
+    }
+    PartitionWalk walk{view, range.partition, extent->times.within(times), 0, [&](auto messages) {
+                         consider(messages.front().offset, messages.front().ts_us);
+                         found = true;
+                         return false;
+                       }};
+    const Status walked = co_await walk_partition(std::move(walk));
+    if (!walked) co_return walked.error();
+  }
+  if (out.offset == 0) co_return out;
+  if (times.from < view.omitted_before())
+    co_return Error{
+        Errc::not_found,
+        fmt::format("the list of the files before {} is lost; continue at that time, or at offset {}",
+                    iso_micros(view.omitted_before()), out.offset)};
+  const auto lost = co_await view.first_unindexed_loss(range.partition, times);
+  if (!lost) co_return lost.error();
+  consider(*lost, times.from);
+  co_return out;
+}
+
+}  // namespace queen::sink

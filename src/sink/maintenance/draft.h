@@ -1,0 +1,78 @@
+// The next inventory of a queue, while a maintenance job prepares it beside mirroring. Nothing that it
+// uploads belongs to the lake until a maintenance window commits it; if none does, the sweep deletes it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sink/format/inventory.h"
+#include "sink/runtime/sink_context.h"
+
+namespace queen::sink {
+
+// The state `failed` ends only the job: the queue's status shows the reason, and a later pass tries again.
+template <class T>
+using JobResult = tl::expected<T, RunStop>;
+
+// A job stops adding to a draft once it has removed this many files, which bounds the cost of the commit.
+inline constexpr std::size_t kRemovedFilesMax = 2048;
+
+// A hash of what maintenance relies on and the table also has: key, sizes, and the bounds of the fixed
+// columns.
+std::uint64_t fingerprint_of(const ManifestObject& object);
+// Differs from the object's if the file's times or its partition contradict those bounds.
+std::uint64_t fingerprint_of(const LiveFile& file);
+
+// Used on the sink's executor, one call at a time. Transient errors are retried. After an error of open()
+// or store() it must be discarded.
+class Draft {
+ public:
+  // `queue` and `held` outlive the draft.
+  Draft(QueueContext& queue, Lease& held, Committed head, std::int64_t complete_us)
+      : context(queue), lease(held), pointer(std::move(head)), complete_through(complete_us) {}
+
+  // Loads the inventory of `pointer`, and adds the windows after it.
+  Task<JobResult<void>> open();
+  // The page that `inventory.pages[index]` describes.
+  Task<JobResult<FilePage>> page(std::size_t index);
+  // Uploads an object whose key ends in `.<extension>`, and returns the key. `sha256` is of `body`, in hex.
+  Task<JobResult<std::string>> upload(std::shared_ptr<const Bytes> body, std::string sha256,
+                                      std::string extension);
+  // Removes `inputs`, and puts `outputs` in the place of the first. Both are in lake order. No file between
+  // two inputs may share a partition with a later input, unless there are no outputs. Pages keep their
+  // indexes.
+  Task<JobResult<void>> replace(std::vector<LiveFile> inputs, std::vector<LiveFile> outputs);
+  // Replaces a page. The caller keeps `removed` and `added` in step.
+  void set_page(std::size_t index, FilePage content);
+  bool full() const { return removed.size() >= kRemovedFilesMax; }
+  // Set once the job must end, because the run does. Check it between steps that take long.
+  std::optional<RunStop> stopped() const;
+  // Uploads the changed pages and the root, and returns the root's key.
+  Task<JobResult<std::string>> store();
+
+  QueueContext& context;
+  Lease& lease;
+  const Committed pointer;              // the draft has all windows up to this one
+  const std::int64_t complete_through;  // µs; no later window has an older record
+  Inventory inventory;
+  // A job sets it to have the draft committed. A window has one operation, so no other job follows.
+  Operation operation = Operation::append;
+  std::vector<LiveFile> removed, added;  // by replace()
+  std::size_t new_entries = 0;           // that open() added, counting at least one for each window
+  // The first window that open() added, and the fingerprints of the Parquet files from there on.
+  std::uint64_t first_new_k = 0;
+  std::set<std::uint64_t> new_files;
+
+ private:
+  Task<JobResult<void>> add_windows();
+  Task<JobResult<void>> store_pages();
+  Task<JobResult<std::vector<PageEntry>>> upload_pages(FilePage content, std::int64_t max_ts);
+
+  std::map<std::size_t, FilePage> changed_;  // by index; these are not uploaded yet, and may be of any size
+};
+
+}  // namespace queen::sink

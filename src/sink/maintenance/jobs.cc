@@ -1,0 +1,190 @@
+#include "sink/maintenance/jobs.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "sink/commit/bucket_calls.h"
+#include "sink/compaction/rewrite.h"
+#include "sink/table/table_store.h"
+#include "sink/table/window_files.h"
+
+namespace queen::sink {
+namespace {
+
+// After this long, compaction commits what it has, and other queues get their turn.
+constexpr std::int64_t kCompactionSliceUs = 30 * kSecondUs;
+constexpr std::size_t kFilesCheckedPerPass = 32, kMissingFilesShownMax = 10;
+
+using ObjectKeys = std::vector<std::string>;
+
+Task<JobResult<ObjectKeys>> missing_among(QueueContext& context, Lease& lease, std::set<std::string> keys) {
+  ObjectKeys missing;
+  for (const std::string& key : keys) {
+    if (context.interrupt.any()) co_return tl::unexpected(RunStop{QueueState::drained, ""});
+    const auto bytes = co_await head_object(context, lease, key);
+    if (!bytes) co_return tl::unexpected(bytes.error());
+    if (!*bytes) missing.push_back(key);
+  }
+  co_return missing;
+}
+
+// Gathers consecutive files of one Iceberg partition, or of one day if they have none, and compacts them.
+class PartitionScan {
+ public:
+  PartitionScan(Draft& draft, std::int64_t compact_before) : draft_(draft), compact_before_(compact_before) {}
+
+  Task<JobResult<void>> run(std::int64_t& compacted_before) {
+    const std::int64_t until = draft_.context.now_us() + kCompactionSliceUs;
+    for (std::size_t index = 0; index < draft_.inventory.pages.size(); ++index) {
+      if (draft_.inventory.pages[index].max_ts < compacted_before) continue;
+      auto page = co_await draft_.page(index);
+      if (!page) {
+        co_await flush();
+        unfinished_from_ = std::min(unfinished_from_, compacted_before);
+        if (result_) result_ = tl::unexpected(std::move(page.error()));
+        continue;
+      }
+      for (LiveFile& file : page->files) {
+        if (!joins_group(file)) co_await flush();
+        if (draft_.stopped() || draft_.full() ||
+            (!draft_.removed.empty() && draft_.context.now_us() > until)) {
+          compacted_before = std::min(unfinished_from_, period_of(file).second);
+          co_return result_;
+        }
+        if (file.parquet() && file.max_ts >= compacted_before) group_.push_back(std::move(file));
+      }
+    }
+    co_await flush();
+    compacted_before = std::min(unfinished_from_, align_floor(Align::day, draft_.complete_through));
+    co_return result_;
+  }
+
+ private:
+  // The file's partition spec, and the start of its hour or day.
+  std::pair<iceberg::Partitioning, std::int64_t> period_of(const LiveFile& file) const {
+    const auto wanted = partitioning_for(draft_.context.sink.unit.align);
+    const auto spec = iceberg::fit_partitioning(wanted, file.min_ts, file.max_ts);
+    return {spec,
+            align_floor(unit_of(spec), std::clamp<std::int64_t>(file.min_ts, 0, draft_.complete_through))};
+  }
+  static Align unit_of(iceberg::Partitioning spec) {
+    return spec == iceberg::Partitioning::hour ? Align::hour : Align::day;
+  }
+  bool joins_group(const LiveFile& file) const {
+    return !group_.empty() && group_.size() < kRemovedFilesMax && file.parquet() &&
+           period_of(file) == period_of(group_.front());
+  }
+
+  Task<void> flush() {
+    if (group_.empty()) co_return;
+    const auto period = period_of(group_.front());
+    const bool asked = group_[group_.size() > 1 ? 1 : 0].min_ts < compact_before_;
+    const bool over = *next_boundary(unit_of(period.first), period.second) <= draft_.complete_through;
+    const std::size_t removed = draft_.removed.size();
+    auto done = co_await compact_group(draft_, group_, over || asked);
+    if (done && !done->empty()) done = tl::unexpected(RunStop{QueueState::failed, *done});
+    if (!done || draft_.removed.size() > removed)
+      unfinished_from_ = std::min(unfinished_from_, period.second);
+    if (result_ && !done) result_ = tl::unexpected(std::move(done.error()));
+    group_.clear();
+  }
+
+  Draft& draft_;
+  const std::int64_t compact_before_;
+  std::vector<LiveFile> group_;
+  std::int64_t unfinished_from_ = INT64_MAX;
+  JobResult<void> result_;  // the first error
+};
+
+}  // namespace
+
+// Only the start of the lake order expires, so that no partition gets a gap.
+Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy) {
+  std::int64_t& expired_before = draft.inventory.expired_before;
+  const bool drops = policy.drop_before > expired_before && policy.drop_before <= draft.complete_through;
+  std::int64_t cutoff = drops ? policy.drop_before : 0;
+  if (policy.retention_seconds > 0)
+    cutoff = std::max(cutoff, draft.complete_through - policy.retention_seconds * kSecondUs);
+  bool emptied = cutoff > 0;
+  for (std::size_t index = 0; index < draft.inventory.pages.size() && emptied; ++index) {
+    if (draft.full()) co_return JobResult<void>();
+    auto page = co_await draft.page(index);
+    if (!page) co_return tl::unexpected(std::move(page.error()));
+    const std::size_t entries = page->size();
+    auto kept = page->files.begin();
+    for (; kept != page->files.end() && kept->max_ts < cutoff; ++kept) {
+      expired_before = std::max(expired_before, kept->max_ts + 1);
+      draft.removed.push_back(std::move(*kept));
+    }
+    page->files.erase(page->files.begin(), kept);
+    emptied = page->files.empty();
+    if (draft.inventory.pages[index].max_ts < cutoff) page->lost.clear();
+    if (page->size() == entries) continue;
+    draft.set_page(index, std::move(*page));
+    draft.operation = Operation::expire;
+  }
+  if (drops) {
+    expired_before = std::max(expired_before, policy.drop_before);
+    draft.operation = emptied ? Operation::drop : Operation::expire;
+  }
+  co_return JobResult<void>();
+}
+
+Task<JobResult<void>> remove_missing_files(Draft& draft) {
+  for (std::size_t index = 0; index < draft.inventory.pages.size() && !draft.full(); ++index) {
+    auto page = co_await draft.page(index);
+    if (!page) co_return tl::unexpected(std::move(page.error()));
+    std::set<std::string> keys;
+    for (const LiveFile& file : page->files) keys.insert(file.object.key);
+    const auto missing = co_await missing_among(draft.context, draft.lease, std::move(keys));
+    if (!missing) co_return tl::unexpected(missing.error());
+    std::erase_if(page->files, [&](const LiveFile& file) {
+      return !std::ranges::binary_search(*missing, file.object.key);
+    });
+    const auto replaced = co_await draft.replace(std::move(page->files), std::vector<LiveFile>());
+    if (!replaced) co_return replaced;
+  }
+  if (!draft.removed.empty()) draft.operation = Operation::repair;
+  co_return JobResult<void>();
+}
+
+Task<JobResult<void>> compact_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule) {
+  const std::uint32_t columns_hash =
+      hash_of(draft.pointer.columns) +
+      (draft.context.sink.calls.reads_beyond_retention(draft.context.queue) ? 1 : 0);
+  if (std::exchange(schedule.columns_hash, columns_hash) != columns_hash) schedule.compacted_before = 0;
+  PartitionScan scan(draft, policy.compact_before);
+  auto done = co_await scan.run(schedule.compacted_before);
+  if (!draft.removed.empty()) draft.operation = Operation::compact;
+  co_return done;
+}
+
+Task<JobResult<ObjectKeys>> find_missing_files(QueueContext& context, Lease& lease,
+                                               const iceberg::Table& table, ObjectKeys known,
+                                               MaintenanceSchedule& schedule) {
+  std::vector<iceberg::ManifestFile> manifests = table.manifests;
+  std::erase_if(manifests, [](const iceberg::ManifestFile& manifest) { return manifest.files() == 0; });
+  std::ranges::stable_sort(manifests, {}, &iceberg::ManifestFile::oldest_snapshot_id);
+  TableStore store(context, lease);
+  std::set<std::string> chosen(known.begin(), known.end());
+  const std::uint64_t from = schedule.files_checked, to = from + kFilesCheckedPerPass;
+  std::uint64_t end = 0;
+  for (const iceberg::ManifestFile& manifest : manifests) {
+    std::uint64_t position = std::exchange(end, end + manifest.files());
+    if (position > 0 && (end <= from || position >= to)) continue;
+    auto keys = co_await store.keys_in(manifest);
+    if (!keys) co_return tl::unexpected(std::move(keys.error().stop));
+    std::ranges::sort(*keys);
+    for (std::string& key : *keys) {
+      if (position == 0 || (position >= from && position < to)) chosen.insert(std::move(key));
+      ++position;
+    }
+  }
+  schedule.files_checked = to < end ? to : 0;
+  auto missing = co_await missing_among(context, lease, std::move(chosen));
+  if (missing && missing->size() > kMissingFilesShownMax) missing->resize(kMissingFilesShownMax);
+  co_return missing;
+}
+
+}  // namespace queen::sink

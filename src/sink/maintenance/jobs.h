@@ -1,0 +1,27 @@
+// The jobs of maintenance that choose files by time or by their absence. Each sets the draft's operation if
+// it has found work, and does at most one window's worth of it. Used on the sink's executor.
+#pragma once
+
+#include "iceberg/snapshot_builder.h"
+#include "sink/maintenance/draft.h"
+
+namespace queen::sink {
+
+// Removes the files whose records are all older than the retention, or than the request to drop the table.
+Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy);
+
+// Removes the files that are not in the bucket.
+Task<JobResult<void>> remove_missing_files(Draft& draft);
+
+// Compacts each Iceberg partition from `schedule.compacted_before` on, and advances that. A partition that
+// fails does not stop the others, so the draft may be worth committing after an error.
+Task<JobResult<void>> compact_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule);
+
+// Looks for `known` and a few more of the table's files in the bucket: the oldest, which a lifecycle rule
+// deletes first, and the others in turn. Returns the keys of some that are missing. Writes nothing.
+Task<JobResult<std::vector<std::string>>> find_missing_files(QueueContext& context, Lease& lease,
+                                                             const iceberg::Table& table,
+                                                             std::vector<std::string> known,
+                                                             MaintenanceSchedule& schedule);
+
+}  // namespace queen::sink

@@ -1,0 +1,341 @@
+#include "sink/maintenance/maintainer.h"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <utility>
+
+#include "sink/erasure/erase_job.h"
+#include "sink/history/indexer.h"
+#include "sink/maintenance/jobs.h"
+#include "sink/maintenance/rebuild.h"
+#include "sink/maintenance/sweep.h"
+#include "sink/table/table_writer.h"
+
+namespace queen::sink {
+namespace {
+
+// How soon an operator's request is noticed.
+constexpr std::int64_t kPolicyPollUs = 10 * kSecondUs;
+constexpr std::int64_t kTurnPollUs = 100'000;
+// The inventory is written for this many new windows or files, even if no job has changed it.
+constexpr std::size_t kSummarizeEntries = 32;
+
+}  // namespace
+
+class Maintainer::Pass {
+ public:
+  Pass(Maintainer& owner, MaintenanceStart from)
+      : owner_(owner), job_(owner.job_), schedule_(owner.context_.schedule), from_(std::move(from)) {}
+
+  Task<void> run() {
+    const bool enabled = job_.sink.unit.maintenance && from_.allowed;
+    if (enabled) {
+      const bool loaded = co_await load_documents();
+      if (!loaded) co_return;
+    }
+    const bool periodic = job_.now_us() >= schedule_.pass_at_us;
+    if (!periodic && !owner_.context_.maintenance_wanted) co_return;
+    // The run of a deleted queue waits for the pass, and must notice if the queue is created again.
+    while (!job_.sink.maintenance.available()) {
+      if (job_.interrupt.any() || owner_.context_.absent) co_return;
+      co_await job_.interrupt.pause(kTurnPollUs);
+    }
+    const AsyncSemaphore::Permit permit = co_await job_.sink.maintenance.acquire();
+    owner_.context_.maintenance_wanted = false;
+    if (periodic) schedule_.pass_at_us = job_.now_us() + job_.sink.node.maintenance_interval_us;
+    if (enabled) status().running = true;
+    const bool has_table = co_await load_table();
+    if (has_table && periodic) co_await check_files();
+    if (has_table && enabled) co_await mark_and_sweep();
+    if (enabled) co_await prepare_window();
+    if (!from_.allowed) error_ = "maintenance waits until every node of the cluster has been upgraded";
+    if (job_.sink.unit.maintenance) status().error = error_;
+  }
+
+ private:
+  MaintenanceStatus& status() { return *owner_.context_.row.maintenance; }
+  std::string state_key() const { return maintenance_state_key(job_.sink.unit.sink, job_.queue); }
+
+  void report(const RunStop& stop) {
+    if (stop.state != QueueState::failed) return;
+    if (error_.empty()) error_ = stop.why;
+    job_.record_error("maintenance_failed", stop.why);
+  }
+  template <class T>
+  bool succeeded(const JobResult<T>& result) {
+    if (!result) report(result.error());
+    return result.has_value();
+  }
+
+  // A corrupt row counts as absent, which removes and deletes nothing.
+  Task<bool> load_documents() {
+    std::vector<machine::KvOp> ops{kv_get(table_policy_key(job_.queue)), kv_get(state_key()),
+                                   kv_get(columns_key(job_.queue))};
+    const auto read = co_await job_.sink.calls.kv(std::move(ops));
+    if (!read || read->ops.size() != 3) co_return false;
+    // An idle queue has no other window that could change the columns.
+    if (const auto& row = read->ops[2].row; row && !from_.pointer.dropped) {
+      const auto wanted = parse_columns_document(row->value);
+      if (wanted && *wanted != from_.pointer.columns && lake::check_evolution(from_.pointer.columns, *wanted))
+        new_columns_ = lake::encode_columns(*wanted);
+    }
+    if (const auto& row = read->ops[0].row) {
+      policy_ = parse_table_policy(row->value).value_or(TablePolicy());
+      // A request concerns the records up to its time, which may not be in the lake yet.
+      const bool reached = row->updated_at <= from_.complete_through;
+      if (std::exchange(schedule_.policy, {row->version, reached}) != std::pair(row->version, reached))
+        owner_.context_.maintenance_wanted = true;
+    }
+    if (const auto& row = read->ops[1].row) {
+      state_ = parse_maintenance_state(row->value).value_or(MaintenanceState());
+      if (state_.marked_at == 0) state_.marked_at = row->updated_at;
+    }
+    state_.queue = job_.queue;
+    if (state_.swept_k > from_.pointer.k) state_.swept_k = 0;
+    status().swept_k = state_.swept_k;
+    co_return true;
+  }
+
+  // If the write fails, a later pass repeats the work.
+  Task<void> store_state() {
+    std::vector<machine::KvOp> ops{kv_put(state_key(), encode(state_), std::nullopt)};
+    const auto written = co_await owner_.lease_.write_fenced(std::move(ops));
+    if (written) status().swept_k = state_.swept_k;
+  }
+
+  Task<bool> load_table() {
+    if (from_.pointer.dropped) co_return true;
+    TableStore store(job_, owner_.lease_);
+    auto stored = co_await store.load(from_.pointer.table);
+    if (stored) table_ = std::move(stored->table);
+    if (!stored) report(stored.error().stop);
+    co_return stored.has_value();
+  }
+
+  Task<void> check_files() {
+    std::vector<std::string>& known = owner_.context_.row.missing_files;
+    auto missing = co_await find_missing_files(job_, owner_.lease_, table_, known, schedule_);
+    if (!succeeded(missing)) co_return;
+    if (!missing->empty() && *missing != known)
+      job_.log.error("table_file_missing", {{"key", missing->front()}});
+    known = std::move(*missing);
+  }
+
+  // A sweep lists every file, so a large table is swept less often: at about one LIST in ten seconds.
+  std::int64_t sweep_delay_us() const {
+    constexpr std::uint64_t kFilesPerStep = 10'000;
+    constexpr std::int64_t kStepUs = 100 * kSecondUs;
+    const std::uint64_t files = table_.snapshot_id() == 0 ? 0 : table_.metadata.snapshots.back().total.files;
+    return std::max(delete_grace_us(job_.sink.node),
+                    static_cast<std::int64_t>(files / kFilesPerStep) * kStepUs);
+  }
+
+  Task<void> mark_and_sweep() {
+    const Committed& pointer = from_.pointer;
+    const bool changed = pointer.table != state_.table || pointer.inventory != state_.inventory;
+    if (state_.marked_k == 0 && !changed) co_return;
+    if (state_.marked_k != 0) {
+      if (from_.now - sweep_delay_us() < state_.marked_at) co_return;
+      // The runs of a deleted queue are too short for TableWriter to write the hint a second time.
+      if (owner_.context_.absent && !pointer.dropped) {
+        TableStore store(job_, owner_.lease_);
+        const bool hinted = co_await store.write_hint(pointer.table);
+        if (!hinted) co_return;
+      }
+      SweepRequest request{state_, pointer, table_.metadata.uuid};
+      const auto swept = co_await sweep(job_, owner_.lease_, std::move(request), status().objects_deleted);
+      if (!swept) report(swept.error().stop);
+      if (!swept && !(swept.error().damaged && changed)) co_return;
+      state_.swept_k = std::max(state_.swept_k, swept.value_or(0));
+    }
+    state_.marked_k = changed ? pointer.k : 0;
+    state_.marked_at = 0;
+    state_.table = pointer.table;
+    state_.inventory = pointer.inventory;
+    co_await store_state();
+  }
+
+  // Snapshots expire when another is added, so an idle table needs an empty one.
+  bool has_expired_snapshots() const {
+    const std::vector<iceberg::Snapshot>& snapshots = table_.metadata.snapshots;
+    if (snapshots.size() < 2) return false;
+    const iceberg::Snapshot& last = snapshots.back();
+    if (last.timestamp_ms >= (from_.complete_through - snapshot_age_us(job_.sink)) / 1000) return false;
+    return snapshots.size() > 2 || last.removed.files > 0;
+  }
+
+  bool repairs() const { return policy_.repair_at != state_.repaired_at; }
+
+  Task<JobResult<void>> repair(Draft& draft) {
+    if (!repairs()) co_return JobResult<void>();
+    const auto checked = co_await remove_missing_files(draft);
+    if (!checked || repair_failed_ || draft.operation != Operation::append) co_return checked;
+    state_.repaired_at = policy_.repair_at;
+    co_await store_state();
+    co_return checked;
+  }
+
+  Task<JobResult<void>> run_job(Operation job, Draft& draft) {
+    if (job == Operation::erase) return erase_records(draft);
+    if (job == Operation::expire) return expire_files(draft, policy_);
+    return job == Operation::repair ? repair(draft) : compact_files(draft, policy_, schedule_);
+  }
+
+  // Jobs take turns, so neither one that always has work nor one that fails keeps the others from running.
+  Task<void> run_jobs(Draft& draft) {
+    constexpr std::array kJobs{Operation::erase, Operation::expire, Operation::repair, Operation::compact};
+    const auto unused = [&draft] { return draft.operation == Operation::append && draft.removed.empty(); };
+    co_await report_erasures(draft, state_.swept_k);
+    for (std::size_t tried = 0; tried < kJobs.size() && unused(); ++tried) {
+      const Operation job = kJobs[schedule_.next_job++ % kJobs.size()];
+      // Files of a table that is being dropped must not be merged with those of its successor.
+      if (job == Operation::compact && policy_.drop_before > draft.inventory.expired_before) continue;
+      succeeded(co_await run_job(job, draft));
+    }
+    if (unused()) schedule_.next_job = 0;
+    if (unused() &&
+        (draft.new_entries >= kSummarizeEntries || has_expired_snapshots() || !new_columns_.empty()))
+      draft.operation = Operation::summarize;
+  }
+
+  Task<void> prepare_window() {
+    Draft draft(job_, owner_.lease_, from_.pointer, from_.complete_through);
+    const CheckIndex check{repairs()};
+    if (repairs()) {
+      const auto rebuilt = co_await rebuild_inventory(draft, table_);
+      repair_failed_ = !succeeded(rebuilt);
+    }
+    if (draft.operation == Operation::append) {
+      auto opened = co_await draft.open();
+      if (opened) opened = co_await check_new_windows(draft, table_);
+      if (!succeeded(opened)) co_return;
+      co_await run_jobs(draft);
+    }
+    succeeded(co_await index_files(draft, check));
+    if (draft.operation == Operation::append || draft.stopped()) co_return;
+    const auto root = co_await draft.store();
+    if (!succeeded(root)) co_return;
+    owner_.prepared_ = Prepared{draft.operation,      *root,
+                                draft.pointer.k,      draft.inventory.expired_before,
+                                draft.removed.size(), draft.added.size()};
+    owner_.prepared_->columns = new_columns_;
+    for (const LiveFile& file : draft.added) owner_.prepared_->bytes_written += file.object.bytes;
+    for (const LiveFile& file : draft.removed) std::erase(owner_.context_.row.missing_files, file.object.key);
+  }
+
+  Maintainer& owner_;
+  QueueContext& job_;
+  MaintenanceSchedule& schedule_;
+  const MaintenanceStart from_;
+  TablePolicy policy_;
+  MaintenanceState state_;
+  std::string new_columns_;
+  iceberg::Table table_;
+  bool repair_failed_ = false;
+  std::string error_;  // the first
+};
+
+Maintainer::Maintainer(QueueContext& context, Lease& lease)
+    : context_(context), lease_(lease), job_(context.sink, context.queue), passes_(context.sink.executor) {
+  job_.mirroring = &context;
+  if (context.sink.unit.maintenance && !context.row.maintenance) context.row.maintenance.emplace();
+}
+
+bool Maintainer::due(const Committed& pointer) {
+  if (context_.sink.unit.table != TableFormat::iceberg || pointer.k == 0) return false;
+  auto& status = context_.row.maintenance;
+  if (status) {
+    status->last_k = pointer.maintained_k;
+    status->expired_before = pointer.expired_before;
+  }
+  if (passes_.running() > 0 || prepared_ || job_.interrupt.any()) return false;
+  // The grace period begins only when readers of the hint see the same table as those of the catalog.
+  const bool current =
+      context_.hinted_table == pointer.table && iceberg::snapshot_of(pointer.table) == pointer.k;
+  if (!current && !pointer.dropped) return false;
+  const MaintenanceSchedule& schedule = context_.schedule;
+  return context_.now_us() >= schedule.pass_at_us ||
+         (status && (context_.maintenance_wanted || context_.now_us() >= schedule.poll_at_us));
+}
+
+void Maintainer::start(MaintenanceStart from) {
+  context_.schedule.poll_at_us = context_.now_us() + kPolicyPollUs;
+  passes_.start(run_pass(std::move(from)));
+}
+
+Task<void> Maintainer::run_pass(MaintenanceStart from) {
+  try {
+    Pass pass(*this, std::move(from));
+    co_await pass.run();
+  } catch (const std::exception& thrown) {
+    job_.record_error("maintenance_failed", std::string("maintenance threw an exception: ") + thrown.what());
+  }
+  if (context_.row.maintenance) context_.row.maintenance->running = prepared_.has_value();
+  context_.publish();
+}
+
+MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t complete_through) const {
+  // The queue has been created again, and has a window that the table must keep.
+  const bool revived = prepared_->operation == Operation::drop && pointer.k > prepared_->through_k;
+  const SinkContext& sink = context_.sink;
+  return MaintenanceIntent{.k = pointer.k + 1,
+                           .operation = revived ? Operation::expire : prepared_->operation,
+                           .bucket = sink.unit.bucket,
+                           .prefix = context_.path.prefix,
+                           .writer = lake::writer_string(sink.unit.kind, sink.version),
+                           .inventory = prepared_->inventory,
+                           .at = complete_through,
+                           .expired_before = prepared_->expired_before,
+                           .columns = prepared_->columns};
+}
+
+void Maintainer::committed(const MaintenanceIntent& intent) {
+  const Prepared done = *std::exchange(prepared_, std::nullopt);
+  MaintenanceStatus& status = *context_.row.maintenance;
+  status.files_removed += done.files_removed;
+  status.files_written += done.files_written;
+  status.bytes_written += done.bytes_written;
+  context_.maintenance_wanted = true;
+  context_.log.info("maintenance_committed",
+                    {{"k", intent.k},
+                     {"operation", boost::describe::enum_to_string(intent.operation, "")},
+                     {"removed", done.files_removed},
+                     {"added", done.files_written}});
+}
+
+Task<void> Maintainer::stop() {
+  if (passes_.running() == 0) co_return;
+  interrupt();
+  context_.sink.store.store().cancel_keys(queue_prefixes(context_.path));
+  co_await passes_.join();
+}
+
+Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink) {
+  std::set<std::string> queues;
+  const std::array prefixes{std::string(kTablePolicyPrefix), maintenance_state_prefix(sink)};
+  for (const std::string& prefix : prefixes) {
+    machine::KvOp list;
+    list.kind = machine::KvKind::get_prefix;
+    list.ns = kKvNamespace;
+    list.prefix = prefix;
+    for (bool more = true; more;) {
+      std::vector<machine::KvOp> ops{list};
+      const auto response = co_await calls.kv(std::move(ops));
+      if (!response) co_return tl::unexpected(response.error());
+      if (response->ops.empty() || response->ops[0].rows.empty()) break;
+      for (const machine::KvFound& row : response->ops[0].rows) {
+        // A policy reads as a state that has only the queue's name.
+        const MaintenanceState state = parse_maintenance_state(row.value).value_or(MaintenanceState());
+        queues.insert(state.queue);
+        if (state.table.empty() && !state.inventory.empty() && state.marked_k == 0) queues.erase(state.queue);
+        list.after = row.key;
+      }
+      more = response->ops[0].truncated;
+    }
+  }
+  queues.erase("");
+  co_return std::vector(queues.begin(), queues.end());
+}
+
+}  // namespace queen::sink

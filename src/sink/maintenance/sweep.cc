@@ -1,0 +1,148 @@
+#include "sink/maintenance/sweep.h"
+
+#include <utility>
+
+#include "sink/commit/stored_window.h"
+#include "sink/format/garbage.h"
+
+namespace queen::sink {
+namespace {
+
+// Half of a client's connections, which leaves the others to mirroring.
+constexpr std::size_t kDeletesInFlightMax = 8;
+constexpr std::uint64_t kKeptKeyBytes = 32;
+
+class Sweep {
+ public:
+  Sweep(QueueContext& context, Lease& lease, std::uint64_t& deleted)
+      : context_(context), lease_(lease), deleted_(deleted), garbage_(context.path) {}
+
+  Task<TableResult<std::uint64_t>> run(const SweepRequest& request) {
+    const auto oldest = co_await keep_table(request);
+    if (!oldest) co_return tl::unexpected(oldest.error());
+    if (oldest->id == 0) co_return 0;
+    if (!oldest->inventory.empty()) co_await keep_inventory(oldest->inventory);
+    if (stop_) co_return tl::unexpected(TableError{*stop_, stop_->state == QueueState::failed});
+    // Without it, a node that is restored from a backup could take the deleted windows for unwritten ones.
+    auto marker = std::make_shared<const Bytes>(encode_maintained(request.pointer.k));
+    stop_ = co_await put_object(context_, lease_, maintained_key(context_.path), marker, "application/json");
+    if (request.mark.table.empty() && request.pointer.dropped)
+      co_await remove(iceberg::version_hint_of(table_key(context_.path)));
+    checkpoints_before_ = request.mark.marked_k;
+    std::vector<std::string> folders = garbage_.folders();
+    folders.push_back(checkpoint_prefix(context_.path));
+    for (const std::string& folder : folders) co_await clear(folder);
+    if (request.mark.table.empty() && !checkpoint_.empty()) co_await remove(checkpoint_);
+    if (stop_) co_return tl::unexpected(TableError{*stop_});
+    co_return oldest->id;
+  }
+
+ private:
+  // Returns the oldest snapshot to keep. Its id is 0 if the mark is not of this table in this place.
+  Task<TableResult<iceberg::Snapshot>> keep_table(const SweepRequest& request) {
+    const MaintenanceState& mark = request.mark;
+    const std::string& bucket = context_.sink.unit.bucket;
+    const std::string own =
+        mark.table.empty() ? mark.inventory : iceberg::key_of(mark.table, bucket).value_or("");
+    iceberg::Snapshot oldest;
+    if (!own.starts_with(queue_prefixes(context_.path).back()) || mark.marked_k > request.pointer.k)
+      co_return oldest;
+    if (mark.table.empty()) {
+      oldest.id = mark.marked_k;
+      oldest.inventory = mark.inventory;
+    } else {
+      TableStore store(context_, lease_);
+      const auto stored = co_await store.load(mark.table, TableStore::Listed::oldest);
+      if (!stored) co_return tl::unexpected(stored.error());
+      if (stored->table.metadata.uuid != request.uuid) co_return oldest;
+      oldest = stored->table.metadata.snapshots.front();
+      for (const iceberg::ManifestFile& manifest : stored->table.manifests)
+        garbage_.keep(iceberg::key_of(manifest.location, bucket).value_or(""));
+    }
+    garbage_.keep_from_snapshot(oldest.id, mark.marked_k);
+    co_return oldest;
+  }
+
+  Task<void> keep_inventory(const std::string& key) {
+    const auto inventory = co_await read_inventory(context_, lease_, key);
+    if (!proceed(inventory)) co_return;
+    garbage_.keep_from_inventory(key, *inventory);
+    std::uint64_t bytes = 0;
+    for (const PageEntry& entry : inventory->pages) {
+      const auto page = co_await read_file_page(context_, lease_, entry.key);
+      if (!proceed(page)) co_return;
+      for (const LiveFile& file : page->files) garbage_.keep(file.object.key);
+      if ((bytes += page->files.size() * kKeptKeyBytes) > decoding_bytes_max(context_.sink))
+        stop_ = cannot_read(key, "it has too many files" + std::string(kSizeLimitRemedy));
+    }
+  }
+
+  template <class T>
+  bool proceed(const JobResult<T>& result) {
+    if (!result) stop_ = result.error();
+    if (!stop_ && context_.interrupt.any()) stop_ = RunStop{QueueState::drained, ""};
+    return !stop_;
+  }
+
+  // Returns the key to delete now that `key` has been listed, if any. A checkpoint goes when a later one
+  // exists.
+  std::string select(const std::string& key) {
+    const auto k = parse_checkpoint_key(context_.path, key);
+    if (k && *k <= checkpoints_before_ && key > checkpoint_) return std::exchange(checkpoint_, key);
+    return garbage_.contains(key) ? key : "";
+  }
+
+  Task<void> clear(const std::string& folder) {
+    for (std::string after; !stop_;) {
+      const auto page = co_await list_page(context_, lease_, folder, after);
+      if (!proceed(page)) co_return;
+      const std::optional<s3::Listing>& listing = *page;
+      if (!listing || listing->stuck ||
+          (listing->truncated && (listing->keys.empty() || listing->keys.back() <= after))) {
+        stop_ = cannot_read(folder, "the bucket cannot be listed, so nothing is deleted");
+        co_return;
+      }
+      for (const std::string& key : listing->keys)
+        if (std::string selected = select(key); !selected.empty()) pending_.push_back(std::move(selected));
+      TaskGroup workers(context_.sink.executor);
+      for (std::size_t i = std::min(kDeletesInFlightMax, pending_.size()); i > 0; --i)
+        workers.start(remove_pending());
+      co_await workers.join();
+      if (!listing->truncated) co_return;
+      after = listing->keys.back();
+    }
+  }
+
+  Task<void> remove_pending() {
+    while (!pending_.empty() && !stop_) {
+      std::string key = std::move(pending_.front());
+      pending_.pop_front();
+      co_await remove(std::move(key));
+    }
+  }
+
+  Task<void> remove(std::string key) {
+    if (stop_) co_return;
+    const auto removed = co_await remove_object(context_, lease_, key);
+    if (proceed(removed)) ++deleted_;
+  }
+
+  QueueContext& context_;
+  Lease& lease_;
+  std::uint64_t& deleted_;
+  Garbage garbage_;
+  std::uint64_t checkpoints_before_ = 0;
+  std::string checkpoint_;           // the newest listed
+  std::deque<std::string> pending_;  // at most one page of a listing
+  std::optional<RunStop> stop_;
+};
+
+}  // namespace
+
+Task<TableResult<std::uint64_t>> sweep(QueueContext& context, Lease& lease, SweepRequest request,
+                                       std::uint64_t& deleted) {
+  Sweep one(context, lease, deleted);
+  co_return co_await one.run(request);
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,300 @@
+// Reads beyond retention, from a lake that a sink has written and maintains.
+#include <fmt/format.h>
+
+#include "base/text.h"
+#include "base/time_units.h"
+#include "s3/digests.h"
+#include "sink/format/inventory.h"
+#include "sink/history/decoded_rows.h"
+#include "sink/history/reader.h"
+#include "sink/tenant_lake.h"
+#include "sink/tests/support/borrowed.h"
+#include "sink/tests/support/table_fixture.h"
+
+namespace queen::sink::test::history_test {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using Kind = s3::MemoryObjectStore::Kind;
+using queen::broker::LakeMessages;
+using queen::broker::LakeRange;
+
+struct OneLake final : SinkManager {
+  void start() override {}
+  void drain(UniqueFunction<void()>) override {}
+  std::string status_json() const override { return ""; }
+  std::string metrics_text() const override { return ""; }
+  bool healthy() const override { return true; }
+  std::optional<SinkStatus> status(std::string_view) const override { return std::nullopt; }
+  bool loading(std::string_view) const override { return false; }
+  std::shared_ptr<TenantLake> lake(std::string_view) const override { return only; }
+  std::shared_ptr<TenantLake> only;
+};
+
+class LakeHistory : public ::testing::Test, public TableEnv {
+ protected:
+  LakeHistory() {
+    broker.has_history = true;
+    sinks_.only = std::make_shared<TenantLake>("t", table_unit(), quick_node(), [this](const auto&) {
+      return std::make_unique<BorrowedStore>(store);
+    });
+    clear_cache();
+  }
+
+  void clear_cache() { reader_ = make_lake_reader(sinks_, executor, 64 << 20); }
+  void add(const std::string& partition, int count, std::size_t padding = 0) {
+    for (int i = 0; i < count; ++i)
+      broker.push(
+          kQueue, partition,
+          fmt::format(R"([{},"{}"])", broker.at(kQueue).make(partition).next, std::string(padding, 'x')));
+  }
+  void mirror() {
+    const Node node(*this, quick_node(), table_unit());
+    run_for(30 * kSecond);
+  }
+  // Also compacts, indexes and deletes.
+  void maintain() {
+    NodeSettings settings = quick_node();
+    settings.maintenance_interval_us = settings.delete_grace_us = settings.redo_wait_us = 10 * kSecond;
+    UnitSettings unit = table_unit();
+    unit.maintenance = true;
+    unit.snapshot_days = 0;
+    const Node node(*this, settings, unit);
+    run_for(200 * kSecond);
+  }
+  void next_hour() { run_for(kHourUs); }
+  PartitionIndex index() const {
+    return parse_inventory(pointer().inventory, store.object(pointer().inventory).value()).value().index;
+  }
+
+  template <class T>
+  T wait(Task<T> task) {
+    std::optional<T> out;
+    const std::uint64_t before = store.calls(Kind::get);
+    queen::start(std::move(task), [&out](T value) { out.emplace(std::move(value)); });
+    run_until([&out] { return out.has_value(); });
+    gets_ = store.calls(Kind::get) - before;
+    return std::move(out).value();
+  }
+  queen::broker::LakeSource source() const { return {"t", kQueue, "default", encode(pointer())}; }
+  LakeRange all(const std::string& partition, std::uint64_t from = 0, std::uint64_t count = 10'000) {
+    return {partition, {}, from, broker.at(kQueue).make(partition).next, count};
+  }
+  // Returns `first+count`, or the error.
+  static std::string text_of(const RequestResult<LakeMessages>& result) {
+    if (!result) return fmt::format("{}: {}", result.error().code, result.error().error);
+    std::uint64_t next = result->start;
+    for (const auto& message : result->read.messages) {
+      EXPECT_TRUE(message.payload.starts_with(fmt::format("[{},", next)));
+      EXPECT_EQ(message.offset, next++);
+    }
+    return fmt::format("{}+{}", result->start, next - result->start);
+  }
+  std::string read(const LakeRange& range) {
+    return text_of(wait(reader_->read(source(), {range}, 64 << 20)).front());
+  }
+
+  OneLake sinks_;
+  std::unique_ptr<queen::broker::LakeReader> reader_;
+  std::uint64_t gets_ = 0;  // of the last call
+};
+
+TEST_F(LakeHistory, ReadsTheSameBeforeAndAfterMaintenance) {
+  std::int64_t third_us = 0;
+  for (int window = 0; window < 5; ++window) {
+    if (window == 2) third_us = clock.wall_us();
+    add("a", 3);
+    add("b", window % 2);
+    mirror();
+  }
+  for (int pass = 0; pass < 2; ++pass, maintain()) {
+    EXPECT_EQ(read(all("a")), "0+15");
+    EXPECT_EQ(read(all("a", 4, 7)), "4+7");
+    EXPECT_EQ(read(all("b")), "0+2");
+    LakeRange later = all("a");
+    later.times.from = third_us;
+    EXPECT_EQ(wait(reader_->find(source(), later)).value().offset, 6U);
+    EXPECT_EQ(read(later), "6+9");
+  }
+  EXPECT_EQ(index().segments.size(), 1U);
+  add("a", 2);
+  mirror();
+  EXPECT_EQ(read(all("a", 14)), "14+3");
+}
+
+TEST_F(LakeHistory, RequestsDoNotGrowWithTheAgeOfTheTable) {
+  add("m", 10);
+  std::vector<std::uint64_t> gets;
+  for (const int hours : {2, 30}) {
+    for (int hour = 0; hour < hours; ++hour, next_hour()) {
+      add("a", 1);
+      add("z", 1);
+    }
+    add("m", 10);
+    maintain();
+    clear_cache();
+    const std::uint64_t from = 10 * gets.size() + 5;
+    EXPECT_EQ(read(all("m", from, 10)), fmt::format("{}+10", from));
+    gets.push_back(gets_);
+  }
+  EXPECT_THAT(gets, ElementsAre(5, 5));  // the root, a block, a page and two files
+}
+
+TEST_F(LakeHistory, ManyPartitionsShareTheirRowGroups) {
+  const auto name = [](int n) { return std::string(70, 'p') + std::to_string(n); };  // longer than the bounds
+  std::vector<LakeRange> ranges;
+  for (int n = 0; n < 5000; ++n) add(name(n), 2, 300);
+  maintain();
+  EXPECT_EQ(index().segments.at(0).level, 1U);
+  for (int n = 0; n < 5000; n += 5) ranges.push_back(all(name(n)));
+  for (const auto& result : wait(reader_->read(source(), ranges, 64 << 20)))
+    ASSERT_EQ(text_of(result), "0+2");
+  EXPECT_LE(gets_, 8U);
+  std::uint64_t records = 0;
+  for (auto step = wait(reader_->scan(source(), {})).value(); !step.runs.empty();
+       step = wait(reader_->scan(source(), step.next)).value())
+    for (const auto& run : step.runs) records += run.last + 1 - run.first;
+  EXPECT_EQ(records, 10'000U);
+}
+
+TEST_F(LakeHistory, ALostRangeIsAnError) {
+  add("a", 2);
+  mirror();
+  add("a", 5);
+  broker.at(kQueue).make("b").created_at = clock.wall_us();
+  add("b", 4);
+  broker.at(kQueue).trim("a", 5);
+  broker.at(kQueue).trim("b", 3);
+  mirror();
+  for (int pass = 0; pass < 2; ++pass, maintain()) {
+    EXPECT_EQ(read(all("a")), "0+2");
+    EXPECT_THAT(read(all("a", 2)), HasSubstr("offsets 2 to 4 are lost"));
+    EXPECT_EQ(read(all("a", 5)), "5+2");
+    EXPECT_THAT(read(all("b")), HasSubstr("offsets 0 to 2 are lost"));
+  }
+}
+
+TEST_F(LakeHistory, OnlyANewReaderPassesWhatWasNeverMirrored) {
+  add("a", 5);
+  broker.at(kQueue).trim("a", 3);
+  maintain();
+  EXPECT_EQ(read(all("a")), "3+2");
+  EXPECT_THAT(read(all("a", 1)), HasSubstr("offsets 1 to 2 are lost"));
+}
+
+TEST_F(LakeHistory, ALostManifestIsNotTakenForExpiry) {
+  for (const int count : {3, 1}) {
+    add("a", count);
+    const Node node(*this, quick_node(), table_unit(TableFormat::none));
+    run_for(30 * kSecond);
+  }
+  store.erase(manifest_key(path(), 1));
+  maintain();
+  EXPECT_THAT(read(all("a")), HasSubstr("is lost; continue at that time, or at offset 3"));
+  EXPECT_EQ(read(all("a", 3)), "3+1");
+}
+
+TEST_F(LakeHistory, ExpiredRecordsMoveTheStart) {
+  add("a", 3);
+  add("b", 3);
+  next_hour();
+  add("a", 2);
+  maintain();
+  broker.force_put(table_policy_key(kQueue), encode(TablePolicy{kQueue, 1800}));
+  maintain();
+  EXPECT_EQ(read(all("a")), "3+2");
+  EXPECT_EQ(read(all("b")), "3+0");
+}
+
+TEST_F(LakeHistory, AnOutageIsAnErrorThatNamesTheRange) {
+  add("a", 3);
+  maintain();
+  store.hang();
+  EXPECT_THAT(read(all("a", 1)), HasSubstr("lake_unavailable: offsets 1 to 2 of partition a of queue rides"));
+  store.release();
+  EXPECT_EQ(read(all("a", 1)), "1+2");
+}
+
+TEST_F(LakeHistory, ADamagedFileStopsOnlyItsOwnReads) {
+  add("a", 3);
+  mirror();
+  const std::string key = manifest(1).objects.at(0).key;
+  const Bytes intact = store.object(key).value();
+  store.insert(key, Bytes(intact.size(), 'x'));
+  next_hour();
+  add("a", 2);
+  maintain();
+  EXPECT_EQ(index().skipped.size(), 1U);
+  EXPECT_THAT(read(all("a")), HasSubstr(key));
+  EXPECT_EQ(read(all("a", 3)), "3+2");
+  store.insert(key, intact);
+  EXPECT_EQ(read(all("a")), "0+5");
+}
+
+TEST_F(LakeHistory, AChangedBoundInAFooterHidesNoRecord) {
+  for (int n = 0; n < 10'000; ++n)
+    broker.push(kQueue, "name-0", json_string(s3::sha256_hex(std::to_string(n))));
+  mirror();
+  const std::string key = manifest(1).objects.at(0).key;
+  Bytes body = store.object(key).value();
+  store.insert(key, body.replace(body.rfind("name-0"), 6, "name-1"));
+  EXPECT_THAT(read(all("name-0")), HasSubstr(key + ": the SHA-256 of its footer"));
+}
+
+TEST_F(LakeHistory, RepairRebuildsAMissingIndex) {
+  add("a", 3);
+  maintain();
+  const std::string key = index().segments.at(0).key;
+  store.erase(key);
+  EXPECT_THAT(read(all("a")), HasSubstr(key));
+  broker.force_put(table_policy_key(kQueue), encode(TablePolicy{kQueue, 0, 0, clock.wall_us()}));
+  maintain();
+  EXPECT_EQ(index().segments.size(), 1U);
+  EXPECT_EQ(read(all("a")), "0+3");
+}
+
+TEST_F(LakeHistory, LeavesOutWhatARestoreAbandoned) {
+  add("a", 2);
+  mirror();
+  const std::int64_t backup_us = clock.wall_us();
+  for (int i = 0; i < 4; ++i) broker.push(kQueue, "a", "\"abandoned\"");
+  mirror();
+  Committed continued = pointer();
+  continued.abandoned.push_back({backup_us, continued.t_end});
+  broker.force_put(committed_key("default", kQueue), encode(continued));
+  broker.at(kQueue).recreate("a");
+  add("a", 5);
+  mirror();
+  for (int pass = 0; pass < 2; ++pass, maintain()) {
+    EXPECT_EQ(read(all("a")), "0+5");
+    EXPECT_EQ(read(all("a", 3)), "3+2");
+  }
+}
+
+TEST(DecodedRowsTest, RejectsAPayloadThatWouldBreakAResponse) {
+  for (const char* payload : {"1", R"(1,"offset":7)", "\"\xff\"", "\x02"}) {
+    const lake::Record record{"p", 0, "t", 1, payload};
+    const lake::Record* next = &record;
+    const auto rows = DecodedRows::decode(
+        [&next] { return Result<const lake::Record*>(std::exchange(next, nullptr)); }, 1 << 20);
+    EXPECT_EQ(rows.has_value(), record.payload == "1") << payload;
+  }
+}
+
+TEST(PartitionIndexTest, EncodesTheExampleOfItsFormatPage) {
+  Extents extents{{5, {130, 130}, 4, 4, 2}, {5, {100, 105}, 0, 1, 1}, {5, {110, 120}, 2, 3, 1}};
+  normalize(extents);
+  IndexSegment segment;
+  const Bytes block = encode_segment(extents, segment);
+  EXPECT_EQ(hex_lower(block.substr(0, block.size() - 8)), "01056414000301000a00010001");
+  EXPECT_EQ(partition_hash("abc"), 0xba7816bf8f01cfeaULL);
+  for (std::size_t bytes = 0; bytes <= block.size(); ++bytes) {
+    Extents decoded;
+    EXPECT_EQ(decode_block(BytesView(block).substr(0, bytes), decoded) && decoded == extents,
+              bytes == block.size());
+  }
+}
+
+}  // namespace
+}  // namespace queen::sink::test::history_test

@@ -1,0 +1,362 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "lake/record_reader.h"
+#include "sink/format/garbage.h"
+#include "sink/format/live_files.h"
+#include "sink/tests/support/table_fixture.h"
+
+namespace queen::sink::test::maintenance_test {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using Kind = s3::MemoryObjectStore::Kind;
+
+constexpr std::int64_t kGraceUs = 60 * kSecond;
+
+UnitSettings maintained() {
+  UnitSettings unit = table_unit();
+  unit.maintenance = true;
+  unit.snapshot_days = 0;
+  return unit;
+}
+
+NodeSettings eager(CrashPoint point = CrashPoint::never) {
+  NodeSettings node = crashing_at(point);
+  node.maintenance_interval_us = 10 * kSecond;
+  node.delete_grace_us = kGraceUs;
+  node.redo_wait_us = kSecond;
+  return node;
+}
+
+class Maintenance : public ::testing::Test, public TableEnv {
+ protected:
+  void ask(const TablePolicy& policy) { broker.force_put(table_policy_key(kQueue), encode(policy)); }
+  void settle() { run_for(6 * kGraceUs); }
+  void maintain(int windows = 0) {
+    const Node node(*this, eager(), maintained());
+    commit_windows(windows);
+    settle();
+    EXPECT_EQ(node.row().maintenance.value().error, "");
+  }
+  std::vector<std::string> keys(std::string_view part) const {
+    std::vector<std::string> out;
+    for (const auto& [key, body] : store.objects())
+      if (key.find(part) != std::string::npos) out.push_back(key);
+    return out;
+  }
+  Bytes at(const std::string& location) const {
+    return store.object(iceberg::key_of(location, "lake").value()).value();
+  }
+  iceberg::TableMetadata metadata() const {
+    return iceberg::parse_table_metadata(at(pointer().table)).value();
+  }
+
+  // In lake order. The table must have the same files.
+  std::vector<std::string> live() const {
+    std::vector<std::string> out, in_table;
+    for (LiveFiles files(pointer()); !files.done();) {
+      const FilePage page = files.read(store.object(files.next_key())).value();
+      for (auto file = page.files.rbegin(); file != page.files.rend(); ++file)
+        out.insert(out.begin(), file->object.key);
+    }
+    const auto listed = iceberg::decode_manifest_list(at(metadata().snapshots.back().manifest_list));
+    for (const auto& one : listed.value()) {
+      const auto files = iceberg::decode_manifest(at(one.location));
+      for (const auto& file : files.value()) in_table.push_back(*iceberg::key_of(file.location, "lake"));
+    }
+    EXPECT_EQ(std::multiset(in_table.begin(), in_table.end()), std::multiset(out.begin(), out.end()));
+    return out;
+  }
+  // Those of the partition p0.
+  std::vector<std::uint64_t> offsets() const {
+    std::vector<std::uint64_t> out;
+    for (const std::string& key : live()) {
+      const Bytes body = store.object(key).value();
+      const auto reader = lake::open_object(key, body).value();
+      while (const auto record = reader->next().value())
+        if (record->partition == "p0") out.push_back(record->offset);
+    }
+    return out;
+  }
+};
+
+TEST_F(Maintenance, LeavesFewObjectsOfManyWindows) {
+  run_windows(40, table_unit());
+  EXPECT_EQ(store.calls(Kind::remove), 0U);
+  maintain();
+  EXPECT_EQ(offsets().size(), 40U);
+  EXPECT_EQ(keys(".parquet").size(), live().size());
+  EXPECT_LE(store.objects().size(), 20U);
+  const auto before = store.calls(Kind::put) + store.calls(Kind::remove);
+  maintain();
+  EXPECT_LE(store.calls(Kind::put) + store.calls(Kind::remove), before + 2) << "only the version hint";
+}
+
+TEST_F(Maintenance, KeepsTheOrderAcrossPages) {
+  UnitSettings unit = table_unit();
+  unit.layout = Layout::per_partition;
+  run_windows(1, unit);
+  for (std::size_t i = 0; i < kPageEntriesMax; ++i) broker.push(kQueue, fmt::format("a{}", i), "1");
+  run_windows(2, unit);
+  maintain();
+  EXPECT_THAT(offsets(), ElementsAre(0, 1, 2));
+  EXPECT_EQ(metadata().snapshots.back().total.records, kPageEntriesMax + 6);
+  EXPECT_LE(keys(".parquet").size(), 2U);
+}
+
+TEST_F(Maintenance, DeletesAFileOnlyAGracePeriodAfterItsLastSnapshot) {
+  run_windows(4, table_unit());
+  const std::string key = live().front();
+  const Node node(*this, eager(), maintained());
+  for (int i = 0; i < 300 && metadata().snapshots.front().id <= 4; ++i) run_for(kSecond);
+  run_for(kGraceUs - 2 * kSecond);
+  EXPECT_TRUE(store.object(key));
+  settle();
+  EXPECT_FALSE(store.object(key));
+}
+
+TEST_F(Maintenance, KeepsSnapshotsByAge) {
+  run_windows(103, table_unit());
+  EXPECT_EQ(metadata().snapshots.size(), 103U);
+  UnitSettings unit = table_unit();
+  unit.snapshot_days = 0;
+  run_windows(1, unit);
+  EXPECT_EQ(metadata().snapshots.size(), 100U);
+}
+
+TEST_F(Maintenance, TheNextOwnerFinishesAWindowEvenWithMaintenanceOff) {
+  std::size_t windows = 0;
+  for (const CrashPoint point :
+       {CrashPoint::after_intent, CrashPoint::after_upload, CrashPoint::before_commit}) {
+    run_windows(4, table_unit());
+    const std::uint64_t k = committed_k();
+    {
+      const Node node(*this, eager(point), maintained());
+      ASSERT_TRUE(run_until([&] { return node.ended(); }));
+    }
+    ASSERT_EQ(committed_k(), k);
+    const Node next(*this, quick_node(), table_unit());
+    ASSERT_TRUE(wait_for_snapshot(k + 1));
+    EXPECT_EQ(metadata().snapshots.back().operation, "replace");
+    EXPECT_EQ(offsets().size(), windows += 4);
+  }
+}
+
+TEST_F(Maintenance, ExpiredRecordsStayOutOfARebuiltTable) {
+  run_windows(3, table_unit());
+  run_for(2 * kHour);
+  run_windows(1, table_unit());
+  ask({.queue = kQueue, .retention_seconds = 3600});
+  {
+    const Node node(*this, eager(), maintained());
+    ASSERT_TRUE(wait_for_snapshot(5));
+  }
+  EXPECT_EQ(metadata().snapshots.back().operation, "delete");
+  EXPECT_EQ(metadata().snapshots.back().removed.records, 6U);
+  EXPECT_EQ(pointer().expired_before, *manifest(3).max_ts + 1);
+  ASSERT_EQ(keys(".parquet").size(), 4U);
+  store.erase(*iceberg::key_of(pointer().table, "lake"));
+  maintain();
+  EXPECT_THAT(offsets(), ElementsAre(3));
+  EXPECT_EQ(keys(".parquet"), live());
+}
+
+TEST_F(Maintenance, CompactsWhileEveryPassHasSomethingToExpire) {
+  run_windows(40, table_unit());
+  ask({.queue = kQueue, .retention_seconds = 450, .compact_before = INT64_MAX});
+  store.delay(kSecond);
+  const Node node(*this, eager(), maintained());
+  for (int i = 0; i < 600 && committed_k() < 42; ++i) run_for(kSecond);
+  EXPECT_EQ(manifest(41).operation, Operation::expire);
+  EXPECT_EQ(manifest(42).operation, Operation::compact);
+}
+
+TEST_F(Maintenance, DropsTheTableOfADeletedQueueAndStartsANewOne) {
+  maintain(4);
+  const std::string uuid = metadata().uuid;
+  broker.at(kQueue).exists = false;
+  ask({.queue = kQueue, .drop_before = clock.wall_us()});
+  maintain();
+  EXPECT_EQ(pointer().table, "");
+  for (const char* part : {".parquet", "/iceberg/", "/checkpoint/"}) EXPECT_THAT(keys(part), IsEmpty());
+  broker.queues.erase(kQueue);
+  maintain(1);
+  EXPECT_NE(metadata().uuid, uuid);
+  EXPECT_THAT(offsets(), ElementsAre(0));
+}
+
+TEST_F(Maintenance, ReportsAMissingFileUntilItIsRepaired) {
+  run_windows(4, table_unit());
+  const std::string key = live()[1];
+  store.erase(key);
+  {
+    const Node plain(*this, eager(), table_unit());
+    run_for(30 * kSecond);
+    EXPECT_THAT(plain.row().missing_files, ElementsAre(key));
+    EXPECT_FALSE(plain.snapshot().health.ok);
+  }
+  const Node node(*this, eager(), maintained());
+  settle();
+  EXPECT_THAT(node.row().missing_files, ElementsAre(key));
+  ask({.queue = kQueue, .repair_at = clock.wall_us()});
+  settle();
+  EXPECT_TRUE(node.snapshot().health.ok);
+  EXPECT_THAT(offsets(), ElementsAre(0, 2, 3));
+}
+
+TEST_F(Maintenance, RepairsATableWhoseOldManifestsAreMissingToo) {
+  run_windows(4, table_unit());
+  store.erase(live().front());
+  store.erase(manifest_key(path(), 1));
+  ask({.queue = kQueue, .repair_at = clock.wall_us()});
+  maintain();
+  EXPECT_THAT(offsets(), ElementsAre(1, 2, 3));
+}
+
+TEST_F(Maintenance, AForgedInventoryStopsMaintenanceButNotMirroring) {
+  run_windows(4, table_unit());
+  const Node node(*this, eager(), maintained());
+  ASSERT_TRUE(wait_for_snapshot(5));
+  const std::string key = pointer().inventory;
+  Inventory forged = parse_inventory(key, *store.object(key)).value();
+  forged.pages.clear();
+  store.insert(key, encode(forged));
+  const std::size_t files = keys(".parquet").size();
+  commit_windows(10);
+  settle();
+  EXPECT_THAT(node.row().maintenance->error, HasSubstr(key));
+  EXPECT_EQ(keys(".parquet").size(), files + 10);
+}
+
+TEST_F(Maintenance, RepairRebuildsALostRootPageOrManifest) {
+  maintain(3);
+  for (int part = 0; part < 3; ++part) {
+    run_windows(2, table_unit());
+    const auto before = offsets();
+    const std::string root = pointer().inventory;
+    const std::string parts[] = {root, parse_inventory(root, *store.object(root))->pages.at(0).key,
+                                 manifest_key(path(), committed_k() - 1)};
+    store.erase(parts[part]);
+    ask({.queue = kQueue, .repair_at = clock.wall_us()});
+    maintain();
+    EXPECT_EQ(offsets(), before);
+    EXPECT_EQ(keys(".parquet").size(), 1U) << "compaction and the sweep go on";
+  }
+}
+
+TEST_F(Maintenance, AManifestThatContradictsTheTableStopsItUntilARepair) {
+  const std::function<void(Manifest&)> changes[] = {
+      [](Manifest& one) { one.objects[0].key += "0.parquet"; }, [](Manifest& one) { one.objects.clear(); },
+      [](Manifest& one) { one.min_ts = one.max_ts = 1; },
+      [](Manifest& one) { one.objects[0].statistics[0].lower_bound = "p1"; }};
+  maintain(3);
+  for (const auto& change : changes) {
+    run_windows(3, table_unit());
+    const auto before = offsets();
+    const std::uint64_t k = committed_k();
+    Manifest changed = manifest(k - 1);
+    change(changed);
+    store.insert(manifest_key(path(), k - 1), encode(changed));
+    const Node node(*this, eager(), maintained());
+    settle();
+    EXPECT_THAT(node.row().maintenance->error, HasSubstr(manifest_key(path(), k - 1)));
+    EXPECT_EQ(committed_k(), k);
+    ask({.queue = kQueue, .repair_at = clock.wall_us()});
+    settle();
+    EXPECT_EQ(node.row().maintenance->error, "");
+    EXPECT_EQ(offsets(), before);
+  }
+}
+
+TEST_F(Maintenance, RepairDeletesNothingThatTheTableOmits) {
+  run_windows(1, quick_unit());
+  maintain(3);
+  store.erase(pointer().inventory);
+  ask({.queue = kQueue, .repair_at = clock.wall_us()});
+  maintain();
+  EXPECT_THAT(offsets(), ElementsAre(1, 2, 3));
+  EXPECT_EQ(keys(".jsonl").size(), 1U);
+}
+
+TEST_F(Maintenance, ARestoredDirectoryNoticesWindowsThatWereDeleted) {
+  maintain(4);
+  const auto backup = broker.rows;
+  const std::uint64_t k = committed_k();
+  maintain(6);
+  ASSERT_FALSE(store.object(manifest_key(path(), k + 1)));
+  for (const std::string& key : keys("/dt=")) store.erase(key);
+  broker.rows = backup;
+  const auto before = store.objects();
+  const Node node(*this, eager(), maintained());
+  settle();
+  EXPECT_THAT(node.row().last_error.value().message, HasSubstr("the bucket is ahead"));
+  EXPECT_TRUE(store.objects() == before);
+}
+
+TEST_F(Maintenance, ANewOwnerFindsOnlyTheRealLossInACompactedLake) {
+  maintain(4);
+  for (const std::string& key : keys("/checkpoint/")) store.erase(key);
+  push();
+  broker.at(kQueue).trim("p0", 5);
+  broker.at(kQueue).trim("p1", 4);
+  const Node node(*this, eager(), maintained());
+  run_for(kGraceUs);
+  EXPECT_EQ(node.row().records_lost, 1U);
+  EXPECT_THAT(node.snapshot().unknown_losses, IsEmpty());
+}
+
+TEST_F(Maintenance, ACrashDuringExpiryIsNoLoss) {
+  run_windows(1, table_unit());
+  for (const std::string& key : keys("/checkpoint/")) store.erase(key);
+  ask({.queue = kQueue, .retention_seconds = 1});
+  {
+    const Node node(*this, eager(CrashPoint::before_commit), maintained());
+    for (int i = 0; i < 300 && !node.ended(); ++i) run_for(kSecond);
+    ASSERT_EQ(node.crashes(), 1);
+  }
+  push();
+  broker.at(kQueue).trim("p0", 1);
+  const Node node(*this, eager(), maintained());
+  run_for(kGraceUs);
+  EXPECT_GT(pointer().expired_before, 0);
+  EXPECT_EQ(node.row().records_lost, 0U);
+  EXPECT_THAT(node.snapshot().unknown_losses, IsEmpty());
+}
+
+TEST_F(Maintenance, WaitsForTheDataVersion) {
+  broker.at(kQueue).maintenance_allowed = false;
+  const Node node(*this, eager(), maintained());
+  commit_windows(4);
+  settle();
+  EXPECT_EQ(committed_k(), 4U);
+  EXPECT_THAT(node.row().maintenance->error, HasSubstr("upgraded"));
+}
+
+TEST(Garbage, HasOnlyOwnNamesThatTheInventoryReplaced) {
+  const LakePath path{"queen", "t", "q"};
+  const auto window = [&](std::uint64_t k) { return data_key(path, Align::hour, {k, 1, 2}, "parquet"); };
+  const auto written = [&](std::uint64_t generation, char digit) {
+    return maintenance_key(path, generation, std::string(64, digit), "json");
+  };
+  Inventory inventory;
+  inventory.first_k = 3;
+  inventory.through_k = 9;
+  Garbage garbage(path);
+  garbage.keep_from_inventory(written(6, 'a'), inventory);
+  garbage.keep(window(5));
+  for (const std::string& key : {window(3), window(9), manifest_key(path, 9), written(6, 'b')})
+    EXPECT_TRUE(garbage.contains(key)) << key;
+  const std::string day = queue_prefixes(path).front() + "dt=1970-01-01/";
+  for (const std::string& key :
+       {window(2), window(5), window(10), manifest_key(path, 10), written(6, 'a'), written(10, 'b'),
+        "old/" + window(3), day + "w-3.txt", day + "../w-0000000003"})
+    EXPECT_FALSE(garbage.contains(key)) << key;
+}
+
+}  // namespace
+}  // namespace queen::sink::test::maintenance_test

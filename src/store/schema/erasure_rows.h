@@ -1,0 +1,79 @@
+// The table `erasures`, which has the last erasure of each partition name (docs/internals/erasure.md). Times
+// are log times in µs.
+#pragma once
+
+#include "base/result.h"
+#include "store/schema/key_codec.h"
+#include "wire/fields.h"
+
+namespace queen::store {
+
+// `kept` is completed too, but the lake has the records until its maintenance is turned on.
+BOOST_DEFINE_FIXED_ENUM_CLASS(ErasureStage, std::uint8_t, running, kept, completed)
+inline constexpr std::array kErasureStages{ErasureStage::running, ErasureStage::kept,
+                                           ErasureStage::completed};
+
+// The stage comes first, so that the work to do is found without reading the receipts.
+struct ErasureKey {
+  ErasureStage stage = ErasureStage::running;
+  std::string tenant, queue;
+  Uuid partition_hash;  // XXH3-128 of the name, which may not fit in the key
+};
+BOOST_DESCRIBE_STRUCT(ErasureKey, (), (stage, tenant, queue, partition_hash))
+inline constexpr KeyBuilder<ErasureKey> erasure_key;
+inline constexpr PrefixBuilder<ErasureKey> erasures_prefix;
+inline constexpr KeyParser<ErasureKey> parse_erasure_key;
+
+struct ErasedCounts {
+  std::uint64_t messages = 0, dead_letters = 0, timers = 0, traces = 0, stream_state = 0;
+};
+BOOST_DESCRIBE_STRUCT(ErasedCounts, (), (messages, dead_letters, timers, traces, stream_state))
+
+// The state only advances in this order, except that `deleting` may become `kept`.
+enum class LakeErasureState : std::uint8_t {
+  none,        // no sink mirrors the queue
+  pending,     // not yet recorded in the bucket
+  rewriting,   // the table has the records
+  kept,        // no maintenance removes them
+  deleting,    // only files that have left the table have them
+  erased,      // no object has them
+  incomplete,  // only objects that maintenance does not manage may have them
+};
+BOOST_DESCRIBE_ENUM(LakeErasureState, none, pending, rewriting, kept, deleting, erased, incomplete)
+
+struct LakeErasure {
+  LakeErasureState state = LakeErasureState::none;
+  std::uint64_t rows = 0, files = 0;  // removed from the table; rewritten or removed
+
+  bool running() const {
+    using enum LakeErasureState;
+    return state == pending || state == rewriting || state == deleting;
+  }
+};
+BOOST_DESCRIBE_STRUCT(LakeErasure, (), (state, rows, files))
+
+struct ErasureRow {
+  std::string partition;
+  std::int64_t before = 0;  // all older messages of this name are erased
+  // Of the partition that had the name then: its creation time and first offset that is not erased. They are
+  // `before` and 0 if there was none.
+  std::int64_t partition_created_at = 0;
+  std::uint64_t end_offset = 0;
+  std::uint64_t index = 0;  // of the entry that removed the last of it from the state
+  ErasedCounts removed = {};
+  bool files_purged = false;  // every member has purged its files through `index`
+  LakeErasure lake = {};
+  std::int64_t completed_at = 0;  // 0 while it is running
+
+  ErasureStage stage() const {
+    if (!files_purged || lake.running()) return ErasureStage::running;
+    return lake.state == LakeErasureState::kept ? ErasureStage::kept : ErasureStage::completed;
+  }
+  Bytes encode() const;
+  static Result<ErasureRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(ErasureRow, (),
+                      (partition, before, partition_created_at, end_offset, index, removed, files_purged,
+                       lake, completed_at))
+
+}  // namespace queen::store

@@ -1,0 +1,160 @@
+// The keys and rows of Kafka topics, idempotent producers and their transactions (docs/formats/store.md).
+// They are encoded and decoded as those of keys.h and rows.h are. Times are microseconds since the epoch.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "base/shared_bytes.h"
+#include "store/schema/key_codec.h"
+#include "store/schema/keyspace.h"
+
+namespace queen::store {
+
+struct TopicConfig {
+  std::string name, value;
+  bool operator==(const TopicConfig&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(TopicConfig, (), (name, value))
+
+// What a queue has in addition as a topic. It has the key of the queue.
+struct TopicRow {
+  bool keyed = false;                     // a record's key is its partition, instead of a number
+  std::int32_t partitions = 1;            // as Kafka clients see them
+  std::vector<TopicConfig> configs = {};  // those that were set, sorted by name
+
+  // The result borrows from the row.
+  std::optional<std::string_view> config(std::string_view name) const;
+
+  bool operator==(const TopicRow&) const = default;
+  Bytes encode() const;
+  static Result<TopicRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(TopicRow, (), (keyed, partitions, configs))
+
+struct Producer {
+  std::int64_t id = -1;  // negative = none
+  std::int16_t epoch = -1;
+  bool operator==(const Producer&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(Producer, (), (id, epoch))
+
+struct SequenceKey {
+  std::string tenant;
+  std::int64_t producer_id = 0;
+  std::string topic;
+  std::int64_t partition = 0;
+};
+BOOST_DESCRIBE_STRUCT(SequenceKey, (), (tenant, producer_id, topic, partition))
+inline constexpr KeyBuilder<SequenceKey> sequence_key;
+inline constexpr KeyParser<SequenceKey> parse_sequence_key;
+
+struct SequencedBatch {
+  std::int32_t first = 0, last = 0;  // sequence numbers, both inclusive; they wrap from 2^31 - 1 to 0
+  std::int64_t base_offset = -1;     // as the producer was told
+};
+BOOST_DESCRIBE_STRUCT(SequencedBatch, (), (first, last, base_offset))
+
+// The last batches that a producer wrote to one Kafka partition.
+struct SequenceRow {
+  static constexpr std::size_t kBatchesMax = 5;  // as many as a client may have in flight
+
+  std::int64_t expires_at = 0;
+  Uuid topic_id = {};
+  std::int16_t epoch = 0;
+  std::vector<SequencedBatch> batches = {};  // oldest first; at least one
+
+  Bytes encode() const;
+  static Result<SequenceRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(SequenceRow, (), (expires_at, topic_id, epoch, batches))
+
+struct TransactorKey {
+  std::string tenant, transactional_id;
+};
+BOOST_DESCRIBE_STRUCT(TransactorKey, (), (tenant, transactional_id))
+inline constexpr KeyBuilder<TransactorKey> transactor_key;
+inline constexpr KeyParser<TransactorKey> parse_transactor_key;
+
+// `idle`: the epoch has had no transaction. `timed_out`: the broker aborted the last one of `previous`.
+BOOST_DEFINE_FIXED_ENUM_CLASS(TransactorState, std::uint8_t, idle, open, committed, aborted, timed_out)
+
+// What an open transaction has staged.
+struct StagedTotals {
+  std::uint64_t rows = 0;
+  std::uint64_t bytes = 0, writes = 0;  // that its commit adds to an entry
+  std::vector<Uuid> topics = {};
+  std::vector<std::string> groups = {};
+};
+BOOST_DESCRIBE_STRUCT(StagedTotals, (), (rows, bytes, writes, topics, groups))
+
+// A transactional id, its producer and its current or last transaction.
+struct TransactorRow {
+  std::int64_t expires_at = 0;  // an open transaction is then aborted; otherwise the row is deleted
+  Producer producer = {};
+  std::optional<Producer> previous = {};  // the same client before its epoch was raised
+  std::int32_t timeout_ms = 0;
+  TransactorState state = TransactorState::idle;
+  StagedTotals staged = {};
+
+  Bytes encode() const;
+  static Result<TransactorRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(TransactorRow, (), (expires_at, producer, previous, timeout_ms, state, staged))
+
+// The group comes first, so that its pending offsets can be found. It is empty for records.
+struct StagedKey {
+  std::string tenant, group;
+  std::int64_t producer_id = 0;
+  std::uint64_t number = 0;  // counts the rows of the transaction
+};
+BOOST_DESCRIBE_STRUCT(StagedKey, (), (tenant, group, producer_id, number))
+inline constexpr KeyBuilder<StagedKey> staged_key;
+inline constexpr PrefixBuilder<StagedKey> staged_prefix;
+inline constexpr KeyParser<StagedKey> parse_staged_key;
+
+// The messages for one partition, as the log will store them.
+struct StagedAppend {
+  std::string partition;
+  SharedBytes hashes, frames;
+  bool compressed = false;
+  std::uint32_t raw_bytes = 0;
+};
+BOOST_DESCRIBE_STRUCT(StagedAppend, (), (partition, hashes, frames, compressed, raw_bytes))
+
+struct StagedOffset {
+  std::int32_t partition = 0;
+  std::int64_t offset = 0;
+  std::string metadata;
+};
+BOOST_DESCRIBE_STRUCT(StagedOffset, (), (partition, offset, metadata))
+
+// A record batch, or offsets of a group, that an open transaction will commit to one topic.
+struct StagedRow {
+  std::string topic;
+  Uuid topic_id;
+  std::vector<StagedAppend> appends = {};
+  std::vector<StagedOffset> offsets = {};
+
+  Bytes encode() const;
+  static Result<StagedRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(StagedRow, (), (topic, topic_id, appends, offsets))
+
+// Orders the rows of `sequences` and `transactors` by their `expires_at`.
+struct ProducerExpiryKey {
+  Keyspace table = Keyspace::sequences;
+  std::int64_t expires_at = 0;
+  Bytes key;
+};
+BOOST_DESCRIBE_STRUCT(ProducerExpiryKey, (), (table, expires_at, key))
+template <>
+inline constexpr KeyEncoding kKeyEncoding<&ProducerExpiryKey::key> = KeyEncoding::raw;
+inline constexpr KeyBuilder<ProducerExpiryKey> producer_expiry_key;
+inline constexpr PrefixBuilder<ProducerExpiryKey> producer_expiry_prefix;
+inline constexpr KeyParser<ProducerExpiryKey> parse_producer_expiry_key;
+
+}  // namespace queen::store

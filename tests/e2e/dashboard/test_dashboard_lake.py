@@ -1,0 +1,72 @@
+"""The dashboard of a node whose lake is maintained."""
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+import shop
+from iceberg_readers import ICEBERG
+from waiting import wait_until
+
+pytestmark = [pytest.mark.xdist_group("dashboard"), pytest.mark.long]
+
+MAINTAINED = {**ICEBERG, "QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "200", "QUEEN_S3_SNAPSHOT_DAYS": "0",
+              "QUEEN_S3_DELETE_GRACE_MS": "500", "QUEEN_S3_REDO_WAIT_MS": "500", "QUEEN_S3_LEASE_TTL_MS": "15000"}
+NAME = {"Type_the_name_to_confirm": "orders"}
+
+
+@pytest.fixture
+def node(make_broker, bucket):
+    return make_broker(**bucket.settings("orders", **MAINTAINED)).start()
+
+
+def status(node) -> dict:
+    return node.get("/api/v1/lake").json()["queues"][0]
+
+
+def wait_for_table(node, **contents) -> None:
+    wait_until(lambda: status(node)["contents"] or {}, lambda now: contents.items() <= now.items(), interval=0.1)
+
+
+def test_a_partition_is_erased_and_the_lake_page_shows_the_table(visit, node):
+    columns = [{"name": "total", "pointer": "/total", "type": "decimal(9,2)"}, {"name": "code", "pointer": "/currency", "type": "long"}]
+    assert node.session.put(node.url("/api/v1/lake/queues/orders/columns"), json={"columns": columns}).ok
+    shop.push_orders(node, "orders", 12, partitions=3)
+    wait_for_table(node, rows=12)
+    tab = visit(node.url("/")).open("partition", queue="orders", partition="customer-1")
+    tab.act("Erase", "Erasing customer-1", Type_the_name_to_confirm="customer-1")
+    expect(tab.card("Erasure")).to_contain_text(re.compile(r"Completed.*4 messages.*4 rows removed from 1 file.*What remains.*ackups", re.S))
+    assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
+
+    expect(tab.open("lake", queue="orders").main).to_contain_text(re.compile(r"Rows\s*8\s*Files\s*1"))
+    expect(tab.row("/currency")).to_contain_text(re.compile(r"long.*12"))
+    expect(tab.row("customer-1")).to_contain_text("Completed")
+    expect(tab.card("Windows")).to_contain_text("erase")
+    assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
+
+
+@pytest.mark.full
+def test_a_table_is_configured_repaired_and_dropped(visit, node, bucket):
+    for rows in (4, 8):
+        shop.push_orders(node, "orders", 4)
+        wait_for_table(node, rows=rows)
+    tab = visit(node.url("/")).open("queues", queue="orders", tab="options")
+    tab.main.get_by_label("readBeyondRetention").select_option("On")
+    tab.act("Save", "Saved")
+    expect(tab.main.get_by_label("retentionSinkHold", exact=True)).to_have_value("default")
+
+    tab.open("lake", queue="orders").act("Set retention", "Set the retention", Days="30", **NAME)
+    assert status(node)["retentionSeconds"] == 30 * 86_400
+    tab.act("Compact", "Compacting")
+
+    lost = wait_until(lambda: [key for key in bucket.keys("") if key.endswith(".parquet")], lambda keys: len(keys) == 2)[0]
+    bucket.client.delete_object(Bucket=bucket.name, Key=lost)
+    expect(tab.card("Maintenance")).to_contain_text(lost)
+    assert tab.cut_off_on_a_phone() == []
+    tab.act("Repair", "Repairing", **NAME)
+    wait_for_table(node, rows=4, missingFiles=[])
+
+    assert node.session.delete(node.url("/api/v1/resources/queues/orders")).ok
+    tab.act("Drop table", "Dropping", **NAME)
+    wait_until(lambda: node.get("/iceberg/v1/namespaces/queen/tables/orders").status_code == 404, interval=0.2)

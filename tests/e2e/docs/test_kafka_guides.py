@@ -1,0 +1,50 @@
+"""Runs the examples of docs/guides/kafka.md and kafka-to-duckdb.md."""
+
+import contextlib
+import re
+import subprocess
+import sys
+
+import pytest
+
+import lake_query
+from harness import ROOT
+from iceberg_readers import wait_committed
+from kafka_support import bootstrap_of, kafka_env
+from sink_settings import FAST
+from test_guides import Shell, follow
+
+GUIDES = ROOT / "docs/guides"
+
+
+def blocks(guide: str, language: str) -> str:
+    return "".join(re.findall(rf"^```{language}\n(.*?)^```$", (GUIDES / guide).read_text(), re.M | re.S))
+
+
+def run_python(guide: str, broker) -> str:
+    program = blocks(guide, "python").replace("localhost:9092", bootstrap_of(broker))
+    return subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
+
+
+def test_kafka_guide_examples(make_broker):
+    assert run_python("kafka.md", make_broker(**kafka_env()).start()) == blocks("kafka.md", "text")
+
+
+def test_the_kafka_guide_lists_every_api_with_its_version():
+    table = (GUIDES / "kafka.md").read_text().split("## What is supported")[1].split("\n## ")[0]
+    offered = re.findall(r'kApi\{"(\w+)", \d+, \d+, (\d+)', (ROOT / "src/kafka/protocol/messages.h").read_text())
+    assert sorted(re.findall(r"\b([A-Z]\w+) (\d+)", table)) == sorted(offered)
+
+
+@pytest.mark.xdist_group("readers")
+def test_from_a_kafka_producer_to_duckdb(make_broker, bucket, work):
+    guide, server = "kafka-to-duckdb.md", bucket.server_info
+    broker = make_broker(**kafka_env(), **bucket.settings("orders", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")).start()
+    with contextlib.closing(Shell(broker.port, work)) as shell:
+        assert follow(shell, guide) == 1
+    run_python(guide, broker)
+    wait_committed(broker, "orders", 3)
+    sql = blocks(guide, "sql").replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"])
+    sql = sql.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace("localhost:6632", f"127.0.0.1:{broker.port}")
+    rows = lake_query.with_extensions().execute(sql).fetchall()
+    assert [",".join(map(str, row)) for row in rows] == blocks(guide, "csv").splitlines()

@@ -1,0 +1,25 @@
+<!-- Kafka Streams and Debezium, for test_kafka_applications.py. scripts/setup copies the jars to .toolchain/kafka-applications. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>queen</groupId>
+  <artifactId>kafka-applications</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-streams</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-postgres</artifactId>
+      <version>3.7.1.Final</version>
+    </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>1.7.36</version>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,166 @@
+"""Kafka Streams, and Debezium on Kafka Connect, while the leader is killed. Against Apache Kafka, no broker is killed."""
+
+import collections
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+import pytest
+import requests
+from confluent_kafka import Producer, TopicPartition
+
+from cluster import Cluster
+from harness import ROOT, new_session
+from iceberg_readers import ICEBERG, DuckDb, PyIceberg
+from kafka_support import AGAINST_APACHE, JARS, Kafka, bootstrap_of, java, kafka_env
+from ports import free_port
+from requirements import require
+from waiting import wait_until
+
+pytestmark = [pytest.mark.full, pytest.mark.long]
+
+MORE_JARS = ROOT / ".toolchain/kafka-applications"
+POSTGRES = ROOT / ".toolchain/postgresql/usr/lib/postgresql/15/bin"
+CHANGES = "shop.public.orders"
+
+
+@pytest.fixture
+def servers(request, work, bucket):
+    """A Kafka, and a function that kills and restarts its leader."""
+    if AGAINST_APACHE:
+        yield request.getfixturevalue("kafka"), lambda: None
+        return
+
+    def kill_leader() -> None:
+        leader = cluster.leader()
+        leader.kill9()
+        cluster.leader()
+        leader.start()
+
+    with contextlib.closing(Cluster(work / "cluster", **bucket.settings(CHANGES, **ICEBERG))) as cluster:
+        for node in cluster:
+            node.settings.update(kafka_env())
+        yield Kafka(bootstrap_of(*cluster.start()), cluster[1]), kill_leader
+        assert not cluster.crashes()
+
+
+@contextlib.contextmanager
+def application(directory: pathlib.Path, main, *arguments):
+    """Runs a JVM, kills it at the end, and yields a function that returns the end of its log."""
+    require(MORE_JARS.exists(), "Kafka Streams and Debezium (scripts/setup full)")
+    command = [f"{word}:{MORE_JARS}/*" if word == f"{JARS}/*" else word for word in java(main, *arguments)]
+    command.insert(1, f"-Djava.io.tmpdir={directory}")
+    path = directory / "java.log"
+    with path.open("a") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        try:
+            yield lambda: path.read_text()[-6000:]
+        finally:
+            process.kill()
+
+
+def read_until(consumer, messages: list, done, explain) -> None:
+    wait_until(lambda: messages.extend(one for one in consumer.consume(1000, 0.02) if not one.error()) or done(),
+               seconds=180, interval=0, explain=explain)
+
+
+def test_a_streams_count_is_exact_across_kills_of_the_leader_and_the_application(servers, tmp_path):
+    kafka, kill_leader = servers
+    words, counts = kafka.topic(2), kafka.topic(2)
+    producer, sent, seen = Producer({**kafka.options, "enable.idempotence": True}), collections.Counter(), []
+
+    def send_until(count: int, explain) -> None:
+        """Input keeps arriving, so that a transaction is open at the kill that follows."""
+        def step() -> bool:
+            for word in (f"word-{n}" for n in range(7)):
+                producer.produce(words, word, str(sent.total()))
+                sent[word] += 1
+            return len(seen) >= count
+        read_until(consumer, seen, step, explain)
+
+    with kafka.consumer() as consumer:
+        consumer.assign([TopicPartition(counts, number, 0) for number in (0, 1)])
+        for life in (1, 2):  # the second restores its state from the changelog
+            with application(tmp_path, pathlib.Path(__file__).with_name("applications") / "Count.java",
+                             kafka.bootstrap, words, counts, tmp_path / f"state{life}") as log:
+                for _ in range(2):
+                    send_until(sent.total() + 300, log)
+                    kill_leader()
+                send_until(sent.total() + 300, log)
+                if life == 2:
+                    read_until(consumer, seen, lambda: len(seen) >= sent.total(), log)
+                    seen += consumer.consume(1000, 2)
+    for word, count in sent.items():
+        assert [int(one.value()) for one in seen if one.key() == word.encode()] == list(range(1, count + 1))
+
+
+@pytest.fixture
+def postgres():
+    """Its port, and a function that runs SQL."""
+    require(POSTGRES.exists(), "PostgreSQL (scripts/setup full, as root)")
+    port, user = free_port(), "nobody" if os.geteuid() == 0 else None  # it refuses to run as root
+    with tempfile.TemporaryDirectory() as directory:
+        os.chmod(directory, 0o777)
+        programs = pathlib.Path(shutil.copytree(POSTGRES.parents[3], f"{directory}/usr", symlinks=True), *POSTGRES.parts[-4:])
+
+        def run(program: str, *arguments: str) -> None:
+            subprocess.run([programs / program, *arguments], user=user, cwd=directory, env={"PGDATA": "data"}, check=True)
+
+        run("initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-sync")
+        run("pg_ctl", "start", "-o", f"-p {port} -k {directory} -c wal_level=logical -c fsync=off -c jit=off")
+        yield port, lambda sql: run("psql", f"postgresql://postgres@127.0.0.1:{port}", "--command", sql)
+        run("pg_ctl", "stop", "--mode=immediate")
+
+
+def connect_worker(kafka: Kafka, url: str, directory: pathlib.Path):
+    settings = {"bootstrap.servers": kafka.bootstrap, "group.id": "connect", "listeners": url, "plugin.discovery": "service_load",
+                "exactly.once.source.support": "enabled"}
+    for part in ("key", "value"):
+        settings |= {f"{part}.converter": "org.apache.kafka.connect.json.JsonConverter", f"{part}.converter.schemas.enable": "false"}
+    for part in ("config", "offset", "status"):
+        settings |= {f"{part}.storage.topic": f"connect-{part}", f"{part}.storage.replication.factor": -1}
+    path = directory / "connect.properties"
+    path.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+    return application(directory, "org.apache.kafka.connect.cli.ConnectDistributed", path)
+
+
+def change_of(event) -> tuple:
+    change = json.loads(event)
+    return change["op"], (change["after"] or change["before"])["id"], (change["after"] or {}).get("total")
+
+
+def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postgres, tmp_path):
+    (kafka, kill_leader), (port, sql), url = servers, postgres, f"http://127.0.0.1:{free_port()}"
+    sql("CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders SELECT n, 0 FROM generate_series(0, 99) n")
+    expected, seen = [("r", n, 0) for n in range(100)], []
+    kafka.topic(name=CHANGES)
+
+    def add_connector() -> bool:
+        with contextlib.suppress(requests.ConnectionError):
+            return new_session().put(f"{url}/connectors/shop/config", timeout=120, json={
+                "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
+                "database.hostname": "127.0.0.1", "database.port": port, "database.user": "postgres", "database.dbname": "postgres",
+                "exactly.once.support": "required", "tombstones.on.delete": False, "max.batch.size": 10}).ok
+
+    with connect_worker(kafka, url, tmp_path) as log, kafka.consumer() as consumer:
+        wait_until(add_connector, seconds=180, interval=1, explain=log)
+        consumer.assign([TopicPartition(CHANGES, 0, 0)])
+        read_until(consumer, seen, lambda: len(seen) >= len(expected), log)
+        for first in (1000, 2000):
+            sql(f"""INSERT INTO orders SELECT n, 1 FROM generate_series({first}, {first + 499}) n; COMMIT;
+                    UPDATE orders SET total = 2 WHERE id >= {first}; COMMIT; DELETE FROM orders WHERE id >= {first}""")
+            read_until(consumer, seen, lambda: len(seen) > len(expected), log)
+            kill_leader()
+            expected += [(op, n, total) for op, total in (("c", 1), ("u", 2), ("d", None)) for n in range(first, first + 500)]
+        sql("INSERT INTO orders VALUES (-1, 0)")
+        expected.append(("c", -1, 0))
+        read_until(consumer, seen, lambda: change_of(seen[-1].value()) == expected[-1], log)
+    assert sorted(change_of(one.value()) for one in seen) == sorted(expected)
+    for engine in (DuckDb, PyIceberg) if kafka.queen else ():
+        reader = engine(kafka.queen.url(""), kafka.queen.settings)
+        rows = wait_until(lambda one=reader: one.rows(CHANGES, ["offset", "_key", "payload"]) if one.tables() else [],
+                          lambda found: len(found) >= len(seen), interval=1)
+        assert rows == [(one.offset(), one.key(), one.value().decode()) for one in seen]

@@ -1,0 +1,160 @@
+"""Share groups, through librdkafka. test_kafka_java.py has the Java client, which can also renew."""
+
+import collections
+import concurrent.futures
+import contextlib
+
+import pytest
+from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
+
+import history
+from cluster import Cluster
+from kafka_support import AGAINST_APACHE, Kafka, bootstrap_of, kafka_env
+from requirements import require
+from waiting import wait_until
+
+ACCEPT, RELEASE, REJECT = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT
+
+
+def keyed_topic(kafka: Kafka, values: str = "", **options) -> str:
+    """The key of a value is its first letter. The group of the topic's name reads it from the start."""
+    topic = kafka.topic(config={"queen.partitioning": "key"} if kafka.queen else {})
+    kafka.configure_group(topic, {"share.auto.offset.reset": "earliest"})
+    if kafka.queen:
+        assert kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"retryDelay": 0, "leaseTime": 3600, **options}}).ok
+    kafka.produce(topic, [{"key": value[0], "value": value} for value in values.split()], {"enable.idempotence": True})
+    return topic
+
+
+def worker(kafka: Kafka, *topics: str, options: dict | None = None):
+    consumer = ShareConsumer({**kafka.options, "group.id": topics[0], "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 150,
+                              **(options or {})})
+    consumer.subscribe(list(topics))
+    return contextlib.closing(consumer)
+
+
+def receive(consumer) -> list:
+    return wait_until(lambda: list(consumer.poll(0.1)), interval=0)
+
+
+def settle(consumer, **outcomes) -> dict[str, int]:
+    """Accepts the next records, except those named. Returns the delivery count of each value."""
+    records = receive(consumer)
+    for record in records:
+        consumer.acknowledge(record, outcomes.get(record.value().decode(), ACCEPT))
+    assert not any(consumer.commit_sync().values())
+    return {record.value().decode(): record.delivery_count() for record in records}
+
+
+def test_twenty_keys_stay_in_order_among_three_consumers_that_release_records(kafka):
+    topic = keyed_topic(kafka, " ".join(f"{key}{number}" for number in range(10) for key in "abcdefghijklmnopqrst"))
+    accepted = []
+
+    def step(consumer) -> bool:
+        for record in consumer.poll(0.1):
+            release = record.value().endswith(b"3") and record.delivery_count() == 1
+            if not release:
+                accepted.append(record.value().decode())
+            consumer.acknowledge(record, RELEASE if release else ACCEPT)
+        return len(accepted) >= 200
+
+    def work(_) -> None:
+        with worker(kafka, topic, options={"max.poll.records": 7}) as consumer:
+            wait_until(lambda: step(consumer), interval=0)
+
+    with concurrent.futures.ThreadPoolExecutor(3) as threads:
+        list(threads.map(work, range(3)))
+    by_key = collections.defaultdict(str)
+    for key, number in accepted:
+        by_key[key] += number
+    in_order = list(by_key.values()).count("0123456789")
+    assert in_order == 20 if kafka.queen else in_order < 20
+
+
+def test_a_key_that_waits_for_its_retry_delays_no_other(queen_kafka):
+    with worker(queen_kafka, keyed_topic(queen_kafka, "a0 a1 b0 b1 b2", retryDelay=3_600_000)) as consumer:
+        assert [settle(consumer, a0=RELEASE) for _ in range(3)] == [{"a0": 1, "b0": 1}, {"b1": 1}, {"b2": 1}]
+
+
+def test_rejected_and_exhausted_records_become_dead_letters_that_can_be_redriven(queen_kafka):
+    topic, broker = keyed_topic(queen_kafka, "a0 a1 a2", retryLimit=1), queen_kafka.queen
+    with worker(queen_kafka, topic) as consumer:
+        assert [settle(consumer, a0=REJECT, a1=RELEASE) for _ in range(4)] == [{"a0": 1}, {"a1": 1}, {"a1": 2}, {"a2": 1}]
+        assert broker.post("/api/v1/redrives", {"queue": topic, "error": "by a share consumer"}).json()["total"] == 2
+        assert [settle(consumer) for _ in range(2)] == [{"a0": 1}, {"a1": 1}]
+    assert [(one["kind"], one["totalLag"]) for one in broker.get("/api/v1/consumer-groups").json()] == [("share", 0)]
+
+
+def test_closing_releases_what_was_not_acknowledged(kafka):
+    topic = keyed_topic(kafka, "a0", retryLimit=0)
+    with worker(kafka, topic) as consumer:
+        receive(consumer)
+    with worker(kafka, topic) as consumer:
+        assert settle(consumer) == {"a0": 2}
+
+
+def test_an_acknowledgement_after_the_end_of_the_lease_is_refused(queen_kafka):
+    topic = keyed_topic(queen_kafka, "a0")
+    queen_kafka.configure_group(topic, {"share.record.lock.duration.ms": "1000"})
+    with worker(queen_kafka, topic) as slow:
+        [record] = receive(slow)
+        wait_until(lambda: queen_kafka.queen.pop(topic, consumerGroup=topic))
+        slow.acknowledge(record)
+        assert "INVALID_RECORD_STATE" in str(slow.commit_sync())
+
+
+def test_a_new_group_starts_at_the_end_and_waits_on_several_http_queues(queen_kafka):
+    broker = queen_kafka.queen
+    broker.push([{"queue": queue, "partition": "ada", "payload": "old"} for queue in ("one", "two")])
+    with worker(queen_kafka, "one", "two") as consumer:
+        wait_until(lambda: not list(consumer.poll(0.02)) and broker.parked_pops().keys() >= {"one", "two"})
+        broker.push([{"queue": queue, "partition": "ada", "payload": "new"} for queue in ("one", "two")])
+        for _ in range(2):
+            [record] = receive(consumer)
+            assert (record.value(), record.delivery_count()) == (b'"new"', 1)
+            assert record.headers() == [("queen-partition", b"ada"), ("queen-offset", b"1")]
+            consumer.acknowledge(record)
+
+
+def test_records_beyond_the_size_of_a_response_are_left_for_the_next(queen_kafka):
+    topic = keyed_topic(queen_kafka, f"{'a' * 2000} {'b' * 2000}")
+    with worker(queen_kafka, topic, options={"fetch.max.bytes": 1000, "message.max.bytes": 1000}) as consumer:
+        assert [list(settle(consumer).values()) for _ in range(2)] == [[1], [1]]
+
+
+def test_a_group_config_has_its_effect_or_is_refused(queen_kafka):
+    topic = keyed_topic(queen_kafka, "a0")
+    for name, value in [("share.delivery.count.limit", "5"), ("share.auto.offset.reset", "by_duration:P"), ("share.session.timeout.ms", "1")]:
+        with pytest.raises(KafkaException, match=f"INVALID_CONFIG.*{name}"):
+            queen_kafka.configure_group(topic, {name: value})
+    queen_kafka.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT1H"})
+    with worker(queen_kafka, topic) as consumer:
+        assert settle(consumer) == {"a0": 1}
+
+
+@pytest.mark.full
+def test_a_group_reads_from_the_lake_what_retention_has_removed(make_broker, bucket):
+    broker = make_broker(**kafka_env(), **bucket.settings("orders", **history.HISTORY)).start()
+    kafka = Kafka(bootstrap_of(broker), broker)
+    kafka.configure_group("orders", {"share.auto.offset.reset": "earliest"})
+    history.configure(broker)
+    history.push(broker, ["ada"], range(2))
+    history.empty_the_log(broker)
+    history.push(broker, ["ada"], range(2, 3))
+    with worker(kafka, "orders") as consumer:
+        assert [settle(consumer) for _ in range(3)] == [{f'{{"n": {n}}}': 1} for n in range(3)]
+
+
+@pytest.mark.full
+def test_a_key_stays_in_order_when_the_leader_is_killed(work):
+    require(not AGAINST_APACHE, "Queen, because QUEEN_TEST_KAFKA is apache")
+    with contextlib.closing(Cluster(work)) as cluster:
+        for node in cluster:
+            node.settings |= kafka_env()
+        kafka = Kafka(bootstrap_of(*cluster), cluster.start().leader())
+        with worker(kafka, keyed_topic(kafka, "a0 a1 a2", leaseTime=10)) as consumer:
+            assert settle(consumer) == {"a0": 1}
+            [record] = receive(consumer)
+            kafka.queen.kill9()
+            consumer.acknowledge(record)
+            assert [settle(consumer) for _ in range(2)] == [{"a1": 2}, {"a2": 1}]

@@ -1,0 +1,131 @@
+"""The administration of topics."""
+
+import subprocess
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, TopicCollection, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
+from kafka import KafkaProducer
+
+from kafka_support import Kafka, bootstrap_of, java, kafka_env
+from waiting import wait_until
+
+
+def result(futures: dict):
+    """The result of the only future, or the name of its error."""
+    (future,) = futures.values()
+    return future.exception(60).args[0].name() if future.exception(60) else future.result()
+
+
+def configs(admin: AdminClient, topic: str) -> dict[str, str]:
+    return {name: entry.value for name, entry in result(admin.describe_configs([ConfigResource("topic", topic)])).items()}
+
+
+def alter(admin: AdminClient, topic: str, name: str, value: str | None, operation: str = "SET", **options):
+    entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType[operation])
+    return result(admin.incremental_alter_configs([ConfigResource("topic", topic, incremental_configs=[entry])], **options))
+
+
+def test_a_topic_is_created_grown_deleted_and_recreated(kafka):
+    admin, topic = AdminClient(kafka.options), kafka.topic(2)
+    assert result(admin.create_partitions([NewPartitions(topic, 2)])) == "INVALID_PARTITIONS"
+    assert result(admin.create_partitions([NewPartitions(topic, 3)])) is None
+    first = wait_until(lambda: result(admin.describe_topics(TopicCollection([topic]))), lambda found: len(found.partitions) == 3)
+    assert kafka.produce(topic, [{"value": "old", "partition": 2}]) == [0]
+    assert [result(admin.delete_topics([topic])) for _ in range(2)] == [None, "UNKNOWN_TOPIC_OR_PART"]
+    kafka.topic(3, name=topic)
+    assert kafka.produce(topic, [{"value": "new", "partition": 2}]) == [0]
+    assert kafka.read(topic, 1, 2)[0].value() == b"new"
+    assert str(result(admin.describe_topics(TopicCollection([topic]))).topic_id) != str(first.topic_id)
+
+
+def test_an_invalid_or_only_validated_topic_is_not_created(kafka):
+    admin = AdminClient(kafka.options)
+    for topic, error in [(NewTopic(kafka.topic()), "TOPIC_ALREADY_EXISTS"), (NewTopic("a b"), "TOPIC_EXCEPTION"),
+                         (NewTopic("never", 0), "INVALID_PARTITIONS"), (NewTopic("never", 1, 3), "INVALID_REPLICATION_FACTOR"),
+                         (NewTopic("never", config={"retention.ms": "soon"}), "INVALID_CONFIG"),
+                         (NewTopic("never", config={"colour": "red"}), "INVALID_CONFIG")]:
+        assert result(admin.create_topics([topic])) == error
+    assert result(admin.create_topics([NewTopic("never")], validate_only=True)) is None
+    assert "never" not in admin.list_topics(timeout=60).topics
+
+
+@pytest.mark.filterwarnings("ignore:alter_configs")
+def test_configs_are_set_appended_deleted_and_replaced(kafka):
+    admin, topic = AdminClient(kafka.options), kafka.topic(config={"max.message.bytes": "200"})
+
+    def expect(*expected: str) -> None:
+        wait_until(lambda: configs(admin, topic), lambda found: (found["cleanup.policy"], found["max.message.bytes"]) == expected)
+
+    assert alter(admin, topic, "max.message.bytes", "900", validate_only=True) is None
+    assert kafka.produce(topic, [{"value": bytes(300)}]) == ["MSG_SIZE_TOO_LARGE"]
+    alter(admin, topic, "cleanup.policy", "compact", "APPEND")
+    alter(admin, topic, "cleanup.policy", "delete", "SUBTRACT")
+    alter(admin, topic, "max.message.bytes", None, "DELETE")
+    expect("compact", "1048588")
+    result(admin.alter_configs([ConfigResource("topic", topic, {"max.message.bytes": "400"})]))
+    expect("delete", "400")
+
+
+def test_a_config_that_would_have_no_effect_is_refused(queen_kafka):
+    admin, topic = AdminClient(queen_kafka.options), queen_kafka.topic()
+    before = configs(admin, topic)
+    for name, value in {"retention.bytes": "1000", "message.timestamp.type": "LogAppendTime", "compression.type": "brotli",
+                        "min.insync.replicas": "2", "queen.partitioning": "key", "remote.storage.enable": "true"}.items():
+        assert alter(admin, topic, name, value) == "INVALID_CONFIG", name
+    assert configs(admin, queen_kafka.topic(config=before)) == configs(admin, topic) == before
+
+
+def test_delete_records_moves_the_start_into_a_batch(kafka):
+    admin, topic = AdminClient(kafka.options), kafka.topic()
+    kafka.produce(topic, [{"value": str(n)} for n in range(5)])
+    assert result(admin.delete_records([TopicPartition(topic, 0, 6)])) == "OFFSET_OUT_OF_RANGE"
+    assert result(admin.delete_records([TopicPartition(topic, 0, 3)])).low_watermark == 3
+    assert [one.value() for one in kafka.read(topic, 2, offset=OFFSET_BEGINNING)] == [b"3", b"4"]
+
+
+def test_retention_removes_what_delete_records_left_and_spares_a_compacted_topic(make_broker):
+    kafka = Kafka(bootstrap_of(make_broker(**kafka_env(RETENTION_INTERVAL="100")).start()))
+    admin, kept, expiring = AdminClient(kafka.options), kafka.topic(config={"cleanup.policy": "compact", "retention.ms": "1"}), kafka.topic()
+    for topic in (kept, expiring):
+        kafka.produce(topic, [{"key": "k", "value": "v"}] * 3)
+    result(admin.delete_records([TopicPartition(expiring, 0, 1)]))
+    alter(admin, expiring, "retention.ms", "1")
+    with kafka.consumer() as consumer:
+        wait_until(lambda: consumer.get_watermark_offsets(TopicPartition(expiring, 0), 60), lambda found: found == (3, 3))
+        assert consumer.get_watermark_offsets(TopicPartition(kept, 0), 60) == (0, 3)
+
+
+@pytest.mark.full
+def test_the_kafka_topics_tool(kafka):
+    def tool(*options: str) -> str:
+        return subprocess.check_output(java("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", kafka.bootstrap, "--topic", "tool", *options), text=True)
+
+    tool("--create", "--config", "retention.ms=60000")
+    tool("--alter", "--partitions", "4")
+    described = tool("--describe")
+    assert "PartitionCount: 4" in described and "retention.ms=60000" in described
+    tool("--delete")
+    assert tool("--list").strip() == ""
+
+
+def test_offsets_that_kafka_clients_rely_on_never_restart(queen_kafka):
+    queen = queen_kafka.queen
+    queen.push([{"queue": "plain", "partition": str(n), "payload": n} for n in range(100)])
+    with queen_kafka.consumer() as consumer:
+        assert len(consumer.list_topics("plain", 60).topics["plain"].partitions) == 100
+        consumer.commit(offsets=[TopicPartition("plain", 0, 1)], asynchronous=False)
+    for queue, partition, status in ((queen_kafka.topic(), 0, 409), ("plain", 0, 409), ("plain", 99, 200)):
+        assert queen.session.delete(queen.url(f"/api/v1/resources/queues/{queue}/partitions/{partition}")).status_code == status
+
+
+def test_an_encrypted_topic_on_a_node_without_a_key_fails_alone(make_broker):
+    broker = make_broker(**kafka_env()).start(QUEEN_ENCRYPTION_KEY="7" * 64)
+    broker.post("/api/v1/configure", {"queue": "secret", "options": {"encryptionEnabled": True}}).raise_for_status()
+    broker.terminate()
+    # librdkafka would send a request for each topic.
+    producer = KafkaProducer(bootstrap_servers=bootstrap_of(broker.start()), linger_ms=10_000, enable_idempotence=False)
+    secret, plain = (producer.send(topic, b"1") for topic in ("secret", "plain"))
+    producer.flush()
+    producer.close()
+    assert (type(secret.exception).__name__, plain.get().offset) == ("PolicyViolationError", 0)

@@ -1,0 +1,268 @@
+"""Erasure from the lake, and what a broker that is restored from a backup does with its bucket."""
+import contextlib
+import datetime
+import io
+import json
+import re
+
+import pyarrow.parquet
+import pytest
+import zstandard
+from pyiceberg.avro.file import AvroFile
+from pyiceberg.io.pyarrow import PyArrowFileIO
+
+from backups import back_up, queenctl, restore
+from cluster import Cluster
+from erasures import ONE_OF_EACH, erase, files_of, marker_of, populate, wait_erasure
+from harness import ROOT
+from iceberg_readers import PyIceberg
+from test_lake_maintenance import MAINTAINED, PLAIN, ROUTES, data_files, findings, wait_table
+from test_lake_verify import ctl
+from waiting import wait_until
+
+pytestmark = pytest.mark.xdist_group("readers")
+
+
+def objects_of(bucket, partition: str, work) -> list[str]:
+    """The keys of the objects that have the marker once they are decoded, also as a column bound."""
+    marker, found = marker_of(partition), []
+    for key in bucket.keys():
+        with contextlib.suppress(bucket.client.exceptions.NoSuchKey):
+            decoded = body = bucket.get(key)
+            if key.endswith(".parquet"):
+                decoded = pyarrow.parquet.ParquetFile(io.BytesIO(body)).read().to_pylist()
+            elif key.endswith(".avro"):
+                (work / "object").write_bytes(body)
+                with AvroFile(PyArrowFileIO().new_input(str(work / "object"))) as records:
+                    decoded = list(records)
+            elif key.endswith(".zst"):
+                decoded = zstandard.ZstdDecompressor().decompressobj().decompress(body)
+            if re.search(f"{marker}|{marker.encode().hex()}", f"{body} {decoded}"):
+                found.append(key)
+    return found
+
+
+def push(broker, partition: str, *ids: str) -> None:
+    broker.push([{"queue": "orders", "partition": partition, "transactionId": one, "payload": one} for one in ids])
+
+
+def wait_rows(broker, count: int) -> dict:
+    return wait_table(broker, lambda queue: queue["contents"]["rows"] == count)
+
+
+def rows(broker, *columns: str) -> list[tuple]:
+    return PyIceberg(broker.url(""), broker.settings).rows("orders", list(columns))
+
+
+def continue_lake(broker) -> None:
+    wait_until(lambda: "the bucket is ahead" in broker.get("/api/v1/lake").text, explain=broker.log_tail)
+    [arguments] = re.findall(r"^queenctl lake continue (.*)$", (ROOT / "docs/operations/backup.md").read_text(), re.M)
+    queenctl("lake", "continue", *arguments.split(), "--server", broker.url(""))
+
+
+@pytest.mark.long
+def test_after_a_failover_the_marker_is_in_no_object_and_no_file_of_any_node(bucket, work):
+    with contextlib.closing(Cluster(work, **bucket.settings("orders", **MAINTAINED), QUEEN_RAFT_DURABLE_EVERY_MS="100")) as cluster:
+        leader, node, _ = cluster.start().roles()
+        columns = {"columns": [{"name": "name", "pointer": "/name", "type": "string"}]}
+        wait_until(lambda: node.session.put(node.url(f"{ROUTES}/columns"), json=columns).ok)
+        for partition in ("cust-7", "cust-8"):
+            populate(node, partition)
+        wait_rows(node, 6)
+        assert {key.rsplit(".")[-1] for key in objects_of(bucket, "cust-7", work)} == {"parquet", "json", "avro"}
+        assert all(files_of(one, "cust-7") for one in cluster)
+
+        push(node, "cust-7", marker_of("cust-7"))
+        erase(node, "cust-7")
+        push(node, "cust-7", "later")
+        leader.kill9()
+        waiting = wait_erasure(node, "cust-7", lambda erasure: erasure["lake"]["state"] == "erased")
+        assert waiting["state"] == "running" and f"Node {leader.id} has to rewrite its files." in waiting["waitingFor"]
+        receipt = wait_erasure(leader.start(), "cust-7")
+
+        assert [files_of(one, "cust-7") for one in cluster] == [[], [], []] and objects_of(bucket, "cust-7", work) == []
+        assert receipt["removed"] == {**ONE_OF_EACH, "messages": 4} and receipt["lake"]["rows"] in (3, 4)
+        status = wait_rows(node, 4)
+        assert (status["recordsLost"], status["lossUnknown"]) == (0, False)
+        assert rows(node, "partition", "offset") == [("cust-7", 4), ("cust-8", 0), ("cust-8", 1), ("cust-8", 2)]
+        assert findings(bucket, "--url", node.url("")) == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("layout", ["merged", "per-partition"])
+def test_without_maintenance_the_lake_keeps_the_records_until_it_is_turned_on(make_broker, bucket, work, layout):
+    broker = make_broker(**bucket.settings("*", **PLAIN, QUEEN_S3_LAYOUT=layout)).start()
+    populate(broker, "cust-7")
+    push(broker, "cust-8", "other")
+    wait_rows(broker, 4)
+    broker.terminate()
+    push(broker.start(QUEEN_S3_CRASH_AT="after_intent"), "cust-7", "in an intent")
+    broker.wait_exit()
+    push(broker.start(QUEEN_S3_EMBEDDED="false"), "cust-7", "never read")
+    erase(broker, "cust-7")
+    push(broker, "cust-7", "later")
+    broker.terminate()
+
+    receipt = wait_erasure(broker.start(), "cust-7")
+    assert receipt["lake"]["state"] == "kept" and receipt["remains"][0].startswith("The lake still has the records")
+    status = wait_rows(broker, 5)
+    assert (status["recordsLost"], status["lossUnknown"]) == (0, False)
+    assert findings(bucket) == findings(bucket, "--url", broker.url("")) == []
+    copy = make_broker("copy").start()
+    assert json.loads(ctl(bucket, "restore", "orders", "--json", "--server", copy.url("")).stdout)["erased"] == 3
+    assert [record["payload"] for record in copy.fetch_all("orders", "cust-7")] == ["later"]
+
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    broker.terminate()
+    receipt = wait_erasure(broker.start(**MAINTAINED), "cust-7", lambda erasure: erasure["lake"]["state"] == "erased")
+    assert receipt["lake"]["rows"] == 3 and objects_of(bucket, "cust-7", work) == []
+    assert rows(broker, "transaction_id") == [("later",), ("other",)]
+
+
+@pytest.mark.full
+def test_the_receipt_mentions_the_lake_of_a_retired_sink(make_broker, bucket):
+    broker = make_broker(**bucket.settings("*", **MAINTAINED)).start()
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    broker.terminate()
+    retire = {"operations": [{"op": "delete", "ns": "queen-s3", "key": "mirror:*:default"}]}
+    assert broker.start(QUEEN_S3_EMBEDDED="false").post("/api/v1/system/kv", retire).ok
+    assert erase(broker, "p")["lake"]["state"] == "kept"
+    broker.terminate()
+    broker.start(QUEEN_S3_SINK="new", QUEEN_S3_PREFIX="new")
+    assert wait_erasure(broker, "p", lambda erasure: erasure["lake"]["state"] != "kept")["lake"]["state"] == "incomplete"
+
+
+@pytest.mark.full
+def test_a_damaged_file_holds_up_only_the_erasure_that_needs_it(make_broker, bucket):
+    broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
+    for count, partition in enumerate(("a", "b"), 1):
+        push(broker, partition, "one")
+        wait_rows(broker, count)
+    broker.terminate()
+    key = data_files(bucket)[0]
+    intact = bucket.get(key)
+    bucket.client.put_object(Bucket=bucket.name, Key=key, Body=intact[::-1])
+    erase(broker.start(**MAINTAINED), "a")
+    erase(broker, "b")
+
+    wait_erasure(broker, "b")
+    wait_table(broker, lambda queue: key in (queue["maintenance"]["error"] or ""))
+    assert wait_erasure(broker, "a", bool)["lake"]["state"] == "rewriting"
+    bucket.client.put_object(Bucket=bucket.name, Key=key, Body=intact)
+    assert wait_erasure(broker, "a")["lake"] == {"state": "erased", "rows": 1, "files": 1}
+
+
+@pytest.mark.full
+def test_a_restored_node_repeats_the_erasures_of_the_bucket_but_no_forged_one(make_broker, bucket, work):
+    settings = bucket.settings("orders", **MAINTAINED)
+    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
+    for partition in ("cust-7", "cust-8"):
+        populate(broker, partition)
+    wait_rows(broker, 6)
+    restore(back_up(broker, work / "backup"), restored)
+    for partition in ("cust-8", "cust-7"):
+        erase(broker, partition)
+    wait_erasure(broker, "cust-7")
+    broker.terminate()
+    forged = next(key for key in bucket.keys() if "/erasures/" in key)
+    bucket.client.put_object(Bucket=bucket.name, Key=forged, Body=json.dumps({**json.loads(bucket.get(forged)), "signature": "0" * 64}))
+    push(restored.start(QUEEN_S3_EMBEDDED="false"), "cust-7", "after the restore")
+    restored.terminate()
+
+    assert wait_erasure(restored.start(), "cust-7", bool)["removed"] == ONE_OF_EACH
+    continue_lake(restored)
+    wait_erasure(restored, "cust-7")
+    assert files_of(restored, "cust-7") == objects_of(bucket, "cust-7", work) == []
+    assert [message["data"] for message in restored.pop("orders", "cust-7")["messages"]] == ["after the restore"]
+    assert len(restored.fetch_all("orders", "cust-8")) == 3 and forged in restored.log()
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("settings,crash", [(PLAIN, "mid_upload"), (PLAIN, "before_commit"), (MAINTAINED, None), (PLAIN, None)],
+                         ids=["no manifest", "uncommitted", "maintained", "plain"])
+def test_one_command_continues_the_table_after_restoring_an_older_backup(make_broker, bucket, work, settings, crash):
+    settings = bucket.settings("orders", **settings) | {"QUEEN_S3_CHECKPOINT_EVERY": "1"}
+    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
+    push(broker, "p", "old")
+    wait_rows(broker, 1)
+    table_id = PyIceberg(broker.url(""), settings).catalog.load_table(("queen", "orders")).metadata.table_uuid
+    assert broker.post("/api/v1/resources/queues/orders/purge", {}).ok
+    assert broker.session.put(broker.url(f"{ROUTES}/retention"), json={"retentionSeconds": 3600}).ok == ("QUEEN_S3_MAINTENANCE" in settings)
+    broker.terminate()
+    push(broker.start(QUEEN_S3_EMBEDDED="false"), "p", "kept")
+    restore(back_up(broker, work / "backup"), restored)
+    broker.terminate()
+    wait_rows(broker.start(), 2)
+    if crash:
+        broker.terminate()
+        push(broker.start(QUEEN_S3_CRASH_AT=crash), "p", "late")
+        broker.wait_exit()
+    else:
+        push(broker, "p", "late")
+        wait_table(broker, lambda queue: queue["contents"]["rows"] == 3 and (not queue["maintenance"] or queue["maintenance"]["sweptWindow"] > 3))
+        broker.terminate()
+
+    push(restored.start(), "p", "new")
+    continue_lake(restored)
+
+    status = wait_rows(restored, 4)
+    assert rows(restored, "offset", "transaction_id") == [(0, "old"), (1, "kept"), (2, "late"), (2, "new")]
+    table = PyIceberg(restored.url(""), settings).catalog.load_table(("queen", "orders"))
+    [(begin, end)] = [map(datetime.datetime.fromisoformat, span.values()) for span in status["abandoned"]]
+    assert [row["transaction_id"] for row in table.scan().to_arrow().to_pylist() if begin <= row["ts"] < end] == ["late"]
+    assert (table.metadata.table_uuid, status["recordsLost"], status["lossUnknown"], status["retentionSeconds"]) == (table_id, 0, False, 0)
+    assert findings(bucket) == findings(bucket, "--url", restored.url("")) == []
+
+
+@pytest.mark.full
+def test_a_lake_that_another_broker_still_writes_is_not_continued(make_broker, bucket, work):
+    settings = bucket.settings("orders", **PLAIN)
+    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
+    restore(back_up(broker, work / "backup"), restored)
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    push(restored.start(), "p", "would be left out")
+    push(broker, "p", "two")
+    wait_rows(broker, 2)
+    continue_lake(restored)
+    wait_until(lambda: "another broker wrote it" in restored.get("/api/v1/lake").text, explain=restored.log_tail)
+
+
+@pytest.mark.full
+def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_broker, bucket, work):
+    settings = bucket.settings("orders", **PLAIN)
+    broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    timers = [{"op": "schedule", "queue": "orders", "partition": name, "timerKey": name, "txn": name, "delayMs": 0, "payload": "e30="} for name in "ab"]
+    assert broker.post("/api/v1/timers", {"operations": timers}).ok
+    restore(back_up(broker, work / "backup"), restored)
+    assert erase(broker, "a")["removed"]["timers"] == 1
+    wait_erasure(broker, "a")
+    broker.terminate()
+    wait_rows(restored.start(), 2)
+    assert rows(restored, "partition") == [("b",), ("p",)] and "timers_fire_before_erasures" not in restored.log()
+
+
+@pytest.mark.full
+def test_continuing_counts_the_old_brokers_losses_and_refuses_a_queue_filled_from_the_lake(make_broker, bucket, work):
+    settings = bucket.settings("orders", **PLAIN)
+    broker, restored, refilled = (make_broker(name, **settings) for name in ("old", "restored", "refilled"))
+    push(broker.start(), "p", "one")
+    wait_rows(broker, 1)
+    broker.terminate()
+    push(broker.start(QUEEN_S3_EMBEDDED="false"), "p", "never mirrored")
+    restore(back_up(broker, work / "backup"), restored)
+    assert broker.post("/api/v1/resources/queues/orders/purge?force=true", {}).ok
+    push(broker, "p", "late")
+    broker.terminate()
+    wait_rows(broker.start(), 2)
+    broker.terminate()
+    continue_lake(restored.start())
+    assert wait_rows(restored, 2)["recordsLost"] == 1
+    restored.terminate()
+
+    assert ctl(bucket, "restore", "orders", "--server", refilled.start().url("")).returncode == 0
+    continue_lake(refilled)
+    wait_until(lambda: "twice" in refilled.get("/api/v1/lake").text, explain=refilled.log_tail)
