@@ -62,7 +62,9 @@ int main() {
   TableInMemory memory;
   memory.location = fmt::format("s3://lake/queen/_queen/{}/iceberg", kQueuePath);
   SeededRandom random(1);
-  const std::string young = grow(memory, 200, random);
+  constexpr std::int64_t kWindowsPerDay = 288;
+  memory.snapshot_age_us = kWindowsPerDay * kWindowUs;  // the sink's default
+  const std::string young = grow(memory, 2 * kWindowsPerDay, random);
   const std::string old = grow(memory, 10'000, random);
   fmt::print("{{\"young\":{},\"old\":{}}}\n", young, old);
 }

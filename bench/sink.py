@@ -2,7 +2,7 @@
 
 Encoders: lake_bench encodes 300,000 records of 256 bytes. Rates are JSONL bytes per second of thread CPU time, the median of --rounds.
   The baselines are ZSTD_compress at level 3 in the same process, just before and after each round, and `zstd -b3`, which measures elapsed time.
-Iceberg: iceberg_bench commits 10,000 windows in memory. Bytes per commit are averaged over all windows so far.
+Iceberg: iceberg_bench commits 10,000 windows of 5 minutes in memory, and keeps a day of snapshots. Bytes per commit are averaged over all windows so far.
 Backlog: --records messages are pushed in batches of 500, and the broker restarts with the sink enabled. The rate covers the time
   until the last record is committed. CPU is reported for the queen-s3 threads and for the whole process.
 Memory: peak RSS above that of the idle broker without the sink. The goal allows --memory-mb plus the largest object.
@@ -12,6 +12,7 @@ The S3 server verifies signatures and shares this machine's CPU.
 """
 
 import argparse
+import contextlib
 import os
 import pathlib
 import re
@@ -27,7 +28,7 @@ import sink_maintenance
 from push import load
 from report import names_from
 from servers import BUILD, check_goals, run_program
-from sink_support import PUSH, Store, committed, metric, payloads_of, push_texts, wait_for
+from sink_support import PUSH, Store, committed, cpu_seconds_of, metric, payloads_of, push_texts, wait_for
 from storage import MIB, Node, push_partitions
 
 PARTS = ("mirroring", "windows", "compaction", "history")
@@ -37,13 +38,12 @@ KINDS = (("jsonl", "zstd", 0), ("jsonl", "gzip", 0), ("jsonl", "none", 0), ("par
 
 def cpu_seconds(node: Node) -> tuple[float, float]:
     """CPU time of the sink's threads and of the whole process."""
-    sink = total = 0.0
+    sink = 0.0
     for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
-        name, fields = (task / "stat").read_text().split("(", 1)[1].rsplit(")", 1)
-        spent = sum(int(field) for field in fields.split()[11:13]) / os.sysconf("SC_CLK_TCK")
-        total += spent
-        sink += spent if name.startswith("queen-s3") else 0
-    return sink, total
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            if (task / "comm").read_text().startswith("queen-s3"):
+                sink += cpu_seconds_of(task)
+    return sink, cpu_seconds_of(f"/proc/{node.process.pid}")
 
 
 def encoders(work: pathlib.Path, rounds: int) -> dict:
@@ -185,7 +185,7 @@ def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> 
         ("Parquet zstd with five typed columns over the codec's own rate", ratios[("parquet", "zstd", 5)], ">=", 0.6),
         *((f"RSS grown, {file_format}, over budget and one object", result["VmRSS"] / (options.memory_mb * MIB + result["largest"]), "<=", 1.0)
           for file_format, result in exported.items()),
-        ("Iceberg bytes per commit, window 10,000 over 200", growth, "<=", 2),
+        ("Iceberg bytes per commit, window 10,000 over 576", growth, "<=", 2),
         ("reads of idle partitions", reads, "<=", 0),
         ("p99 with the sink over without", ratio, "<=", 1.3),
     ]
@@ -216,11 +216,10 @@ def main() -> int:
                  "windows": lambda: sink_maintenance.small_windows(work, store, payloads_of(text), options.windows),
                  "compaction": lambda: sink_maintenance.compaction(work, store, text, options.records // PUSH * PUSH),
                  "history": lambda: sink_maintenance.history(work, store, payloads_of(text), options.entities)}
-        goals = [goal for name in options.only for goal in parts[name]()]
+        missed = sum(check_goals(parts[name]()) for name in options.only)
     finally:
         store.close()
         shutil.rmtree(work, ignore_errors=True)
-    missed = check_goals(goals)
     return 1 if missed and options.check else 0
 
 

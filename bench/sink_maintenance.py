@@ -3,15 +3,14 @@
 Compaction: --records messages are exported in windows of 16 MiB, and the broker restarts with maintenance. The rate is records rewritten per
   second of the whole process's CPU time. In three more rounds, push p99 is measured for each second of compaction, and for as long after it.
 History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10 messages of 20 entities are
-  fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. All of it is written within
-  minutes: messages in different Iceberg partitions are in different files, and take one request each.
+  fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. There an entity's messages are of
+  one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with files of 1 MiB stands for that.
 Replay: every partition is fetched, 1,000 per request, from the log and then from the bucket. Only the time of the requests counts.
   That is repeated with as many messages in 50 partitions, pushed 500 at a time, which the log reads much faster.
 """
 
 import contextlib
 import json
-import os
 import pathlib
 import signal
 import statistics
@@ -20,7 +19,7 @@ import time
 
 from push import load
 from servers import ROOT, run_program
-from sink_support import PUSH, Store, call, committed, metric, push, push_texts, wait_for
+from sink_support import PUSH, Store, call, committed, cpu_seconds_of, metric, push, push_texts, wait_for
 from storage import MIB, Node
 
 sys.path.append(str(ROOT / "scripts"))
@@ -102,20 +101,14 @@ def compacting(directory: pathlib.Path, store: Store, name: str, records: int):
         yield node
 
 
-def process_cpu_seconds(node: Node) -> float:
-    """Includes the threads that have ended, such as those of S3 requests."""
-    fields = pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def compaction(work: pathlib.Path, store: Store, text: pathlib.Path, records: int) -> list:
     directory = work / "compaction"
     with running(directory) as node:
         push_texts(node, text, records)
     with compacting(directory, store, "rate", records) as node:
-        started, cpu, memory = time.monotonic(), process_cpu_seconds(node), [node.memory()["RssAnon"]]
+        started, cpu, memory = time.monotonic(), cpu_seconds_of(f"/proc/{node.process.pid}"), [node.memory()["RssAnon"]]
         wait_for("compaction", lambda: memory.append(node.memory()["RssAnon"]) or status(node)["bytesWritten"])
-        seconds, cpu, done = time.monotonic() - started, process_cpu_seconds(node) - cpu, status(node)
+        seconds, cpu, done = time.monotonic() - started, cpu_seconds_of(f"/proc/{node.process.pid}") - cpu, status(node)
     rewritten = records * min(1, done["bytesWritten"] / done["bytes"])
     writer = run_program("lake_bench", "parquet", "zstd", 300_000, 5)["records_per_s"]
     print(f"\nCompaction of {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
@@ -207,6 +200,15 @@ def replay_of_batches(directory: pathlib.Path, settings: dict, payloads: list[st
     return bucket / local
 
 
+def spread_lookup(directory: pathlib.Path, settings: dict, payloads: list[str], entities: int) -> tuple[float, float]:
+    print("  with each message of an entity in another file:")
+    with running(directory, **settings, QUEEN_S3_TARGET_MB="1") as node:
+        call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
+        add_rounds(node, payloads, entities, ROUNDS * entities)
+        empty_the_log(node)
+        return worst_lookup(node, entities)
+
+
 def history(work: pathlib.Path, store: Store, payloads: list[str], entities: int) -> list:
     settings = store.settings("history", **TABLE, **MAINTAINED, QUEEN_S3_MAX_WINDOW_MS="10000") | {"QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000"}
     print(f"\nHistory of {entities:,} entities")
@@ -225,7 +227,10 @@ def history(work: pathlib.Path, store: Store, payloads: list[str], entities: int
         old = worst_lookup(node, entities)
     print(f"  replay: {bucket:,.0f} messages/s from the bucket, {local:,.0f} from the log")
     batches = replay_of_batches(work / "batches", settings | {"QUEEN_S3_PREFIX": "batches"}, payloads, ROUNDS * entities)
+    spread = spread_lookup(work / "spread", settings | {"QUEEN_S3_PREFIX": "spread"}, payloads, entities)
     return [("GETs for 10 old messages of one entity", max(young[0], old[0]), "<=", 8),
             ("MiB for 10 old messages of one entity", max(young[1], old[1]), "<=", 4),
+            ("GETs if they are in 10 files", spread[0], "<=", 8),
+            ("MiB if they are in 10 files", spread[1], "<=", 4),
             ("replay from the bucket over the local fetch rate", bucket / local, ">=", 0.5),
             ("the same for 50 long partitions", batches, ">=", 0.5)]

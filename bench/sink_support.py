@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import os
 import pathlib
 import re
 import subprocess
@@ -62,6 +63,12 @@ def committed(node: Node) -> int:
 def metric(node: Node, name: str, label: str = "") -> int:
     """The sum of the series that have `label`."""
     return sum(int(float(value)) for value in re.findall(rf"^{name}{{.*{label}.*}} (\S+)$", call(node, "/metrics/prometheus").decode(), re.M))
+
+
+def cpu_seconds_of(proc: pathlib.Path | str) -> float:
+    """Of a directory in /proc. That of a process includes the threads that have ended, such as those of S3 requests."""
+    fields = pathlib.Path(proc, "stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def wait_for(what: str, ready, timeout: float = 600, interval: float = 0.1) -> None:

@@ -19,7 +19,7 @@ struct TableInMemory {
   TableInMemory() { table.metadata.uuid = "5f0b9f0e-3f1c-4f5e-9d0a-8a2f6f1d2c33"; }
 
   SnapshotBuilder begin(std::int64_t end_us, Partitioning partitioning = Partitioning::hour) const {
-    return {table, {table.snapshot_id() + 1, end_us, location, partitioning}};
+    return {table, {.id = table.snapshot_id() + 1, .end_us = end_us, .location = location, .partitioning = partitioning, .snapshot_age_us = snapshot_age_us}};
   }
   void commit(SnapshotBuilder builder) {
     while (builder.pending_files() > 0) {
@@ -39,6 +39,7 @@ struct TableInMemory {
   }
 
   std::string location = "s3://lake/table";
+  std::int64_t snapshot_age_us = 0;
   Table table;
   std::string metadata_location;
   std::map<std::string, Bytes> files;  // by location
