@@ -131,18 +131,24 @@ std::optional<RequestError> check_backoff(const Request& request, const OptionCh
 }
 
 // Points the hold at the sink that will serve the reads.
-std::optional<RequestError> hold_for_history(const Request& request, const std::string& queue,
-                                             OptionChanges& options) {
-  if (!options.read_beyond_retention || *options.read_beyond_retention != true) return std::nullopt;
+Task<std::optional<RequestError>> hold_for_history(Request& request, std::string queue,
+                                                   OptionChanges& options) {
+  if (!options.read_beyond_retention || *options.read_beyond_retention != true) co_return std::nullopt;
   broker::QueryService& queries = request.broker().queries();
-  if (queries.history() == nullptr) return broker::no_maintained_lake();
+  if (queries.history() == nullptr) co_return broker::no_maintained_lake();
   const auto sink = queries.history()->sink_of(request.tenant, queue);
-  if (!sink) return sink.error();
+  if (!sink) co_return sink.error();
   if (const auto& hold = options.retention_sink_hold; hold && !hold->value_or("").empty() && **hold != *sink)
-    return bad_request(
+    co_return bad_request(
         fmt::format("with readBeyondRetention, retentionSinkHold must be {}; leave it out", *sink));
   options.retention_sink_hold.emplace(*sink);
-  return queries.state().require_data_version("readBeyondRetention", machine::kLakeLifecycleVersion);
+  if (auto old = queries.state().require_data_version("readBeyondRetention", machine::kLakeLifecycleVersion))
+    co_return old;
+  auto complete = co_await request.scan();
+  if (complete)
+    complete = co_await request.wait(queries.history()->check_nothing_skipped(request.tenant, queue, *sink));
+  if (!complete) co_return complete.error();
+  co_return std::nullopt;
 }
 
 // The command has each option under its name in JSON.
@@ -246,7 +252,7 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   auto options = read_options(request, in);
   if (!options) co_return options.error();
   if (auto error = check_backoff(request, *options)) co_return *error;
-  if (auto error = hold_for_history(request, in.queue, *options)) co_return *error;
+  if (auto error = co_await hold_for_history(request, in.queue, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
   add_options(command, *options);
   if (auto error = check_limits(command)) co_return *error;

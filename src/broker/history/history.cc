@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/text.h"
 #include "machine/apply/apply.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
@@ -10,6 +11,28 @@
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
+namespace {
+
+// Returns a message in the log that is older than `start_us`. Writes can proceed between two partitions.
+std::optional<LakeRange> message_before(const store::Store& store, const LakeSource& source,
+                                        std::int64_t start_us) {
+  for (Pid from{0};;) {
+    const auto store_lock = store.read_lock();
+    const store::Queue* queue = store.find_queue(source.tenant, source.queue);
+    const auto pid = queue != nullptr ? store.next_partition(queue->id, from) : std::nullopt;
+    if (!pid) return std::nullopt;
+    from = Pid{pid->value + 1};
+    const auto row = store.partition(*pid);
+    if (!row || row->oldest_live_at.value_or(start_us) >= start_us) continue;
+    const auto offset = static_cast<std::uint64_t>(row->log_start);
+    return LakeRange{std::string(store.partition_name(*pid)),
+                     {*row->oldest_live_at, *row->oldest_live_at},
+                     offset,
+                     offset + 1};
+  }
+}
+
+}  // namespace
 
 PartitionHistory PartitionHistory::only(std::uint64_t first, std::uint64_t last) const {
   PartitionHistory out = *this;
@@ -21,6 +44,34 @@ PartitionHistory PartitionHistory::only(std::uint64_t first, std::uint64_t last)
 RequestResult<std::string> History::sink_of(const std::string& tenant, const std::string& queue) const {
   if (reader_ == nullptr) return no_maintained_lake();
   return reader_.load()->sink_of(tenant, queue);
+}
+
+Task<RequestResult<void>> History::check_nothing_skipped(std::string tenant, std::string queue,
+                                                         std::string sink) const {
+  LakeSource source{tenant, queue, sink, ""};
+  std::optional<std::int64_t> start_us;
+  {
+    const auto store_lock = store_.read_lock();
+    const store::Queue* found = store_.find_queue(tenant, queue);
+    if (found && found->row && found->row->read_beyond_retention && found->row->retention_sink_hold == sink)
+      co_return RequestResult<void>();
+    start_us = machine::mirrored_from_us(store_, tenant, queue, sink);
+    if (auto pointer = machine::commit_pointer(store_, tenant, queue, sink))
+      source.pointer = std::move(pointer->value);
+  }
+  const auto older = start_us ? message_before(store_, source, *start_us) : std::nullopt;
+  if (!older) co_return RequestResult<void>();
+  // The sink may have been changed to `earliest` before its first window.
+  const auto in_lake = co_await reader_.load()->find(std::move(source), *older);
+  if (!in_lake) co_return in_lake.error();
+  if (in_lake->offset < older->end) co_return RequestResult<void>();
+  co_return RequestError{
+      ErrorCode::lake_not_maintained,
+      fmt::format(
+          "readBeyondRetention cannot keep the messages before {}, such as offset {} of partition {}, "
+          "because sink {} began after them; set it once retention has removed them, or start a "
+          "new lake with QUEEN_S3_START=earliest",
+          iso_micros(*start_us), older->from, older->partition, sink)};
 }
 
 bool History::enabled(const std::string& tenant, const std::string& queue) const {

@@ -43,6 +43,10 @@ class History {
     return reader_ != nullptr && reader_.load()->serves(tenant);
   }
   RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const;
+  // Fails with lake_not_maintained if the log has messages that `sink` has skipped, which retention would
+  // take out of the history unnoticed. It may visit every partition before it first waits.
+  Task<RequestResult<void>> check_nothing_skipped(std::string tenant, std::string queue,
+                                                  std::string sink) const;
 
   bool enabled(const std::string& tenant, const std::string& queue) const;
   // Return nullopt unless the partition has a history.

@@ -110,14 +110,4 @@ std::optional<std::uint64_t> window_of_manifest_key(std::string_view key, std::s
   return name == fmt::format("{:010}.json", k) ? std::optional(k) : std::nullopt;
 }
 
-std::optional<std::uint64_t> window_of_key(std::string_view key) {
-  const auto at = key.rfind("/w-");
-  if (at == std::string_view::npos) return std::nullopt;
-  std::uint64_t k = 0;
-  const auto [end, failure] = std::from_chars(key.data() + at + 3, key.data() + key.size(), k);
-  const bool dash = end != key.data() + key.size() && *end == '-';
-  if (failure != std::errc{} || !dash) return std::nullopt;
-  return k;
-}
-
 }  // namespace queen::cli

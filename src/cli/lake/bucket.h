@@ -54,8 +54,6 @@ class LakeBucket {
   std::map<std::uint64_t, std::string> prefixes_;
 };
 
-// Extracts `k` from a key of the form `…/w-<k>-…`. Returns nullopt for other keys.
-std::optional<std::uint64_t> window_of_key(std::string_view key);
 // Extracts `k` from `<folder><k>.json`. Returns nullopt for other keys.
 std::optional<std::uint64_t> window_of_manifest_key(std::string_view key, std::string_view folder);
 

@@ -675,7 +675,7 @@ class LakeVerification {
 
   Status check_referenced(const std::string& key, std::optional<sink::Manifest>& manifest) {
     if (key == sink::maintained_key(bucket_.path())) return {};
-    const auto k = window_of_key(key);
+    const auto k = sink::window_of_key(key);
     if (k && (*k >= k_ || (*k < first_k_ && first_k_ > 1))) return {};
     if (k && (!manifest || manifest->bounds.k != *k)) {
       auto read = bucket_.manifest(*k);

@@ -8,6 +8,16 @@
 #include "machine/model/sink_keys.h"
 
 namespace queen::machine {
+namespace {
+
+std::optional<store::KvRow> sink_row(const store::View& view, std::string_view tenant, std::string_view key) {
+  const auto bytes = view.get(store::Keyspace::kv, store::kv_key(tenant, kSinkNamespace, key));
+  if (!bytes) return std::nullopt;
+  auto row = store::KvRow::decode(*bytes);
+  return row ? std::optional(*std::move(row)) : std::nullopt;
+}
+
+}  // namespace
 
 std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
                                       std::string_view queue) {
@@ -32,11 +42,7 @@ std::set<std::string> sinks_mirroring(const store::View& view, std::string_view 
 
 std::optional<store::KvRow> commit_pointer(const store::View& view, std::string_view tenant,
                                            std::string_view queue, std::string_view sink) {
-  const std::string name = sink_document_key(sink, queue, "committed");
-  const auto bytes = view.get(store::Keyspace::kv, store::kv_key(tenant, kSinkNamespace, name));
-  if (!bytes) return std::nullopt;
-  auto pointer = store::KvRow::decode(*bytes);
-  return pointer ? std::optional(*std::move(pointer)) : std::nullopt;
+  return sink_row(view, tenant, sink_document_key(sink, queue, "committed"));
 }
 
 std::set<std::string> sinks_with_lake(const store::View& view, std::string_view tenant,
@@ -70,6 +76,15 @@ std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::str
   std::string_view text;
   if (parser.parse(pointer->value)["tEnd"].get(text) != simdjson::SUCCESS) return std::nullopt;
   return parse_iso_micros(text);
+}
+
+std::optional<std::int64_t> mirrored_from_us(const store::View& view, std::string_view tenant,
+                                             std::string_view queue, std::string_view sink) {
+  const auto start = sink_row(view, tenant, sink_document_key(sink, queue, "start"));
+  simdjson::dom::parser parser;
+  std::int64_t us = 0;
+  if (!start || parser.parse(start->value)["tStart"].get(us) != simdjson::SUCCESS) return std::nullopt;
+  return us;
 }
 
 }  // namespace queen::machine

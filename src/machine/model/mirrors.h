@@ -23,6 +23,10 @@ std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::str
                                                std::string_view queue, std::string_view sink,
                                                std::int64_t now_us);
 
+// Returns the time, in µs, at which the sink began the queue with `latest`, or nullopt if it did not.
+std::optional<std::int64_t> mirrored_from_us(const store::View& view, std::string_view tenant,
+                                             std::string_view queue, std::string_view sink);
+
 // Returns the sinks that mirror the queue or have a commit pointer for it, so also retired ones.
 std::set<std::string> sinks_with_lake(const store::View& view, std::string_view tenant,
                                       std::string_view queue);

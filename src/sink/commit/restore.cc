@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "base/hash.h"
@@ -172,14 +171,6 @@ void resolve_redo_path(QueueContext& context, const RestorePoint& point) {
     context.redo_path.prefix = intent->details.prefix;
   context.row.key_segment = queue_segment(context.path);
   context.publish();
-}
-
-// The window number in the key of a data object; 0 for any other key.
-std::uint64_t window_number(std::string_view key) {
-  key.remove_prefix(key.rfind('/') + 1);
-  std::uint64_t k = 0;
-  if (key.starts_with("w-")) std::from_chars(key.data() + 2, key.data() + key.size(), k);
-  return k;
 }
 
 // Maintenance may have deleted window `k`. Returns the key that shows it, or an empty one. The marker is read
@@ -378,11 +369,11 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
     if (!*page) co_return co_await find_later_marker(context, lease, k);
     const std::vector<std::string>& keys = (*page)->keys;
     for (const std::string& key : keys)
-      if (window_number(key) >= k) co_return key;
+      if (window_of_key(key) >= k) co_return key;
     if (std::ranges::count(keys, maintained_key(context.path)) > 0)
       co_return co_await find_later_marker(context, lease, k);
     if (!(*page)->truncated || keys.empty() || keys.back() <= after) co_return std::string();
-    after = window_number(keys.back()) == 0 ? keys.back() : std::max(keys.back(), first_beside(keys.back()));
+    after = window_of_key(keys.back()) ? std::max(keys.back(), first_beside(keys.back())) : keys.back();
   }
 }
 
@@ -431,6 +422,9 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
   if (stop) co_return tl::unexpected(std::move(*stop));
   context.absent_manifest_k = unexplained_k;
+  // The lake is this queue's only store of old messages, so it must not skip any.
+  if (committed_k == 0 && !out.point.start && context.sink.calls.reads_beyond_retention(context.queue))
+    out.start = StartFrom::earliest;
   co_return out;
 }
 

@@ -73,6 +73,7 @@ struct MaintenanceState {
   std::int64_t marked_at = 0;    // µs; stored as 0 if it is the time of the row's last write
   std::uint64_t swept_k = 0;     // what the windows up to this one removed has been deleted
   std::int64_t repaired_at = 0;  // the last TablePolicy::repair_at that was carried out
+  bool other_prefix = false;  // a copy of Inventory::other_prefix, which nothing in the bucket could restore
 };
 
 std::string encode(const MaintenanceIntent& intent);

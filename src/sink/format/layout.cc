@@ -179,6 +179,15 @@ std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::str
   return k;
 }
 
+std::optional<std::uint64_t> window_of_key(std::string_view key) {
+  key.remove_prefix(key.rfind('/') + 1);
+  if (!key.starts_with("w-")) return std::nullopt;
+  std::uint64_t k = 0;
+  const auto [end, failure] = std::from_chars(key.data() + 2, key.data() + key.size(), k);
+  if (failure != std::errc{} || end == key.data() + key.size() || *end != '-') return std::nullopt;
+  return k;
+}
+
 std::string lease_key(std::string_view sink, std::string_view queue) {
   return machine::sink_document_key(sink, queue, "lease");
 }

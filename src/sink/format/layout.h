@@ -49,6 +49,8 @@ struct PartitionRun {  // the records of one object under layout per-partition
 // is left out under align day only. `extension` without a leading dot.
 std::string data_key(const LakePath& path, Align align, const WindowBounds& bounds,
                      std::string_view extension, const PartitionRun* run = nullptr);
+// Returns `k` of a data_key() or of its location, and nullopt for any other name.
+std::optional<std::uint64_t> window_of_key(std::string_view key);
 // Returns the common key prefix of a window's data objects.
 std::string window_prefix(const LakePath& path, Align align, const WindowBounds& bounds);
 // The `queue=…` segment of the queue's keys.

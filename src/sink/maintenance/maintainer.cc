@@ -212,6 +212,8 @@ class Maintainer::Pass {
       if (!succeeded(opened)) co_return;
       co_await run_jobs(draft);
     }
+    draft.inventory.other_prefix |= state_.other_prefix;
+    if (draft.inventory.other_prefix && !std::exchange(state_.other_prefix, true)) co_await store_state();
     succeeded(co_await index_files(draft, check));
     if (draft.operation == Operation::append || draft.stopped()) co_return;
     const auto root = co_await draft.store();

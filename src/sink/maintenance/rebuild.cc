@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 
 #include "base/hash.h"
@@ -15,14 +14,6 @@
 
 namespace queen::sink {
 namespace {
-
-// Returns 0 for a rewritten file.
-std::uint64_t window_of_object(std::string_view key) {
-  std::uint64_t k = 0;
-  key.remove_prefix(key.rfind('/') + 1);
-  if (key.starts_with("w-")) std::from_chars(key.data() + 2, key.data() + key.size(), k);
-  return k;
-}
 
 // The first record of a partition in a file.
 struct PartitionStart {
@@ -80,7 +71,9 @@ class InventoryRebuild {
       stop_ = cannot_read(draft_.pointer.table, "a repair needs the table's metadata");
     co_await salvage_inventory();
     const std::ptrdiff_t summarized_files = std::ssize(all_.files);
+    const bool inventory_damaged = damaged_;
     co_await salvage_windows();
+    if (inventory_damaged) co_await salvage_losses();
     co_await add_files_of_table(summarized_files);
     co_await order_files();
     if (stop_) co_return tl::unexpected(*stop_);
@@ -113,7 +106,13 @@ class InventoryRebuild {
 
   void add(FilePage page) {
     std::ranges::move(page.files, std::back_inserter(all_.files));
-    std::ranges::move(page.lost, std::back_inserter(all_.lost));
+    add_losses(page.lost);
+  }
+
+  void add_losses(const std::vector<LostRange>& ranges) {
+    for (const LostRange& range : ranges)
+      if (losses_.emplace(range.partition, range.ts_min, range.from, range.to).second)
+        all_.lost.push_back(range);
   }
 
   Task<void> salvage_inventory() {
@@ -138,6 +137,31 @@ class InventoryRebuild {
       if (window) add(page_of(*window));
       damaged_ = damaged_ || !window;
       key = window ? previous_manifest_key(*window, key) : manifest_key(context_.path, k - 1);
+    }
+  }
+
+  // The table does not have the lost ranges. They are in the pages of a lost root, and in what a lost page
+  // replaced if that is not deleted yet. Unlike a file, a loss stays true, so any copy will do.
+  Task<void> salvage_losses() {
+    const auto folder_of = [](const std::string& key) { return key.substr(0, key.rfind('/') + 1); };
+    co_await salvage_losses_in(folder_of(draft_.pointer.inventory), parse_page);
+    co_await salvage_losses_in(folder_of(draft_.pointer.manifest), parse_manifest_at);
+  }
+
+  template <class T>
+  Task<void> salvage_losses_in(std::string folder, Result<T> (*parse)(std::string_view, std::string_view)) {
+    // Windows after the draft's are added by the next pass.
+    const std::string& last = draft_.pointer.manifest;
+    for (std::string after; !stop_;) {
+      const auto page = co_await list_page(context_, draft_.lease, folder, after);
+      if (!proceed(page) || !*page || (*page)->keys.empty() || (*page)->keys.back() <= after) co_return;
+      for (const std::string& key : (*page)->keys) {
+        if (!key.ends_with(".json") || (last.starts_with(folder) && key > last)) continue;
+        const auto part = co_await salvage(key, parse);
+        if (part) add_losses(part->lost);
+      }
+      if (!(*page)->truncated) co_return;
+      after = (*page)->keys.back();
     }
   }
 
@@ -280,6 +304,7 @@ class InventoryRebuild {
   const iceberg::Table& table_;
   Inventory root_;
   FilePage all_;
+  std::set<std::tuple<std::string, std::int64_t, std::uint64_t, std::uint64_t>> losses_;  // those of `all_`
   std::vector<LiveFile> missing_;
   std::vector<PartitionStart> starts_;  // of files whose times overlap
   bool damaged_ = false;
@@ -305,7 +330,7 @@ Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& tabl
     if (!objects && objects.error().damaged) co_return JobResult<void>();
     if (!objects) co_return tl::unexpected(objects.error().stop);
     for (const ManifestObject& object : *objects)
-      if (const auto k = window_of_object(object.key);
+      if (const auto k = window_of_key(object.key).value_or(0);
           k >= draft.first_new_k && draft.new_files.erase(fingerprint_of(object)) == 0)
         co_return differs(k, "differs from the table");
   }

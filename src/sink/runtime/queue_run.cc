@@ -204,6 +204,8 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
 
 Task<std::optional<RunStop>> QueueRun::record_start() {
   if (const auto chosen = engine_->take_chosen_start()) {
+    if (context_.sink.calls.reads_beyond_retention(context_.queue))
+      co_return RunStop{QueueState::fenced, "readBeyondRetention was set; starting again with the whole log"};
     auto stop = co_await sequence_.write_start(*chosen);
     if (stop) co_return stop;
     loss_check_.set_mirrored_since(*chosen);

@@ -141,6 +141,17 @@ TEST_F(LakeHistory, RequestsDoNotGrowWithTheAgeOfTheTable) {
   EXPECT_THAT(gets, ElementsAre(5, 5));  // the root, a block, a page and two files
 }
 
+TEST_F(LakeHistory, SpreadMessagesTakeOneRequestForEachFileThatHasThem) {
+  for (int hour = 0; hour < 30; ++hour, next_hour()) {
+    add("a", 1);
+    add("m", hour % 3 == 0 ? 1 : 0);
+    add("z", 1);
+  }
+  maintain();
+  EXPECT_EQ(read(all("m")), "0+10");
+  EXPECT_EQ(gets_, 3U + 10U);
+}
+
 TEST_F(LakeHistory, ManyPartitionsShareTheirRowGroups) {
   const auto name = [](int n) { return std::string(70, 'p') + std::to_string(n); };  // longer than the bounds
   std::vector<LakeRange> ranges;
@@ -173,6 +184,30 @@ TEST_F(LakeHistory, ALostRangeIsAnError) {
     EXPECT_EQ(read(all("a", 5)), "5+2");
     EXPECT_THAT(read(all("b")), HasSubstr("offsets 0 to 2 are lost"));
   }
+}
+
+TEST_F(LakeHistory, ALossOutlivesTheRootOfTheInventory) {
+  add("a", 1);
+  mirror();
+  broker.at(kQueue).make("b").created_at = clock.wall_us();
+  add("b", 4);
+  broker.at(kQueue).trim("b", 3);
+  maintain();
+  ASSERT_FALSE(store.object(manifest_key(path(), 2)));
+  store.erase(pointer().inventory);
+  broker.force_put(table_policy_key(kQueue), encode(TablePolicy{kQueue, 0, 0, clock.wall_us()}));
+  maintain();
+  EXPECT_THAT(read(all("b")), HasSubstr("offsets 0 to 2 are lost"));
+}
+
+TEST_F(LakeHistory, BeginsWithTheWholeLogEvenUnderLatest) {
+  add("a", 3);
+  next_hour();
+  UnitSettings unit = table_unit();
+  unit.start = StartFrom::latest;
+  const Node node(*this, quick_node(), unit);
+  ASSERT_TRUE(wait_for_snapshot(1));
+  EXPECT_EQ(read(all("a")), "0+3");
 }
 
 TEST_F(LakeHistory, OnlyANewReaderPassesWhatWasNeverMirrored) {

@@ -249,6 +249,20 @@ TEST_F(Maintenance, RepairRebuildsALostRootPageOrManifest) {
   }
 }
 
+// Otherwise the receipt of an erasure would not say that copies remain there.
+TEST_F(Maintenance, RepairRemembersAnEarlierPrefix) {
+  UnitSettings earlier = table_unit();
+  earlier.prefix = "earlier";
+  run_windows(3, earlier);
+  maintain(3);
+  ASSERT_THAT(live(), ::testing::Each(::testing::StartsWith(path().prefix)));
+  store.erase(pointer().inventory);
+  ask({.queue = kQueue, .repair_at = clock.wall_us()});
+  maintain();
+  const std::string root = pointer().inventory;
+  EXPECT_TRUE(parse_inventory(root, store.object(root).value()).value().other_prefix);
+}
+
 TEST_F(Maintenance, AManifestThatContradictsTheTableStopsItUntilARepair) {
   const std::function<void(Manifest&)> changes[] = {
       [](Manifest& one) { one.objects[0].key += "0.parquet"; }, [](Manifest& one) { one.objects.clear(); },

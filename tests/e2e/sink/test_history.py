@@ -136,6 +136,31 @@ def test_the_option_needs_a_maintained_table(broker):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("remedy", ["retention", "earliest"])
+def test_the_option_is_refused_while_the_log_has_messages_that_the_sink_skipped(start, remedy):
+    broker = start(QUEEN_S3_EMBEDDED="false", QUEEN_S3_START="latest")
+    push(broker, ["ada"], range(2))
+    push(broker, ["bob"], range(1))
+    broker.terminate()
+    broker.start(QUEEN_S3_EMBEDDED="true").wait_sink("orders", lambda row: row["recordsSkipped"])
+
+    def set_options(**options):
+        return broker.post("/api/v1/configure", {"queue": "orders", "options": options})
+
+    refused = set_options(readBeyondRetention=True)
+    assert refused.status_code == 409 and "offset 0 of partition ada" in refused.text
+    if remedy == "retention":
+        assert set_options(retentionEnabled=True, retentionSeconds=1).ok
+    else:
+        broker.terminate()
+        broker.start(QUEEN_S3_EMBEDDED="true", QUEEN_S3_START="earliest")
+    wait_until(lambda: set_options(readBeyondRetention=True).ok)
+    push(broker, ["ada"], range(2, 3))
+    empty_the_log(broker)
+    assert numbers_of(drain(broker, "g"))["ada"] == ([2] if remedy == "retention" else [0, 1, 2])
+
+
+@pytest.mark.full
 def test_a_loss_from_before_the_option_is_an_error_until_the_group_seeks_past_it(start):
     broker = start()
     push(broker, ["ada"], range(1))

@@ -127,7 +127,7 @@ class TableCheck {
 
   Status compare_windows(const iceberg::TableMetadata& table) {
     const auto moved = [&](const auto& entry) {
-      return window_of_key(entry.first) == table.snapshots.back().id &&
+      return sink::window_of_key(entry.first) == table.snapshots.back().id &&
              !entry.first.starts_with(files_.location_of(files_.bucket().data_prefix()));
     };
     if (std::ranges::any_of(entries_, moved)) return {};  // the newest window is under an earlier prefix
@@ -156,7 +156,7 @@ class TableCheck {
                   fmt::format("the table lacks {} windows up to this one, but declares {} omitted", omitted,
                               table.windows_omitted));
     for (const auto& [location, entry] : entries_)
-      if (window_of_key(location).value_or(UINT64_MAX) >= known_from)
+      if (sink::window_of_key(location).value_or(UINT64_MAX) >= known_from)
         add_finding("table", 0, location, "the table has this file, but none of its windows does");
     return {};
   }
@@ -170,7 +170,7 @@ class TableCheck {
       one.objects = {file.object};
       one.min_ts = file.min_ts;
       one.max_ts = file.max_ts;
-      const auto k = window_of_key(file.object.key);
+      const auto k = sink::window_of_key(file.object.key);
       if (!compare_window(one, table)) omitted.insert(k ? std::to_string(*k) : file.object.key);
     }
     return omitted.size();
