@@ -9,12 +9,13 @@
 namespace queen::advice {
 
 inline std::string_view remedy_for_warning(std::string_view code) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 6> kRemedies = {{
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kRemedies = {{
       {"disk", "Enlarge the volume, or shorten the retention of the largest queues (queenctl queue list)."},
       {"descriptors", "Raise the limit on open files (LimitNOFILE or ulimit -n) and restart the node."},
       {"retention_hold", "Repair the sink (queenctl s3 status), or clear retentionSinkHold of its queues."},
       {"encryption_key", "Add the missing key to QUEEN_ENCRYPTION_OLD_KEYS and restart the node."},
       {"jwks", "Check that the node can reach JWT_JWKS_URL."},
+      {"timers_held", "Start the S3 sink, and check that it can list its bucket."},
       {"clock_lead", "Synchronize the clocks of all nodes with NTP."},
   }};
   const auto* found = std::ranges::find_if(kRemedies, [&](const auto& row) { return row.first == code; });

@@ -310,6 +310,7 @@ void Node::add_warnings(Health& out) {
   if (auto missing = EncryptionKeys(node_.settings.cipher, StateReads(node_.store)).missing())
     out.warnings.emplace_back("encryption_key", std::move(missing->error));
   if (auto hold = leader_.retention_warning()) out.warnings.emplace_back("retention_hold", std::move(*hold));
+  if (auto held = leader_.timers_warning()) out.warnings.emplace_back("timers_held", std::move(*held));
   if (out.clock_lead_us > kClockLeadWarnUs)
     out.warnings.emplace_back(
         "clock_lead",

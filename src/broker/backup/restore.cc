@@ -66,8 +66,7 @@ class GroupRestore {
     bool found = false;
     storage_.store->scan(store::Keyspace::kv, {}, {}, [&found](BytesView key, BytesView) {
       const auto name = store::parse_kv_key(key);
-      found =
-          name && name->ns == machine::kSinkNamespace && name->key.starts_with(machine::kErasureSyncPrefix);
+      found = name && name->ns == machine::kSinkNamespace && name->key == machine::kErasureSyncKey;
       return !found;
     });
     return found;

@@ -157,6 +157,11 @@ std::uint64_t LeaderTasks::retention_rounds() const {
   return term ? term->retention.settled_rounds() : 0;
 }
 
+std::optional<std::string> LeaderTasks::timers_warning() const {
+  const auto term = current();
+  return term ? term->timers.warning() : std::nullopt;
+}
+
 Task<void> Sweeps::sweep(decltype(machine::Command::body) body, HasMore has_more, std::int64_t interval_us) {
   for (bool more = false;;) {
     co_await sleep_for(executor_, more ? std::min(kSweepPauseUs, interval_us) : interval_us);

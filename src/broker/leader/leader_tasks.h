@@ -63,6 +63,7 @@ class LeaderTasks {
   std::vector<RetentionHold> retention_holds() const;
   std::optional<std::string> retention_warning() const;
   std::uint64_t retention_rounds() const;
+  std::optional<std::string> timers_warning() const;  // see TimerFiring::warning()
 
  private:
   struct Term;

@@ -9,7 +9,6 @@
 #include "broker/query/dead_letter_payload.h"
 #include "broker/query/state/erasure_reads.h"
 #include "broker/query/store_scan.h"
-#include "machine/model/erasures.h"
 #include "qlog/format/record.h"
 
 namespace queen::broker {
@@ -38,24 +37,23 @@ void TimerFiring::tick() {
   deps_.timers.post_after(settings_.tick_us, [this] { tick(); });
 }
 
-// The timer of an entity that was erased after the backup would become a message that no erasure covers. The
-// sink may never run again, so the wait has an end, and happens once for a restore.
-bool TimerFiring::waits_for_erasures(const std::string& tenant) {
-  constexpr std::int64_t kErasureWaitUs = 60 * kSecondUs;
-  if (!ErasureReads(deps_.state).may_lack_erasures(tenant)) return false;
-  if (!erasure_wait_end_us_) erasure_wait_end_us_ = deps_.clock.mono_us() + kErasureWaitUs;
-  if (deps_.clock.mono_us() < *erasure_wait_end_us_) return true;
-  deps_.log.warn("timers_fire_before_erasures", {{"tenant", tenant}});
-  machine::FlagCommand clear{std::string(machine::kRestoredAtFlag), std::nullopt};
-  queen::start(submit_(internal_command(std::move(clear), deps_.clock, deps_.random)));
-  return false;
+std::optional<std::string> TimerFiring::warning() const {
+  if (!holding_) return std::nullopt;
+  return "timers of mirrored queues wait until the sink has read from its bucket the erasures since the "
+         "restored backup; start the sink, or delete the row `erasures` in the KV namespace queen-s3 to fire "
+         "them anyway";
 }
 
 Task<void> TimerFiring::fire_due() {
   while (!in_flight_ && deps_.clock.mono_us() >= retry_at_ && deps_.state.on(kTimersFireSwitch)) {
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_);
-    std::erase_if(due.tenants, [this](const auto& one) { return waits_for_erasures(one.tenant); });
-    if (due.tenants.empty()) co_return;
+    if (due.tenants.empty()) {
+      constexpr std::int64_t kRestPerHeldTimerUs = 2;  // because every step reads them again
+      retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
+      if (!holding_.exchange(due.held > 0) && due.held > 0)
+        deps_.log.warn("timers_held", {{"reason", *warning()}});
+      co_return;
+    }
     std::vector<OutcomeTask> step;
     step.reserve(due.tenants.size());
     for (auto& [tenant, fire] : due.tenants)
@@ -200,16 +198,24 @@ std::string raw_message(BytesView payload) {
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max) {
   Step step(settings, entry_bytes_max);
-  const auto store_lock = store.read_lock();
-  store.scan(Keyspace::timers_due, {}, {}, [&](BytesView key, BytesView) {
+  // Decided once for a queue, so that its timers stay in order if the wait ends during the scan.
+  std::map<std::pair<std::string, std::string>, bool> waits;
+  std::int64_t held = 0;
+  each_row(store, Keyspace::timers_due, {}, [&](BytesView key, BytesView) {
     auto due = intact(store::parse_timer_due_key(key));
     if (due.due > now_us || step.full()) return false;
+    const auto [queue, fresh] = waits.try_emplace({due.tenant, due.queue});
+    if (fresh) queue->second = may_lack_erasures(store, due.tenant, due.queue);
+    if (queue->second) {
+      ++held;
+      return true;
+    }
     store::TimerKey name{std::move(due.tenant), std::move(due.queue), std::move(due.timer)};
     const auto row = store.get(Keyspace::timers, store::timer_key(name.tenant, name.queue, name.timer));
     INVARIANT(row.has_value(), "a timers_due row has no timer");
     return step.add(std::move(name), decode_row<store::TimerRow>(*row));
   });
-  return step.take();
+  return {step.take().tenants, held};
 }
 
 }  // namespace queen::broker

@@ -24,10 +24,13 @@ struct DueTimers {
     machine::TimerFireCommand fire;
   };
   std::vector<TenantTimers> tenants;  // one command per tenant, ordered by earliest timer
+  std::int64_t held = 0;              // due timers that were passed over
 };
 
 // Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
-// `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock once.
+// `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
+// queues that may_lack_erasures(), because the timer of an erased entity would become a message that no
+// erasure covers.
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max);
 
@@ -52,25 +55,25 @@ class TimerFiring {
   void start();
   // Reports that a timer due at `due_us` (log time) has been applied.
   void scheduled(std::int64_t due_us);
+  // Says why due timers are held, if any are. Thread-safe.
+  std::optional<std::string> warning() const;
 
  private:
   bool enabled() const { return settings_.tick_us > 0; }
   std::int64_t now_us() const { return deps_.clock.wall_us() + deps_.lead_us(); }
   void tick();
   Task<void> fire_due();
-  bool waits_for_erasures(const std::string& tenant);
   bool record(const RequestResult<machine::Outcome>& response);
 
   Submit submit_;
   Dependencies deps_;
   const TimerSettings settings_;
   const std::uint64_t entry_bytes_max_;
-  std::atomic<bool> woken_{false};
+  std::atomic<bool> woken_{false}, holding_{false};
   // Accessed only on the `timers` executor.
   bool in_flight_ = false;
   std::int64_t retry_at_ = 0;
-  std::optional<std::int64_t> erasure_wait_end_us_;  // monotonic
-  ErrorCode last_error_ = ErrorCode::none;           // the error code last logged; cleared on success
+  ErrorCode last_error_ = ErrorCode::none;  // the error code last logged; cleared on success
 };
 
 }  // namespace queen::broker

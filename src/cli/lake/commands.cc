@@ -103,7 +103,8 @@ Outcome run_lake_restore(Invocation& in) {
       .on_duplicate = in.flag("skip-duplicates") ? OnDuplicate::skip : OnDuplicate::stop,
       .restart = in.flag("restart"),
       .dry_run = in.flag("dry-run"),
-      .allow_duplicate_rows = in.flag("allow-duplicate-rows")};
+      .allow_duplicate_rows = in.flag("allow-duplicate-rows"),
+      .trust_erasures = in.flag("trust-erasures")};
   if (options.into.empty()) return {Exit::unusable, "--into must not be empty"};
   auto endpoint = in.endpoint();
   if (!endpoint) return endpoint.error();
@@ -181,6 +182,8 @@ Command lake_restore_command() {
                 "Leave out and count records whose transaction id the queue has, instead of stopping"},
                {"--allow-duplicate-rows", Type::flag,
                 "Restore even if the sink will copy the records into the same lake again"},
+               {"--trust-erasures", Type::flag,
+                "Apply the erasures in the bucket without checking their signatures"},
                {"--restart", Type::flag, "Begin again, even though records were already restored"},
                {"--dry-run", Type::flag, "Read and check the objects, but write nothing"},
                {"--json", Type::flag, "One JSON document instead of text"}}),

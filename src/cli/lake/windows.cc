@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "sink/format/erasure_record.h"
 #include "sink/format/live_files.h"
 
 namespace queen::cli {
@@ -109,7 +108,7 @@ std::map<std::uint64_t, std::string> LakeWindows::prefixes() const {
   return out;
 }
 
-Result<LakeErasures> LakeWindows::erasures() const {
+Result<LakeErasures> LakeWindows::erasures(const ErasureCheck& check) const {
   LakeErasures out;
   const auto add = [&](const std::string& key, const s3::ObjectDetails&) -> Status {
     if (!sink::is_erasure_of(key, bucket_->path().queue)) return {};
@@ -117,6 +116,7 @@ Result<LakeErasures> LakeWindows::erasures() const {
     if (!text) return Error{text.error().code, key + ": " + text.error().what};
     const auto record = sink::parse_erasure_record(key, text->value_or(""));
     if (!record) return record.error();
+    if (Status checked = check ? check(key, *record) : Status(); !checked) return checked;
     std::int64_t& before = out.before[record->partition];
     before = std::max(before, record->before);
     return {};

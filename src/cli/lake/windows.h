@@ -9,6 +9,7 @@
 #include <string>
 
 #include "cli/lake/bucket.h"
+#include "sink/format/erasure_record.h"
 #include "sink/format/inventory.h"
 
 namespace queen::cli {
@@ -61,8 +62,9 @@ class LakeWindows {
   void expect(std::uint64_t k) { last_ = std::max(last_, k); }
   // Maps the first window under each prefix to that prefix.
   std::map<std::uint64_t, std::string> prefixes() const;
-  // Reads them under all these prefixes. Errors: unavailable; corrupt, naming the object.
-  Result<LakeErasures> erasures() const;
+  // Reads them under all these prefixes. Errors: unavailable; corrupt, naming the object; those of `check`.
+  using ErasureCheck = std::function<Status(const std::string& key, const sink::ErasureRecord&)>;
+  Result<LakeErasures> erasures(const ErasureCheck& check = {}) const;
   // Errors: unavailable, corrupt (the manifest is missing, malformed or of another window).
   Result<sink::Manifest> read(std::uint64_t k) const;
   // Returns the first readable window from `k` on, if any. Errors: unavailable.

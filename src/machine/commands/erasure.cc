@@ -64,6 +64,8 @@ class EraseStep {
   std::optional<RequestError> check() const {
     if (body_.before > cycle_.now)
       return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
+    // A restored sink starts its queues, and so ends erasures, only after it has repeated all of them.
+    if (body_.before) return std::nullopt;
     const Bytes running = store::erasures_prefix(ErasureStage::running, command_.tenant);
     if (count_rows(cycle_.view, Keyspace::erasures, running, EraseCommand::kRunningMax) ==
         EraseCommand::kRunningMax)
@@ -72,8 +74,7 @@ class EraseStep {
           fmt::format(
               "{} erasures are running, which is the limit; see what they wait for in GET /api/v1/erasures",
               EraseCommand::kRunningMax)};
-    if (queue_ != nullptr || body_.before || body_.cursor.next_timer != "" || has_timers_or_lake())
-      return std::nullopt;
+    if (queue_ != nullptr || body_.cursor.next_timer != "" || has_timers_or_lake()) return std::nullopt;
     return RequestError{ErrorCode::not_found,
                         fmt::format("queue {} does not exist, and has no timers and no lake", body_.queue)};
   }

@@ -9,8 +9,8 @@ namespace queen::machine {
 // A flag with the highest ErasureRow::index, as an i64 row. Every node purges its files through that entry.
 inline constexpr std::string_view kErasedThroughFlag = "erased_through";
 
-// A sink rewrites its KV row with this prefix whenever it has repeated the erasures in its bucket.
-inline constexpr std::string_view kErasureSyncPrefix = "erasures:";
+// A tenant's sink rewrites this KV row whenever it has repeated the erasures in its bucket.
+inline constexpr std::string_view kErasureSyncKey = "erasures";
 // A flag with the log time of the restore, as an i64 row, if the backup had such a row.
 inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 

@@ -429,7 +429,7 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   spec.format = *format_of(intent);
   spec.path = context_.redo_path;
   spec.align = *parse_align(intent.details.align);
-  redo_records_ = intent.details.records;
+  redo_records_ = intent.details.records - unlisted_erased_max(context_, intent);
   auto stop = co_await keep_stored_objects(action, upload);
   if (const StoredObject* object = find_shorter_object(*action.plan, upload.kept))
     co_return bucket_ahead(spec.path, object->entry.key);

@@ -27,6 +27,21 @@ WindowBounds bounds_in_key(std::string_view key) {
   return bounds;
 }
 
+// `wanted` was set as the successor of `seen`, while the lake had gone on to `current`. Returns it as the
+// successor of `current`, with the columns that were added meanwhile, which its author did not mean to drop.
+Result<lake::Columns> rebase_columns(lake::Columns wanted, const lake::Columns& seen,
+                                     const lake::Columns& current) {
+  for (std::size_t i = 0; i < current.size(); ++i) {
+    const auto replaces = [&added = current[i]](const lake::Column& column) {
+      return column.name == added.name || (column.pointer == added.pointer && column.type == added.type);
+    };
+    if (!seen.index_of(current.field_id(i)) && std::ranges::none_of(wanted, replaces))
+      wanted.insert(wanted.begin() + static_cast<std::ptrdiff_t>(std::min(i, wanted.size())), current[i]);
+  }
+  const auto next = lake::evolve_columns(current, std::move(wanted));
+  return next ? parse_columns_document(encode_columns_document(*next)) : next;  // checks the limits
+}
+
 class Continuation {
  public:
   Continuation(QueueContext& context, Lease& lease, const Restored& stored)
@@ -48,9 +63,13 @@ class Continuation {
     if (!stop && (moves || unfinished_)) stop = co_await find_end_of_backup();
     if (!stop && (moves || unfinished_)) stop = replace_documents();
     if (!stop && moves) stop = co_await count_losses();
+    if (!stop && moves) stop = co_await update_columns();
     if (!stop && (moves || unfinished_)) stop = co_await drop_old_policy();
     if (stop && stop->state != QueueState::failed) co_return stop;
-    if (stop) ops_.clear();
+    if (stop) {
+      ops_.clear();
+      stop->bucket_ahead = true;  // so that the next request is noticed at once
+    }
     // A request that fails is used up too, so that the queue's status shows why.
     ops_.push_back(kv_delete(continue_key(unit().sink, context_.queue), std::nullopt));
     const auto written = co_await lease_.write_fenced(std::move(ops_));
@@ -246,6 +265,29 @@ class Continuation {
     }
     if (count.records > stored_.lost.records)
       ops_.push_back(kv_put(loss_total_key(unit().sink, context_.queue), encode(count), std::nullopt));
+    co_return std::nullopt;
+  }
+
+  // The columns document has to follow the lake's columns, or the sink would ignore it.
+  Task<std::optional<RunStop>> update_columns() {
+    const lake::Columns seen = stored_.point.committed.value_or(Committed()).columns;
+    if (seen == pointer_.columns) co_return std::nullopt;
+    const std::string key = columns_key(context_.queue);
+    std::vector<machine::KvOp> get{kv_get(key)};
+    const auto read = co_await context_.sink.calls.kv(std::move(get));
+    if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};
+    const machine::KvFound row = read->ops.at(0).row.value_or(machine::KvFound());
+    auto next = parse_columns_document(row.value);
+    if (next && row.updated_at >= abandoned_.to)
+      next = rebase_columns(*next, seen, pointer_.columns);
+    else if (!next || !lake::check_evolution(pointer_.columns, *next))
+      next = pointer_.columns;
+    if (!next)
+      co_return RunStop{QueueState::failed,
+                        "the lake cannot be continued until the typed columns that were set after the "
+                        "restore fit those of its table: " +
+                            next.error().what};
+    ops_.push_back(kv_put_required(key, encode_columns_document(*next), std::nullopt, row.version));
     co_return std::nullopt;
   }
 

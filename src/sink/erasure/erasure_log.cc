@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <map>
+
 #include "broker/query/state/erasure_reads.h"
 #include "machine/model/erasures.h"
 #include "s3/digests.h"
@@ -10,14 +12,6 @@
 
 namespace queen::sink {
 namespace {
-
-// The sink's KV row. A backup has it together with the erasures up to `known_before`.
-struct ErasureSyncDocument {
-  static constexpr bool kAllRequired = true;
-  std::string secret;
-  std::int64_t known_before = 0;  // µs; 0 until the bucket has been read once
-};
-BOOST_DESCRIBE_STRUCT(ErasureSyncDocument, (), (secret, known_before))
 
 class ErasureSync {
  public:
@@ -54,7 +48,8 @@ class ErasureSync {
   Task<bool> load() {
     // The generator is not cryptographic, and the bucket shows some of its output.
     const std::string seed = fmt::format("{} {}", sink_.random.next(), sink_.executor.clock().mono_us());
-    const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed)};
+    const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed), sink_.unit.bucket,
+                                    folder_};
     std::vector<machine::KvOp> ops{kv_put(key_, wire::to_json(fresh), std::nullopt)};
     ops[0].kind = machine::KvKind::put_if_absent;
     const auto response = co_await sink_.calls.kv(std::move(ops));
@@ -65,7 +60,7 @@ class ErasureSync {
                                   : wire::from_json<ErasureSyncDocument>(row.value, key_);
     if (!stored) co_return failed(stored.error().what);
     document_ = *std::move(stored);
-    if (document_.known_before == 0) unsigned_before_ = row.updated_at;
+    if (document_.known_before == 0) document_.signed_from = row.updated_at;
     co_return true;
   }
 
@@ -105,27 +100,45 @@ class ErasureSync {
     co_return put.ok() || failed(format_error("put " + key, *put.error));
   }
 
+  // A broker that is restored with a new prefix finds the erasures since its backup under the old one.
   Task<bool> replay() {
-    for (bool more = true; more;) {
-      if (interrupt_.stopping()) co_return false;
-      after_ = std::max(after_, folder_ + erasures_from(document_.known_before));
-      const auto page = co_await sink_.store.list(folder_, after_, int{kBatch});
-      if (!page.ok()) co_return failed(format_error("list " + folder_, *page.error));
-      const std::vector<std::string>& keys = page.value->keys;
-      more = page.value->truncated;
-      if (page.value->stuck || (more && (keys.empty() || keys.back() <= after_)))
-        co_return failed("the listing of " + folder_ + " does not advance");
-      for (const std::string& key : keys) {
-        const bool done = co_await replay_one(key);
-        if (!done) co_return false;
-        after_ = key;
-      }
+    if (document_.folder != folder_) {
+      const bool read = co_await replay_folder(document_.folder);
+      if (!read) co_return false;
     }
+    const bool read = co_await replay_folder(folder_);
+    if (!read) co_return false;
     after_.clear();
-    document_.known_before = std::max({document_.known_before, newest_, unsigned_before_});
+    document_.bucket = sink_.unit.bucket;
+    document_.folder = folder_;
+    document_.known_before = std::max({document_.known_before, newest_, document_.signed_from});
     std::vector<machine::KvOp> ops{kv_put(key_, wire::to_json(document_), std::nullopt)};
     const auto written = co_await sink_.calls.kv(std::move(ops));
     co_return written || failed(format_error("kv erasures", written.error()));
+  }
+
+  Task<bool> replay_folder(const std::string& folder) {
+    std::string& after = after_[folder];
+    for (bool more = true; more;) {
+      if (interrupt_.stopping()) co_return false;
+      after = std::max(after, folder + erasures_from(document_.known_before));
+      const auto page = co_await sink_.store.list(folder, after, int{kBatch});
+      if (!page.ok() && page.error->status == 403 && folder != folder_) {
+        sink_.log.warn("listing_skipped", {{"prefix", folder}, {"error", format_error("list", *page.error)}});
+        break;
+      }
+      if (!page.ok()) co_return failed(format_error("list " + folder, *page.error));
+      const std::vector<std::string>& keys = page.value->keys;
+      more = page.value->truncated;
+      if (page.value->stuck || (more && (keys.empty() || keys.back() <= after)))
+        co_return failed("the listing of " + folder + " does not advance");
+      for (const std::string& key : keys) {
+        const bool done = co_await replay_one(key);
+        if (!done) co_return false;
+        after = key;
+      }
+    }
+    co_return true;
   }
 
   // Whoever can write to the bucket must not be able to erase the broker's messages.
@@ -139,7 +152,7 @@ class ErasureSync {
     if (!object.ok()) co_return failed(format_error("get " + key, *object.error));
     const auto record = parse_erasure_record(key, object.value->value_or(""));
     if (!record) co_return ignored(key, record.error().what);
-    if (record->before >= unsigned_before_ &&
+    if (record->before >= document_.signed_from &&
         record->signature != erasure_signature(*record, document_.secret))
       co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
     machine::EraseCommand command{record->queue, record->partition, record->before};
@@ -157,14 +170,12 @@ class ErasureSync {
 
   SinkContext& sink_;
   Interrupt& interrupt_;
-  const std::string key_ = std::string(machine::kErasureSyncPrefix) + sink_.unit.sink;
+  const std::string key_{machine::kErasureSyncKey};
   const std::string folder_ = erasures_folder(sink_.unit.prefix, sink_.tenant);
   ErasureSyncDocument document_;
-  // The first reading of a bucket accepts the records that are older than the secret.
-  std::int64_t unsigned_before_ = 0;
   bool replay_due_ = true;
-  std::string after_;        // where a replay that failed continues
-  std::int64_t newest_ = 0;  // of the records that it has repeated
+  std::map<std::string, std::string> after_;  // by folder: where a replay that failed continues
+  std::int64_t newest_ = 0;                   // of the records that it has repeated
 };
 
 }  // namespace

@@ -17,6 +17,16 @@ struct ErasureRecord {
 };
 BOOST_DESCRIBE_STRUCT(ErasureRecord, (), (queue, partition, before, signature))
 
+// The KV row machine::kErasureSyncKey. A backup has it together with the erasures up to `known_before`.
+struct ErasureSyncDocument {
+  static constexpr bool kAllRequired = true;
+  std::string secret;
+  std::string bucket, folder;  // where the records were last read
+  // In µs, and 0 until the bucket has been read once. Records before `signed_from` are older than the secret.
+  std::int64_t signed_from = 0, known_before = 0;
+};
+BOOST_DESCRIBE_STRUCT(ErasureSyncDocument, (), (secret, bucket, folder, signed_from, known_before))
+
 // The folder of a tenant's records, with a final slash. Keys sort by `before`.
 std::string erasures_folder(std::string_view prefix, std::string_view tenant);
 // A name in that folder that precedes those of the records from `before` on, and follows the others.

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "broker/query/state/erasure_reads.h"
 #include "sink/commit/tombstones.h"
 #include "sink/erasure/erase_job.h"
 
@@ -131,6 +132,13 @@ Task<void> QueueRun::watch(Signal& end) {
 
 Task<std::optional<RunStop>> QueueRun::start() {
   context_.set_state(QueueState::restoring);
+  // A log from a backup may have records that were erased since, and those must not reach a lake again.
+  const broker::ErasureReads* erasures = context_.sink.calls.erasures();
+  while (erasures != nullptr && erasures->may_lack_erasures(context_.sink.tenant, context_.queue)) {
+    if (lease_.lost()) co_return RunStop{QueueState::fenced, "the lease was lost"};
+    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
+  }
   auto restored = co_await restore(context_, lease_);
   if (!restored) co_return std::move(restored.error());
   sequence_.restored(*restored);

@@ -16,6 +16,7 @@ from cluster import Cluster
 from erasures import ONE_OF_EACH, erase, files_of, marker_of, populate, wait_erasure
 from harness import ROOT
 from iceberg_readers import PyIceberg
+from s3_proxy import DelayRequest, Proxy
 from test_lake_maintenance import MAINTAINED, PLAIN, ROUTES, data_files, findings, wait_table
 from test_lake_verify import ctl
 from waiting import wait_until
@@ -237,12 +238,100 @@ def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_
     wait_rows(broker, 1)
     timers = [{"op": "schedule", "queue": "orders", "partition": name, "timerKey": name, "txn": name, "delayMs": 0, "payload": "e30="} for name in "ab"]
     assert broker.post("/api/v1/timers", {"operations": timers}).ok
-    restore(back_up(broker, work / "backup"), restored)
+    archive, released = back_up(broker, work / "backup"), make_broker("released", **settings)
+    for node in (restored, released):
+        restore(archive, node)
     assert erase(broker, "a")["removed"]["timers"] == 1
     wait_erasure(broker, "a")
     broker.terminate()
+    restored.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1", QUEEN_RAFT_TIMER_FIRE_BATCH="1")
+    assert restored.post("/api/v1/timers", {"operations": [{**timers[0], "queue": "not-mirrored"}]}).ok
+    wait_until(lambda: restored.get("/api/v1/resources/queues/not-mirrored").ok and "timers_held" in restored.get("/health").text)
+    restored.terminate()
     wait_rows(restored.start(), 2)
-    assert rows(restored, "partition") == [("b",), ("p",)] and "timers_fire_before_erasures" not in restored.log()
+    assert rows(restored, "partition") == [("b",), ("p",)] and "timers_held" not in restored.get("/health").text
+
+    released.start(QUEEN_S3_EMBEDDED="false")
+    assert released.post("/api/v1/system/kv", {"operations": [{"op": "delete", "ns": "queen-s3", "key": "erasures"}]}).ok
+    wait_until(lambda: released.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
+
+
+@pytest.mark.full
+def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bucket, work):
+    settings = bucket.settings("orders", **PLAIN)
+    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings | {"QUEEN_S3_PREFIX": "new", "QUEEN_S3_SINK": "new"})
+    for partition in "ab":
+        push(broker, partition, "one")
+    wait_rows(broker, 2)
+    restore(back_up(broker, work / "backup"), restored)
+    erase(broker, "a")
+    wait_erasure(broker, "a")
+    broker.terminate()
+    proxy = Proxy(bucket.endpoint).start()
+    try:
+        proxy.inject(DelayRequest("HEAD", "/erasures/", 1, seconds=3))
+        status = wait_table(restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), lambda queue: queue["contents"]["rows"] > 0)
+        assert rows(restored, "partition") == [("b",)] and status["recordsLost"] == 0
+    finally:
+        proxy.stop()
+
+
+@pytest.mark.full
+def test_lake_restore_refuses_a_forged_erasure_or_says_that_it_cannot_check(make_broker, bucket):
+    def copy(target, *flags: str):
+        return ctl(bucket, "restore", "orders", "--into", "copy", "--dry-run", "--json", "--server", target.url(""), *flags)
+
+    broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    erase(broker, "p")
+    wait_erasure(broker, "p")
+    [key] = [key for key in bucket.keys() if "/erasures/" in key]
+    checked, unchecked = copy(broker), copy(make_broker("other").start())
+    assert json.loads(checked.stdout)["erased"] == json.loads(unchecked.stdout)["erased"] == 1
+    assert key not in checked.stderr and key in unchecked.stderr
+
+    bucket.client.put_object(Bucket=bucket.name, Key=key, Body=json.dumps({**json.loads(bucket.get(key)), "signature": ""}))
+    refused = copy(broker)
+    assert refused.returncode != 0 and key in refused.stderr
+    assert json.loads(copy(broker, "--trust-erasures").stdout)["erased"] == 1
+
+
+@pytest.mark.full
+def test_columns_set_after_a_restore_join_those_of_the_continued_table(make_broker, bucket, work):
+    def set_columns(node, **types: str) -> None:
+        columns = [{"name": name, "pointer": f"/{name}", "type": kind} for name, kind in types.items()]
+        version = node.get(f"{ROUTES}/columns").json()["version"]
+        assert node.session.put(node.url(f"{ROUTES}/columns"), json={"version": version, "columns": columns}).ok
+
+    settings, message = bucket.settings("orders", **PLAIN), {"queue": "orders", "payload": {"a": 1, "b": 2}}
+    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
+    restore(back_up(broker, work / "backup"), restored)
+    set_columns(broker, a="long")
+    broker.push([{**message, "transactionId": "late"}])
+    wait_rows(broker, 1)
+    broker.terminate()
+    restored.start().push([{**message, "transactionId": "new"}])
+    set_columns(restored, a="string")
+    continue_lake(restored)
+    wait_until(lambda: "a cannot change from long to string" in restored.get("/api/v1/lake").text, explain=restored.log_tail)
+    set_columns(restored, b="long")
+    queenctl("lake", "continue", "orders", "--yes", "--server", restored.url(""))
+    wait_rows(restored, 2)
+    assert rows(restored, "transaction_id", "a", "b") == [("late", 1, None), ("new", 1, 2)]
+
+
+@pytest.mark.full
+def test_records_that_an_intent_only_counts_are_lost_if_deleted_but_not_if_erased(make_broker, bucket):
+    names = [f"{number:0100}" for number in range(200)]  # more than an intent lists
+    broker = make_broker(**bucket.settings("orders", **PLAIN)).start(QUEEN_S3_CRASH_AT="after_intent")
+    broker.push([{"queue": "orders", "partition": name, "payload": 1} for name in names])
+    broker.wait_exit()
+    erase(broker.start(QUEEN_S3_EMBEDDED="false"), names[-1])
+    assert broker.session.delete(broker.url(f"/api/v1/resources/queues/orders/partitions/{names[-2]}?force=true")).ok
+    broker.terminate()
+    status = wait_rows(broker.start(), 198)
+    assert (status["recordsLost"], status["lossUnknown"]) == (1, False)
 
 
 @pytest.mark.full

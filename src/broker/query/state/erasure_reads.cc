@@ -47,16 +47,18 @@ bool ErasureReads::has_other_lake(std::string_view tenant, std::string_view queu
   return sinks.size() > sinks.count(sink);
 }
 
-bool ErasureReads::may_lack_erasures(std::string_view tenant) const {
-  const auto restored_at = StateReads(store_).flag(machine::kRestoredAtFlag);
-  if (!restored_at) return false;
-  std::optional<std::int64_t> synced_at;
-  const Bytes prefix = store::kv_key(tenant, machine::kSinkNamespace, machine::kErasureSyncPrefix);
-  each_row(store_, store::Keyspace::kv, prefix, [&synced_at](BytesView, BytesView value) {
-    synced_at = std::max(synced_at, {intact(store::KvRow::decode(value)).updated});
-    return true;
-  });
-  return synced_at && *synced_at <= store::decode_i64_row(*restored_at).value_or(0);
+bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue) {
+  const auto flag = store.find(store::Keyspace::flags, store::flag_key(machine::kRestoredAtFlag));
+  if (!flag) return false;
+  const std::int64_t restored_at = store::decode_i64_row(intact(store::decode_bytes_row(*flag))).value_or(0);
+  const auto synced = find_row<store::KvRow>(
+      store, store::Keyspace::kv, store::kv_key(tenant, machine::kSinkNamespace, machine::kErasureSyncKey));
+  return synced && synced->updated <= restored_at && !machine::sinks_mirroring(store, tenant, queue).empty();
+}
+
+bool ErasureReads::may_lack_erasures(std::string_view tenant, std::string_view queue) const {
+  const auto store_lock = store_.read_lock();
+  return broker::may_lack_erasures(store_, tenant, queue);
 }
 
 std::uint64_t ErasureReads::index_in(std::string_view flag) const {

@@ -10,6 +10,10 @@ namespace queen::broker {
 // The flag in which a node reports the entry through which it has purged its files. A single node is node 0.
 std::string purged_through_flag(std::uint64_t node);
 
+// Returns whether the state was restored from a backup, the queue is mirrored, and its sink has yet to repeat
+// the later erasures. Requires the store's read lock.
+bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue);
+
 // Thread-safe. It shows what this node has applied.
 class ErasureReads {
  public:
@@ -24,9 +28,8 @@ class ErasureReads {
   std::vector<std::string> queues(store::ErasureStage stage, std::string_view tenant) const;
   // Returns whether a sink with another name than `sink` may have written a lake of the queue.
   bool has_other_lake(std::string_view tenant, std::string_view queue, const std::string& sink) const;
-  // Returns whether the state was restored from a backup, and the tenant's sink has yet to repeat later
-  // erasures.
-  bool may_lack_erasures(std::string_view tenant) const;
+  // As the function of this name above.
+  bool may_lack_erasures(std::string_view tenant, std::string_view queue) const;
   // Returns the entry index in machine::kErasedThroughFlag or a purged_through_flag(); 0 if it is not set.
   std::uint64_t index_in(std::string_view flag) const;
   // Returns the members that have not reported a purge through entry `index`.

@@ -14,6 +14,9 @@
 #include "cli/lake/windows.h"
 #include "iceberg/file_names.h"
 #include "json/writer.h"
+#include "machine/model/erasures.h"
+#include "machine/model/sink_keys.h"
+#include "wire/json.h"
 
 namespace queen::cli {
 namespace {
@@ -68,10 +71,54 @@ class LakeRestore {
 
   bool resumes() const { return target_.cursor() && !options_.restart; }
 
-  Status plan() {
-    auto erasures = windows_.erasures();
+  // Returns an empty document if the target has none, or does not show it to this client.
+  Result<sink::ErasureSyncDocument> read_erasure_secret() const {
+    const auto row = client_.send(
+        {.path = fmt::format("/api/v1/kv/{}/{}", machine::kSinkNamespace, machine::kErasureSyncKey)});
+    if (!row || row->status == 429 || row->status >= 500)
+      return Error{Errc::unavailable,
+                   "the broker did not return the secret that checks erasures; run this command again"};
+    return wire::from_json<sink::ErasureSyncDocument>(JsonView(row->body)["value"].json(), "the row")
+        .value_or(sink::ErasureSyncDocument());
+  }
+
+  // Only the broker that writes the lake, or one restored from its backup, can tell a forged record.
+  Status load_erasures() {
+    std::optional<sink::ErasureSyncDocument> known;
+    auto erasures =
+        windows_.erasures([&](const std::string& key, const sink::ErasureRecord& record) -> Status {
+          if (options_.trust_erasures) return {};
+          if (!known) {
+            auto read = read_erasure_secret();
+            if (!read) return read.error();
+            known = *std::move(read);
+          }
+          if (!known->secret.empty() && record.signature == sink::erasure_signature(record, known->secret))
+            return {};
+          if (known->bucket == options_.bucket_name && key.starts_with(known->folder) &&
+              known->signed_from > 0 && record.before >= known->signed_from)
+            return Error{Errc::corrupt,
+                         fmt::format("{} erases partition {}, but the broker that writes this lake did not "
+                                     "sign it; delete that object, or apply it with --trust-erasures",
+                                     key, json_string(record.partition))};
+          unchecked_erasures_[record.partition] = key;
+          return {};
+        });
     if (!erasures) return erasures.error();
     erasures_ = *std::move(erasures);
+    return {};
+  }
+
+  void leave_out(const lake::ReadRecord& record) {
+    ++report_.erased;
+    if (const auto unchecked = unchecked_erasures_.extract(record.partition))
+      out_.note(fmt::format(
+          "Leaving out records of partition {} because of {}, whose signature this broker cannot check",
+          json_string(record.partition), unchecked.mapped()));
+  }
+
+  Status plan() {
+    if (auto loaded = load_erasures(); !loaded) return loaded;
     if (auto loaded = load_inventory(); !loaded) return loaded;
     const auto first = windows_.first_ending_after(options_.range.from);
     if (!first) return first.error();
@@ -232,7 +279,7 @@ class LakeRestore {
     const auto read = bucket_.each_record(object, [&, at = first](const lake::ReadRecord& record) mutable {
       if (at >= start_.next && options_.range.has(record.ts)) {
         if (erasures_.covers(record.partition, record.ts))
-          ++report_.erased;
+          leave_out(record);
         else if (options_.dry_run)
           ++report_.restored;
         else
@@ -252,8 +299,9 @@ class LakeRestore {
   TargetQueue target_;
   LakeRestoreReport report_;
   LakeErasures erasures_;
-  RestoreCursor start_;    // where this run began
-  std::uint64_t end_ = 0;  // the first window after the range
+  std::map<std::string, std::string> unchecked_erasures_;  // keys by partition, until they are reported
+  RestoreCursor start_;                                    // where this run began
+  std::uint64_t end_ = 0;                                  // the first window after the range
   std::uint64_t records_to_read_ = 0;
 };
 

@@ -21,6 +21,7 @@ struct LakeRestoreOptions {
   bool restart = false;               // ignore the stored cursor
   bool dry_run = false;               // read and check the objects, but write nothing
   bool allow_duplicate_rows = false;  // restore even if the broker mirrors the target into the same lake
+  bool trust_erasures = false;        // do not check their signatures
 };
 
 struct LakeRestoreReport {
