@@ -1,4 +1,4 @@
-"""The recipes of docs/guides/s3.md and s3-sink.md, run as printed over unusual records that a broker shipped to MinIO.
+"""The recipes of docs/guides/s3.md and docs/reference/readers.md, run as printed over unusual records that a broker shipped to MinIO.
 
 Every recipe must return every record, and a payload must be the text that was pushed."""
 
@@ -8,18 +8,15 @@ import hashlib
 import json
 import pathlib
 import re
-import subprocess
-import sys
 
 import duckdb
 import pytest
 
-from harness import Broker, data_keys, lines_of
+from harness import Broker
 from lake import PushRecorder
 from sink_settings import FAST
 from test_readers import reader_case
-from test_s3_guide import QUERIES, reader, rows_of  # noqa: F401 (`reader` is a fixture)
-from test_sink_guide import blocks, shell
+from test_s3_guide import FIELD_QUERY, QUERIES, reader, rows_of  # noqa: F401 (`reader` is a fixture)
 
 pytestmark = pytest.mark.xdist_group("readers")  # one worker imports the readers and ships the corpora
 
@@ -149,37 +146,13 @@ def test_a_query_selects_a_partition_with_an_unusual_name(corpora, reader, work,
 
 @pytest.mark.full
 @pytest.mark.parametrize("corpus_name", CORPORA)
-def test_the_query_of_the_sink_guide_returns_every_record_and_marks_unparsed_payloads(corpora, work, corpus_name):
+def test_the_query_of_a_field_returns_every_record_and_marks_unparsed_payloads(corpora, work, corpus_name):
     totals = {ORDINARY: "1.5", '{"total":7}': "7", '{"total":"8.25"}': "8.25", '{"total":5,"total":6}': "5",
               '{"total":123456789012345678901234567890}': "123456789012345678901234567890", '{\r\n\t"total" : 9.00,\n\t"list": [\r1 ]\n}': "9"}
     corpus = corpora[corpus_name, "jsonl"]
     with duckdb.connect() as connection:
         connection.execute(f"SET VARIABLE lake = '{corpus.copy(work, 'orders')}'")
-        rows = connection.sql(next(block for block in blocks("sql") if block.startswith("SELECT"))).fetchall()
+        rows = connection.sql(FIELD_QUERY).fetchall()
     expected = [(*place, decimal.Decimal(totals[text]) if text in totals else None, text not in LONE_SURROGATES)
                 for place, (_, text) in sorted(corpus.pushed.records.items())]
     assert_same_rows([(partition, offset, *rest) for _, _, _, partition, offset, _, *rest in rows], expected)
-
-
-def lines_without_timestamps(objects: dict[str, bytes]) -> list[str]:
-    return sorted(abridged(re.sub(',"ts":"[^"]+"', "", line, count=1)) for key in data_keys(objects) for line in lines_of(objects[key]))
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("corpus_name", ["mixed", "hostile", "large", "names"])
-def test_the_restore_script_pushes_every_record_unchanged(corpora, make_broker, bucket, work, corpus_name):
-    corpus = corpora[corpus_name, "jsonl"]
-    corpus.copy(work, "orders")
-    # The largest record fits in a request, but not together with the record before it.
-    broker = make_broker(**bucket.settings("*"), **FAST, QUEEN_MAX_BODY_BYTES=str(LARGE_BYTES + 1000)).start()
-    (work / "restore.py").write_text(blocks("python")[0])
-    shell(next(block for block in blocks("bash") if "restore.py" in block), broker, work)
-    broker.wait_sink("orders-again", lambda row: row["records"] == len(corpus.pushed.records))
-    assert_same_rows(lines_without_timestamps(bucket.objects()), lines_without_timestamps(corpus.objects))
-
-
-def test_the_restore_script_rejects_a_truncated_line(broker):
-    line = '{"partition":"p","offset":0,"transactionId":"t","ts":"2026-11-07T09:04:50.991204Z","payload":12345'
-    done = subprocess.run([sys.executable, "-c", blocks("python")[0], f"http://127.0.0.1:{broker.port}", "orders"],
-                          input=line, capture_output=True, text=True, timeout=60)
-    assert done.returncode == 1 and "incomplete line" in done.stderr

@@ -1,4 +1,4 @@
-"""Runs each query in docs/guides/s3.md verbatim over the sample lakes."""
+"""Runs each query in docs/guides/s3.md and docs/reference/readers.md verbatim over the sample lakes."""
 
 import json
 import os
@@ -13,8 +13,9 @@ from test_readers import expected, reader_case
 
 pytestmark = pytest.mark.xdist_group("readers")  # one worker imports the readers
 
-GUIDE = (ROOT / "docs/guides/s3.md").read_text()
+GUIDE = (ROOT / "docs/guides/s3.md").read_text() + (ROOT / "docs/reference/readers.md").read_text()
 QUERIES = {(reader, form): text for reader, form, text in re.findall(r"^```(?:sql|python) (\w+) (\w+)\n(.*?)^```$", GUIDE, re.M | re.S)}
+[FIELD_QUERY] = re.findall(r"^```sql\n(.*?)^```$", GUIDE, re.M | re.S)
 KIND = {"parquet": "parquet-zstd", "jsonl": "jsonl-zstd"}
 
 

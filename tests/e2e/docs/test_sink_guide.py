@@ -1,4 +1,4 @@
-"""Runs the settings, policy, commands, query and script of docs/guides/s3-sink.md verbatim."""
+"""Runs the settings, policy and command of docs/guides/s3-sink.md verbatim, and checks the figures of docs/reference/sink.md."""
 
 import json
 import pathlib
@@ -13,6 +13,7 @@ from harness import ROOT, Bucket, data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from s3_proxy import Proxy
 from sink_settings import FAST
+from test_s3_guide import FIELD_QUERY
 from waiting import wait_until
 
 GUIDE = (ROOT / "docs/guides/s3-sink.md").read_text()
@@ -56,30 +57,11 @@ def shipped(make_broker, bucket, work):
     return broker, pushed, local_copy(bucket, work)
 
 
-def test_restoring_a_window_into_a_queue_is_idempotent(shipped, work):
-    broker, pushed, _ = shipped
-    (work / "restore.py").write_text(blocks("python")[0])
-    restore = next(block for block in blocks("bash") if "restore.py" in block)
-    assert shell(restore, broker, work).splitlines()[-1].endswith("{'queued': 8}")
-    assert shell(restore, broker, work).splitlines()[-1].endswith("{'duplicate': 8}")
-    restored = {}
-    for partition in ('cust 0"', 'cust 1"'):
-        entry = {"queue": "orders-again", "partition": partition, "offset": 0}
-        raw = broker.post("/api/v1/fetch", {"entries": [entry]}).content.decode()
-        records = json.loads(raw)["entries"][0]["records"]
-        for record in records:
-            restored[(partition, record["offset"])] = record["transactionId"]
-        for (name, _), (_, payload) in pushed.records.items():
-            text = re.sub("[\r\n]", " ", payload)
-            assert name != partition or f'"payload":{text}' in raw, "the payload comes back as it was spelled"
-    assert restored == {place: transaction_id for place, (transaction_id, _) in pushed.records.items()}
-
-
 def test_the_query_reads_the_lake(shipped):
     _, pushed, lake = shipped
     connection = duckdb.connect()
     connection.execute(f"SET VARIABLE lake = '{lake}'")
-    rows = connection.sql(next(block for block in blocks("sql") if block.startswith("SELECT"))).fetchall()
+    rows = connection.sql(FIELD_QUERY).fetchall()
     assert [(row[3], row[4]) for row in rows] == sorted(pushed.records)
     assert {row[0] for row in rows} == {"orders"}
     assert [str(row[6]) for row in rows[:2]] == ["42.00", "None"]
