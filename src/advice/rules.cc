@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen::advice {
@@ -21,10 +22,7 @@ std::string link_of(Rule rule, const Subject& subject) {
 }
 
 std::string shell_word(std::string_view name) {
-  if (!name.empty() && percent_encode_name(name) == name) return std::string(name);
-  std::string word = "'";
-  for (const char c : name) word += c == '\'' ? std::string_view("'\\''") : std::string_view(&c, 1);
-  return word + "'";
+  return !name.empty() && is_alphanumeric_or(name, "._-") ? std::string(name) : shell_quoted(name);
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "api/request_policy.h"
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "broker/pipeline/growth.h"
 #include "json/reader.h"
@@ -101,9 +102,7 @@ void truncate_errors(machine::AckCommand& ack) {
   constexpr std::size_t kErrorBytesMax = 4096;
   for (machine::AckItem& item : ack.items) {
     if (!item.error || item.error->size() <= kErrorBytesMax) continue;
-    std::size_t size = kErrorBytesMax;
-    while (size > 0 && ((*item.error)[size] & 0xC0) == 0x80) --size;  // a UTF-8 continuation byte
-    item.error = item.error->substr(0, size);
+    item.error = std::string(truncate_utf8(*item.error, kErrorBytesMax));
   }
 }
 

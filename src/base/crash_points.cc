@@ -4,10 +4,10 @@
 #include <fmt/ranges.h>
 #include <unistd.h>
 
-#include <charconv>
 #include <csignal>
 #include <optional>
 
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen {
@@ -29,10 +29,8 @@ std::optional<std::size_t> position_of(std::string_view name) {
 }
 
 std::optional<std::int64_t> parse_hit_count(std::string_view text) {
-  std::int64_t times = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), times);
-  if (error != std::errc{} || end != text.data() + text.size() || times < 1) return std::nullopt;
-  return times;
+  const auto times = to_number<std::int64_t>(text);
+  return times >= 1 ? times : std::nullopt;
 }
 
 }  // namespace

@@ -2,10 +2,10 @@
 
 #include <sys/random.h>
 
-#include <charconv>
 #include <cstdlib>
 #include <cstring>
 
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen {
@@ -97,10 +97,8 @@ Uuid make_uuid_v7(std::int64_t wall_us, Random& random) {
 }
 
 std::optional<Pid> parse_pid(std::string_view text) {
-  Pid pid;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return pid;
+  const auto number = to_number<std::uint64_t>(text);
+  return number ? std::optional(Pid{*number}) : std::nullopt;
 }
 
 }  // namespace queen

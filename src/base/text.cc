@@ -12,6 +12,8 @@
 #include <utility>
 
 #include "base/json_escape.h"
+#include "base/strings.h"
+#include "base/time_units.h"
 
 namespace queen {
 namespace {
@@ -80,12 +82,11 @@ std::optional<std::int64_t> take_time(std::string_view& text, std::size_t fracti
 }  // namespace
 
 [[gnu::flatten]] void append_iso_micros(std::string& out, std::int64_t us) {
-  constexpr std::int64_t kUsPerDay = 86'400'000'000;
   // chrono::year has 16 bits, too few for `us`. The calendar repeats every 400 years.
   constexpr std::int64_t kDaysPer400Years = 146'097;
-  const std::int64_t days = us / kUsPerDay - (us % kUsPerDay < 0 ? 1 : 0);
+  const std::int64_t days = us / kDayUs - (us % kDayUs < 0 ? 1 : 0);
   const chrono::year_month_day date{chrono::sys_days(chrono::days(days % kDaysPer400Years))};
-  const chrono::hh_mm_ss time(chrono::microseconds((us % kUsPerDay + kUsPerDay) % kUsPerDay));
+  const chrono::hh_mm_ss time(chrono::microseconds((us % kDayUs + kDayUs) % kDayUs));
   char text[] = "YYYY-MM-DDThh:mm:ss.ffffffZ";
   put_digits(text, 4, int{date.year()} + days / kDaysPer400Years * 400);
   put_digits(text + 5, 2, unsigned{date.month()});
@@ -188,8 +189,7 @@ std::string percent_encode_name(std::string_view name) {
   std::string out;
   out.reserve(name.size());
   for (const char c : name) {
-    const bool plain = (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ||
-                       c == '.' || c == '_' || c == '-';
+    const bool plain = is_letter(c) || is_digit(c) || c == '.' || c == '_' || c == '-';
     out.push_back(plain ? c : '%');
     if (!plain) boost::algorithm::hex(&c, &c + 1, std::back_inserter(out));
   }

@@ -8,6 +8,7 @@
 #include "broker/maintenance/store_scrub.h"
 #include "broker/pipeline/disk_watermark.h"
 #include "broker/pipeline/placement.h"
+#include "disk/paths.h"
 #include "machine/apply/apply.h"
 #include "machine/model/tenant_rows.h"
 #include "replica/raft/apply_skip.h"
@@ -26,13 +27,6 @@ constexpr std::uint64_t kBootBytesMin = 8ULL << 20;
 
 Error boot_error(std::string text) {
   return Error{Errc::corrupt, std::move(text)};
-}
-
-std::string parent_of(const std::string& directory) {
-  const auto last = directory.find_last_not_of('/');
-  const auto slash = last == std::string::npos ? 0 : directory.rfind('/', last);
-  if (slash == std::string::npos) return ".";
-  return slash == 0 ? "/" : directory.substr(0, slash);
 }
 
 // On a completely full volume even LMDB's mapped lock file cannot be written.
@@ -88,7 +82,8 @@ Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& direct
                       "; choose a writable directory with --data-dir or QUEEN_RAFT_DIR");
   if (auto synced = disk.sync_dir(directory); !synced) return failed(synced.error());
   if (!*existed) {
-    if (auto synced = disk.sync_dir(parent_of(directory)); !synced) return failed(synced.error());
+    if (auto synced = disk.sync_dir(disk::parent_directory(directory)); !synced)
+      return failed(synced.error());
   }
   if (auto restored = check_no_unfinished_restore(disk, directory); !restored)
     return boot_error(restored.error().what);

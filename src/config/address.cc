@@ -1,19 +1,13 @@
 #include "config/address.h"
 
 #include <algorithm>
-#include <cctype>
-#include <charconv>
+
+#include "base/strings.h"
 
 namespace queen::config {
 namespace {
 
 constexpr std::size_t kAddressBytesMax = 255;
-
-bool has_only(std::string_view host, std::string_view punctuation) {
-  return std::ranges::all_of(host, [punctuation](char c) {
-    return std::isalnum(static_cast<unsigned char>(c)) != 0 || punctuation.find(c) != std::string_view::npos;
-  });
-}
 
 }  // namespace
 
@@ -28,12 +22,10 @@ std::optional<Address> parse_address(std::string_view text) {
   std::string_view host = text.substr(0, colon);
   const bool bracketed = host.starts_with('[') && host.ends_with(']');
   if (bracketed) host = host.substr(1, host.size() - 2);
-  if (host.empty() || !has_only(host, bracketed ? ":.%" : ".-_")) return std::nullopt;
-  Address out{std::string(host), 0};
-  const char* end = text.data() + text.size();
-  const auto parsed = std::from_chars(text.data() + colon + 1, end, out.port);
-  if (parsed.ec != std::errc{} || parsed.ptr != end || out.port == 0) return std::nullopt;
-  return out;
+  if (host.empty() || !is_alphanumeric_or(host, bracketed ? ":.%" : ".-_")) return std::nullopt;
+  const std::uint16_t port = to_number<std::uint16_t>(text.substr(colon + 1)).value_or(0);
+  if (port == 0) return std::nullopt;
+  return Address{std::string(host), port};
 }
 
 std::optional<std::string> add_to_port(std::string_view address, std::size_t offset) {

@@ -12,6 +12,8 @@
 #include <sstream>
 #include <system_error>
 
+#include "base/strings.h"
+
 namespace queen::config {
 namespace {
 
@@ -84,8 +86,7 @@ Result<Variables> read_config_file(const std::string& path) {
   for (const auto& entry : document) {
     const std::string name = entry.first.Scalar();
     // A malformed name may contain its value, so it is not repeated.
-    if (name.empty() ||
-        !std::ranges::all_of(name, [](unsigned char c) { return std::isalnum(c) || c == '_'; }))
+    if (name.empty() || !is_alphanumeric_or(name, "_"))
       return invalid(entry.first.Mark(), "write each setting as NAME: value");
     const auto value = text_of(entry.second);
     if (!value)

@@ -5,15 +5,10 @@
 #include <limits>
 
 #include "disk/disk.h"
+#include "disk/paths.h"
 
 namespace queen::disk {
 namespace {
-
-std::string parent_of(const std::string& path) {
-  const auto slash = path.rfind('/');
-  if (slash == std::string::npos) return ".";
-  return slash == 0 ? "/" : path.substr(0, slash);
-}
 
 Status write_synced(Disk& disk, const std::string& path, BytesView bytes) {
   auto file = disk.open(path, Open::create);
@@ -92,7 +87,7 @@ Status replace_file(Disk& disk, const std::string& path, BytesView bytes) {
     ignore(disk.remove_file(temporary), "the failure above is the one to report");
     return done;
   }
-  return disk.sync_dir(parent_of(path));
+  return disk.sync_dir(parent_directory(path));
 }
 
 }  // namespace queen::disk

@@ -2,18 +2,9 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
+#include "base/strings.h"
 
 namespace queen::ephemeral {
-namespace {
-
-bool read_number(std::string_view text, int base, std::uint64_t& out) {
-  const char* end = text.data() + text.size();
-  const auto parsed = std::from_chars(text.data(), end, out, base);
-  return !text.empty() && parsed.ec == std::errc{} && parsed.ptr == end;
-}
-
-}  // namespace
 
 std::string to_text(const MessageId& id) {
   return fmt::format("e:{:x}:{}:{}", id.epoch, id.partition, id.seq);
@@ -25,11 +16,10 @@ std::optional<MessageId> parse_message_id(std::string_view text) {
   const std::size_t first = text.find(':');
   const std::size_t last = text.rfind(':');
   if (first == std::string_view::npos || last == first) return std::nullopt;
-  MessageId out;
-  out.partition = text.substr(first + 1, last - first - 1);
-  if (!read_number(text.substr(0, first), 16, out.epoch)) return std::nullopt;
-  if (!read_number(text.substr(last + 1), 10, out.seq)) return std::nullopt;
-  return out;
+  const auto epoch = to_number<std::uint64_t>(text.substr(0, first), 16);
+  const auto seq = to_number<std::uint64_t>(text.substr(last + 1));
+  if (!epoch || !seq) return std::nullopt;
+  return MessageId{.epoch = *epoch, .partition = text.substr(first + 1, last - first - 1), .seq = *seq};
 }
 
 }  // namespace queen::ephemeral

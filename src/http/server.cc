@@ -8,7 +8,6 @@
 #include <exception>
 #include <thread>
 
-#include "base/text.h"
 #include "http/detail/worker.h"
 
 namespace queen::http {

@@ -1,7 +1,6 @@
 #include "json/pointer.h"
 
-#include <charconv>
-
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen {
@@ -48,11 +47,8 @@ std::optional<std::vector<std::string>> parse_json_pointer(std::string_view poin
 }
 
 std::optional<std::size_t> array_index_of(std::string_view token) {
-  std::size_t index = 0;
-  const auto [end, error] = std::from_chars(token.data(), token.data() + token.size(), index);
-  if (error != std::errc{} || end != token.data() + token.size()) return std::nullopt;
   if (token.size() > 1 && token.front() == '0') return std::nullopt;
-  return index;
+  return to_number<std::size_t>(token);
 }
 
 std::optional<JsonValue> value_at_pointer(std::string_view json, std::span<const std::string> tokens) {

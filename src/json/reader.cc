@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/json_escape.h"
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen {
@@ -327,11 +328,7 @@ std::optional<std::string_view> view_of(const JsonValue& value, StringArena& are
 
 std::optional<std::int64_t> integer_of(const JsonValue& value) {
   if (value.kind != JsonKind::number) return std::nullopt;
-  std::int64_t out = 0;
-  const char* end = value.text.data() + value.text.size();
-  const auto parsed = std::from_chars(value.text.data(), end, out);
-  if (parsed.ec != std::errc{} || parsed.ptr != end) return std::nullopt;
-  return out;
+  return to_number<std::int64_t>(value.text);
 }
 
 std::optional<std::int64_t> integral_of(const JsonValue& value) {

@@ -7,6 +7,7 @@
 #include <set>
 #include <tuple>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "json/pointer.h"
 #include "json/reader.h"
@@ -31,9 +32,8 @@ Error too_many_columns() {
 }
 
 bool is_identifier(std::string_view name) {
-  const auto is_letter = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); };
   return !name.empty() && name.size() <= kColumnNameBytesMax && is_letter(name.front()) &&
-         std::ranges::all_of(name, [&](char c) { return is_letter(c) || is_digit(c) || c == '_'; });
+         is_alphanumeric_or(name, "_");
 }
 
 bool is_reserved(std::string_view lower_name) {

@@ -1,9 +1,8 @@
 // The routes through which `queenctl backup` reads a snapshot of the whole node (docs/formats/backup.md).
 #include "broker/backup/backups.h"
 
-#include <charconv>
-
 #include "api/route.h"
+#include "base/strings.h"
 
 namespace queen::api::backup_routes {
 namespace {
@@ -34,12 +33,9 @@ Task<Reply<BackupCreated>> create(Request& request) {
 
 Task<Reply<>> read_chunk(Request& request) {
   if (request.settings().backups == nullptr) co_return no_backups();
-  const std::string_view digits = request.param("number");
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-  if (error != std::errc{} || end != digits.data() + digits.size())
-    co_return bad_request("the chunk number must be an integer from 0");
-  auto chunk = co_await request.settings().backups->read(request.param("id"), number);
+  const auto number = to_number<std::uint64_t>(request.param("number"));
+  if (!number) co_return bad_request("the chunk number must be an integer from 0");
+  auto chunk = co_await request.settings().backups->read(request.param("id"), *number);
   if (!chunk) co_return chunk.error();
   http::Response response = text_response(200, *std::move(chunk));
   response.content_type = "application/octet-stream";

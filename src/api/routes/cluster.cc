@@ -1,10 +1,10 @@
 // Describes the cluster, which needs no leader, and changes its membership.
 #include "api/routes/cluster.h"
 
-#include <charconv>
 #include <set>
 
 #include "api/routes/views.h"
+#include "base/strings.h"
 #include "config/address.h"
 
 namespace queen::api {
@@ -444,11 +444,8 @@ Task<Reply<MembershipChanged>> set_voters(Request& request, Body<NewVoters> in, 
 }
 
 Task<Reply<MembershipChanged>> remove_member(Request& request, Query<ChangeQuery> query) {
-  const std::string_view text = request.param("id");
-  NodeId id;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id.value);
-  if (error != std::errc{} || end != text.data() + text.size() || id.value == 0 ||
-      id.value > replica::kNodeIdMax)
+  const NodeId id{to_number<std::uint64_t>(request.param("id")).value_or(0)};
+  if (id.value == 0 || id.value > replica::kNodeIdMax)
     co_return bad_request(fmt::format("the node id must be {}", kNodeIdText));
   const MemberChange change{MemberChange::Kind::remove, {id}, "", ""};
   co_return co_await change_members(request, change, query);

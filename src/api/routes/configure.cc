@@ -5,11 +5,11 @@
 #include "api/routes/views.h"
 #include "broker/history/history.h"
 #include "broker/query/state/state_reads.h"
+#include "machine/model/sink_keys.h"
 
 namespace queen::api::configure_routes {
 namespace {
 
-constexpr std::size_t kSinkNameBytesMax = 64;
 // Labels are part of the queue's row, which every push and pop decodes.
 constexpr std::size_t kLabelBytesMax = 512;
 constexpr std::int32_t kMinPopWaitMsMax = 60'000;
@@ -89,14 +89,6 @@ struct Configure {
       field("options", "A null restores an option's default. If absent, options are read beside `queue`.")};
 };
 BOOST_DESCRIBE_STRUCT(Configure, (), (queue, mode, namespace_, task, options))
-
-bool is_sink_name(std::string_view name) {
-  const auto allowed = [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || is_digit(c) || c == '.' || c == '_' ||
-           c == '-';
-  };
-  return name.size() <= kSinkNameBytesMax && std::ranges::all_of(name, allowed);
-}
 
 RequestResult<OptionChanges> read_options(const Request& request, const Configure& in) {
   OptionChanges out;
@@ -179,7 +171,7 @@ std::optional<RequestError> check_limits(const machine::ConfigureCommand& comman
   }
   for (const auto& [name, text] : command.texts) {
     if (!text) continue;
-    if (name == "retentionSinkHold" && !is_sink_name(*text))
+    if (name == "retentionSinkHold" && !machine::is_sink_hold_name(*text))
       return bad_request("retentionSinkHold must be at most 64 characters of A-Z a-z 0-9 . _ -");
     if (text->size() > kLabelBytesMax)
       return bad_request(

@@ -2,8 +2,25 @@
 
 #include <gtest/gtest.h>
 
+#include "base/strings.h"
+
 namespace queen::text_test {
 namespace {
+
+TEST(ToNumber, TakesOnlyAWholeTextThatFits) {
+  EXPECT_EQ(to_number<std::uint8_t>("255"), 255);
+  EXPECT_EQ(to_number<int>("-ff", 16), -255);
+  EXPECT_EQ(to_number<double>("0.5"), 0.5);
+  for (const char* text : {"", "256", "-1", "+1", " 1", "1 ", "1.0"})
+    EXPECT_FALSE(to_number<std::uint8_t>(text)) << text;
+}
+
+TEST(TruncateUtf8, NeverSplitsACharacter) {
+  EXPECT_EQ(truncate_utf8("a€b", 3), "a");
+  EXPECT_EQ(truncate_utf8("a€b", 4), "a€");
+  EXPECT_EQ(truncate_utf8("a€b", 5), "a€b");
+  EXPECT_EQ(truncate_utf8("€", 2), "");
+}
 
 TEST(IsoMicros, RendersSixDigitsAndZ) {
   EXPECT_EQ(iso_micros(0), "1970-01-01T00:00:00.000000Z");

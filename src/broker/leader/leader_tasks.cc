@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <atomic>
 
-#include "base/invariant.h"
 #include "broker/encryption_keys.h"
 #include "broker/leader/redrive_runner.h"
 #include "broker/leader/retention_scanner.h"

@@ -5,8 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/invariant.h"
-#include "base/text.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/mirrors.h"
 #include "store/schema/keys.h"

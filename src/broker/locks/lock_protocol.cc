@@ -2,8 +2,8 @@
 #include "broker/locks/lock_protocol.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "json/reader.h"
 #include "json/writer.h"
@@ -23,10 +23,8 @@ constexpr std::uint32_t kPageRows = 1000;
 // Parses the slot number after the `#` of a key. Returns nullopt unless it is in canonical form.
 std::optional<std::uint32_t> slot_of(std::string_view key) {
   const std::string_view digits = key.substr(key.find('#') + 1);
-  std::uint32_t slot = 0;
-  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), slot);
-  if (read.ec != std::errc{} || read.ptr != digits.data() + digits.size() || slot >= kLockSlotsMax)
-    return std::nullopt;
+  const auto slot = to_number<std::uint32_t>(digits);
+  if (!slot || *slot >= kLockSlotsMax) return std::nullopt;
   if (digits.size() > 1 && digits[0] == '0') return std::nullopt;
   return slot;
 }

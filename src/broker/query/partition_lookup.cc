@@ -1,7 +1,5 @@
 #include "broker/query/partition_lookup.h"
 
-#include <charconv>
-
 #include "broker/query/store_scan.h"
 
 namespace queen::broker {
@@ -29,11 +27,10 @@ std::optional<Pid> by_uuid(const store::Store& store, const std::string& tenant,
 std::optional<Pid> find_partition(const store::Store& store, const std::string& tenant,
                                   std::string_view text) {
   if (const auto uuid = Uuid::parse(text)) return by_uuid(store, tenant, *uuid);
-  Pid pid;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
-  if (text.empty() || error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  const auto pid = parse_pid(text);
+  if (!pid) return std::nullopt;
   const auto store_lock = store.read_lock();
-  return is_partition_of(store, tenant, pid) ? std::optional(pid) : std::nullopt;
+  return is_partition_of(store, tenant, *pid) ? pid : std::nullopt;
 }
 
 }  // namespace queen::broker

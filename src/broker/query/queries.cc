@@ -1,8 +1,6 @@
 #include "broker/query/queries.h"
 
-#include <charconv>
-
-#include "base/invariant.h"
+#include "base/strings.h"
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
 
@@ -126,9 +124,8 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
   }
   std::uint64_t after = 0;  // pids start at 1
   if (!entry.after.empty()) {
-    const std::string_view digits = std::string_view(entry.after).substr(1);
-    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), after);
-    if (entry.after[0] != 'p' || error != std::errc{} || end != digits.data() + digits.size() || after == 0) {
+    after = to_number<std::uint64_t>(entry.after.substr(1)).value_or(0);
+    if (entry.after[0] != 'p' || after == 0) {
       out.error = "BAD_CURSOR";
       return out;
     }

@@ -6,6 +6,7 @@
 #include "broker/pipeline/placement.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/match_hashes.h"
 #include "machine/model/retry_policy.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
@@ -138,28 +139,13 @@ void Reads::each_hash(Pid pid, Span span, const machine::ColdData& cold,
   });
 }
 
-// Requires the store's read lock. As in the planner, the k-th occurrence of a hash is its k-th message in the
-// span, and surplus occurrences refer to the last one.
+// Requires the store's read lock.
 std::vector<std::optional<std::uint64_t>> Reads::offsets_of(Pid pid, Span span, const machine::ColdData& cold,
                                                             const std::vector<Hash128>& hashes) const {
-  struct Wanted {
-    std::vector<std::size_t> positions;
-    std::size_t next = 0;
-  };
   std::vector<std::optional<std::uint64_t>> out(hashes.size());
-  std::map<Hash128, Wanted> wanted;
-  for (std::size_t i = 0; i < hashes.size(); ++i) wanted[hashes[i]].positions.push_back(i);
-  std::size_t left = hashes.size();
-  each_hash(pid, span, cold, [&](std::int64_t offset, const Hash128& hash) {
-    const auto found = wanted.find(hash);
-    if (found == wanted.end() || found->second.next == found->second.positions.size()) return true;
-    out[found->second.positions[found->second.next++]] = static_cast<std::uint64_t>(offset);
-    return --left > 0;
-  });
-  for (const auto& [hash, resolved] : wanted) {
-    for (std::size_t i = resolved.next; i > 0 && i < resolved.positions.size(); ++i)
-      out[resolved.positions[i]] = out[resolved.positions[i - 1]];
-  }
+  machine::match_hashes(
+      std::span(out), [&](std::size_t i) { return hashes[i]; },
+      [&](const auto& visit) { each_hash(pid, span, cold, visit); });
   return out;
 }
 

@@ -2,13 +2,11 @@
 #pragma once
 
 #include <cstddef>
-#include <memory>
 #include <string>
 #include <string_view>
 
 #include "base/bytes.h"
-
-struct evp_md_ctx_st;
+#include "s3/digests.h"
 
 namespace queen::cli {
 
@@ -23,10 +21,8 @@ inline std::string member_name(std::size_t group, const std::string& path) {
 // Builds the SHA256SUMS file of an archive, in the format of `sha256sum`.
 class Checksums {
  public:
-  Checksums();
-
   // Adds the next bytes of the current file.
-  void update(BytesView bytes);
+  void update(BytesView bytes) { file_.update(bytes); }
   // Adds the line of the current file, and begins the next file.
   void end_file(std::string_view name);
 
@@ -36,9 +32,7 @@ class Checksums {
   std::string first_mismatch(std::string_view other) const;
 
  private:
-  void begin_file();
-
-  std::unique_ptr<evp_md_ctx_st, void (*)(evp_md_ctx_st*)> context_;
+  s3::Sha256Stream file_;
   std::string text_;
 };
 

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
@@ -21,6 +20,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "base/strings.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "broker/backup/manifest.h"
@@ -470,13 +470,7 @@ std::string directory_setting(const std::string& directory) {
   std::error_code error;
   const std::string canonical = std::filesystem::canonical(directory, error);
   const std::string path = to_valid_utf8(error ? directory : canonical);
-  const auto plain = [](unsigned char c) {
-    return std::isalnum(c) != 0 || std::strchr("/._-", c) != nullptr;
-  };
-  if (std::ranges::all_of(path, plain)) return "QUEEN_RAFT_DIR=" + path;
-  std::string setting = "QUEEN_RAFT_DIR='";
-  for (const char c : path) setting += c == '\'' ? std::string(R"('\'')") : std::string(1, c);
-  return setting + "'";
+  return "QUEEN_RAFT_DIR=" + (is_alphanumeric_or(path, "/._-") ? path : shell_quoted(path));
 }
 
 JsonObject backup_summary(const broker::BackupManifest& manifest) {

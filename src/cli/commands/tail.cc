@@ -7,7 +7,6 @@
 #include "cli/framework/interrupt.h"
 #include "cli/framework/invocation.h"
 #include "cli/framework/json_view.h"
-#include "json/writer.h"
 #include "wire/content.h"
 
 namespace queen::cli {

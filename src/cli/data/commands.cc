@@ -2,9 +2,9 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 #include <csignal>
 
+#include "base/strings.h"
 #include "cli/commands/groups.h"
 #include "cli/data/directory.h"
 #include "cli/data/dump.h"
@@ -72,11 +72,9 @@ Result<DumpOptions> dump_options(const Invocation& in, disk::Disk& disk) {
   options.logs = of_logs || keyspace.empty();
   options.store = !of_logs || !keyspace.empty();
   if (const auto log = in.text("log")) {
-    LogId id;
-    const auto [end, failure] = std::from_chars(log->data(), log->data() + log->size(), id.value);
-    if (failure != std::errc{} || *end != '\0')
-      return Error{Errc::invalid, "--log is not the number of a log"};
-    options.only_logs.push_back(id);
+    const auto id = to_number<std::uint64_t>(*log);
+    if (!id) return Error{Errc::invalid, "--log is not the number of a log"};
+    options.only_logs.push_back(LogId{*id});
   }
   if (const auto queue = in.text("queue")) {
     auto logs = logs_of_queue(disk, in.text("DIR").value_or(""),

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "json/reader.h"
@@ -38,10 +38,7 @@ Result<std::string> normalize_seconds(const std::string& text) {
 }  // namespace
 
 std::optional<std::int64_t> parse_count(std::string_view text) {
-  std::int64_t value = 0;
-  if (!std::ranges::all_of(text, is_digit)) return std::nullopt;
-  if (std::from_chars(text.data(), text.data() + text.size(), value).ec != std::errc{}) return std::nullopt;
-  return value;
+  return text.starts_with('-') ? std::nullopt : to_number<std::int64_t>(text);
 }
 
 std::optional<std::int64_t> parse_duration_ms(std::string_view text) {

@@ -6,7 +6,6 @@
 #include <charconv>
 #include <utility>
 
-#include "base/text.h"
 #include "cli/lake/connection.h"
 #include "s3/digests.h"
 

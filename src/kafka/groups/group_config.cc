@@ -3,8 +3,7 @@
 #include <fmt/format.h>
 #include <re2/re2.h>
 
-#include <charconv>
-
+#include "base/strings.h"
 #include "base/text.h"
 #include "kafka/groups/coordinator.h"
 
@@ -16,12 +15,6 @@ constexpr GroupConfig kShareIsolation{"share.isolation.level", "read_committed"}
 constexpr std::array kGroupConfigs{kConsumerHeartbeatMs, kConsumerSessionMs, kShareStart,
                                    kShareHeartbeatMs,    kShareIsolation,    kShareLockMs,
                                    kShareSessionMs};
-
-std::optional<std::int32_t> whole_number(std::string_view text) {
-  std::int32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
-}
 
 // Parses `by_duration:` and an ISO 8601 duration in days, hours, minutes and seconds (KIP-1106).
 std::optional<std::int64_t> look_back_us(std::string_view text) {
@@ -43,7 +36,7 @@ std::optional<std::string> expected_instead(const GroupConfig& config, std::stri
     return "latest, earliest, or a duration such as by_duration:PT1H";
   }
   if (config.max_ms == 0) return std::string(config.default_value);
-  if (const auto ms = whole_number(value); ms && *ms >= config.min_ms && *ms <= config.max_ms)
+  if (const auto ms = to_number<std::int32_t>(value); ms && *ms >= config.min_ms && *ms <= config.max_ms)
     return std::nullopt;
   return fmt::format("{} to {}", config.min_ms, config.max_ms);
 }
@@ -89,7 +82,7 @@ Reply<machine::KvCommand> group_config_writes(std::string_view group, const Grou
 }  // namespace
 
 std::int32_t group_config_ms(const Call& call, std::string_view group, const GroupConfig& config) {
-  return whole_number(read_group_config(call, group, config).value).value();
+  return to_number<std::int32_t>(read_group_config(call, group, config).value).value();
 }
 
 machine::Subscription share_start(const Call& call, std::string_view group) {

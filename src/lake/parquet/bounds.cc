@@ -3,21 +3,11 @@
 #include <algorithm>
 #include <cstring>
 
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen::lake {
 namespace {
-
-bool is_continuation_byte(char byte) {
-  return (static_cast<unsigned char>(byte) & 0xC0) == 0x80;
-}
-
-// Truncates `value`, which must be longer than kBoundBytesMax, at a character boundary.
-BytesView truncate_utf8(BytesView value) {
-  std::size_t size = kBoundBytesMax;
-  while (size > 0 && is_continuation_byte(value[size])) --size;
-  return value.substr(0, size);
-}
 
 std::uint32_t code_point(BytesView character) {
   const auto lead = static_cast<unsigned char>(character.front());
@@ -78,7 +68,7 @@ Bound TextBounds::min() const {
   Bound bound;
   if (!seen_) return bound;
   bound.exact = min_.size <= kBoundBytesMax;
-  bound.value = std::string(bound.exact ? min_.view() : truncate_utf8(min_.view()));
+  bound.value = std::string(bound.exact ? min_.view() : truncate_utf8(min_.view(), kBoundBytesMax));
   return bound;
 }
 
@@ -90,11 +80,11 @@ Bound TextBounds::max() const {
     bound.value = std::string(max_.view());
     return bound;
   }
-  BytesView kept = truncate_utf8(max_.view());
+  BytesView kept = truncate_utf8(max_.view(), kBoundBytesMax);
   if (!is_utf8(kept)) return bound;
   while (!kept.empty()) {
     std::size_t at = kept.size() - 1;
-    while (is_continuation_byte(kept[at])) --at;
+    while (is_utf8_continuation(kept[at])) --at;
     const BytesView last = kept.substr(at);
     const std::uint32_t raised = successor(code_point(last));
     kept.remove_suffix(last.size());

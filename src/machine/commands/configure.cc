@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "machine/model/retention_policy.h"
+#include "machine/model/sink_keys.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -13,7 +14,6 @@ namespace {
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsMax = 31'536'000;
 constexpr std::int32_t kPopWaitMsMax = 60'000;
-constexpr std::size_t kSinkNameMax = 64;
 
 struct IntegerOption {
   std::string_view name;
@@ -54,14 +54,6 @@ constexpr std::array kBooleans = {
     BooleanOption{"encryptionEnabled", &store::QueueRow::encryption_enabled},
 };
 
-bool sink_name(std::string_view text) {
-  const auto allowed = [](char c) {
-    return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' ||
-           c == '_' || c == '-';
-  };
-  return text.size() <= kSinkNameMax && std::all_of(text.begin(), text.end(), allowed);
-}
-
 // Sets one option. Returns an error message, or an empty string on success. Ignores unknown options.
 std::string set_integer(store::QueueRow& row, const std::string& name,
                         const std::optional<std::int64_t>& value) {
@@ -96,7 +88,7 @@ std::string set_text(store::QueueRow& row, const std::string& name, const std::o
   if (name == "namespace") row.namespace_name = value ? value : defaults.namespace_name;
   if (name == "task") row.task = value ? value : defaults.task;
   if (name != "retentionSinkHold") return {};
-  if (value && !sink_name(*value)) return "retentionSinkHold must be up to 64 of A-Z a-z 0-9 . _ -";
+  if (value && !is_sink_hold_name(*value)) return "retentionSinkHold must be up to 64 of A-Z a-z 0-9 . _ -";
   row.retention_sink_hold = value.value_or(defaults.retention_sink_hold);
   return {};
 }

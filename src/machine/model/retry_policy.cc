@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "base/strings.h"
 #include "base/time_units.h"
 #include "machine/model/lease_expiry.h"
 
@@ -28,9 +29,7 @@ std::int64_t retry_delay_us(const store::QueueRow& queue, std::uint32_t earlier_
 }
 
 store::DeliveryFailure reported_failure(std::int64_t offset, std::string_view error, std::int64_t now_us) {
-  std::size_t bytes = std::min(error.size(), store::DeliveryFailure::kErrorBytesMax);
-  while (bytes > 0 && bytes < error.size() && (error[bytes] & 0xC0) == 0x80) --bytes;
-  return {offset, now_us, false, std::string(error.substr(0, bytes))};
+  return {offset, now_us, false, std::string(truncate_utf8(error, store::DeliveryFailure::kErrorBytesMax))};
 }
 
 std::optional<store::DeliveryFailure> last_failure(const store::CursorRow& cursor, std::int64_t now_us) {

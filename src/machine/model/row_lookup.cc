@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <limits>
 
-#include "base/hash.h"
 #include "base/invariant.h"
 #include "machine/model/effects.h"
 #include "store/schema/keys.h"

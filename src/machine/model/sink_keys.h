@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "base/hash.h"
+#include "base/strings.h"
 #include "base/text.h"
 #include "store/schema/keyspace.h"
 
@@ -12,6 +13,11 @@ namespace queen::machine {
 
 inline constexpr std::string_view kSinkNamespace = "queen-s3";
 inline constexpr std::size_t kSinkNameBytesMax = 64;
+
+// Whether `name` is valid as the option `retentionSinkHold`, where an empty name means no hold.
+inline bool is_sink_hold_name(std::string_view name) {
+  return name.size() <= kSinkNameBytesMax && is_alphanumeric_or(name, "._-");
+}
 
 // A store key also holds the tenant (36 bytes) and the namespace `queen-s3`, each with a 2-byte terminator.
 inline constexpr std::size_t kSinkKeyBytesMax = store::kKeyBytesMax - (36 + 2) - (8 + 2);

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <ranges>
 
+#include "base/strings.h"
 #include "machine/model/row_lookup.h"
 
 namespace queen::machine {
@@ -39,14 +39,6 @@ constexpr auto kTopicConfigRules = std::to_array<TopicConfigRule>({
     {"unclean.leader.election.enable", "false", "false"},
 });
 
-template <class Number = std::int64_t>
-std::optional<Number> config_number(std::string_view text) {
-  Number number{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 bool rule_accepts(const TopicConfigRule& rule, std::string_view value) {
   if (!rule.choices.empty())
     return std::ranges::any_of(std::views::split(rule.choices, '|'),
@@ -56,7 +48,7 @@ bool rule_accepts(const TopicConfigRule& rule, std::string_view value) {
   };
   constexpr std::size_t kDigitsMax = 32;
   return value.size() <= kDigitsMax &&
-         (rule.fractional ? within(config_number<double>(value)) : within(config_number(value)));
+         (rule.fractional ? within(to_number<double>(value)) : within(to_number<std::int64_t>(value)));
 }
 
 std::optional<store::TopicRow> topic_row(const store::View& view, const store::Queue& queue) {
@@ -82,7 +74,7 @@ std::int32_t count_numbers(const store::View& view, store::QueueId queue) {
 }  // namespace
 
 std::int64_t Topic::batch_bytes_max() const {
-  return config_number(config(kBatchBytesConfig).value_or(kBatchBytesDefault)).value_or(0);
+  return to_number<std::int64_t>(config(kBatchBytesConfig).value_or(kBatchBytesDefault)).value_or(0);
 }
 
 bool Topic::deletes() const {
@@ -90,9 +82,8 @@ bool Topic::deletes() const {
 }
 
 bool is_topic_name(std::string_view name) {
-  constexpr std::string_view kAllowed = "abcdefghijklmnopqrstuvwxyz0123456789._-ABCDEFGHIJKLMNOPQRSTUVWXYZ";
   return !name.empty() && name.size() <= 249 && name != "." && name != ".." && name != kOffsetsTopic &&
-         name.find_first_not_of(kAllowed) == std::string_view::npos;
+         is_alphanumeric_or(name, "._-");
 }
 
 std::optional<Topic> find_topic(const store::View& view, std::string_view tenant, std::string_view name) {
@@ -114,7 +105,7 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
 
 bool is_numbered_partition(const store::View& view, const store::Queue& queue, Pid pid) {
   const std::string_view name = view.partition_name(pid);
-  const auto number = config_number<std::uint16_t>(name);
+  const auto number = to_number<std::uint16_t>(name);
   if (!number || name != std::to_string(*number)) return false;
   if (const auto row = topic_row(view, queue)) return !row->keyed && *number < row->partitions;
   bool committed = false;
@@ -149,7 +140,7 @@ std::optional<std::string> topic_config_value(const Topic& topic, std::string_vi
 }
 
 std::int32_t configured_retention_seconds(const Topic& topic) {
-  const std::int64_t ms = config_number(topic.config(kRetentionConfig).value_or("")).value_or(-1);
+  const std::int64_t ms = to_number<std::int64_t>(topic.config(kRetentionConfig).value_or("")).value_or(-1);
   if (!topic.deletes() || ms < 0 || ms / 1000 >= INT32_MAX) return 0;
   return std::max(static_cast<std::int32_t>((ms + 999) / 1000), 1);
 }

@@ -4,7 +4,6 @@
 
 #include "auth/bearer.h"
 #include "auth/browser_policy.h"
-#include "base/text.h"
 
 namespace queen::proxy {
 namespace {

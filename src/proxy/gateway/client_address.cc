@@ -3,8 +3,8 @@
 #include <arpa/inet.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen::proxy {
@@ -34,10 +34,9 @@ std::optional<Network> parse_network(std::string_view text) {
   auto network = parse_ip_address(std::string(text.substr(0, slash)));
   if (!network || slash == std::string_view::npos) return network;
   const unsigned width = text.find(':') == std::string_view::npos ? 32 : 128;
-  unsigned bits = 0;
-  const auto [end, error] = std::from_chars(text.data() + slash + 1, text.data() + text.size(), bits);
-  if (error != std::errc{} || end != text.data() + text.size() || bits > width) return std::nullopt;
-  network->prefix_bits = static_cast<int>(128 - width + bits);
+  const auto bits = to_number<unsigned>(text.substr(slash + 1));
+  if (!bits || *bits > width) return std::nullopt;
+  network->prefix_bits = static_cast<int>(128 - width + *bits);
   return network;
 }
 

@@ -1,7 +1,7 @@
 // The routes under /api/console/: a cluster's plan, usage, keys and members. See docs/reference/console.md.
-#include <charconv>
 
 #include "auth/bearer.h"
+#include "base/strings.h"
 #include "proxy/bodies.h"
 
 namespace queen::proxy {
@@ -96,10 +96,8 @@ Task<http::Response> get_console_overview(Services& proxy, const http::Request& 
 }
 
 Task<http::Response> get_console_usage(Services& proxy, const http::Request& request) {
-  const std::string text = request.query_value("hours").value_or("24");
-  int hours = 0;
-  const char* end = std::from_chars(text.data(), text.data() + text.size(), hours).ptr;
-  if (end != text.data() + text.size() || hours < 1 || hours > kUsageHoursMax)
+  const int hours = to_number<int>(request.query_value("hours").value_or("24")).value_or(0);
+  if (hours < 1 || hours > kUsageHoursMax)
     co_return invalid_request(fmt::format("hours must be a number from 1 to {}", kUsageHoursMax));
   constexpr int kHoursPerRequest = 4;  // the work grows with the hours, so they count against the rate
   if (auto limited = check_request_rate(proxy, request, hours / kHoursPerRequest))

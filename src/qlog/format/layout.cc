@@ -1,9 +1,8 @@
 // Maps queues and partitions to logs, and persists that mapping in the LANES and SHARDS files.
 #include <fmt/format.h>
 
-#include <charconv>
-
 #include "base/hash.h"
+#include "base/strings.h"
 #include "base/text.h"
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
@@ -58,10 +57,8 @@ constexpr LayoutFile kShardsFile{"SHARDS", 0, kShardsMax};
 std::optional<std::uint32_t> parse_layout_number(BytesView text, const LayoutFile& file) {
   if (!text.ends_with('\n')) return std::nullopt;
   text.remove_suffix(1);
-  std::uint32_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  if (value < file.min || value > file.max) return std::nullopt;
+  const auto value = to_number<std::uint32_t>(text);
+  if (!value || *value < file.min || *value > file.max) return std::nullopt;
   return value;
 }
 

@@ -30,8 +30,6 @@ std::optional<std::uint32_t> parse_file_name(std::string_view name, std::string_
 // Parses `dirx-<first>-<last>.qdx` into its two file ids.
 std::optional<std::pair<std::uint32_t, std::uint32_t>> parse_directory_name(std::string_view name);
 
-std::string parent_directory(const std::string& path);
-
 // Both return ascending ids. Errors: not_found, unavailable.
 Result<std::vector<LogId>> list_logs(disk::Disk& disk, const std::string& root);
 Result<std::vector<std::uint32_t>> list_record_files(disk::Disk& disk, const std::string& root, LogId log);

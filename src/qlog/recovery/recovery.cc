@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "disk/paths.h"
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
 #include "qlog/queue_logs_impl.h"
@@ -179,7 +180,7 @@ class Recovery {
 
   Status prepare_root(const Directory& directory) {
     if (auto done = disk().make_dirs(root()); !done) return done;
-    if (auto done = disk().sync_dir(parent_directory(root())); !done) return done;
+    if (auto done = disk().sync_dir(disk::parent_directory(root())); !done) return done;
     // If this boot has written a truncation marker, that has replaced the leftover of an earlier attempt.
     for (const auto& path : directory.leftovers)
       if (auto done = disk().remove_file(path); !done && done.error().code != Errc::not_found) return done;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "disk/paths.h"
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
 
@@ -86,7 +87,7 @@ Result<std::string> make_cut_directory(disk::Disk& disk, const std::string& pare
   const std::string path = path_of(numbers.empty() ? 1 : numbers.back() + 1);
   Status done = disk.make_dirs(path);
   if (done) done = disk.sync_dir(parent);
-  if (done) done = disk.sync_dir(parent_directory(parent));
+  if (done) done = disk.sync_dir(disk::parent_directory(parent));
   if (!done) return std::move(done).error();
   return path;
 }
@@ -103,7 +104,7 @@ Status copy_cut(disk::Disk& disk, const std::string& from, const CutBytes& cut, 
     if (auto done = (*target)->pwrite(at - cut.begin, chunk); !done) return done;
   }
   if (auto done = (*target)->sync(); !done) return done;
-  return disk.sync_dir(parent_directory(to));
+  return disk.sync_dir(disk::parent_directory(to));
 }
 
 Result<std::string> keep_cut(disk::Disk& disk, const std::string& from, const CutBytes& cut,

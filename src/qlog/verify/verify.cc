@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "base/hash.h"
-#include "base/invariant.h"
 #include "base/message_content.h"
 #include "qlog/format/file_scan.h"
 #include "qlog/format/layout_files.h"

@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "base/invariant.h"
+#include "disk/paths.h"
 #include "qlog/format/paths.h"
 #include "qlog/format/record.h"
 #include "qlog/log.h"
@@ -127,7 +128,7 @@ Result<std::shared_ptr<disk::File>> Log::make_file(const FileHeader& header) {
   auto done = (*file)->truncate(0);
   if (done) done = (*file)->pwrite(0, encode_file_header(header));
   if (done) done = (*file)->sync();
-  if (done) done = shared_.sync_dir(parent_directory(path));
+  if (done) done = shared_.sync_dir(disk::parent_directory(path));
   if (done) return std::shared_ptr<disk::File>(std::move(*file));
   if (done.error().code == Errc::full || done.error().code == Errc::busy)
     ignore(shared_.disk.remove_file(path), "a file without records is removed at the next open as well");

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <utility>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "s3/detail/xml.h"
 
@@ -189,9 +189,8 @@ bool is_retriable(int status, std::string_view s3_code) {
 
 std::optional<std::int64_t> parse_retry_after_us(std::string_view value) {
   constexpr std::int64_t kSecondsMax = 86'400;
-  std::int64_t seconds = 0;
-  const auto [end, bad] = std::from_chars(value.data(), value.data() + value.size(), seconds);
-  if (bad != std::errc() || end != value.data() + value.size() || seconds < 0) return std::nullopt;
+  const std::int64_t seconds = to_number<std::int64_t>(value).value_or(-1);
+  if (seconds < 0) return std::nullopt;
   return std::min(seconds, kSecondsMax) * 1'000'000;
 }
 

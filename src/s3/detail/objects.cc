@@ -6,9 +6,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 
+#include "base/strings.h"
 #include "s3/detail/call.h"
 
 namespace queen::s3 {
@@ -19,11 +19,7 @@ namespace model = Aws::S3::Model;
 constexpr std::uint64_t kListingBytesMax = 8 << 20;  // 1,000 keys of 1,024 characters, escaped
 
 std::optional<std::uint64_t> content_length(const HttpResponse& response) {
-  const std::string_view text = response.header("content-length");
-  std::uint64_t value = 0;
-  const auto [end, bad] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (bad != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
+  return to_number<std::uint64_t>(response.header("content-length"));
 }
 
 std::optional<S3Error> check_head(const RequestInfo& info, const HttpResponse& response) {

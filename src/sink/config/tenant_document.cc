@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "config/reader.h"
 #include "s3/link_local.h"
@@ -141,12 +142,6 @@ class Document {
 
 Error invalid_document(std::string message) {
   return Error{Errc::invalid, std::move(message)};
-}
-
-bool is_alphanumeric_or(std::string_view text, std::string_view others) {
-  return std::ranges::all_of(text, [&](char c) {
-    return std::isalnum(static_cast<unsigned char>(c)) != 0 || others.find(c) != std::string_view::npos;
-  });
 }
 
 // These fields become part of the host and the headers of each request, so a tenant could use them to send it

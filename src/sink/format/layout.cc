@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "machine/model/sink_keys.h"
@@ -75,9 +75,7 @@ std::string queue_segment(const LakePath& path) {
   std::string full = "queue=" + percent_encode_name(path.queue);
   if (full.size() <= kKeySegmentBytesMax) return full;
   // Readers decode the segment, so it must not end inside a UTF-8 sequence.
-  std::size_t kept = kReadableNameBytes;
-  while (kept > 0 && (static_cast<unsigned char>(path.queue[kept]) & 0xC0) == 0x80) --kept;
-  return fmt::format("queue={}~{}", percent_encode_name(path.queue.substr(0, kept)),
+  return fmt::format("queue={}~{}", percent_encode_name(truncate_utf8(path.queue, kReadableNameBytes)),
                      s3::sha256_hex(path.queue));
 }
 
@@ -172,11 +170,7 @@ std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::str
   constexpr std::string_view kSuffix = ".json.zst";
   if (!key.starts_with(prefix) || !key.ends_with(kSuffix)) return std::nullopt;
   if (key.size() <= prefix.size() + kSuffix.size()) return std::nullopt;
-  const std::string_view digits = key.substr(prefix.size(), key.size() - prefix.size() - kSuffix.size());
-  std::uint64_t k = 0;
-  const auto [end, failure] = std::from_chars(digits.data(), digits.data() + digits.size(), k);
-  if (failure != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
-  return k;
+  return to_number<std::uint64_t>(key.substr(prefix.size(), key.size() - prefix.size() - kSuffix.size()));
 }
 
 std::optional<std::uint64_t> window_of_key(std::string_view key) {

@@ -1,6 +1,6 @@
 #include "store/schema/keys.h"
 
-#include <charconv>
+#include "base/strings.h"
 
 namespace queen::store {
 namespace {
@@ -31,10 +31,8 @@ Bytes meta_rows(Keyspace keyspace) {
 std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key) {
   if (!key.starts_with(prefix)) return std::nullopt;
   const BytesView digits = key.substr(prefix.size());
-  std::uint64_t value = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), value);
-  if (error != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
-  // Reject leading zeros, which would allow two rows for one log.
+  const std::uint64_t value = to_number<std::uint64_t>(digits).value_or(0);
+  // This also rejects leading zeros, which would allow two rows for one log.
   if (std::to_string(value) != digits) return std::nullopt;
   return LogId{value};
 }

@@ -6,7 +6,6 @@
 #include <memory>
 #include <tuple>
 
-#include "base/invariant.h"
 #include "broker/query/dead_letter_payload.h"
 #include "broker/query/partition_lookup.h"
 #include "broker/query/reads.h"

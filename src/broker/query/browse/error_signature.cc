@@ -1,6 +1,7 @@
 // Normalizes the error texts of dead letters, so that failures with one cause can be counted together.
 #include <algorithm>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "broker/query/browse/dead_letters.h"
 
@@ -13,10 +14,10 @@ constexpr std::string_view kUuidPattern = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
 constexpr std::string_view kDatePattern = "dddd-dd-dd";
 
 bool is_hex(char c) {
-  return is_digit(c) || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
+  return hex_value(c) >= 0;
 }
 bool is_word(char c) {
-  return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (c & 0x80) != 0;
+  return is_digit(c) || is_letter(c) || c == '_' || (c & 0x80) != 0;
 }
 bool is_space(char c) {
   return c == ' ' || (c >= '\t' && c <= '\r');
@@ -65,7 +66,7 @@ Placeholder match_placeholder(std::string_view text) {
 std::string first_characters(const std::string& text, std::size_t characters) {
   std::size_t at = 0;
   for (; at < text.size(); ++at)
-    if ((static_cast<unsigned char>(text[at]) & 0xC0) != 0x80 && characters-- == 0) break;
+    if (!is_utf8_continuation(text[at]) && characters-- == 0) break;
   return text.substr(0, at);
 }
 

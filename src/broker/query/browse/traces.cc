@@ -4,7 +4,6 @@
 #include <unordered_set>
 
 #include "base/hash.h"
-#include "base/invariant.h"
 #include "base/table_hash.h"
 #include "broker/query/partition_lookup.h"
 #include "broker/query/store_scan.h"

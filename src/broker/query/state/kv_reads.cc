@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/invariant.h"
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
 #include "store/schema/keys.h"

@@ -16,12 +16,6 @@ namespace {
 constexpr std::string_view kBinaryPushHead = "QPB1\x06";
 constexpr std::string_view kJsonPushHead = R"({"items":[)";
 
-template <class Length>
-void append_with_length(std::string& body, std::string_view text) {
-  append_le(body, static_cast<Length>(text.size()));
-  body += text;
-}
-
 template <class Member>
 std::size_t sum_of(std::span<const PushBatch> batches, Member member) {
   std::size_t sum = 0;
@@ -59,14 +53,14 @@ void PushBatch::add_binary(const PushMessage& message) {
   if (count_ == 0 || message.partition != partition_) {
     partition_ = message.partition;
     ++groups_;
-    append_with_length<std::uint16_t>(items_, queue_);
-    append_with_length<std::uint16_t>(items_, partition_);
+    append_sized16(items_, queue_);
+    append_sized16(items_, partition_);
     group_count_at_ = items_.size();
     append_le<std::uint32_t>(items_, 0);
   }
   store_le(&items_[group_count_at_], load_le<std::uint32_t>(&items_[group_count_at_]) + 1);
-  append_with_length<std::uint16_t>(items_, message.transaction_id);
-  append_with_length<std::uint32_t>(items_, message.payload);
+  append_sized16(items_, message.transaction_id);
+  append_sized32(items_, message.payload);
 }
 
 void PushBatch::add_json(const PushMessage& message) {

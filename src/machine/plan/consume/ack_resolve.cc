@@ -4,6 +4,7 @@
 #include <unordered_map>
 
 #include "base/table_hash.h"
+#include "machine/model/match_hashes.h"
 #include "machine/plan/consume/ack.h"
 #include "machine/plan/consume/appends.h"
 #include "machine/plan/consume/redriven.h"
@@ -46,25 +47,8 @@ ItemOffsets resolve_among(const AckTarget& target, const auto& each_hash) {
     return in_order < out.size();
   });
   if (in_order == out.size()) return out;
-  std::ranges::fill(out, std::nullopt);
-  // Positions in `out` by hash, in request order.
-  struct Wanted {
-    std::vector<std::size_t> positions;
-    std::size_t next = 0;
-  };
-  std::unordered_map<Hash128, Wanted, TableHash> wanted;
-  for (std::size_t i = 0; i < target.items.size(); ++i)
-    wanted[target.command.items[target.items[i]].hash].positions.push_back(i);
-  std::size_t left = out.size();
-  each_hash([&](std::int64_t offset, const Hash128& hash, std::int64_t) {
-    const auto found = wanted.find(hash);
-    if (found == wanted.end() || found->second.next == found->second.positions.size()) return true;
-    out[found->second.positions[found->second.next++]] = offset;
-    return --left > 0;
-  });
-  for (const auto& [hash, positions] : wanted)
-    for (std::size_t i = positions.next; i > 0 && i < positions.positions.size(); ++i)
-      out[positions.positions[i]] = out[positions.positions[i - 1]];
+  const auto hash_of = [&](std::size_t i) { return target.command.items[target.items[i]].hash; };
+  match_hashes(std::span(out), hash_of, each_hash);
   return out;
 }
 

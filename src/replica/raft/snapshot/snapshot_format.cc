@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "base/hash.h"
+#include "base/strings.h"
 #include "base/text.h"
 #include "wire/binary.h"
 
@@ -33,11 +34,7 @@ Error invalid_snapshot_message(std::string_view cause) {
 }
 
 bool is_snapshot_file_name(std::string_view name) {
-  const auto allowed = [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' ||
-           c == '_' || c == '-';
-  };
-  return !name.empty() && name.front() != '.' && std::ranges::all_of(name, allowed);
+  return !name.empty() && name.front() != '.' && is_alphanumeric_or(name, "._-");
 }
 
 struct SnapshotFormat {
