@@ -26,6 +26,11 @@ class LargeRequests : public std::enable_shared_from_this<LargeRequests> {
     pool_.post([self = shared_from_this()] { self->take_next()(); });
   }
 
+  bool has_waiting() {
+    const std::lock_guard lock(mutex_);
+    return !waiting_.empty();
+  }
+
  private:
   static constexpr std::uint64_t kBytesPerUs = 4;  // 64 MiB can be overtaken for 17 s
 
@@ -167,9 +172,10 @@ void add_routes(http::Routes& routes, std::vector<Route> table, const std::vecto
                  const std::uint64_t bytes = decoded_size(request.body);
                  if (bytes < kLargeRequestBytes)
                    return endpoint->handle(std::move(request), std::move(responder));
-                 large->post(bytes, [endpoint, request = std::move(request),
+                 large->post(bytes, [endpoint, &queue = *large, request = std::move(request),
                                      responder = std::move(responder)]() mutable {
-                   if (!responder.client_gone()) endpoint->handle(std::move(request), std::move(responder));
+                   if (responder.client_gone() && queue.has_waiting()) return shed_request(responder);
+                   endpoint->handle(std::move(request), std::move(responder));
                  });
                });
   }

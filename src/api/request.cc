@@ -156,7 +156,7 @@ Task<RequestResult<void>> Request::scan() {
     void post(UniqueFunction<void()> work) const {
       of.context->scans->post(of.tenant, of.responder, std::move(work));
     }
-    const Request& of;
+    Request& of;
   } turn{*this};
   co_await resume_on(turn);
   co_return {};

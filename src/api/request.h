@@ -106,7 +106,7 @@ class Request : public std::enable_shared_from_this<Request> {
   // call. A single node continues at once. Errors: those of submit(), after QUEEN_STMT_TIMEOUT_MS at most.
   Task<RequestResult<void>> catch_up();
   // Continues on an admin thread, in the tenant's turn, which lasts until the handler next waits. There it
-  // may block and visit every partition. It never continues if the client has left. Errors: overloaded.
+  // may block and visit every partition. It may not continue if the client has left. Errors: overloaded.
   Task<RequestResult<void>> scan();
   // Makes this node's key usable and continues on a reader thread. Requires a key. A command that got
   // `encryption_required` may then be prepared and submitted once more: the key was not active, or encryption

@@ -1,20 +1,30 @@
 #include "api/scan_queue.h"
 
+#include "api/errors.h"
+
 namespace queen::api {
 
-bool ScanQueue::is_full(const std::string& tenant) {
-  Line all;  // these two are destroyed after unlocking, because that may end requests
-  std::shared_ptr<Line> line;
-  const std::lock_guard lock(mutex_);
-  if (const auto found = lines_.find(tenant); found != lines_.end()) line = found->second.lock();
-  if (!line || line->size() < kWaitingMax) return false;
-  all.swap(*line);
-  for (Scan& scan : all)
-    if (!scan.client->client_gone()) line->push_back(std::move(scan));
-  return line->size() >= kWaitingMax;
+void shed_request(http::Responder& client) {
+  client.send(error_response({ErrorCode::overloaded,
+                              "the request was not run, because others are waiting and the client has closed "
+                              "its side of the connection; retry and keep it open"}));
 }
 
-void ScanQueue::post(std::string tenant, const http::Responder& client, UniqueFunction<void()> work) {
+bool ScanQueue::is_full(const std::string& tenant) {
+  std::shared_ptr<Line> line;  // destroyed after unlocking, because that may end requests
+  std::unique_lock lock(mutex_);
+  if (const auto found = lines_.find(tenant); found != lines_.end()) line = found->second.lock();
+  if (!line || line->size() < kWaitingMax) return false;
+  Line gone;
+  for (Scan& scan : std::exchange(*line, {}))
+    (scan.client->client_gone() ? gone : *line).push_back(std::move(scan));
+  const bool full = line->size() >= kWaitingMax;
+  lock.unlock();
+  for (const Scan& scan : gone) shed_request(*scan.client);
+  return full;
+}
+
+void ScanQueue::post(std::string tenant, http::Responder& client, UniqueFunction<void()> work) {
   const auto self = shared_from_this();  // `work` may hold the last other reference
   std::unique_lock lock(mutex_);
   std::shared_ptr<Line> line = lines_[tenant].lock();
@@ -32,8 +42,12 @@ void ScanQueue::run_next(std::string tenant, std::shared_ptr<Line> line) {
     if (line->empty()) return void(self->lines_.erase(tenant));
     Scan scan = std::move(line->front());
     line->pop_front();
+    const bool others_wait = !line->empty();
     lock.unlock();
-    if (!scan.client->client_gone()) scan.work();
+    if (others_wait && scan.client->client_gone())
+      shed_request(*scan.client);
+    else
+      scan.work();
     self->run_next(tenant, line);
   });
 }

@@ -13,6 +13,10 @@
 
 namespace queen::api {
 
+// Responds to an expensive request that is not run because others wait and its client seems to have gone. A
+// client that has closed only its sending side looks the same, and does read this.
+void shed_request(http::Responder& client);
+
 // A tenant's scans run in their order of arrival. Thread-safe; must be owned by a shared_ptr.
 class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
  public:
@@ -20,16 +24,16 @@ class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
 
   explicit ScanQueue(broker::AdminService& threads) : threads_(threads) {}
 
-  // Drops the tenant's waiting scans whose client has gone, if there are too many. Returns true if there
+  // Sheds the tenant's waiting scans whose client has gone, if there are too many. Returns true if there
   // still are.
   bool is_full(const std::string& tenant);
-  // Runs `work` on an admin thread, or destroys it if the client has gone by then or the node stops. `client`
-  // must live as long as `work`.
-  void post(std::string tenant, const http::Responder& client, UniqueFunction<void()> work);
+  // Runs `work` on an admin thread, or destroys it if the node stops or it is shed: its client has gone by
+  // then, and another scan waits. `client` must live as long as `work`.
+  void post(std::string tenant, http::Responder& client, UniqueFunction<void()> work);
 
  private:
   struct Scan {
-    const http::Responder* client;
+    http::Responder* client;
     UniqueFunction<void()> work;
   };
   // Owned by the work that is posted for the tenant, so that its scans are destroyed if that never runs.

@@ -31,11 +31,20 @@ TEST_F(Scans, OfOneTenantTakeTurnsAndDoNotDelayAnother) {
   EXPECT_EQ(response_of(second), "200 []");
 }
 
-TEST_F(Scans, AreSkippedIfTheClientHasGone) {
-  scan('a')->disconnect();
+TEST_F(Scans, RunIfTheClientHasClosedItsSideAndNoOtherWaits) {
+  const auto closed = scan('a');
+  closed->disconnect();
+  run_round();
+  EXPECT_EQ(response_of(closed), "200 []");
+}
+
+TEST_F(Scans, AreShedIfTheClientHasGoneAndAnotherWaits) {
+  const auto gone = scan('a');
+  gone->disconnect();
   const auto later = scan('a');
   while (!broker.held_work.empty()) run_round();
   EXPECT_EQ(broker.group_reads.lagging_requests.size(), 1U);
+  EXPECT_EQ(gone->responses.at(0).status, 429);
   EXPECT_EQ(response_of(later), "200 []");
 }
 
@@ -44,6 +53,7 @@ TEST_F(Scans, AreRejectedOnlyWhileTheLimitOfConnectedClientsWaits) {
   EXPECT_EQ(scan('a')->responses.at(0).status, 429);
   replies[5]->disconnect();
   EXPECT_TRUE(scan('a')->responses.empty());
+  EXPECT_EQ(replies[5]->responses.at(0).status, 429);
 }
 
 }  // namespace

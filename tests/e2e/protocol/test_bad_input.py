@@ -87,11 +87,17 @@ def test_an_abandoned_partial_request_stores_nothing(broker, reset):
     check_nothing_stored(broker)
 
 
-def test_a_half_closed_connection_gets_its_response(broker):
-    client = connect(broker)
-    client.sendall(HEAD + b"Content-Length: %d\r\n\r\n" % len(PUSH) + PUSH)
-    client.shutdown(socket.SHUT_WR)
-    assert statuses(read_to_end(client)) == [201]
+@pytest.mark.parametrize("head, body, status", [
+    pytest.param(HEAD, PUSH, 201, id="push"),
+    pytest.param(HEAD, PUSH.ljust(300_000), 201, id="large"),
+    pytest.param(b"GET /api/v1/analytics/workload HTTP/1.1\r\nHost: broker\r\n", b"", 200, id="scan"),
+])
+def test_a_half_closed_connection_gets_its_response(broker, head, body, status):
+    for _ in range(20):  # the handler may start before the broker sees the end of the input
+        with connect(broker) as client:
+            client.sendall(head + b"Content-Length: %d\r\n\r\n" % len(body) + body, socket.MSG_MORE)
+            client.shutdown(socket.SHUT_WR)
+            assert statuses(read_to_end(client)) == [status]
 
 
 def test_a_request_sent_byte_by_byte_is_served(broker):
