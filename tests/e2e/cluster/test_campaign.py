@@ -6,17 +6,19 @@ import random
 import pytest
 
 from campaign.runner import Run
-from campaign.scenarios import SCENARIOS, SMOKE, Scenario
+from campaign.scenarios import SCENARIOS, SMOKE, SOAK, Scenario
+from campaign.soak import Soak
 
 SECONDS = float(os.environ.get("QUEEN_CAMPAIGN_SECONDS", "60"))
+SOAK_SECONDS = 60 * int(os.environ.get("QUEEN_SOAK_MINUTES", "20"))
 
 
 @pytest.fixture
 def run_scenario(make_cluster, bucket, tmp_path):
-    def run(scenario: Scenario, seconds: float) -> None:
+    def run(scenario: Scenario, seconds: float, runner: type[Run] = Run) -> None:
         seed = int(os.environ.get("QUEEN_TEST_SEED", "0")) or random.SystemRandom().randrange(1, 1 << 31)
         print(f"QUEEN_TEST_SEED={seed}")
-        Run(scenario, make_cluster(scenario.nodes, proxied=True), bucket, seed).run(seconds, tmp_path / "histories.pickle")
+        runner(scenario, make_cluster(scenario.nodes, proxied=True), bucket, seed).run(seconds, tmp_path / "histories.pickle")
 
     return run
 
@@ -32,3 +34,10 @@ def test_all_workloads_survive_a_kill_a_partition_and_a_power_loss(run_scenario)
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario(run_scenario, name):
     run_scenario(SCENARIOS[name], SECONDS)
+
+
+@pytest.mark.full
+@pytest.mark.serial
+@pytest.mark.timeout(900 + 2 * SOAK_SECONDS)
+def test_soak(run_scenario):
+    run_scenario(SOAK, SOAK_SECONDS, Soak)

@@ -4,7 +4,8 @@ import pytest
 
 from campaign.client import outcome_of
 from campaign.history import Op, Outcome, Violation
-from campaign.scenarios import SCENARIOS, WORKLOADS
+from campaign.scenarios import SCENARIOS, SOAK, WORKLOADS
+from campaign.soak import check_level
 from campaign.workloads.base import PROGRESS_MIN, Message, Record
 from campaign.workloads.kafka import value_of
 from replicas import differences
@@ -319,7 +320,7 @@ def test_a_history_without_successes_lacks_progress(name):
     workload.ops = [op(kind, 1, outcome=outcome) for kind in workload.progress_kinds for outcome in (FAILED, UNKNOWN)] * PROGRESS_MIN
     with pytest.raises(Violation, match="too little progress"):
         workload.check_progress(0)
-    assert any(name in scenario.workloads.split() for scenario in SCENARIOS.values())
+    assert any(name in scenario.workloads.split() for scenario in (*SCENARIOS.values(), SOAK))
 
 
 @cases(
@@ -332,6 +333,32 @@ def test_kafka(case):
     stored, change, rule = case
     ops = [op("commit", 0, records=[(PLACE, "c-1"), (PLACE, "c-2")]), op("abort", 1, outcome=FAILED, records=[(PLACE, "c-3")])]
     assert verdict("kafka", ops, {"logs": {PLACE: [Record("", value_of(name) | change) for name in stored.split()]}}) == rule
+
+
+@pytest.mark.parametrize("group", ["classic", "consumer", "share"])
+@cases(
+    ([(0, "c-1"), (0, "c-1"), (1, "c-2")], None),
+    ([(1, "c-2"), (0, "c-1")], "a group skipped a record"),
+    ([(0, "c-2")], "an offset had two values"),
+    ([(0, "c-1")], "a record was never consumed"),
+)
+def test_kafka_groups(case, group):
+    polled, rule = case
+    places, names = [("q-number", "0"), ("q-key", "0")], ["c-1", "c-2"]
+    polls = {**dict.fromkeys(["classic", "consumer", "share"], list(enumerate(names))), group: polled}
+    ops = [op("produce", 0, records=[(place, name) for place in places for name in names]),
+           *(op(kind, 1, [("0", *record) for record in records]) for kind, records in polls.items())]
+    assert verdict("groups", ops, {"logs": {place: [Record("", value_of(name)) for name in names] for place in places}}) == rule
+
+
+def test_a_resource_may_warm_up_and_have_peaks_but_not_keep_growing():
+    def check(values) -> None:
+        check_level({"memory": [(minute / 60, value) for minute, value in enumerate(values)]})
+
+    check(min(minute, 30) + 100 * (minute == 55) for minute in range(60))
+    for values in (range(100, 160), [100] * 40):
+        with pytest.raises(Violation, match="not level"):
+            check(values)
 
 
 def test_only_successes_after_the_first_fault_are_progress():

@@ -31,6 +31,7 @@ class Nemesis:
         self.decks: dict[tuple, list] = {}
         self.began = time.monotonic()
         self.damaged: set[Node] = set()  # these may respond with 500
+        self.spared: Node | None = None  # is never among the `victims`
 
     def note(self, text: str) -> None:
         print(f"{time.monotonic() - self.began:6.1f} s ({time.strftime('%H:%M:%S', time.gmtime())}) {text}", flush=True)
@@ -53,6 +54,10 @@ class Nemesis:
         half = len(nodes) // 2
         return {"follower": [node for node in nodes if node is not leader][:1], "leader": [leader],
                 "minority": nodes[:half], "majority": nodes[:half + 1], "all": nodes}[kind]
+
+    def victims(self, *kinds: str) -> list[Node]:
+        """The targets of a fault that ends their processes."""
+        return [node for node in self.targets(*kinds) if node is not self.spared] or [self.random.choice(self.cluster.others(self.spared))]
 
     def stop(self, nodes: list[Node], power: bool = False) -> None:
         """Kills the nodes at the same moment; with `power`, they lose what they had not synced."""
@@ -86,7 +91,7 @@ def spawn_all(nodes: list[Node]) -> None:
 
 @fault
 def kill(nemesis: Nemesis, *kinds: str, power: bool = False) -> Iterator:
-    nodes = nemesis.targets(*kinds)
+    nodes = nemesis.victims(*kinds)
     nemesis.stop(nodes, power)
     yield
     spawn_all(nodes)
@@ -282,7 +287,7 @@ def removed(nemesis: Nemesis, nodes: list[Node]) -> Iterator:
 
 
 def replace(nemesis: Nemesis):
-    return removed(nemesis, nemesis.targets("follower", "leader"))
+    return removed(nemesis, nemesis.victims("follower", "leader"))
 
 
 def replace_minority(nemesis: Nemesis):
@@ -315,7 +320,7 @@ replace_under_power_loss = functools.partial(replace_under_kills, power=True)
 
 @fault
 def graceful_restart(nemesis: Nemesis) -> Iterator:
-    for node in nemesis.targets("follower", "leader", "all"):
+    for node in nemesis.victims("follower", "leader", "all"):
         nemesis.note(f"SIGTERM and start of {node}")
         assert node.terminate() == 0, node.log_tail()
         node.start()

@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import struct
 import subprocess
+import time
 
 SOURCE = pathlib.Path(__file__).with_name("host_faults.c")
 HEADER, RECORD = struct.Struct("<2q"), struct.Struct("<3q")
@@ -57,6 +58,13 @@ class Host:
                     undone += 1
         self.keep_unsynced_writes()
         return undone
+
+    def forget_removed_files(self) -> None:
+        """Frees the files that only the journal still links to, once the process has stopped writing them."""
+        for path in self.journal.glob("*.file"):
+            if (found := path.stat()).st_nlink == 1 and found.st_ctime < time.time() - 30:
+                path.with_suffix(".undo").unlink(missing_ok=True)
+                path.unlink()
 
     def keep_unsynced_writes(self) -> None:
         """Treats the files as synced. The process must have ended."""

@@ -81,6 +81,7 @@ class Run:
         try:
             while not self.stopping.wait(client.random.uniform(0, 2 * pause)):
                 workload.step(client)
+            workload.leave(client)
         except Exception as error:  # noqa: BLE001 - any exception in a client fails the run
             self.problems.append(f"{client.name}: {error!r}")
         client.close()
@@ -108,10 +109,8 @@ class Run:
             thread.start()
         try:
             time.sleep(1.5)
-            began, injected = time.monotonic(), 0
-            while time.monotonic() - began < seconds or injected < len(self.scenario.faults):
-                self.inject_next()
-                injected += 1
+            began = time.monotonic()
+            injected = self.inject_faults(began, seconds)
             self.wait_for_progress(time.monotonic(), 1)
             self.wait_for_progress(began, PROGRESS_MIN)
         finally:
@@ -119,6 +118,13 @@ class Run:
             for thread in threads:
                 thread.join()
         return began, injected
+
+    def inject_faults(self, began: float, seconds: float) -> int:
+        injected = 0
+        while time.monotonic() - began < seconds or injected < len(self.scenario.faults):
+            self.inject_next()
+            injected += 1
+        return injected
 
     def inject_next(self) -> None:
         with self.nemesis.draw(*self.scenario.faults)(self.nemesis):
@@ -153,6 +159,11 @@ class Run:
         self.cluster.wait_applied()
         self.on_each_node(lambda workload, node, client: workload.final.update({node.id: workload.read_final(client)}), "final")
 
+    def check_tables(self) -> None:
+        reader = DuckDb(self.leader.url(""), self.leader.settings)
+        for workload in self.workloads:
+            workload.check_tables(reader)
+
     def check_lake(self) -> None:
         """Afterwards the nodes run without the sink, whose leases would keep the log growing."""
         if not self.lake_queues:
@@ -160,8 +171,7 @@ class Run:
         logs = {place: [record.id for record in records] for workload in self.workloads if workload.lake_queues
                 for place, records in workload.agreed("logs").items()}
         if self.leader.settings.get("QUEEN_S3_TABLE") == "iceberg":
-            for workload in self.workloads:
-                workload.check_tables(DuckDb(self.leader.url(""), self.leader.settings))
+            self.check_tables()
         else:
             wait_for_lake(self.bucket, sum(map(len, logs.values())), self.cluster.log_tails)
             check_lake(self.bucket, logs)

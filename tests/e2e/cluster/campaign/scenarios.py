@@ -6,6 +6,7 @@ import functools
 from campaign import faults as f
 from campaign.workloads.dead_letters import DeadLetters
 from campaign.workloads.kafka import KafkaProducers
+from campaign.workloads.kafka_groups import KafkaGroups
 from campaign.workloads.kv import Batches, Claim, Counter, Register
 from campaign.workloads.leases import LeaseQueue, Retention
 from campaign.workloads.locks import Locks
@@ -17,7 +18,7 @@ from replicas import SHORT_HOLD
 WORKLOADS = {
     "log": Log, "leases": LeaseQueue, "register": Register, "counter": Counter, "claim": Claim, "batches": Batches, "pipeline": Pipeline,
     "dedup": Dedup, "dead": DeadLetters, "retention": Retention, "streams": Streams, "timers": Timers, "locks": Locks,
-    "kafka": KafkaProducers,
+    "kafka": KafkaProducers, "groups": functools.partial(KafkaGroups, partition_count=24),
     "semaphore": functools.partial(Locks, partition_count=1, limit=2),
     "leases400": functools.partial(LeaseQueue, partition_count=400), "leases2000": functools.partial(LeaseQueue, partition_count=2000),
     "locks12": functools.partial(Locks, partition_count=12), "semaphore8": functools.partial(Locks, partition_count=2, limit=8),
@@ -44,6 +45,16 @@ class Scenario:
 
 
 SMOKE = Scenario(ALL, (f.kill_leader, f.isolate_leader, f.total_power_loss), rate=400)
+
+# Whatever is kept for a time or up to a size reaches its limit within minutes. `claim` and `dead` are left out, because they keep their rows.
+SOAK = Scenario(
+    "log leases register counter pipeline dedup retention streams timers locks groups",
+    (*SEVEN, f.kill_leader, f.isolate_leader, f.total_power_loss, f.slow_disk), rate=150,
+    queue_options={"dedupWindowSeconds": 60, "retentionEnabled": True, "retentionSeconds": 20, "readBeyondRetention": True},
+    settings={**FILES_256K, "QUEEN_QLOG_SEAL_AGE_S": "20", "QUEEN_RAFT_LOG_CACHE_MB": "2", "QUEEN_KAFKA_EMBEDDED": "true",
+              "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_TABLE": "iceberg", "QUEEN_S3_MAX_WINDOW_MS": "5000", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000",
+              "QUEEN_S3_CHECKPOINT_EVERY": "20", "QUEEN_S3_LEASE_TTL_MS": "6000", "QUEEN_S3_READ_CACHE_MB": "32", "QUEEN_S3_MAINTENANCE": "true",
+              "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "20000", "QUEEN_S3_SNAPSHOT_DAYS": "0", "QUEEN_S3_DELETE_GRACE_MS": "30000"})
 
 SCENARIOS = {
     "N-1": Scenario("log leases pipeline dedup", BASIC, clients_per_node=2),

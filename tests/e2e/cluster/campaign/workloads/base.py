@@ -1,12 +1,14 @@
 """What workloads have in common: their interface, pushes and pops, and the check of pushes against the final logs."""
 
 import dataclasses
+import json
 import time
 from collections.abc import Callable
 from typing import NamedTuple
 
 from campaign.client import Client
 from campaign.history import Maximum, Op, agreed, group_by, require
+from waiting import wait_until
 
 GROUP = "workers"
 LEASE_SECONDS = 3
@@ -64,6 +66,9 @@ class Workload:
     def step(self, client: Client) -> None:
         raise NotImplementedError
 
+    def leave(self, client: Client) -> None:
+        """Closes what the client's steps have opened."""
+
     def drain(self, client: Client) -> None:
         """Completes the work that the steps left."""
 
@@ -76,7 +81,12 @@ class Workload:
 
     def check_tables(self, reader) -> None:
         """Checks its Iceberg tables, if the scenario has them."""
-        raise NotImplementedError
+        for queue in self.lake_queues:
+            expected = sorted((partition, offset, *record) for (name, partition), log in self.agreed("logs").items() if name == queue
+                              for offset, record in enumerate(log))
+            rows = wait_until(lambda name=queue: reader.rows(name, ["partition", "offset", "transaction_id", "payload"]),
+                              lambda found, count=len(expected): len(found) >= count, interval=1)
+            require([(*row, json.loads(payload)) for *row, payload in rows] == expected, "the table differs from the log", queue)
 
     def agreed(self, part: str) -> dict:
         return agreed({node: final[part] for node, final in self.final.items()}, f"the {part} of {self.name}")

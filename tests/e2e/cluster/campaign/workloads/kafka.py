@@ -56,7 +56,7 @@ class KafkaProducers(Workload):
         return client.memory[transactional]
 
     def step(self, client: Client) -> None:
-        kind = client.random.choice(self.progress_kinds)
+        kind = client.random.choice(KafkaProducers.progress_kinds)
         places = [(queue, client.random.choice(self.partitions)) for queue in self.queues]
         records = [(client.random.choice(places), client.new_id()) for _ in range(client.random.randint(1, 12))]
         producer, start, errors = self.producer(client, kind != "produce"), time.monotonic(), []

@@ -107,7 +107,8 @@ class LeaseQueue(Workload):
 class Retention(LeaseQueue):
     """Consumed messages are removed, so the deliveries take the place of the final logs."""
 
-    queue_options = {"retentionEnabled": True, "completedRetentionSeconds": 2, "dedupWindowSeconds": 1}
+    queue_options = {"retentionEnabled": True, "completedRetentionSeconds": 2, "dedupWindowSeconds": 1,
+                     "retentionSeconds": 0, "readBeyondRetention": False}
 
     @property
     def lake_queues(self) -> list[str]:

@@ -1,0 +1,101 @@
+"""A long run with one fault a minute, in which no resource may keep growing."""
+
+import collections
+import contextlib
+import gc
+import json
+import os
+import pathlib
+import re
+import statistics
+import time
+
+from campaign.history import require
+from campaign.runner import Run
+from campaign.workloads.base import PROGRESS_MIN
+from cluster import Node
+from eviction import metric
+from memory import anonymous_mib
+from test_lake_verify import ctl
+
+FAULT_EVERY_SECONDS = 60
+SAMPLE_EVERY_SECONDS = 5
+MIB = 1 << 20
+GROWTH_MAX = 0.1  # of the median, from the third quarter of the run to the fourth
+
+Samples = dict[str, list[tuple[float, float]]]  # by resource: the share of the run that had passed, and the value
+
+
+class Soak(Run):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.samples: Samples = collections.defaultdict(list)
+        self.survivor = self.cluster[1]  # a restart would hide a leak, so this node has none after the first quarter
+
+    def run(self, seconds: float, history_path: pathlib.Path) -> None:
+        try:
+            super().run(seconds, history_path)
+        finally:
+            history_path.with_name("samples.json").write_text(json.dumps(self.samples))
+        print("the histories, the tables and the replicas are valid")
+        check_level(self.samples)
+
+    def inject_faults(self, began: float, seconds: float) -> int:
+        rounds = int(seconds // FAULT_EVERY_SECONDS)
+        for number in range(rounds):
+            if number == rounds // 4:
+                self.nemesis.spared, process = self.survivor, self.survivor.process
+            self.inject_next()
+            self.wait_for_progress(time.monotonic(), PROGRESS_MIN)
+            self.samples["objects in the bucket"].append((number / rounds, len(self.bucket.keys())))
+            while time.monotonic() < began + (number + 1) * FAULT_EVERY_SECONDS:
+                self.sample((time.monotonic() - began) / seconds)
+                time.sleep(SAMPLE_EVERY_SECONDS)
+            self.nemesis.note(", ".join(f"{name} {values[-1][1]:.0f}" for name, values in self.samples.items()))
+            for host in self.nemesis.hosts.values():
+                host.forget_removed_files()
+            gc.freeze()  # a collection of the whole history would stall the links, which are threads of this process
+        for name, values in self.samples.items():
+            print(f"{name}, median by quarter:", *(f"{median:.1f}" for median in quarter_medians(values)))
+        require(self.survivor.process is process, "the spared node has restarted")
+        return rounds
+
+    def sample(self, at: float) -> None:
+        """Sums over the nodes do not depend on which one leads, or owns a queue's sink."""
+        usage = {node: usage_of(node) for node in self.cluster}
+        for name in usage[self.survivor]:
+            self.samples[name].append((at, sum(each[name] for each in usage.values())))
+        self.samples[f"memory MiB of {self.survivor}"].append((at, usage[self.survivor]["memory MiB"]))
+
+    def check_tables(self) -> None:
+        super().check_tables()
+        lines = [line for node in self.cluster for line in node.log().splitlines() if "maintenance_committed" in line]
+        compactions = collections.Counter(re.search(r"queue=(\S+)", line)[1] for line in lines if "operation=compact" in line)
+        for queue in self.lake_queues:
+            done = ctl(self.bucket, "verify", queue, "--json", "--url", self.survivor.url(""))
+            require(done.returncode == 0, "lake verify failed", queue, done.stdout, done.stderr)
+            print(f"table {queue}: {json.loads(done.stdout)['records']} rows, {compactions[queue]} compactions")
+            require(compactions[queue], "a table was never compacted", queue)
+
+
+def usage_of(node: Node) -> dict[str, float]:
+    """Leaves out the reserve on disk, which is constant, and the cache of the lake, which may take the whole run to reach its limit."""
+    process, sizes = pathlib.Path(f"/proc/{node.process.pid}"), []
+    for folder, _, names in os.walk(node.directory):
+        for name in set(names) - {"reserve.bin"}:
+            with contextlib.suppress(FileNotFoundError):
+                sizes.append(os.stat(f"{folder}/{name}").st_blocks * 512)
+    return {"memory MiB": anonymous_mib(node) - metric(node, "queen_s3_read_cache_bytes") / MIB,
+            "descriptors": len(os.listdir(process / "fd")), "threads": len(os.listdir(process / "task")),
+            "mappings": (process / "maps").read_text().count("\n"), "disk MiB": sum(sizes) / MIB, "files": len(sizes)}
+
+
+def quarter_medians(values: list[tuple[float, float]]) -> list[float]:
+    """A quarter without samples gives NaN, which is never level."""
+    return [statistics.median([value for at, value in values if int(at * 4) == quarter] or [float("nan")]) for quarter in range(4)]
+
+
+def check_level(samples: Samples) -> None:
+    medians = {name: quarter_medians(values)[2:] for name, values in samples.items()}
+    growing = {name: (third, fourth) for name, (third, fourth) in medians.items() if not fourth <= third * (1 + GROWTH_MAX)}
+    require(not growing, "a resource is not level in the second half", growing)
