@@ -12,14 +12,6 @@
 
 namespace queen::broker {
 
-// Progress of the store scrub.
-struct ScrubStats {
-  std::uint64_t passes = 0;          // completed since startup
-  std::uint64_t rows = 0;            // verified by the current pass
-  std::int64_t last_pass_at_us = 0;  // wall time at its end; 0 = none yet
-  std::int64_t last_pass_took_us = 0;
-};
-
 // The bytes of a queue that are past retention but held for a sink. This is an estimate based on each
 // partition's average message size.
 struct RetentionHold {
@@ -39,7 +31,6 @@ struct Health {
   };
   Claims claims;
   std::uint64_t recent_message_bytes = 0;
-  ScrubStats store_scrub;
   std::uint64_t erasures_running = 0;
   std::uint64_t retention_rounds = 0;                         // rounds that started with no backlog
   std::string stopped_cause;                                  // set once the node accepts no more writes

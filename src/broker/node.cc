@@ -271,7 +271,6 @@ Health Node::health() {
   out.role = out.ready ? sequencer.replicator().role() : replica::Role::stopped;
   out.term = sequencer.replicator().term();
   out.applied = sequencer.applied().value;
-  out.store_scrub = maintenance_.store_scrub_stats();
   out.commit = sequencer.replicator().committed().value;
   out.claims = pops_.claims();
   out.recent_message_bytes = pops_.recent_bytes();

@@ -25,7 +25,6 @@ class Maintenance {
   // Must be told of every applied entry.
   ReleaseTracker& releases() { return releases_; }
   // Thread-safe.
-  ScrubStats store_scrub_stats() const { return store_scrub_.stats(); }
   std::uint64_t erasures_running() const { return eraser_.running(); }
 
  private:

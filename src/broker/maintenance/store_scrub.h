@@ -12,6 +12,14 @@
 
 namespace queen::broker {
 
+// Progress of the store scrub.
+struct ScrubStats {
+  std::uint64_t passes = 0;          // completed since startup
+  std::uint64_t rows = 0;            // verified by the current pass
+  std::int64_t last_pass_at_us = 0;  // wall time at its end; 0 = none yet
+  std::int64_t last_pass_took_us = 0;
+};
+
 class StoreScrub {
  public:
   struct Limits {

@@ -229,7 +229,6 @@ EngineStatus WindowEngine::status() const {
   out.partitions = s.table.size();
   out.swept_partitions = s.pass.swept;
   out.boundaries_stepped = s.stepped;
-  out.fetch_calls = s.calls.size();
   return out;
 }
 

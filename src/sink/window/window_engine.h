@@ -108,7 +108,6 @@ struct EngineStatus {
   std::size_t partitions = 0;                     // tracked
   std::optional<std::uint64_t> swept_partitions;  // rows of the last complete full sweep
   std::uint64_t boundaries_stepped = 0;           // empty hours or days skipped
-  std::uint64_t fetch_calls = 0;                  // in flight
 };
 
 class WindowEngine {

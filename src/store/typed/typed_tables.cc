@@ -206,11 +206,6 @@ void TypedTables::guess_pids(QueueId queue, std::span<const std::string_view> na
     pids[i] = {index.find(hashes[i], [](std::uint64_t) { return true; })};
 }
 
-std::size_t TypedTables::pending_partitions(GroupId group) const {
-  const GroupSlot* slot = typed_->rows.group(group);
-  return slot != nullptr ? slot->ready.size() : 0;
-}
-
 std::uint64_t TypedTables::next_id() const {
   return typed_->rows.next_id;
 }

@@ -64,8 +64,6 @@ class TypedTables : public View {
   // Like find_partition() for each name, but compares only hashes, so a pid may be wrong. The queue exists.
   void guess_pids(QueueId queue, std::span<const std::string_view> names, std::span<Pid> pids) const;
 
-  // Returns the number of partitions in which the group has something to read, now or later.
-  std::size_t pending_partitions(GroupId group) const;
   // Returns the rows of `partitions`, `cursors` or `txns` and what they are charged with, in constant time.
   TableSize typed_size(Keyspace keyspace) const;
 
