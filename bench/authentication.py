@@ -1,11 +1,9 @@
 """The part of `scripts/bench push` that measures the cost of tokens, of the proxy and of idle tenants."""
 
 import contextlib
-import json
 import pathlib
 import statistics
 import tempfile
-import urllib.request
 
 import jwt
 from cryptography.hazmat.primitives import serialization
@@ -27,9 +25,7 @@ LIMITS = {**dict.fromkeys(["max_req_per_sec", "req_burst", "max_msgs_per_sec", "
 
 def call(server: servers.Server, method: str, path: str, body: dict | None = None, key: str = "") -> dict:
     headers = {"Authorization": key} if key else {"x-queen-cp-token": CP_TOKEN}
-    request = urllib.request.Request(f"http://127.0.0.1:{server.port}{path}", body and json.dumps(body).encode(), headers, method=method)
-    with urllib.request.urlopen(request) as response:
-        return json.load(response)
+    return servers.call(server, path, body, method, headers)
 
 
 def add_tenant(server: servers.Server, slug: str) -> dict:

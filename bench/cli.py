@@ -13,10 +13,8 @@ import json
 import pathlib
 import random
 import re
-import shutil
 import subprocess
 import sys
-import tempfile
 import time
 
 import servers
@@ -76,8 +74,7 @@ def main() -> int:
     options = arguments.parse_args()
     print(__doc__)
     count = options.megabytes * 1_000_000 // (PAYLOAD + 1)
-    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
-    try:
+    with servers.work_directory() as work:
         write_records(work / "whole", count)
         write_records(work / "tenth", count // 10)
         generator = max(generate(work, options.seconds, connections) for connections in (CONNECTIONS, PARTITIONS))
@@ -85,8 +82,6 @@ def main() -> int:
         keyed = push(work, work / "whole", count, "--partition-key", "device")
         single = push(work, work / "whole", count)
         generator_single = generate(work, options.seconds, 1)
-    finally:
-        shutil.rmtree(work, ignore_errors=True)
     print(f"  one partition over the generator on one connection: {single['rate'] / generator_single:.2f}")
     missed = servers.check_goals([
         ("rate over the generator's, 16 partitions", keyed["rate"] / generator, ">=", 0.5),

@@ -16,7 +16,6 @@ import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
@@ -141,8 +140,7 @@ def main() -> int:
     options = arguments.parse_args()
     print(__doc__)
     print(f"This machine: {os.cpu_count()} cores")
-    with tempfile.TemporaryDirectory(prefix="queen-bench-", dir=servers.BUILD) as directory:
-        work = pathlib.Path(directory)
+    with servers.work_directory() as work:
         with servers.queen(work) as server:
             rates = {"One node": push_rate(server.port, options.seconds)}
         rates["Three nodes, through the leader"] = cluster_rate(work, True, options.seconds)

@@ -15,10 +15,8 @@ import http.client
 import json
 import os
 import pathlib
-import shutil
 import statistics
 import sys
-import tempfile
 import time
 
 import servers
@@ -137,8 +135,7 @@ def main() -> int:
     if not CHROMIUM:
         raise SystemExit(NO_CHROMIUM)
     print(__doc__)
-    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=servers.BUILD))
-    try:
+    with servers.work_directory() as work:
         with servers.queen(work) as server, chromium() as browser:
             url = f"http://127.0.0.1:{server.port}/"
             fill(server.port, options.queues, options.partitions)
@@ -147,8 +144,6 @@ def main() -> int:
             if options.blocks >= 2:
                 cost = push_cost_pct(browser, url, server, options.blocks)
                 goals.append(("push rate lost to an open dashboard (%)", cost, "<=", 5.0))
-    finally:
-        shutil.rmtree(work, ignore_errors=True)
     return 1 if servers.check_goals(goals) and options.check else 0
 
 

@@ -8,15 +8,12 @@ Queen responds after fdatasync and apply. Redis runs with `appendfsync always` a
 
 import argparse
 import pathlib
-import shutil
 import sys
-import tempfile
 import threading
 import time
 import urllib.request
 
 import servers
-from servers import BUILD
 
 MANY_POLLS = 1000
 
@@ -57,10 +54,9 @@ def main() -> int:
     arguments.add_argument("--check", action="store_true")
     options = arguments.parse_args()
     print(__doc__)
-    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
     seconds = options.seconds
     both = {"producers": 8, "consumers": 8}
-    try:
+    with servers.work_directory() as work:
         redis_one = run(servers.redis(work), "redis", seconds, partitions=8, **both)
         show("Redis Streams, 8 streams", redis_one)
         redis_many = run(servers.redis(work), "redis", seconds, partitions=1000, **both)
@@ -80,8 +76,6 @@ def main() -> int:
               f"p99 {paced['pop_p99_us'] / 1000:.2f} ms")
         idle = idle_polls(work, 10)
         print(f"  {MANY_POLLS} idle long polls: {idle:.2f}% of one core")
-    finally:
-        shutil.rmtree(work, ignore_errors=True)
     missed = servers.check_goals([
         ("end to end over Redis Streams, 8 partitions", eight["messages_per_s"] / redis_one["messages_per_s"], ">=", 2.0),
         ("end to end over Redis Streams, 1,000 partitions", thousand["messages_per_s"] / redis_many["messages_per_s"], ">=", 2.0),

@@ -13,15 +13,12 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import signal
 import sys
-import tempfile
 import urllib.request
 
 import authentication
 import servers
-from servers import BUILD
 
 PAYLOAD = 256
 ID_BYTES = 36 + 16  # the transactionId that is sent, and the message id that the broker generates
@@ -78,8 +75,7 @@ def main() -> int:
     arguments.add_argument("--check", action="store_true")
     options = arguments.parse_args()
     print(__doc__)
-    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
-    try:
+    with servers.work_directory() as work:
         disk = servers.run_program("disk_probe", work, 2)
         print(f"This machine: {os.cpu_count()} cores; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s; "
               f"1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s")
@@ -92,8 +88,6 @@ def main() -> int:
         access_goals = authentication.compare(work, options.seconds, PAYLOAD)
         disk_after = servers.run_program("disk_probe", work, 2)
         print(f"\nThe disk again, after the runs: fdatasync {disk_after['fdatasync_per_s']:,}/s; {disk_after['write_mib_per_s']:.0f} MiB/s")
-    finally:
-        shutil.rmtree(work, ignore_errors=True)
     log_mib_per_s = batches["messages_per_s"] * batches["disk_bytes_per_message"] / (1 << 20)
     goals = [
         ("CPU of the broker per message, batches (µs)", batches["cpu_us_per_message"], "<=", 5.0),

@@ -9,7 +9,6 @@ import pathlib
 import re
 import statistics
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable
 
@@ -99,8 +98,7 @@ def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals:
     servers.queen_binary = options.queen.resolve()
     settings = {name: value for name, value in vars(options).items() if name not in ("queen", "baseline", "json", "check")}
     started, stolen = time.monotonic(), stolen_seconds()
-    with tempfile.TemporaryDirectory(prefix="queen-bench-", dir=servers.BUILD) as directory:
-        work = pathlib.Path(directory)
+    with servers.work_directory() as work:
         results = {"machine": describe_machine(work), "options": settings, **measure(options, work)}
     steal = results["machine"]["steal"] = round((stolen_seconds() - stolen) / (time.monotonic() - started), 3)
     if options.json:

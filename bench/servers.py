@@ -10,12 +10,20 @@ import shutil
 import signal
 import socket
 import subprocess
+import tempfile
 import time
 import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 BUILD = ROOT / "build/release"
 queen_binary = BUILD / "queen"  # --queen replaces it
+
+
+@contextlib.contextmanager
+def work_directory():
+    """A temporary directory beside the build, because the system's may be in memory, where a sync costs nothing."""
+    with tempfile.TemporaryDirectory(prefix="queen-bench-", dir=BUILD, ignore_cleanup_errors=True) as name:
+        yield pathlib.Path(name)
 
 
 def run_program(name: str, *arguments, wrapper=(), **options) -> dict:
@@ -30,6 +38,14 @@ def run_program(name: str, *arguments, wrapper=(), **options) -> dict:
 def push_load(port: int, connections: int, **options) -> dict:
     """Pushes in a closed loop, with one partition per connection and no consumers."""
     return run_program("message_load", port=port, producers=connections, partitions=connections, consumers=0, **options)
+
+
+def call(server, path: str, body: dict | None = None, method: str | None = None, headers: dict | None = None) -> dict:
+    """Makes a request on a new connection: by default a GET, or a POST if there is a body."""
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(f"http://127.0.0.1:{server.port}{path}", data, headers or {}, method=method)
+    with urllib.request.urlopen(request) as response:
+        return json.load(response)
 
 
 def free_port() -> int:

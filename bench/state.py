@@ -9,16 +9,11 @@ Timer lateness: message timestamp minus due time, with 10,000 timers due per sec
 
 import argparse
 import datetime
-import json
 import pathlib
-import shutil
 import sys
-import tempfile
 import time
-import urllib.request
 
 import servers
-from servers import BUILD
 
 PENDING = 1_000_000
 FIRE_PER_S, FIRE_SECONDS = 10_000, 10
@@ -64,18 +59,11 @@ def pending_bytes(work: pathlib.Path) -> float:
         return (server.rss_mib() - before) * (1 << 20) / PENDING
 
 
-def call_api(server: servers.Server, path: str, body: dict | None = None) -> dict:
-    data = json.dumps(body).encode() if body is not None else None
-    request = urllib.request.Request(f"http://127.0.0.1:{server.port}{path}", data, {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request) as response:
-        return json.load(response)
-
-
 def due_times(server: servers.Server, queue: str) -> dict[str, datetime.datetime]:
     """When each pending timer is due, by the transactionId of its message."""
     out, after = {}, ""
     while after is not None:
-        page = call_api(server, f"/api/v1/timers/{queue}?limit=1000&after={after}")
+        page = servers.call(server, f"/api/v1/timers/{queue}?limit=1000&after={after}")
         out |= {row["txn"]: datetime.datetime.fromisoformat(row["deliverAt"]) for row in page["rows"]}
         after = page["nextAfter"] if page["truncated"] else None
     return out
@@ -84,7 +72,7 @@ def due_times(server: servers.Server, queue: str) -> dict[str, datetime.datetime
 def messages_of(server: servers.Server, queue: str, partition: str):
     offset = 0
     while True:
-        records = call_api(server, "/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": offset, "maxBytes": 8 << 20}]})
+        records = servers.call(server, "/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": offset, "maxBytes": 8 << 20}]})
         records = records["entries"][0]["records"]
         if not records:
             return
@@ -114,9 +102,8 @@ def main() -> int:
     arguments.add_argument("--check", action="store_true")
     options = arguments.parse_args()
     print(__doc__)
-    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
     seconds = options.seconds
-    try:
+    with servers.work_directory() as work:
         pushes = push_rate(work, seconds, connections=16, batch=100)
         show("pushes, batches of 100", pushes)
         puts = rate(work, "kv", seconds, keys=100_000)
@@ -132,8 +119,6 @@ def main() -> int:
         late = lateness_ms(work)
         print(f"  {len(late):,} timers at {FIRE_PER_S:,}/s: late by p50 {late[len(late) // 2]:.1f} ms, p99 {late[len(late) * 99 // 100]:.1f} ms, "
               f"at most {late[-1]:.1f} ms; earliest {late[0]:.1f} ms")
-    finally:
-        shutil.rmtree(work, ignore_errors=True)
     missed = servers.check_goals([
         ("KV puts over pushes", puts["per_s"] / pushes["per_s"], ">=", 0.8),
         ("transactions over single pushes", transactions["per_s"] / singles["per_s"], ">=", 0.5),

@@ -18,11 +18,10 @@ import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
 from push import load
-from servers import BUILD, check_goals, free_port, run_program
+from servers import BUILD, check_goals, free_port, run_program, work_directory
 
 MIB = 1 << 20
 
@@ -125,8 +124,7 @@ def main() -> int:
     arguments.add_argument("--check", action="store_true", help="exit 1 when a goal is missed")
     options = arguments.parse_args()
     print(__doc__)
-    work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
-    try:
+    with work_directory() as work:
         disk = run_program("disk_probe", work, 3)
         append = engine(work, "append", options.seconds)
         disk_after = run_program("disk_probe", work, 3)
@@ -151,8 +149,6 @@ def main() -> int:
         ratio = statistics.median(on) / statistics.median(off)
         print(f"Push p99: {statistics.median(on) / 1000:.2f} ms with checkpoints each second, {statistics.median(off) / 1000:.2f} ms without "
               f"(runs: {', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)})")
-    finally:
-        shutil.rmtree(work, ignore_errors=True)
     goals = [
         ("append over the disk's own 1 MiB rate", append["mib_per_s"] / limit, ">=", 0.6),
         ("recovery scan, MB/s on one core", recover["scan_mib_per_s"] * MIB / 1e6, ">=", 500),
