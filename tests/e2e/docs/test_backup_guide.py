@@ -1,28 +1,13 @@
-"""Runs the commands of docs/operations/backup.md verbatim, and its steps for the lake against MinIO."""
+"""Follows the steps for the lake in docs/operations/backup.md against MinIO."""
 
 import re
 
 import pytest
 
 from backups import back_up, restore
-from harness import QUEENCTL, ROOT
+from harness import ROOT
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from sink_settings import FAST
-from test_cluster_guide import ClusterShell
-from test_guides import follow
-
-
-class BackupShell(ClusterShell):
-    def substitute(self, commands: str) -> str:
-        return super().substitute(commands).replace("$PWD/build/release", str(QUEENCTL.parent))
-
-
-def test_backup_guide_examples(work):
-    shell = BackupShell(work)
-    try:
-        assert follow(shell, "../operations/backup.md") == 5
-    finally:
-        shell.close()
 
 
 def ship(node, pushed: PushRecorder, window: int) -> None:

@@ -1,143 +1,93 @@
-"""Runs the curl commands of each guide verbatim in one shell and compares their output with the documented output."""
+"""Follows the guides, at once and at a person's speed."""
 
-import json
-import os
-import re
-import subprocess
+import contextlib
+import shlex
+import threading
+import time
 
 import pytest
 
-from harness import BINARY, ROOT
+from guides import Reader, steps
 from ports import free_port
 
-
-def steps(guide: str) -> list[tuple[str, str | None]]:
-    """Returns (commands, documented output or None) pairs in order."""
-    text = (ROOT / "docs/guides" / guide).read_text()
-    blocks = re.findall(r"^```(bash|json)\n(.*?)^```$", text, re.M | re.S)
-    out: list[tuple[str, str | None]] = []
-    for language, body in blocks:
-        if language == "bash":
-            out.append((body, None))
-        else:
-            assert out[-1][1] is None, f"{guide}: output without a command: {body}"
-            out[-1] = (out[-1][0], body)
-    return out
-
-
-def values(text: str) -> list:
-    """Parses consecutive JSON values. Numbers keep their text, so 12.50 differs from 12.5."""
-    decoder, out, at = json.JSONDecoder(parse_float=lambda digits: f"number {digits}"), [], 0
-    while (at := re.compile(r"\s*").match(text, at).end()) < len(text):
-        value, at = decoder.raw_decode(text, at)
-        out.append(value)
-    return out
-
-
-def same(documented, got) -> bool:
-    if documented == "…":
-        return got is not None
-    if isinstance(documented, dict):
-        return isinstance(got, dict) and documented.keys() == got.keys() and all(same(documented[k], got[k]) for k in documented)
-    if isinstance(documented, list):
-        return isinstance(got, list) and len(documented) == len(got) and all(map(same, documented, got))
-    return type(documented) is type(got) and documented == got
-
-
-class Shell:
-    """One bash process for all steps of a guide, so that jobs and variables persist."""
-
-    def __init__(self, port: int, directory):
-        self.port, self.directory = port, directory
-        self.errors = open(directory / "stderr", "w+")
-        self.process = subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.errors,
-                                        text=True, cwd=ROOT, start_new_session=True,
-                                        env={**os.environ, "PORT": str(port), "QUEEN_RAFT_DISK_HIGH_PCT": "100"})
-
-    def substitute(self, commands: str) -> str:
-        """Substitutes this test's port, directories and binary into the commands."""
-        out = commands.replace("localhost:6632", f"127.0.0.1:{self.port}").replace("/tmp/", f"{self.directory}/")
-        return out.replace("build/release/queen ", f"{BINARY} ")
-
-    def run(self, commands: str) -> str:
-        end = "--end-of-the-block--"
-        self.process.stdin.write(f"{self.substitute(commands)}\necho; echo {end}\n")
-        self.process.stdin.flush()
-        lines = []
-        for line in self.process.stdout:
-            if line.strip() == end:
-                return "".join(lines)
-            lines.append(line)
-        self.errors.seek(0)
-        raise AssertionError(f"the shell ended: {''.join(lines)}{self.errors.read()}")
-
-    def close(self) -> None:
-        self.process.stdin.write("kill -9 $(jobs -p) 2>/dev/null\nexit\n")
-        self.process.stdin.close()
-        self.process.wait(timeout=60)
-        self.errors.close()
+# Each page has the number of outputs that it shows. These use the node of the tutorial, one after the other.
+BOTH_LANGUAGES = {"getting-started.md": 5, "guides/consuming.md": 7, "guides/transactions.md": 3, "guides/kv.md": 8, "guides/timers.md": 3,
+                  "guides/ephemeral.md": 3, "guides/redrive.md": 1, "guides/message-content.md": 2}
+TOURS = {"bash": {**BOTH_LANGUAGES, "reference/streams.md": 6, "guides/controls.md": 4, "guides/queenctl.md": 7},
+         "python": {**BOTH_LANGUAGES, "guides/streams.md": 1}}
+# These start their own nodes.
+OWN_NODE = {"guides/encryption.md": 6, "guides/securing-a-node.md": 3, "operations/verify-a-directory.md": 1, "operations/backup.md": 5}
+WITH_BUCKET = {"guides/onboarding-a-tenant.md": 6, "operations/verify-a-lake.md": 4, "operations/restore-from-the-lake.md": 4}
 
 
 @pytest.fixture
-def shell(work):
-    made = Shell(free_port(), work)
-    yield made
-    made.close()
+def language():
+    return "bash"
 
 
-def follow(shell: Shell, guide: str) -> int:
-    compared = 0
-    for commands, documented in steps(guide):
-        printed = shell.run(commands)
-        if documented is None:
-            continue
-        assert same(values(documented), values(printed)), f"{guide}: {commands}\nshown:\n{documented}\nprinted:\n{printed}"
-        compared += 1
-    return compared
+@pytest.fixture(params=[pytest.param(0, id="at_once"), pytest.param(3, id="slowly", marks=pytest.mark.full)])
+def reader(request, work, language):
+    """Waits that many seconds before each step."""
+    with Reader(free_port(), work, language) as made:
+        made.pause = lambda: time.sleep(request.param)
+        made.use_cluster_ports()
+        yield made
 
 
-def test_quickstart_examples(shell):
-    assert follow(shell, "../getting-started.md") >= 10
+@pytest.mark.parametrize("language", TOURS)
+def test_the_guides_work_on_the_node_of_the_tutorial(reader, language):
+    assert {page: reader.follow(page) for page in TOURS[language]} == TOURS[language]
 
 
-def test_streams_guide_examples(shell, make_broker):
-    broker = make_broker().start()
-    shell.port = broker.port
-    assert follow(shell, "streams.md") == 6
+@pytest.mark.parametrize("page", OWN_NODE)
+def test_a_page_with_its_own_node(reader, page):
+    assert reader.follow(page) == OWN_NODE[page]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("page", WITH_BUCKET)
+def test_a_page_with_a_bucket(reader, bucket, page):
+    reader.use_bucket(bucket)
+    assert reader.follow(page) == WITH_BUCKET[page]
+
+
+def test_on_call(reader):
+    reader.perform(steps("getting-started.md")[0])
+    assert reader.follow("operations/on-call.md") == 6
 
 
 @pytest.mark.full
-@pytest.mark.serial  # several commands run within a lease of one second
-def test_consuming_guide_examples(shell, make_broker):
-    broker = make_broker().start()
-    shell.port = broker.port
-    assert follow(shell, "consuming.md") >= 9
+def test_running_a_cluster(reader):
+    assert reader.follow("operations/cluster.md") == 8
 
 
-def test_kv_guide_examples(shell, make_broker):
-    broker = make_broker().start()
-    shell.port = broker.port
-    assert follow(shell, "kv.md") >= 10
+@contextlib.contextmanager
+def ticking(clock):
+    """Keeps a stopped clock going. Yields a function that advances it further."""
+    stopped, lock = threading.Event(), threading.Lock()
+
+    def advance(seconds: float) -> None:
+        with lock:
+            clock.advance(seconds)
+
+    def tick() -> None:
+        while not stopped.wait(0.05):
+            advance(0.05)
+
+    threading.Thread(target=tick).start()
+    try:
+        yield advance
+    finally:
+        stopped.set()
 
 
-def test_encryption_guide_examples(shell):
-    assert follow(shell, "encryption.md") == 6
-
-
-def test_ephemeral_guide_examples(shell, make_broker):
-    shell.port = make_broker().start().port
-    assert follow(shell, "ephemeral.md") >= 3
-
-
-def test_timers_guide_examples(shell, make_broker):
-    shell.port = make_broker().start().port
-    assert follow(shell, "timers.md") >= 3
-
-
-def test_transactions_guide_examples(shell, make_broker):
-    shell.port = make_broker().start().port
-    assert follow(shell, "transactions.md") >= 3
-
-
-def test_securing_a_node_guide_examples(shell):
-    assert follow(shell, "securing-a-node.md") == 3
+@pytest.mark.full
+@pytest.mark.parametrize("language", TOURS)
+def test_no_lease_or_key_expires_if_each_step_takes_ten_minutes(work, clock, language):
+    """Only the broker's clock jumps, so the pages in which a client reads its own are left out."""
+    pages = {page: count for page, count in TOURS[language].items() if page not in ("guides/streams.md", "guides/queenctl.md")}
+    settings = shlex.join(f"{name}={value}" for name, value in clock.settings.items())
+    with Reader(free_port(), work, language) as reader, ticking(clock) as advance:
+        reader.substitutions["queen --bind"] = f"{settings} queen --bind"
+        reader.pause = lambda: advance(600)
+        assert {page: reader.follow(page) for page in pages} == pages

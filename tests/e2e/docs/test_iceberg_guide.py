@@ -1,15 +1,14 @@
 """Runs the examples of docs/guides/iceberg.md. sink/test_catalog_readers.py runs Spark with the guide's settings."""
 
-import contextlib
 import decimal
 import re
 
 import pytest
 
 import lake_query
+from guides import Reader
 from harness import ROOT
 from sink_settings import FAST
-from test_guides import Shell, follow
 from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("readers")
@@ -26,8 +25,8 @@ def test_iceberg_guide_examples(make_broker, bucket, work):
 
     server, broker = bucket.server_info, make_broker(**bucket.settings("orders", **{**FAST, "QUEEN_S3_ALIGN": "hour"}))
     broker.start(**dict(line.split("=") for line in blocks("ini")[0].splitlines()))
-    with contextlib.closing(Shell(broker.port, work)) as shell:
-        assert follow(shell, "iceberg.md") == 2
+    with Reader(broker.port, work) as reader:
+        assert reader.follow("guides/iceberg.md") == 2
     wait_until(lambda: broker.get("/api/v1/lake").json()["queues"][0]["misfits"] == 1)
 
     names: dict = {}

@@ -1,6 +1,5 @@
 """Runs the examples of docs/guides/kafka.md and kafka-to-duckdb.md."""
 
-import contextlib
 import re
 import subprocess
 import sys
@@ -8,11 +7,11 @@ import sys
 import pytest
 
 import lake_query
+from guides import Reader
 from harness import ROOT
 from iceberg_readers import wait_committed
 from kafka_support import bootstrap_of, kafka_env
 from sink_settings import FAST
-from test_guides import Shell, follow
 
 GUIDES = ROOT / "docs/guides"
 
@@ -40,8 +39,8 @@ def test_the_kafka_guide_lists_every_api_with_its_version():
 def test_from_a_kafka_producer_to_duckdb(make_broker, bucket, work):
     guide, server = "kafka-to-duckdb.md", bucket.server_info
     broker = make_broker(**kafka_env(), **bucket.settings("orders", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")).start()
-    with contextlib.closing(Shell(broker.port, work)) as shell:
-        assert follow(shell, guide) == 1
+    with Reader(broker.port, work) as reader:
+        assert reader.follow(f"guides/{guide}") == 1
     run_python(guide, broker)
     wait_committed(broker, "orders", 3)
     sql = blocks(guide, "sql").replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"])
