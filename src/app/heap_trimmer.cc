@@ -39,4 +39,10 @@ void fit_heap_to_limit(std::uint64_t limit_bytes) {
   ::mallopt(M_TRIM_THRESHOLD, 2 << 20);  // NOLINT(concurrency-mt-unsafe)
 }
 
+void keep_large_buffers(std::uint64_t limit_bytes) {
+  if (limit_bytes < 4ULL << 30) return;
+  ::mallopt(M_MMAP_THRESHOLD, 32 << 20);  // NOLINT(concurrency-mt-unsafe)
+  ::mallopt(M_TRIM_THRESHOLD, 64 << 20);  // NOLINT(concurrency-mt-unsafe)
+}
+
 }  // namespace queen::app

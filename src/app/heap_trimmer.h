@@ -35,5 +35,8 @@ void trim_heap();
 // costs page faults, but glibc otherwise keeps up to 64 MiB of them for each thread. Call before threads
 // start.
 void fit_heap_to_limit(std::uint64_t limit_bytes);
+// From a limit of 4 GiB, makes it keep those 64 MiB from the start. Otherwise a Kafka consumer that reads a
+// backlog spends a third of the node's CPU time on faulting in the buffers that its last fetch has freed.
+void keep_large_buffers(std::uint64_t limit_bytes);
 
 }  // namespace queen::app

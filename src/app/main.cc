@@ -169,6 +169,7 @@ void set_up_descriptors(NodeSettings& settings, Logger& boot) {
 
 void set_up_memory(NodeSettings& settings, Logger& boot) {
   fit_heap_to_limit(settings.broker.memory.limit_bytes);
+  if (settings.kafka) keep_large_buffers(settings.broker.memory.limit_bytes);
   settings.broker.memory.used_bytes = resident_anonymous_bytes;
   boot.info("memory", {{"limit_bytes", settings.broker.memory.limit_bytes},
                        {"dedup_bytes", settings.broker.dedup.bytes_max},
