@@ -217,16 +217,19 @@ class ProduceJob {
   }
 
   machine::Command encode() {
+    // A share group takes one record of a key at a time, and each time decodes the whole append around it.
+    constexpr std::size_t kKeyedAppendBytes = 32 << 10;
     Context& context = call_.context;
     const broker::PayloadEncryptor encryptor(context.cipher, call_.state(), call_.tenant);
     const auto limits = call_.broker().writes().options();
-    const broker::EncodeOptions options{context.clock.wall_us(), context.random,         context.compressors,
+    broker::EncodeOptions options{context.clock.wall_us(), context.random,         context.compressors,
                                         limits.zstd_level,       limits.entry_bytes_max, &encryptor,
                                         call_.producer()};
     machine::ProduceCommand body{request_.transactional_id.value_or("")};
     body.batches.reserve(batches_.size());
     for (; !batches_.empty(); batches_.pop_front()) {
       DecodedBatch& batch = batches_.front();
+      options.split_bytes = batch.head.keyed ? kKeyedAppendBytes : SIZE_MAX;
       batch.head.push = broker::encode_push(batch.items, options).command;
       body.batches.push_back(std::move(batch.head));
       submitted_.emplace_back(&batch.result, batch.items.size());

@@ -108,6 +108,19 @@ broker::EncodedPush prepare(const PushBody& body, Random& random) {
   return broker::encode_push(body.items, {1'700'000'000'000'000, random, compressors, 1, 96ULL << 20});
 }
 
+TEST(PushPrepare, SplitsOnlyThePartitionsThatReachTheSize) {
+  const std::string large(600, '1');
+  std::vector<broker::PushItem> items;
+  for (const std::string_view key : {"hot", "cold", "hot", "hot", "hot", "cold", "hot"})
+    items.push_back({"q", key, key == "hot" ? BytesView(large) : "1", false, {}, {}, {}});
+  SeededRandom random(11);
+  qlog::CompressorPool compressors;
+  const auto encoded = broker::encode_push(items, {.random = random, .compressors = compressors, .split_bytes = 1000});
+  std::vector<std::uint32_t> batches;
+  for (const broker::PushItemRef& place : encoded.places) batches.push_back(place.batch);
+  EXPECT_EQ(batches, (std::vector<std::uint32_t>{0, 1, 0, 2, 2, 1, 3}));
+}
+
 // Readers sort messages of one millisecond by their ids.
 TEST(PushPrepare, GeneratesIdsInTheOrderOfItemsAndOfTime) {
   std::string text = R"({"items":[)";

@@ -49,7 +49,7 @@ class PushEncoder {
     std::uint32_t batch = 0;
     for (std::size_t i = 0; i < items_.size(); ++i) {
       const PushItem& item = items_[i];
-      if (i == 0 || !same_partition(item, items_[i - 1])) batch = batch_of(item);
+      if (i == 0 || !same_partition(item, items_[i - 1]) || is_full(batch)) batch = batch_of(item);
       out.places.push_back({batch, layouts_[batch].items, item.message_id ? *item.message_id : ids.next()});
       measure(i, layouts_[batch]);
     }
@@ -74,11 +74,13 @@ class PushEncoder {
     return a.partition == b.partition && a.queue == b.queue;
   }
 
+  bool is_full(std::uint32_t batch) const { return layouts_[batch].frame_bytes >= options_.split_bytes; }
+
   std::uint32_t batch_of(const PushItem& item) {
     const std::size_t mask = slots_.size() - 1;
     std::size_t at = table_hash(item.queue, item.partition) & mask;
     while (slots_[at] != 0 && !same_partition(item, *layouts_[slots_[at] - 1].first)) at = (at + 1) & mask;
-    if (slots_[at] == 0) {
+    if (slots_[at] == 0 || is_full(slots_[at] - 1)) {
       add_layout(item);
       slots_[at] = static_cast<std::uint32_t>(layouts_.size());
     }

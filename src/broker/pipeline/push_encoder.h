@@ -59,6 +59,8 @@ struct EncodeOptions {
   std::uint64_t batch_bytes_max = 0;
   const PayloadEncryptor* encryptor = nullptr;  // null = no encryption
   std::string producer_sub{};                   // recorded in every message, unless empty
+  // A partition continues in a new batch once its frames have this size. Only ProduceCommand allows that.
+  std::size_t split_bytes = SIZE_MAX;
 };
 using PushPlaces = SmallVector<PushItemRef, 1>;
 struct EncodedPush {

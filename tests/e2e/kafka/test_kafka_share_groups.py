@@ -158,3 +158,9 @@ def test_a_key_stays_in_order_when_the_leader_is_killed(work):
             kafka.queen.kill9()
             consumer.acknowledge(record)
             assert [settle(consumer) for _ in range(2)] == [{"a1": 2}, {"a2": 1}]
+
+
+def test_a_key_stays_in_order_in_a_batch_that_is_stored_in_parts(queen_kafka):
+    values = [f"a{number}{'x' * 20_000}" for number in range(5)]
+    with worker(queen_kafka, keyed_topic(queen_kafka, " ".join(values))) as consumer:
+        assert [settle(consumer) for _ in values] == [{value: 1} for value in values]
