@@ -154,6 +154,8 @@ struct Written {
 
 // A snapshot of the active file, for compaction.
 struct ActiveFile {
+  std::uint32_t id = 0;
+  std::uint64_t bytes = 0;
   bool empty = true;
   std::uint64_t first_seq = 0, highest_seq = 0;
   std::int64_t since_us = 0;  // the time from which its age is measured

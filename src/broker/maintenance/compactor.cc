@@ -6,6 +6,7 @@
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"
+#include "machine/model/topic.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -19,6 +20,22 @@ constexpr std::int64_t kReclaimPassUs = 1'000'000;
 std::int64_t log_time_us(const store::Store& store, Clock& clock) {
   const auto store_lock = store.read_lock();
   return std::max(clock.wall_us(), machine::safe_time_us(store));
+}
+
+// From the configs of Kafka topics. A shared log gets the lowest limits of its topics.
+qlog::SealLimits seal_limits(const store::Store& store, const qlog::Layout& layout) {
+  qlog::SealLimits limits;
+  each_row(store, store::Keyspace::topics, {}, [&](BytesView key, BytesView value) {
+    const auto name = intact(store::parse_queue_key(key));
+    const auto topic = decode_row<store::TopicRow>(value);
+    for (std::uint64_t lane = 0; lane < layout.lanes; ++lane) {
+      auto& [age_ms, bytes] = limits[layout.of_partition(qlog::Layout::queue_id(name.tenant, name.queue), Pid{lane})];
+      age_ms = std::min(age_ms, machine::configured_limit(topic, machine::kSegmentMsConfig));
+      bytes = std::min(bytes, machine::configured_limit(topic, machine::kSegmentBytesConfig));
+    }
+    return true;
+  });
+  return limits;
 }
 
 qlog::CompactionSettings with_clock(qlog::CompactionSettings settings, Executor& executor) {
@@ -98,7 +115,7 @@ std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(s
 
 void Compactor::tick_idle() {
   if (!should_continue()) return;
-  const auto report = compaction_->idle_pass(log_time_us(store_, executor_.clock()));
+  const auto report = compaction_->idle_pass(log_time_us(store_, executor_.clock()), seal_limits(store_, logs_.layout()));
   if (!report) return failure_.stop_node(report.error());
   if (report->sealed + report->removed > 0)
     log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});

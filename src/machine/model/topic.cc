@@ -15,8 +15,7 @@ constexpr std::string_view kInt64Max = "9223372036854775807";
 constexpr std::string_view kBatchBytesConfig = "max.message.bytes", kBatchBytesDefault = "1048588";
 
 // Most of these accept the values that Queen satisfies as it is. Every write is synced by a majority, which
-// covers `flush.*`. Retention deletes single batches, which covers `segment.*`. Compaction keeps every
-// record.
+// covers `flush.*`. Compaction keeps every record. The minimums of `segment.*` bound the number of files.
 constexpr auto kTopicConfigRules = std::to_array<TopicConfigRule>({
     {kCleanupConfig, "delete", "delete|compact|compact,delete|delete,compact"},
     {"compression.type", "producer", "producer|uncompressed|gzip|snappy|lz4|zstd"},
@@ -34,8 +33,8 @@ constexpr auto kTopicConfigRules = std::to_array<TopicConfigRule>({
     {kPartitioningConfig, "number", "number|key"},
     {"retention.bytes", "-1", "-1"},
     {kRetentionConfig, "-1", {}, -1},
-    {"segment.bytes", "1073741824", {}, 14, INT32_MAX},
-    {"segment.ms", "604800000", {}, 1},
+    {kSegmentBytesConfig, "1073741824", {}, 1 << 20, INT32_MAX},
+    {kSegmentMsConfig, "604800000", {}, 60'000},
     {"unclean.leader.election.enable", "false", "false"},
 });
 
@@ -137,6 +136,10 @@ std::optional<std::string> topic_config_value(const Topic& topic, std::string_vi
   if (name == kRetentionConfig && configured_retention_seconds(topic) != topic.retention_seconds)
     return std::to_string(topic.retention_seconds == 0 ? -1 : topic.retention_seconds * 1000LL);
   return std::optional<std::string>(topic.config(name));
+}
+
+std::int64_t configured_limit(const store::TopicRow& topic, std::string_view name) {
+  return to_number<std::int64_t>(topic.config(name).value_or(kInt64Max)).value_or(INT64_MAX);
 }
 
 std::int32_t configured_retention_seconds(const Topic& topic) {

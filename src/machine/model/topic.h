@@ -10,7 +10,7 @@ namespace queen::machine {
 
 inline constexpr std::int32_t kTopicPartitionsMax = 10'000;
 inline constexpr std::string_view kPartitioningConfig = "queen.partitioning",
-                                  kRetentionConfig = "retention.ms", kCleanupConfig = "cleanup.policy";
+                                  kRetentionConfig = "retention.ms", kCleanupConfig = "cleanup.policy", kSegmentBytesConfig = "segment.bytes", kSegmentMsConfig = "segment.ms";
 
 // Clients expect this topic. It is always empty, because offsets are cursors, and it is not a queue.
 inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";
@@ -53,6 +53,8 @@ std::span<const TopicConfigRule> topic_config_rules();
 std::optional<std::string> check_topic_config(std::string_view name, const std::optional<std::string>& value);
 // Returns the value in effect, or nullopt for the default. `retention.ms` follows the queue's options.
 std::optional<std::string> topic_config_value(const Topic& topic, std::string_view name);
+// Returns the value of a config that is an upper limit, or INT64_MAX if it is not set.
+std::int64_t configured_limit(const store::TopicRow& topic, std::string_view name);
 // Returns the retention that the topic's configs ask for, rounded up; 0 = off.
 std::int32_t configured_retention_seconds(const Topic& topic);
 

@@ -1,6 +1,7 @@
 #include "qlog/compaction/compaction.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "base/invariant.h"
@@ -20,7 +21,7 @@ class IdlePass {
       : logs_(logs), host_(host), settings_(settings) {}
 
   // Implements LogCompaction::idle_pass.
-  Result<IdleReport> run(std::int64_t now_us);
+  Result<IdleReport> run(std::int64_t now_us, const SealLimits& limits);
   // Returns false if it must be retried. An error means that the logs are poisoned.
   Result<bool> seal(Log& log, std::int64_t now_us);
 
@@ -54,6 +55,10 @@ namespace {
 
 constexpr std::uint32_t kStepsMax = 64;  // seals and removals per pass
 
+bool has_reached(const SealLimit& limit, const ActiveFile& file, std::int64_t now_us) {
+  return !file.empty && ((now_us - file.since_us) / 1000 >= limit.age_ms || std::cmp_greater_equal(file.bytes, limit.bytes));
+}
+
 }  // namespace
 
 // Only per-queue logs are removed; shared logs and the system log would soon be needed again.
@@ -76,7 +81,7 @@ bool IdlePass::removable(const Log& log) {
          file.first_seq <= host_.recovery_floor().value;
 }
 
-Result<IdleReport> IdlePass::run(std::int64_t now_us) {
+Result<IdleReport> IdlePass::run(std::int64_t now_us, const SealLimits& limits) {
   IdleReport report;
   if (auto done = finish_removals(report); !done) return done.error();
   const auto ids = logs_.log_ids();
@@ -90,7 +95,9 @@ Result<IdleReport> IdlePass::run(std::int64_t now_us) {
     const auto log = logs_.find(id);
     if (!log) continue;
     const ActiveFile file = log->active_file();
-    if (old_enough(file, now_us) && sealable(file)) {
+    const bool at_limit = limits.contains(id) && has_reached(limits.at(id), file, now_us);
+    if (at_limit) log->request_roll(file.id);  // a busy log may never be sealable here
+    if ((at_limit || old_enough(file, now_us)) && sealable(file)) {
       const auto sealed = seal(*log, now_us);
       if (!sealed) return sealed.error();
       if (*sealed) ++report.sealed;
@@ -223,7 +230,7 @@ class CompactionImpl final : public LogCompaction {
     INVARIANT(settings_.clock != nullptr, "compaction requires a clock");
   }
 
-  Result<IdleReport> idle_pass(std::int64_t now_us) override { return idle_.run(now_us); }
+  Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits) override { return idle_.run(now_us, limits); }
   void begin_purge(EntryIndex index) override { reclaimer_.begin_purge(index); }
   Result<bool> purge_pass(std::int64_t now_us) override {
     const auto unsealed = reclaimer_.request_seals();

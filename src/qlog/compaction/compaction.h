@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <vector>
@@ -64,6 +65,12 @@ struct CompactionSettings {
   Clock* clock = nullptr;  // must outlive the LogCompaction
 };
 
+// The age and size from which the active file of one log is sealed, whatever the node's settings allow.
+struct SealLimit {
+  std::int64_t age_ms = INT64_MAX, bytes = INT64_MAX;
+};
+using SealLimits = std::map<LogId, SealLimit>;
+
 struct IdleReport {
   std::uint32_t sealed = 0, removed = 0;
 };
@@ -78,10 +85,10 @@ class LogCompaction {
  public:
   virtual ~LogCompaction() = default;
 
-  // Seals active files that have reached the seal age at `now_us` (µs since the epoch) and removes empty
+  // Seals active files that have reached the seal age or their limit at `now_us` (µs since the epoch) and removes empty
   // per-queue logs. Stops after 64 such steps; the next call resumes there. A full volume only postpones a
   // seal. Errors: unavailable (the logs accept no more writes and the node must stop).
-  virtual Result<IdleReport> idle_pass(std::int64_t now_us) = 0;
+  virtual Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits = {}) = 0;
 
   // Unlinks files without live records and rewrites at most one partly dead file. Stops after 256 files,
   // 262,144 partition lookups or 200 ms, but finishes a copy in progress; the next call resumes there.

@@ -74,6 +74,17 @@ TEST(IdlePass, AgeSurvivesARestart) {
   EXPECT_EQ(node.compaction->idle_pass(timestamp(2) + kAge)->sealed, 1u);
 }
 
+TEST(IdlePass, ALimitSealsOnlyItsLog) {
+  CompactionNode node;
+  node.must_start();
+  for (const std::uint64_t log : {5U, 6U, 7U}) ASSERT_TRUE(node.append(log, log, 0, {"x"}));
+  const SealLimits limits{{LogId{5}, {.age_ms = 60'000}}, {LogId{6}, {.bytes = 1000}}};
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(1) + 59'999'999, limits)->sealed, 0u);
+  for (std::uint64_t offset = 1; offset <= 10; ++offset) ASSERT_TRUE(node.append(6, 6, offset, {"x"}));
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(1) + 60'000'000, limits)->sealed, 2u);
+  EXPECT_EQ(node.logs->files().at({7}), (Ids{1}));
+}
+
 TEST(IdlePass, AgeZeroSealsNothing) {
   CompactionNode node;
   node.settings.seal_age_us = 0;

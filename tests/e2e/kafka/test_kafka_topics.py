@@ -1,5 +1,6 @@
 """The administration of topics."""
 
+import os
 import subprocess
 
 import pytest
@@ -129,3 +130,12 @@ def test_an_encrypted_topic_on_a_node_without_a_key_fails_alone(make_broker):
     producer.flush()
     producer.close()
     assert (type(secret.exception).__name__, plain.get().offset) == ("PolicyViolationError", 0)
+
+
+@pytest.mark.full
+def test_segment_bytes_seals_the_file_of_its_topic(queen_kafka):
+    for config in ({}, {"segment.bytes": "1048576"}):
+        topic = queen_kafka.topic(config=config)
+        queen_kafka.produce(topic, [{"value": os.urandom(600_000)}] * 2)
+    assert len(wait_until(lambda: list(queen_kafka.queen.directory.rglob("*.qidx")))) == 1
+    assert alter(AdminClient(queen_kafka.options), topic, "segment.ms", "100") == "INVALID_CONFIG"
