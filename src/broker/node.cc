@@ -164,10 +164,19 @@ class Node final : public Broker, WriteService, AdminService {
     co_return result;
   }
 
+  // A commit makes two copies of its transaction, which must fit above the memory watermark.
+  std::uint64_t transaction_bytes_max() const {
+    const std::uint64_t memory = node_.settings.memory.limit_bytes;
+    return std::min<std::uint64_t>(node_.settings.entry_bytes_max, memory > 0 ? memory / 16 : UINT64_MAX);
+  }
+
   OutcomeTask produce(machine::Command command) {
     const std::string tenant = command.tenant;
+    if (auto* body = std::get_if<machine::ProduceCommand>(&command.body))
+      for (machine::ProduceBatch& batch : body->batches)
+        if (batch.transactional) batch.push.batch_bytes_max = transaction_bytes_max();
     if (auto* body = std::get_if<machine::ProducerCommand>(&command.body)) {
-      body->bytes_max = node_.settings.entry_bytes_max;
+      body->bytes_max = transaction_bytes_max();
       if (body->step == machine::ProducerCommand::Step::commit)
         if (const auto row = TopicReads(queries_.state(), tenant).transactor(body->transactional_id))
           body->commit_bytes = row->staged.bytes;

@@ -223,8 +223,8 @@ class ProduceJob {
     const broker::PayloadEncryptor encryptor(context.cipher, call_.state(), call_.tenant);
     const auto limits = call_.broker().writes().options();
     broker::EncodeOptions options{context.clock.wall_us(), context.random,         context.compressors,
-                                        limits.zstd_level,       limits.entry_bytes_max, &encryptor,
-                                        call_.producer()};
+                                  limits.zstd_level,       limits.entry_bytes_max, &encryptor,
+                                  call_.producer()};
     machine::ProduceCommand body{request_.transactional_id.value_or("")};
     body.batches.reserve(batches_.size());
     for (; !batches_.empty(); batches_.pop_front()) {

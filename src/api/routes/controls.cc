@@ -203,7 +203,9 @@ std::vector<Route> routes() {
       route<purge>(del, "/api/v1/resources/queues/:queue/partitions/:partition", kAdminister, bounded)
           .describe("deletePartition", "Delete a partition",
                     "Removes its messages, cursors, dead letters and stream state.")
-          .responds(409, "A sink has not committed the messages, or the offsets must not restart: Kafka clients rely on them, or the queue has `readBeyondRetention`."),
+          .responds(409,
+                    "A sink has not committed the messages, or the offsets must not restart: Kafka clients "
+                    "rely on them, or the queue has `readBeyondRetention`."),
   };
   for (Route& one : all) {
     one.responds(404, "A name in the path does not exist.");

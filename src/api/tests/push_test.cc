@@ -115,7 +115,8 @@ TEST(PushPrepare, SplitsOnlyThePartitionsThatReachTheSize) {
     items.push_back({"q", key, key == "hot" ? BytesView(large) : "1", false, {}, {}, {}});
   SeededRandom random(11);
   qlog::CompressorPool compressors;
-  const auto encoded = broker::encode_push(items, {.random = random, .compressors = compressors, .split_bytes = 1000});
+  const auto encoded =
+      broker::encode_push(items, {.random = random, .compressors = compressors, .split_bytes = 1000});
   std::vector<std::uint32_t> batches;
   for (const broker::PushItemRef& place : encoded.places) batches.push_back(place.batch);
   EXPECT_EQ(batches, (std::vector<std::uint32_t>{0, 1, 0, 2, 2, 1, 3}));

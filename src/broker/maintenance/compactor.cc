@@ -29,7 +29,8 @@ qlog::SealLimits seal_limits(const store::Store& store, const qlog::Layout& layo
     const auto name = intact(store::parse_queue_key(key));
     const auto topic = decode_row<store::TopicRow>(value);
     for (std::uint64_t lane = 0; lane < layout.lanes; ++lane) {
-      auto& [age_ms, bytes] = limits[layout.of_partition(qlog::Layout::queue_id(name.tenant, name.queue), Pid{lane})];
+      auto& [age_ms, bytes] =
+          limits[layout.of_partition(qlog::Layout::queue_id(name.tenant, name.queue), Pid{lane})];
       age_ms = std::min(age_ms, machine::configured_limit(topic, machine::kSegmentMsConfig));
       bytes = std::min(bytes, machine::configured_limit(topic, machine::kSegmentBytesConfig));
     }
@@ -115,7 +116,8 @@ std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(s
 
 void Compactor::tick_idle() {
   if (!should_continue()) return;
-  const auto report = compaction_->idle_pass(log_time_us(store_, executor_.clock()), seal_limits(store_, logs_.layout()));
+  const auto report =
+      compaction_->idle_pass(log_time_us(store_, executor_.clock()), seal_limits(store_, logs_.layout()));
   if (!report) return failure_.stop_node(report.error());
   if (report->sealed + report->removed > 0)
     log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});

@@ -66,7 +66,9 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
   if (memory_.closed() && grows_memory(pending.command))
     return pending.done(tl::unexpected(RequestError{ErrorCode::memory_pressure, memory_.error_text()}));
-  if (!growing) return (this->*next)(std::move(pending));
+  // The commit of a Kafka transaction adds no data, but copies all that is staged.
+  const auto* step = std::get_if<machine::ProducerCommand>(&pending.command.body);
+  if (!growing && (step == nullptr || step->commit_bytes == 0)) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   if (auto permit = admission_.try_enter(bytes)) {
     pending.permit = std::move(*permit);

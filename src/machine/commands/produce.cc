@@ -130,7 +130,7 @@ class ProducePlanner {
   KafkaOutcome admit(const ProduceBatch& batch, CommitCost cost) {
     constexpr std::uint64_t kMax = ProduceCommand::kWritesMax;
     constexpr std::size_t kTopicsMax = 512;
-    if (cost.bytes > batch.push.batch_bytes_max)
+    if (!batch.transactional && cost.bytes > batch.push.batch_bytes_max)
       return {KafkaCode::message_too_large,
               entry_limit_error("the batch", cost.bytes, batch.push.batch_bytes_max)};
     if (const std::size_t keys = batch.push.batches.size(); cost.writes > kMax)

@@ -74,8 +74,7 @@ struct ProducerCommand {
   std::int32_t timeout_ms = 0;        // for `init`
   std::string group = {};             // for `offsets`
   std::vector<store::StagedRow> offsets = {};
-  // The broker sets these: QUEEN_RAFT_ENTRY_MAX_BYTES, and for batching, the size of the transaction to
-  // commit.
+  // The broker sets these: the limit of a transaction, and for admission, the size of the one to commit.
   std::uint64_t bytes_max = 96ULL << 20, commit_bytes = 0;
 
   void check(CommandRules& rules) const;

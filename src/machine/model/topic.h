@@ -10,7 +10,8 @@ namespace queen::machine {
 
 inline constexpr std::int32_t kTopicPartitionsMax = 10'000;
 inline constexpr std::string_view kPartitioningConfig = "queen.partitioning",
-                                  kRetentionConfig = "retention.ms", kCleanupConfig = "cleanup.policy", kSegmentBytesConfig = "segment.bytes", kSegmentMsConfig = "segment.ms";
+                                  kRetentionConfig = "retention.ms", kCleanupConfig = "cleanup.policy",
+                                  kSegmentBytesConfig = "segment.bytes", kSegmentMsConfig = "segment.ms";
 
 // Clients expect this topic. It is always empty, because offsets are cursors, and it is not a queue.
 inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";

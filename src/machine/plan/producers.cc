@@ -22,10 +22,11 @@ std::optional<std::string> exceeded_limit(const store::StagedTotals& totals, std
     std::uint64_t used, max;
     std::string_view unit;
   };
-  for (const Limit& limit : {Limit{totals.bytes, bytes_max, "bytes (QUEEN_RAFT_ENTRY_MAX_BYTES)"},
-                             Limit{totals.writes, kCommitWritesMax, "batches, keys and offsets"},
-                             Limit{totals.topics.size(), kCommitTopicsMax, "topics"},
-                             Limit{totals.groups.size(), kCommitGroupsMax, "groups"}})
+  for (const Limit& limit :
+       {Limit{totals.bytes, bytes_max, "bytes (QUEEN_RAFT_ENTRY_MAX_BYTES, at most 1/16 of the memory)"},
+        Limit{totals.writes, kCommitWritesMax, "batches, keys and offsets"},
+        Limit{totals.topics.size(), kCommitTopicsMax, "topics"},
+        Limit{totals.groups.size(), kCommitGroupsMax, "groups"}})
     if (limit.used > limit.max)
       return fmt::format("the transaction would have {} {} and the limit is {}; commit more often",
                          limit.used, limit.unit, limit.max);

@@ -56,7 +56,8 @@ namespace {
 constexpr std::uint32_t kStepsMax = 64;  // seals and removals per pass
 
 bool has_reached(const SealLimit& limit, const ActiveFile& file, std::int64_t now_us) {
-  return !file.empty && ((now_us - file.since_us) / 1000 >= limit.age_ms || std::cmp_greater_equal(file.bytes, limit.bytes));
+  return !file.empty &&
+         ((now_us - file.since_us) / 1000 >= limit.age_ms || std::cmp_greater_equal(file.bytes, limit.bytes));
 }
 
 }  // namespace
@@ -230,7 +231,9 @@ class CompactionImpl final : public LogCompaction {
     INVARIANT(settings_.clock != nullptr, "compaction requires a clock");
   }
 
-  Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits) override { return idle_.run(now_us, limits); }
+  Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits) override {
+    return idle_.run(now_us, limits);
+  }
   void begin_purge(EntryIndex index) override { reclaimer_.begin_purge(index); }
   Result<bool> purge_pass(std::int64_t now_us) override {
     const auto unsealed = reclaimer_.request_seals();

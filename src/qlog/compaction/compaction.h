@@ -85,9 +85,9 @@ class LogCompaction {
  public:
   virtual ~LogCompaction() = default;
 
-  // Seals active files that have reached the seal age or their limit at `now_us` (µs since the epoch) and removes empty
-  // per-queue logs. Stops after 64 such steps; the next call resumes there. A full volume only postpones a
-  // seal. Errors: unavailable (the logs accept no more writes and the node must stop).
+  // Seals active files that have reached the seal age or their limit at `now_us` (µs since the epoch) and
+  // removes empty per-queue logs. Stops after 64 such steps; the next call resumes there. A full volume only
+  // postpones a seal. Errors: unavailable (the logs accept no more writes and the node must stop).
   virtual Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits = {}) = 0;
 
   // Unlinks files without live records and rewrites at most one partly dead file. Stops after 256 files,

@@ -17,7 +17,9 @@ std::vector<std::uint32_t> Log::listed_files() const {
 
 ActiveFile Log::active_file() const {
   const std::lock_guard guard(mutex_);
-  return {.id = active_.id, .bytes = active_.length, .empty = active_.empty(),
+  return {.id = active_.id,
+          .bytes = active_.length,
+          .empty = active_.empty(),
           .first_seq = active_.first_seq,
           .highest_seq = active_.highest_seq,
           .since_us = active_.oldest_us != 0 ? active_.oldest_us : active_.opened_us,

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 
 #include "base/invariant.h"
 #include "base/reuse.h"
@@ -40,6 +41,18 @@ bool is_recoverable(const Error& error) {
 
 std::size_t record_bytes(const MessageToWrite& message) {
   return kRecordFixedBytes + message.hashes.size() + message.payload.size();
+}
+
+// Returns the room that the entry needs in each log, or nothing if the entry is small.
+std::map<LogId, std::size_t> large_writes(const EntryToWrite& entry) {
+  std::size_t total = 0;
+  for (const auto& message : entry.messages) total += record_bytes(message);
+  std::map<LogId, std::size_t> bytes;
+  if (total <= kBufferKeptBytes) return bytes;
+  for (const LogId log : entry.touched) bytes[log] = 2 * kRecordFixedBytes;  // fits a stub
+  bytes[entry.touched.front()] += entry.entry.size();
+  for (const auto& message : entry.messages) bytes[message.log] += record_bytes(message);
+  return bytes;
 }
 
 Error too_long(EntryIndex index, const char* what, std::size_t bytes) {
@@ -191,6 +204,11 @@ void QueueLogsImpl::encode_part(LogId log, Record record, BytesView body) {
 }
 
 void QueueLogsImpl::encode(const EntryToWrite& entry) {
+  // A buffer that grew step by step would briefly take twice its size.
+  for (const auto& [log, bytes] : large_writes(entry)) {
+    Bytes& buffer = batch_for(log).bytes;
+    buffer.reserve(buffer.size() + bytes);
+  }
   for (const auto& message : entry.messages) encode_message(entry, message);
   Record record{.kind = RecordKind::entry,
                 .compressed = false,

@@ -1,9 +1,13 @@
 """Kafka transactions, with librdkafka."""
 
+import concurrent.futures
+import os
+
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from memory import anonymous_mib
 
 
 def begin(kafka: Kafka, topic: str, *values, producer: Producer | None = None, options: dict | None = None) -> Producer:
@@ -81,3 +85,21 @@ def test_an_oversized_transaction_fails_at_produce(make_broker):
     producer.abort_transaction(60)
     begin(kafka, topic, "small").commit_transaction(60)
     assert values(kafka, topic, 1) == ["small"]
+
+
+@pytest.mark.full
+def test_large_transactions_commit_together_within_the_memory_limit(make_broker):
+    broker = make_broker(**kafka_env(QUEEN_MEMORY_LIMIT_MB="256")).start()
+    kafka, value = Kafka(bootstrap_of(broker)), os.urandom(900_000)
+    topic = kafka.topic()
+    oversized = begin(kafka, topic, *[value] * 19)
+    with pytest.raises(KafkaException, match="RECORD_LIST_TOO_LARGE"):
+        oversized.commit_transaction(60)
+    oversized.abort_transaction(60)
+
+    producers = [begin(kafka, topic, *[value] * 17, options={"transactional.id": str(n), "transaction.timeout.ms": 600_000}) for n in range(9)]
+    with concurrent.futures.ThreadPoolExecutor(len(producers)) as threads:
+        commits = [threads.submit(producer.commit_transaction, 60) for producer in producers]
+        while concurrent.futures.wait(commits, 0.002).not_done:
+            assert anonymous_mib(broker) < 256
+    assert kafka.produce(topic, [{"value": "next"}]) == [9 * 17]
