@@ -16,8 +16,8 @@ struct ProduceBatch {
   store::Producer producer = {};
   std::int32_t sequence = -1;  // of the first record, if there is a producer
   bool transactional = false;
-  // Its records: one batch for a numbered topic, and one for each key otherwise. `batch_bytes_max` also
-  // limits their sum, and the whole transaction.
+  // Its records: one batch for a numbered topic, and one or more for each key otherwise. `batch_bytes_max`
+  // also limits their sum, and the whole transaction.
   PushCommand push = {};
 };
 BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
