@@ -8,20 +8,29 @@ import os
 import pathlib
 import re
 import socket
+import struct
 import threading
 from collections.abc import Callable, Iterable
 
 Link = tuple[int, int]  # (sender, receiver)
 
 
-def socket_inode(client_port: int, server_port: int) -> str | None:
+def socket_inode(client_port: int, server_port: int) -> int | None:
+    """Prefers sock_diag(7), which some kernels lack: after many connections, reading /proc/net/tcp can outlast a node's handshake."""
+    sock_diag, by_family, is_request, loopback = 4, 20, 1, socket.inet_aton("127.0.0.1")
+    query = struct.pack("!BBxxiHH16s16s4xq", socket.AF_INET, socket.IPPROTO_TCP, -1, client_port, server_port, loopback, loopback, -1)
+    with contextlib.suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, sock_diag) as kernel:
+        kernel.send(struct.pack("=IHH8x", 16 + len(query), by_family, is_request) + query)
+        kind, inode = struct.unpack_from("=4xH78xI", kernel.recv(4096))
+        if kind == by_family:
+            return inode
     established = "01"
     row = re.search(rf":{client_port:04X} \w+:{server_port:04X} {established}(?: +\S+){{5}} +(\d+)",
                     pathlib.Path("/proc/net/tcp").read_text())
-    return row[1] if row else None
+    return int(row[1]) if row else None
 
 
-def owns_socket(pid: int, inode: str) -> bool:
+def owns_socket(pid: int, inode: int | None) -> bool:
     with contextlib.suppress(OSError):
         for entry in os.scandir(f"/proc/{pid}/fd"):
             with contextlib.suppress(OSError):
@@ -79,11 +88,8 @@ class Links:
                 threading.Thread(target=self.serve, args=(client, node, target_port), daemon=True).start()
 
     def sender_of(self, client: socket.socket) -> int | None:
-        for _ in range(3):  # a read of /proc/net/tcp can miss a row while other sockets open and close
-            inode = socket_inode(client.getpeername()[1], client.getsockname()[1])
-            if inode:
-                return next((node for node, pid in self.pids().items() if owns_socket(pid, inode)), None)
-        return None
+        inode = socket_inode(client.getpeername()[1], client.getsockname()[1])
+        return next((node for node, pid in self.pids().items() if owns_socket(pid, inode)), None)
 
     def serve(self, client: socket.socket, node: int, target_port: int) -> None:
         with client, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", target_port)) as server:
