@@ -104,7 +104,7 @@ def compacting(directory: pathlib.Path, store: Store, name: str, records: int):
 def compaction(work: pathlib.Path, store: Store, text: pathlib.Path, records: int) -> list:
     directory = work / "compaction"
     with running(directory) as node:
-        push_texts(node, text, records)
+        push_texts(node, text, records, numbered=True)  # the same records as the writer gets
     with compacting(directory, store, "rate", records) as node:
         started, cpu, memory = time.monotonic(), cpu_seconds_of(f"/proc/{node.process.pid}"), [node.memory()["RssAnon"]]
         wait_for("compaction", lambda: memory.append(node.memory()["RssAnon"]) or status(node)["bytesWritten"])

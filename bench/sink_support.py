@@ -83,14 +83,17 @@ def payloads_of(text: pathlib.Path) -> list[str]:
     return [line.split(',"payload":', 1)[1][:-2] for line in open(text)]
 
 
-def push(node: Node, messages: list[tuple[str, str]]) -> None:
-    """Each message is a partition and the text of a payload."""
-    items = ",".join(f'{{"queue":"readings","partition":"{partition}","payload":{payload}}}' for partition, payload in messages)
+def push(node: Node, messages: list[tuple[str, str]], first_id: int | None = None) -> None:
+    """Each message is a partition and the text of a payload. With `first_id`, transaction ids are those of lake_bench instead of random."""
+    def id_field(i: int) -> str:
+        return "" if first_id is None else f'"transactionId":"00005eed{first_id + i:08x}",'
+
+    items = ",".join(f'{{"queue":"readings","partition":"{partition}",{id_field(i)}"payload":{payload}}}' for i, (partition, payload) in enumerate(messages))
     call(node, "/api/v1/push", '{"items":[' + items + "]}")
 
 
-def push_texts(node: Node, text: pathlib.Path, records: int) -> None:
+def push_texts(node: Node, text: pathlib.Path, records: int, numbered: bool = False) -> None:
     """Pushes the payloads in `text` repeatedly. One pass is far longer than any compression window."""
     payloads = payloads_of(text)
     for begin in range(0, records, PUSH):
-        push(node, [(f"device-{begin // PUSH % 50:04}", payloads[i % len(payloads)]) for i in range(begin, begin + PUSH)])
+        push(node, [(f"device-{begin // PUSH % 50:04}", payloads[i % len(payloads)]) for i in range(begin, begin + PUSH)], begin if numbered else None)
