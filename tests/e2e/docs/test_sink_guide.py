@@ -89,12 +89,14 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
         broker.wait_sink("count", lambda row: row["k"] == window and row["state"] == "filling")
     assert broker.terminate() == 0
     methods = [request.method for request in proxy.requests]
-    assert {method: methods.count(method) for method in set(methods)} == {"GET": 2, "HEAD": 1, "PUT": 2 * 4 + 4 // 3}
+    assert {method: methods.count(method) for method in set(methods)} == {"GET": 3, "HEAD": 1, "PUT": 2 * 4 + 4 // 3}
     assert len(bucket.keys()) == 2 * 4 + 4 // 3
     proxy.requests.clear()
     broker.start()
     broker.wait_sink("count", lambda row: row["completeThrough"] is not None)
-    # The requests are the probe, the checkpoint list, the newest checkpoint, the next manifest, the list of later objects,
+    [erasures] = wait_until(lambda: [request for request in proxy.requests if "/erasures/" in request.path])
+    proxy.requests.remove(erasures)
+    # The other requests are the probe, the checkpoint list, the newest checkpoint, the next manifest, the list of later objects,
     # and the last manifest, whose path is compared with the alignment.
     assert [request.method for request in proxy.requests] == ["GET", "GET", "GET", "HEAD", "GET", "GET"]
     assert [("list-type" in request.path, "/checkpoint/" in request.path, "/windows/" in request.path)
