@@ -22,11 +22,15 @@ x-environment: &environment
 
 x-node: &node
   image: queen:0.1.0
+  pull_policy: never  # scripts/package --image makes it
   restart: unless-stopped  # a node exits with status 75 to load a snapshot
   stop_grace_period: 90s
   read_only: true
-  ulimits:
-    nofile: 65536
+  cap_drop: [ALL]
+  healthcheck:
+    test: [CMD, queenctl, ping]
+    interval: 5s
+    start_period: 60s
   depends_on:
     minio:
       condition: service_started

@@ -2,7 +2,7 @@
 replicas: 3
 
 image:
-  # No image is published. Build deploy/docker/Dockerfile and push it to your registry.
+  # Make the image with scripts/package --image, and push it to your registry.
   repository: queen
   tag: ""  # defaults to the chart's appVersion
   pullPolicy: IfNotPresent

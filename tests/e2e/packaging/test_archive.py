@@ -1,33 +1,28 @@
 """The release archive of scripts/package."""
 
-import hashlib
 import json
 import pathlib
 import re
 import shutil
 import subprocess
-import tempfile
 
 import pytest
 
 from certificates import Authority
 from harness import ROOT, Broker
 from iceberg_readers import PyIceberg, wait_committed
-from mounts import require_root
-from requirements import require
 from sink_settings import FAST
 from waiting import wait_until
 
-pytestmark = [pytest.mark.full, pytest.mark.xdist_group("archive")]
+pytestmark = [pytest.mark.full, pytest.mark.xdist_group("release")]
 
-DEBIAN_ROOT = ROOT / ".toolchain/debian-root"
 GLIBC = re.compile(r"(linux-vdso|ld-linux-x86-64|lib(c|m|dl|rt|pthread|resolv|util))\.so")
 
 
 @pytest.fixture(scope="module")
-def archive():
-    with tempfile.TemporaryDirectory(prefix="queen-package-") as directory:
-        yield pathlib.Path(subprocess.check_output([ROOT / "scripts/package", "--no-build", "--output", directory], text=True).strip())
+def archive(release):
+    [path] = release.glob("*.tar.gz")
+    return path
 
 
 def unpack(archive: pathlib.Path, directory: pathlib.Path) -> pathlib.Path:
@@ -37,12 +32,13 @@ def unpack(archive: pathlib.Path, directory: pathlib.Path) -> pathlib.Path:
 
 
 @pytest.fixture(scope="module")
-def unpacked(archive):
-    return unpack(archive, archive.parent / "any directory")
+def unpacked(archive, tmp_path_factory):
+    return unpack(archive, tmp_path_factory.mktemp("archive") / "any directory")
 
 
-def test_the_checksum_file_matches(archive):
-    assert pathlib.Path(f"{archive}.sha256").read_text().split() == [hashlib.sha256(archive.read_bytes()).hexdigest(), archive.name]
+def test_every_file_has_its_checksum(release):
+    checked = subprocess.check_output(["sha256sum", "--check", "--strict", "SHA256SUMS"], cwd=release, text=True)
+    assert checked.splitlines() == [f"{path.name}: OK" for path in sorted(release.glob("queen-*"))]
 
 
 def test_the_programs_need_only_glibc_from_the_system(unpacked):
@@ -53,14 +49,18 @@ def test_the_programs_need_only_glibc_from_the_system(unpacked):
 
 def test_binaries_are_stripped_and_do_not_name_the_build_directory(unpacked):
     for path in [*unpacked.glob("bin/*"), *unpacked.glob("lib/*")]:
-        assert bytes(ROOT / ".toolchain") not in path.read_bytes(), path
+        assert bytes((ROOT / ".toolchain").resolve()) not in path.read_bytes(), path
         assert ".symtab" not in subprocess.check_output(["readelf", "--section-headers", path], text=True), path
 
 
-def test_every_component_comes_with_a_licence_text(unpacked):
+def test_every_component_is_listed_and_comes_with_a_licence_text(unpacked, release):
     rows = re.findall(r"^\| (\S+) \| (\d\S*) \|", (unpacked / "licenses/README.md").read_text(), re.M)
-    assert {"libarrow", "aws-sdk-cpp", "openssl", "lmdb", "raft", "apache-avro", "svelte"} <= {name for name, _ in rows}
+    assert {"libarrow", "aws-sdk-cpp", "openssl", "lmdb", "raft", "apache-avro", "svelte", "uplot"} <= {name for name, _ in rows}
     assert [name for name, version in rows if not any((unpacked / "licenses" / f"{name}-{version}").rglob("*"))] == []
+    in_archive, in_image = ({(entry["name"], entry["version"]) for entry in json.loads(path.read_text())["components"]}
+                            for path in sorted(release.glob("*.cdx.json")))
+    assert in_archive == set(rows)
+    assert {name for name, _ in in_image ^ in_archive} == {"ca-certificates", "sysroot_linux-64"}
 
 
 class ChrootedBroker(Broker):
@@ -89,11 +89,8 @@ class ChrootedBroker(Broker):
 
 
 @pytest.mark.on_disk
-def test_the_archive_runs_in_a_bare_debian_root(archive, bucket, work):
-    require_root()
-    require(DEBIAN_ROOT.exists(), "the Debian root that scripts/setup full creates as root")
-    root = work / "root"
-    subprocess.run(["cp", "--archive", DEBIAN_ROOT, root], check=True)
+def test_the_archive_runs_in_a_bare_debian_root(archive, bucket, debian_root):
+    root = debian_root
     unpack(archive, root / "srv/queen")
     # queenctl must find this authority in the system's bundle, without being told.
     pair = Authority(root / "etc/queen").issue()

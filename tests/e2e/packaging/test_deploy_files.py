@@ -1,10 +1,9 @@
-"""The files of deploy/. Without a container engine they are checked by their own tools, and real nodes run with their settings."""
+"""The files of deploy/. Their own tools check them here; test_image.py and test_systemd_unit.py start them."""
 
 import json
 import os
 import re
 import shutil
-import subprocess
 
 import jwt
 import kubernetes_validate
@@ -12,35 +11,12 @@ import pytest
 import yaml
 
 from certificates import Authority
+from deployment import ALL_FEATURES, CHART, DEPLOY, GUIDE, TOKEN, only, push_orders, rendered, run
 from harness import BINARY, QUEENCTL, ROOT, Broker
-from iceberg_readers import PyIceberg, wait_committed
 from kafka_support import Kafka, bootstrap_of
 from ports import free_port
 from requirements import require
-from sink_settings import FAST
 from waiting import wait_until
-
-DEPLOY = ROOT / "deploy"
-CHART = DEPLOY / "helm/queen"
-TOKEN = "a-token-of-the-cluster-that-is-long-enough"
-ALL_FEATURES = {"existingSecret": "queen", "tls": {"secretName": "tls", "peerSecretName": "peer-tls"}, "proxy": {"enabled": True},
-                "podMonitor": {"enabled": True}, "storage": {"className": "fast"}, "settings": {"QUEEN_LOG_JSON": "true"},
-                "kafka": {"enabled": True}, "networkPolicy": {"clients": [{"namespaceSelector": {"matchLabels": {"team": "orders"}}}]}}
-
-
-def run(*command, **options) -> subprocess.CompletedProcess:
-    return subprocess.run(command, text=True, capture_output=True, **options)
-
-
-def rendered(values: dict) -> list[dict]:
-    done = run("helm", "template", "queen", CHART, "--values", "-", input=json.dumps(values))
-    assert done.returncode == 0, done.stderr
-    return [document for document in yaml.safe_load_all(done.stdout) if document]
-
-
-def only(documents: list[dict], kind: str) -> dict:
-    [document] = [document for document in documents if document["kind"] == kind]
-    return document
 
 
 @pytest.fixture
@@ -48,7 +24,7 @@ def start_nodes(work):
     """Starts a node for each {host name: settings}. Only addresses and the data directory are replaced."""
     nodes: list[Broker] = []
 
-    def start(hosts: dict[str, dict[str, str]], pair=None) -> list[Broker]:
+    def start(hosts: dict[str, dict[str, str]], pair) -> list[Broker]:
         addresses = {f"{host}:{port}": free_port() for host in hosts for port in (6632, 7400)}
         for number, (host, settings) in enumerate(hosts.items()):
             peers = re.sub(r"[\w.-]+:\d+", lambda address: f"127.0.0.1:{addresses[address[0]]}", settings["QUEEN_RAFT_PEERS"])
@@ -56,7 +32,7 @@ def start_nodes(work):
             node = Broker(work / f"node{number}", **{**kept, "QUEEN_RAFT_PEERS": peers, "QUEEN_KAFKA_PORT": str(free_port()),
                                                      "QUEEN_RAFT_LISTEN": f"127.0.0.1:{addresses[f'{host}:7400']}"})
             node.port = addresses[f"{host}:6632"]
-            nodes.append((node.with_tls(pair) if pair else node).spawn())
+            nodes.append(node.with_tls(pair).spawn())
         for node in nodes:
             wait_until(node.is_ready, explain=node.log_tail)
             assert not re.findall(r"WARN\W.*\bsetting\b.*", node.log()), "a setting is unknown or was changed"
@@ -65,10 +41,6 @@ def start_nodes(work):
     yield start
     for node in nodes:
         node.close()
-
-
-def push_orders(node: Broker) -> None:
-    node.push([{"queue": "orders", "partition": "p", "payload": number} for number in range(3)])
 
 
 @pytest.mark.parametrize("values", [{"existingSecret": "queen"}, ALL_FEATURES], ids=["default", "all features"])
@@ -145,7 +117,7 @@ def test_the_notes_of_the_chart_warn_unless_authentication_is_on(value, warns):
 
 
 def test_the_restore_steps_match_the_chart():
-    guide = (ROOT / "docs/operations/install.md").read_text()
+    guide = GUIDE.read_text()
     stateful_set = only(rendered({"existingSecret": "queen"}), "StatefulSet")["spec"]
     pod = stateful_set["template"]["spec"]
     settings = {variable["name"]: variable.get("value") for variable in pod["containers"][0]["env"]}
@@ -155,37 +127,26 @@ def test_the_restore_steps_match_the_chart():
     for document in (claim, restorer):
         kubernetes_validate.validate(document, "1.33", strict=True)
     assert claim["metadata"]["name"] == stateful_set["volumeClaimTemplates"][0]["metadata"]["name"] + "-queen-0"
+    assert settings["QUEEN_RAFT_DIR"] in restorer["spec"]["containers"][0]["command"]
     assert restorer["spec"]["securityContext"].items() <= pod["securityContext"].items()
 
 
-def compose_config(**environment: str) -> subprocess.CompletedProcess:
-    return run("docker-compose", "--file", DEPLOY / "docker/compose.yaml", "--env-file", os.devnull, "config", "--format", "json",
-               env={"PATH": os.environ["PATH"], **environment})
-
-
 def test_the_compose_file_has_no_default_secrets():
-    done = compose_config()
+    done = run("docker-compose", "--file", DEPLOY / "docker/compose.yaml", "--env-file", os.devnull, "config", env={"PATH": os.environ["PATH"]})
     assert done.returncode != 0 and "openssl rand" in done.stderr
 
 
 @pytest.mark.full
-def test_nodes_with_the_settings_of_the_compose_file_write_an_iceberg_table(start_nodes, bucket):
-    done = compose_config(QUEEN_RAFT_TOKEN=TOKEN, MINIO_PASSWORD="a-password")
-    assert done.returncode == 0, done.stderr
-    server = {name: value for name, value in bucket.settings("*").items() if name.endswith(("_ENDPOINT", "_KEY"))}
-    hosts = {name: {**service["environment"], **server, **FAST} for name, service in json.loads(done.stdout)["services"].items()
-             if name != "minio"}
-    nodes = start_nodes(hosts)
-
-    push_orders(nodes[0])
-    wait_committed(nodes[1], "orders", 3)
-    assert sorted(PyIceberg(nodes[2].url(""), hosts["queen-1"]).rows("orders", ["payload"])) == [("0",), ("1",), ("2",)]
+def test_actionlint_accepts_the_workflows():
+    require(shutil.which("actionlint"), "actionlint (scripts/setup full)")
+    done = run("actionlint", *ROOT.glob(".github/workflows/*"))
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_the_files_name_the_version_of_the_programs():
     version = run(QUEENCTL, "--version").stdout.split()[-1]
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
-    for path in (DEPLOY / "docker/compose.yaml", DEPLOY / "docker/Dockerfile", ROOT / "docs/operations/install.md"):
+    for path in (DEPLOY / "docker/compose.yaml", GUIDE):
         assert set(re.findall(r"queen[:-](\d+\.\d+\.\d+)", path.read_text())) == {version}, path
 
 

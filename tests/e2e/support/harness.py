@@ -80,6 +80,9 @@ class Broker:
 
     def is_ready(self) -> bool:
         assert self.process.poll() is None, f"the broker exited during startup with {self.process.returncode}:\n{self.log_tail()}"
+        return self.is_healthy()
+
+    def is_healthy(self) -> bool:
         try:
             return self.session.get(self.url("/health"), timeout=2).status_code == 200
         except (requests.ConnectionError, requests.Timeout):
