@@ -7,7 +7,8 @@ export default defineConfig({
   base: './', // works below any path of a reverse proxy
   plugins: [svelte({ configFile: false })],
   build: {
-    assetsInlineLimit: 0, // the Content Security Policy forbids data: URLs
+    assetsInlineLimit: 0,
+    chunkSizeWarningLimit: 2000, // Swagger UI
     license: { fileName: 'assets/licenses.txt' },
     modulePreload: false,
     reportCompressedSize: false,

@@ -8,9 +8,9 @@ namespace {
 constexpr auth::Permission kAnyone{auth::Access::open, auth::Scope::read, auth::Operation::read};
 
 // Payloads and names are written by untrusted clients. If one were ever inserted as HTML, it could neither
-// run nor send anything.
+// run nor send anything. Swagger UI's icons are data: URLs.
 constexpr std::string_view kContentSecurityPolicy =
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 // RFC 9110, section 12.5.3. A weight of zero refuses the coding.

@@ -13,6 +13,7 @@ from login import PASSWORD, SESSION_SECRET
 from proxy import TenantClient, start_proxy
 from requirements import require
 from tokens import HMAC_SETTINGS, call, token
+from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("dashboard")
 
@@ -86,6 +87,35 @@ def test_a_token_signs_in_for_one_tab_and_gets_only_what_its_role_allows(visit, 
     expect(tab.button("Push")).to_be_visible()
     expect(tab.page.locator("html")).to_have_css("color-scheme", "dark")
     assert OPERATOR not in str(tab.context.storage_state())
+
+
+def test_the_api_reference_is_scrolled_and_searched_and_sends_a_request_with_the_token_of_the_session(visit, proxy):
+    tab = visit(proxy.broker.url("/")).open("api").sign_in(Token=OPERATOR)
+    operations = tab.main.locator(".opblock-summary-control")
+    expect(operations.first).to_contain_text("/api/v1/push")
+    paths = call(proxy.broker, OPERATOR, path="/openapi.json").json()["paths"]
+    *_, last = {operation["tags"][0]: operation["summary"] for methods in paths.values() for operation in methods.values()}.values()
+    # Only the rows on the screen exist.
+    wait_until(lambda: tab.page.evaluate("void scrollBy(0, 1e5)") or last in operations.last.text_content(), interval=0.2)
+    expect(tab.fill(Search_operations="xyzzy").main).to_contain_text("No operation matches")
+    tab.fill(Search_operations="GET popqueue")
+    expect(operations).to_have_count(1)
+    assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
+
+    operations.click()
+    expect(tab.row("x-queen-access")).to_contain_text("read-write")
+    expect(tab.row("subscriptionMode")).to_contain_text("Where a new consumer group starts")
+
+    tab.fill(Search_operations="post v1/push")
+    expect(operations).to_contain_text("Store messages")
+    operations.click()
+    tab.main.get_by_role("tab", name="Schema").first.click()
+    expect(tab.main).to_contain_text("Created by its first push.")
+    tab.button("Try it out").click()
+    tab.button("Execute").click()
+    expect(tab.main.locator(".live-responses-table")).to_contain_text('"status": "queued"')
+    expect(tab.main).not_to_contain_text(OPERATOR)
+    expect(tab.open("queues").row("orders")).to_be_visible()
 
 
 def test_a_tenant_signs_in_with_a_password_and_manages_its_keys(visit, proxy, acme):

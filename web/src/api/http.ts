@@ -48,12 +48,11 @@ function errorOf(response: Response, body: string): ApiError {
   }
 }
 
-function headers(hasBody: boolean): Headers {
-  const result = new Headers();
-  if (hasBody) result.set('Content-Type', 'application/json');
-  if (credentials.token) result.set('Authorization', `Bearer ${credentials.token}`);
-  if (credentials.cluster) result.set('x-queen-act-cluster', credentials.cluster);
-  return result;
+export function credentialHeaders(): Record<string, string> {
+  return {
+    ...(credentials.token && { Authorization: `Bearer ${credentials.token}` }),
+    ...(credentials.cluster && { 'x-queen-act-cluster': credentials.cluster }),
+  };
 }
 
 /** Returns the body of a successful response. `route` is relative to the page. Throws ApiError. */
@@ -68,7 +67,7 @@ export async function requestText(method: string, route: string, options: Reques
   try {
     response = await fetch(route + queryString(query), {
       method,
-      headers: headers(body !== undefined),
+      headers: { ...credentialHeaders(), ...(body !== undefined && { 'Content-Type': 'application/json' }) },
       body: typeof body === 'string' ? body : JSON.stringify(body),
       signal: signal ? AbortSignal.any([signal, timeout]) : timeout,
     });

@@ -4,6 +4,7 @@
   import { FAST_MS, poll } from '../lib/poll.svelte';
   import { href, route } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
+  import Api from '../pages/api/Api.svelte';
   import Cluster from '../pages/cluster/Cluster.svelte';
   import DeadLetters from '../pages/dead-letters/DeadLetters.svelte';
   import QueueDeadLetters from '../pages/dead-letters/QueueDeadLetters.svelte';
@@ -77,6 +78,8 @@
       <State />
     {:else if page === 'tenants'}
       <Tenants />
+    {:else if page === 'api'}
+      <Api />
     {:else}
       <Empty title="There is no such page"><a href={href('overview')}>Go to the overview</a></Empty>
     {/if}

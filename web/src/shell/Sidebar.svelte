@@ -10,6 +10,7 @@
     ['cluster', 'Cluster'],
     ['state', 'State'],
     ['tenants', 'Tenants'],
+    ['api', 'API reference'],
   ];
 </script>
 
