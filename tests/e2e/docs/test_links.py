@@ -5,7 +5,7 @@ import re
 
 from harness import ROOT
 
-PAGES = sorted([*ROOT.glob("*.md"), *(page for top in ("bench", "docs", "src", "tests") for page in (ROOT / top).rglob("*.md"))])
+PAGES = sorted([*ROOT.glob("*.md"), *(page for top in ("bench", "docs", "examples", "src", "tests") for page in (ROOT / top).rglob("*.md"))])
 
 
 def prose(page: pathlib.Path) -> str:
