@@ -267,7 +267,7 @@ def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bu
     erase(broker, "a")
     wait_erasure(broker, "a")
     broker.terminate()
-    proxy = Proxy(bucket.endpoint).start()
+    proxy = Proxy(settings["QUEEN_S3_ENDPOINT"]).start()
     try:
         proxy.inject(DelayRequest("HEAD", "/erasures/", 1, seconds=3))
         status = wait_table(restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), lambda queue: queue["contents"]["rows"] > 0)
