@@ -14,7 +14,7 @@ SOAK_SECONDS = 60 * int(os.environ.get("QUEEN_SOAK_MINUTES", "20"))
 
 
 @pytest.fixture
-def run_scenario(make_cluster, bucket, tmp_path):
+def run_scenario(bucket, make_cluster, tmp_path):
     def run(scenario: Scenario, seconds: float, runner: type[Run] = Run) -> None:
         seed = int(os.environ.get("QUEEN_TEST_SEED", "0")) or random.SystemRandom().randrange(1, 1 << 31)
         print(f"QUEEN_TEST_SEED={seed}")

@@ -1,7 +1,9 @@
-"""A cluster of the baseline version is upgraded node by node, under load and with the sink on."""
+"""A cluster of the baseline version is upgraded node by node, under load and with the sink on. What the old version
+wrote must then work with what the new one adds."""
 
 import collections
 import concurrent.futures
+import contextlib
 import itertools
 import json
 import threading
@@ -9,13 +11,20 @@ import threading
 import pytest
 import requests
 
-from ctl_runner import Ctl
+from eviction import metric
 from harness import BASELINE, BINARY, new_session
 from iceberg_readers import ICEBERG, PyIceberg
+from kafka_support import Kafka, bootstrap_of, kafka_env
+from lake import LakeLocation
+from replicas import check_replicas_equal
 from test_lake_verify import ctl as lake_ctl
 from waiting import wait_until
 
 QUEUES = ["a", "b", "c"]
+PARTITION = "0"  # Kafka's clients see only numbered ones
+UNMERGED_FILES_MAX = 2  # compaction may leave that many in an hour or day that has just ended
+MAINTENANCE = {"QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "2000", "QUEEN_S3_SNAPSHOT_DAYS": "0",
+               "QUEEN_S3_DELETE_GRACE_MS": "15000"}
 
 
 class Load:
@@ -44,7 +53,7 @@ class Load:
         session = new_session()
         while not self.stop_producers.wait(0.02):
             n = self.pushed[queue]
-            body = {"items": [{"queue": queue, "partition": "p", "transactionId": str(n), "payload": n}]}
+            body = {"items": [{"queue": queue, "partition": PARTITION, "transactionId": str(n), "payload": n}]}
             assert wait_until(lambda: self.send(session, "POST", "/api/v1/push", json=body)).json()[0]["offset"] == n
             self.pushed[queue] += 1
 
@@ -58,7 +67,7 @@ class Load:
             acks = [{"type": "ack", "status": "dlq" if one["data"] % 10 == 9 else "completed",
                      **{name: one[name] for name in ("transactionId", "partitionId", "leaseId")}} for one in messages]
             # The copies have no transaction id, so deduplication cannot hide a second delivery.
-            copies = {"type": "push", "items": [{"queue": f"{queue}-out", "partition": "p", "payload": one["data"]} for one in messages]}
+            copies = {"type": "push", "items": [{"queue": f"{queue}-out", "partition": PARTITION, "payload": one["data"]} for one in messages]}
             count = {"op": "incr", "ns": "counts", "key": queue, "delta": len(messages), "forever": True}
             done = self.send(session, "POST", "/api/v1/transaction", json={"operations": [*acks, copies], "kv": [count]})
             self.consumed[queue] += len(messages) if done and done.json()["success"] else 0
@@ -92,57 +101,84 @@ class Load:
         self.check_threads()
 
 
+def upgrade(cluster, node, load: Load) -> None:
+    """The node gets the settings of the new features at once. They must wait for the last node."""
+    old_version = node.raft()["kinds"]
+    assert [each.raft()["clusterVersion"] for each in cluster] == [old_version] * 3
+    assert node.terminate() == 0
+    load.wait_progress()
+    assert [each.raft()["clusterVersion"] for each in cluster.running()] == [old_version] * 2, "the stopped node is still old"
+    assert not any("maintenance_committed" in each.log() for each in cluster)
+    node.binary = BINARY
+    node.settings.update(kafka_env(**MAINTENANCE))
+    node.start()
+    load.wait_progress()
+    if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
+        # Whoever led so far, a new leader now serves an old follower.
+        while (former := cluster.leader()) not in upgraded:
+            assert former.terminate() == 0
+            former.start()
+        load.wait_progress()
+        refused = node.post(f"/api/v1/resources/queues/{QUEUES[0]}/pause", {})
+        assert refused.status_code == 503 and "data version 11" in refused.text
+
+
+def window_files(bucket, queue: str) -> set[str]:
+    return set(bucket.keys(LakeLocation(queue).data))
+
+
+def check_table_has_no_gap(node, queue: str) -> int:
+    """Returns the number of rows."""
+    rows = PyIceberg(node.url(""), node.settings).rows(queue, ["offset", "transaction_id", "payload"])
+    assert rows and rows == [(n, str(n), str(n)) for n in range(len(rows))]
+    return len(rows)
+
+
+def check_queue(cluster, bucket, queue: str, count: int) -> None:
+    numbers = list(range(count))
+    for node in cluster:
+        for name in (queue, f"{queue}-out"):
+            assert [record["payload"] for record in node.fetch_all(name, PARTITION)] == numbers, (name, node)
+        assert node.get(f"/api/v1/kv/counts/{queue}").json()["value"] == count
+        assert sorted(dead["data"] for dead in node.get("/api/v1/dlq", queue=queue, limit=1000).json()["messages"]) == numbers[9::10]
+    assert [int(record.value()) for record in Kafka(bootstrap_of(*cluster)).read(queue, count)] == numbers
+    wait_until(lambda: check_table_has_no_gap(cluster[1], queue), lambda rows: rows == count, interval=0.5)
+    done = lake_ctl(bucket, "verify", queue, "--json", "--url", cluster[1].url(""))
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert (json.loads(done.stdout)["records"], json.loads(done.stdout)["recordsLost"]) == (count, 0)
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("leader", ["first", "last"])
-def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(make_cluster, bucket, leader):
+def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket, make_cluster, leader):
     assert (BASELINE / "queen").exists(), "run scripts/build baseline"
-    settings = bucket.settings(",".join(QUEUES), **{**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "500"})
+    settings = bucket.settings(",".join(QUEUES), **{**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "1000"})
     cluster = make_cluster(**settings, QUEEN_RAFT_CLUSTER_VERSION_MS="100")
     for node in cluster:
         node.binary = BASELINE / "queen"
-    old_version = cluster.start().leader().raft()["kinds"]
-    load = Load(cluster)
-    try:
+    with contextlib.closing(Load(cluster.start())) as load:
         load.wait_progress()
-        for node in cluster.roles() if leader == "first" else reversed(cluster.roles()):
-            assert [each.raft()["clusterVersion"] for each in cluster] == [old_version] * 3
-            assert node.terminate() == 0
-            load.wait_progress()
-            assert [each.raft()["clusterVersion"] for each in cluster.running()] == [old_version] * 2, "the stopped node is still old"
-            node.binary = BINARY
-            node.start()
-            load.wait_progress()
-            if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
-                # Whoever led so far, a new leader now serves an old follower.
-                while cluster.leader() not in upgraded:
-                    former = cluster.leader()
-                    assert former.terminate() == 0
-                    former.start()
-                load.wait_progress()
-                if old_version < 11:
-                    refused = node.post(f"/api/v1/resources/queues/{QUEUES[0]}/pause", {})
-                    assert refused.status_code == 503 and "data version 11" in refused.text
+        old_files = {queue: wait_until(lambda: window_files(bucket, queue), lambda files: len(files) > UNMERGED_FILES_MAX) for queue in QUEUES}
+        for node, queue in zip(cluster.roles() if leader == "first" else reversed(cluster.roles()), QUEUES):
+            for catalog in cluster:
+                check_table_has_no_gap(catalog, queue)
+            upgrade(cluster, node, load)
         new_version = cluster[1].raft()["kinds"]
         wait_until(lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3, explain=cluster.log_tails)
+        options = {"readBeyondRetention": True, "retentionEnabled": True, "retentionSeconds": 1}
+        assert cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": options}).ok
         load.wait_progress()
         load.drain()
-    finally:
-        load.close()
 
-    cluster.wait_applied()
-    for queue, node in itertools.product(QUEUES, cluster):
-        numbers = list(range(load.pushed[queue]))
-        for name in (queue, f"{queue}-out"):
-            assert [record["payload"] for record in node.fetch_all(name, "p")] == numbers, (name, node)
-        assert node.get(f"/api/v1/kv/counts/{queue}").json()["value"] == len(numbers)
-        assert sorted(dead["data"] for dead in node.get("/api/v1/dlq", queue=queue, limit=1000).json()["messages"]) == numbers[9::10]
     for queue in QUEUES:
-        rows = [(n, str(n)) for n in range(load.pushed[queue])]
-        table = PyIceberg(cluster[1].url(""), settings)
-        assert wait_until(lambda: table.rows(queue, ["offset", "transaction_id"]), lambda found: len(found) >= len(rows), interval=0.5) == rows
-        done = lake_ctl(bucket, "verify", queue, "--json", "--url", cluster[1].url(""))
-        assert done.returncode == 0, done.stdout + done.stderr
-        assert (json.loads(done.stdout)["records"], json.loads(done.stdout)["recordsLost"]) == (len(rows), 0)
+        assert cluster[1].post(f"/api/v1/lake/queues/{queue}/compact", {}).ok
+    cluster.wait_applied()
+    for queue in QUEUES:
+        wait_until(lambda: old_files[queue] & window_files(bucket, queue), lambda left: len(left) <= UNMERGED_FILES_MAX,
+                   seconds=180, interval=1, explain=cluster.log_tails)
+        check_queue(cluster, bucket, queue, load.pushed[queue])
+    assert all(metric(node, 'queen_s3_read_requests_total{kind="data"}') > 0 for node in cluster), "nothing was read beyond retention"
     for node in cluster:
         assert node.terminate() == 0
-        Ctl()("data", "verify", node.directory)
+        node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing
+    check_replicas_equal(cluster.start())

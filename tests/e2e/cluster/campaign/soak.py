@@ -12,7 +12,6 @@ import time
 
 from campaign.history import require
 from campaign.runner import Run
-from campaign.workloads.base import PROGRESS_MIN
 from cluster import Node
 from eviction import metric
 from memory import anonymous_mib
@@ -46,11 +45,12 @@ class Soak(Run):
             if number == rounds // 4:
                 self.nemesis.spared, process = self.survivor, self.survivor.process
             self.inject_next()
-            self.wait_for_progress(time.monotonic(), PROGRESS_MIN)
+            repaired = time.monotonic()
             self.samples["objects in the bucket"].append((number / rounds, len(self.bucket.keys())))
             while time.monotonic() < began + (number + 1) * FAULT_EVERY_SECONDS:
                 self.sample((time.monotonic() - began) / seconds)
                 time.sleep(SAMPLE_EVERY_SECONDS)
+            self.wait_for_progress(repaired, 1)
             self.nemesis.note(", ".join(f"{name} {values[-1][1]:.0f}" for name, values in self.samples.items()))
             for host in self.nemesis.hosts.values():
                 host.forget_removed_files()
