@@ -5,6 +5,29 @@
 #include "broker/pipeline/growth.h"
 
 namespace queen::broker {
+namespace {
+
+// The commit of a Kafka transaction adds no data, but its entry is a copy of all that is staged.
+bool commits_staged(const machine::Command& command) {
+  const auto* step = std::get_if<machine::ProducerCommand>(&command.body);
+  return step != nullptr && step->commit_bytes > 0;
+}
+
+// A command keeps its permit until it is planned. A commit only then takes its memory, which no request
+// body accounts for, so it keeps the permit until its response.
+void give_permit(Pending& pending, Admission::Permit permit) {
+  if (!commits_staged(pending.command)) {
+    pending.permit = std::move(permit);
+    return;
+  }
+  pending.done = [done = std::move(pending.done),
+                  held = std::move(permit)](RequestResult<machine::Outcome> result) mutable {
+    held = Admission::Permit();
+    done(std::move(result));
+  };
+}
+
+}  // namespace
 
 Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
     : node_(node),
@@ -66,17 +89,15 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
   if (memory_.closed() && grows_memory(pending.command))
     return pending.done(tl::unexpected(RequestError{ErrorCode::memory_pressure, memory_.error_text()}));
-  // The commit of a Kafka transaction adds no data, but copies all that is staged.
-  const auto* step = std::get_if<machine::ProducerCommand>(&pending.command.body);
-  if (!growing && (step == nullptr || step->commit_bytes == 0)) return (this->*next)(std::move(pending));
+  if (!growing && !commits_staged(pending.command)) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   if (auto permit = admission_.try_enter(bytes)) {
-    pending.permit = std::move(*permit);
+    give_permit(pending, std::move(*permit));
     return (this->*next)(std::move(pending));
   }
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
     if (permit) {
-      pending.permit = std::move(*permit);
+      give_permit(pending, std::move(*permit));
       return (this->*next)(std::move(pending));
     }
     pending.done(tl::unexpected(

@@ -88,7 +88,7 @@ def test_an_oversized_transaction_fails_at_produce(make_broker):
 
 
 @pytest.mark.full
-def test_large_transactions_commit_together_within_the_memory_limit(make_broker):
+def test_large_transactions_commit_one_at_a_time_under_a_memory_limit(make_broker):
     broker = make_broker(**kafka_env(QUEEN_MEMORY_LIMIT_MB="256")).start()
     kafka, value = Kafka(bootstrap_of(broker)), os.urandom(900_000)
     topic = kafka.topic()
@@ -98,8 +98,9 @@ def test_large_transactions_commit_together_within_the_memory_limit(make_broker)
     oversized.abort_transaction(60)
 
     producers = [begin(kafka, topic, *[value] * 17, options={"transactional.id": str(n), "transaction.timeout.ms": 600_000}) for n in range(9)]
+    staged_mib = anonymous_mib(broker)
     with concurrent.futures.ThreadPoolExecutor(len(producers)) as threads:
         commits = [threads.submit(producer.commit_transaction, 60) for producer in producers]
         while concurrent.futures.wait(commits, 0.002).not_done:
-            assert anonymous_mib(broker) < 256
+            assert anonymous_mib(broker) < staged_mib + 56  # two copies of one transaction, and the entry of the last
     assert kafka.produce(topic, [{"value": "next"}]) == [9 * 17]
