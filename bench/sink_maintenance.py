@@ -200,7 +200,8 @@ def replay_of_batches(directory: pathlib.Path, settings: dict, payloads: list[st
     return bucket / local
 
 
-def spread_lookup(directory: pathlib.Path, settings: dict, payloads: list[str], entities: int) -> tuple[float, float]:
+def spread_lookup(directory: pathlib.Path, settings: dict, payloads: list[str]) -> tuple[float, float]:
+    entities = 100_000  # a round is then larger than one merge
     print("  with each message of an entity in another file:")
     with running(directory, **settings, QUEEN_S3_TARGET_MB="1") as node:
         call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
@@ -227,7 +228,7 @@ def history(work: pathlib.Path, store: Store, payloads: list[str], entities: int
         old = worst_lookup(node, entities)
     print(f"  replay: {bucket:,.0f} messages/s from the bucket, {local:,.0f} from the log")
     batches = replay_of_batches(work / "batches", settings | {"QUEEN_S3_PREFIX": "batches"}, payloads, ROUNDS * entities)
-    spread = spread_lookup(work / "spread", settings | {"QUEEN_S3_PREFIX": "spread"}, payloads, entities)
+    spread = spread_lookup(work / "spread", settings | {"QUEEN_S3_PREFIX": "spread"}, payloads)
     return [("GETs for 10 old messages of one entity", max(young[0], old[0]), "<=", 8),
             ("MiB for 10 old messages of one entity", max(young[1], old[1]), "<=", 4),
             ("GETs if they are in 10 files", spread[0], "<=", 8),
