@@ -55,7 +55,7 @@ def test_binaries_are_stripped_and_do_not_name_the_build_directory(unpacked):
 
 def test_every_component_is_listed_and_comes_with_a_licence_text(unpacked, release):
     rows = re.findall(r"^\| (\S+) \| (\d\S*) \|", (unpacked / "licenses/README.md").read_text(), re.M)
-    assert {"libarrow", "aws-sdk-cpp", "openssl", "lmdb", "raft", "apache-avro", "svelte", "uplot"} <= {name for name, _ in rows}
+    assert {"libarrow", "aws-sdk-cpp", "openssl", "lmdb", "raft", "apache-avro", "svelte", "swagger-ui-dist"} <= {name for name, _ in rows}
     assert [name for name, version in rows if not any((unpacked / "licenses" / f"{name}-{version}").rglob("*"))] == []
     in_archive, in_image = ({(entry["name"], entry["version"]) for entry in json.loads(path.read_text())["components"]}
                             for path in sorted(release.glob("*.cdx.json")))
