@@ -39,6 +39,8 @@ class LakePositions {
   explicit LakePositions(LakeFindings& findings) : findings_(findings) {}
   // Erased records that never reached the lake leave a gap.
   void set_erasures(LakeErasures erasures) { erasures_ = std::move(erasures); }
+  // A partition that was recreated in one of these spans returns to the offsets of the restored backup.
+  void set_abandoned(std::vector<sink::AbandonedSpan> spans) { abandoned_ = std::move(spans); }
   void on_lost_range(LostRangeCallback call) { lost_range_ = std::move(call); }
   void on_recreated(RecreatedCallback call) { recreated_ = std::move(call); }
 
@@ -57,6 +59,7 @@ class LakePositions {
 
   LakeFindings& findings_;
   LakeErasures erasures_;
+  std::vector<sink::AbandonedSpan> abandoned_;
   LostRangeCallback lost_range_;
   RecreatedCallback recreated_;
   std::map<std::string, PartitionOffsets> partitions_;

@@ -536,6 +536,7 @@ class LakeVerification {
     if (!erasures && erasures.error().code != Errc::corrupt) return erasures.error();
     if (!erasures)
       report_.findings.add({"erasure", 0, "", std::nullopt, std::nullopt, erasures.error().what});
+    if (pointer_) positions_.set_abandoned(pointer_->abandoned);
     positions_.set_erasures(erasures.value_or(LakeErasures()));
     const auto committed = pointer_ ? std::optional(pointer_->inventory) : std::nullopt;
     if (const Status loaded = windows->load_inventory(committed, {.from = options_.from}); !loaded) {

@@ -355,3 +355,20 @@ def test_continuing_counts_the_old_brokers_losses_and_refuses_a_queue_filled_fro
     assert ctl(bucket, "restore", "orders", "--server", refilled.start().url("")).returncode == 0
     continue_lake(refilled)
     wait_until(lambda: "twice" in refilled.get("/api/v1/lake").text, explain=refilled.log_tail)
+
+
+@pytest.mark.full
+def test_a_continued_lake_verifies_if_the_queue_was_recreated_after_the_backup(make_broker, bucket, work):
+    settings = bucket.settings("orders", **PLAIN)
+    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
+    push(broker, "p", "a", "b", "c")
+    wait_rows(broker, 3)
+    restore(back_up(broker, work / "backup"), restored)
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    push(broker, "p", "late")
+    wait_rows(broker, 4)
+    broker.terminate()
+    push(restored.start(), "p", "new")
+    continue_lake(restored)
+    wait_rows(restored, 5)
+    assert findings(bucket, "--url", restored.url("")) == []
