@@ -4,7 +4,7 @@ Compaction: --records messages are exported in windows of 16 MiB, and the broker
   second of the whole process's CPU time. In three more rounds, push p99 is measured for each second of compaction, and for as long after it.
 History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10 messages of 20 entities are
   fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. There an entity's messages are of
-  one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with files of 1 MiB stands for that.
+  one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with a target size of 2 MiB stands for that.
 Replay: every partition is fetched, 1,000 per request, from the log and then from the bucket. Only the time of the requests counts.
   That is repeated with as many messages in 50 partitions, pushed 500 at a time, which the log reads much faster.
 """
@@ -171,12 +171,11 @@ def worst_lookup(node: Node, entities: int) -> tuple[float, float]:
     return gets, size / MIB
 
 
-def add_rounds(node: Node, payloads: list[str], entities: int, rows: int) -> None:
-    numbers = range(ROUNDS * entities)
+def export(node: Node, payloads: list[str], entities: int, rounds: int, rows: int) -> None:
+    numbers = range(rounds * entities)
     for first in numbers[::2000]:
         push(node, [(entity(i % entities), payloads[i % len(payloads)]) for i in numbers[first:first + 2000]])
     wait_for("the export", lambda: status(node)["rows"] == rows)
-    compact(node)
 
 
 def empty_the_log(node: Node) -> None:
@@ -201,11 +200,16 @@ def replay_of_batches(directory: pathlib.Path, settings: dict, payloads: list[st
 
 
 def spread_lookup(directory: pathlib.Path, settings: dict, payloads: list[str]) -> tuple[float, float]:
-    entities = 100_000  # a round is then larger than one merge
+    """Each round is exported before the next begins, and its files are above the target size, so compaction leaves them apart."""
+    entities = 100_000
     print("  with each message of an entity in another file:")
-    with running(directory, **settings, QUEEN_S3_TARGET_MB="1") as node:
+    with running(directory, **settings | {"QUEEN_S3_MAINTENANCE": "false", "QUEEN_S3_MAX_WINDOW_MS": "3000"}) as node:
+        for done in range(ROUNDS):
+            export(node, payloads, entities, 1, (done + 1) * entities)
+    with running(directory, **settings, QUEEN_S3_TARGET_MB="2") as node:
+        wait_for("the sink", lambda: status(node)["rows"])
         call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
-        add_rounds(node, payloads, entities, ROUNDS * entities)
+        compact(node)
         empty_the_log(node)
         return worst_lookup(node, entities)
 
@@ -215,14 +219,16 @@ def history(work: pathlib.Path, store: Store, payloads: list[str], entities: int
     print(f"\nHistory of {entities:,} entities")
     with running(work / "history", **settings) as node:
         call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
-        add_rounds(node, payloads, entities, ROUNDS * entities)
+        export(node, payloads, entities, ROUNDS, ROUNDS * entities)
+        compact(node)
         local = replay_rate(node, entities)
         empty_the_log(node)
         young = worst_lookup(node, entities)
     with running(work / "history", **settings) as node:  # with an empty cache
         compact(node)
         bucket = replay_rate(node, entities)
-        add_rounds(node, payloads, entities, 2 * ROUNDS * entities)
+        export(node, payloads, entities, ROUNDS, 2 * ROUNDS * entities)
+        compact(node)
     with running(work / "history", **settings) as node:
         compact(node)
         old = worst_lookup(node, entities)
