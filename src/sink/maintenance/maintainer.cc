@@ -162,7 +162,8 @@ class Maintainer::Pass {
     if (snapshots.size() < 2) return false;
     const iceberg::Snapshot& last = snapshots.back();
     if (last.timestamp_ms >= (from_.complete_through - snapshot_age_us(job_.sink)) / 1000) return false;
-    return snapshots.size() > 2 || last.removed.files > 0;
+    // The snapshot before a repair may have a damaged inventory, which holds up the sweep.
+    return snapshots.size() > 2 || last.removed.files > 0 || last.operation == "delete";
   }
 
   bool repairs() const { return policy_.repair_at != state_.repaired_at; }

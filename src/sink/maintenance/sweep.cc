@@ -22,7 +22,12 @@ class Sweep {
     if (!oldest) co_return tl::unexpected(oldest.error());
     if (oldest->id == 0) co_return 0;
     if (!oldest->inventory.empty()) co_await keep_inventory(oldest->inventory);
-    if (stop_) co_return tl::unexpected(TableError{*stop_, stop_->state == QueueState::failed});
+    const bool damaged = stop_ && stop_->state == QueueState::failed;
+    // A repair has replaced that inventory, and the sweep resumes once its snapshots have expired.
+    if (damaged && oldest->inventory != request.pointer.inventory &&
+        oldest->timestamp_ms < request.mark.repaired_at / 1000)
+      co_return 0;
+    if (stop_) co_return tl::unexpected(TableError{*stop_, damaged});
     // Without it, a node that is restored from a backup could take the deleted windows for unwritten ones.
     auto marker = std::make_shared<const Bytes>(encode_maintained(request.pointer.k));
     stop_ = co_await put_object(context_, lease_, maintained_key(context_.path), marker, "application/json");

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "s3/digests.h"
+#include "sink/commit/tombstones.h"
 #include "sink/format/inventory.h"
 #include "sink/history/decoded_rows.h"
 #include "sink/history/reader.h"
@@ -48,6 +49,11 @@ class LakeHistory : public ::testing::Test, public TableEnv {
       broker.push(
           kQueue, partition,
           fmt::format(R"([{},"{}"])", broker.at(kQueue).make(partition).next, std::string(padding, 'x')));
+  }
+  // The sink's registration, which this fixture otherwise lacks, shows that all of it belongs in the lake.
+  void create_while_mirrored(const std::string& partition) {
+    broker.force_put(mirror_key("default", kQueue), encode_start(0));
+    broker.at(kQueue).make(partition).created_at = clock.wall_us();
   }
   void mirror() {
     const Node node(*this, quick_node(), table_unit());
@@ -173,7 +179,7 @@ TEST_F(LakeHistory, ALostRangeIsAnError) {
   add("a", 2);
   mirror();
   add("a", 5);
-  broker.at(kQueue).make("b").created_at = clock.wall_us();
+  create_while_mirrored("b");
   add("b", 4);
   broker.at(kQueue).trim("a", 5);
   broker.at(kQueue).trim("b", 3);
@@ -189,7 +195,7 @@ TEST_F(LakeHistory, ALostRangeIsAnError) {
 TEST_F(LakeHistory, ALossOutlivesTheRootOfTheInventory) {
   add("a", 1);
   mirror();
-  broker.at(kQueue).make("b").created_at = clock.wall_us();
+  create_while_mirrored("b");
   add("b", 4);
   broker.at(kQueue).trim("b", 3);
   maintain();

@@ -168,7 +168,8 @@ TEST_F(Maintenance, ExpiredRecordsStayOutOfARebuiltTable) {
 
 TEST_F(Maintenance, CompactsWhileEveryPassHasSomethingToExpire) {
   run_windows(40, table_unit());
-  ask({.queue = kQueue, .retention_seconds = 450, .compact_before = INT64_MAX});
+  const auto seconds = static_cast<std::uint32_t>((pointer().t_end - manifest(3).bounds.t_end) / kSecond);
+  ask({.queue = kQueue, .retention_seconds = seconds, .compact_before = INT64_MAX});
   store.delay(kSecond);
   const Node node(*this, eager(), maintained());
   for (int i = 0; i < 600 && committed_k() < 42; ++i) run_for(kSecond);
@@ -261,6 +262,7 @@ TEST_F(Maintenance, RepairRemembersAnEarlierPrefix) {
   maintain();
   const std::string root = pointer().inventory;
   EXPECT_TRUE(parse_inventory(root, store.object(root).value()).value().other_prefix);
+  EXPECT_EQ(metadata().snapshots.front().operation, "delete") << "the snapshot of the lost root has expired";
 }
 
 TEST_F(Maintenance, AManifestThatContradictsTheTableStopsItUntilARepair) {
