@@ -19,7 +19,12 @@ struct TableInMemory {
   TableInMemory() { table.metadata.uuid = "5f0b9f0e-3f1c-4f5e-9d0a-8a2f6f1d2c33"; }
 
   SnapshotBuilder begin(std::int64_t end_us, Partitioning partitioning = Partitioning::hour) const {
-    return {table, {.id = table.snapshot_id() + 1, .end_us = end_us, .location = location, .partitioning = partitioning, .snapshot_age_us = snapshot_age_us}};
+    return {table,
+            {.id = table.snapshot_id() + 1,
+             .end_us = end_us,
+             .location = location,
+             .partitioning = partitioning,
+             .snapshot_age_us = snapshot_age_us}};
   }
   void commit(SnapshotBuilder builder) {
     while (builder.pending_files() > 0) {
