@@ -75,9 +75,12 @@ def differences(rows: dict[Node, dict]) -> list[tuple]:
             for key in sorted(expected.keys() | found.keys()) if expected.get(key) != found.get(key)]
 
 
-def check_replicas_equal(cluster: Cluster) -> None:
+def check_replicas_equal(cluster: Cluster, upgraded: bool = False) -> None:
     """Stops the cluster. At one index all nodes must have the same rows, and each directory must pass `queenctl data verify`."""
     rows = stop_at_one_index(cluster)
+    if upgraded:  # each version computes the chain in its own way, and each node changed version at another entry
+        for each in rows.values():
+            del each["meta", json.dumps({"name": "digest_chain"})]
     assert not differences(rows), differences(rows)[:5]
     for node in rows:
         done = subprocess.run([QUEENCTL, "data", "verify", node.directory], capture_output=True, text=True)

@@ -181,4 +181,4 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
     for node in cluster:
         assert node.terminate() == 0
         node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing
-    check_replicas_equal(cluster.start())
+    check_replicas_equal(cluster.start(), upgraded=True)

@@ -21,6 +21,7 @@ FAULT_EVERY_SECONDS = 60
 SAMPLE_EVERY_SECONDS = 5
 MIB = 1 << 20
 GROWTH_MAX = 0.1  # of the median, from the third quarter of the run to the fourth
+OLD_OBJECTS_MAX = 40  # per table: merged files, and the metadata and index segments that name them
 
 Samples = dict[str, list[tuple[float, float]]]  # by resource: the share of the run that had passed, and the value
 
@@ -29,6 +30,7 @@ class Soak(Run):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.samples: Samples = collections.defaultdict(list)
+        self.halfway_keys: set[str] = set()  # of the bucket
         self.survivor = self.cluster[1]  # a restart would hide a leak, so this node has none after the first quarter
 
     def run(self, seconds: float, history_path: pathlib.Path) -> None:
@@ -37,6 +39,9 @@ class Soak(Run):
         finally:
             history_path.with_name("samples.json").write_text(json.dumps(self.samples))
         print("the histories, the tables and the replicas are valid")
+        old = self.halfway_keys.intersection(self.bucket.keys())
+        print(f"{len(old)} of the {len(self.halfway_keys)} objects that the bucket had halfway remain")
+        require(len(old) <= OLD_OBJECTS_MAX * len(self.lake_queues), "the lake keeps garbage", sorted(old))
         check_level(self.samples)
 
     def inject_faults(self, began: float, seconds: float) -> int:
@@ -46,10 +51,12 @@ class Soak(Run):
                 self.nemesis.spared, process = self.survivor, self.survivor.process
             self.inject_next()
             repaired = time.monotonic()
-            self.samples["objects in the bucket"].append((number / rounds, len(self.bucket.keys())))
+            self.sample(number / rounds)
+            if number == rounds // 2:
+                self.halfway_keys = set(self.bucket.keys())
             while time.monotonic() < began + (number + 1) * FAULT_EVERY_SECONDS:
-                self.sample((time.monotonic() - began) / seconds)
                 time.sleep(SAMPLE_EVERY_SECONDS)
+                self.sample(number / rounds)
             self.wait_for_progress(repaired, 1)
             self.nemesis.note(", ".join(f"{name} {values[-1][1]:.0f}" for name, values in self.samples.items()))
             for host in self.nemesis.hosts.values():
