@@ -10,7 +10,7 @@ from campaign.scenarios import SCENARIOS, SMOKE, SOAK, Scenario
 from campaign.soak import Soak
 
 SECONDS = float(os.environ.get("QUEEN_CAMPAIGN_SECONDS", "60"))
-SOAK_SECONDS = 60 * int(os.environ.get("QUEEN_SOAK_MINUTES", "20"))
+SOAK_SECONDS = 60 * int(os.environ.get("QUEEN_SOAK_MINUTES", "60"))
 
 
 @pytest.fixture

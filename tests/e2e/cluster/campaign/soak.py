@@ -4,12 +4,14 @@ import collections
 import contextlib
 import gc
 import json
+import math
 import os
 import pathlib
 import re
 import statistics
 import time
 
+from campaign.faults import isolated
 from campaign.history import require
 from campaign.runner import Run
 from cluster import Node
@@ -22,6 +24,7 @@ SAMPLE_EVERY_SECONDS = 5
 MIB = 1 << 20
 GROWTH_MAX = 0.1  # of the median, from the third quarter of the run to the fourth
 OLD_OBJECTS_MAX = 40  # per table: merged files, and the metadata and index segments that name them
+FOLLOWER_MEMORY = "follower MiB"
 
 Samples = dict[str, list[tuple[float, float]]]  # by resource: the share of the run that had passed, and the value
 
@@ -50,6 +53,8 @@ class Soak(Run):
             if number == rounds // 4:
                 self.nemesis.spared, process = self.survivor, self.survivor.process
             self.inject_next()
+            if self.nemesis.spared and number * 4 % rounds < 4:  # the first round of a quarter
+                self.elect_survivor()
             repaired = time.monotonic()
             self.sample(number / rounds)
             if number == rounds // 2:
@@ -67,12 +72,19 @@ class Soak(Run):
         require(self.survivor.process is process, "the spared node has restarted")
         return rounds
 
+    def elect_survivor(self) -> None:
+        while (leader := self.cluster.leader()) is not self.survivor:
+            with isolated(self.nemesis, [leader]):
+                self.cluster.leader(self.cluster.others(leader))
+            self.cluster.wait_applied()
+
     def sample(self, at: float) -> None:
-        """Sums over the nodes do not depend on which one leads, or owns a queue's sink."""
+        """Sums over the nodes do not depend on which one leads. Their memory would mostly show how recently they have restarted."""
         usage = {node: usage_of(node) for node in self.cluster}
+        leads = self.survivor.raft().get("role") == "leader"
+        self.samples["leader MiB" if leads else FOLLOWER_MEMORY].append((at, usage[self.survivor].pop("memory MiB")))
         for name in usage[self.survivor]:
             self.samples[name].append((at, sum(each[name] for each in usage.values())))
-        self.samples[f"memory MiB of {self.survivor}"].append((at, usage[self.survivor]["memory MiB"]))
 
     def check_tables(self) -> None:
         super().check_tables()
@@ -98,11 +110,13 @@ def usage_of(node: Node) -> dict[str, float]:
 
 
 def quarter_medians(values: list[tuple[float, float]]) -> list[float]:
-    """A quarter without samples gives NaN, which is never level."""
-    return [statistics.median([value for at, value in values if int(at * 4) == quarter] or [float("nan")]) for quarter in range(4)]
+    """A quarter without samples gives NaN."""
+    return [statistics.median([value for at, value in values if int(at * 4) == quarter] or [math.nan]) for quarter in range(4)]
 
 
 def check_level(samples: Samples) -> None:
     medians = {name: quarter_medians(values)[2:] for name, values in samples.items()}
+    if any(map(math.isnan, medians.get(FOLLOWER_MEMORY, []))):  # the spared node may lead throughout a quarter
+        del medians[FOLLOWER_MEMORY]
     growing = {name: (third, fourth) for name, (third, fourth) in medians.items() if not fourth <= third * (1 + GROWTH_MAX)}
     require(not growing, "a resource is not level in the second half", growing)
