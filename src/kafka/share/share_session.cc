@@ -43,7 +43,9 @@ Code ShareSession::begin(std::int32_t epoch, std::int64_t now_us) {
 Code ShareSession::update_topics(const ShareFetchRequest& request) {
   std::set<Uuid> updated = topics_;
   for (const auto& topic : request.topics) updated.insert(topic.topic_id);
-  for (const auto& topic : request.forgotten_topics_data) updated.erase(topic.topic_id);
+  // Members are assigned only partition 0. librdkafka also forgets the others, when it returns to a node.
+  for (const auto& topic : request.forgotten_topics_data)
+    if (std::ranges::count(topic.partitions, 0) > 0) updated.erase(topic.topic_id);
   if (updated.size() > kTopicsMax) return Code::invalid_request;
   topics_ = std::move(updated);
   return Code::none;
