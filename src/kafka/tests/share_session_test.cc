@@ -32,6 +32,18 @@ TEST_F(ShareSessionTest, OpeningItAgainKeepsItsDeliveries) {
   EXPECT_EQ(take({{10, 10, {1}}}), Code::invalid_record_state);
 }
 
+TEST_F(ShareSessionTest, ATopicIsForgottenOnlyWithItsAssignedPartition) {
+  ShareFetchRequest request;
+  request.topics.emplace_back();
+  request.forgotten_topics_data.emplace_back().partitions = {1, 2};
+  EXPECT_EQ(session_.update_topics(request), Code::none);
+  EXPECT_EQ(session_.next_topics().size(), 1U);
+  request.topics.clear();
+  request.forgotten_topics_data[0].partitions.push_back(0);
+  EXPECT_EQ(session_.update_topics(request), Code::none);
+  EXPECT_TRUE(session_.next_topics().empty());
+}
+
 TEST_F(ShareSessionTest, MalformedBatchesTakeNothing) {
   for (const AckBatch& batch : std::vector<AckBatch>{{10, 11, {1}},
                                                      {12, 11, {1}},
