@@ -106,3 +106,6 @@ if(BUILD_TESTING)
     tests/window_engine_test.cc)
   target_link_libraries(sink_tests PRIVATE OpenSSL::Crypto simdjson::simdjson zstd::libzstd)
 endif()
+
+# At -O2, GCC 14 wrongly reports the std::optional in a sorted ManifestObject (GCC bug 80635).
+target_compile_options(queen_sink PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
