@@ -129,7 +129,7 @@ def test_gc_deletes_what_the_broker_may_not_and_a_copy_of_the_lake_continues(mak
         broker = make_broker(**bucket.settings("orders", **MAINTAINED)).start(QUEEN_S3_ENDPOINT=proxy.endpoint)
         commit(broker, range(4))
         wait_table(broker, lambda queue: queue["contents"]["files"] <= 2 and queue["contents"]["snapshots"] == 2 and queue["maintenance"]["lastWindow"] > 5)
-        commit(broker, range(4, 5))
+        commit(broker, range(4, 6))  # gc keeps what the metadata before the newest refers to
         assert wait_table(broker, lambda queue: "s3:DeleteObject" in (queue["maintenance"]["error"] or ""))["healthy"]
         broker.terminate()
     finally:
@@ -140,8 +140,8 @@ def test_gc_deletes_what_the_broker_may_not_and_a_copy_of_the_lake_continues(mak
 
     for key, body in bucket.objects().items():
         module_bucket.client.put_object(Bucket=module_bucket.name, Key=key, Body=body)
-    assert len(ctl(module_bucket, "cat", "orders").stdout.splitlines()) == 5
-    commit(broker.start(**module_bucket.settings("orders", **MAINTAINED)), range(5, 6))
+    assert len(ctl(module_bucket, "cat", "orders").stdout.splitlines()) == 6
+    commit(broker.start(**module_bucket.settings("orders", **MAINTAINED)), range(6, 7))
     wait_until(lambda: findings(module_bucket, "--url", broker.url("")), lambda found: found == [])
 
 
