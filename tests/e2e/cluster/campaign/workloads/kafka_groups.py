@@ -3,7 +3,7 @@
 import json
 import time
 
-from confluent_kafka import AcknowledgeType, Consumer, ShareConsumer
+from confluent_kafka import AcknowledgeType, Consumer, KafkaError, ShareConsumer
 
 from campaign.client import Client
 from campaign.history import Op, Outcome, require, successful
@@ -44,6 +44,8 @@ class KafkaGroups(KafkaProducers):
     def consume(self, client: Client, group: str) -> None:
         member, start = self.member(client, group), time.monotonic()
         records = list(member.poll(0.05)) if group == "share" else member.consume(1000, 0)
+        # librdkafka also reports that the coordinator has moved, and then looks for the new one. The checks of progress show that it finds it.
+        records = [record for record in records if not record.error() or record.error().code() != KafkaError.NOT_COORDINATOR]
         require(not any(record.error() for record in records), "a consumer got an error", group, [record.error() for record in records])
         if not records:
             return
