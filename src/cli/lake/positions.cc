@@ -16,6 +16,7 @@ constexpr std::size_t kRunsMax = 1000;
 
 void LakePositions::begin_window(const sink::Manifest& manifest) {
   k_ = manifest.bounds.k;
+  if (!manifest.abandoned.empty()) abandoned_ = manifest.abandoned;
   for (const sink::LostRange& lost : manifest.lost) lost_[lost.partition].push_back(lost);
 }
 

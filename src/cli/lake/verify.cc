@@ -536,7 +536,9 @@ class LakeVerification {
     if (!erasures && erasures.error().code != Errc::corrupt) return erasures.error();
     if (!erasures)
       report_.findings.add({"erasure", 0, "", std::nullopt, std::nullopt, erasures.error().what});
-    if (pointer_) positions_.set_abandoned(pointer_->abandoned);
+    const auto newest = windows->read(windows->last());
+    if (!newest && newest.error().code != Errc::corrupt) return newest.error();
+    if (pointer_ || newest) positions_.set_abandoned(pointer_ ? pointer_->abandoned : newest->abandoned);
     positions_.set_erasures(erasures.value_or(LakeErasures()));
     const auto committed = pointer_ ? std::optional(pointer_->inventory) : std::nullopt;
     if (const Status loaded = windows->load_inventory(committed, {.from = options_.from}); !loaded) {

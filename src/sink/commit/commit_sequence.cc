@@ -87,15 +87,17 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
   append_ranges(manifest.lost, subtract(subtract(action.redo->details.offsets, present), manifest.lost));
 }
 
-// An intent may list offsets that were erased before its redo. Returns how many those are.
-std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest) {
-  const std::uint64_t missing = count_of(manifest.lost);
+// An intent may list offsets that were erased before its redo. Returns how many of those were its records,
+// and so not in `lost_before`.
+std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest,
+                            const OffsetRanges& lost_before) {
+  const std::uint64_t missing = count_of(subtract(manifest.lost, lost_before));
   for (LostRange& range : std::exchange(manifest.lost, {})) {
     OffsetRange dated{range.partition, range.from, range.to,
                       range.ts_min != 0 ? range.ts_min : manifest.bounds.t_start, manifest.bounds.t_end - 1};
     if (trim_erased(context, dated)) manifest.lost.emplace_back(std::move(range)).from = dated.from;
   }
-  return missing - count_of(manifest.lost);
+  return missing - count_of(subtract(manifest.lost, lost_before));
 }
 
 // The log only ever loses records of a closed window. So an object that lacks some of `plan` was written from
@@ -164,6 +166,10 @@ void CommitSequence::restored(const Restored& restored) {
   if (restored.point.committed) pointer_ = *restored.point.committed;
   context_.row.misfits = pointer_.total_misfits();
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
+  if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
+    redo_lost_ = intent->details.offsets;
+    redo_lost_.resize(intent->details.lost_ranges);
+  }
 }
 
 void CommitSequence::adopt(const Manifest& manifest) {
@@ -329,7 +335,7 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
   Manifest manifest = begin_manifest(*action.plan, format, sink.unit.sink, context_.path,
                                      lake::writer_string(format.kind, sink.version));
   if (action.redo) add_earlier_attempt(manifest, action, upload.kept);
-  if (action.redo) redo_records_ -= std::min(redo_records_, forget_erased(context_, manifest));
+  if (action.redo) redo_records_ -= std::min(redo_records_, forget_erased(context_, manifest, redo_lost_));
   const bool merged = format.layout == Layout::merged;
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
@@ -361,6 +367,7 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
 Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectSpec spec) {
   if (last_manifest() != manifest_key(spec.path, manifest.bounds.k - 1)) manifest.previous = last_manifest();
   manifest.inventory = pointer_.inventory;
+  manifest.abandoned = pointer_.abandoned;
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
   const std::string key = manifest_key(spec.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
@@ -499,6 +506,9 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   }
   if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
+  // A loss that was counted and then erased is in no manifest, and a new loss must not be taken for it.
+  const std::uint64_t erased = count_of(subtract(std::exchange(redo_lost_, {}), manifest.lost));
+  lost_.uncommitted -= std::min(lost_.uncommitted, erased);
   std::optional<LossCount> lost;
   if (const std::uint64_t records = lost_in(manifest); records > 0 || lost_.uncommitted > 0) {
     lost = loss_count_with(records);

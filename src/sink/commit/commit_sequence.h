@@ -105,6 +105,7 @@ class CommitSequence {
   WindowFormat format_;  // of the intent that this run wrote last
   TableWriter table_{context_, lease_};
   std::int64_t restored_at_us_ = 0;  // monotonic
+  OffsetRanges redo_lost_;           // the lost ranges in the intent of the window being redone
   std::uint64_t redo_records_ = 0;   // record count of the first attempt at the window being redone
   std::optional<std::uint64_t> checkpoint_k_;
 };

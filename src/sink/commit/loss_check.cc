@@ -42,7 +42,7 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
   newest_key_ = std::move(manifest_key);
 }
 
-void LossCheck::apply(const OffsetRanges& committed, Candidates& open) const {
+void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source source) const {
   for (const OffsetRange& range : committed) {
     // The log has given these offsets to other records.
     const auto has_it = [&](const AbandonedSpan& span) {
@@ -53,6 +53,7 @@ void LossCheck::apply(const OffsetRanges& committed, Candidates& open) const {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
       candidate.found = true;
+      if (source == Source::file) candidate.in_file = true;
       candidate.range.from = std::max(candidate.range.from, range.to + 1);
     }
   }
@@ -76,7 +77,7 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
     manifests_[k] = std::move(*read);
   }
   const Manifest& manifest = manifests_[k];
-  apply(manifest.lost, open);
+  apply(manifest.lost, open, Source::lost);
   for (const ManifestObject& object : manifest.objects) {
     if (object.run && abandoned_.empty()) {
       // The manifest suffices if the partition existed throughout the window.
@@ -102,17 +103,22 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   co_return std::nullopt;
 }
 
-// An expired or archived window must not stop the queue: the search ends above it.
-Task<std::optional<RunStop>> LossCheck::search_with_retries(std::uint64_t k, std::string key,
-                                                            Candidates& open) {
+Task<std::optional<RunStop>> LossCheck::load_root(std::string key, Inventory& root) {
+  auto read = co_await read_inventory(context_, lease_, key);
+  if (!read) co_return std::move(read.error());
+  root = std::move(*read);
+  co_return std::nullopt;
+}
+
+// Giving up may report mirrored records as lost, so even a refusal is retried.
+Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Attempt& read) {
   for (int attempt = 1;; ++attempt) {
     if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
-    auto stop = co_await search_window(k, key, open);
+    auto stop = co_await read();
     if (!stop || stop->state != QueueState::failed) co_return stop;
     if (attempt == kWindowReadAttempts) {
       context_.log.warn("window_unreadable", {{"k", k}, {"error", stop->why}});
-      floor_k_ = k;
-      co_return std::nullopt;
+      co_return stop;
     }
     co_await context_.interrupt.pause(kSecondUs);
   }
@@ -123,7 +129,8 @@ std::int64_t LossCheck::search_from(const Candidate& candidate) const {
 }
 
 // The objects of these windows may have been merged or have expired, so files are chosen by time. Leaves the
-// candidates open if it cannot finish.
+// candidates open if it cannot finish. A lost range does not end the search: the records after it may have
+// been merged into an earlier page, or have expired.
 Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& inventory, Candidates& open,
                                                          Losses& out) {
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
@@ -136,8 +143,8 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
     if (!page) co_return page.error();
     for (auto file = page->files.rbegin(); file != page->files.rend(); ++file) {
       const auto may_have = [&](const auto& one) {
-        return !one.second.found && file->max_ts >= search_from(one.second) &&
-               file->min_ts <= one.second.range.ts_max &&
+        return !one.second.in_file && one.second.range.from <= one.second.range.to &&
+               file->max_ts >= search_from(one.second) && file->min_ts <= one.second.range.ts_max &&
                (!file->object.run || file->object.run->partition == one.first);
       };
       if (std::ranges::none_of(open, may_have)) continue;
@@ -147,13 +154,14 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
       if (!read) co_return read.error();
       apply(read->offsets, open);
     }
-    apply(page->lost, open);
+    apply(page->lost, open, Source::lost);
   }
   for (const auto& [partition, candidate] : std::exchange(open, {})) {
-    if (candidate.range.ts_max < inventory.expired_before) continue;
+    if (candidate.range.from > candidate.range.to || candidate.range.ts_max < inventory.expired_before)
+      continue;
     const bool covered = search_from(candidate) >= inventory.expired_before &&
                          inventory.first_k <= (candidate.after_checkpoint ? checkpoint_k_ : 0) + 1;
-    if (candidate.found || covered) {
+    if (candidate.in_file || covered) {
       settle(candidate, out);
     } else {
       out.unknown.push_back(candidate.range);
@@ -180,9 +188,12 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
   Candidates open;
   for (const RemovedRange& one : removed) open.emplace(one.range.partition, Candidate{one});
   Losses out;
-  tl::expected<Inventory, RunStop> root;
-  if (!inventory.empty()) root = co_await read_inventory(context_, lease_, inventory);
-  if (!root && root.error().state != QueueState::failed) co_return tl::unexpected(std::move(root.error()));
+  Inventory root;
+  if (!inventory.empty()) {
+    const Attempt load = [&] { return load_root(inventory, root); };
+    auto stop = co_await with_retries(newest_k_, load);
+    if (stop && stop->state != QueueState::failed) co_return tl::unexpected(std::move(*stop));
+  }
   std::string key = newest_key_;
   std::int64_t end = newest_end_;  // window k ends at or before it
   for (std::uint64_t k = newest_k_;; --k) {
@@ -194,15 +205,15 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
       return searched;
     });
     if (open.empty() || k <= floor_k_) break;
-    if (root && k <= root->through_k) {
-      auto ended = co_await search_inventory(*root, open, out);
-      if (ended && ended->state != QueueState::failed) co_return tl::unexpected(std::move(*ended));
-      if (ended) context_.log.warn("window_unreadable", {{"k", k}, {"error", ended->why}});
-      break;
-    }
-    auto stop = co_await search_with_retries(k, key, open);
-    if (stop) co_return tl::unexpected(std::move(*stop));
-    if (k == floor_k_) break;
+    const bool summarized = k <= root.through_k;
+    const Attempt search = [&] {
+      return summarized ? search_inventory(root, open, out) : search_window(k, key, open);
+    };
+    auto stop = co_await with_retries(k, search);
+    if (stop && stop->state != QueueState::failed) co_return tl::unexpected(std::move(*stop));
+    // An expired or archived window must not stop the queue: the search ends above it.
+    if (stop && !summarized) floor_k_ = k;
+    if (stop || summarized) break;
     const Manifest& manifest = manifests_.at(k);
     end = manifest.bounds.t_start;
     key = previous_manifest_key(manifest, key);

@@ -1,9 +1,13 @@
 // Decides which offsets removed from the log are lost: those that no committed window contains or already
 // reports as lost. Committed windows cover a prefix of each partition (see PartitionTable::take_window), so
 // windows are read newest first, and the search for a partition ends at the first one that mentions it.
+//
+// Expiry removes that evidence, and a checkpoint takes its place: no expiry is committed without one of the
+// window before it (QueueRun::maintain), and no transient error makes a later run start without it (restore).
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -34,13 +38,17 @@ class LossCheck {
 
  private:
   struct Candidate : RemovedRange {
-    bool found = false;  // a window contains the partition; range.from has moved past it
+    bool found = false;    // a window contains the partition; range.from has moved past it
+    bool in_file = false;  // it was found in a file, not only in a lost range
   };
   using Candidates = std::multimap<std::string, Candidate>;  // by partition
 
-  void apply(const OffsetRanges& committed, Candidates& open) const;
+  enum class Source : bool { file, lost };
+  void apply(const OffsetRanges& committed, Candidates& open, Source source = Source::file) const;
   Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);
-  Task<std::optional<RunStop>> search_with_retries(std::uint64_t k, std::string key, Candidates& open);
+  using Attempt = std::function<Task<std::optional<RunStop>>()>;
+  Task<std::optional<RunStop>> with_retries(std::uint64_t k, const Attempt& read);
+  Task<std::optional<RunStop>> load_root(std::string key, Inventory& root);
   Task<std::optional<RunStop>> search_inventory(const Inventory& inventory, Candidates& open, Losses& out);
   std::int64_t search_from(const Candidate& candidate) const;
   void limit_caches(std::uint64_t bytes_max);

@@ -17,7 +17,7 @@ namespace queen::sink {
 namespace {
 
 constexpr int kListPage = 1000;
-constexpr int kThrottledListRetriesMax = 3;
+constexpr int kThrottledListRetriesMax = 3, kRefusalRetriesMax = 4;
 
 using Rows = std::vector<machine::KvFound>;
 
@@ -216,29 +216,44 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
   context.log.warn("checkpoint_unreadable", {{"error", why}});
 }
 
-// Backs off after a throttling error and returns true if the request should be retried. Continuing without
-// the checkpoint would cause many more requests later.
-Task<bool> retry_if_throttled(QueueContext& context, Lease& lease, Backoff& backoff,
-                              const s3::S3Error& error) {
-  if (!error.throttled || interrupted(context, lease)) co_return false;
-  context.record_error("get_failed", format_error("checkpoint", error));
-  const std::int64_t wait = backoff.next_us(context.sink.random, error.retry_after_us);
-  co_await context.interrupt.pause(std::max(kSecondUs, wait));
-  co_return !interrupted(context, lease);
-}
+// Without a checkpoint more of the log is reread, so only throttling is worth a retry. But once records have
+// expired, nothing else shows that they were mirrored, and only a lasting refusal ends the retries.
+struct CheckpointRetries {
+  bool expired = false;
+  int refusals = 0;
+  Backoff backoff{};
 
-// Returns the highest checkpoint number up to `k_max`. A failure only causes more of the log to be reread.
-Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease,
-                                                     std::uint64_t k_max) {
+  // Backs off and returns true if the request should be retried.
+  Task<bool> wait(QueueContext& context, Lease& lease, const s3::S3Error& error) {
+    const bool again = error.throttled || (expired && (error.retriable || refusals++ < kRefusalRetriesMax));
+    if (!again || interrupted(context, lease)) co_return false;
+    context.record_error("get_failed", format_error("checkpoint", error));
+    const std::int64_t us = backoff.next_us(context.sink.random, error.retry_after_us);
+    co_await context.interrupt.pause(std::max(kSecondUs, us));
+    co_return !interrupted(context, lease);
+  }
+};
+
+// Returns the highest checkpoint number up to `k_max`.
+Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max,
+                                                     CheckpointRetries retries) {
   std::optional<std::uint64_t> newest;
   std::string after;
-  Backoff backoff;
   while (true) {
     if (interrupted(context, lease)) co_return std::nullopt;
     auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after, kListPage);
+    if (!page.ok() && retries.expired) {
+      // It outlasts an outage, but gives up if only listings fail.
+      auto listed = co_await list_page(context, lease, checkpoint_prefix(context.path), after);
+      if (!listed && retries.refusals++ < kRefusalRetriesMax) continue;
+      if (listed && *listed) {
+        page.value = std::move(*listed);
+        page.error.reset();
+      }
+    }
     if (!page.ok()) {
-      if (backoff.attempts() < kThrottledListRetriesMax) {
-        const bool again = co_await retry_if_throttled(context, lease, backoff, *page.error);
+      if (!retries.expired && retries.backoff.attempts() < kThrottledListRetriesMax) {
+        const bool again = co_await retries.wait(context, lease, *page.error);
         if (again) continue;
       }
       warn_checkpoint(context, format_error("list", *page.error));
@@ -270,14 +285,17 @@ Status reserve_positions(QueueContext& context, const Checkpoint& checkpoint) {
   return {};
 }
 
-Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max) {
-  const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, k_max);
+Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, const Restored& stored) {
+  const std::uint64_t k_max = stored.point.committed->k;
+  CheckpointRetries retries;
+  retries.expired =
+      (stored.maintenance ? stored.maintenance->expired_before : stored.point.committed->expired_before) > 0;
+  const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, k_max, retries);
   if (!k || interrupted(context, lease)) co_return std::nullopt;
   const std::string key = checkpoint_key(context.path, *k);
-  Backoff backoff;
   auto object = co_await context.sink.store.get(key, kCheckpointBytesMax);
   while (!object.ok()) {
-    const bool again = co_await retry_if_throttled(context, lease, backoff, *object.error);
+    const bool again = co_await retries.wait(context, lease, *object.error);
     if (!again) break;
     object = co_await context.sink.store.get(key, kCheckpointBytesMax);
   }
@@ -414,7 +432,7 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
-  if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, committed_k);
+  if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, out);
   // Its positions may be past the offsets that the restored log has given to other records.
   if (out.point.checkpoint && out.point.checkpoint->k <= out.point.committed->continued_k)
     out.point.checkpoint.reset();

@@ -1,5 +1,5 @@
 // A checkpoint stores the read positions after a window, so that the next owner need not read from the start.
-// Losing one only causes more of the log to be reread.
+// Losing one only causes more of the log to be reread, unless records have expired (see LossCheck).
 #pragma once
 
 #include <cstdint>

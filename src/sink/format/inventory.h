@@ -41,9 +41,11 @@ struct PageEntry {
   std::string key;
   std::int64_t min_ts = 0, max_ts = 0;  // µs, inclusive
   std::uint64_t entries = 0;
+  // Key of a page with only its lost ranges, which a repair cannot get from the table; empty if it has none.
+  std::string lost_copy = {};
   bool operator==(const PageEntry&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries))
+BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy))
 
 // How far an erasure has got in the lake. It is dropped once the broker has noted its end.
 struct TableErasure {

@@ -84,11 +84,12 @@ struct ManifestDocument {
   std::string writer{}, committed_at{};
   Omitted<Operation> operation{};
   Omitted<std::string> inventory{};
+  Omitted<std::vector<AbandonedSpan>> abandoned{};
 };
 BOOST_DESCRIBE_STRUCT(ManifestDocument, (),
                       (sink, tenant, queue, k, t_start, t_end, format, compression, layout, objects, records,
                        bytes, partitions, min_ts, max_ts, lost, columns, misfits, message_columns, previous,
-                       writer, committed_at, operation, inventory))
+                       writer, committed_at, operation, inventory, abandoned))
 
 Error corrupt_manifest(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
@@ -174,6 +175,7 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
   out.operation = intent.operation;
   out.inventory = intent.inventory;
   if (intent.operation == Operation::drop) return out;
+  out.abandoned = pointer.abandoned;
   // A window since the pass may have taken newer columns.
   const auto changed = lake::parse_columns(intent.columns);
   out.columns = changed && lake::check_evolution(pointer.columns, *changed) ? *changed : pointer.columns;
@@ -195,6 +197,7 @@ std::string encode(const Manifest& manifest) {
   out.lost = to_lost_entries(manifest.lost);
   if (manifest.operation != Operation::append) out.operation = manifest.operation;
   if (!manifest.inventory.empty()) out.inventory = manifest.inventory;
+  if (!manifest.abandoned.empty()) out.abandoned = manifest.abandoned;
   const std::string columns = lake::encode_columns(manifest.columns);
   if (manifest.columns != lake::Columns()) {
     out.columns = wire::raw(columns);
@@ -241,6 +244,7 @@ Result<Manifest> parse_manifest(std::string_view json) {
       return status.error();
   out.operation = in->operation.value_or(Operation::append);
   out.inventory = in->inventory.value_or("");
+  if (in->abandoned) out.abandoned = *in->abandoned;
   if (!in->lost) return out;
   if (auto status = from_lost_entries(*in->lost, out.lost); !status) return status.error();
   return out;
@@ -342,7 +346,10 @@ Result<Inventory> parse_inventory(std::string_view key, std::string_view json) {
 
 std::vector<std::string> keys_of(const Inventory& inventory) {
   std::vector<std::string> keys;
-  for (const PageEntry& page : inventory.pages) keys.push_back(page.key);
+  for (const PageEntry& page : inventory.pages) {
+    keys.push_back(page.key);
+    if (!page.lost_copy.empty()) keys.push_back(page.lost_copy);
+  }
   for (const IndexSegment& segment : inventory.index.segments) keys.push_back(segment.key);
   for (const auto* list : {&inventory.removed, &inventory.added})
     keys.insert(keys.end(), list->begin(), list->end());

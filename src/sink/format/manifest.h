@@ -45,6 +45,7 @@ struct Manifest {
   bool message_columns = false;
   Operation operation = Operation::append;
   std::string inventory = {};  // key of the root that applies from this window on; empty if there is none
+  std::vector<AbandonedSpan> abandoned = {};  // as in the commit pointer
   bool operator==(const Manifest&) const = default;
 };
 

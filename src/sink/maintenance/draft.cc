@@ -100,6 +100,7 @@ Task<JobResult<void>> Draft::add_windows() {
     if (unwritten.size() == 0) lost_ts = files.window()->bounds.t_end - 1;
     for (const LiveFile& file : older->files)
       if (file.parquet()) new_files.insert(fingerprint_of(file));
+    if (!older->lost.empty()) new_losses = true;
     new_entries += std::max<std::size_t>(older->size(), 1);
     append_page(*older, std::move(unwritten));
     unwritten = std::move(*older);
@@ -181,6 +182,12 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
     auto key = co_await upload_json(*this, encode(part));
     if (!key) co_return tl::unexpected(std::move(key.error()));
     out.emplace_back(describe_page(part, max_ts)).key = std::move(*key);
+    if (part.lost.empty()) continue;
+    part.files.clear();
+    // The line break gives the copy a key of its own even if the page has no files.
+    key = co_await upload_json(*this, encode(part) + "\n");
+    if (!key) co_return tl::unexpected(std::move(key.error()));
+    out.back().lost_copy = std::move(*key);
   }
   co_return out;
 }

@@ -63,6 +63,7 @@ class Draft {
   Operation operation = Operation::append;
   std::vector<LiveFile> removed, added;  // by replace()
   std::size_t new_entries = 0;           // that open() added, counting at least one for each window
+  bool new_losses = false;               // open() added lost ranges, which have no second copy yet
   // The first window that open() added, and the fingerprints of the Parquet files from there on.
   std::uint64_t first_new_k = 0;
   std::set<std::uint64_t> new_files;

@@ -195,8 +195,8 @@ class Maintainer::Pass {
       succeeded(co_await run_job(job, draft));
     }
     if (unused()) schedule_.next_job = 0;
-    if (unused() &&
-        (draft.new_entries >= kSummarizeEntries || has_expired_snapshots() || !new_columns_.empty()))
+    if (unused() && (draft.new_entries >= kSummarizeEntries || draft.new_losses || has_expired_snapshots() ||
+                     !new_columns_.empty()))
       draft.operation = Operation::summarize;
   }
 

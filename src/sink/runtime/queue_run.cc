@@ -203,6 +203,9 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
     auto ended = co_await sequence_.write_checkpoint(*std::move(positions));
     if (ended || !sequence_.checkpointed()) co_return ended;
   }
+  // There is none while a loss waits for its window.
+  if (intent.operation == Operation::expire && !sequence_.checkpointed() && !engine_->missing())
+    co_return std::nullopt;
   auto stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
   if (stop) co_return stop;
   engine_->on_maintenance_committed();

@@ -344,6 +344,96 @@ TEST_F(Maintenance, ACrashDuringExpiryIsNoLoss) {
   EXPECT_THAT(node.snapshot().unknown_losses, IsEmpty());
 }
 
+TEST_F(Maintenance, TellsExpiredFromLostRecordsAfterABucketError) {
+  ask({.queue = kQueue, .retention_seconds = 1});
+  maintain(1);
+  std::uint64_t round = 0;
+  for (const Kind kind : {Kind::list, Kind::get}) {
+    for (const bool retriable : {true, false}) {
+      ASSERT_THAT(offsets(), IsEmpty());
+      push();
+      broker.at(kQueue).trim("p0", ++round);
+      broker.at(kQueue).trim("p1", round + 1);
+      s3::S3Error error;
+      error.retriable = retriable;
+      store.fail_next(kind, retriable ? 6 : 2, error);
+      const Node node(*this, eager(), maintained());
+      settle();
+      EXPECT_EQ(node.row().records_lost, round);
+      EXPECT_THAT(node.snapshot().unknown_losses, IsEmpty());
+    }
+  }
+}
+
+TEST_F(Maintenance, AFileThatIsBrieflyUnreadableIsNoLoss) {
+  maintain(4);
+  for (const std::string& key : keys("/checkpoint/")) store.erase(key);
+  push();
+  broker.at(kQueue).trim("p0", 4);
+  const std::string key = live().back();
+  const Bytes body = store.object(key).value();
+  store.erase(key);
+  const Node node(*this, eager(), maintained());
+  run_for(4 * kSecond);
+  store.insert(key, body);
+  run_for(kGraceUs);
+  EXPECT_EQ(node.row().records_lost, 0U);
+  EXPECT_THAT(node.snapshot().unknown_losses, IsEmpty());
+}
+
+TEST_F(Maintenance, ExpiryWaitsForTheWindowOfALoss) {
+  run_windows(1, table_unit());
+  push();
+  broker.at(kQueue).trim("p0", 2);
+  ask({.queue = kQueue, .retention_seconds = 1});
+  UnitSettings slow = maintained();
+  slow.max_window_us = 2 * kGraceUs;
+  const Node node(*this, eager(), slow);
+  run_for(kGraceUs);
+  ASSERT_EQ(node.row().records_lost, 1U);
+  EXPECT_EQ(pointer().expired_before, 0);
+  settle();
+  EXPECT_THAT(offsets(), IsEmpty());
+}
+
+// The lost ranges fill pages of their own, and the records after them are merged into the first page.
+TEST_F(Maintenance, FindsRecordsThatWereMergedIntoAPageBeforeALoss) {
+  maintain(3);
+  const auto name = [](std::size_t i) { return fmt::format("a{}", i); };
+  for (std::size_t i = 0; i < kPageEntriesMax; ++i) {
+    for (int n = 0; n < 2; ++n) broker.push(kQueue, name(i), "1");
+    broker.at(kQueue).partitions.at(name(i)).created_at = pointer().t_end;
+    broker.at(kQueue).trim(name(i), 1);
+  }
+  broker.force_put(start_key("default", kQueue), encode_start(1));
+  run_windows(1, table_unit());
+  ask({.queue = kQueue, .compact_before = INT64_MAX});
+  maintain();
+  ASSERT_EQ(live().size(), 1U);
+  for (const std::string& key : keys("/checkpoint/")) store.erase(key);
+  broker.push(kQueue, name(0), "1");
+  broker.at(kQueue).trim(name(0), 2);
+  const Node node(*this, eager(), maintained());
+  run_for(kGraceUs);
+  EXPECT_EQ(node.row().records_lost, kPageEntriesMax);
+}
+
+TEST_F(Maintenance, RepairKeepsTheLostRangesOfADestroyedPage) {
+  run_windows(1, table_unit());
+  push();
+  broker.at(kQueue).trim("p0", 2);
+  maintain(3);
+  ASSERT_FALSE(store.object(manifest_key(path(), 2)));
+  const auto page = [this] {
+    const std::string root = pointer().inventory;
+    return parse_inventory(root, store.object(root).value()).value().pages.at(0).key;
+  };
+  store.erase(page());
+  ask({.queue = kQueue, .repair_at = clock.wall_us()});
+  maintain();
+  EXPECT_EQ(parse_page(page(), store.object(page()).value()).value().lost, (OffsetRanges{{"p0", 1, 1}}));
+}
+
 TEST_F(Maintenance, WaitsForTheDataVersion) {
   broker.at(kQueue).maintenance_allowed = false;
   const Node node(*this, eager(), maintained());

@@ -372,3 +372,43 @@ def test_a_continued_lake_verifies_if_the_queue_was_recreated_after_the_backup(m
     continue_lake(restored)
     wait_rows(restored, 5)
     assert findings(bucket, "--url", restored.url("")) == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("partitions", [2, 200])  # an intent lists fewer than 200
+def test_erasing_a_counted_loss_before_a_redo_hides_no_other_loss(make_broker, bucket, partitions):
+    broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
+    push(broker, "erased", *map(str, range(300)))
+    wait_rows(broker, 300)
+    broker.terminate()
+    push(broker.start(QUEEN_S3_EMBEDDED="false"), "erased", "a", "b", "c")
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    broker.push([{"queue": "orders", "partition": f"{number:0100}", "payload": 1} for number in range(partitions)])
+    broker.terminate()
+    broker.start(QUEEN_S3_CRASH_AT="after_intent").wait_exit()
+    erase(broker.start(QUEEN_S3_EMBEDDED="false"), "erased")
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    push(broker, "later", "one")
+    broker.terminate()
+    broker.start()
+    wait_rows(broker, 301)
+    assert wait_table(broker, lambda queue: queue["recordsLost"] >= partitions)["recordsLost"] == 3 + partitions
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("settings", [PLAIN, MAINTAINED], ids=["plain", "maintained"])
+def test_the_bucket_alone_explains_the_jump_to_the_offsets_of_a_backup(make_broker, bucket, work, settings):
+    settings = bucket.settings("orders", **settings)
+    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
+    push(broker, "p", "a", "b", "c")
+    wait_rows(broker, 3)
+    restore(back_up(broker, work / "backup"), restored)
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    push(broker, "p", "recreated")
+    wait_rows(broker, 4)
+    broker.terminate()
+    push(restored.start(), "p", "d")
+    continue_lake(restored)
+    wait_table(restored, lambda queue: queue["contents"]["rows"] == 5 and (not queue["maintenance"] or queue["maintenance"]["lastWindow"] == queue["lastWindow"]["k"]))
+    assert findings(bucket, "--url", restored.url("")) == []
+    assert findings(bucket) == []
