@@ -60,6 +60,7 @@ queen_add_module(sink
   table/window_files.cc
   window/engine_state.cc
   window/offset_range.cc
+  window/partition.cc
   window/partition_table.cc
   window/record_list.cc
   window/seek.cc

@@ -341,12 +341,15 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
     if (upload.kept.contains(merged ? "" : action.plan->partitions[index].name)) continue;
-    const auto build = [&] { return build_object(*action.plan, index, upload.spec); };
+    const auto build = [&] {
+      auto object = build_object(*action.plan, index, upload.spec);
+      if (index + 1 == count) action.plan.reset();  // freeing many partitions takes long too
+      return object;
+    };
     auto built = co_await on_builder(context_.sink, build);
     if (!built)
       co_return RunStop{QueueState::failed, fmt::format("queue {}: {}", context_.queue, built.error().what)};
     if (index + 1 == count) {
-      action.plan.reset();
       // An object is exempt from the memory budget only if it occupies one of the node's shared slots.
       context_.report_memory(context_.row.buffered_bytes + (upload.reserved_slot ? built->entry.bytes : 0));
     }
@@ -618,7 +621,10 @@ void CommitSequence::committed(const EngineStatus& status) {
 Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpoint) {
   const std::uint64_t k = checkpoint.k;
   const std::string key = checkpoint_key(context_.path, k);
-  auto body = std::make_shared<const Bytes>(encode_checkpoint(std::move(checkpoint)));
+  std::shared_ptr<const Bytes> body;
+  co_await context_.sink.run_for_partitions(checkpoint.positions.size(), [&] {
+    body = std::make_shared<const Bytes>(encode_checkpoint(std::move(checkpoint)));
+  });
   for (int attempt = 1; attempt <= kCheckpointAttempts; ++attempt) {
     if (lease_.lost()) co_return lost_lease();
     s3::PutOptions options;

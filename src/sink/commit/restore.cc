@@ -308,7 +308,11 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
     co_return std::nullopt;
   }
   const std::uint64_t limit = decoding_bytes_max(context.sink);
-  auto decoded = decode_checkpoint(**object.value, std::min(kCheckpointBytesMax, limit / kJsonCopies), limit);
+  constexpr std::size_t kStoredPositionBytes = 8;  // a low estimate
+  Result<Checkpoint> decoded;
+  co_await context.sink.run_for_partitions((*object.value)->size() / kStoredPositionBytes, [&] {
+    decoded = decode_checkpoint(**object.value, std::min(kCheckpointBytesMax, limit / kJsonCopies), limit);
+  });
   if (decoded && decoded->k > k_max)
     decoded = Error{Errc::corrupt, "its window number is ahead of the commit pointer"};
   const Status usable = decoded ? reserve_positions(context, *decoded) : Status(decoded.error());

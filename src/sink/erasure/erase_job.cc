@@ -214,6 +214,11 @@ Task<JobResult<void>> erase_records(Draft& draft) {
   co_return co_await scan.run();
 }
 
+bool has_due_erasures(const Draft& draft) {
+  return draft.context.sink.calls.erasures() != nullptr &&
+         !due_erasures(draft.context, draft.complete_through).empty();
+}
+
 Task<void> erase_from_empty_lake(QueueContext& context, std::int64_t complete_through) {
   if (context.sink.calls.erasures() == nullptr) co_return;
   const std::vector<TableErasure> due = due_erasures(context, complete_through);

@@ -18,6 +18,8 @@ std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& int
 // the erasures that it may concern, and the draft stays valid.
 Task<void> report_erasures(Draft& draft, std::uint64_t swept_k);  // in every pass, before any job
 Task<JobResult<void>> erase_records(Draft& draft);
+// Returns whether an erasure is waiting for the table, or is under way in it.
+bool has_due_erasures(const Draft& draft);
 
 // Ends the erasures up to `complete_through` (µs) of a queue that has no window.
 Task<void> erase_from_empty_lake(QueueContext& context, std::int64_t complete_through);

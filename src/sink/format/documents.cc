@@ -17,7 +17,8 @@ BOOST_DESCRIBE_STRUCT(MaintenanceIntent, (),
                       (k, operation, bucket, prefix, writer, inventory, at, expired_before))
 BOOST_DESCRIBE_STRUCT(TablePolicy, (), (queue, retention_seconds, compact_before, repair_at, drop_before))
 BOOST_DESCRIBE_STRUCT(MaintenanceState, (),
-                      (queue, marked_k, table, inventory, marked_at, swept_k, repaired_at, other_prefix))
+                      (queue, marked_k, table, inventory, marked_at, swept_k, repaired_at, other_prefix,
+                       idle_until, idle_k, idle_policy))
 BOOST_DESCRIBE_STRUCT(LossCount, (), (queue, records, uncommitted, k))
 
 namespace {

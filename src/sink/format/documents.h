@@ -74,6 +74,10 @@ struct MaintenanceState {
   std::uint64_t swept_k = 0;     // what the windows up to this one removed has been deleted
   std::int64_t repaired_at = 0;  // the last TablePolicy::repair_at that was carried out
   bool other_prefix = false;  // a copy of Inventory::other_prefix, which nothing in the bucket could restore
+  // A deleted queue has no maintenance to do before the log time `idle_until` (µs), as long as its pointer
+  // has this `k` and its policy this KV version.
+  std::int64_t idle_until = 0;
+  std::uint64_t idle_k = 0, idle_policy = 0;
 };
 
 std::string encode(const MaintenanceIntent& intent);

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <array>
-#include <set>
+#include <map>
 #include <utility>
 
 #include "sink/erasure/erase_job.h"
@@ -21,6 +21,31 @@ constexpr std::int64_t kTurnPollUs = 100'000;
 // The inventory is written for this many new windows or files, even if no job has changed it.
 constexpr std::size_t kSummarizeEntries = 32;
 
+// Bounds the delay if a setting changes while the table of a deleted queue is idle.
+constexpr std::int64_t kTableIdleMaxUs = 7 * 86'400 * kSecondUs;
+
+// Visits policies or states. A policy reads as a state that has only the queue's name.
+Task<std::optional<CallError>> each_maintenance_row(
+    BrokerCalls& calls, std::string prefix,
+    std::function<void(const MaintenanceState&, std::uint64_t version)> visit) {
+  machine::KvOp list;
+  list.kind = machine::KvKind::get_prefix;
+  list.ns = kKvNamespace;
+  list.prefix = std::move(prefix);
+  for (bool more = true; more;) {
+    std::vector<machine::KvOp> ops{list};
+    const auto response = co_await calls.kv(std::move(ops));
+    if (!response) co_return response.error();
+    if (response->ops.empty() || response->ops[0].rows.empty()) break;
+    for (const machine::KvFound& row : response->ops[0].rows)
+      if (const auto state = parse_maintenance_state(row.value); state && !state->queue.empty())
+        visit(*state, row.version);
+    list.after = response->ops[0].rows.back().key;
+    more = response->ops[0].truncated;
+  }
+  co_return std::nullopt;
+}
+
 }  // namespace
 
 class Maintainer::Pass {
@@ -33,6 +58,7 @@ class Maintainer::Pass {
     if (enabled) {
       const bool loaded = co_await load_documents();
       if (!loaded) co_return;
+      co_await check_idle();
     }
     const bool periodic = job_.now_us() >= schedule_.pass_at_us;
     if (!periodic && !owner_.context_.maintenance_wanted) co_return;
@@ -54,6 +80,8 @@ class Maintainer::Pass {
   }
 
  private:
+  using Rebuild = MaintenanceSchedule::Rebuild;
+
   MaintenanceStatus& status() { return *owner_.context_.row.maintenance; }
   std::string state_key() const { return maintenance_state_key(job_.sink.unit.sink, job_.queue); }
 
@@ -82,6 +110,7 @@ class Maintainer::Pass {
     }
     if (const auto& row = read->ops[0].row) {
       policy_ = parse_table_policy(row->value).value_or(TablePolicy());
+      policy_version_ = row->version;
       // A request concerns the records up to its time, which may not be in the lake yet.
       const bool reached = row->updated_at <= from_.complete_through;
       if (std::exchange(schedule_.policy, {row->version, reached}) != std::pair(row->version, reached))
@@ -156,14 +185,51 @@ class Maintainer::Pass {
     co_await store_state();
   }
 
-  // Snapshots expire when another is added, so an idle table needs an empty one.
-  bool has_expired_snapshots() const {
+  // Snapshots expire when another is added, so an idle table needs an empty one at this time.
+  std::int64_t snapshots_expire_at() const {
     const std::vector<iceberg::Snapshot>& snapshots = table_.metadata.snapshots;
-    if (snapshots.size() < 2) return false;
+    if (snapshots.size() < 2) return INT64_MAX;
     const iceberg::Snapshot& last = snapshots.back();
-    if (last.timestamp_ms >= (from_.complete_through - snapshot_age_us(job_.sink)) / 1000) return false;
     // The snapshot before a repair may have a damaged inventory, which holds up the sweep.
-    return snapshots.size() > 2 || last.removed.files > 0 || last.operation == "delete";
+    if (snapshots.size() == 2 && last.removed.files == 0 && last.operation != "delete") return INT64_MAX;
+    return (std::min(last.timestamp_ms, from_.complete_through / 1000) + 1) * 1000 +
+           snapshot_age_us(job_.sink);
+  }
+
+  Task<void> check_idle() {
+    const bool idle = from_.queue_missing && from_.now < state_.idle_until &&
+                      state_.idle_k == from_.pointer.k && state_.idle_policy == policy_version_;
+    schedule_.idle_k = idle ? state_.idle_k : 0;
+    if (idle || std::exchange(state_.idle_until, 0) == 0) co_return;
+    owner_.context_.maintenance_wanted = true;
+    co_await store_state();
+  }
+
+  // After a pass that found nothing to do, stores when the table of a deleted queue next needs one.
+  Task<void> become_idle(Draft& draft) {
+    if (!from_.queue_missing || !job_.sink.unit.all_queues || state_.idle_until != 0) co_return;
+    const bool requested =
+        repairs() || std::max(policy_.drop_before, policy_.compact_before) > from_.complete_through;
+    if (requested || !error_.empty() || !owner_.context_.row.missing_files.empty()) co_return;
+    std::int64_t until = std::min(from_.now + kTableIdleMaxUs, snapshots_expire_at());
+    if (state_.marked_k != 0)
+      until = std::min(until, (state_.marked_at != 0 ? state_.marked_at : from_.now) + sweep_delay_us());
+    for (const Align unit : {Align::hour, Align::day})  // compaction waits for their ends
+      if (const std::int64_t end = *next_boundary(unit, from_.pointer.t_end - 1);
+          end > from_.complete_through)
+        until = std::min(until, end);
+    if (policy_.retention_seconds > 0 && !draft.inventory.pages.empty()) {
+      const auto page = co_await draft.page(0);
+      if (!succeeded(page)) co_return;
+      const std::int64_t oldest =
+          page->files.empty() ? draft.inventory.pages[0].max_ts : page->files[0].max_ts;
+      until = std::min(until, std::min(oldest, from_.now) + policy_.retention_seconds * kSecondUs);
+    }
+    if (until <= from_.now) co_return;
+    state_.idle_until = until;
+    state_.idle_k = from_.pointer.k;
+    state_.idle_policy = policy_version_;
+    co_await store_state();
   }
 
   bool repairs() const { return policy_.repair_at != state_.repaired_at; }
@@ -195,9 +261,32 @@ class Maintainer::Pass {
       succeeded(co_await run_job(job, draft));
     }
     if (unused()) schedule_.next_job = 0;
-    if (unused() && (draft.new_entries >= kSummarizeEntries || draft.new_losses || has_expired_snapshots() ||
+    if (unused() && (draft.new_entries >= kSummarizeEntries || draft.new_losses || snapshots_expire_at() <= from_.complete_through ||
                      !new_columns_.empty()))
       draft.operation = Operation::summarize;
+  }
+
+  // An erasure scans the inventory, which lacks the table's oldest files if a manifest was lost before
+  // maintenance began. Returns true if the next pass is to rebuild it first.
+  bool schedule_rebuild(const Draft& draft) {
+    const bool table_has_more = draft.inventory.first_k > 1 && table_.snapshot_id() == from_.pointer.k &&
+                                table_.metadata.windows_omitted == 0;
+    if (!table_has_more || !has_due_erasures(draft)) {
+      schedule_.rebuild = Rebuild::no;
+      return false;
+    }
+    if (schedule_.rebuild == Rebuild::failed) return false;
+    schedule_.rebuild = Rebuild::due;
+    owner_.context_.maintenance_wanted = true;
+    return true;
+  }
+
+  // Only an operator may give up missing files. If this fails, the erasure goes on and ends as incomplete.
+  Task<bool> rebuild_for_erasure(Draft& draft) {
+    const auto rebuilt = co_await rebuild_inventory(draft, table_);
+    const bool usable = succeeded(rebuilt) && draft.operation == Operation::repair && draft.removed.empty();
+    schedule_.rebuild = usable || draft.stopped() ? Rebuild::no : Rebuild::failed;
+    co_return usable;
   }
 
   Task<void> prepare_window() {
@@ -206,17 +295,22 @@ class Maintainer::Pass {
     if (repairs()) {
       const auto rebuilt = co_await rebuild_inventory(draft, table_);
       repair_failed_ = !succeeded(rebuilt);
+      if (draft.operation == Operation::append) schedule_.rebuild = Rebuild::failed;
+    } else if (schedule_.rebuild == Rebuild::due) {
+      const bool rebuilt = co_await rebuild_for_erasure(draft);
+      if (!rebuilt) co_return;
     }
     if (draft.operation == Operation::append) {
       auto opened = co_await draft.open();
       if (opened) opened = co_await check_new_windows(draft, table_);
-      if (!succeeded(opened)) co_return;
+      if (!succeeded(opened) || schedule_rebuild(draft)) co_return;
       co_await run_jobs(draft);
     }
     draft.inventory.other_prefix |= state_.other_prefix;
     if (draft.inventory.other_prefix && !std::exchange(state_.other_prefix, true)) co_await store_state();
     succeeded(co_await index_files(draft, check));
-    if (draft.operation == Operation::append || draft.stopped()) co_return;
+    if (draft.stopped()) co_return;
+    if (draft.operation == Operation::append) co_return co_await become_idle(draft);
     const auto root = co_await draft.store();
     if (!succeeded(root)) co_return;
     owner_.prepared_ = Prepared{draft.operation,      *root,
@@ -232,6 +326,7 @@ class Maintainer::Pass {
   MaintenanceSchedule& schedule_;
   const MaintenanceStart from_;
   TablePolicy policy_;
+  std::uint64_t policy_version_ = 0;
   MaintenanceState state_;
   std::string new_columns_;
   iceberg::Table table_;
@@ -245,6 +340,16 @@ Maintainer::Maintainer(QueueContext& context, Lease& lease)
   if (context.sink.unit.maintenance && !context.row.maintenance) context.row.maintenance.emplace();
 }
 
+bool Maintainer::table_current(const Committed& pointer) const {
+  return pointer.dropped ||
+         (context_.hinted_table == pointer.table && iceberg::snapshot_of(pointer.table) == pointer.k);
+}
+
+bool Maintainer::idle(const Committed& pointer) const {
+  if (context_.sink.unit.table != TableFormat::iceberg || pointer.k == 0) return true;
+  return table_current(pointer) && (!context_.sink.unit.maintenance || context_.schedule.idle_k == pointer.k);
+}
+
 bool Maintainer::due(const Committed& pointer) {
   if (context_.sink.unit.table != TableFormat::iceberg || pointer.k == 0) return false;
   auto& status = context_.row.maintenance;
@@ -254,9 +359,7 @@ bool Maintainer::due(const Committed& pointer) {
   }
   if (passes_.running() > 0 || prepared_ || job_.interrupt.any()) return false;
   // The grace period begins only when readers of the hint see the same table as those of the catalog.
-  const bool current =
-      context_.hinted_table == pointer.table && iceberg::snapshot_of(pointer.table) == pointer.k;
-  if (!current && !pointer.dropped) return false;
+  if (!table_current(pointer)) return false;
   const MaintenanceSchedule& schedule = context_.schedule;
   return context_.now_us() >= schedule.pass_at_us ||
          (status && (context_.maintenance_wanted || context_.now_us() >= schedule.poll_at_us));
@@ -314,31 +417,30 @@ Task<void> Maintainer::stop() {
   co_await passes_.join();
 }
 
-Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink) {
-  std::set<std::string> queues;
-  const std::array prefixes{std::string(kTablePolicyPrefix), maintenance_state_prefix(sink)};
-  for (const std::string& prefix : prefixes) {
-    machine::KvOp list;
-    list.kind = machine::KvKind::get_prefix;
-    list.ns = kKvNamespace;
-    list.prefix = prefix;
-    for (bool more = true; more;) {
-      std::vector<machine::KvOp> ops{list};
-      const auto response = co_await calls.kv(std::move(ops));
-      if (!response) co_return tl::unexpected(response.error());
-      if (response->ops.empty() || response->ops[0].rows.empty()) break;
-      for (const machine::KvFound& row : response->ops[0].rows) {
-        // A policy reads as a state that has only the queue's name.
-        const MaintenanceState state = parse_maintenance_state(row.value).value_or(MaintenanceState());
-        queues.insert(state.queue);
-        if (state.table.empty() && !state.inventory.empty() && state.marked_k == 0) queues.erase(state.queue);
-        list.after = row.key;
-      }
-      more = response->ops[0].truncated;
-    }
+Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink,
+                                                              std::int64_t now_us) {
+  std::map<std::string, std::uint64_t> policies;  // their versions
+  std::vector<std::string> queues;
+  const auto add_policy = [&](const MaintenanceState& policy, std::uint64_t version) {
+    policies[policy.queue] = version;
+  };
+  const auto add_state = [&](const MaintenanceState& state, std::uint64_t) {
+    const auto policy = policies.extract(state.queue);
+    const bool dropped = state.table.empty() && !state.inventory.empty() && state.marked_k == 0;
+    const bool idle = now_us < state.idle_until && state.idle_policy == (policy ? policy.mapped() : 0);
+    if (!dropped && !idle) queues.push_back(state.queue);
+  };
+  auto error = co_await each_maintenance_row(calls, std::string(kTablePolicyPrefix), add_policy);
+  if (!error) error = co_await each_maintenance_row(calls, maintenance_state_prefix(sink), add_state);
+  if (error) co_return tl::unexpected(*error);
+  // The rest have had no pass, and need none unless they have a window.
+  for (const auto& policy : policies) {
+    std::vector<machine::KvOp> ops{kv_get(committed_key(sink, policy.first))};
+    const auto pointer = co_await calls.kv(std::move(ops));
+    if (!pointer) co_return tl::unexpected(pointer.error());
+    if (pointer->ops.at(0).row) queues.push_back(policy.first);
   }
-  queues.erase("");
-  co_return std::vector(queues.begin(), queues.end());
+  co_return queues;
 }
 
 }  // namespace queen::sink

@@ -13,6 +13,7 @@ struct MaintenanceStart {
   Committed pointer;
   std::int64_t complete_through = 0, now = 0;
   bool allowed = false;  // every node of the cluster understands maintenance windows
+  bool queue_missing = false;
 };
 
 // Belongs to one run of a queue, on the sink's executor. Await stop() before destroying it.
@@ -23,6 +24,8 @@ class Maintainer {
 
   // Returns whether to call start() now.
   bool due(const Committed& pointer);
+  // Returns whether the table of a missing queue can be left alone until maintained_queues() names it.
+  bool idle(const Committed& pointer) const;
   void start(MaintenanceStart from);
   bool has_window() const { return prepared_.has_value(); }
   // Returns the window that a pass has prepared, to follow `pointer`. The caller commits it and calls
@@ -46,6 +49,7 @@ class Maintainer {
     std::uint64_t files_removed, files_written, bytes_written = 0;
     std::string columns = {};  // as in MaintenanceIntent
   };
+  bool table_current(const Committed& pointer) const;
   Task<void> run_pass(MaintenanceStart from);
 
   QueueContext& context_;
@@ -55,7 +59,8 @@ class Maintainer {
   std::optional<Prepared> prepared_;
 };
 
-// The queues that may have maintenance to do even if they no longer exist.
-Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink);
+// The queues that may have maintenance to do at the time `now_us`, even if they no longer exist.
+Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink,
+                                                              std::int64_t now_us);
 
 }  // namespace queen::sink

@@ -206,6 +206,11 @@ void MetricRegistry::count_hand_off(const std::string& tenant) {
   ++tenants_[tenant].hand_offs;
 }
 
+void MetricRegistry::forget_queue(const std::string& tenant, const std::string& queue) {
+  const std::lock_guard lock(mutex_);
+  tenants_[tenant].queues.erase(queue);
+}
+
 void MetricRegistry::forget(const std::string& tenant) {
   const std::lock_guard lock(mutex_);
   tenants_.erase(tenant);

@@ -49,7 +49,7 @@ struct CommittedWindow {
   std::uint64_t records = 0, bytes = 0, misfits = 0;
 };
 
-// Counters survive sink restarts and reconfiguration; only forget() drops them. Thread-safe.
+// Counters survive sink restarts and reconfiguration. Thread-safe.
 class MetricRegistry {
  public:
   // Initializes series to 0, so that Prometheus sees the first increment.
@@ -62,6 +62,7 @@ class MetricRegistry {
   void count_request(const std::string& tenant, std::string_view op, int status);
   void count_precondition_lost(const std::string& tenant);
   void count_hand_off(const std::string& tenant);
+  void forget_queue(const std::string& tenant, const std::string& queue);
   // Drops all series of a removed sink. Its requests must have finished, or they would recreate the series.
   void forget(const std::string& tenant);
 

@@ -83,6 +83,11 @@ void StatusBoard::set_queue(const std::string& queue, const QueueRow& row) {
   queues_[queue] = row;
 }
 
+void StatusBoard::forget_queue(const std::string& queue) {
+  const std::lock_guard lock(mutex_);
+  if (const auto row = queues_.extract(queue)) attempt_errors_.erase(row.mapped().key_segment);
+}
+
 void StatusBoard::set_bucket(BucketState bucket) {
   const std::lock_guard lock(mutex_);
   bucket_ = std::move(bucket);
@@ -190,7 +195,7 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
     // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
     if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
   }
-  // A deleted queue has no row after a restart, but its losses must stay visible.
+  // A deleted queue loses its row, but its losses must stay visible.
   QueueRow deleted;
   deleted.state = QueueState::missing;
   for (const auto& [key, loss] : unknown_losses_) {

@@ -99,6 +99,7 @@ class StatusBoard {
   explicit StatusBoard(std::int64_t max_window_us) : health_(max_window_us) {}
 
   void set_queue(const std::string& queue, const QueueRow& row);
+  void forget_queue(const std::string& queue);
   void set_bucket(BucketState bucket);
   // Publishes the result of an attempt while the client may still be retrying. `error` is empty on success.
   void record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us);

@@ -79,7 +79,9 @@ Task<RunStop> QueueRun::run() {
     if (engine_->missing()) {
       // No later run can count these records again.
       if (tombstones_.keys.empty()) context_.skipped_before = context_.row.records_skipped;
-      co_return RunStop{QueueState::missing, "the queue does not exist"};
+      co_return RunStop{.state = QueueState::missing,
+                        .why = "the queue does not exist",
+                        .idle = tombstones_.keys.empty() && maintainer_.idle(sequence_.pointer())};
     }
     // The records of a deleted queue cannot be read again, so they are committed before a stop.
     if (context_.interrupt.any() && !engine_->draining() && !engine_->deleted()) begin_drain();
@@ -153,8 +155,12 @@ Task<std::optional<RunStop>> QueueRun::start() {
   const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
   const std::size_t positions = restored->point.checkpoint ? restored->point.checkpoint->positions.size() : 0;
   std::optional<Committed> last = restored->point.committed;
-  engine_ =
-      std::make_unique<WindowEngine>(engine_settings(context_, restored->start), std::move(restored->point));
+  std::unique_ptr<WindowEngine> engine;  // watch() reads engine_ meanwhile
+  co_await context_.sink.run_for_partitions(positions, [&] {
+    engine = std::make_unique<WindowEngine>(engine_settings(context_, restored->start),
+                                            std::move(restored->point));
+  });
+  engine_ = std::move(engine);
   context_.log.info("queue_restored", {{"committed_k", committed_k},
                                        {"redo", engine_->redo().has_value()},
                                        {"checkpoint_k", checkpoint_k},
@@ -188,7 +194,8 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
   };
   if (pointer.k == 0) co_await erase_from_empty_lake(context_, complete_through());
   if (maintainer_.due(pointer))
-    maintainer_.start({pointer, complete_through(), last_page_.safe_time, last_page_.maintenance_allowed});
+    maintainer_.start({pointer, complete_through(), last_page_.safe_time, last_page_.maintenance_allowed,
+                       engine_->missing()});
   // The run of a deleted queue ends after this step.
   if (engine_->missing()) {
     if (context_.sink.unit.maintenance) context_.sink.board.health_forget(context_.queue);
@@ -199,7 +206,9 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
   // Once records have left the lake, only a checkpoint shows the next owner that they were mirrored.
   if (intent.operation == Operation::expire && engine_->rereading()) co_return std::nullopt;
   const bool removes = intent.operation != Operation::summarize && intent.operation != Operation::compact;
-  if (auto positions = removes && !sequence_.checkpointed() ? engine_->checkpoint() : std::nullopt) {
+  std::optional<Checkpoint> positions;
+  if (removes && !sequence_.checkpointed()) co_await run_long([&] { positions = engine_->checkpoint(); });
+  if (positions) {
     auto ended = co_await sequence_.write_checkpoint(*std::move(positions));
     if (ended || !sequence_.checkpointed()) co_return ended;
   }
@@ -208,7 +217,7 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
     co_return std::nullopt;
   auto stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
   if (stop) co_return stop;
-  engine_->on_maintenance_committed();
+  co_await run_long([this] { engine_->on_maintenance_committed(); });
   maintainer_.committed(intent);
   co_return co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
 }
@@ -230,11 +239,12 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
 }
 
 Task<std::optional<RunStop>> QueueRun::record_baseline() {
-  if (!baseline_due_) co_return std::nullopt;
-  auto baseline = engine_->baseline(loss_check_.mirrored_since());
-  baseline_due_ = !baseline;
-  if (!baseline || baseline->empty()) co_return std::nullopt;
-  co_return co_await sequence_.write_baseline(std::move(*baseline));
+  if (!baseline_due_ || !engine_->positions_known()) co_return std::nullopt;
+  baseline_due_ = false;
+  Baseline baseline;
+  co_await run_long([&] { baseline = engine_->baseline(loss_check_.mirrored_since()); });
+  if (baseline.empty()) co_return std::nullopt;
+  co_return co_await sequence_.write_baseline(std::move(baseline));
 }
 
 Task<std::optional<RunStop>> QueueRun::verify_lost() {
@@ -291,7 +301,12 @@ Task<void> QueueRun::finish_drain() {
 }
 
 Task<std::optional<RunStop>> QueueRun::step() {
-  std::vector<Action> actions = engine_->take_actions();
+  std::vector<Action> actions;
+  if (engine_->about_to_close()) {
+    co_await run_long([&] { actions = engine_->take_actions(); });
+  } else {
+    actions = engine_->take_actions();
+  }
   acted_ = !actions.empty();
   fetch_wait_us_.reset();
   TaskGroup seeks(context_.sink.executor);
@@ -359,7 +374,7 @@ Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
   if (!redone) sequence_.limit_uncommitted_lost(engine_->uncommitted_lost());
   auto stop = co_await sequence_.commit(action);
   if (stop) co_return stop;
-  engine_->on_committed();
+  co_await run_long([this] { engine_->on_committed(); });
   sequence_.committed(engine_->status());
   recovery_.reset();
   if (redone) loss_check_.inherit(action, sequence_.last_manifest());

@@ -30,6 +30,10 @@ class QueueRun {
 
  private:
   Task<std::optional<RunStop>> start();
+  // For calls of the engine that visit its partitions. No read may be in flight.
+  Task<void> run_long(std::function<void()> work) {
+    return context_.sink.run_for_partitions(context_.row.partitions, std::move(work));
+  }
   Task<std::optional<RunStop>> step();
   Task<std::optional<RunStop>> maintain();
   Task<std::optional<RunStop>> perform(Action action);

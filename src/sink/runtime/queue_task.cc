@@ -299,6 +299,7 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
   if (stop.state == QueueState::missing) {
     if (!missing_logged_) context_.log.info("queue_missing", {{"retry_ms", 5000}});
     missing_logged_ = true;
+    if (stop.idle && context_.now_us() > keep_until_us_) co_return Next::end;
     co_return co_await wait_before_retry(kMissingWaitUs);
   }
   if (stop.state == QueueState::fenced) {

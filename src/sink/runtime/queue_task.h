@@ -23,6 +23,8 @@ class QueueTask {
   // Drains the queue, releases the lease and resumes polling.
   void hand_off() { context_.interrupt.hand_off(); }
 
+  // After this monotonic time, run() also returns if the queue is missing and its lake needs no work.
+  void keep_until(std::int64_t us) { keep_until_us_ = us; }
   const std::string& queue() const { return context_.queue; }
   // Returns true from the claim of the lease until its release.
   bool held() const { return context_.row.owned_here; }
@@ -50,6 +52,7 @@ class QueueTask {
   QueueContext context_;
   ClaimOrder::Ticket node_ticket_;  // held from the start of a claim until release
   std::optional<std::int64_t> handed_off_at_us_;
+  std::int64_t keep_until_us_ = INT64_MAX;
   std::string last_holder_;
   int failures_ = 0;  // consecutive failed polls and claims
   bool missing_logged_ = false;

@@ -4,6 +4,20 @@
 
 namespace queen::sink {
 
+Task<void> SinkContext::run_for_partitions(std::size_t partitions, std::function<void()> work) {
+  constexpr std::size_t kInlinePartitionsMax = 10'000;
+  if (partitions <= kInlinePartitionsMax) co_return work();
+  std::exception_ptr failure;
+  co_await resume_on(builder());
+  try {
+    work();
+  } catch (...) {
+    failure = std::current_exception();
+  }
+  co_await resume_on(executor);
+  if (failure) std::rethrow_exception(failure);
+}
+
 Task<WindowSlot> SinkContext::acquire_window_slot() {
   AsyncSemaphore::Permit sink_slot = co_await windows.acquire();
   const bool reserved = !shared.windows.available();

@@ -82,6 +82,9 @@ struct SinkContext {
   std::uint64_t checkpoint_bytes = 0;       // the sum of QueueContext::checkpoint_bytes
   std::int64_t started_at_us = executor.clock().wall_us();
 
+  // Runs `work`, whose time grows with `partitions`. If they are many it runs on a builder, because this
+  // executor also refreshes every lease.
+  Task<void> run_for_partitions(std::size_t partitions, std::function<void()> work);
   Task<WindowSlot> acquire_window_slot();
   // Held while a queue keeps manifests or offsets that it read from the bucket, so that a tenant cannot
   // multiply their size by its queues. Empty for the operator's bucket. Acquire it before a window slot, and
@@ -98,6 +101,7 @@ struct RunStop {
   QueueState state = QueueState::failed;
   std::string why;
   bool bucket_ahead = false;
+  bool idle = false;  // the queue is missing, and its lake needs no work now
 };
 
 // Where the maintenance of a queue has got to on this node. Losing it only repeats reads.
@@ -108,6 +112,8 @@ struct MaintenanceSchedule {
   std::uint32_t columns_hash = 0;               // that `compacted_before` holds for
   std::uint64_t files_checked = 0;
   std::size_t next_job = 0;
+  std::uint64_t idle_k = 0;  // MaintenanceState::idle_k, if the last pass found it valid
+  enum class Rebuild : std::uint8_t { no, due, failed } rebuild = Rebuild::no;  // for an erasure
 };
 
 // One queue of a sink.

@@ -18,6 +18,13 @@ constexpr std::int64_t kListEveryAtLeastUs = kSecondUs;
 constexpr int kListEveryIntervals = 10;
 constexpr std::uint32_t kUnknownLossesShownMax = 100;
 
+// Long enough for the last values of a deleted queue's metrics to be scraped.
+constexpr std::int64_t kDeletedQueueKeptUs = 120 * kSecondUs;
+
+std::int64_t queue_list_interval_us(const NodeSettings& node) {
+  return std::max(kListEveryAtLeastUs, node.discovery_interval_us * kListEveryIntervals);
+}
+
 }  // namespace
 
 std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& error) {
@@ -81,11 +88,25 @@ void SinkUnit::stop() {
 }
 
 void SinkUnit::add_queue(const std::string& queue) {
-  if (queues_.contains(queue) || interrupt_.stopping()) return;
+  if (interrupt_.stopping()) return;
   auto& task = queues_[queue];
-  task = std::make_unique<QueueTask>(sink_, queue);
-  ++sink_.queues;  // until it is found not to exist
-  tasks_.start(stop_on_exception(task->run()));
+  if (!task) {
+    task = std::make_unique<QueueTask>(sink_, queue);
+    ++sink_.queues;  // until it is found not to exist
+    tasks_.start(stop_on_exception(run_queue(queue)));
+  }
+  if (sink_.unit.all_queues)
+    task->keep_until(sink_.executor.clock().mono_us() + queue_list_interval_us(sink_.node) +
+                     kDeletedQueueKeptUs);
+}
+
+Task<void> SinkUnit::run_queue(std::string queue) {
+  QueueTask& task = *queues_.at(queue);
+  co_await task.run();
+  if (interrupt_.stopping() || task.state() != QueueState::missing) co_return;
+  queues_.erase(queue);
+  sink_.board.forget_queue(queue);
+  sink_.shared.metrics.forget_queue(sink_.tenant, queue);
 }
 
 // Runs before the probe, so that it covers queues created or deleted while the bucket is unreachable.
@@ -177,8 +198,6 @@ Task<bool> SinkUnit::probe_bucket() {
 }
 
 Task<void> SinkUnit::watch_queues() {
-  const std::int64_t every =
-      std::max(kListEveryAtLeastUs, sink_.node.discovery_interval_us * kListEveryIntervals);
   while (!interrupt_.stopping()) {
     auto names = co_await sink_.calls.list_queues();
     if (names) {
@@ -187,7 +206,7 @@ Task<void> SinkUnit::watch_queues() {
     }
     if (names && sink_.unit.maintenance) {
       for (const std::string& name : *names) add_queue(name);
-      names = co_await maintained_queues(sink_.calls, sink_.unit.sink);
+      names = co_await maintained_queues(sink_.calls, sink_.unit.sink, sink_.executor.clock().wall_us());
     }
     if (names) {
       for (const std::string& name : *names) add_queue(name);
@@ -196,7 +215,7 @@ Task<void> SinkUnit::watch_queues() {
       sink_.log.warn("queue_list_failed",
                      {{"error", format_error("list queues", names.error())}, {"suppressed", *suppressed}});
     }
-    co_await interrupt_.pause(every);
+    co_await interrupt_.pause(queue_list_interval_us(sink_.node));
   }
 }
 

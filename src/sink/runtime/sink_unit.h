@@ -51,7 +51,9 @@ class SinkUnit {
   Task<void> rebalance_loop();
   void rebalance();
   Task<void> publish_placement();
+  // Starts the task of a queue. With `*`, that of a deleted queue ends unless this is called again and again.
   void add_queue(const std::string& queue);
+  Task<void> run_queue(std::string queue);
 
   SinkContext& sink_;
   Interrupt interrupt_;
@@ -60,7 +62,7 @@ class SinkUnit {
   Presence presence_;
   BucketMonitor monitor_{sink_, presence_, interrupt_};
   TaskGroup tasks_;
-  std::map<std::string, std::unique_ptr<QueueTask>> queues_;  // tasks of deleted queues keep polling
+  std::map<std::string, std::unique_ptr<QueueTask>> queues_;
 };
 
 }  // namespace queen::sink

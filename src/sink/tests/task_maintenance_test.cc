@@ -6,6 +6,7 @@
 #include "lake/record_reader.h"
 #include "sink/format/garbage.h"
 #include "sink/format/live_files.h"
+#include "sink/tests/support/manager_fixture.h"
 #include "sink/tests/support/table_fixture.h"
 
 namespace queen::sink::test::maintenance_test {
@@ -189,6 +190,60 @@ TEST_F(Maintenance, DropsTheTableOfADeletedQueueAndStartsANewOne) {
   maintain(1);
   EXPECT_NE(metadata().uuid, uuid);
   EXPECT_THAT(offsets(), ElementsAre(0));
+}
+
+UnitSettings for_all_queues(UnitSettings unit) {
+  unit.queues.clear();
+  unit.all_queues = true;
+  return unit;
+}
+
+bool has_task(const ManagerNode& node) {
+  return node.status().find(kQueue) != std::string::npos;
+}
+
+TEST_F(Maintenance, EveryNodeForgetsADeletedQueueUntilItIsCreatedAgain) {
+  const UnitSettings unit = for_all_queues(table_unit());
+  const ManagerNode one(*this, unit, "node-1@a"), two(*this, unit, "node-2@b");
+  for (int round = 0; round < 2; ++round) {
+    commit_windows(1);
+    EXPECT_EQ(one.number("queues"), 1);
+    broker.queues.erase(kQueue);
+    run_for(3 * kGraceUs);
+    EXPECT_FALSE(has_task(one) || has_task(two));
+    const std::uint64_t calls = broker.changed_calls;
+    run_for(kGraceUs);
+    EXPECT_EQ(broker.changed_calls, calls);
+  }
+  EXPECT_THAT(offsets(), ElementsAre(0, 0));
+}
+
+TEST_F(Maintenance, ADeletedQueueHasATaskOnlyWhileItsTableHasWork) {
+  run_windows(4, table_unit());
+  broker.queues.erase(kQueue);
+  ask({.queue = kQueue, .retention_seconds = 1500});
+  const auto run_until_idle = [this] {
+    const ManagerNode node(*this, for_all_queues(maintained()), "node-1@a", eager());
+    run_for(600 * kSecond);
+    EXPECT_FALSE(has_task(node));
+    return node.log.count("queue_task_started");
+  };
+  run_until_idle();
+  EXPECT_EQ(run_until_idle(), 0U) << "a restart starts no task";
+  EXPECT_EQ(keys(".parquet").size(), 1U);
+  run_for(300 * kSecond);
+  run_until_idle();
+  EXPECT_THAT(keys(".parquet"), IsEmpty());
+  ask({.queue = kQueue, .drop_before = clock.wall_us()});
+  run_until_idle();
+  EXPECT_THAT(keys("/iceberg/"), IsEmpty());
+}
+
+TEST_F(Maintenance, APolicyWithoutALakeStartsNoTask) {
+  ask({.queue = kQueue, .retention_seconds = 1});
+  const ManagerNode node(*this, for_all_queues(maintained()), "node-1@a", eager());
+  run_for(kGraceUs);
+  EXPECT_FALSE(has_task(node));
 }
 
 TEST_F(Maintenance, ReportsAMissingFileUntilItIsRepaired) {

@@ -309,20 +309,19 @@ TEST(Incarnation, DiscardsAResponseFromAnOlderGeneration) {
   const detail::PageContext page{kEpoch, 1, 1, true, detail::kNever};
   ChangedRow row{"a", Uuid{}, 4, 0, kEpoch};
   table.merge(row, page);
-  detail::Partition* a = table.fetch_candidates({1, kEpoch}).at(0).second;
+  detail::Partition* a = table.fetch_candidates(2).at(0).second;
   a->in_flight = true;
   row.id->bytes[0] = 7;
   row.last_offset = 0;
   table.merge(row, page);
-  EXPECT_TRUE(
-      table.fetch_candidates({1, kEpoch}).empty());  // one call per partition, also across incarnations
+  EXPECT_TRUE(table.fetch_candidates(2).empty());  // one call per partition, also across incarnations
   FetchedEntry late;
   late.high_watermark = 5;
   late.records = {{0, kEpoch - 1, "t", "{}"}};
   table.apply_fetch(*a, 0, std::move(late), {}, kEpoch);
   EXPECT_EQ(table.weight(), 0U);
   EXPECT_EQ(a->next, 0U);
-  EXPECT_EQ(table.fetch_candidates({1, kEpoch}).size(), 1U);
+  EXPECT_EQ(table.fetch_candidates(2).size(), 1U);
   EXPECT_EQ(table.take_window({1, 0, kEpoch}).lost, (std::vector<LostRange>{{"a", 0, 4}}));
 }
 
@@ -343,7 +342,7 @@ TEST(Incarnation, OlderBufferedRecordsNeverNameAPosition) {
   const detail::PageContext page{kEpoch, 1, 1, true, detail::kNever};
   ChangedRow row{"a", Uuid{}, 41, 40, kEpoch};
   table.merge(row, page);
-  detail::Partition* a = table.fetch_candidates({1, kEpoch}).at(0).second;
+  detail::Partition* a = table.fetch_candidates(2).at(0).second;
   const auto response = [&](std::uint64_t offset, std::int64_t ts) {
     FetchedEntry entry;
     entry.high_watermark = offset + 1;

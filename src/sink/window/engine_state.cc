@@ -83,6 +83,12 @@ bool WindowEngine::State::relieve_memory_pressure() {
   return false;
 }
 
+detail::CloseDecision WindowEngine::State::decide(detail::Forced forced) {
+  const detail::CloseInput input{*t_prev, pass.last.safe_time, table.queue_frontier(pass.last),
+                                 table.reading_from(), forced};
+  return detail::decide_close(settings, input, table);
+}
+
 void WindowEngine::State::try_close() {
   if (pass.completed == 0 || !t_prev) return;
   if (draining && (!finish_open || committed_in_drain)) return;
@@ -90,16 +96,11 @@ void WindowEngine::State::try_close() {
   // A drain starts no new discovery pass and uses the last one.
   if (pass.wanted && !draining) return;
   const bool forced = draining || deleted || relieve_memory_pressure();
-  detail::CloseInput input;
-  input.t_prev = *t_prev;
-  input.safe_time = pass.last.safe_time;
-  input.frontier = table.queue_frontier(pass.last);
-  input.reading_from = table.reading_from(pass.last);
-  input.forced = forced ? detail::Forced::yes : detail::Forced::no;
-  const auto decision = detail::decide_close(settings, input, table);
+  auto decision = decide(detail::Forced{forced});
   t_prev = decision.t_prev;
   stepped += decision.stepped;
   if (!decision.t_end) return try_close_lost_only();
+  if (decision.by_size) decision.t_end = std::min(*decision.t_end, table.size_end(settings.target_bytes));
   plan = begin_closing({k + 1, *decision.t_start, *decision.t_end});
   phase = EngineState::intent;
 }
@@ -133,6 +134,7 @@ std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBound
   lost_only_since.reset();
   auto closed = std::make_shared<WindowPlan>(table.take_window(window));
   closing_lost = closed->lost;
+  pass.rows_to_amortize -= std::min(pass.rows_to_amortize, closed->records);
   return closed;
 }
 
@@ -159,12 +161,16 @@ void WindowEngine::State::committed() {
   k = closing.k;
   committed_end = closing.t_end;
   t_prev = closing.t_end;
+  // The last pass stays valid up to its safe time. In a backlog a new one lists every partition again, which
+  // can cost far more than a window.
+  const bool backlog = !redo && !deleted && table.weight() >= settings.target_bytes;
+  pass.wanted = !backlog || pass.rows_to_amortize == 0;
+  if (!pass.wanted) ++windows_without_pass;
   redo.reset();
   closing_lost.clear();
   ceiling = kForever;
-  pass.wanted = true;
   if (draining) committed_in_drain = true;
-  table.prune(k - maintenance_windows, settings.prune_after_windows);
+  if (pass.wanted) table.prune(k - windows_without_pass, settings.prune_after_windows);
   // Before the first pass the positions are empty; such a checkpoint would shadow an older useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
   // A checkpoint also must not skip past a loss that no committed window reports.
@@ -202,7 +208,7 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.rows += page.partitions.size();
   // A partition absent from the first pass was created during this run, so it needs no seek.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
-  const detail::PageContext context{page.safe_time, pass.attempt, k + 1 - maintenance_windows,
+  const detail::PageContext context{page.safe_time, pass.attempt, k + 1 - windows_without_pass,
                                     from_log_start, t_prev,       pass.completed == 0 && (k > 0 || redo)};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
   // Choose the starting point for `latest` after the merge, so that this page's partitions start at their
@@ -219,12 +225,12 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   }
   table.merge_tombstones(page, *t_prev);
   pass.complete();
+  pass.rows_to_amortize = pass.rows > settings.discovery_page ? pass.rows : 0;
   update_complete_through();
 }
 
 void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
-  for (detail::Partition* partition : table.seek_candidates()) {
-    if (seeks.size() >= settings.seeks_max) return;
+  for (const auto& [frontier, partition] : table.seek_candidates(settings.seeks_max - seeks.size())) {
     partition->in_flight = true;
     const std::uint64_t id = ++last_call;
     seeks[id] = {{{partition, partition->generation}}, known_safe()};
@@ -246,8 +252,8 @@ void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
   if (calls.size() >= calls_max) return;
   const std::int64_t end = horizon();
   std::vector<detail::Partition*> batch;
-  for (const auto& [frontier, partition] : table.fetch_candidates(pass.last)) {
-    if (frontier >= end || calls.size() >= calls_max) break;
+  for (const auto& [frontier, partition] : table.fetch_candidates((calls_max - calls.size()) * entries_max)) {
+    if (frontier >= end) break;
     batch.push_back(partition);
     if (batch.size() < entries_max) continue;
     actions.emplace_back(make_fetch(batch));

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "sink/window/partition_table.h"
+#include "sink/window/window_close.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::sink {
@@ -18,7 +19,7 @@ namespace detail {
 
 // Enumerates the partitions that changed. An attempt is one traversal of all pages.
 struct DiscoveryPass {
-  bool wanted = true;        // each window needs a new pass before it can close
+  bool wanted = true;        // the next window needs a new pass before it can close
   bool cadence_due = false;  // an idle wait is over
   bool running = false;
   bool page_in_flight = false;
@@ -30,6 +31,7 @@ struct DiscoveryPass {
   std::uint64_t rows = 0;
   std::uint64_t completed = 0;  // passes in this run
   CompletePass last;
+  std::uint64_t rows_to_amortize = 0;  // its rows, if it had several pages, less the records closed since
   std::optional<std::int64_t> highest_safe;
   std::optional<std::uint64_t> swept;
 
@@ -50,6 +52,7 @@ struct WindowEngine::State {
   explicit State(EngineSettings given) : settings(std::move(given)), table(settings.trim_erased) {}
 
   void restore(RestorePoint point);
+  detail::CloseDecision decide(detail::Forced forced);
   void try_close();
   void try_close_redo();
   void try_close_lost_only();
@@ -88,8 +91,8 @@ struct WindowEngine::State {
   bool draining = false, finish_open = false, committed_in_drain = false;
   ReadPace pace = ReadPace::full;
 
-  std::uint64_t k = 0;                    // last committed window
-  std::uint64_t maintenance_windows = 0;  // of this run; they need no discovery pass, so pruning ignores them
+  std::uint64_t k = 0;                     // last committed window
+  std::uint64_t windows_without_pass = 0;  // of this run; pruning ignores them
   std::optional<std::int64_t> committed_end;
   std::optional<std::int64_t>
       t_prev;  // start of the open window; unset until `latest` has chosen a starting point

@@ -1,6 +1,7 @@
 #include "sink/window/partition_table.h"
 
 #include <algorithm>
+#include <ranges>
 
 namespace queen::sink::detail {
 namespace {
@@ -21,6 +22,13 @@ bool was_deleted(const Partition& partition, const FetchedEntry& entry) {
   if (entry.error == kErrorUnknown) return true;
   if (!partition.id || (!entry.error.empty() && entry.error != kErrorOutOfRange)) return false;
   return entry.id ? other_incarnation(partition.id, entry.id) : entry.high_watermark == 0;
+}
+
+std::vector<TimedPartition> first_not_in_flight(const PartitionOrder& order, std::size_t count) {
+  std::vector<TimedPartition> out;
+  for (auto at = order.begin(); at != order.end() && out.size() < count; ++at)
+    if (!at->second->in_flight) out.push_back(*at);
+  return out;
 }
 
 }  // namespace
@@ -60,7 +68,7 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
     if (!partition.in_flight) skip_trimmed(partition);
   }
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, page.safe_time);
-  open_.insert(&partition);
+  reorder(partition);
 }
 
 // Chooses the initial read position of a partition. The first rule that applies wins.
@@ -109,6 +117,7 @@ void PartitionTable::drop_unread(std::int64_t safe_time) {
     mark_unread_lost(partition);
     partition.next = partition.log_start = after(partition.last_offset);
     partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
+    reorder(partition);
   }
 }
 
@@ -159,7 +168,7 @@ void PartitionTable::apply_fetch(Partition& partition, std::uint32_t generation,
   }
   // If discovery reported newer records during the fetch, the partition is not caught up.
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
-  open_.insert(&partition);
+  reorder(partition);
 }
 
 void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entry) {
@@ -200,7 +209,7 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Time
   }
   records.split_off(records.lower_bound(wanted.end));
   records = records.split_off(records.lower_bound(wanted.from));
-  if (!records.empty()) buffered_.insert(&partition);
+  if (!records.empty()) unfilled_cap_ = std::min(unfilled_cap_, records.front().ts);
   weight_ += records.weight(partition.name);
   partition.buffer.append(std::move(records));
   return true;
@@ -240,110 +249,90 @@ void PartitionTable::apply_seek(Partition& partition, std::uint32_t generation,
   count_skipped(partition);
   partition.read_up_to = kNever;
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
-  open_.insert(&partition);
+  reorder(partition);
+}
+
+void PartitionTable::reorder(Partition& partition) {
+  if (partition.buffer.empty()) {
+    partition.by_first_record.remove();
+  } else {
+    partition.by_first_record.move_to(buffered_, {partition.buffer.front().ts, &partition});
+  }
+  if (partition.caught_up()) {
+    partition.by_frontier.remove();
+    open_.caught_up.insert(&partition);
+    return;
+  }
+  open_.caught_up.erase(&partition);
+  if (partition.position_pending) return partition.by_frontier.move_to(open_.seeking, {kNever, &partition});
+  partition.by_frontier.move_to(partition.parked ? open_.parked : open_.reading,
+                                {partition.read_up_to, &partition});
 }
 
 void PartitionTable::unpark_all() {
-  for (Partition* partition : open_) partition->parked = false;
-}
-
-std::int64_t PartitionTable::frontier(const Partition& partition, const CompletePass& pass) const {
-  if (partition.position_pending) return kNever;
-  if (!partition.caught_up()) return partition.read_up_to;
-  // A complete pass that began after the partition was first seen would have reported any record since its
-  // `since`. Newer records are after the pass's safe time.
-  const bool covered = partition.first_seen_attempt < pass.attempt;
-  return covered ? std::max(partition.caught_up_at, pass.safe_time) : partition.caught_up_at;
+  for (Partition* partition : open_.caught_up) partition->parked = false;
+  while (!open_.parked.empty()) {
+    Partition& partition = *open_.parked.begin()->second;
+    partition.parked = false;
+    reorder(partition);
+  }
 }
 
 std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& pass) {
   if (partitions_.empty()) return std::nullopt;
-  std::int64_t smallest = kForever;
-  for (auto at = open_.begin(); at != open_.end();) {
-    const std::int64_t own = frontier(**at, pass);
-    smallest = std::min(smallest, own);
-    const bool settled = (*at)->caught_up() && !(*at)->in_flight && own >= pass.safe_time;
-    at = settled ? open_.erase(at) : std::next(at);
-  }
-  // Settled partitions are covered by every later pass, and no caller needs a value above the safe time.
-  const bool some_settled = open_.size() < partitions_.size();
-  return some_settled ? std::min(smallest, pass.safe_time) : smallest;
-}
-
-std::optional<std::int64_t> PartitionTable::reading_from(const CompletePass& pass) const {
-  std::optional<std::int64_t> smallest;
-  for (const Partition* partition : open_) {
-    if (partition->caught_up() || partition->parked) continue;
-    const std::int64_t own = frontier(*partition, pass);
-    smallest = std::min(smallest.value_or(own), own);
-  }
-  return smallest;
-}
-
-std::vector<Partition*> PartitionTable::seek_candidates() const {
-  std::vector<Partition*> out;
-  for (Partition* partition : open_)
-    if (partition->position_pending && !partition->in_flight) out.push_back(partition);
-  std::sort(out.begin(), out.end(), [](const auto* a, const auto* b) { return a->name < b->name; });
-  return out;
-}
-
-std::vector<std::pair<std::int64_t, Partition*>> PartitionTable::fetch_candidates(
-    const CompletePass& pass) const {
-  std::vector<std::pair<std::int64_t, Partition*>> out;
-  for (Partition* partition : open_) {
-    const bool busy = partition->in_flight || partition->position_pending || partition->parked;
-    if (!busy && !partition->caught_up()) out.emplace_back(frontier(*partition, pass), partition);
-  }
-  std::sort(out.begin(), out.end(), [](const auto& a, const auto& b) {
-    return a.first != b.first ? a.first < b.first : a.second->name < b.second->name;
+  std::int64_t smallest = reading_from().value_or(kForever);
+  if (!open_.parked.empty()) smallest = std::min(smallest, open_.parked.begin()->first);
+  // A complete pass that began after a partition was first seen would have reported any record since its
+  // `since`. Newer records are after the pass's safe time.
+  std::erase_if(open_.caught_up, [&](const Partition* partition) {
+    return partition->first_seen_attempt < pass.attempt || partition->caught_up_at >= pass.safe_time;
   });
-  return out;
+  for (const Partition* partition : open_.caught_up) smallest = std::min(smallest, partition->caught_up_at);
+  // Those removed are covered by every later pass, and no caller needs a value above the safe time.
+  const std::size_t unread = open_.seeking.size() + open_.reading.size() + open_.parked.size();
+  return unread < partitions_.size() ? std::min(smallest, pass.safe_time) : smallest;
+}
+
+std::optional<std::int64_t> PartitionTable::reading_from() const {
+  if (!open_.seeking.empty()) return kNever;
+  return open_.reading.empty() ? std::nullopt : std::optional(open_.reading.begin()->first);
+}
+
+std::vector<TimedPartition> PartitionTable::seek_candidates(std::size_t count) const {
+  return first_not_in_flight(open_.seeking, count);
+}
+
+std::vector<TimedPartition> PartitionTable::fetch_candidates(std::size_t count) const {
+  return first_not_in_flight(open_.reading, count);
 }
 
 std::optional<std::int64_t> PartitionTable::min_timestamp() const {
-  std::optional<std::int64_t> smallest;
-  for (const Partition* partition : buffered_) {
-    const std::int64_t ts = partition->buffer.front().ts;
-    smallest = std::min(smallest.value_or(ts), ts);
-  }
-  return smallest;
+  return buffered_.empty() ? std::nullopt : std::optional(buffered_.begin()->first);
 }
 
 std::optional<std::int64_t> PartitionTable::median_timestamp() const {
-  std::uint64_t sum = 0;
-  for (const auto& [ts, weight] : weights_below(kForever)) {
-    sum += weight;
-    if (2 * sum >= weight_) return ts;
-  }
-  return std::nullopt;
+  return buffered_.empty() ? std::nullopt : std::optional(cut_at_weight(buffered_, (weight_ + 1) / 2).last);
 }
 
-std::vector<std::pair<std::int64_t, std::uint64_t>> PartitionTable::weights_below(std::int64_t cap) const {
-  std::vector<std::pair<std::int64_t, std::uint64_t>> out;
-  for (const Partition* partition : buffered_) {
-    for (const RecordView record : partition->buffer) {
-      if (record.ts >= cap) break;
-      if (out.empty() || out.back().first != record.ts) out.emplace_back(record.ts, 0);
-      out.back().second += weight_of(partition->name, record);
-    }
-  }
-  std::sort(out.begin(), out.end());
-  return out;
+bool PartitionTable::fills(std::uint64_t target, std::int64_t cap) const {
+  if (weight_ < target || cap <= unfilled_cap_) return false;
+  if (weighs_at_least(buffered_, target, cap)) return true;
+  unfilled_cap_ = cap;
+  return false;
 }
 
 WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
   WindowPlan plan;
   plan.bounds = bounds;
-  for (auto at = buffered_.begin(); at != buffered_.end();) {
-    Partition& partition = **at;
+  while (!buffered_.empty() && buffered_.begin()->first < bounds.t_end) {
+    Partition& partition = *buffered_.begin()->second;
     auto& buffer = partition.buffer;
     RecordList rest = buffer.split_off(buffer.lower_bound(bounds.t_end));
     plan.weight += buffer.weight(partition.name);
     plan.records += buffer.size();
-    if (!buffer.empty()) plan.partitions.push_back({partition.name, std::move(buffer)});
+    plan.partitions.push_back({partition.name, std::move(buffer)});
     buffer = std::move(rest);
-    at = buffer.empty() ? buffered_.erase(at) : std::next(at);
+    reorder(partition);
   }
   std::sort(plan.partitions.begin(), plan.partitions.end(),
             [](const auto& a, const auto& b) { return a.name < b.name; });
@@ -360,7 +349,8 @@ WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
 }
 
 void PartitionTable::evict_from(std::int64_t from) {
-  for (Partition* partition : buffered_) {
+  for (auto at = buffered_.begin(); at != buffered_.end();) {
+    Partition* partition = (at++)->second;
     if (partition->in_flight) continue;  // the response continues from the current position
     RecordList& buffer = partition->buffer;
     RecordList later = buffer.split_off(buffer.lower_bound(std::max(from, partition->incarnation_start)));
@@ -375,13 +365,12 @@ void PartitionTable::evict_from(std::int64_t from) {
     partition->next = first.offset;
     partition->read_up_to = first.ts;
     weight_ -= later.weight(partition->name);
-    open_.insert(partition);
+    reorder(*partition);
   }
-  std::erase_if(buffered_, [](const Partition* partition) { return partition->buffer.empty(); });
 }
 
 bool PartitionTable::buffers_removed_records() const {
-  return std::ranges::any_of(buffered_, [](const Partition* partition) {
+  return std::ranges::any_of(std::views::values(buffered_), [](const Partition* partition) {
     const RecordView first = partition->buffer.front();
     return first.offset < partition->log_start || first.ts < partition->incarnation_start;
   });
@@ -392,15 +381,18 @@ void PartitionTable::keep_lost(std::vector<LostRange> lost) {
 }
 
 void PartitionTable::prune(std::uint64_t committed_k, std::uint64_t after_windows) {
+  if (oldest_seen_k_ + after_windows > committed_k) return;
+  oldest_seen_k_ = committed_k;
   for (auto at = partitions_.begin(); at != partitions_.end();) {
     Partition& partition = at->second;
     const bool unseen = partition.last_seen_k + after_windows <= committed_k;
     const bool done = partition.caught_up() && partition.buffer.empty() && !partition.in_flight;
     if (!unseen || !done) {
+      oldest_seen_k_ = std::min(oldest_seen_k_, partition.last_seen_k);
       ++at;
       continue;
     }
-    open_.erase(&partition);
+    open_.caught_up.erase(&partition);
     at = partitions_.erase(at);
   }
 }
@@ -446,6 +438,7 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
     mark_unread_lost(partition);
     partition.next = partition.log_start = range.to + 1;
     partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
+    reorder(partition);
   } else if (const auto replaced = replaced_.find(row.id->str()); replaced != replaced_.end()) {
     range.from = replaced->second;
     if (range.from <= range.to) add_lost(std::move(range));

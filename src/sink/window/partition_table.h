@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <limits>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -14,36 +13,10 @@
 #include "sink/broker_port.h"
 #include "sink/format/checkpoint.h"
 #include "sink/format/manifest.h"
+#include "sink/window/partition.h"
 #include "sink/window/window_plan.h"
 
 namespace queen::sink::detail {
-
-// Timestamps for minus and plus infinity.
-inline constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::min();
-inline constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
-
-struct Partition {
-  std::string name;
-  std::optional<Uuid> id;
-  std::uint64_t next = 0;  // read position
-  std::int64_t last_offset = -1;
-  std::uint64_t log_start = 0;
-  std::int64_t created_at = 0, last_write_at = 0;
-  std::int64_t read_up_to = kNever;    // lower bound on the timestamps of unread records
-  std::int64_t caught_up_at = kNever;  // safe time at which no unread record remained
-  std::uint64_t first_seen_attempt = 0;
-  std::uint64_t last_seen_k = 0;
-  std::uint32_t generation = 0;  // incremented on deletion, to invalidate in-flight reads
-  bool position_pending = false;
-  bool replaying = false;                   // `next` may be below committed or skipped records
-  bool from_checkpoint = false;             // the initial position came from a checkpoint
-  bool in_flight = false;                   // a fetch or a seek
-  bool parked = false;                      // the last fetch made no progress; retry after an idle wait
-  std::int64_t incarnation_start = kNever;  // older buffered records belong to an earlier incarnation
-  RecordList buffer;                        // in timestamp order
-
-  bool caught_up() const { return !position_pending && static_cast<std::int64_t>(next) > last_offset; }
-};
 
 // Engine state needed to merge one discovery page.
 struct PageContext {
@@ -74,6 +47,8 @@ inline std::uint64_t restored_bytes_of(const CheckpointPosition& position) {
 class PartitionTable {
  public:
   explicit PartitionTable(TrimErased trim_erased = {}) : trim_erased_(std::move(trim_erased)) {}
+  PartitionTable(const PartitionTable&) = delete;
+  PartitionTable& operator=(const PartitionTable&) = delete;
   void restore_positions(const Checkpoint& checkpoint);
   std::uint64_t restored_bytes() const { return restored_bytes_; }
   void merge(const ChangedRow& row, const PageContext& page);
@@ -92,20 +67,21 @@ class PartitionTable {
   // The queue was deleted: every unread record is lost, and reads in flight are ignored.
   void drop_unread(std::int64_t safe_time);
 
-  std::int64_t frontier(const Partition& partition, const CompletePass& pass) const;
   // Returns the smallest frontier, or nullopt if there are no partitions. Removes caught-up partitions from
   // future scans, so that idle partitions cost nothing.
   std::optional<std::int64_t> queue_frontier(const CompletePass& pass);
   // Returns the smallest frontier among the partitions that have unread records and are not parked.
-  std::optional<std::int64_t> reading_from(const CompletePass& pass) const;
-  // Return the partitions ready for a seek (by name) or a fetch (by frontier, then name).
-  std::vector<Partition*> seek_candidates() const;
-  std::vector<std::pair<std::int64_t, Partition*>> fetch_candidates(const CompletePass& pass) const;
+  std::optional<std::int64_t> reading_from() const;
+  // Return the first `count` partitions ready for a seek (by name) or a fetch (by frontier, then name).
+  std::vector<TimedPartition> seek_candidates(std::size_t count) const;
+  std::vector<TimedPartition> fetch_candidates(std::size_t count) const;
 
   std::optional<std::int64_t> min_timestamp() const;     // over buffered records
   std::optional<std::int64_t> median_timestamp() const;  // by weight
-  // Returns the (timestamp, weight) of each buffered append older than `cap`, sorted.
-  std::vector<std::pair<std::int64_t, std::uint64_t>> weights_below(std::int64_t cap) const;
+  // Returns whether the buffered records older than `cap` weigh at least `target`, which must not change.
+  bool fills(std::uint64_t target, std::int64_t cap) const;
+  // Returns the earliest end of a window that weighs `target`, or kForever if that takes every record.
+  std::int64_t size_end(std::uint64_t target) const { return cut_at_weight(buffered_, target).next; }
   // Removes and returns the records older than bounds.t_end, and the lost ranges. A range is kept for later
   // if it follows a record that stays buffered, or if its partition was created after the window.
   WindowPlan take_window(const WindowBounds& bounds);
@@ -131,6 +107,8 @@ class PartitionTable {
   std::uint64_t weight() const { return weight_; }
 
  private:
+  // Must follow every change of a partition's position or buffer.
+  void reorder(Partition& partition);
   void set_position(Partition& partition, const ChangedRow& row, const PageContext& page);
   bool position_from_checkpoint(Partition& partition, const ChangedRow& row);
   void begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page);
@@ -151,8 +129,13 @@ class PartitionTable {
   std::unordered_map<std::string, CheckpointPosition>
       restored_;  // consumed when discovery reports the partition
   std::uint64_t restored_bytes_ = 0;
-  std::unordered_set<Partition*> open_;      // not yet known to be caught up with the last pass
-  std::unordered_set<Partition*> buffered_;  // with records in their buffer
+  struct {
+    PartitionOrder seeking, reading, parked;   // with unread records, by frontier
+    std::unordered_set<Partition*> caught_up;  // but perhaps not with the last pass
+  } open_;
+  PartitionOrder buffered_;                     // by their first buffered record
+  mutable std::int64_t unfilled_cap_ = kNever;  // fills() is known to be false up to here
+  std::uint64_t oldest_seen_k_ = 0;             // at most the smallest last_seen_k
   std::vector<LostRange> lost_;
   std::vector<RemovedRange> unverified_lost_;
   // End offsets, by id, of the partitions replaced during this pass. Their tombstones arrive at its end.

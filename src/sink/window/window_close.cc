@@ -3,25 +3,6 @@
 #include <algorithm>
 
 namespace queen::sink::detail {
-namespace {
-
-// Returns the earliest end, up to `cap`, at which the window reaches its target size, or nullopt if none
-// does.
-std::optional<std::int64_t> size_end(const EngineSettings& settings, const PartitionTable& table,
-                                     std::int64_t cap) {
-  if (table.weight() < settings.target_bytes) return std::nullopt;
-  std::uint64_t below = 0;
-  std::optional<std::int64_t> last;
-  for (const auto& [ts, weight] : table.weights_below(cap)) {
-    if (last && ts != *last && below >= settings.target_bytes) return ts;
-    below += weight;
-    last = ts;
-  }
-  if (below < settings.target_bytes) return std::nullopt;
-  return cap;
-}
-
-}  // namespace
 
 std::int64_t saturating_sub(std::int64_t a, std::int64_t b) {
   std::int64_t out = 0;
@@ -67,10 +48,10 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
         out.t_prev == kNever || input.safe_time >= saturating_add(out.t_prev, settings.max_window_us);
     const bool reading = input.reading_from && *input.reading_from <= cap;
     const bool by_age = old && !reading;
-    const auto by_size = size_end(settings, table, cap);
-    if (!by_size && !at_boundary && !by_age && input.forced == Forced::no) return out;
+    out.by_size = table.fills(settings.target_bytes, cap);
+    if (!out.by_size && !at_boundary && !by_age && input.forced == Forced::no) return out;
     out.t_start = out.t_prev != kNever ? out.t_prev : align_floor(settings.align, *smallest);
-    out.t_end = by_size.value_or(cap);
+    out.t_end = cap;
     return out;
   }
 }

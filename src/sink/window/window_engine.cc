@@ -40,6 +40,14 @@ std::vector<Action> WindowEngine::take_actions() {
   return actions;
 }
 
+bool WindowEngine::about_to_close() const {
+  State& s = *state_;
+  if (s.phase != EngineState::filling || s.pass.completed == 0 || !s.t_prev) return false;
+  if (s.pass.wanted || s.draining) return s.draining;
+  if (s.table.queue_frontier(s.pass.last) >= s.wanted().end) return true;
+  return !s.redo && (s.force || s.decide(detail::Forced{s.deleted}).t_end);
+}
+
 const std::optional<Intent>& WindowEngine::redo() const {
   return state_->redo;
 }
@@ -78,7 +86,7 @@ void WindowEngine::on_maintenance_committed() {
   State& s = *state_;
   INVARIANT(between_windows(), "a maintenance window was committed during window {}", s.k + 1);
   ++s.k;
-  ++s.maintenance_windows;
+  ++s.windows_without_pass;
   if (s.settings.checkpoint_every != 0 && s.k % s.settings.checkpoint_every == 0)
     s.next_checkpoint = checkpoint();
 }
@@ -187,9 +195,11 @@ std::vector<RemovedRange> WindowEngine::take_unverified_lost() {
 bool WindowEngine::accounted_for(std::int64_t ts) const {
   return ts < state_->committed_end || state_->all_committed();
 }
-std::optional<Baseline> WindowEngine::baseline(std::int64_t created_before) const {
-  if (state_->pass.completed == 0 || !state_->t_prev || !state_->table.seek_candidates().empty())
-    return std::nullopt;
+bool WindowEngine::positions_known() const {
+  return state_->pass.completed > 0 && state_->t_prev && state_->table.seek_candidates(1).empty();
+}
+
+Baseline WindowEngine::baseline(std::int64_t created_before) const {
   return state_->table.baseline(created_before);
 }
 bool WindowEngine::buffers_removed_records() const {

@@ -121,6 +121,9 @@ class WindowEngine {
   // Returns the next actions. Returns none if the engine is waiting for completions, the queue is missing or
   // a drain has finished.
   std::vector<Action> take_actions();
+  // Predicts whether take_actions() will close a window or evict records, which takes time in proportion to
+  // the partitions concerned. Its other steps are short.
+  bool about_to_close() const;
 
   // Returns the intent of an earlier run that this run has yet to commit, if any.
   const std::optional<Intent>& redo() const;
@@ -183,8 +186,9 @@ class WindowEngine {
   void add_lost(OffsetRanges lost);
   // Returns whether every known record up to `ts` is committed, or reported lost by a committed window.
   bool accounted_for(std::int64_t ts) const;
-  // Returns the first uncommitted offset of each older partition, or nullopt until all are known.
-  std::optional<Baseline> baseline(std::int64_t created_before) const;
+  bool positions_known() const;
+  // Returns the first uncommitted offset of each older partition. Requires positions_known().
+  Baseline baseline(std::int64_t created_before) const;
   // Records known to be lost that no committed manifest names yet.
   std::uint64_t uncommitted_lost() const;
 

@@ -135,6 +135,23 @@ def test_the_receipt_mentions_the_lake_of_a_retired_sink(make_broker, bucket):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("file_missing, state", [(False, "erased"), (True, "incomplete")])
+def test_an_erasure_covers_the_files_of_a_manifest_that_was_lost_before_maintenance(make_broker, bucket, work, file_missing, state):
+    broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
+    for count, partition in enumerate(("other", "cust-7", "cust-7"), 1):
+        push(broker, partition, f"{marker_of(partition)} {count}")
+        wait_rows(broker, count)
+    broker.terminate()
+    bucket.client.delete_object(Bucket=bucket.name, Key=[key for key in bucket.keys() if "/windows/" in key][1])
+    if file_missing:
+        bucket.client.delete_object(Bucket=bucket.name, Key=data_files(bucket)[0])
+    erase(broker.start(**MAINTAINED), "cust-7")
+    assert wait_erasure(broker, "cust-7")["lake"]["state"] == state
+    if not file_missing:
+        assert objects_of(bucket, "cust-7", work) == [] and rows(broker, "partition") == [("other",)]
+
+
+@pytest.mark.full
 def test_a_damaged_file_holds_up_only_the_erasure_that_needs_it(make_broker, bucket):
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
     for count, partition in enumerate(("a", "b"), 1):
