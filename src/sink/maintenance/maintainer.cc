@@ -261,8 +261,8 @@ class Maintainer::Pass {
       succeeded(co_await run_job(job, draft));
     }
     if (unused()) schedule_.next_job = 0;
-    if (unused() && (draft.new_entries >= kSummarizeEntries || draft.new_losses || snapshots_expire_at() <= from_.complete_through ||
-                     !new_columns_.empty()))
+    if (unused() && (draft.new_entries >= kSummarizeEntries || draft.new_losses ||
+                     snapshots_expire_at() <= from_.complete_through || !new_columns_.empty()))
       draft.operation = Operation::summarize;
   }
 

@@ -228,7 +228,7 @@ def test_a_replay_downloads_a_table_that_exceeds_the_cache_about_once(start):
 @pytest.mark.full
 @pytest.mark.long
 def test_one_entity_among_many_takes_few_requests_even_with_a_cold_index(start, bucket):
-    broker = start(QUEEN_S3_LEASE_TTL_MS="30000")  # the default; one step of so large a window can take over a second
+    broker = start()
     configure(broker)
     for first in range(0, 150_000, 10_000):
         push(broker, [f"p{n}" for n in range(first, first + 10_000)], range(1))
