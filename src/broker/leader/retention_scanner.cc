@@ -263,11 +263,15 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     out.more = log.more;
   }
   if (at.txns) {
-    const auto appends = appends_from(at, at.txns_start, max_count);
-    if (!appends) return appends.error();
-    const Walk txns = walk(at, *appends, at.txns_start, [&](const Append& append) {
+    const auto due = [&](const Append& append) {
       return append.created_at < at.cutoffs.txns && append.end < move.log_start;
-    });
+    };
+    // examine() cannot tell the age of evicted rows, and each further append may be in another file's index.
+    auto appends = appends_from(at, at.txns_start, 1);
+    if (appends && !appends->empty() && due(appends->front()))
+      appends = appends_from(at, at.txns_start, max_count);
+    if (!appends) return appends.error();
+    const Walk txns = walk(at, *appends, at.txns_start, due);
     move.txns_start = txns.start;
     move.txns_timestamp = txns.timestamp;
     out.hashes_at = txns.next_timestamp;
