@@ -158,6 +158,8 @@ Task<void> run_handler(Call& call, Codec& in, Codec& out) {
   if (!response) {
     call.report.error = response.error().code;
     response = rejection(request, response.error());
+    // A rejection lists no brokers. librdkafka would forget all that it knows, and never connect again.
+    if constexpr (std::is_same_v<Request, MetadataRequest>) call.report.no_response = true;
   }
   if constexpr (requires { response->throttle_time_ms; })
     response->throttle_time_ms = call.report.throttle_ms;
@@ -167,7 +169,7 @@ Task<void> run_handler(Call& call, Codec& in, Codec& out) {
 }  // namespace detail
 
 // Declares a handler, `Task<Reply<XResponse>> handler(Call&, const XRequest&)`. A Failure that it returns
-// applies to every topic, partition or group of the request.
+// applies to every topic, partition or group of the request. For Metadata it closes the connection.
 template <auto kHandler>
 Api serve(auth::Permission permission, Target target) {
   using Request = decltype(detail::request_of(kHandler));

@@ -60,6 +60,7 @@ Task<Reply<MetadataResponse>> metadata(Call& call, const MetadataRequest& reques
   const Reply<void> current = co_await call.catch_up_or_close();
   if (!current) co_return current.error();
   const ClusterView cluster = co_await call.context.nodes->view(call.client.local_address);
+  if (cluster.nodes.empty()) co_return Failure{Code::leader_not_available};  // on a removed node
   MetadataResponse response{.cluster_id = cluster.id, .controller_id = cluster.leader};
   for (const NodeAddress& node : cluster.nodes) response.brokers.push_back({node.id, node.host, node.port});
 

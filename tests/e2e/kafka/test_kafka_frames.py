@@ -20,6 +20,7 @@ from memory import peak_resident_mib
 from proxy import start_proxy
 from requirements import require
 from tokens import HMAC_SETTINGS, token
+from waiting import wait_until
 
 CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, INVALID_RECORD = 2, 10, 87
 CODECS = [(1, lambda data: gzip.compress(data, 1)), (2, cramjam.snappy.compress_raw), (2, snappy_encode), (3, cramjam.lz4.compress),
@@ -79,6 +80,17 @@ def test_a_malformed_frame_closes_only_its_connection(kafka):
             assert connection.call(request) is None, request
     with Connection(kafka.bootstrap) as connection:
         assert connection.call(frame(18, 0))[:6] == struct.pack(">ih", 7, 0)
+
+
+def test_a_node_that_stops_sends_no_metadata_without_brokers(make_broker):
+    """The request creates its topics one by one, so the signal arrives while it runs."""
+    broker = make_broker(**kafka_env(QUEEN_TEST_FSYNC_DELAY_MS="100")).start()
+    with Connection(bootstrap_of(broker)) as connection:
+        connection.socket.sendall(frame(3, 1, struct.pack(">i", 100) + b"".join(sized(b"t%d" % n, 2) for n in range(100))))
+        wait_until(lambda: broker.get("/api/v1/resources/queues").json()["queues"])
+        assert broker.terminate() == 0
+        response = connection.call()
+    assert response is None or int.from_bytes(response[4:8]) == 1
 
 
 def test_an_invalid_batch_gets_an_error_and_stores_nothing(kafka):
