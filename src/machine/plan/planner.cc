@@ -363,6 +363,8 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
     if (entry.commands.size() > logged.size()) logged.insert(command->request_id);
   }
   if (entry.effects.empty()) return out;
+  // The log cache keeps the entry and counts only its content, and a pop may claim 1 of 1000 partitions.
+  if (entry.effects.capacity() > 2 * entry.effects.size() + 8) entry.effects.shrink_to_fit();
   log.last_now_us = entry.now_us;
   state_->in_flight.emplace(index, log);
   out.entry = std::move(entry);

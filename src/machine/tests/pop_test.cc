@@ -40,6 +40,15 @@ TEST_F(Pop, CreatesQueueAndGroupUnlessPinned) {
   EXPECT_EQ(node.next_index, 2U);
 }
 
+TEST_F(Pop, EntryKeepsNoMemoryForPartitionsThatWereNotClaimed) {
+  node.push("p", {"a"});
+  PopCommand pop = named("g");
+  pop.partitions_max = 200;
+  const PlannedCycle cycle = node.plan({node.command(std::move(pop))});
+  ASSERT_TRUE(cycle.entry);
+  EXPECT_LT(cycle.entry->effects.capacity(), 20U);
+}
+
 TEST_F(Pop, LeaseExcludesOthersOfTheGroupUntilItExpires) {
   const Pid pid = node.push("p", {"a", "b"}).pid;
   ASSERT_EQ(run(named("g")).claims.size(), 1U);
