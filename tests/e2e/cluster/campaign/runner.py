@@ -6,8 +6,10 @@ import json
 import pathlib
 import pickle
 import re
+import sys
 import threading
 import time
+import traceback
 from collections.abc import Callable
 
 from campaign.client import Client
@@ -29,6 +31,7 @@ COMMAND_SECONDS = 3
 SETTINGS = {"DEFAULT_TIMEOUT": str(COMMAND_SECONDS * 1000), "QUEEN_STMT_TIMEOUT_MS": str(COMMAND_SECONDS * 1000),
             "QUEEN_RAFT_SEGMENT_BYTES": "65536", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1", "RETENTION_INTERVAL": "500", "QUEEN_RAFT_TOKEN": "campaign"}
 RESIDENT_MIB_MAX = 512
+LEAVE_SECONDS = 90
 
 
 class Run:
@@ -61,7 +64,7 @@ class Run:
             history_path.write_bytes(pickle.dumps([(workload.name, workload.ops, workload.final) for workload in self.workloads]))
         elections = self.cluster.leader().raft()["term"] - first_term
         self.report(injected, elections)
-        require(not self.problems, "unexpected responses", *self.problems[:5])
+        self.check_no_problems()
         for workload in self.workloads:
             workload.check()
             workload.check_progress(began)
@@ -70,10 +73,18 @@ class Run:
         self.check_lake()
         check_replicas_equal(self.cluster)
 
+    def add_problem(self, text: str) -> None:
+        self.problems.append(text)
+        self.nemesis.note(text)
+
+    def check_no_problems(self) -> None:
+        assert not self.cluster.crashes(), self.cluster.log_tails()
+        require(not self.problems, "unexpected responses", *self.problems[:5])
+
     def client(self, workload: Workload, name: str, target: Callable[[], Node]) -> Client:
         def on_unexpected(node: Node, status: int, text: str) -> None:
             if status != 500 or node not in self.nemesis.damaged:
-                self.problems.append(f"{node}: {status}: {text}")
+                self.add_problem(f"{node}: {status}: {text}")
 
         return Client(f"{workload.name}.{name}", target, workload.ops, self.seed, on_unexpected)
 
@@ -83,7 +94,7 @@ class Run:
                 workload.step(client)
             workload.leave(client)
         except Exception as error:  # noqa: BLE001 - any exception in a client fails the run
-            self.problems.append(f"{client.name}: {error!r}")
+            self.add_problem(f"{client.name}: {error!r}\n{traceback.format_exc()}")
         client.close()
 
     def watch(self) -> None:
@@ -99,7 +110,7 @@ class Run:
         threads = []
         for workload, node, number in places:
             client = self.client(workload, f"{node.id}.{number}", lambda own=node: self.leader if self.scenario.on_leader else own)
-            threads.append(threading.Thread(target=self.work, args=(workload, client, pause), daemon=True))
+            threads.append(threading.Thread(target=self.work, args=(workload, client, pause), name=client.name, daemon=True))
         return threads
 
     def load_with_faults(self, seconds: float) -> tuple[float, int]:
@@ -115,8 +126,11 @@ class Run:
             self.wait_for_progress(began, PROGRESS_MIN)
         finally:
             self.stopping.set()
+            deadline = time.monotonic() + (COMMAND_SECONDS if sys.exception() else LEAVE_SECONDS)  # librdkafka can block for ever
             for thread in threads:
-                thread.join()
+                thread.join(deadline - time.monotonic())
+        stuck = [thread.name for thread in threads if thread.is_alive()]
+        require(not stuck, "a client does not stop", stuck)
         return began, injected
 
     def inject_faults(self, began: float, seconds: float) -> int:
@@ -133,8 +147,7 @@ class Run:
         for node in self.cluster:
             node.wait_ready()
         time.sleep(self.nemesis.random.uniform(1, 3) * self.scenario.time_scale)
-        assert not self.cluster.crashes(), self.cluster.log_tails()
-        require(not self.problems, "unexpected responses", *self.problems[:5])
+        self.check_no_problems()
 
     def wait_for_progress(self, since: float, count: int) -> None:
         wait_until(lambda: {workload.name: lacking for workload in self.workloads if (lacking := workload.lacking_progress(since, count))},

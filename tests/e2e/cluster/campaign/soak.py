@@ -61,6 +61,7 @@ class Soak(Run):
                 self.halfway_keys = set(self.bucket.keys())
             while time.monotonic() < began + (number + 1) * FAULT_EVERY_SECONDS:
                 time.sleep(SAMPLE_EVERY_SECONDS)
+                self.check_no_problems()
                 self.sample(number / rounds)
             self.wait_for_progress(repaired, 1)
             self.nemesis.note(", ".join(f"{name} {values[-1][1]:.0f}" for name, values in self.samples.items()))
