@@ -9,14 +9,18 @@
 namespace queen::app {
 
 bool HeapTrimmer::tick() {
+  constexpr std::uint64_t kMinuteTicks = 60;
   const std::uint64_t resident = resident_();
   const bool growing = resident > last_ + last_ / 100;
   last_ = resident;
   baseline_ =
       std::min(baseline_ == 0 ? resident : baseline_, resident);  // the heap may shrink without a trim
-  if (resident < baseline_ + kMinGrowthBytes) return false;
+  const std::uint64_t tolerated =
+      ++ticks_ < kMinuteTicks ? kMinGrowthBytes : std::min(kMinGrowthBytes, baseline_ / 32);
+  if (resident <= baseline_ + tolerated) return false;
   if (growing && resident < baseline_ + baseline_ / 4 + 4 * kMinGrowthBytes) return false;
   trim_();
+  ticks_ = 0;
   baseline_ = last_ = resident_();
   return true;
 }

@@ -8,7 +8,8 @@
 namespace queen::app {
 
 // Decides when to trim. A trim stalls allocations, so it is deferred until the process stops growing or has
-// grown by 25% plus 64 MiB since the last trim. Not thread-safe.
+// grown by 25% plus 64 MiB since the last trim. Growth below 16 MiB matters only to a small heap, which is
+// trimmed for it at most once a minute. Not thread-safe.
 class HeapTrimmer {
  public:
   static constexpr std::int64_t kIntervalUs = 1'000'000;  // interval between tick() calls
@@ -25,6 +26,7 @@ class HeapTrimmer {
   std::function<void()> trim_;
   std::uint64_t baseline_ = 0;  // resident after the last trim
   std::uint64_t last_ = 0;      // resident at the last tick
+  std::uint64_t ticks_ = 0;     // since the last trim
 };
 
 // Returns the resident anonymous bytes of this process, or 0 if unknown.

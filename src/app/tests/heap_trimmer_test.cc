@@ -37,11 +37,20 @@ TEST(HeapTrimmer, TrimsDuringLargeGrowth) {
   EXPECT_TRUE(heap.trim.tick());
 }
 
-TEST(HeapTrimmer, IgnoresSmallGrowth) {
+TEST(HeapTrimmer, TrimsSmallGrowthOnceAMinute) {
   Heap heap;
   heap.trim.tick();
-  heap.resident = 110 * kMiB;
-  for (int i = 0; i < 10; ++i) EXPECT_FALSE(heap.trim.tick());
+  for (int second = 2; second <= 150; ++second) {
+    heap.resident = 110 * kMiB;
+    EXPECT_EQ(heap.trim.tick(), second % 60 == 0) << second;
+  }
+}
+
+TEST(HeapTrimmer, IgnoresGrowthOfAFewPercent) {
+  Heap heap;
+  heap.trim.tick();
+  heap.resident = 103 * kMiB;
+  for (int i = 0; i < 150; ++i) EXPECT_FALSE(heap.trim.tick());
 }
 
 TEST(HeapTrimmer, LowersBaselineWhenHeapShrinks) {
