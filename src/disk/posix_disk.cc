@@ -42,8 +42,9 @@ Errc code_of(int error) {
 // Reads errno, so call it immediately after the failed system call.
 Error errno_error(const char* call, const std::string& path) {
   const int error = errno;
-  return {code_of(error), fmt::format("{} {}: {}", call, path, std::generic_category().message(error)),
-          error};
+  std::string what = fmt::format("{} {}: {}", call, path, std::generic_category().message(error));
+  if (error == EACCES) what += fmt::format(" (uid {} or gid {} needs access)", ::geteuid(), ::getegid());
+  return {code_of(error), std::move(what), error};
 }
 
 class UniqueFd {
@@ -270,7 +271,8 @@ class PosixDisk final : public Disk {
   Result<VolumeUse> volume(const std::string& path) override {
     struct statvfs use{};
     if (::statvfs(path.c_str(), &use) != 0) return errno_error("statvfs", path);
-    return VolumeUse{.total_bytes = std::uint64_t{use.f_blocks} * use.f_frsize,
+    // As in the Use% of df, the free blocks that are reserved for root are neither used nor available.
+    return VolumeUse{.total_bytes = (std::uint64_t{use.f_blocks} - use.f_bfree + use.f_bavail) * use.f_frsize,
                      .free_bytes = std::uint64_t{use.f_bavail} * use.f_frsize};
   }
 
