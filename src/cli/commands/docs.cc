@@ -54,7 +54,8 @@ A node without a leader holds each attempt for up to 30 s before it responds wit
 
 An option overrides `--context`, which overrides the environment, which overrides the current context. If `--server` or
 `QUEEN_SERVER` names another server than the current context does, that context is not used at all, so its tokens are not sent there. To use
-them for another node of the same cluster, add `--context`.
+them for another node of the same cluster, add `--context`. Where `QUEEN_RAFT_DIR` is set, as in a node's container, the default
+server has the port in `PORT`.
 
 With a tenant, a command first asks the server on which tenant it would act, and ends with status 1 if that is another one.
 )md";

@@ -91,7 +91,9 @@ Expected<Endpoint> Invocation::endpoint() const {
     if (!name_different_servers(chosen, *values)) chosen.merge(*values);
     *values = std::move(chosen);
   }
-  values->try_emplace("server", "http://localhost:6632");
+  // Many programs use PORT, so it counts only in the environment of a node.
+  const auto port = environment_variable("QUEEN_RAFT_DIR") ? environment_variable("PORT") : std::nullopt;
+  values->try_emplace("server", "http://localhost:" + port.value_or("6632"));
   values->try_emplace("ca-file", environment_variable("SSL_CERT_FILE").value_or(""));
   const auto value = [&](const char* key) { return text(key).value_or((*values)[key]); };
   auto endpoint = validated({.url = value("server"),
