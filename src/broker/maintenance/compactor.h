@@ -18,6 +18,7 @@ namespace queen::broker {
 struct CompactionFailure {
   std::function<bool()> node_is_healthy;  // thread-safe; if false, files must not change
   std::function<void(Error)> stop_node;   // called on the compaction thread if a seal fails
+  std::function<bool()> disk_is_full = [] { return false; };  // thread-safe
 };
 
 // start() and stop() are thread-safe; everything else runs on the executor.
@@ -54,6 +55,7 @@ class Compactor final : public qlog::CompactionHost {
   std::uint64_t checkpoints_begun() override { return checkpointer_.checkpoints_begun(); }
   std::uint64_t checkpoints_durable() override { return checkpointer_.checkpoints_durable(); }
   bool should_continue() override;
+  bool disk_is_full() override { return failure_.disk_is_full(); }
 
  private:
   void tick_idle();

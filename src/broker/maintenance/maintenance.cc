@@ -9,11 +9,13 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
       memory_(pipeline.memory()),
       ids_(pipeline.ids()),
       disk_hint_(std::move(disk_hint)),
-      compaction_(node.logs, node.store, pipeline.checkpointer(), *node.threads.compaction,
-                  node.settings.compaction,
-                  {[&pipeline] { return pipeline.sequencer().stopped_cause().empty(); },
-                   [&pipeline](const Error& cause) { pipeline.sequencer().poison(cause); }},
-                  node.log),
+      compaction_(
+          node.logs, node.store, pipeline.checkpointer(), *node.threads.compaction, node.settings.compaction,
+          {[&pipeline] { return pipeline.sequencer().stopped_cause().empty(); },
+           [&pipeline](const Error& cause) { pipeline.sequencer().poison(cause); },
+           // One failed write also closes the watermark, until the next check.
+           [this] { return watermark_.closed() && watermark_.used_pct() >= watermark_.limits().low_pct; }},
+          node.log),
       eraser_(node, pipeline, compaction_),
       log_scrub_(node.logs, *node.threads.log_scrub, node.settings.scrub_bytes_per_second, node.log),
       store_scrub_(

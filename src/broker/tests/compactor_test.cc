@@ -59,7 +59,7 @@ class CompactorTest : public ::testing::Test {
     }
     qlog::Options options;
     options.directory = "/data/qlog";
-    options.segment_bytes = 4096;
+    options.segment_bytes = segment_bytes_;
     options.prealloc_bytes = 0;
     const auto durable = durable_state();
     auto opened = qlog::QueueLogs::open(disk_, runner_, options, durable, appends_of_entry(), log_);
@@ -72,7 +72,8 @@ class CompactorTest : public ::testing::Test {
     for (const auto& [log, tail] : logs_->recovery().replayed_tails)
       checkpointer_->applied(EntryIndex{tail}, {log}, 0);
     checkpointer_->applied(EntryIndex{written_}, {}, 0);
-    const CompactionFailure failure{[this] { return healthy_; }, [this](const Error&) { healthy_ = false; }};
+    const CompactionFailure failure{[this] { return healthy_; }, [this](const Error&) { healthy_ = false; },
+                                    [this] { return disk_is_full_; }};
     compaction_ =
         std::make_unique<Compactor>(*logs_, *store_, *checkpointer_, *executor_, settings_, failure, log_);
     compaction_->start();
@@ -165,8 +166,8 @@ class CompactorTest : public ::testing::Test {
   Logger log_{null_log(), "rsm"};
   qlog::CompactionSettings settings_;
   FlakyCheckpoint file_;
-  bool healthy_ = true;
-  std::uint64_t written_ = 0;
+  bool healthy_ = true, disk_is_full_ = false;
+  std::uint64_t written_ = 0, segment_bytes_ = 4096;
   std::unique_ptr<store::Store> store_;
   std::unique_ptr<qlog::QueueLogs> logs_;
   std::unique_ptr<Checkpointer> checkpointer_;
@@ -199,6 +200,24 @@ TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {
   for (const std::int64_t offset : {0, 90}) set_dead_letter("a", offset, false);
   run(30);
   EXPECT_EQ(kept(), (std::vector<std::uint64_t>{3, 90, 91, 199}));
+}
+
+TEST_F(CompactorTest, AFullDiskReclaimsALargeActiveFileBeforeItsSealAge) {
+  segment_bytes_ = 64 << 20;
+  settings_.seal_age_us = 600 * kSecond;
+  open();
+  put_partition({7}, 0);
+  for (std::uint64_t i = 0; i < 900; ++i) ASSERT_TRUE(append({7}, i));
+  put_partition({7}, 890);
+  run(15);
+  EXPECT_EQ(messages({7}, 0), 900U);
+  disk_is_full_ = true;
+  run(15);
+  EXPECT_EQ(messages({7}, 0), 10U);
+  ASSERT_TRUE(append({7}, 900));
+  put_partition({7}, 901);
+  run(15);
+  EXPECT_EQ(messages({7}, 0), 1U);  // its file is too small
 }
 
 // The compactor is the host of a second compaction, whose passes the tests run and count.

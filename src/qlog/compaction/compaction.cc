@@ -54,6 +54,8 @@ class IdlePass {
 namespace {
 
 constexpr std::uint32_t kStepsMax = 64;  // seals and removals per pass
+// On a full disk, smaller files still wait for their age, because a seal takes blocks for two new files.
+constexpr std::uint64_t kEarlySealBytesMin = 64 << 10;
 
 bool has_reached(const SealLimit& limit, const ActiveFile& file, std::int64_t now_us) {
   return !file.empty &&
@@ -98,7 +100,9 @@ Result<IdleReport> IdlePass::run(std::int64_t now_us, const SealLimits& limits) 
     const ActiveFile file = log->active_file();
     const bool at_limit = limits.contains(id) && has_reached(limits.at(id), file, now_us);
     if (at_limit) log->request_roll(file.id);  // a busy log may never be sealable here
-    if ((at_limit || old_enough(file, now_us)) && sealable(file)) {
+    // The writer is not asked to roll for this: its write would fail if the seal finds no space.
+    const bool early = file.bytes >= kEarlySealBytesMin && host_.disk_is_full();
+    if ((at_limit || early || old_enough(file, now_us)) && sealable(file)) {
       const auto sealed = seal(*log, now_us);
       if (!sealed) return sealed.error();
       if (*sealed) ++report.sealed;

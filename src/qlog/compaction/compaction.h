@@ -54,6 +54,8 @@ class CompactionHost {
 
   // Returns false once the node has failed or is stopping, which ends the current pass.
   virtual bool should_continue() = 0;
+  // While this is true, idle_pass() seals all but small files without waiting for the seal age.
+  virtual bool disk_is_full() { return false; }
 };
 
 struct CompactionSettings {

@@ -113,6 +113,23 @@ def test_above_the_high_mark_pushes_are_507_and_consumers_continue(on_volume):
     assert pusher.push(10).status_code == 507
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("remedy", ["delete", "delete and restart", "retention"])
+def test_removing_messages_frees_a_full_volume_before_the_seal_age(on_volume, remedy):
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="60", QUEEN_RAFT_DISK_LOW_PCT="50", RETENTION_INTERVAL="200",
+                       QUEEN_RAFT_TXN_WINDOW_MIN_S="1").start()
+    assert Pusher(broker).fill().status_code == 507
+    if remedy == "retention":
+        options = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1}
+        assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+    else:
+        assert requests.delete(broker.url("/api/v1/resources/queues/q")).ok
+    if remedy == "delete and restart":
+        broker.kill9()
+        broker.start()
+    wait_until(lambda: broker.post("/api/v1/push", {"items": [{"queue": "other", "payload": 1}]}).ok, timeout=30, interval=0.2)
+
+
 def test_a_full_volume_blocks_pushes_before_the_next_watermark_check(on_volume):
     """Pushes can fill the volume between two usage checks, even though later small pushes would still fit."""
     broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80", QUEEN_RAFT_DISK_CHECK_MS="60000").start()
