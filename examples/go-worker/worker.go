@@ -130,9 +130,14 @@ func work(ctx context.Context, target string) error {
 	return nil
 }
 
+func isHTTP(address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+}
+
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: go run worker.go URL")
+	if len(os.Args) != 2 || !isHTTP(os.Args[1]) {
+		log.Fatal("usage: go run worker.go http(s)://HOST/PATH")
 	}
 	// Requests in progress finish, so that no partition has to wait for its lease to expire.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -18,6 +18,11 @@ const POP = new URLSearchParams({
 const target = process.argv[2];
 let stopping = false;
 
+/** Keeps the text of numbers, because a JavaScript number would change one such as 9007199254740993. */
+function keepNumbers(key, value, { source }) {
+  return typeof value === 'number' ? JSON.rawJSON(source) : value;
+}
+
 /** Repeats the request while the broker is unreachable or busy. Returns null if there is no content. */
 async function call(method, path, body) {
   do {
@@ -30,7 +35,7 @@ async function call(method, path, body) {
         signal: AbortSignal.timeout(TIMEOUT_MS),
       });
       text = await response.text();
-      if (response.ok) return text ? JSON.parse(text) : null;
+      if (response.ok) return text ? JSON.parse(text, keepNumbers) : null;
     } catch (error) {
       text = error.cause?.code ?? error.message;
     }
@@ -78,8 +83,8 @@ async function work() {
   }
 }
 
-if (!target) {
-  console.error('usage: node worker.mjs URL');
+if (!JSON.rawJSON || !/^https?:\/\//.test(target) || !URL.canParse(target)) {
+  console.error('usage: node worker.mjs http(s)://HOST/PATH (needs Node.js 22 or later)');
   process.exit(2);
 }
 // Requests in progress finish, so that no partition has to wait for its lease to expire.

@@ -59,7 +59,7 @@ class Receiver(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Delivery)
         self.deliveries = queue.Queue()
 
-    def expect(self, payload: str) -> Delivery:
+    def expect(self, payload) -> Delivery:
         delivery = self.deliveries.get(timeout=DEADLINE_SECONDS)
         assert delivery.payload == payload
         return delivery
@@ -81,8 +81,8 @@ def start_worker(request, receiver, tmp_path):
         command = [tmp_path / "worker"]
         subprocess.run(["go", "build", "-o", *command, EXAMPLES / "go-worker/worker.go"], env={**os.environ, **GO_ENVIRONMENT}, check=True)
 
-    def start(broker, **environment: str) -> subprocess.Popen:
-        worker = subprocess.Popen([*command, f"http://127.0.0.1:{receiver.server_port}/"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+    def start(broker, scheme="http://", **environment: str) -> subprocess.Popen:
+        worker = subprocess.Popen([*command, f"{scheme}127.0.0.1:{receiver.server_port}/"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                                   text=True, env={**os.environ, "QUEEN_URL": broker.url(""), **environment})
         stack.callback(stack.enter_context(worker).kill)
         return worker
@@ -116,6 +116,16 @@ def test_a_worker_keeps_the_order_through_failures_and_finishes_its_delivery_on_
     assert broker.get("/api/v1/resources/queues/webhooks/depth", group="delivery").json()["pending"] == 0
     [dead] = broker.get("/api/v1/dlq", queue="webhooks").json()["messages"]
     assert (dead["data"], dead["errorMessage"]) == ("b1", "HTTP 400")
+
+
+def test_a_worker_needs_an_http_url_and_does_not_change_numbers(broker, receiver, start_worker):
+    payload = {"id": 2**53 + 1, "beyond a double": [10**400]}
+    broker.push([{"queue": "webhooks", "payload": payload}])
+    for scheme in ("", "ftp://"):
+        refused = start_worker(broker, scheme)
+        assert refused.wait(DEADLINE_SECONDS) != 0 and "usage" in refused.stderr.read()
+    start_worker(broker)
+    receiver.expect(payload).respond(200)
 
 
 def test_a_worker_exits_without_a_token_but_repeats_its_ack_while_the_broker_is_down(make_broker, receiver, start_worker):
