@@ -1,4 +1,4 @@
-# The number of nodes, usually 3 or 5. Changing it later adds or removes no member: see docs/operations/install.md.
+# The number of nodes, usually 3 or 5, and never 2. Changing it later adds or removes no member: see docs/operations/install.md.
 replicas: 3
 
 image:

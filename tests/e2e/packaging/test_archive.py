@@ -41,6 +41,13 @@ def test_every_file_has_its_checksum(release):
     assert checked.splitlines() == [f"{path.name}: OK" for path in sorted(release.glob("queen-*"))]
 
 
+def test_the_pages_lead_only_to_what_the_archive_has(unpacked):
+    assert "scripts/" not in (unpacked / "README.md").read_text()
+    assert "install.md#from-the-archive" in (unpacked / "examples/README.md").read_text()
+    pages = set(unpacked.rglob("*.md")) - set(unpacked.glob("licenses/**/*.md"))
+    assert [(page, link) for page in pages for link in re.findall(r"\]\(([\w./-]+)[)#]", page.read_text()) if not (page.parent / link).exists()] == []
+
+
 def test_the_programs_need_only_glibc_from_the_system(unpacked):
     for program in ("queen", "queenctl"):
         for line in subprocess.check_output(["ldd", unpacked / "bin" / program], text=True).splitlines():

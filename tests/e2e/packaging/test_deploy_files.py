@@ -58,6 +58,7 @@ def test_the_chart_passes_helm_lint():
 @pytest.mark.parametrize("values, error", [
     ({}, "set existingSecret"),
     ({"existingSecret": "queen", "replica": 5}, "replica"),
+    ({"existingSecret": "queen", "replicas": 2}, "use 1, or 3 or more"),
     ({"existingSecret": "queen", "settings": {"QUEEN_S3_MEMORY_MB": 1000000}}, "QUEEN_S3_MEMORY_MB"),
     ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
     ({"existingSecret": "queen", "networkPolicy": {"client": []}}, "client"),

@@ -17,6 +17,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{/* The value of QUEEN_RAFT_PEERS. Pod N is node N + 1. */}}
 {{- define "queen.peers" -}}
 {{- $name := include "queen.name" . -}}
+{{- if eq (int .Values.replicas) 2 -}}
+{{- fail "replicas is 2, but a cluster of two stops whenever either pod does; use 1, or 3 or more" -}}
+{{- end -}}
 {{- $peers := list -}}
 {{- range until (int .Values.replicas) -}}
 {{- $host := printf "%s-%d.%s-peers.%s.svc" $name . $name $.Release.Namespace -}}
