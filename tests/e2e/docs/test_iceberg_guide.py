@@ -40,3 +40,17 @@ def test_iceberg_guide_examples(make_broker, bucket, work):
     wait_until(lambda: any(key.endswith("version-hint.text") for key in bucket.keys()))
     broker.kill9()
     assert duckdb.execute(bucket_alone).fetchall() == [(3,)]
+
+
+@pytest.mark.full
+def test_duckdb_opens_by_folder_the_tables_that_it_cannot_name(make_broker, bucket):
+    queues, server = ["orders", "Orders", ".", ".."], bucket.server_info
+    broker = make_broker(**bucket.settings("*", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")).start()
+    broker.push([{"queue": queue, "transactionId": queue, "payload": 1} for queue in queues])
+    wait_until(lambda: sum(key.endswith("version-hint.text") for key in bucket.keys()) == len(queues))
+    duckdb = lake_query.with_extensions()
+    duckdb.execute("CREATE SECRET (TYPE s3, KEY_ID ?, SECRET ?, REGION 'us-east-1', ENDPOINT ?, USE_SSL false, URL_STYLE 'path')",
+                   [server["accessKey"], server["secretKey"], server["endpoint"].removeprefix("http://")])
+    scan = re.search(r"iceberg_scan\(.*\)", GUIDE)[0].replace("s3://lake/", f"s3://{bucket.name}/")
+    for queue in queues:
+        assert duckdb.execute(f"SELECT transaction_id FROM {scan.replace('=orders', f'={queue}')}").fetchall() == [(queue,)]

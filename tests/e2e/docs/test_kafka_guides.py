@@ -38,11 +38,11 @@ def test_the_kafka_guide_lists_every_api_with_its_version():
 @pytest.mark.xdist_group("readers")
 def test_from_a_kafka_producer_to_duckdb(make_broker, bucket, work):
     guide, server = "kafka-to-duckdb.md", bucket.server_info
-    broker = make_broker(**kafka_env(), **bucket.settings("orders", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")).start()
+    broker = make_broker(**kafka_env(), **bucket.settings("sales", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")).start()
     with Reader(broker.port, work) as reader:
         assert reader.follow(f"guides/{guide}") == 1
     run_python(guide, broker)
-    wait_committed(broker, "orders", 3)
+    wait_committed(broker, "sales", 3)
     sql = blocks(guide, "sql").replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"])
     sql = sql.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace("localhost:6632", f"127.0.0.1:{broker.port}")
     rows = lake_query.with_extensions().execute(sql).fetchall()

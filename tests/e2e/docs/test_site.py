@@ -71,3 +71,15 @@ def test_a_visitor_searches_and_keeps_a_language_without_requests_to_other_hosts
     expect(visitor.main.locator("pre", has_text='queen.locks.acquire("gpu"')).to_be_visible()
     expect(visitor.main.locator("pre", has_text='"name":"gpu"')).to_be_hidden()
     assert not visitor.faults
+
+
+@pytest.mark.full
+def test_a_search_for_a_full_disk_leads_to_the_runbook(visitor):
+    page = visitor.page
+    page.goto(visitor.url)
+    page.get_by_role("button", name="Search").first.click()
+    page.get_by_placeholder("Search").fill("disk full")
+    results = page.get_by_role("option")
+    results.first.wait_for(timeout=60_000)
+    headings = results.get_by_role("heading").all_inner_texts()
+    assert "QueenDiskFull" in headings[:3], "\n".join(headings)

@@ -1,8 +1,10 @@
 """On a full volume, responses stay correct and no acknowledged message is lost. Needs root."""
 
+import contextlib
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import time
@@ -114,20 +116,22 @@ def test_above_the_high_mark_pushes_are_507_and_consumers_continue(on_volume):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("remedy", ["delete", "delete and restart", "retention"])
+@pytest.mark.parametrize("remedy", ["delete", "delete and restart", "retention", "purge"])
 def test_removing_messages_frees_a_full_volume_before_the_seal_age(on_volume, remedy):
     broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="60", QUEEN_RAFT_DISK_LOW_PCT="50", RETENTION_INTERVAL="200",
                        QUEEN_RAFT_TXN_WINDOW_MIN_S="1").start()
     assert Pusher(broker).fill().status_code == 507
-    if remedy == "retention":
-        options = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1}
+    if remedy == "purge":
+        assert broker.post("/api/v1/resources/queues/q/purge", {}).ok
+    if remedy in ("retention", "purge"):
+        options = {"retentionEnabled": remedy == "retention", "retentionSeconds": 1, "dedupWindowSeconds": 1}
         assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
     else:
         assert requests.delete(broker.url("/api/v1/resources/queues/q")).ok
     if remedy == "delete and restart":
         broker.kill9()
         broker.start()
-    wait_until(lambda: broker.post("/api/v1/push", {"items": [{"queue": "other", "payload": 1}]}).ok, timeout=30, interval=0.2)
+    wait_until(lambda: broker.post("/api/v1/push", {"items": [{"queue": "other", "payload": 1}]}).ok, interval=0.2)
 
 
 def test_a_full_volume_blocks_pushes_before_the_next_watermark_check(on_volume):
@@ -203,6 +207,18 @@ def test_freeing_space_is_enough_to_recover_from_a_full_disk(on_volume, volume):
     wait_until(lambda: pusher.push().status_code == 201)
     assert consume(broker, 20) == pusher.stored[:20]
     pusher.check()
+
+
+@pytest.mark.full
+def test_usage_agrees_with_df_when_blocks_are_reserved_for_root(work):
+    require_root()
+    require(shutil.which("mkfs.ext4"), "mkfs.ext4")
+    subprocess.run(["mkfs.ext4", "-q", "-m", "30", work / "image", "64M"], check=True)
+    with mounted("-o", "loop", work / "image") as path, contextlib.closing(Broker(path / "data")) as broker:
+        (path / "ballast").write_bytes(bytes(16 << 20))
+        ratio = re.search(r"^queen_disk_used_ratio\S* (\S+)", broker.start().get("/metrics/prometheus").text, re.M)[1]
+        percent = subprocess.check_output(["df", "--output=pcent", path], text=True).split()[-1]
+        assert 100 * float(ratio) == pytest.approx(int(percent.rstrip("%")), abs=3)
 
 
 def free_of(path: pathlib.Path) -> int:
