@@ -90,6 +90,7 @@ class UniqueFunction<R(Args...)> {
     storage_.emplace<std::decay_t<F>>(std::forward<F>(f));
   }
 
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): the signature decides how arguments are passed
   R operator()(Args... args) { return call_(storage_, std::forward<Args>(args)...); }
   explicit operator bool() const { return !storage_.empty(); }
 

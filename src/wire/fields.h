@@ -51,8 +51,8 @@ inline constexpr std::size_t kFieldCountMin<T> = T::kOriginalFields;
 template <class T, std::size_t Count = kFieldCount<T>>
 constexpr std::size_t fields_to_write([[maybe_unused]] const T& value) {
   if constexpr (Count > kFieldCountMin<T>) {
-    constexpr auto field = kFieldAt<T, Count - 1>;
-    if (value.*field == T{}.*field) return fields_to_write<T, Count - 1>(value);
+    constexpr auto kLast = kFieldAt<T, Count - 1>;
+    if (value.*kLast == T{}.*kLast) return fields_to_write<T, Count - 1>(value);
   }
   return Count;
 }

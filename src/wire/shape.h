@@ -330,9 +330,9 @@ constexpr Shape make() {
 // The JSON names of the fields of a struct, for a parser that is written by hand.
 template <class T>
 inline constexpr auto kFieldNames = [] {
-  constexpr auto& fields = shapes::Members<T, Use::read>::kFields;
-  std::array<std::string_view, fields.size()> names;
-  std::ranges::transform(fields, names.begin(), &Field::name);
+  constexpr auto& kAll = shapes::Members<T, Use::read>::kFields;
+  std::array<std::string_view, kAll.size()> names;
+  std::ranges::transform(kAll, names.begin(), &Field::name);
   return names;
 }();
 

@@ -159,6 +159,7 @@ template <class Schedule>
 struct [[nodiscard]] ScheduleAwaiter : std::suspend_always {
   // `schedule` is copied out of the frame, which another thread may free before it returns.
   template <class P>
+  // NOLINTNEXTLINE(bugprone-exception-escape): unwinding would free the chain twice, so it must abort
   void await_suspend(std::coroutine_handle<P> waiter) const noexcept {
     const Schedule copy = schedule;
     copy(Suspended(waiter));

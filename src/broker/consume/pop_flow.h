@@ -52,6 +52,7 @@ class PopFlow {
         acks_(acks),
         reads_(reads),
         log_time_offset_us_(std::move(log_time_offset_us)) {}
+  // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
   ~PopFlow() { release_parked(); }
 
   // See WriteService. `command` has the deadline, and is borrowed until the task ends.
