@@ -110,6 +110,7 @@ Task<http::Response> run_copy(const Request& request, SharedContext group) {
 
 Task<void> run_in_every_group(std::shared_ptr<Request> request, std::vector<SharedContext> groups) {
   std::vector<Task<http::Response>> copies;
+  copies.reserve(groups.size());
   for (const SharedContext& group : groups) copies.push_back(run_copy(*request, group));
   std::vector<http::Response> responses = co_await when_all(std::move(copies));
   const auto failed = std::ranges::find_if(responses, [](const auto& one) { return one.status != 200; });

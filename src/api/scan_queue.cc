@@ -36,6 +36,7 @@ void ScanQueue::post(std::string tenant, http::Responder& client, UniqueFunction
 }
 
 // Each scan is posted by itself, behind those of the other tenants.
+// NOLINTNEXTLINE(performance-unnecessary-value-param): post_for() reads `tenant`, so it cannot be moved
 void ScanQueue::run_next(std::string tenant, std::shared_ptr<Line> line) {
   threads_.post_for(tenant, [self = shared_from_this(), tenant, line = std::move(line)] {
     std::unique_lock lock(self->mutex_);

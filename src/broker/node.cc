@@ -69,6 +69,7 @@ class Node final : public Broker, WriteService, AdminService {
                         [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
                         [this] { return pipeline_.sequencer().clock_lead_us(); }}),
         maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }) {}
+  // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
   ~Node() override { stop(); }
 
   void start(Executors& executors, Executors& stages) {

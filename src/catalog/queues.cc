@@ -177,6 +177,7 @@ RequestResult<VersionedColumns> parse_columns_request(std::string_view body) {
   auto columns = sink::parse_columns_document(body);
   if (!columns) return api::bad_request(columns.error().what);
   LakeColumns in;
+  // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
   if (const auto error = api::read_body(body, in)) return *error;
   return VersionedColumns{*std::move(columns), in.version};
 }

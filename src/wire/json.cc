@@ -25,6 +25,7 @@ bool is_optional(const Shape& shape) {
 
 // Returns the shape inside any optionals.
 const Shape& content_of(const Shape& shape) {
+  // NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): shapes are static
   return is_optional(shape) || shape.kind == Kind::deferred ? content_of(*shape.children[0]) : shape;
 }
 

@@ -92,6 +92,7 @@ Reply<std::vector<QueueLagPoint>> queue_lag(Request& request, Query<QueueRangeQu
   const auto range = TimeBuckets::between(requested.from_us, requested.to_us, TimeBuckets::Length::exact);
   const auto series = series_of(request, in.queue, range);
   std::vector<QueueLagPoint> out;
+  out.reserve(series.size());
   for (const auto& [key, stats] : series)
     out.push_back({delivery_lag(key.queue, stats.ops.lag), range.minutes, key.start_us});
   std::ranges::stable_sort(out, std::greater<>(), [](const auto& point) { return point.bucket_time.us; });
@@ -453,6 +454,7 @@ std::vector<RetentionRow> retention_rows(GroupBy group_by, const std::vector<bro
     row.totals.add(by_queue.at(queue.name));
   }
   std::vector<RetentionRow> rows;
+  rows.reserve(by_key.size());
   for (const auto& [key, row] : by_key) rows.push_back({key, row.queues, row.totals});
   std::ranges::stable_sort(rows, std::greater<>(), [](const auto& row) { return row.totals.total_msgs; });
   return rows;

@@ -37,6 +37,7 @@ Task<PeerResults> gather(Context& context, replica::ClusterStatus status, PeerQu
     co_return co_await context.broker.cluster()->call(node, question.service, question.request, deadline_us);
   };
   std::vector<Task<RequestResult<Bytes>>> calls;
+  calls.reserve(status.membership.members.size());
   for (const replica::Member& member : status.membership.members) calls.push_back(ask(member.id));
   co_return co_await when_all(std::move(calls));
 }
@@ -429,6 +430,7 @@ Task<Reply<MembershipChanged>> change_voters(Request& request, MemberChange::Kin
     if (id < 1) co_return bad_request(fmt::format("{} must be {}", name, kNodeListText));
     change.ids.push_back({static_cast<std::uint64_t>(id)});
   }
+  // NOLINTNEXTLINE(cppcoreguidelines-slicing): `force` is in `change`
   co_return co_await change_members(request, change, query);
 }
 
@@ -505,6 +507,7 @@ Task<std::string> members_json(Context& context) {
   const PeerQuestion question{broker::PeerService::node_status, "", cluster_routes::node_json(context)};
   const PeerResults responses = co_await gather(context, status, question);
   std::vector<std::string> texts;
+  texts.reserve(responses.size());
   for (std::size_t i = 0; i < responses.size(); ++i)
     texts.push_back(cluster_routes::member_json(status.membership.members[i], status, responses[i]));
   cluster_routes::RaftMembers out{{context, status}};

@@ -93,12 +93,14 @@ BOOST_DESCRIBE_STRUCT(Configure, (), (queue, mode, namespace_, task, options))
 RequestResult<OptionChanges> read_options(const Request& request, const Configure& in) {
   OptionChanges out;
   if (in.options.is_null()) {
+    // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
     if (auto error = read_body(request.http.body, out)) return *error;
     out.namespace_.reset();
     out.task.reset();
   } else {
     if (in.options.kind != JsonKind::object) return bad_request("options must be an object");
     if (!JsonFields::of(in.options)) return bad_body("an option's name has a lone surrogate");
+    // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
     if (auto error = wire::read(in.options, out)) return *error;
   }
   if (!out.namespace_ && !in.namespace_.empty()) out.namespace_.emplace(in.namespace_);

@@ -364,6 +364,7 @@ BOOST_DESCRIBE_STRUCT(OffsetsResponse, (), (entries))
 
 Task<Reply<OffsetsResponse>> offsets(Request& request, Body<OffsetsRequest> in) {
   std::vector<broker::OffsetEntry> entries;
+  entries.reserve(in.entries.size());
   for (const OffsetEntry& one : in.entries)
     entries.push_back({one.queue, one.partition.text, one.since_us()});
   co_await resume_on(request.broker().queries());  // the lookup may read a log index from disk

@@ -143,6 +143,7 @@ BOOST_DESCRIBE_STRUCT(LaggingCursor, (),
 Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> in) {
   const auto all = request.broker().admin().groups().lagging(request.tenant, in.min_lag_seconds * kSecondUs);
   std::vector<LaggingCursor> out;
+  out.reserve(all.size());
   for (const broker::GroupCursor& at : all)
     out.push_back({at.group, at.queue, at.partition, at.partition_id, lease_text(at), at.kind, at.lag,
                    at.lag_us / kSecondUs, Hours{at.lag_us}, at.oldest_us});

@@ -195,7 +195,7 @@ BOOST_DESCRIBE_STRUCT(QueueStatus, (), (queue, partitions, partitions_truncated,
 
 template <class View>
 Reply<View> get_queue(Request& request, Query<QueueQuery> in) {
-  const std::string name = request.param("queue");
+  const std::string& name = request.param("queue");
   const std::size_t partitions_max = in.include_partitions ? request.settings().partitions_listed_max : 0;
   const auto queue = resources(request).queue(request.tenant, name, partitions_max);
   if (!queue) return not_found(kNoQueue);
@@ -259,7 +259,7 @@ struct PartitionSizes {
 BOOST_DESCRIBE_STRUCT(PartitionSizes, (), (queue, partitions, truncated))
 
 Reply<PartitionSizes> sizes(Request& request) {
-  const std::string name = request.param("queue");
+  const std::string& name = request.param("queue");
   const auto found = resources(request).sizes(request.tenant, name, request.settings().partitions_listed_max);
   if (!found) return not_found(kNoQueue);
   return PartitionSizes{name, found->partitions, only_if(found->truncated, true)};

@@ -214,6 +214,7 @@ Task<Reply<QuotaStored>> set_quota(Request& request, Body<QuotaChange> in) {
   co_await resume_on(request.broker().admin());  // an operator does not wait for the turn of a tenant
   request.context->limiter.count_now(command.tenant);
   if (!stored) co_return stored.error();
+  // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response repeats only the quota
   co_return QuotaStored{true, command.tenant, in};
 }
 

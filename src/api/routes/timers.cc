@@ -51,7 +51,8 @@ Rejection check_lengths(std::string_view tenant, std::string_view queue, std::st
 
 // A route without a key is checked as if it had the shortest one.
 Rejection check_path(const Request& request) {
-  const std::string queue = request.param("queue"), key = request.find_param("timerKey").value_or("k");
+  const std::string& queue = request.param("queue");
+  const std::string key = request.find_param("timerKey").value_or("k");
   if (queue.empty()) return invalid("timers_queue_required", "queue must not be empty");
   if (key.empty()) return invalid("timerKey must not be empty");
   if (!is_utf8(queue) || !is_utf8(key)) return invalid("queue and timerKey must be UTF-8");

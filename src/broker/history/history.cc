@@ -141,6 +141,7 @@ Task<std::vector<RequestResult<LakeMessages>>> History::read(std::span<const Par
       continue;
     }
     std::vector<LakeRange> ranges;
+    ranges.reserve(indexes.size());
     for (const std::size_t i : indexes) ranges.push_back(partitions[i].range);
     auto results = co_await reader_.load()->read(*std::move(source), std::move(ranges), bytes_max);
     for (std::size_t n = 0; n < indexes.size(); ++n) {

@@ -76,6 +76,7 @@ OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give
   LakeFailures failures;
   for (int round = 0, rounds_max = kEvictedRoundsMax;; ++round) {
     auto result = co_await completion<RequestResult<machine::Outcome>>(
+        // NOLINTNEXTLINE(bugprone-use-after-move): the pipeline moves `command` back for another round
         [&](auto done) { send_({std::move(command), std::move(done), &command}); });
     if (!result || !result->ok()) co_return result;
     std::vector<EvictedRows> evicted = evicted_rows_of(command, *result);

@@ -5,7 +5,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include <cstring>
+#include <system_error>
 
 #include "base/clock.h"
 #include "base/text.h"
@@ -51,7 +51,8 @@ std::string advice_without_errors(JsonView list) {
 // Never replaces a file, and leaves none after an error.
 Outcome write_bundle(const std::string& path, const BundleFiles& files, std::int64_t now_s) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-  if (fd < 0) return {Exit::user, fmt::format("cannot create {}: {}", path, std::strerror(errno))};
+  if (fd < 0)
+    return {Exit::user, fmt::format("cannot create {}: {}", path, std::generic_category().message(errno))};
   const std::unique_ptr<archive, int (*)(archive*)> tar(archive_write_new(), archive_write_free);
   const std::unique_ptr<archive_entry, void (*)(archive_entry*)> entry(archive_entry_new(),
                                                                        archive_entry_free);
@@ -70,7 +71,7 @@ Outcome write_bundle(const std::string& path, const BundleFiles& files, std::int
   if (::close(fd) == 0 && ok) return {};
   const int error = ok ? errno : archive_errno(tar.get());
   ::unlink(path.c_str());
-  return {Exit::user, fmt::format("cannot write {}: {}", path, std::strerror(error))};
+  return {Exit::user, fmt::format("cannot write {}: {}", path, std::generic_category().message(error))};
 }
 
 Outcome collect_bundle(Invocation& in) {

@@ -64,7 +64,7 @@ Outcome follow_search(Invocation& in, SearchResult& result) {
 Outcome search_messages(Invocation& in) {
   SearchResult result;
   result.cursor = in.text("cursor").value_or("");
-  const Outcome outcome = follow_search(in, result);
+  Outcome outcome = follow_search(in, result);
   if (!outcome.ok() && result.scanned == 0) return outcome;
   in.out().document(
       fmt::format(R"({{"messages":[{}],"next":{},"scanned":{},"unreadable":{}}})",

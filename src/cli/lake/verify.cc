@@ -541,7 +541,7 @@ class LakeVerification {
     if (pointer_ || newest) positions_.set_abandoned(pointer_ ? pointer_->abandoned : newest->abandoned);
     positions_.set_erasures(erasures.value_or(LakeErasures()));
     const auto committed = pointer_ ? std::optional(pointer_->inventory) : std::nullopt;
-    if (const Status loaded = windows->load_inventory(committed, {.from = options_.from}); !loaded) {
+    if (Status loaded = windows->load_inventory(committed, {.from = options_.from}); !loaded) {
       if (loaded.error().code != Errc::corrupt) return loaded;
       report_.findings.add({"inventory", 0, "", std::nullopt, std::nullopt, loaded.error().what});
       first_k_ = windows->last();

@@ -26,7 +26,7 @@ std::size_t joined_bytes(const ClassicGroup::Join& in) {
                       request.group_instance_id.value_or("").size() + request.reason.value_or("").size();
   for (const JoinProtocol& protocol : request.protocols)
     bytes += sizeof protocol + protocol.name.size() + protocol.metadata.size();
-  for (const std::string& topic : in.topics) bytes += sizeof topic + topic.size();
+  for (const std::string& topic : in.topics) bytes += sizeof(std::string) + topic.size();
   return bytes;
 }
 

@@ -95,6 +95,7 @@ machine::Subscription share_start(const Call& call, std::string_view group) {
 
 std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::string_view group) {
   std::vector<GroupConfigEntry> out;
+  out.reserve(std::size(kGroupConfigs));
   for (const GroupConfig& config : kGroupConfigs) out.push_back(read_group_config(call, group, config));
   return out;
 }

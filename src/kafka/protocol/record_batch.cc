@@ -202,7 +202,8 @@ void BatchWriter::finish(Compression compression) {
                      .max_time_ms = max_time_ms_,
                      .producer = producer_,
                      .count = count_};
-  if (compressed) header.attributes |= static_cast<std::int16_t>(compression);
+  if (compressed)
+    header.attributes = static_cast<std::int16_t>(header.attributes | static_cast<int>(compression));
   Bytes bytes;
   header.transfer(Codec::writer(bytes, 0, false));
   out_.replace(begin_, bytes.size(), bytes);

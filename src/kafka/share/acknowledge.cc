@@ -106,6 +106,7 @@ Task<void> ShareCall::acknowledge(const std::vector<share_acknowledge_request::A
     call.context.coordinator->tenant(call).sessions.erase({group, member});
   }
   std::vector<Task<void>> writes;
+  writes.reserve(renewed.size());
   for (auto& [lease, deliveries] : renewed) writes.push_back(share_acks::renew(*this, std::move(deliveries)));
   writes.push_back(share_acks::settle(*this, std::move(settled), std::move(abandoned)));
   co_await when_all(std::move(writes));

@@ -53,7 +53,7 @@ Code ShareSession::update_topics(const ShareFetchRequest& request) {
 
 std::vector<Uuid> ShareSession::next_topics() {
   std::vector<Uuid> out(topics_.begin(), topics_.end());
-  if (!out.empty()) std::ranges::rotate(out, out.begin() + turn_++ % out.size());
+  if (!out.empty()) std::ranges::rotate(out, out.begin() + static_cast<std::ptrdiff_t>(turn_++ % out.size()));
   return out;
 }
 
@@ -96,6 +96,7 @@ Code ShareSession::take(const Uuid& topic, const std::vector<AckBatch>& batches,
 
 std::vector<Delivery> ShareSession::remaining() const {
   std::vector<Delivery> out;
+  out.reserve(deliveries_.size());
   for (const auto& [number, held] : deliveries_) out.push_back(held.delivery);
   return out;
 }

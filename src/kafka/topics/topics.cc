@@ -92,6 +92,7 @@ Task<Reply<CreateTopicsResponse>> create_topics(Call& call, const CreateTopicsRe
   constexpr std::uint64_t kResultBytes = 4096;  // with its configs
   if (!call.host.reserve(request.topics.size() * kResultBytes)) co_return call.out_of_memory();
   std::vector<TopicChange> changes;
+  changes.reserve(request.topics.size());
   for (const auto& topic : request.topics) changes.push_back(creation_of(call, topic, request.validate_only));
   co_await change_topics(call, changes);
   CreateTopicsResponse response;

@@ -345,6 +345,7 @@ Result<std::vector<RowGroup>> read_row_groups(BytesView tail, std::uint64_t obje
   if (!footer) return footer.error();
   return catch_parquet(Errc::corrupt, [&]() -> Result<std::vector<RowGroup>> {
     std::vector<RowGroup> groups;
+    groups.reserve(static_cast<std::size_t>(footer->metadata->num_row_groups()));
     for (int g = 0; g < footer->metadata->num_row_groups(); ++g)
       groups.push_back(describe_group(*footer->metadata->RowGroup(g)));
     return groups;

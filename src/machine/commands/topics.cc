@@ -87,6 +87,7 @@ KafkaOutcome unknown_topic(std::string_view name) {
 }
 
 void declare_topic(Cycle& cycle, const Command& command, const Topic& topic) {
+  // NOLINTNEXTLINE(cppcoreguidelines-slicing): only the row is stored
   cycle.emit(TopicSet{command.tenant, topic.name, topic});
   for (std::int32_t number = 0; number < topic.partitions && !topic.keyed; ++number)
     ensure_partition(cycle, command, topic.name, std::to_string(number), cycle.log.next_pid);

@@ -288,7 +288,7 @@ class Inspection {
     }
     const std::uint64_t durable = context_.durable.durable_index;
     if (!context_.may_cut_synced || next.first_seq - 1 <= durable) return false;
-    const auto later = only_later_records(file, opened, position, durable);
+    auto later = only_later_records(file, opened, position, durable);
     if (!later || !*later) return later;
     image_.evidence.lost_synced = true;
     if (auto done = salvage_evidence(file, opened, position); !done) return std::move(done).error();

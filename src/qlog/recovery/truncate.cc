@@ -84,7 +84,7 @@ Result<std::string> make_cut_directory(disk::Disk& disk, const std::string& pare
   const auto path_of = [&](std::uint64_t number) { return fmt::format("{}/{:06}", parent, number); };
   for (std::size_t i = 0; i + kCutsKept <= numbers.size(); ++i)
     ignore(sweep_dead(disk, path_of(numbers[i])), "the next cut tries again");
-  const std::string path = path_of(numbers.empty() ? 1 : numbers.back() + 1);
+  std::string path = path_of(numbers.empty() ? 1 : numbers.back() + 1);
   Status done = disk.make_dirs(path);
   if (done) done = disk.sync_dir(parent);
   if (done) done = disk.sync_dir(disk::parent_directory(parent));

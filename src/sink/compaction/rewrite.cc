@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "sink/commit/bucket_calls.h"
 #include "sink/compaction/merge.h"
@@ -186,7 +187,8 @@ class Rewrite {
       if (*step == Merge::Step::done) break;
       Failure failure = co_await yield();
       if (!failure && *step == Merge::Step::wants_range) failure = co_await fetch(merge.input());
-      if (!failure && *step == Merge::Step::output_full) failure = co_await store(std::move(output));
+      if (!failure && *step == Merge::Step::output_full)
+        failure = co_await store(std::exchange(output, nullptr));
       if (failure) co_return failure;
     }
     if (output->records() == 0 || unchanged()) co_return std::nullopt;

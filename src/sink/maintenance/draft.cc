@@ -198,8 +198,10 @@ Task<JobResult<void>> Draft::store_pages() {
   std::vector<PageEntry> stored;
   for (std::size_t index = 0; index < pages.size();) {
     std::size_t end = index + 1;
-    for (std::uint64_t entries = pages[index].entries; end < pages.size(); ++end)
-      if ((entries += pages[end].entries) > kPageEntriesMax) break;
+    for (std::uint64_t entries = pages[index].entries; end < pages.size(); ++end) {
+      entries += pages[end].entries;
+      if (entries > kPageEntriesMax) break;
+    }
     if (end == index + 1 && !changed_.contains(index)) {
       stored.push_back(pages[index++]);
       continue;

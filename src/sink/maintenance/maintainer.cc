@@ -22,7 +22,7 @@ constexpr std::int64_t kTurnPollUs = 100'000;
 constexpr std::size_t kSummarizeEntries = 32;
 
 // Bounds the delay if a setting changes while the table of a deleted queue is idle.
-constexpr std::int64_t kTableIdleMaxUs = 7 * 86'400 * kSecondUs;
+constexpr std::int64_t kTableIdleMaxUs = 7 * (86'400 * kSecondUs);
 
 // Visits policies or states. A policy reads as a state that has only the queue's name.
 Task<std::optional<CallError>> each_maintenance_row(

@@ -77,7 +77,8 @@ class Sweep {
       const auto page = co_await read_file_page(context_, lease_, entry.key);
       if (!proceed(page)) co_return;
       for (const LiveFile& file : page->files) garbage_.keep(file.object.key);
-      if ((bytes += page->files.size() * kKeptKeyBytes) > decoding_bytes_max(context_.sink))
+      bytes += page->files.size() * kKeptKeyBytes;
+      if (bytes > decoding_bytes_max(context_.sink))
         stop_ = cannot_read(key, "it has too many files" + std::string(kSizeLimitRemedy));
     }
   }

@@ -76,6 +76,7 @@ std::uint64_t JournalWriter::flush() {
 
 std::vector<RunPosition> run_starts(const JournalRuns& runs) {
   std::vector<RunPosition> out;
+  out.reserve(runs.count());
   for (std::size_t i = 0; i < runs.count(); ++i) out.push_back({runs.bounds[i], runs.bounds[i + 1], 0});
   return out;
 }

@@ -398,6 +398,7 @@ Result<DeadLetterRow> DeadLetterRow::decode(BytesView bytes) {
 Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
   const auto view = decode_row<DeadLetterView>(bytes, "dead letter");
   if (!view) return view.error();
+  // NOLINTNEXTLINE(cppcoreguidelines-slicing): the caller asks for the head only
   return DeadLetterHead(*view);
 }
 

@@ -102,7 +102,8 @@ void AppendChain::add(const StoredAppend& append) {
     last_ = make_block(append.view.base, bytes);
   } else if (used + bytes > Block::kFullBytes || append.view.base != last_->end() + 1) {
     if (!earlier_) earlier_ = std::make_unique<std::vector<BlockPtr>>();
-    earlier_->push_back(used < last_->capacity / 8 * 7 ? copy_block(*last_, 0, 0) : std::move(last_));
+    earlier_->push_back(used < std::size_t{last_->capacity} / 8 * 7 ? copy_block(*last_, 0, 0)
+                                                                    : std::move(last_));
     // Room for a whole number of appends like this one.
     last_ = make_block(append.view.base, std::max<std::size_t>(Block::kFullBytes / bytes, 1) * bytes);
   } else if (used + bytes > last_->capacity) {

@@ -70,7 +70,7 @@ std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
 void PidSchedule::split(std::size_t index, Pid added) {
   Leaf& left = leaves_[index];
   const bool ascending = index + 1 == leaves_.size() && added == left.entries.back().pid;
-  const auto middle = left.entries.end() - (ascending ? 1 : kLeafMax / 2);
+  const auto middle = left.entries.end() - static_cast<std::ptrdiff_t>(ascending ? 1 : kLeafMax / 2);
   Leaf right{middle->pid, kNever, {}};
   right.entries.reserve(kLeafMax);
   right.entries.assign(middle, left.entries.end());
