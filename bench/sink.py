@@ -12,7 +12,6 @@ The S3 server verifies signatures and shares this machine's CPU.
 """
 
 import argparse
-import contextlib
 import os
 import pathlib
 import re
@@ -28,22 +27,12 @@ import sink_maintenance
 from push import load
 from report import names_from
 from servers import BUILD, check_goals, run_program
-from sink_support import PUSH, Store, committed, cpu_seconds_of, metric, payloads_of, push_texts, wait_for
+from sink_support import PUSH, Store, committed, cpu_seconds, metric, payloads_of, push_texts, wait_for
 from storage import MIB, Node, push_partitions
 
 PARTS = ("mirroring", "windows", "compaction", "history")
 # Format, codec and number of typed columns.
 KINDS = (("jsonl", "zstd", 0), ("jsonl", "gzip", 0), ("jsonl", "none", 0), ("parquet", "zstd", 0), ("parquet", "snappy", 0), ("parquet", "zstd", 5))
-
-
-def cpu_seconds(node: Node) -> tuple[float, float]:
-    """CPU time of the sink's threads and of the whole process."""
-    sink = 0.0
-    for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
-            if (task / "comm").read_text().startswith("queen-s3"):
-                sink += cpu_seconds_of(task)
-    return sink, cpu_seconds_of(f"/proc/{node.process.pid}")
 
 
 def encoders(work: pathlib.Path, rounds: int) -> dict:

@@ -1,7 +1,8 @@
 """Small windows: --windows windows of 100 ms are committed, and the broker restarts with maintenance. DuckDB reads every payload before and
   after, each time with a new connection; the median of three is reported.
 Compaction: --records messages are exported in windows of 16 MiB, and the broker restarts with maintenance. The rate is records rewritten per
-  second of the whole process's CPU time. In three more rounds, push p99 is measured for each second of compaction, and for as long after it.
+  second of the whole process's CPU time. In three more rounds, 8 connections push as fast as they can. Their p99 is measured for each of 10 seconds
+  of compaction, which then yields the processor, and for as long after it.
 History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10 messages of 20 entities are
   fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. There an entity's messages are of
   one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with a target size of 2 MiB stands for that.
@@ -19,7 +20,7 @@ import time
 
 from push import load
 from servers import ROOT, run_program
-from sink_support import PUSH, Store, call, committed, cpu_seconds_of, metric, push, push_texts, wait_for
+from sink_support import PUSH, Store, call, committed, cpu_seconds, metric, push, push_texts, wait_for
 from storage import MIB, Node
 
 sys.path.append(str(ROOT / "scripts"))
@@ -106,25 +107,27 @@ def compaction(work: pathlib.Path, store: Store, text: pathlib.Path, records: in
     with running(directory) as node:
         push_texts(node, text, records, numbered=True)  # the same records as the writer gets
     with compacting(directory, store, "rate", records) as node:
-        started, cpu, memory = time.monotonic(), cpu_seconds_of(f"/proc/{node.process.pid}"), [node.memory()["RssAnon"]]
+        started, cpu, memory = time.monotonic(), cpu_seconds(node)[1], [node.memory()["RssAnon"]]
         wait_for("compaction", lambda: memory.append(node.memory()["RssAnon"]) or status(node)["bytesWritten"])
-        seconds, cpu, done = time.monotonic() - started, cpu_seconds_of(f"/proc/{node.process.pid}") - cpu, status(node)
+        seconds, cpu, done = time.monotonic() - started, cpu_seconds(node)[1] - cpu, status(node)
     rewritten = records * min(1, done["bytesWritten"] / done["bytes"])
     writer = run_program("lake_bench", "parquet", "zstd", 300_000, 5)["records_per_s"]
     print(f"\nCompaction of {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
           f"of CPU, {rewritten / seconds:,.0f} of elapsed time; the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB")
-    during, after = [], []
+    during, after, cores = [], [], []
     for repetition in range(3):
         with compacting(directory, store, f"p99-{repetition}", records) as node:
-            seconds_p99 = []
-            while not status(node)["bytesWritten"]:
+            seconds_p99, started, sink_cpu = [], time.monotonic(), cpu_seconds(node)[0]
+            while len(seconds_p99) <= 10 and not status(node)["bytesWritten"]:
                 seconds_p99.append(load("queen", node.port, 8, 10, 1)["push_p99_us"])
-            during += seconds_p99[:-1]  # compaction ended during the last
+            cores.append((cpu_seconds(node)[0] - sink_cpu) / (time.monotonic() - started))
+            during += seconds_p99[:-1]  # compaction may have ended during the last
             compact(node)
             after += [load("queen", node.port, 8, 10, 1)["push_p99_us"] for _ in seconds_p99]
     if not during:
         raise SystemExit("compaction ended before latency was measured; raise --records")
-    print(f"  push p99: {statistics.median(during) / 1000:.2f} ms during compaction, {statistics.median(after) / 1000:.2f} ms after (medians of {len(during)} s)")
+    print(f"  push p99: {statistics.median(during) / 1000:.2f} ms during compaction, {statistics.median(after) / 1000:.2f} ms after (medians of {len(during)} s); "
+          f"compaction used {statistics.mean(cores):.2f} cores meanwhile")
     return [("compaction over the Parquet writer's rate", rewritten / cpu / writer, ">=", 0.4),
             ("p99 during compaction over after", statistics.median(during) / statistics.median(after), "<=", 1.3)]
 

@@ -71,6 +71,16 @@ def cpu_seconds_of(proc: pathlib.Path | str) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def cpu_seconds(node: Node) -> tuple[float, float]:
+    """CPU time of the sink's threads and of the whole process."""
+    sink = 0.0
+    for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            if (task / "comm").read_text().startswith("queen-s3"):
+                sink += cpu_seconds_of(task)
+    return sink, cpu_seconds_of(f"/proc/{node.process.pid}")
+
+
 def wait_for(what: str, ready, timeout: float = 600, interval: float = 0.1) -> None:
     deadline = time.monotonic() + timeout
     while not ready():

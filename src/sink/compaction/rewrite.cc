@@ -7,6 +7,7 @@
 
 #include "sink/commit/bucket_calls.h"
 #include "sink/compaction/merge.h"
+#include "sink/compaction/pacer.h"
 #include "sink/compaction/selection.h"
 #include "sink/runtime/on_builder.h"
 
@@ -100,9 +101,16 @@ class Rewrite {
     co_return co_await yield();
   }
 
+  template <class Step>
+  Task<std::invoke_result_t<Step>> run_step(Step step) {
+    return on_builder(sink_, [this, step] { return pacer_.run(sink_.executor.clock(), step); });
+  }
+
   // A builder runs its work in order, so a window waits for one step at most. When windows queue up for
   // slots, the steps also become rare; they do not stop, because an erasure must end.
   Task<Failure> yield() {
+    if (const std::int64_t pause_us = pacer_.take_pause_us(); pause_us > 0 && !drops_)
+      co_await draft_.context.interrupt.pause(pause_us);
     if (!sink_.shared.windows.available() || !sink_.windows.available())
       co_await draft_.context.interrupt.pause(kRewritePauseUs);
     if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
@@ -122,8 +130,8 @@ class Rewrite {
     }
     if (!*got.value)
       co_return damaged(input, "the object is missing; restore it, or run `queenctl lake repair`");
-    const Status status = co_await on_builder(
-        sink_, [&] { return scan.supply(std::make_shared<const Bytes>(std::move(**got.value))); });
+    const Status status =
+        co_await run_step([&] { return scan.supply(std::make_shared<const Bytes>(std::move(**got.value))); });
     if (!status) co_return damaged(input, status.error().what);
     co_return std::nullopt;
   }
@@ -178,7 +186,7 @@ class Rewrite {
     std::unique_ptr<lake::RecordWriter> output;
     while (true) {
       if (!output) output = make_output();
-      const auto step = co_await on_builder(sink_, [&] { return merge.step(*output); });
+      const auto step = co_await run_step([&] { return merge.step(*output); });
       if (!step) co_return damaged(merge.input(), step.error().what);
       if (*step == Merge::Step::out_of_memory) co_return RewriteFailure{.stop = {}, .out_of_memory = true};
       draft_.context.report_memory(
@@ -209,7 +217,7 @@ class Rewrite {
     file.object.records = output->records();
     FileScan scan(file.object, UINT64_MAX);
     std::shared_ptr<const Bytes> body;
-    Result<bool> ended = co_await on_builder(sink_, [&]() -> Result<bool> {
+    Result<bool> ended = co_await run_step([&]() -> Result<bool> {
       auto bytes = std::exchange(output, nullptr)->finish();
       if (!bytes) return std::move(bytes).error();
       body = std::make_shared<const Bytes>(*std::move(bytes));
@@ -222,7 +230,7 @@ class Rewrite {
     while (ended && !*ended) {
       const Failure failure = co_await yield();
       if (failure) co_return failure;
-      ended = co_await on_builder(sink_, [&] { return scan_one_step(scan); });
+      ended = co_await run_step([&] { return scan_one_step(scan); });
     }
     if (!ended) co_return bad_output(ended.error().what);
     written_.add(scan.digest());
@@ -257,6 +265,7 @@ class Rewrite {
   std::deque<FileScan> scans_;  // of `inputs_`
   std::vector<LiveFile> outputs_;
   RecordDigest written_, dropped_;
+  Pacer pacer_;
 };
 
 CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool closed) {
