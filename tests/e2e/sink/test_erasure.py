@@ -144,7 +144,7 @@ def test_an_erasure_covers_the_files_of_a_manifest_that_was_lost_before_maintena
     broker.terminate()
     bucket.client.delete_object(Bucket=bucket.name, Key=[key for key in bucket.keys() if "/windows/" in key][1])
     if file_missing:
-        bucket.client.delete_object(Bucket=bucket.name, Key=data_files(bucket)[0])
+        bucket.client.delete_object(Bucket=bucket.name, Key=data_files(bucket)[1])
     erase(broker.start(**MAINTAINED), "cust-7")
     assert wait_erasure(broker, "cust-7")["lake"]["state"] == state
     if not file_missing:
