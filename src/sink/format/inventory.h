@@ -10,6 +10,7 @@
 
 #include "sink/format/manifest.h"
 #include "sink/format/partition_index.h"
+#include "wire/shape.h"
 
 namespace queen::sink {
 
@@ -42,8 +43,8 @@ struct PageEntry {
   std::int64_t min_ts = 0, max_ts = 0;  // µs, inclusive
   std::uint64_t entries = 0;
   // Key of a page with only its lost ranges, which a repair cannot get from the table; empty if it has none.
-  std::string lost_copy = {};
-  bool operator==(const PageEntry&) const = default;
+  wire::Omitted<std::string> lost_copy = {};
+  bool operator==(const PageEntry& other) const { return key == other.key; }  // it has the page's hash
 };
 BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy))
 

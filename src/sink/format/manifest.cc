@@ -348,7 +348,7 @@ std::vector<std::string> keys_of(const Inventory& inventory) {
   std::vector<std::string> keys;
   for (const PageEntry& page : inventory.pages) {
     keys.push_back(page.key);
-    if (!page.lost_copy.empty()) keys.push_back(page.lost_copy);
+    if (page.lost_copy) keys.push_back(*page.lost_copy);
   }
   for (const IndexSegment& segment : inventory.index.segments) keys.push_back(segment.key);
   for (const auto* list : {&inventory.removed, &inventory.added})

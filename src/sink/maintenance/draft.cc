@@ -187,7 +187,7 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
     // The line break gives the copy a key of its own even if the page has no files.
     key = co_await upload_json(*this, encode(part) + "\n");
     if (!key) co_return tl::unexpected(std::move(key.error()));
-    out.back().lost_copy = std::move(*key);
+    out.back().lost_copy.emplace(std::move(*key));
   }
   co_return out;
 }

@@ -126,8 +126,8 @@ class InventoryRebuild {
     for (const PageEntry& entry : root_.pages) {
       auto page = co_await salvage(entry.key, parse_page);
       if (page) add(std::move(*page));
-      if (entry.lost_copy.empty()) continue;
-      const auto copy = co_await salvage(entry.lost_copy, parse_page);
+      if (!entry.lost_copy) continue;
+      const auto copy = co_await salvage(*entry.lost_copy, parse_page);
       if (copy) add_losses(copy->lost);
     }
   }
