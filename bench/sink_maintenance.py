@@ -1,11 +1,11 @@
 """Small windows: --windows windows of 100 ms are committed, and the broker restarts with maintenance. DuckDB reads every payload before and
   after, each time with a new connection; the median of three is reported.
 Compaction: --records messages are exported in windows of 16 MiB, and the broker restarts with maintenance. The rate is records rewritten per
-  second of the whole process's CPU time. In three more rounds, 8 connections push as fast as they can. Their p99 is measured for each of 10 seconds
-  of compaction, which then yields the processor, and for as long after it.
+  second of the whole process's CPU time; the writer runs just before and after, and the median ratio of three rounds counts. For p99, 8 connections
+  push as fast as they can, to brokers that start in turn with and without maintenance. The scrub of the log, which follows a start, is off.
 History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10 messages of 20 entities are
   fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. There an entity's messages are of
-  one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with a target size of 2 MiB stands for that.
+  one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with a target size of 1 MiB stands for that.
 Replay: every partition is fetched, 1,000 per request, from the log and then from the bucket. Only the time of the requests counts.
   That is repeated with as many messages in 50 partitions, pushed 500 at a time, which the log reads much faster.
 """
@@ -91,45 +91,66 @@ def small_windows(work: pathlib.Path, store: Store, payloads: list[str], windows
             ("DuckDB scan, time before compaction over after", slow / fast, ">=", 5)]
 
 
-@contextlib.contextmanager
-def compacting(directory: pathlib.Path, store: Store, name: str, records: int):
-    """Exports the log to a new table, and yields a node that has just begun to compact it."""
-    settings = store.settings(name, **TABLE, QUEEN_S3_SINK=name, QUEEN_S3_MAX_WINDOW_MS="2000")
+def export_small_files(directory: pathlib.Path, store: Store, name: str, records: int) -> dict:
+    """Exports the log to a new table, and returns the settings of its sink."""
+    settings = store.settings(name, **TABLE, QUEEN_S3_SINK=name, QUEEN_S3_MAX_WINDOW_MS="2000", QUEEN_QLOG_SCRUB_MB_PER_S="0")
     with running(directory, **settings, QUEEN_S3_TARGET_MB="16") as node:
         wait_for("the export", lambda: committed(node) == records)
+    return settings
+
+
+@contextlib.contextmanager
+def compacting(directory: pathlib.Path, settings: dict):
     with running(directory, **settings, **MAINTAINED) as node:
         wait_for("the start of compaction", lambda: status(node)["running"], interval=0.01)
         yield node
+
+
+def writer_rate() -> float:
+    return run_program("lake_bench", "parquet", "zstd", 300_000, 3)["records_per_s"]
+
+
+def compaction_rate(directory: pathlib.Path, settings: dict, records: int) -> float:
+    writer_before = writer_rate()
+    with compacting(directory, settings) as node:
+        started, cpu, memory = time.monotonic(), cpu_seconds(node)[1], [node.memory()["RssAnon"]]
+        wait_for("compaction", lambda: memory.append(node.memory()["RssAnon"]) or status(node)["bytesWritten"])
+        seconds, cpu, done = time.monotonic() - started, cpu_seconds(node)[1] - cpu, status(node)
+    rewritten, writer = records * min(1, done["bytesWritten"] / done["bytes"]), (writer_before + writer_rate()) / 2
+    print(f"  {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
+          f"of CPU, {rewritten / seconds:,.0f} of elapsed time; the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB")
+    return rewritten / cpu / writer
+
+
+def compaction_latency(directory: pathlib.Path, settings: dict) -> float:
+    """Each broker stops before its compaction commits, so the next one starts it again."""
+    def p99_ms_by_second(node: Node) -> list[float]:
+        return [load("queen", node.port, 8, 10, 1)["push_p99_us"] / 1000 for _ in range(5)]
+
+    during, without, cores = [], [], []
+    for _ in range(5):
+        with running(directory, **settings) as node:
+            without += p99_ms_by_second(node)
+        with compacting(directory, settings) as node:
+            started, cpu = time.monotonic(), cpu_seconds(node)[0]
+            during += p99_ms_by_second(node)
+            cores.append((cpu_seconds(node)[0] - cpu) / (time.monotonic() - started))
+            if status(node)["bytesWritten"] or not status(node)["running"]:
+                raise SystemExit("compaction ended before latency was measured; raise --records")
+    print(f"  push p99: {statistics.median(during):.2f} ms during compaction, {statistics.median(without):.2f} ms without (medians of {len(during)} s); "
+          f"compaction used {min(cores):.2f} to {max(cores):.2f} cores meanwhile")
+    return statistics.median(during) / statistics.median(without)
 
 
 def compaction(work: pathlib.Path, store: Store, text: pathlib.Path, records: int) -> list:
     directory = work / "compaction"
     with running(directory) as node:
         push_texts(node, text, records, numbered=True)  # the same records as the writer gets
-    with compacting(directory, store, "rate", records) as node:
-        started, cpu, memory = time.monotonic(), cpu_seconds(node)[1], [node.memory()["RssAnon"]]
-        wait_for("compaction", lambda: memory.append(node.memory()["RssAnon"]) or status(node)["bytesWritten"])
-        seconds, cpu, done = time.monotonic() - started, cpu_seconds(node)[1] - cpu, status(node)
-    rewritten = records * min(1, done["bytesWritten"] / done["bytes"])
-    writer = run_program("lake_bench", "parquet", "zstd", 300_000, 5)["records_per_s"]
-    print(f"\nCompaction of {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
-          f"of CPU, {rewritten / seconds:,.0f} of elapsed time; the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB")
-    during, after, cores = [], [], []
-    for repetition in range(3):
-        with compacting(directory, store, f"p99-{repetition}", records) as node:
-            seconds_p99, started, sink_cpu = [], time.monotonic(), cpu_seconds(node)[0]
-            while len(seconds_p99) <= 10 and not status(node)["bytesWritten"]:
-                seconds_p99.append(load("queen", node.port, 8, 10, 1)["push_p99_us"])
-            cores.append((cpu_seconds(node)[0] - sink_cpu) / (time.monotonic() - started))
-            during += seconds_p99[:-1]  # compaction may have ended during the last
-            compact(node)
-            after += [load("queen", node.port, 8, 10, 1)["push_p99_us"] for _ in seconds_p99]
-    if not during:
-        raise SystemExit("compaction ended before latency was measured; raise --records")
-    print(f"  push p99: {statistics.median(during) / 1000:.2f} ms during compaction, {statistics.median(after) / 1000:.2f} ms after (medians of {len(during)} s); "
-          f"compaction used {statistics.mean(cores):.2f} cores meanwhile")
-    return [("compaction over the Parquet writer's rate", rewritten / cpu / writer, ">=", 0.4),
-            ("p99 during compaction over after", statistics.median(during) / statistics.median(after), "<=", 1.3)]
+    print("\nCompaction")
+    rates = [compaction_rate(directory, export_small_files(directory, store, f"rate-{number}", records), records) for number in range(3)]
+    latency = compaction_latency(directory, export_small_files(directory, store, "latency", records))
+    return [("compaction over the Parquet writer's rate", statistics.median(rates), ">=", 0.4),
+            ("p99 during compaction over without", latency, "<=", 1.3)]
 
 
 def entity(number: int) -> str:
@@ -209,7 +230,7 @@ def spread_lookup(directory: pathlib.Path, settings: dict, payloads: list[str]) 
     with running(directory, **settings | {"QUEEN_S3_MAINTENANCE": "false", "QUEEN_S3_MAX_WINDOW_MS": "3000"}) as node:
         for done in range(ROUNDS):
             export(node, payloads, entities, 1, (done + 1) * entities)
-    with running(directory, **settings, QUEEN_S3_TARGET_MB="2") as node:
+    with running(directory, **settings, QUEEN_S3_TARGET_MB="1") as node:
         wait_for("the sink", lambda: status(node)["rows"])
         call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
         compact(node)
