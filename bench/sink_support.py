@@ -29,7 +29,7 @@ class Store:
 
     def close(self) -> None:
         self.process.stdin.close()
-        self.process.wait(30)
+        self.process.wait()  # it removes every object first
 
     def settings(self, prefix: str, **more: str) -> dict[str, str]:
         return {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": "*", "QUEEN_S3_ENDPOINT": self.about["endpoint"],
