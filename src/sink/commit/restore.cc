@@ -245,10 +245,11 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
     if (!page.ok() && retries.expired) {
       // It outlasts an outage, but gives up if only listings fail.
       auto listed = co_await list_page(context, lease, checkpoint_prefix(context.path), after);
-      if (!listed && retries.refusals++ < kRefusalRetriesMax) continue;
       if (listed && *listed) {
         page.value = std::move(*listed);
         page.error.reset();
+      } else if (retries.refusals++ < kRefusalRetriesMax) {
+        continue;
       }
     }
     if (!page.ok()) {

@@ -219,7 +219,10 @@ TEST_F(Maintenance, EveryNodeForgetsADeletedQueueUntilItIsCreatedAgain) {
 }
 
 TEST_F(Maintenance, ADeletedQueueHasATaskOnlyWhileItsTableHasWork) {
-  run_windows(4, table_unit());
+  {
+    const ManagerNode node(*this, for_all_queues(table_unit()), "node-1@a");
+    commit_windows(4);
+  }
   broker.queues.erase(kQueue);
   ask({.queue = kQueue, .retention_seconds = 1500});
   const auto run_until_idle = [this] {
@@ -461,7 +464,7 @@ TEST_F(Maintenance, FindsRecordsThatWereMergedIntoAPageBeforeALoss) {
     broker.at(kQueue).trim(name(i), 1);
   }
   broker.force_put(start_key("default", kQueue), encode_start(1));
-  run_windows(1, table_unit());
+  run_windows(2, table_unit());  // two small files would not be merged
   ask({.queue = kQueue, .compact_before = INT64_MAX});
   maintain();
   ASSERT_EQ(live().size(), 1U);
