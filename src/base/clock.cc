@@ -17,5 +17,8 @@ std::int64_t SystemClock::wall_us() {
 std::int64_t SystemClock::mono_us() {
   return read_us(CLOCK_MONOTONIC);
 }
+std::int64_t SystemClock::thread_cpu_us() {
+  return read_us(CLOCK_THREAD_CPUTIME_ID);
+}
 
 }  // namespace queen

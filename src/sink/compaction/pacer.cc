@@ -1,10 +1,7 @@
 #include "sink/compaction/pacer.h"
 
 #include <algorithm>
-#include <ctime>
 #include <utility>
-
-#include "base/time_units.h"
 
 namespace queen::sink {
 
@@ -19,12 +16,6 @@ void Pacer::record(std::int64_t elapsed_us, std::int64_t cpu_us) {
 
 std::int64_t Pacer::take_pause_us() {
   return std::max<std::int64_t>(std::exchange(pause_us_, 0), 0);
-}
-
-std::int64_t Pacer::thread_cpu_us() {
-  timespec time{};
-  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-  return time.tv_sec * kSecondUs + time.tv_nsec / 1000;
 }
 
 }  // namespace queen::sink

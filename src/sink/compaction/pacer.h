@@ -16,9 +16,9 @@ class Pacer {
   // Runs a step on this thread, and records it.
   template <class Step>
   auto run(Clock& clock, const Step& step) {
-    const std::int64_t began_us = clock.mono_us(), used_us = thread_cpu_us();
+    const std::int64_t began_us = clock.mono_us(), used_us = clock.thread_cpu_us();
     auto result = step();
-    record(clock.mono_us() - began_us, thread_cpu_us() - used_us);
+    record(clock.mono_us() - began_us, clock.thread_cpu_us() - used_us);
     return result;
   }
 
@@ -28,8 +28,6 @@ class Pacer {
   std::int64_t take_pause_us();
 
  private:
-  static std::int64_t thread_cpu_us();
-
   std::int64_t ran_us_ = 0, waited_us_ = 0;  // sums that decay exponentially
   std::int64_t pause_us_ = 0;
 };
