@@ -13,8 +13,8 @@ bool Merge::Head::operator>(const Head& other) const {
 Merge::Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops)
     : inputs_(inputs), limits_(limits), drops_(std::move(drops)) {}
 
-Result<Merge::Step> Merge::step(lake::RecordWriter& output) {
-  for (std::uint64_t bytes = 0; bytes < kMergeStepBytes;) {
+Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_bytes) {
+  for (std::uint64_t bytes = 0; bytes < step_bytes;) {
     if (current_.record == nullptr) {
       if (auto status = read_current(); !status) return std::move(status).error();
       if (memory_bytes_ > limits_.input_memory_bytes) return Step::out_of_memory;

@@ -9,9 +9,6 @@
 
 namespace queen::sink {
 
-// About the size of the records that one step handles.
-inline constexpr std::uint64_t kMergeStepBytes = 1 << 20;
-
 // Returns whether to leave a record out.
 using RecordFilter = std::function<bool(const lake::Record&)>;
 
@@ -33,8 +30,9 @@ class Merge {
   // `inputs` are opened, and outlive the merge. `drops` may be empty.
   Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops);
 
+  // Handles about `step_bytes` of records.
   // Errors: those of FileScan and of `output`, which rejects the records of input() if they are out of order.
-  Result<Step> step(lake::RecordWriter& output);
+  Result<Step> step(lake::RecordWriter& output, std::uint64_t step_bytes);
   // The index of the input that was used last.
   std::size_t input() const { return current_.input; }
   std::uint64_t input_memory_bytes() const { return memory_bytes_; }
@@ -60,7 +58,7 @@ class Merge {
   RecordDigest dropped_;
 };
 
-// What a record counts towards kMergeStepBytes.
+// What a record counts towards the size of a step.
 inline std::uint64_t step_bytes_of(const lake::Record& record) {
   return 64 + record.partition.size() + record.transaction_id.size() + record.payload.size();
 }

@@ -1,21 +1,22 @@
 #include "sink/compaction/pacer.h"
 
 #include <algorithm>
-#include <utility>
 
 namespace queen::sink {
 
-void Pacer::record(std::int64_t elapsed_us, std::int64_t cpu_us) {
-  constexpr std::int64_t kRecentSteps = 32, kWaitPercentMax = 10;
-  cpu_us = std::min(cpu_us, elapsed_us);
-  ran_us_ += cpu_us - ran_us_ / kRecentSteps;
+void Pacer::record(const Step& step) {
+  constexpr std::int64_t kRecentSteps = 64;
+  constexpr std::int64_t kWakeUpUs = 200;  // of a thread on an idle core
+  const std::int64_t waited_us = step.ended_at_us - step.posted_at_us - step.cpu_us - kWakeUpUs;
+  ran_us_ += step.cpu_us - ran_us_ / kRecentSteps;
   // One long stall is no sign of contention.
-  waited_us_ += std::min(elapsed_us - cpu_us, cpu_us) - waited_us_ / kRecentSteps;
-  if (100 * waited_us_ > kWaitPercentMax * ran_us_) pause_us_ += kSlowdown * cpu_us - elapsed_us;
+  waited_us_ += std::clamp<std::int64_t>(waited_us, 0, 2 * step.cpu_us) - waited_us_ / kRecentSteps;
+  if (contended()) next_step_at_us_ = std::max(next_step_at_us_, step.posted_at_us) + kSlowdown * step.cpu_us;
 }
 
-std::int64_t Pacer::take_pause_us() {
-  return std::max<std::int64_t>(std::exchange(pause_us_, 0), 0);
+bool Pacer::contended() const {
+  constexpr std::int64_t kWaitPercentMax = 10;
+  return 100 * waited_us_ > kWaitPercentMax * ran_us_;
 }
 
 }  // namespace queen::sink

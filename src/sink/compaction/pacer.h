@@ -4,32 +4,31 @@
 
 #include <cstdint>
 
-#include "base/clock.h"
-
 namespace queen::sink {
 
-// Turns the cost of steps that never block into pauses. Not thread-safe.
+// Chooses the size and the time of the steps of all merges of a node. Not thread-safe.
 class Pacer {
  public:
-  static constexpr std::int64_t kSlowdown = 8;  // under contention, the steps get one part in this of a core
+  static constexpr std::int64_t kSlowdown = 10;  // under contention, the steps get one part in this of a core
+  // Of records. Long steps cost less, because they seldom change threads. A short one delays a request less.
+  static constexpr std::uint64_t kLongStepBytes = 4 << 20, kShortStepBytes = 128 << 10;
 
-  // Runs a step on this thread, and records it.
-  template <class Step>
-  auto run(Clock& clock, const Step& step) {
-    const std::int64_t began_us = clock.mono_us(), used_us = clock.thread_cpu_us();
-    auto result = step();
-    record(clock.mono_us() - began_us, clock.thread_cpu_us() - used_us);
-    return result;
-  }
+  // A step never blocks, so beyond its CPU time it waited for a core. A simulated step takes no time.
+  struct Step {
+    std::int64_t posted_at_us = 0, ended_at_us = 0;  // monotonic
+    std::int64_t cpu_us = 0;
+  };
+  void record(const Step& step);
 
-  // What a step took beyond its CPU time, it waited for a core. A simulated step takes no time and no pause.
-  void record(std::int64_t elapsed_us, std::int64_t cpu_us);
-  // Returns the pause for the steps since the last call: 0 unless recent steps had to wait.
-  std::int64_t take_pause_us();
+  std::uint64_t step_bytes() const { return contended() ? kShortStepBytes : kLongStepBytes; }
+  // The monotonic time before which no step should start.
+  std::int64_t next_step_at_us() const { return next_step_at_us_; }
 
  private:
+  bool contended() const;
+
   std::int64_t ran_us_ = 0, waited_us_ = 0;  // sums that decay exponentially
-  std::int64_t pause_us_ = 0;
+  std::int64_t next_step_at_us_ = 0;
 };
 
 }  // namespace queen::sink

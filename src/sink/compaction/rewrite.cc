@@ -34,8 +34,8 @@ std::uint64_t stored_bytes_of(FileRun files) {
 }
 
 // Returns whether the scan, which has its whole object, has ended.
-Result<bool> scan_one_step(FileScan& scan) {
-  for (std::uint64_t bytes = 0; bytes < kMergeStepBytes;) {
+Result<bool> scan_one_step(FileScan& scan, std::uint64_t step_bytes) {
+  for (std::uint64_t bytes = 0; bytes < step_bytes;) {
     const auto record = scan.next();
     if (!record) return record.error();
     if (*record == nullptr) return true;
@@ -77,6 +77,7 @@ class Rewrite {
   std::uint64_t dropped() const { return dropped_.count; }
 
  private:
+  bool paced() const { return !drops_; }
   bool unchanged() const { return drops_ && dropped_.count == 0; }
   std::uint64_t input_memory_bytes() const { return sink_.node.memory_bytes / 8; }
   std::uint64_t output_memory_bytes() const {
@@ -103,16 +104,30 @@ class Rewrite {
 
   template <class Step>
   Task<std::invoke_result_t<Step>> run_step(Step step) {
-    return on_builder(sink_, [this, step] { return pacer_.run(sink_.executor.clock(), step); });
+    Clock& clock = sink_.executor.clock();
+    Pacer::Step times{.posted_at_us = clock.mono_us()};
+    auto result = co_await on_builder(sink_, [&] {
+      const std::int64_t used_us = clock.thread_cpu_us();
+      auto done = step();
+      times.cpu_us = clock.thread_cpu_us() - used_us;
+      times.ended_at_us = clock.mono_us();
+      return done;
+    });
+    if (paced()) sink_.shared.compaction.record(times);
+    co_return result;
   }
 
   // A builder runs its work in order, so a window waits for one step at most. When windows queue up for
   // slots, the steps also become rare; they do not stop, because an erasure must end.
   Task<Failure> yield() {
-    if (const std::int64_t pause_us = pacer_.take_pause_us(); pause_us > 0 && !drops_)
-      co_await draft_.context.interrupt.pause(pause_us);
-    if (!sink_.shared.windows.available() || !sink_.windows.available())
-      co_await draft_.context.interrupt.pause(kRewritePauseUs);
+    std::int64_t pause_us = 0;
+    if (paced()) {
+      step_bytes_ = sink_.shared.compaction.step_bytes();
+      pause_us = sink_.shared.compaction.next_step_at_us() - draft_.context.now_us();
+    }
+    if (pause_us <= 0 && !(sink_.shared.windows.available() && sink_.windows.available()))
+      pause_us = kRewritePauseUs;
+    if (pause_us > 0) co_await draft_.context.interrupt.pause(pause_us);
     if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
     co_return std::nullopt;
   }
@@ -186,7 +201,7 @@ class Rewrite {
     std::unique_ptr<lake::RecordWriter> output;
     while (true) {
       if (!output) output = make_output();
-      const auto step = co_await run_step([&] { return merge.step(*output); });
+      const auto step = co_await run_step([&] { return merge.step(*output, step_bytes_); });
       if (!step) co_return damaged(merge.input(), step.error().what);
       if (*step == Merge::Step::out_of_memory) co_return RewriteFailure{.stop = {}, .out_of_memory = true};
       draft_.context.report_memory(
@@ -225,12 +240,12 @@ class Rewrite {
       Status status = scan.supply(body);
       if (status && file.parquet()) status = add_statistics(file.object, *body);
       if (!status) return std::move(status).error();
-      return scan_one_step(scan);
+      return scan_one_step(scan, step_bytes_);
     });
     while (ended && !*ended) {
       const Failure failure = co_await yield();
       if (failure) co_return failure;
-      ended = co_await run_step([&] { return scan_one_step(scan); });
+      ended = co_await run_step([&] { return scan_one_step(scan, step_bytes_); });
     }
     if (!ended) co_return bad_output(ended.error().what);
     written_.add(scan.digest());
@@ -265,7 +280,7 @@ class Rewrite {
   std::deque<FileScan> scans_;  // of `inputs_`
   std::vector<LiveFile> outputs_;
   RecordDigest written_, dropped_;
-  Pacer pacer_;
+  std::uint64_t step_bytes_ = Pacer::kLongStepBytes;
 };
 
 CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool closed) {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/log.h"
+#include "sink/compaction/pacer.h"
 #include "sink/config/settings.h"
 #include "sink/monitoring/metrics.h"
 #include "sink/monitoring/status.h"
@@ -35,6 +36,7 @@ struct SinkNode {
         windows(executor, kNodeWindowSlots),
         reads(executor, settings.fetch_concurrency) {}
   MemoryBudget memory;
+  Pacer compaction;
   ClaimOrder claims;
   AsyncSemaphore windows;
   AsyncSemaphore reads;  // limits in-flight fetches, which are not charged to `memory`

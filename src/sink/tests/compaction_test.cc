@@ -100,7 +100,7 @@ struct MergeInputs {
   }
   Result<Merge::Step> run(Merge& merge) {
     while (true) {
-      auto step = merge.step(*output);
+      auto step = merge.step(*output, 1 << 20);
       if (step && *step == Merge::Step::wants_range)
         supply(merge.input());
       else if (!step || *step != Merge::Step::paused)
