@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <climits>
+#include <tuple>
 #include <utility>
 
 #include "base/hash.h"
@@ -17,7 +19,7 @@ namespace queen::sink {
 namespace {
 
 constexpr int kListPage = 1000;
-constexpr int kThrottledListRetriesMax = 3, kRefusalRetriesMax = 4;
+constexpr int kListRetries = 3, kListRetriesAfterExpiry = 8, kRefusalRetriesMax = 4;
 
 using Rows = std::vector<machine::KvFound>;
 
@@ -217,19 +219,23 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
 }
 
 // Without a checkpoint more of the log is reread, so only throttling is worth a retry. But once records have
-// expired, nothing else shows that they were mirrored, and only a lasting refusal ends the retries.
+// expired, nothing else shows that they were mirrored, so every error is.
 struct CheckpointRetries {
   bool expired = false;
+  int retries_left = INT_MAX;
   int refusals = 0;
   Backoff backoff{};
 
   // Backs off and returns true if the request should be retried.
   Task<bool> wait(QueueContext& context, Lease& lease, const s3::S3Error& error) {
     const bool again = error.throttled || (expired && (error.retriable || refusals++ < kRefusalRetriesMax));
-    if (!again || interrupted(context, lease)) co_return false;
+    if (!again || retries_left-- == 0 || interrupted(context, lease)) co_return false;
     context.record_error("get_failed", format_error("checkpoint", error));
     const std::int64_t us = backoff.next_us(context.sink.random, error.retry_after_us);
     co_await context.interrupt.pause(std::max(kSecondUs, us));
+    // This returns once the bucket answers, so an outage of any length uses one retry.
+    const std::string any_key = manifest_key(context.path, 1);
+    if (expired) std::ignore = co_await head_object(context, lease, any_key);
     co_return !interrupted(context, lease);
   }
 };
@@ -237,26 +243,16 @@ struct CheckpointRetries {
 // Returns the highest checkpoint number up to `k_max`.
 Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max,
                                                      CheckpointRetries retries) {
+  // Shipping must not depend on LIST.
+  retries.retries_left = retries.expired ? kListRetriesAfterExpiry : kListRetries;
   std::optional<std::uint64_t> newest;
   std::string after;
   while (true) {
     if (interrupted(context, lease)) co_return std::nullopt;
     auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after, kListPage);
-    if (!page.ok() && retries.expired) {
-      // It outlasts an outage, but gives up if only listings fail.
-      auto listed = co_await list_page(context, lease, checkpoint_prefix(context.path), after);
-      if (listed && *listed) {
-        page.value = std::move(*listed);
-        page.error.reset();
-      } else if (retries.refusals++ < kRefusalRetriesMax) {
-        continue;
-      }
-    }
     if (!page.ok()) {
-      if (!retries.expired && retries.backoff.attempts() < kThrottledListRetriesMax) {
-        const bool again = co_await retries.wait(context, lease, *page.error);
-        if (again) continue;
-      }
+      const bool again = co_await retries.wait(context, lease, *page.error);
+      if (again) continue;
       warn_checkpoint(context, format_error("list", *page.error));
       co_return std::nullopt;
     }
