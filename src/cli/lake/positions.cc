@@ -26,9 +26,11 @@ void LakePositions::add_record(const lake::ReadRecord& record) {
   // If its first records were lost, only the manifest shows that a partition is new.
   const bool created_since = !lost.empty() && lost.front().ts_min > seen.ts_max;
   const bool restored_since =
-      seen.recreated && std::ranges::any_of(abandoned_, [&](const sink::AbandonedSpan& span) {
-        return seen.ts_max >= span.from && seen.ts_max < span.to && record.ts >= span.to;
+      !seen.runs.empty() && std::ranges::any_of(abandoned_, [&](const sink::AbandonedSpan& span) {
+        if (seen.ts_max < span.from || seen.ts_max >= span.to || record.ts < span.to) return false;
+        return seen.recreated || (record.offset > seen.end() && restore_check_(record, span));
       });
+  if (restored_since) restored_.emplace(record.partition, record.ts);
   if (!seen.runs.empty() &&
       (created_since || restored_since || (record.offset < seen.end() && record.ts > seen.ts_max))) {
     report_gaps(record.partition, seen);

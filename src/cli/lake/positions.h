@@ -35,8 +35,13 @@ class LakePositions {
       std::function<void(const lake::ReadRecord& record, std::uint64_t from, std::uint64_t to)>;
   // Called when a record shows that its partition was recreated.
   using RecreatedCallback = std::function<void(const std::string& partition)>;
+  // Asked when offsets jump from a record in `span` to `record`, after it, and no recreation was seen.
+  // Returns whether other evidence shows that `record` returns to the offsets of the backup.
+  using RestoreCheck = std::function<bool(const lake::ReadRecord& record, const sink::AbandonedSpan& span)>;
+  using Records = std::set<std::pair<std::string, std::int64_t>>;  // partition and timestamp
 
-  explicit LakePositions(LakeFindings& findings) : findings_(findings) {}
+  LakePositions(LakeFindings& findings, RestoreCheck check)
+      : findings_(findings), restore_check_(std::move(check)) {}
   // Erased records that never reached the lake leave a gap.
   void set_erasures(LakeErasures erasures) { erasures_ = std::move(erasures); }
   // A partition that was recreated in one of these spans returns to the offsets of the restored backup.
@@ -49,6 +54,8 @@ class LakePositions {
   void add_record(const lake::ReadRecord& record);
   void end_window();
   const std::map<std::string, PartitionOffsets>& partitions() const { return partitions_; }
+  // The records at which a recreated partition returned to the offsets of a backup.
+  const Records& restored() const { return restored_; }
 
  private:
   std::vector<sink::LostRange> take_lost(const lake::ReadRecord& record);
@@ -58,6 +65,8 @@ class LakePositions {
   void add(const lake::ReadRecord& record, PartitionOffsets& seen);
 
   LakeFindings& findings_;
+  RestoreCheck restore_check_;
+  Records restored_;
   LakeErasures erasures_;
   std::vector<sink::AbandonedSpan> abandoned_;
   LostRangeCallback lost_range_;

@@ -269,6 +269,8 @@ class LakeComparator {
   // Checks that the offsets [from, to], which a manifest declares lost, are gone from the log.
   Status check_lost_range(std::uint64_t k, const lake::ReadRecord& record, std::uint64_t from,
                           std::uint64_t to);
+  // Whether the log has a record at `offset` or above that is older than `ts`.
+  Result<bool> reached_before(const std::string& partition, std::uint64_t offset, std::int64_t ts);
   // Discards unmatched records, because they belong to an earlier incarnation.
   void recreated(const std::string& partition) { unmatched_.erase(partition); }
   // Reports log records with timestamps in [begin, end) µs that the lake lacks. Call after the last window.
@@ -381,6 +383,15 @@ Status LakeComparator::check_lost_range(std::uint64_t k, const lake::ReadRecord&
   return {};
 }
 
+Result<bool> LakeComparator::reached_before(const std::string& partition, std::uint64_t offset,
+                                            std::int64_t ts) {
+  const auto bounds = bounds_.find(partition);
+  if (bounds == bounds_.end() || offset < bounds->second.log_start) return false;
+  const auto batch = log_.fetch(partition, offset, kOneRecord);
+  if (!batch) return batch.error();
+  return !batch->records.empty() && batch->records.front().ts < ts;
+}
+
 Result<bool> LakeComparator::recreated_after(const std::string& partition, std::uint64_t log_start,
                                              std::int64_t end) {
   // If the log has nothing older than the last window's end, assume that the partition was recreated since.
@@ -465,7 +476,7 @@ class LakeVerification {
       : bucket_(bucket),
         options_(options),
         objects_(bucket, options.align, report_.findings),
-        positions_(report_.findings) {
+        positions_(report_.findings, std::bind_front(&LakeVerification::resumes_backup, this)) {
     report_.path = bucket.path();
   }
 
@@ -522,7 +533,7 @@ class LakeVerification {
     compare_.emplace(*options_.log, *std::move(partitions), report_.findings);
     positions_.on_recreated([this](const std::string& partition) { compare_->recreated(partition); });
     positions_.on_lost_range([this](const lake::ReadRecord& record, std::uint64_t from, std::uint64_t to) {
-      if (lost_range_status_) lost_range_status_ = compare_->check_lost_range(k_, record, from, to);
+      if (callback_status_) callback_status_ = compare_->check_lost_range(k_, record, from, to);
     });
     return {};
   }
@@ -629,6 +640,23 @@ class LakeVerification {
     return done;
   }
 
+  // Expiry or `from` can hide that a partition was recreated in `span`. What remains looks exactly like a
+  // real gap, so the log or the skipped windows must show that it is none.
+  bool resumes_backup(const lake::ReadRecord& record, const sink::AbandonedSpan& span) {
+    if (compare_) {
+      const auto in_backup = compare_->reached_before(record.partition, record.offset - 1, span.from);
+      if (!in_backup) callback_status_ = in_backup.error();
+      if (in_backup.value_or(false)) return true;
+    }
+    if (!restored_ && options_.from != INT64_MIN) {
+      const LakeVerifyOptions all{options_.sink, options_.align, options_.log, options_.bucket};
+      LakeVerification whole(bucket_, all);
+      if (const auto report = whole.run(); !report) callback_status_ = report.error();
+      restored_ = whole.positions_.restored();
+    }
+    return restored_ && restored_->contains({record.partition, record.ts});
+  }
+
   // Older records are from the log before its restore.
   std::int64_t continued_at() const {
     return pointer_ && !pointer_->abandoned.empty() ? pointer_->abandoned.back().to : 0;
@@ -636,7 +664,7 @@ class LakeVerification {
 
   Status add_record(const lake::ReadRecord& record) {
     positions_.add_record(record);
-    if (!lost_range_status_) return lost_range_status_;
+    if (!callback_status_) return callback_status_;
     return compare_ && record.ts >= continued_at() ? compare_->add_record(k_, record) : Status{};
   }
 
@@ -704,9 +732,10 @@ class LakeVerification {
   std::optional<sink::Committed> pointer_;
   std::optional<sink::Manifest> last_;
   std::optional<std::int64_t> previous_end_;
-  std::uint64_t first_k_ = 1;  // of the manifests to check
-  std::uint64_t k_ = 1;        // current window; after walk(), the first unchecked one
-  Status lost_range_status_;
+  std::uint64_t first_k_ = 1;                       // of the manifests to check
+  std::uint64_t k_ = 1;                             // current window; after walk(), the first unchecked one
+  std::optional<LakePositions::Records> restored_;  // in the whole lake; read when first needed
+  Status callback_status_;
 };
 
 }  // namespace

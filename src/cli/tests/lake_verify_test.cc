@@ -341,6 +341,42 @@ TEST(LakeVerify, AttributesLossesToTheRightIncarnation) {
   EXPECT_EQ(reasons(complete), Reasons());
 }
 
+// The backup ends with offset 5 in window 1, and its restore abandons window 2.
+struct RestoredLake : SampleLake {
+  RestoredLake(std::uint64_t abandoned_offset, std::uint64_t next_offset) {
+    auto windows = sample_windows();
+    windows[0].records = {{"a", 5, "t", kHour, "1"}};
+    windows[1].records = {{"a", abandoned_offset, "t", kHour + 1000, "1"}};
+    windows[2].records = {{"a", next_offset, "t", windows[2].bounds.t_start, "1"}};
+    for (const SampleWindow& window : windows) put(window);
+    sink::Manifest last = manifest(3);
+    last.abandoned = {{kHour + 1, kHour + 2000}};
+    put(last);
+  }
+};
+
+TEST(LakeVerify, TellsARestoreFromAGapByTheSkippedWindows) {
+  const LakeVerifyOptions options{"default", std::nullopt, nullptr, "", kHour + 1000};
+  RestoredLake recreated(0, 6), with_gap(6, 8);
+  EXPECT_EQ(reasons_of(verify_lake(recreated.bucket, options)), Reasons());
+  EXPECT_EQ(reasons_of(verify_lake(with_gap.bucket, options)), Reasons{"missing"});
+}
+
+TEST(LakeVerify, TellsARestoreFromAGapByTheLog) {
+  RestoredLake lake(0, 6);
+  // As after expiry, the lake has no record of the first incarnation.
+  lake.put(SampleWindow{lake.manifest(1).bounds, {{"b", 0, "t", kHour, "1"}}});
+  const sink::Manifest last = lake.manifest(3);
+  SampleLog log(lake);
+  log.pointer->abandoned = last.abandoned;
+  log.records.clear();
+  log.records["a"] = {{5, "t", kHour, "1"}, {6, "t", last.bounds.t_start, "1"}};
+  log.log_start["a"] = 5;
+  EXPECT_EQ(reasons_with_log(lake, log), Reasons());
+  log.records["a"][0].ts = last.bounds.t_start;
+  EXPECT_EQ(reasons_with_log(lake, log), Reasons{"missing"});
+}
+
 TEST(LakeVerify, HandlesPartitionRecreatedAfterLastWindow) {
   SampleLake lake;
   SampleLog log(lake);
