@@ -169,6 +169,7 @@ void CommitSequence::restored(const Restored& restored) {
   if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
     redo_lost_ = intent->details.offsets;
     redo_lost_.resize(intent->details.lost_ranges);
+    lost_.ranges = subtract(lost_.ranges, redo_lost_);  // commit() accounts for these
   }
 }
 
@@ -246,23 +247,39 @@ Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ran
 
 LossCount CommitSequence::loss_count_with(std::uint64_t uncommitted) const {
   const std::uint64_t added = uncommitted - std::min(uncommitted, lost_.uncommitted);
-  return {lost_.queue, lost_.records + added, lost_.uncommitted + added, pointer_.k};
+  return {lost_.queue, lost_.records + added, lost_.uncommitted + added, pointer_.k, lost_.ranges};
 }
 
 void CommitSequence::loss_count_stored(LossCount count) {
   SinkContext& sink = context_.sink;
   const std::uint64_t records = count.records - lost_.records;
-  lost_ = std::move(count);
-  sink.board.add_loss_count(loss_total_key(sink.unit.sink, context_.queue), encode(lost_));
+  const std::string stored = encode(count);
+  lost_ = parse_loss_count(stored).value_or(std::move(count));  // without the ranges that did not fit
+  sink.board.add_loss_count(loss_total_key(sink.unit.sink, context_.queue), stored);
   if (records == 0) return;
   sink.shared.metrics.count_lost(sink.tenant, context_.queue, records);
   if (const auto suppressed = sink.limit.allow("loss", context_.now_us(), kLogIntervalUs))
     context_.log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
 }
 
-Task<std::optional<RunStop>> CommitSequence::count_lost(std::uint64_t uncommitted) {
+// A loss that an earlier run counted is not found again once it is erased. It stays in the total, and a new
+// loss must not be taken for it.
+void CommitSequence::forget_erased_losses(const WindowEngine& engine) {
+  if (lost_.uncommitted == 0) lost_.ranges.clear();
+  OffsetRanges erased = lost_.ranges;
+  std::erase_if(erased, [this](OffsetRange range) { return trim_erased(context_, range); });
+  if (erased.empty()) return;
+  erased = subtract(erased, engine.uncommitted_lost_ranges());
+  lost_.uncommitted -= std::min(lost_.uncommitted, count_of(erased));
+  lost_.ranges = subtract(lost_.ranges, erased);
+}
+
+Task<std::optional<RunStop>> CommitSequence::count_lost(const WindowEngine& engine) {
+  forget_erased_losses(engine);
+  const std::uint64_t uncommitted = engine.uncommitted_lost();
   if (uncommitted <= lost_.uncommitted) co_return std::nullopt;
   LossCount count = loss_count_with(uncommitted);
+  append_ranges(count.ranges, subtract(engine.uncommitted_lost_ranges(), lost_.ranges));
   const std::string key = loss_total_key(context_.sink.unit.sink, context_.queue);
   auto version = co_await fenced_put("kv loss count", key, encode(count), std::nullopt);
   if (!version) co_return std::move(version.error());
@@ -516,6 +533,7 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   if (const std::uint64_t records = lost_in(manifest); records > 0 || lost_.uncommitted > 0) {
     lost = loss_count_with(records);
     lost->uncommitted -= records;
+    lost->ranges = subtract(lost->ranges, manifest.lost);
     lost->k = action.k;
   }
   co_return co_await write_pointer(std::move(next), std::move(lost));

@@ -31,9 +31,9 @@ class CommitSequence {
   Task<std::optional<RunStop>> write_baseline(Baseline baseline);
   // Logs and stores ranges that may be lost, replacing the queue's earlier report. `ranges` is not empty.
   Task<std::optional<RunStop>> write_unknown_loss(OffsetRanges ranges);
-  // `uncommitted` records are lost and not yet in a committed manifest. Adds those not counted before to the
-  // queue's stored total, so a run that detects the same loss again adds nothing.
-  Task<std::optional<RunStop>> count_lost(std::uint64_t uncommitted);
+  // Adds the engine's uncommitted losses that were not counted before to the queue's stored total,
+  // so a run that detects the same loss again adds nothing.
+  Task<std::optional<RunStop>> count_lost(const WindowEngine& engine);
   // Forgets what an earlier run counted beyond `uncommitted`, which would otherwise hide a later loss. Call
   // it once this run has examined every partition.
   void limit_uncommitted_lost(std::uint64_t uncommitted) {
@@ -92,6 +92,7 @@ class CommitSequence {
   Task<std::optional<RunStop>> store_intent(std::string value);
   Task<std::optional<RunStop>> write_pointer(Committed next, std::optional<LossCount> lost = std::nullopt);
   LossCount loss_count_with(std::uint64_t uncommitted) const;
+  void forget_erased_losses(const WindowEngine& engine);
   void loss_count_stored(LossCount count);
   std::uint64_t lost_in(const Manifest& manifest) const;
 

@@ -126,7 +126,9 @@ void load_loss_count(const QueueContext& context, const Rows& rows, Restored& ou
     out.lost.records = std::max(out.lost.records, count.records);
     // An earlier version commits windows without updating the row.
     const bool current = count.k == (out.point.committed ? out.point.committed->k : 0);
-    if (current && row.key == loss_total_key(sink, context.queue)) out.lost.uncommitted = count.uncommitted;
+    if (!current || row.key != loss_total_key(sink, context.queue)) continue;
+    out.lost.uncommitted = count.uncommitted;
+    out.lost.ranges = count.ranges;
   }
 }
 

@@ -19,7 +19,6 @@ BOOST_DESCRIBE_STRUCT(TablePolicy, (), (queue, retention_seconds, compact_before
 BOOST_DESCRIBE_STRUCT(MaintenanceState, (),
                       (queue, marked_k, table, inventory, marked_at, swept_k, repaired_at, other_prefix,
                        idle_until, idle_k, idle_policy))
-BOOST_DESCRIBE_STRUCT(LossCount, (), (queue, records, uncommitted, k))
 
 namespace {
 
@@ -66,6 +65,22 @@ struct PointerDocument {
 BOOST_DESCRIBE_STRUCT(PointerDocument, (),
                       (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns,
                        inventory, maintained_k, expired_before, dropped, continued_k, abandoned, misfits))
+
+struct CountedRange {
+  static constexpr bool kAllRequired = true;
+  std::string partition;
+  std::uint64_t from = 0, to = 0;
+  std::int64_t min_ts = 0, max_ts = 0;
+};
+BOOST_DESCRIBE_STRUCT(CountedRange, (), (partition, from, to, min_ts, max_ts))
+
+struct LossCountDocument {
+  static constexpr bool kAllRequired = true;
+  std::string queue;
+  std::uint64_t records = 0, uncommitted = 0, k = 0;
+  wire::Omitted<std::vector<CountedRange>> ranges{};
+};
+BOOST_DESCRIBE_STRUCT(LossCountDocument, (), (queue, records, uncommitted, k, ranges))
 
 struct ColumnsField {
   wire::Omitted<JsonValue> columns{};
@@ -322,11 +337,27 @@ Result<UnknownLoss> parse_unknown_loss(std::string_view json) {
 }
 
 std::string encode(const LossCount& count) {
-  return stored_form(count);
+  constexpr std::size_t kRangesBytesMax = 16 << 10;
+  LossCountDocument out{count.queue, count.records, count.uncommitted, count.k};
+  std::size_t bytes = 0;
+  for (const OffsetRange& range : count.ranges) {
+    CountedRange stored{range.partition, range.from, range.to, range.ts_min, range.ts_max};
+    bytes += stored_form(stored).size();
+    if (bytes > kRangesBytesMax) break;
+    if (!out.ranges) out.ranges.emplace();
+    out.ranges->push_back(std::move(stored));
+  }
+  return stored_form(out);
 }
 
 Result<LossCount> parse_loss_count(std::string_view json) {
-  return wire::from_json<LossCount>(json, "the loss count");
+  const auto in = wire::from_json<LossCountDocument>(json, "the loss count");
+  if (!in) return in.error();
+  LossCount out{in->queue, in->records, in->uncommitted, in->k};
+  for (const CountedRange& range : in->ranges.value_or(std::vector<CountedRange>()))
+    if (range.from <= range.to)
+      out.ranges.push_back({range.partition, range.from, range.to, range.min_ts, range.max_ts});
+  return out;
 }
 
 void LossCounts::add(std::string_view key, std::string_view json) {

@@ -188,11 +188,11 @@ Result<UnknownLoss> parse_unknown_loss(std::string_view json);
 // How many records of a queue the sink has ever found lost. Only the queue's owner writes the total. An
 // acknowledgement is a copy of it under another key, so neither can overwrite the other.
 struct LossCount {
-  static constexpr bool kAllRequired = true;
   std::string queue;
   std::uint64_t records = 0;
   // Those of `records` that no manifest up to window `k` names, and that the next run therefore finds again.
   std::uint64_t uncommitted = 0, k = 0;
+  OffsetRanges ranges = {};  // of the uncommitted records; only the first 16 KiB are stored
   bool operator==(const LossCount&) const = default;
 };
 std::string encode(const LossCount& count);

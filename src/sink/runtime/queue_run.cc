@@ -96,7 +96,7 @@ Task<RunStop> QueueRun::run() {
       stop = co_await record_start();
       if (stop) break;
       stop = co_await verify_lost();
-      if (!stop) stop = co_await sequence_.count_lost(engine_->uncommitted_lost());
+      if (!stop) stop = co_await sequence_.count_lost(*engine_);
       if (!stop) stop = co_await record_baseline();
       if (!stop) co_await delete_tombstones();
       // A redo may yet find that the bucket is ahead, and then nothing must have been written.

@@ -96,7 +96,7 @@ class PartitionTable {
   // Whether a buffered record is known to be no longer in the log.
   bool buffers_removed_records() const;
   bool has_lost(std::int64_t created_before = kForever) const;
-  std::uint64_t verified_lost() const { return count_of(lost_); }
+  const OffsetRanges& verified_lost() const { return lost_; }
   // Records in the log that were below a partition's first position.
   std::uint64_t skipped() const { return skipped_; }
   void prune(std::uint64_t committed_k, std::uint64_t after_windows);

@@ -210,7 +210,13 @@ void WindowEngine::add_lost(OffsetRanges lost) {
 }
 std::uint64_t WindowEngine::uncommitted_lost() const {
   // During a redo, the objects of the first attempt may hold what the log no longer has.
-  return state_->redo ? 0 : state_->table.verified_lost() + count_of(state_->closing_lost);
+  return state_->redo ? 0 : count_of(state_->table.verified_lost()) + count_of(state_->closing_lost);
+}
+OffsetRanges WindowEngine::uncommitted_lost_ranges() const {
+  if (state_->redo) return {};
+  OffsetRanges ranges = state_->closing_lost;
+  append_ranges(ranges, state_->table.verified_lost());
+  return ranges;
 }
 std::uint64_t WindowEngine::buffered_weight() const {
   return state_->table.weight();

@@ -191,6 +191,7 @@ class WindowEngine {
   Baseline baseline(std::int64_t created_before) const;
   // Records known to be lost that no committed manifest names yet.
   std::uint64_t uncommitted_lost() const;
+  OffsetRanges uncommitted_lost_ranges() const;
 
   EngineStatus status() const;
   std::uint64_t buffered_weight() const;  // O(1)

@@ -413,6 +413,31 @@ def test_erasing_a_counted_loss_before_a_redo_hides_no_other_loss(make_broker, b
 
 
 @pytest.mark.full
+def test_erasing_a_counted_loss_before_any_intent_hides_no_other_loss(make_broker, bucket):
+    def lose(partition: str, *ids: str) -> None:
+        push(broker, partition, *ids)
+        assert broker.session.delete(broker.url(f"/api/v1/resources/queues/orders/partitions/{partition}?force=true")).ok
+
+    broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    broker.terminate()
+    broker.start(QUEEN_S3_EMBEDDED="false")
+    lose("erased", "a", "b", "c")
+    lose("found-again", "a")
+    broker.terminate()
+    broker.start(QUEEN_S3_MAX_WINDOW_MS="300000")
+    wait_until(lambda: [queue["recordsLost"] for queue in broker.get("/api/v1/lake").json()["queues"]] == [4], explain=broker.log_tail)
+    broker.terminate()
+    erase(broker.start(QUEEN_S3_EMBEDDED="false"), "erased")
+    lose("new", "a", "b")
+    push(broker, "p", "two")
+    broker.terminate()
+    wait_rows(broker.start(), 2)
+    assert wait_table(broker, lambda queue: queue["recordsLost"] > 4)["recordsLost"] == 6
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("settings", [PLAIN, MAINTAINED], ids=["plain", "maintained"])
 def test_the_bucket_alone_explains_the_jump_to_the_offsets_of_a_backup(make_broker, bucket, work, settings):
     settings = bucket.settings("orders", **settings)
