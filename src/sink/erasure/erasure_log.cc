@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <map>
+#include <utility>
 
 #include "broker/query/state/erasure_reads.h"
 #include "machine/model/erasures.h"
@@ -109,6 +110,7 @@ class ErasureSync {
     const bool read = co_await replay_folder(folder_);
     if (!read) co_return false;
     after_.clear();
+    if (!std::exchange(replayed_, true)) sink_.log.info("erasures_repeated", {{"prefix", folder_}});
     document_.bucket = sink_.unit.bucket;
     document_.folder = folder_;
     document_.known_before = std::max({document_.known_before, newest_, document_.signed_from});
@@ -173,7 +175,7 @@ class ErasureSync {
   const std::string key_{machine::kErasureSyncKey};
   const std::string folder_ = erasures_folder(sink_.unit.prefix, sink_.tenant);
   ErasureSyncDocument document_;
-  bool replay_due_ = true;
+  bool replay_due_ = true, replayed_ = false;
   std::map<std::string, std::string> after_;  // by folder: where a replay that failed continues
   std::int64_t newest_ = 0;                   // of the records that it has repeated
 };

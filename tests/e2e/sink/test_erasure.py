@@ -4,6 +4,7 @@ import datetime
 import io
 import json
 import re
+import shutil
 
 import pyarrow.parquet
 import pytest
@@ -271,6 +272,26 @@ def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_
     released.start(QUEEN_S3_EMBEDDED="false")
     assert released.post("/api/v1/system/kv", {"operations": [{"op": "delete", "ns": "queen-s3", "key": "erasures"}]}).ok
     wait_until(lambda: released.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
+
+
+@pytest.mark.full
+def test_a_disk_snapshot_started_without_timers_says_when_they_may_fire(make_broker, bucket):
+    settings = bucket.settings("orders", **PLAIN)
+    broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    timers = [{"op": "schedule", "queue": "orders", "partition": name, "timerKey": name, "txn": name, "delayMs": 0, "payload": "e30="} for name in "ab"]
+    assert broker.post("/api/v1/timers", {"operations": timers}).ok
+    broker.terminate()
+    shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
+    erase(broker.start(QUEEN_RAFT_TIMER_TICK_MS="0"), "a")
+    wait_erasure(broker, "a")
+    broker.terminate()
+    restored.start(QUEEN_RAFT_TIMER_TICK_MS="0")
+    wait_until(lambda: "erasures_repeated" in restored.log(), explain=restored.log_tail)
+    restored.terminate()
+    wait_rows(restored.start(), 2)
+    assert rows(restored, "partition") == [("b",), ("p",)]
 
 
 @pytest.mark.full
