@@ -85,7 +85,7 @@ bool has_expired_kv_row(const store::Store& store) {
 }  // namespace
 
 struct LeaderTasks::Term : TaskScope {
-  Term(const NodeContext& node, const Host& host)
+  Term(const NodeContext& node, const Host& host, std::int64_t node_started_at_us)
       : timer_thread(*node.threads.timers, *this),
         retention_thread(*node.threads.retention, *this),
         submit([this, &host](machine::Command command) { return guard(host.submit(std::move(command))); }),
@@ -95,8 +95,10 @@ struct LeaderTasks::Term : TaskScope {
                   retention_submit(submit, node), host.failed, host.clock_lead_us, node.log),
         redrives(submit, node.store, retention_thread, node.random),
         sweeps(submit, node.store, node.settings, timer_thread, node.random),
-        timers(submit, {state, timer_thread, node.clock, node.random, host.clock_lead_us, node.log},
-               node.settings.timers, node.settings.entry_bytes_max) {}
+        timers(
+            submit,
+            {state, timer_thread, node.clock, node.random, host.clock_lead_us, node.log, node_started_at_us},
+            node.settings.timers, node.settings.entry_bytes_max) {}
 
   // Records the key before its first use, so that a node that joins later with a wrong key cannot be the
   // first. If this fails, the first request that needs the key tries again and reports the error.
@@ -119,7 +121,7 @@ struct LeaderTasks::Term : TaskScope {
 void LeaderTasks::start() {
   const std::lock_guard lock(mutex_);
   if (term_) return;
-  term_ = std::make_shared<Term>(node_, host_);
+  term_ = std::make_shared<Term>(node_, host_, node_started_at_us_);
   term_->retention.start();
   term_->redrives.start();
   term_->sweeps.start();

@@ -71,6 +71,7 @@ class LeaderTasks {
 
   const NodeContext& node_;
   const Host host_;
+  const std::int64_t node_started_at_us_ = node_.clock.wall_us();
   mutable std::mutex mutex_;    // guards term_
   std::shared_ptr<Term> term_;  // shared with the steps that are running; null while stopped
 };

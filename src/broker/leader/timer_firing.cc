@@ -46,11 +46,15 @@ std::optional<std::string> TimerFiring::warning() const {
 
 Task<void> TimerFiring::fire_due() {
   while (!in_flight_ && deps_.clock.mono_us() >= retry_at_ && deps_.state.on(kTimersFireSwitch)) {
-    DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_);
+    // Any start may be from a disk snapshot. The wait is short, so that timers do not depend on the bucket.
+    constexpr std::int64_t kErasuresWaitUs = 5'000'000;
+    const bool starting = deps_.clock.mono_us() < began_us_ + kErasuresWaitUs;
+    DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
+                               starting ? deps_.node_started_at_us : 0);
     if (due.tenants.empty()) {
       constexpr std::int64_t kRestPerHeldTimerUs = 2;  // because every step reads them again
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
-      if (!holding_.exchange(due.held > 0) && due.held > 0)
+      if (!starting && !holding_.exchange(due.held > 0) && due.held > 0)
         deps_.log.warn("timers_held", {{"reason", *warning()}});
       co_return;
     }
@@ -196,7 +200,7 @@ std::string raw_message(BytesView payload) {
 }
 
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max) {
+                     std::uint64_t entry_bytes_max, std::int64_t restored_at) {
   Step step(settings, entry_bytes_max);
   // Decided once for a queue, so that its timers stay in order if the wait ends during the scan.
   std::map<std::pair<std::string, std::string>, bool> waits;
@@ -205,7 +209,7 @@ DueTimers due_timers(const store::Store& store, std::int64_t now_us, const Timer
     auto due = intact(store::parse_timer_due_key(key));
     if (due.due > now_us || step.full()) return false;
     const auto [queue, fresh] = waits.try_emplace({due.tenant, due.queue});
-    if (fresh) queue->second = may_lack_erasures(store, due.tenant, due.queue);
+    if (fresh) queue->second = may_lack_erasures(store, due.tenant, due.queue, restored_at);
     if (queue->second) {
       ++held;
       return true;

@@ -29,10 +29,10 @@ struct DueTimers {
 
 // Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
 // `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
-// queues that may_lack_erasures(), because the timer of an erased entity would become a message that no
-// erasure covers.
+// queues that may_lack_erasures() with `restored_at`, because the timer of an erased entity would become a
+// message that no erasure covers.
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max);
+                     std::uint64_t entry_bytes_max, std::int64_t restored_at = 0);
 
 // Returns a timer's payload as JSON. A raw payload is wrapped as `{"_raw_b64":"…"}`.
 std::string timer_message(const store::TimerRow& row);
@@ -50,6 +50,7 @@ class TimerFiring {
     Random& random;
     std::function<std::int64_t()> lead_us;  // log time minus wall time
     Logger log;
+    std::int64_t node_started_at_us = 0;  // wall time
   };
   TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max);
   void start();
@@ -69,6 +70,7 @@ class TimerFiring {
   Dependencies deps_;
   const TimerSettings settings_;
   const std::uint64_t entry_bytes_max_;
+  const std::int64_t began_us_ = deps_.clock.mono_us();
   std::atomic<bool> woken_{false}, holding_{false};
   // Accessed only on the `timers` executor.
   bool in_flight_ = false;

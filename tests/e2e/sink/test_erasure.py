@@ -275,7 +275,7 @@ def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_
 
 
 @pytest.mark.full
-def test_a_disk_snapshot_started_without_timers_says_when_they_may_fire(make_broker, bucket):
+def test_an_overdue_timer_of_a_disk_snapshot_does_not_bring_an_erased_entity_back(make_broker, bucket):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
     push(broker, "p", "one")
@@ -287,11 +287,13 @@ def test_a_disk_snapshot_started_without_timers_says_when_they_may_fire(make_bro
     erase(broker.start(QUEEN_RAFT_TIMER_TICK_MS="0"), "a")
     wait_erasure(broker, "a")
     broker.terminate()
-    restored.start(QUEEN_RAFT_TIMER_TICK_MS="0")
-    wait_until(lambda: "erasures_repeated" in restored.log(), explain=restored.log_tail)
-    restored.terminate()
+    cut_off = make_broker("cut-off", **settings)
+    shutil.copytree(restored.directory, cut_off.directory, dirs_exist_ok=True)
     wait_rows(restored.start(), 2)
     assert rows(restored, "partition") == [("b",), ("p",)]
+    assert "erasures_repeated" in restored.log()
+    cut_off.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1")  # timers do not depend on the bucket
+    wait_until(lambda: cut_off.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
 
 
 @pytest.mark.full

@@ -47,10 +47,12 @@ bool ErasureReads::has_other_lake(std::string_view tenant, std::string_view queu
   return sinks.size() > sinks.count(sink);
 }
 
-bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue) {
-  const auto flag = store.find(store::Keyspace::flags, store::flag_key(machine::kRestoredAtFlag));
-  if (!flag) return false;
-  const std::int64_t restored_at = store::decode_i64_row(intact(store::decode_bytes_row(*flag))).value_or(0);
+bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue,
+                       std::int64_t restored_at) {
+  if (const auto flag = store.find(store::Keyspace::flags, store::flag_key(machine::kRestoredAtFlag)))
+    restored_at =
+        std::max(restored_at, store::decode_i64_row(intact(store::decode_bytes_row(*flag))).value_or(0));
+  if (restored_at == 0) return false;
   const auto synced = find_row<store::KvRow>(
       store, store::Keyspace::kv, store::kv_key(tenant, machine::kSinkNamespace, machine::kErasureSyncKey));
   return synced && synced->updated <= restored_at && !machine::sinks_mirroring(store, tenant, queue).empty();

@@ -11,8 +11,10 @@ namespace queen::broker {
 std::string purged_through_flag(std::uint64_t node);
 
 // Returns whether the state was restored from a backup, the queue is mirrored, and its sink has yet to repeat
-// the later erasures. Requires the store's read lock.
-bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue);
+// the later erasures. `restored_at` (µs) stands for a restore that the state does not record. Requires the
+// store's read lock.
+bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue,
+                       std::int64_t restored_at = 0);
 
 // Thread-safe. It shows what this node has applied.
 class ErasureReads {
