@@ -2,7 +2,8 @@
   after, each time with a new connection; the median of three is reported.
 Compaction: --records messages are exported in windows of 16 MiB, and the broker restarts with maintenance. The rate is records rewritten per
   second of the whole process's CPU time; the writer runs just before and after, and the median ratio of three rounds counts. For p99, 8 connections
-  push as fast as they can, to brokers that start in turn with and without maintenance. The scrub of the log, which follows a start, is off.
+  push as fast as they can, to brokers that start in turn with and without maintenance; the worse of two phases counts.
+  The scrub of the log, which follows a start, is off.
 History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10 messages of 20 entities are
   fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. There an entity's messages are of
   one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with a target size of 1 MiB stands for that.
@@ -127,19 +128,23 @@ def compaction_latency(directory: pathlib.Path, settings: dict) -> float:
     def p99_ms_by_second(node: Node) -> list[float]:
         return [load("queen", node.port, 8, 10, 1)["push_p99_us"] / 1000 for _ in range(5)]
 
-    during, without, cores = [], [], []
-    for _ in range(5):
+    phases = {"downloads": 0, "merges": 1.5}  # the seconds for which it runs before the load begins
+    during, cores, without = {phase: [] for phase in phases}, {phase: [] for phase in phases}, []
+    for phase in 4 * list(phases):
         with running(directory, **settings) as node:
+            time.sleep(phases[phase])
             without += p99_ms_by_second(node)
         with compacting(directory, settings) as node:
+            time.sleep(phases[phase])
             started, cpu = time.monotonic(), cpu_seconds(node)[0]
-            during += p99_ms_by_second(node)
-            cores.append((cpu_seconds(node)[0] - cpu) / (time.monotonic() - started))
+            during[phase] += p99_ms_by_second(node)
+            cores[phase].append((cpu_seconds(node)[0] - cpu) / (time.monotonic() - started))
             if status(node)["bytesWritten"] or not status(node)["running"]:
                 raise SystemExit("compaction ended before latency was measured; raise --records")
-    print(f"  push p99: {statistics.median(during):.2f} ms during compaction, {statistics.median(without):.2f} ms without (medians of {len(during)} s); "
-          f"compaction used {min(cores):.2f} to {max(cores):.2f} cores meanwhile")
-    return statistics.median(during) / statistics.median(without)
+    print(f"  push p99: {statistics.median(without):.2f} ms without compaction (the median of {len(without)} s)")
+    for phase, p99 in during.items():
+        print(f"    {statistics.median(p99):.2f} ms while it {phase}, on {min(cores[phase]):.2f} to {max(cores[phase]):.2f} cores")
+    return max(map(statistics.median, during.values())) / statistics.median(without)
 
 
 def compaction(work: pathlib.Path, store: Store, text: pathlib.Path, records: int) -> list:

@@ -13,6 +13,7 @@ namespace {
 constexpr std::uint64_t kScanRangeBytes = 1 << 20, kScanTailBytes = 64 << 10;
 // The current pages of all columns, and the state of their decoders.
 constexpr std::uint64_t kScanPagesBytes = 1 << 20, kScanDecodersBytes = 64 << 10;
+constexpr std::uint64_t kHashEveryRecords = 16;
 constexpr std::uint64_t kScanFooterExpansion = 8;  // the least, when it is decoded
 
 class JsonlCursor final : public lake::RowCursor {
@@ -69,9 +70,18 @@ Status FileScan::supply(std::shared_ptr<const Bytes> bytes) {
 }
 
 void FileScan::hold(std::shared_ptr<const Bytes> bytes) {
+  hash_more(unhashed_.size());
   buffer_ = std::move(bytes);
   buffer_end_ += buffer_->size();
-  sha256_.update(*buffer_);
+  unhashed_ = *buffer_;
+}
+
+// The hash advances with the records, because hashing a whole buffer would make one step very long.
+void FileScan::hash_more(std::size_t bytes) {
+  if (unhashed_.empty()) return;
+  const BytesView piece = unhashed_.substr(0, bytes);
+  sha256_.update(piece);
+  unhashed_.remove_prefix(piece.size());
 }
 
 Status FileScan::open(std::shared_ptr<const Bytes> tail) {
@@ -114,6 +124,8 @@ Result<const lake::Record*> FileScan::next() {
       if (!record) return record.error();
       if (*record != nullptr) {
         digest_.add(**record);
+        if (digest_.count % kHashEveryRecords == 0)
+          hash_more(kHashEveryRecords * (64 + (*record)->payload.size()));
         return *record;
       }
       cursor_.reset();
@@ -121,6 +133,7 @@ Result<const lake::Record*> FileScan::next() {
     if (next_group_ == groups_.size()) break;
     if (auto status = open_next_group(); !status) return std::move(status).error();
   }
+  hash_more(unhashed_.size());
   buffer_.reset();
   return nullptr;
 }

@@ -51,6 +51,7 @@ class FileScan {
   Status open(std::shared_ptr<const Bytes> tail);
   void hold(std::shared_ptr<const Bytes> bytes);
   Status open_next_group();
+  void hash_more(std::size_t bytes);
 
   const ManifestObject& object_;
   const std::uint64_t memory_bytes_max_;
@@ -60,9 +61,10 @@ class FileScan {
   std::vector<lake::RowGroup> groups_;
   std::size_t next_group_ = 0;
   std::shared_ptr<const Bytes> buffer_;
-  std::uint64_t buffer_end_ = 0;  // in the object; all before it has been hashed
+  std::uint64_t buffer_end_ = 0;  // in the object
   std::unique_ptr<lake::RowCursor> cursor_;
   s3::Sha256Stream sha256_;
+  BytesView unhashed_;  // the end of `buffer_`
   RecordDigest digest_;
 };
 

@@ -17,6 +17,7 @@ namespace {
 constexpr std::size_t kRewriteOpensMax = 8;  // concurrent requests
 constexpr std::uint64_t kRewriteGroupBytes = 16 * kMiB;
 constexpr std::int64_t kRewritePauseUs = 100'000;
+constexpr std::int64_t kDownloadBytesPerCpuUs = 100;  // a cautious estimate, with TLS and page faults
 // A queue that has been silent for this many windows is compacted as if its hour were over.
 constexpr std::int64_t kIdleWindows = 12;
 // Added to LiveFile::columns_hash if the file was rewritten for reads beyond retention.
@@ -145,6 +146,10 @@ class Rewrite {
     }
     if (!*got.value)
       co_return damaged(input, "the object is missing; restore it, or run `queenctl lake repair`");
+    // A download runs on other threads, so the pacer does not see its cost.
+    if (step_bytes_ == Pacer::kShortStepBytes)
+      co_await draft_.context.interrupt.pause(Pacer::kSlowdown * std::ssize(**got.value) /
+                                              kDownloadBytesPerCpuUs);
     const Status status =
         co_await run_step([&] { return scan.supply(std::make_shared<const Bytes>(std::move(**got.value))); });
     if (!status) co_return damaged(input, status.error().what);
