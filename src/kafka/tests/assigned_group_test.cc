@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 #include "support/manual_clock.h"
 
 namespace queen::kafka::assigned_group_test {

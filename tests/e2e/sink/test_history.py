@@ -4,6 +4,7 @@ import json
 import random
 import re
 import subprocess
+import time
 
 import pytest
 
@@ -231,10 +232,16 @@ def test_one_entity_among_many_takes_few_requests_even_with_a_cold_index(start, 
     broker = start()
     configure(broker)
     for first in range(0, 150_000, 10_000):
+        last_push_us = time.time_ns() // 1000
         push(broker, [f"p{n}" for n in range(first, first + 10_000)], range(1))
     empty_the_log(broker)
-    roots = [json.loads(bucket.get(key)) for key in bucket.keys() if re.search(r"/data/.*\.json$", key)]
-    assert any(segment["level"] == 2 for root in roots if "index" in root for segment in root["index"]["segments"])
+
+    def complete_indexes() -> list[dict]:
+        roots = [json.loads(bucket.get(key)) for key in bucket.keys() if re.search(r"/data/.*\.json$", key)]
+        return [root["index"] for root in roots if "index" in root and root["index"]["before"] > last_push_us]
+
+    indexes = wait_until(complete_indexes, interval=0.5)  # retention does not wait for the index
+    assert any(segment["level"] == 2 for index in indexes for segment in index["segments"])
 
     def total(name: str) -> float:
         return sum(metric(broker, f'queen_s3_read_{name}_total{{kind="{kind}"}}') for kind in ("index", "data"))
