@@ -18,7 +18,7 @@ namespace {
 using namespace queen;
 using namespace queen::http;
 
-constexpr detail::ParserLimits kLimits{.body_bytes_max = 4096, .header_bytes_max = 1024};
+constexpr http::detail::ParserLimits kLimits{.body_bytes_max = 4096, .header_bytes_max = 1024};
 
 struct Outcome {
   std::vector<Request> requests;
@@ -27,7 +27,8 @@ struct Outcome {
 
 void check(const Request& request) {
   INVARIANT(request.body.size() <= kLimits.body_bytes_max, "body of {} bytes", request.body.size());
-  INVARIANT(request.body.capacity() >= request.body.size() + detail::kBodyPaddingBytes, "no spare bytes");
+  INVARIANT(request.body.capacity() >= request.body.size() + http::detail::kBodyPaddingBytes,
+            "no spare bytes");
   INVARIANT(!request.path.empty(), "empty path");
   INVARIANT(request.path.find('?') == std::string::npos, "query left in the path");
 }
@@ -35,7 +36,7 @@ void check(const Request& request) {
 // Feeds `piece` bytes at a time, directly into the body buffer where possible, as a connection does.
 Outcome run(std::string_view input, std::size_t read_size, bool into_body) {
   Outcome outcome;
-  detail::RequestParser parser(kLimits);
+  http::detail::RequestParser parser(kLimits);
   std::string buffer;
   while (!input.empty() && outcome.error_status == 0) {
     const auto space = into_body && buffer.empty() ? parser.body_buffer() : std::span<char>{};
@@ -50,11 +51,11 @@ Outcome run(std::string_view input, std::size_t read_size, bool into_body) {
     input.remove_prefix(size);
     do {
       buffer.erase(0, parser.feed(buffer));
-      if (parser.state() == detail::ParseState::failed) {
+      if (parser.state() == http::detail::ParseState::failed) {
         outcome.error_status = parser.failure().status;
         break;
       }
-      if (parser.state() != detail::ParseState::done) break;
+      if (parser.state() != http::detail::ParseState::done) break;
       outcome.requests.push_back(parser.take());
       check(outcome.requests.back());
       parser.reset();
@@ -99,7 +100,7 @@ void route(const Routes& routes, Request request) {
   Response response;
   response.headers.emplace_back("X", value.value_or(request.path));
   std::string head;
-  detail::append_response_head(head, response, {});
+  http::detail::append_response_head(head, response, {});
   INVARIANT(head.find("\r\n\r\n") == head.size() - 4, "a value ended the head");
 }
 
