@@ -118,6 +118,7 @@ Task<Result<Bytes>> LakeView::get(const std::string& key, std::optional<s3::Byte
   }
   if (!*got.value) co_return Error{Errc::not_found, "no such key"};
   traffic.bytes += (*got.value)->size();
+  (*got.value)->shrink_to_fit();  // the cache charges the size, and a download's buffer grows by doubling
   co_return std::move(**got.value);
 }
 
