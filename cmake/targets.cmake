@@ -1,21 +1,21 @@
 if(QUEEN_PRECOMPILE_HEADERS)
   # Targets of their own, because GCC ignores a precompiled header that was built with a macro its user lacks.
   file(CONFIGURE OUTPUT empty.cc CONTENT "")
-  set(headers
+  set(QUEEN_COMMON_HEADERS
     <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <coroutine> <deque> <functional> <map> <memory>
     <mutex> <optional> <ranges> <set> <shared_mutex> <span> <string> <thread> <unordered_map> <variant> <vector>
     <boost/describe.hpp> <boost/mp11.hpp> <fmt/format.h> <fmt/ranges.h> <tl/expected.hpp>)
   add_library(common_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
   target_link_libraries(common_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads)
-  target_precompile_headers(common_headers PRIVATE ${headers})
+  target_precompile_headers(common_headers PRIVATE ${QUEEN_COMMON_HEADERS})
   if(BUILD_TESTING)
     add_library(test_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
     target_link_libraries(test_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads GTest::gmock)
-    target_precompile_headers(test_headers PRIVATE ${headers} <filesystem> <fstream> <future> <gmock/gmock.h> <gtest/gtest.h>)
+    target_precompile_headers(test_headers PRIVATE ${QUEEN_COMMON_HEADERS} <filesystem> <fstream> <future> <gmock/gmock.h> <gtest/gtest.h>)
   endif()
 endif()
 
-# queen_reuse_headers(<common_headers|test_headers> <target>...)
+# queen_reuse_headers(<common_headers|broker_headers|test_headers> <target>...)
 # Compiles the targets with that precompiled header, if the build has them.
 function(queen_reuse_headers headers)
   if(QUEEN_PRECOMPILE_HEADERS)

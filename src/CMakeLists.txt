@@ -42,3 +42,14 @@ endif()
 foreach(module base json store machine)
   target_compile_options(queen_${module} PRIVATE ${QUEEN_HOT_PATH_OPTIONS})
 endforeach()
+
+# The broker's interface includes every command, and Clang can instantiate its templates once for all of its users.
+if(QUEEN_PRECOMPILE_HEADERS AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
+  add_library(broker_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
+  target_include_directories(broker_headers PRIVATE ${QUEEN_MODULES_DIR})
+  target_link_libraries(broker_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads)
+  target_precompile_headers(broker_headers PRIVATE ${QUEEN_COMMON_HEADERS} broker/broker.h broker/pipeline/submit.h)
+  queen_reuse_headers(broker_headers
+    queen queen_advice queen_api queen_api_common queen_app queen_broker queen_catalog queen_cli queen_cli_commands
+    queen_kafka queen_ops queen_proxy queen_sink)
+endif()
