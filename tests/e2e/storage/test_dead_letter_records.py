@@ -24,9 +24,10 @@ def test_a_dead_letter_survives_compaction_a_crash_and_a_backup(make_broker, tmp
     assert dead_letters(broker.start()) == failed
     assert broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": False}}).ok
     oldest = broker.get("/api/v1/dlq").json()["messages"][-1]
+    [original] = broker.files_with("qlog", "id-3.")  # the copy will have this id too, in a header
     assert broker.post(f"/api/v1/dlq/{oldest['id']}/replay", "").json()["result"] == "moved"
     assert broker.pop("q")["messages"][0]["data"] == failed[0][2]
-    wait_until(lambda: not broker.files_with("qlog", "id-3."), interval=0.5)
+    wait_until(lambda: original not in broker.files_with("qlog", "id-3."), interval=0.5)
     assert dead_letters(broker) == failed[1:]
 
 
