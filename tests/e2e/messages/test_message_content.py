@@ -3,6 +3,7 @@
 import base64
 import struct
 
+import pytest
 from backups import back_up, restore
 from envelopes import files_with
 from waiting import wait_until
@@ -80,6 +81,7 @@ def test_every_route_keeps_every_byte(broker):
     assert contents(broker.get("/api/v1/ephemeral/pop", queue="e", batch=100).json()["messages"]) == EXPECTED
 
 
+@pytest.mark.single_node("restores the backup as one node")
 def test_keys_and_headers_are_encrypted_and_backed_up(make_broker, work):
     node, restored = (make_broker(name, QUEEN_ENCRYPTION_KEY="ab" * 32) for name in ("node", "restored"))
     node.start()
