@@ -111,17 +111,19 @@ class Inspection {
     if (!size) return size.error();
     file.bytes = *size;
     const bool may_be_unused = newest && !listed(file.id);
-    if (*size < kFileHeaderBytes && may_be_unused) {
+    // A crash during its creation leaves a file without a header. So does damage to a file with records.
+    const auto without_header = [&] {
       image_.evidence.torn_header = *size > 0;
       return false;
-    }
+    };
+    if (*size < kFileHeaderBytes && may_be_unused) return without_header();
     const auto header = read_file_header(**opened);
     if (!header && header.error().code != Errc::corrupt) return header.error();
     if (!header) {
       // Records are written only after the header is synced, so a zeroed header followed by data is damage.
       const auto data_at = first_non_zero(**opened, *size, 0);
       if (!data_at) return data_at.error();
-      if (may_be_unused && !*data_at) return false;
+      if (may_be_unused && !*data_at) return without_header();
       return header_damaged(file.id, header.error().what);
     }
     if (header->file_id != file.id)

@@ -85,6 +85,28 @@ TEST_F(Cut, PreallocatedZerosAreNoCut) {
   EXPECT_TRUE(kept().empty());
 }
 
+TEST_F(Cut, AZeroedFileThatNoCheckpointListsIsACut) {
+  node_.options.segment_bytes = kFileHeaderBytes + 1;  // a file for each entry
+  node_.options.precreate = false;
+  write_entries(1);
+  node_.checkpoint();
+  node_.durable = node_.on_disk.state;
+  ASSERT_TRUE(node_.append(5, 1, 1, {"in a new file"}));
+  node_.put(node_.file(5, 2), Bytes(node_.bytes_of(node_.file(5, 2)).size(), '\0'));
+  node_.must_open();
+  EXPECT_EQ(node_.logs->recovery().last_index, 1U);
+  ASSERT_EQ(cuts_.size(), 1U);
+  EXPECT_EQ(cuts_[0].first.value, 2U);
+}
+
+TEST_F(Cut, AZeroedFirstFileOfALogIsACut) {
+  const auto starts = write_entries(1);
+  node_.put(node_.file(5, 1), Bytes(starts.back(), '\0'));
+  node_.must_open();
+  ASSERT_EQ(cuts_.size(), 1U);
+  EXPECT_EQ(cuts_[0].first.value, 1U);
+}
+
 TEST_F(Cut, RemovesNothingIfTheCutCannotBeRecorded) {
   const auto starts = write_entries(2);
   node_.flip(node_.file(5, 1), starts[1] + 20);

@@ -21,7 +21,7 @@ struct PlacedRecord {
 // The records that can be read from the start of each file.
 struct ReadableLogs {
   std::vector<PlacedRecord> records;
-  std::string unreadable;  // a file in which more than zeros follows them
+  std::string unreadable;  // a file with a damaged header, or in which more than zeros follows them
 
   explicit ReadableLogs(const disk::RamDisk& disk) {
     for (const auto& [path, bytes] : disk.files()) {
@@ -33,7 +33,7 @@ struct ReadableLogs {
         found.record.body = {};
         records.push_back({path, std::exchange(at, at + found.bytes), found.bytes, found.record});
       }
-      if (bytes.find_first_not_of('\0', at) != Bytes::npos) unreadable = path;
+      if (at == 0 ? !bytes.empty() : bytes.find_first_not_of('\0', at) != Bytes::npos) unreadable = path;
     }
   }
 };
