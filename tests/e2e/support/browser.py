@@ -112,6 +112,7 @@ class Dashboard:
         findings = []
         for scheme, options in (("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})):
             self.page.emulate_media(color_scheme=scheme)
+            self.page.evaluate("() => new Promise(requestAnimationFrame)")  # scripts hear of the change in the next frame
             violations = self.page.evaluate("async options => (await axe.run({...options, resultTypes: ['violations']})).violations", options)
             findings += [f"{scheme}: {rule['id']}: {node['html']}" for rule in violations for node in rule["nodes"]
                          if node["impact"] in ("serious", "critical")]
