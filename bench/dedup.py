@@ -17,7 +17,6 @@ import sys
 import report
 import servers
 from report import Goal
-from state import call_api
 
 DISK_BYTES_PER_ID = 200  # an upper estimate for the log and the checkpoint
 FIRST_PARTITION = "p_0000000"  # where message_load pushes its first message
@@ -27,7 +26,7 @@ TURNS = 20  # per server; each turn pushes a hundredth of the ids
 @contextlib.contextmanager
 def empty_server(work: pathlib.Path):
     with servers.queen(work) as server:
-        call_api(server, "/api/v1/configure", {"queue": "bench", "options": {"dedupWindowSeconds": 86_400}})
+        servers.call(server, "/api/v1/configure", {"queue": "bench", "options": {"dedupWindowSeconds": 86_400}})
         yield server
 
 
@@ -64,7 +63,7 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
         if len(whole_seconds) < 2:
             raise SystemExit("the run took less than two seconds; raise --ids")
         again = {"queue": "bench", "partition": FIRST_PARTITION, "transactionId": load["first_id"], "payload": 1}
-        status = call_api(server, "/api/v1/push", {"items": [again]})[0]["status"]
+        status = servers.call(server, "/api/v1/push", {"items": [again]})[0]["status"]
         (work / "new").mkdir()
         with empty_server(work / "new") as new:
             turns = take_turns(server, new, ids_per_turn)
