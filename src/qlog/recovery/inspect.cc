@@ -23,6 +23,7 @@ class Inspection {
     if (auto done = list_files(); !done) return std::move(done).error();
     if (auto done = read_headers(); !done) return std::move(done).error();
     if (auto done = check_listed(); !done) return std::move(done).error();
+    if (image_.files.empty()) image_.evidence.unfinished = true;
     for (std::size_t i = 0; i < image_.files.size(); ++i) {
       const bool active = i + 1 == image_.files.size();
       auto done = active ? inspect_active(image_.files[i]) : inspect_sealed(i);
@@ -113,7 +114,7 @@ class Inspection {
     const bool may_be_unused = newest && !listed(file.id);
     // A crash during its creation leaves a file without a header. So does damage to a file with records.
     const auto without_header = [&] {
-      image_.evidence.torn_header = *size > 0;
+      image_.evidence.unfinished = true;
       return false;
     };
     if (*size < kFileHeaderBytes && may_be_unused) return without_header();
@@ -317,8 +318,9 @@ class Inspection {
   }
 
   Status inspect_active(FoundFile& file) {
-    if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
-      mark_index_leftover(file.id);
+    const bool has_index =
+        context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false);
+    if (has_index) mark_index_leftover(file.id);
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     FileScanner scanner(**opened, file.bytes);
@@ -346,6 +348,8 @@ class Inspection {
     image_.active_starts = std::move(starts_);
     image_.complete_seq = std::max(image_.complete_seq, file.first_seq - 1);
     if (scanner.position() < file.sealed_bytes) image_.evidence.lost_synced = true;
+    // A roll writes the seal and the index before it starts the next file. Version 1 has no seal.
+    if (has_index || scanner.position() == file.sealed_bytes) image_.evidence.unfinished = true;
     image_.highest_seq = std::max(file.highest_seq, file.first_seq - 1);
     return {};
   }

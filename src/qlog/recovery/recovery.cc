@@ -99,10 +99,21 @@ class Recovery {
   Status record_cut(const Analysis& found) {
     const auto cuts = find_cut_bytes(disk(), root(), found.images, found.merged.truncate_from);
     if (!cuts) return cuts.error();
-    const auto has_torn_header = [](const LogImage& image) { return image.evidence.torn_header; };
-    if (cuts->empty() && std::ranges::none_of(found.images, has_torn_header)) return {};
+    // A lost file leaves no bytes to remove, but the other files of its log show that it may have existed.
+    const auto may_lack_a_file = [&](const LogImage& image) {
+      return image.evidence.unfinished || image.highest_seq >= found.merged.truncate_from;
+    };
+    if (cuts->empty() && std::ranges::none_of(found.images, may_lack_a_file)) return {};
     if (auto done = announce_cut(found.merged); !done) return done;
     keep_cut_bytes(disk(), shared_->options, *cuts, found.merged, shared_->log);
+    for (const LogImage& image : found.images) {
+      if (!image.evidence.unfinished) continue;
+      shared_->log.warn(
+          "log_file_missing",
+          {{"directory", log_directory(root(), image.id)},
+           {"last_index", found.merged.truncate_from - 1},
+           {"reason", "the node stopped while it created the next file, or that file was lost"}});
+    }
     return {};
   }
 

@@ -12,11 +12,11 @@
 namespace queen::qlog::detail {
 namespace {
 
-Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& found, std::uint64_t end,
-                    std::uint64_t truncate_from) {
+Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& found, FileRole role,
+                    std::uint64_t end, std::uint64_t truncate_from) {
   const auto file = disk.open(path, disk::Open::read_write);
   if (!file) return file.error();
-  return cut_file(**file, found, end, truncate_from);
+  return cut_file(**file, found, role, end, truncate_from);
 }
 
 // Goes from the oldest file to the newest, so a file is durably cut once the next header has been lowered.
@@ -28,8 +28,8 @@ Status cut_sealed_files(disk::Disk& disk, const std::string& root, LogImage& ima
     if (file.cut_at)
       if (auto done = remove_directory_files(disk, root, image.id, file.id); !done) return done;
     const std::uint64_t end = file.cut_at.value_or(file.bytes);
-    if (auto done = open_and_cut(disk, record_file(root, image.id, file.id), file, end, truncate_from); !done)
-      return done;
+    const std::string path = record_file(root, image.id, file.id);
+    if (auto done = open_and_cut(disk, path, file, FileRole::sealed, end, truncate_from); !done) return done;
     file.index_missing = file.index_missing || end != file.bytes;
     file.bytes = end;
     file.first_seq = std::min(file.first_seq, truncate_from);
@@ -130,24 +130,28 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   for (const auto& name : image.leftovers)
     if (auto done = remove_if_exists(disk, directory + "/" + name); !done) return std::move(done).error();
 
+  if (image.files.empty()) {
+    // Otherwise every later open would take the directory for the trace of a lost file.
+    ignore(disk.remove_dir(directory), "it holds files that are not ours, or the next open retries");
+    if (auto done = disk.sync_dir(root); !done) return std::move(done).error();
+    return LogState{};
+  }
   if (auto done = cut_sealed_files(disk, root, image, truncate_from); !done) return std::move(done).error();
 
   LogState state;
-  if (!image.files.empty()) {
-    const FoundFile& active = image.files.back();
-    state.active.id = active.id;
-    state.active.version = active.version;
-    state.active.length = active_end_below(image, truncate_from);
-    state.active.first_seq = std::min(active.first_seq, truncate_from);
-    state.active.highest_seq = std::min(image.highest_seq, truncate_from - 1);
-    auto done = open_and_cut(disk, record_file(root, image.id, active.id), active, state.active.length,
-                             truncate_from);
-    if (!done) return std::move(done).error();
-    if (!state.active.empty()) state.active.opened_us = image.active_since_us;
-    state.active.points = std::move(image.active_points);
-    state.active.points.truncate(state.active.length);
-    image.files.pop_back();
-  }
+  const FoundFile& active = image.files.back();
+  state.active.id = active.id;
+  state.active.version = active.version;
+  state.active.length = active_end_below(image, truncate_from);
+  state.active.first_seq = std::min(active.first_seq, truncate_from);
+  state.active.highest_seq = std::min(image.highest_seq, truncate_from - 1);
+  auto cut = open_and_cut(disk, record_file(root, image.id, active.id), active, FileRole::active,
+                          state.active.length, truncate_from);
+  if (!cut) return std::move(cut).error();
+  if (!state.active.empty()) state.active.opened_us = image.active_since_us;
+  state.active.points = std::move(image.active_points);
+  state.active.points.truncate(state.active.length);
+  image.files.pop_back();
   std::uint64_t next_first_seq = state.active.first_seq;
   for (auto file = image.files.rbegin(); file != image.files.rend(); ++file) {
     state.sealed.push_back({.id = file->id,
@@ -172,7 +176,8 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   return state;
 }
 
-Status cut_file(disk::File& file, const FoundFile& found, std::uint64_t end, std::uint64_t truncate_from) {
+Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::uint64_t end,
+                std::uint64_t truncate_from) {
   if (found.bytes != end) {
     if (auto done = file.truncate(end); !done) return done;
   }
@@ -182,11 +187,12 @@ Status cut_file(disk::File& file, const FoundFile& found, std::uint64_t end, std
   const auto before = read_file_header(file);
   if (!before && before.error().code != Errc::corrupt) return before.error();
   FileHeader header = before.value_or(FileHeader{.file_id = found.id});
-  if (header.first_seq == found.first_seq && header.first_seq <= truncate_from && header.sealed_bytes <= end)
+  const std::uint64_t seal = role == FileRole::active ? 0 : std::min(header.sealed_bytes, end);
+  if (header.first_seq == found.first_seq && header.first_seq <= truncate_from && header.sealed_bytes == seal)
     return {};
   // Truncated indexes are reused, so the header's first seq must not exceed the next index.
   header.first_seq = std::min(found.first_seq, truncate_from);
-  header.sealed_bytes = std::min(header.sealed_bytes, end);
+  header.sealed_bytes = seal;
   if (auto done = file.pwrite(0, encode_file_header(header)); !done) return done;
   return file.sync();
 }

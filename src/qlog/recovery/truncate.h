@@ -19,8 +19,10 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
 std::uint64_t active_end_below(const LogImage& image, std::uint64_t truncate_from);
 
 // Cuts `file` to `end` bytes, lowers the first seq in its header to `truncate_from`, and syncs it. `found` is
-// its state before. Errors: unavailable, full.
-Status cut_file(disk::File& file, const FoundFile& found, std::uint64_t end, std::uint64_t truncate_from);
+// its state before. An active file loses its seal. Errors: unavailable, full.
+enum class FileRole : std::uint8_t { sealed, active };
+Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::uint64_t end,
+                std::uint64_t truncate_from);
 // Removes the directory files that reach `from_file_id`. Makes all removals in the log durable.
 Status remove_directory_files(disk::Disk& disk, const std::string& root, LogId log,
                               std::uint32_t from_file_id);

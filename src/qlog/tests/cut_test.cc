@@ -107,6 +107,81 @@ TEST_F(Cut, AZeroedFirstFileOfALogIsACut) {
   EXPECT_EQ(cuts_[0].first.value, 1U);
 }
 
+// The newest files hold the entries after the checkpoint, and no other log has a part of those.
+class LostFile : public Cut {
+ protected:
+  LostFile() {
+    node_.options.segment_bytes = kFileHeaderBytes + 1;  // a file for each entry
+    node_.options.precreate = false;
+  }
+  void write_second_file() {
+    write_entries(1);
+    node_.checkpoint();
+    node_.durable = node_.on_disk.state;
+    ASSERT_TRUE(node_.append(5, 1, 1, {"in a new file"}));
+  }
+  void lose(const std::string& path) { node_.disk.lose_file(path); }
+
+  // Recovery removes the traces, or the node would be in doubt after every start.
+  void expect_one_cut_from(std::uint64_t first) {
+    for (int open = 0; open < 2; ++open) {
+      node_.must_open();
+      EXPECT_EQ(node_.logs->recovery().last_index, first - 1);
+      ASSERT_EQ(cuts_.size(), 1U);
+      EXPECT_EQ(cuts_[0].first.value, first);
+      node_.disk.crash();
+    }
+  }
+};
+
+TEST_F(LostFile, NoneIsSuspectedAfterARollOrBesideAPrecreatedFile) {
+  node_.options.segment_bytes = 400;
+  node_.options.precreate = true;
+  node_.must_start();
+  for (std::uint64_t i = 0; i < 8; ++i) {
+    ASSERT_TRUE(node_.append(5, 1, i, {"text"}));
+    node_.must_open();
+  }
+  EXPECT_TRUE(cuts_.empty());
+}
+
+TEST_F(LostFile, IsRevealedByTheSealOfTheFileBeforeIt) {
+  write_second_file();
+  lose(node_.file(5, 2));
+  lose(node_.index_of(5, 1));
+  expect_one_cut_from(2);
+}
+
+TEST_F(LostFile, IsRevealedByTheIndexOfAFileWithoutASeal) {
+  node_.options.file_version = FileVersion::v1;
+  write_second_file();
+  lose(node_.file(5, 2));
+  expect_one_cut_from(2);
+}
+
+TEST_F(LostFile, IsRevealedIfItIsEmpty) {
+  node_.options.file_version = FileVersion::v1;
+  write_second_file();
+  node_.put(node_.file(5, 2), "");
+  lose(node_.index_of(5, 1));
+  expect_one_cut_from(2);
+}
+
+TEST_F(LostFile, IsRevealedByTheHeaderOfAnEmptyFileAfterIt) {
+  write_second_file();
+  node_.put(node_.file(5, 3), encode_file_header({3, 3, FileVersion::v2}));
+  lose(node_.file(5, 2));
+  expect_one_cut_from(2);
+}
+
+TEST_F(LostFile, IsRevealedByTheDirectoryOfANewLog) {
+  write_entries(1);
+  lose(node_.file(5, 1));
+  node_.must_open();
+  EXPECT_EQ(std::ranges::count(node_.log.events, "log_file_missing"), 1);
+  expect_one_cut_from(1);
+}
+
 TEST_F(Cut, RemovesNothingIfTheCutCannotBeRecorded) {
   const auto starts = write_entries(2);
   node_.flip(node_.file(5, 1), starts[1] + 20);

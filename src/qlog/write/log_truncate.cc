@@ -52,7 +52,7 @@ Status Log::truncate_file(const SealedFile& file, std::uint64_t first) {
     shorten_sealed(shorter);
   }
   // A failure is never retried: the log already appears truncated, and a failed sync may have lost data.
-  if (auto done = cut_file(**opened, found, *end, first); !done)
+  if (auto done = cut_file(**opened, found, active ? FileRole::active : FileRole::sealed, *end, first); !done)
     return Error{Errc::unavailable, done.error().what, done.error().sys_errno};
   if (shorter.generation == file.generation) return {};
   shared_.drop(key_of(file));

@@ -26,10 +26,18 @@ from waiting import wait_until
 NO_CHECKPOINTS = {"QUEEN_RAFT_DURABLE_EVERY_MS": "3600000"}
 
 
+def payload_of(name: str) -> bytes:
+    return json.dumps({"id": name}).encode()
+
+
+def file_of_message(node: Node, name: str) -> pathlib.Path:
+    [path] = [path for path in node.directory.glob("qlog/*/*.qlog") if payload_of(name) in path.read_bytes()]
+    return path
+
+
 def flip_message(node: Node, name: str) -> pathlib.Path:
     """Flips one bit in the record of the ledger's message `name`, and returns its file."""
-    needle = json.dumps({"id": name}).encode()
-    [path] = [path for path in node.directory.glob("qlog/*/*.qlog") if needle in path.read_bytes()]
+    needle, path = payload_of(name), file_of_message(node, name)
     with path.open("r+b") as file:
         file.seek(path.read_bytes().index(needle))
         file.write(bytes([needle[0] ^ 1]))
@@ -89,6 +97,28 @@ def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_clu
     ledger.push(damaged, 2)
     check_cluster_and_lake(cluster, ledger, bucket)
     assert damaged.snapshots_loaded == 0
+
+
+@pytest.mark.full
+def test_a_follower_that_lost_its_newest_file_waits_for_the_leader(make_cluster):
+    cluster = make_cluster(QUEEN_RAFT_SEGMENT_BYTES="33", **NO_CHECKPOINTS, **SHORT_DEADLINES).start()  # a file for each write
+    leader, damaged, behind = cluster.roles()
+    ledger = Ledger()
+    ledger.push(leader, 2)
+    cluster.wait_applied()
+    behind.kill9()
+    ledger.push(leader, 2)
+    for node in (damaged, leader):
+        node.kill9()
+    file_of_message(damaged, "q-3").unlink()
+    for node in (damaged, behind):
+        node.spawn()
+    wait_problem(damaged, "log_in_doubt")
+    assert "log_file_missing" in damaged.log()
+
+    cluster.start()
+    ledger.push(damaged, 2)
+    ledger.check(cluster)
 
 
 @pytest.mark.full

@@ -84,6 +84,8 @@ struct Injury {
 
   // What is not synced may still be lost, so both outcomes count.
   bool leaves_valid_shorter_log(const disk::RamDisk& disk) const {
+    if (kind == DamagePlan::Kind::removed || (kind == DamagePlan::Kind::truncated && position == 0))
+      return false;  // the rest of its log shows that the file is missing
     for (const bool power_loss : {false, true}) {
       const auto before = disk.copy();
       power_loss ? before->crash() : before->end_process();
