@@ -125,14 +125,14 @@ class FetchJob {
              static_cast<std::uint64_t>(partition.fetch_offset),
              static_cast<std::uint64_t>(std::clamp(partition.partition_max_bytes, 1, 8 << 20))});
         results_.push_back(&result);
-        compressions_.push_back(compression_of(*topic));
+        compressions_.push_back(TopicCompression::setting_of(*topic));
       }
     }
   }
 
-  Compression compression_of(const broker::Topic& topic) const {
+  Compression compression_of(const TopicCompression::Setting& setting) const {
     constexpr std::int16_t kZstdFrom = 10;  // KIP-110
-    const Compression compression = call_.context.compression.of(topic);
+    const Compression compression = call_.context.compression.of(setting);
     return compression == Compression::zstd && call_.version < kZstdFrom ? Compression::none : compression;
   }
 
@@ -171,13 +171,13 @@ class FetchJob {
     if (bytes_ > 0) charge_ = budget.charge(static_cast<std::uint64_t>(bytes_));
   }
 
-  Task<Code> read_one(broker::FetchEntry& entry, Compression compression,
+  Task<Code> read_one(broker::FetchEntry& entry, const TopicCompression::Setting& compression,
                       fetch_response::PartitionData& result) {
     const std::int64_t room = std::min(
         static_cast<std::int64_t>(entry.bytes_max) - std::ssize(result.records), bytes_max_ - bytes_);
     broker::FetchEntry part = entry;
     part.bytes_max = static_cast<std::uint64_t>(std::max<std::int64_t>(room, 1));
-    part.whole_appends = compression != Compression::none;
+    part.whole_appends = compression_of(compression) != Compression::none;
     part.bounds_only = room <= 0 && bytes_ > 0;
     auto read = co_await read_partition(call_, part);
     // This node may have been deposed unawares, and must not make the consumer reset its position.
@@ -193,7 +193,7 @@ class FetchJob {
     result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read->high_watermark);
     result.log_start_offset = static_cast<std::int64_t>(read->first_readable.value_or(read->log_start));
     result.aborted_transactions.emplace();
-    append_records(read->messages.messages, room, compression, entry, result.records);
+    append_records(read->messages.messages, room, compression_of(compression), entry, result.records);
     full_ = full_ || (bytes_ > 0 && entry.offset < read->high_watermark);
     co_return Code::none;
   }
@@ -243,7 +243,7 @@ class FetchJob {
   FetchResponse response_;
   std::vector<broker::FetchEntry> entries_;              // with the next offset to read
   std::vector<fetch_response::PartitionData*> results_;  // of each entry
-  std::vector<Compression> compressions_;                // the same
+  std::vector<TopicCompression::Setting> compressions_;  // the same
   std::vector<Uuid> topic_ids_;
   std::int64_t bytes_ = 0, bytes_max_ = 0;
   ResponseBudget::Charge charge_;

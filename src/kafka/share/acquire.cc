@@ -14,7 +14,7 @@ constexpr std::int64_t kWaitUsMin = 100 * kMsUs, kWaitUsMax = 30 * kSecondUs;
 // The pop of one topic.
 struct Source {
   machine::PopCommand command;
-  Compression compression;
+  TopicCompression::Setting compression;
   broker::PopResponse popped{};
   bool failed = false;
 
@@ -57,7 +57,7 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
     // A topic that is new to the group goes first, because its first pop decides where the group starts.
     const bool is_new = !reads.kind(share.group, topic->name);
     summary.needs_storage |= is_new;
-    out.insert(is_new ? out.begin() : out.end(), Source{command, call.context.compression.of(*topic)});
+    out.insert(is_new ? out.begin() : out.end(), Source{command, TopicCompression::setting_of(*topic)});
   }
   const auto allowed = call.check_policy(summary);
   if (allowed) return out;
@@ -137,7 +137,8 @@ std::size_t remember(ShareCall& share, const Source& source, std::int64_t bytes_
   return count;
 }
 
-void write_records(const Source& source, std::int64_t number, share_fetch_response::PartitionData& out) {
+void write_records(const Call& call, const Source& source, std::int64_t number,
+                   share_fetch_response::PartitionData& out) {
   BatchWriter batch(out.records);
   auto& ranges = out.acquired_records;
   for (const broker::PopPart& part : source.popped.parts) {
@@ -152,7 +153,7 @@ void write_records(const Source& source, std::int64_t number, share_fetch_respon
       ranges.push_back({number, number, attempt});
     ranges.back().last_offset = number++;
   }
-  batch.finish(source.compression);
+  batch.finish(call.context.compression.of(source.compression));
 }
 
 }  // namespace
@@ -176,7 +177,7 @@ Task<void> ShareCall::acquire(const ShareFetchRequest& request) {
   call.report.records = count;
   call.report.undelivered = share_pops::release_from(call, *chosen, 0);
   co_await resume_on(call.broker().queries());  // all groups share the coordinator's thread
-  share_pops::write_records(*chosen, first, result({chosen->command.queue_uuid}));
+  share_pops::write_records(call, *chosen, first, result({chosen->command.queue_uuid}));
 }
 
 }  // namespace queen::kafka

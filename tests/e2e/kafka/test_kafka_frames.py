@@ -115,6 +115,19 @@ def test_requests_may_be_pipelined_deeply_and_split_anywhere(kafka):
         assert [connection.produced() for _ in range(500)] == [(0, offset) for offset in range(1, 501)]
 
 
+def test_a_waiting_fetch_gets_the_compression_of_the_first_batch(kafka):
+    topic, gzip_codec = kafka.topic(), 1
+    assert kafka.produce(topic, [{"value": b"0"}]) == [0]
+    from_offset_1 = struct.pack(">iiiibi", -1, 30_000, 1, 1 << 20, 0, 1) + sized(topic.encode(), 2) + struct.pack(">iiqi", 1, 0, 1, 1 << 20)
+    with Connection(kafka.bootstrap) as consumer, Connection(kafka.bootstrap) as producer:
+        consumer.socket.sendall(frame(1, 4, from_offset_1))
+        assert select.select([consumer.socket], [], [], 0.5)[0] == []
+        assert producer.produced(produce_frame(topic, batch(gzip.compress(record() * 100), 100, gzip_codec))) == (0, 1)
+        fetched = consumer.call()[48 + len(topic):]  # the first batch
+    offset, attributes = struct.unpack_from(">q13xh", fetched)
+    assert (offset, attributes & 7) == (1, gzip_codec)
+
+
 def test_decompression_is_checked_and_bounded(make_broker):
     broker = make_broker(**kafka_env(QUEEN_MAX_BODY_BYTES="4000000")).start()
     topic = Kafka(bootstrap_of(broker)).topic(config={"max.message.bytes": "4000000"})
