@@ -107,7 +107,8 @@ class Recovery {
     if (auto done = announce_cut(found.merged); !done) return done;
     keep_cut_bytes(disk(), shared_->options, *cuts, found.merged, shared_->log);
     for (const LogImage& image : found.images) {
-      if (!image.evidence.unfinished) continue;
+      // Where bytes were removed, they explain a high seq.
+      if (cuts->empty() ? !may_lack_a_file(image) : !image.evidence.unfinished) continue;
       shared_->log.warn(
           "log_file_missing",
           {{"directory", log_directory(root(), image.id)},

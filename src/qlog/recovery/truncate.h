@@ -18,9 +18,10 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
 // Returns where the records of the active file with a seq of `truncate_from` or above begin.
 std::uint64_t active_end_below(const LogImage& image, std::uint64_t truncate_from);
 
+enum class FileRole : std::uint8_t { sealed, active };
+
 // Cuts `file` to `end` bytes, lowers the first seq in its header to `truncate_from`, and syncs it. `found` is
 // its state before. An active file loses its seal. Errors: unavailable, full.
-enum class FileRole : std::uint8_t { sealed, active };
 Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::uint64_t end,
                 std::uint64_t truncate_from);
 // Removes the directory files that reach `from_file_id`. Makes all removals in the log durable.

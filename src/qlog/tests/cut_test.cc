@@ -131,6 +131,7 @@ class LostFile : public Cut {
       EXPECT_EQ(cuts_[0].first.value, first);
       node_.disk.crash();
     }
+    EXPECT_EQ(std::ranges::count(node_.log.events, "log_file_missing"), 1);
   }
 };
 
@@ -178,7 +179,6 @@ TEST_F(LostFile, IsRevealedByTheDirectoryOfANewLog) {
   write_entries(1);
   lose(node_.file(5, 1));
   node_.must_open();
-  EXPECT_EQ(std::ranges::count(node_.log.events, "log_file_missing"), 1);
   expect_one_cut_from(1);
 }
 
