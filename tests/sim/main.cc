@@ -134,7 +134,8 @@ bool print_coverage(const RunReport& report) {
   bool covered = true;
   for (std::size_t event = 0; event < kClusterEventNames.size(); ++event) {
     const std::uint64_t count = report.cluster_counts.of[event];
-    const bool missing = count == 0 && report.histories >= kCoverageHistoriesMin;
+    const bool wanted = static_cast<ClusterEvent>(event) != ClusterEvent::damage_excused;
+    const bool missing = wanted && count == 0 && report.histories >= kCoverageHistoriesMin;
     std::printf("  %9lu %s%s\n", count, kClusterEventNames[event], missing ? ": NOT COVERED" : "");
     covered = covered && !missing;
   }

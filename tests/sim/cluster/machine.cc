@@ -55,6 +55,7 @@ void Machine::boot() {
     return on_exit(world_.scheduler.rng().between(kMsUs, kRestartUsMax));
   }
   installs_snapshot_ = false;
+  if (damage_) world_.observer.on_data_lost(id_);
   world_.observer.watch(id_, node_);
 }
 
@@ -180,6 +181,7 @@ void Machine::heal() {
 void Machine::replace_disk(const disk::RamDisk& contents) {
   disk_ = *contents.copy();
   disk_.end_process();
+  world_.observer.on_data_lost(id_);
   installs_snapshot_ = false;
 }
 
@@ -208,6 +210,7 @@ void Machine::note_event(std::string_view event, std::span<const LogField> field
   if (event == "member_readmitted") world_.counts.add(ClusterEvent::lost_directory);
   if (event == "log_cut") world_.counts.add(ClusterEvent::cut);
   if (event == "log_repaired") world_.counts.add(ClusterEvent::repair);
+  if (event == "data_discard") world_.observer.on_data_lost(id_);
   if (event == "data_discarded") world_.counts.add(ClusterEvent::discard);
   if (!damage_ && (event == "log_unreadable" || event == "record_damaged" || event == "scrub_found_damage"))
     world_.trace.violate("logs can be read", "node {}: {}: {}", id_.value, event, reason());

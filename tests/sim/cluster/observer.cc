@@ -11,6 +11,7 @@
 namespace queen::sim {
 
 void ClusterObserver::watch(NodeId id, SimNode& node) {
+  check_acknowledged(id, node);
   check_applied(id, node);
   node.process().lane("queen-raft").after_task = [this, id, &node] { check_leader(id, node); };
   node.process().lane("queen-apply").after_task = [this, id, &node] { check_applied(id, node); };
@@ -57,6 +58,8 @@ void ClusterObserver::on_send(NodeId from, NodeId to, peer::Channel channel, con
   if (raft == nullptr || raft->reject) return;
   if (raft->kind == replica::RaftMessage::Kind::vote_response) check_vote(from, to, raft->term);
   if (raft->kind == replica::RaftMessage::Kind::vote) check_vote(from, from, raft->term);
+  if (raft->kind == replica::RaftMessage::Kind::append_response)
+    acknowledged_[from] = std::max(acknowledged_[from], std::pair(raft->term, raft->index));
 }
 
 // A second vote in one term needs a crash within a very short time, so this checks what would allow it.
@@ -67,6 +70,17 @@ void ClusterObserver::check_vote(NodeId from, NodeId candidate, std::uint64_t te
     trace_.violate("a vote is saved before it is sent",
                    "node {} votes for {} in term {}, and has saved {} in {}", from.value, candidate.value,
                    term, saved.vote.value, saved.term);
+}
+
+// Clients notice an early acknowledgment only if the leader then fails too, so this checks each node at boot.
+// The leader of a later term may have removed the entries.
+void ClusterObserver::check_acknowledged(NodeId id, SimNode& node) {
+  const auto [term, index] = acknowledged_[id];
+  const replica::ClusterStatus status = node.broker().cluster()->replication().status();
+  if (status.term <= term && status.last.value < index)
+    trace_.violate("acknowledged entries survive a crash",
+                   "node {} acknowledged entry {} in term {}, and boots with {} entries", id.value, index,
+                   term, status.last.value);
 }
 
 void ClusterObserver::count_forwarded(BytesView message) {

@@ -18,6 +18,8 @@ class ClusterObserver {
 
   // Observes the process of `node`, which has just booted.
   void watch(NodeId id, SimNode& node);
+  // The node's disk has been damaged, replaced or emptied, so it may lack entries that it acknowledged.
+  void on_data_lost(NodeId id) { acknowledged_.erase(id); }
   void on_send(NodeId from, NodeId to, peer::Channel channel, const Bytes& message);
   // Compares the whole stores of the nodes, which must be running and have applied the same entries.
   void compare_stores();
@@ -31,14 +33,16 @@ class ClusterObserver {
   void check_leader(NodeId id, SimNode& node);
   void check_applied(NodeId id, SimNode& node);
   void check_vote(NodeId from, NodeId candidate, std::uint64_t term);
+  void check_acknowledged(NodeId id, SimNode& node);
   void count_forwarded(BytesView message);
 
   Trace& trace_;
   ClusterAccess& access_;
   ClusterCounts& counts_;
-  std::map<std::uint64_t, NodeId> leaders_;         // by term
-  std::map<std::uint64_t, std::uint64_t> digests_;  // digest chains by index
-  std::set<std::uint64_t> forwarded_;               // hashes of commands
+  std::map<std::uint64_t, NodeId> leaders_;                                 // by term
+  std::map<std::uint64_t, std::uint64_t> digests_;                          // digest chains by index
+  std::set<std::uint64_t> forwarded_;                                       // hashes of commands
+  std::map<NodeId, std::pair<std::uint64_t, std::uint64_t>> acknowledged_;  // the highest term and index
 };
 
 }  // namespace queen::sim
