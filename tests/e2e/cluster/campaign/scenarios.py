@@ -53,8 +53,9 @@ SOAK = Scenario(
     queue_options={"dedupWindowSeconds": 60, "retentionEnabled": True, "retentionSeconds": 20, "readBeyondRetention": True},
     settings={**FILES_256K, "QUEEN_QLOG_SEAL_AGE_S": "20", "QUEEN_RAFT_LOG_CACHE_MB": "2", "QUEEN_KAFKA_EMBEDDED": "true",
               "QUEEN_MEMORY_LIMIT_MB": "1000",  # from 1 GiB, each arena of the allocator may keep up to 64 MiB of free memory
+              "QUEEN_S3_READ_CACHE_MB": "8",  # so that it fills and evicts in the first half of the run
               "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_TABLE": "iceberg", "QUEEN_S3_MAX_WINDOW_MS": "10000", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000",
-              "QUEEN_S3_CHECKPOINT_EVERY": "20", "QUEEN_S3_LEASE_TTL_MS": "6000", "QUEEN_S3_READ_CACHE_MB": "32", "QUEEN_S3_MAINTENANCE": "true",
+              "QUEEN_S3_CHECKPOINT_EVERY": "20", "QUEEN_S3_LEASE_TTL_MS": "6000", "QUEEN_S3_MAINTENANCE": "true",
               "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "20000", "QUEEN_S3_SNAPSHOT_DAYS": "0", "QUEEN_S3_DELETE_GRACE_MS": "30000"})
 
 SCENARIOS = {

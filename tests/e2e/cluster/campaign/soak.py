@@ -99,7 +99,7 @@ class Soak(Run):
 
 
 def usage_of(node: Node) -> dict[str, float]:
-    """Leaves out the reserve on disk, which is constant, and the cache of the lake, which may take the whole run to reach its limit."""
+    """Leaves out the reserve on disk, which is constant, and the contents of the lake's cache, which has a limit."""
     process, sizes = pathlib.Path(f"/proc/{node.process.pid}"), []
     for folder, _, names in os.walk(node.directory):
         for name in set(names) - {"reserve.bin"}:
