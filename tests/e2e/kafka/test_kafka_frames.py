@@ -12,6 +12,8 @@ import cramjam
 import pytest
 from aiokafka.codec import snappy_encode
 from aiokafka.record.util import calc_crc32c
+from confluent_kafka import TopicCollection
+from confluent_kafka.admin import AdminClient
 
 from allocation_counter import AllocationCounter
 from harness import ROOT
@@ -126,6 +128,24 @@ def test_a_waiting_fetch_gets_the_compression_of_the_first_batch(kafka):
         fetched = consumer.call()[48 + len(topic):]  # the first batch
     offset, attributes = struct.unpack_from(">q13xh", fetched)
     assert (offset, attributes & 7) == (1, gzip_codec)
+
+
+def test_a_waiting_share_fetch_gets_the_compression_of_the_first_batch(queen_kafka):
+    topic, gzip_codec = queen_kafka.topic(config={"queen.partitioning": "key"}), 1
+    queen_kafka.configure_group(topic, {"share.auto.offset.reset": "earliest"})
+    admin = AdminClient(queen_kafka.options)
+    topic_id = admin.describe_topics(TopicCollection([topic]))[topic].result().topic_id
+    partition_0 = struct.pack(">qqbi", topic_id.get_most_significant_bits(), topic_id.get_least_significant_bits(), 2, 0) + b"\1\0\0"
+    group_and_member = b"\0" + bytes([len(topic) + 1]) + topic.encode() + b"\2m"
+    new_session = group_and_member + struct.pack(">iiiiiib", 0, 30_000, 1, 1 << 20, 100, 100, 2) + partition_0 + b"\1\0"
+    records = b"".join(record(b"%d" % key, b"v" * 40) for key in range(100))
+    with Connection(queen_kafka.bootstrap) as consumer, Connection(queen_kafka.bootstrap) as producer:
+        consumer.socket.sendall(frame(78, 1, new_session))
+        assert select.select([consumer.socket], [], [], 0.5)[0] == []
+        assert producer.produced(produce_frame(topic, batch(gzip.compress(records), 100, gzip_codec)))[0] == 0
+        fetched = consumer.call()[55:]  # the first batch
+    attributes, count = struct.unpack_from(">21xh34xi", fetched)
+    assert (count, attributes & 7) == (100, gzip_codec)
 
 
 def test_decompression_is_checked_and_bounded(make_broker):
