@@ -4,7 +4,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <fstream>
+#include <thread>
 
 namespace queen::app {
 
@@ -38,9 +40,16 @@ void trim_heap() {
 }
 
 void fit_heap_to_limit(std::uint64_t limit_bytes) {
+  constexpr std::uint64_t kArenasMin = 2, kDefaultArenasPerCpu = 8, kLimitBytesPerArena = 512ULL << 20;
+  const std::uint64_t arenas = std::max(kArenasMin, limit_bytes / kLimitBytesPerArena);
+  // NOLINTBEGIN(concurrency-mt-unsafe)
+  if (arenas < kDefaultArenasPerCpu * std::thread::hardware_concurrency() &&
+      std::getenv("MALLOC_ARENA_MAX") == nullptr)
+    ::mallopt(M_ARENA_MAX, static_cast<int>(arenas));
   if (limit_bytes >= 1ULL << 30) return;
-  ::mallopt(M_MMAP_THRESHOLD, 1 << 20);  // NOLINT(concurrency-mt-unsafe)
-  ::mallopt(M_TRIM_THRESHOLD, 2 << 20);  // NOLINT(concurrency-mt-unsafe)
+  ::mallopt(M_MMAP_THRESHOLD, 1 << 20);
+  ::mallopt(M_TRIM_THRESHOLD, 2 << 20);
+  // NOLINTEND(concurrency-mt-unsafe)
 }
 
 void keep_large_buffers(std::uint64_t limit_bytes) {

@@ -33,9 +33,9 @@ class HeapTrimmer {
 std::uint64_t resident_anonymous_bytes();
 // Releases free heap pages to the OS.
 void trim_heap();
-// Under a limit below 1 GiB, makes the allocator return each large buffer to the OS when it is freed. This
-// costs page faults, but glibc otherwise keeps up to 64 MiB of them for each thread. Call before threads
-// start.
+// Bounds the free memory that a trim cannot release: up to 64 MiB at the top of each arena but the first.
+// Allows an arena for each 512 MiB of the limit and at least two, unless MALLOC_ARENA_MAX is set. Under a
+// limit below 1 GiB an arena keeps only 2 MiB, which costs page faults. Call before threads start.
 void fit_heap_to_limit(std::uint64_t limit_bytes);
 // From a limit of 4 GiB, makes it keep those 64 MiB from the start. Otherwise a Kafka consumer that reads a
 // backlog spends a third of the node's CPU time on faulting in the buffers that its last fetch has freed.

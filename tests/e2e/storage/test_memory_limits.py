@@ -14,7 +14,7 @@ import pytest
 
 from eviction import IDS, TINY_BUDGET, check_duplicates, item, metric, push_until_evicted
 from harness import new_session
-from memory import anonymous_mib, large_kv_reads, peak_resident_mib, stalled_clients
+from memory import allocator_arenas, anonymous_mib, large_kv_reads, peak_resident_mib, stalled_clients
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -36,6 +36,14 @@ def test_evicted_ids_are_duplicates_after_a_crash_and_without_their_index(make_b
     popped = broker.pop("q", "p0", batch=10)
     assert [message["data"] for message in popped["messages"]] == list(range(0, 20, 2))
     assert all(result["success"] for result in broker.ack_all(popped))
+
+
+@pytest.mark.parametrize(("settings", "arenas"), [({"QUEEN_MEMORY_LIMIT_MB": "256"}, 2), ({"QUEEN_MEMORY_LIMIT_MB": "2048"}, 4),
+                                                  ({"QUEEN_MEMORY_LIMIT_MB": "256", "MALLOC_ARENA_MAX": "5"}, 5)])
+def test_the_limit_bounds_the_arenas_of_the_allocator(make_broker, settings, arenas):
+    broker = make_broker(**settings).start()
+    broker.push([item(0)])
+    assert allocator_arenas(broker) == arenas
 
 
 def test_memory_pressure_rejects_new_data_while_consumers_go_on(make_broker):

@@ -14,6 +14,12 @@ def peak_resident_mib(broker) -> float:
     return int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
 
 
+def allocator_arenas(broker) -> int:
+    """Of a small heap. Each arena of glibc but the first reserves an aligned region of 64 MiB, whose unused end is inaccessible."""
+    regions = re.findall(r"^(\w+)-(\w+) rw-p 0+ 00:00 0 *\n\2-\w+ ---p", pathlib.Path(f"/proc/{broker.process.pid}/maps").read_text(), re.MULTILINE)
+    return 1 + sum(int(start, 16) % (64 << 20) == 0 and int(end, 16) - int(start, 16) < 8 << 20 for start, end in regions)
+
+
 @contextlib.contextmanager
 def stalled_clients(broker, request_lines: list[str], body: str = ""):
     """Sends the requests together and reads only the start of each response. Yields the set of their status codes."""
