@@ -131,6 +131,30 @@ def test_a_queue_is_created_configured_filled_and_deleted(tab, node):
     assert node.get("/api/v1/resources/queues/drafts").status_code == 404
 
 
+def test_a_queue_is_not_polled_while_its_deletion_is_unanswered(visit, node):
+    assert node.post("/api/v1/configure", {"queue": "doomed", "options": {}}).ok
+    tab = visit(node.url("/"))
+    tab.page.clock.install()
+    tab.open("queues", queue="doomed").button("Delete queue").click()
+    tab.dialog.get_by_label("Type the name").fill("doomed")
+    tab.page.evaluate("""() => {
+        const send = fetch;
+        window.fetch = async (url, options) => {
+            if (window.answer) window.sent.push(url);
+            const response = await send(url, options);
+            if (options.method === 'DELETE') await new Promise(resolve => { window.sent = []; window.answer = resolve; });
+            return response;
+        };
+    }""")
+    tab.button("Delete queue", tab.dialog).click()
+    wait_until(lambda: tab.page.evaluate("'answer' in window"))
+    tab.page.clock.run_for(20_000)
+    assert tab.page.evaluate("sent") == []
+    tab.page.evaluate("answer()")
+    expect(tab.page.locator(".notice")).to_contain_text("Deleted doomed")
+    expect(tab.button("Create queue")).to_be_visible()
+
+
 def test_a_group_is_moved_with_the_keyboard_and_escape_changes_nothing(tab, node):
     shop.push_orders(node, "audit", 30)
     shop.consume(node, "audit", "archiver", 30)

@@ -1,11 +1,8 @@
 // The confirmation that appears briefly after a change.
-import { refreshAll } from './poll.svelte';
 
 export const notice = $state({ text: '', serial: 0 });
 
-/** Shows `text`, and reloads the page's data. */
-export function changed(text: string) {
+export function notify(text: string) {
   notice.text = text;
   notice.serial++;
-  refreshAll();
 }

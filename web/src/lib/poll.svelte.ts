@@ -1,5 +1,5 @@
 // Keeps a value up to date while its component is mounted and the page is visible.
-import { untrack } from 'svelte';
+import { tick, untrack } from 'svelte';
 import { messageOf } from '../api/http';
 
 export const FAST_MS = 3_000;
@@ -19,11 +19,25 @@ const DIALOG_CHECK_MS = 200;
 const isDialogOpen = () => document.querySelector('dialog[open]') !== null;
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-const running = new Set<() => void>();
+const running = new Set<{ refresh(): void; stop(): void }>();
+let changes = 0; // in progress
 
-/** Reloads everything on the page, as after a change. */
+/** Reloads everything on the page. */
 export function refreshAll() {
-  for (const refresh of running) refresh();
+  for (const each of running) each.refresh();
+}
+
+/** Suspends polling while `change` runs, since it may delete what is polled. Then reloads everything. */
+export async function whilePaused<T>(change: () => Promise<T>): Promise<T> {
+  changes++;
+  for (const each of running) each.stop();
+  try {
+    return await change();
+  } finally {
+    changes--;
+    await tick(); // unmounts a page that the change has left
+    refreshAll();
+  }
 }
 
 /**
@@ -59,17 +73,18 @@ export function poll<T>(load: (signal: AbortSignal) => Promise<T>, interval: Int
   }
 
   function resume() {
-    if (!document.hidden && !controller && interval !== Infinity) void refresh();
+    if (!document.hidden && !changes && !controller && interval !== Infinity) void refresh();
   }
 
   $effect(() => {
     untrack(() => ([data, error] = [undefined, undefined]));
     void refresh();
-    running.add(refresh);
+    const handle = { refresh, stop };
+    running.add(handle);
     document.addEventListener('visibilitychange', resume);
     return () => {
       stop();
-      running.delete(refresh);
+      running.delete(handle);
       document.removeEventListener('visibilitychange', resume);
     };
   });

@@ -16,7 +16,7 @@
 
 <script lang="ts">
   import { messageOf } from '../api/http';
-  import { changed } from '../lib/notices.svelte';
+  import { notify } from '../lib/notices.svelte';
   import { href } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
   import { theme } from '../lib/theme.svelte';
@@ -29,8 +29,7 @@
   const pages = $derived(PAGES.filter(([page]) => page !== 'cluster' || session.can.readNodes));
   let menuOpen = $state(false);
 
-  const signOut = () =>
-    session.signOut().catch((error) => changed(`Could not sign out: ${messageOf(error)}`));
+  const signOut = () => session.signOut().catch((error) => notify(`Could not sign out: ${messageOf(error)}`));
 </script>
 
 <header class={{ closed: !menuOpen }}>

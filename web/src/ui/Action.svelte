@@ -1,7 +1,8 @@
 <!-- A button that opens a form in a dialog. Nothing changes until the form is submitted. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
-  import { changed } from '../lib/notices.svelte';
+  import { notify } from '../lib/notices.svelte';
+  import { whilePaused } from '../lib/poll.svelte';
   import Dialog from './Dialog.svelte';
   import Field from './Field.svelte';
   import Form from './Form.svelte';
@@ -38,9 +39,9 @@
   }
 
   async function submit(close: () => void) {
-    const confirmation = await run();
+    const confirmation = await whilePaused(run);
     close();
-    changed(confirmation);
+    notify(confirmation);
   }
 </script>
 
