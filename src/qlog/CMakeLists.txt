@@ -23,6 +23,7 @@ queen_add_module(qlog
   read/record_read.cc
   recovery/inspect.cc
   recovery/link_logs.cc
+  recovery/manifest.cc
   recovery/merge.cc
   recovery/recovery.cc
   recovery/truncate.cc

@@ -185,6 +185,9 @@ class Log {
   Status roll(std::uint64_t first_seq, std::int64_t now_us);
   // Creates the next file once the active one is half full. If that fails, roll() creates it.
   void precreate();
+  // Whether the manifest or the checkpoint is known to list the active file, as one must before write().
+  bool is_tracked() const { return tracked_id_ == active_.id; }
+  void set_tracked(bool tracked) { tracked_id_ = tracked ? active_.id : 0; }
   // Opens the active file for write(). Errors: busy, unavailable.
   Status open_to_write();
   // Appends `bytes` and preallocates zeros if needed. Readers do not see the write before publish().
@@ -244,7 +247,7 @@ class Log {
   std::shared_ptr<const SealedDirectories> directories() const;
   // Replaces the directories in `old` with `built`, which may be null.
   void replace_directories(const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built);
-  // Obsolete files await removal: new checkpoints omit them, but readers still see them.
+  // Obsolete files await their unlink. New checkpoints omit them; readers see them until hide_files().
   std::vector<std::uint32_t> obsolete_files() const;
   void mark_obsolete(std::uint32_t file_id);
   void unmark_obsolete(std::uint32_t file_id);
@@ -284,11 +287,12 @@ class Log {
   const LogId id_;
   const std::uint32_t first_generation_;
 
-  LogLock log_lock_;  // guards the next four members
+  LogLock log_lock_;  // guards the next five members
 
   std::shared_ptr<disk::File> writing_;
   std::uint64_t written_bytes_ = 0;       // size of the unpublished write
   std::optional<std::uint32_t> next_id_;  // the precreated next file
+  std::uint32_t tracked_id_ = 0;
   bool removed_ = false;
 
   std::atomic<bool> removal_planned_{false};

@@ -64,7 +64,7 @@ struct Options {
   FileVersion file_version = FileVersion::v2;  // of new files; see QueueLogs::upgrade_files()
 
   std::string cut_directory = {};  // receives the bytes that recovery removes; empty = they are not kept
-  // Runs before recovery removes anything but zeros, or the traces of a file that may have been lost. It may
+  // Runs before recovery removes anything but zeros, or gives up a lost file. It may
   // run twice. An error ends the recovery.
   std::function<Status(const TailCut&)> before_cut = nullptr;
   // Lets recovery remove entries above the checkpoint that had been synced, instead of reporting the damage.

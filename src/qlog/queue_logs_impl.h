@@ -12,6 +12,7 @@
 #include "qlog/log.h"
 #include "qlog/queue_logs.h"
 #include "qlog/read/log_cursor.h"
+#include "qlog/recovery/manifest.h"
 #include "qlog/recovery/merge.h"
 
 namespace queen::qlog::detail {
@@ -66,6 +67,7 @@ class QueueLogsImpl final : public QueueLogs {
 
   // --- Compaction ---
   SharedState& shared() { return *shared_; }
+  Manifest& manifest() { return manifest_; }
   std::vector<LogId> log_ids() const;  // ascending
   std::shared_ptr<Log> find(LogId log) const;
   // Makes the next checkpoint rewrite the file list of `log`.
@@ -95,6 +97,7 @@ class QueueLogsImpl final : public QueueLogs {
   Status check_group(std::span<const EntryToWrite> group) const;
   Status prepare_logs(std::span<const EntryToWrite> group);
   Status roll_full_logs(const EntryToWrite& first);
+  Status add_to_manifest();
   Result<WrittenGroup> lock_and_write(std::span<const EntryToWrite> group);
   LogBatch& batch_for(LogId log);
   void encode(const EntryToWrite& entry);
@@ -111,6 +114,7 @@ class QueueLogsImpl final : public QueueLogs {
 
   std::unique_ptr<SharedState> shared_;
   ParallelRunner& runner_;
+  Manifest manifest_{*shared_};
   // Its logs are guarded by logs_mutex_, and `replay` by truncation_mutex_. The rest does not change.
   Recovered recovered_;
   mutable std::shared_mutex logs_mutex_;

@@ -62,7 +62,7 @@ class RamDisk final : public Disk {
 
   // Simulates a bad disk: applies `change` to both the current and the durable contents of an existing file.
   void damage(const std::string& path, const std::function<void(Bytes&)>& change);
-  // Simulates a bad disk: an existing file is gone, also after a crash().
+  // Simulates a bad disk: an existing file or directory is gone, also after a crash().
   void lose_file(const std::string& path);
 
   // Returns a deep copy of the synced and unsynced state, without open files or injected failures.

@@ -78,9 +78,10 @@ bool IdlePass::sealable(const ActiveFile& file) const {
   return !file.empty && !file.unsynced && file.highest_seq <= logs_.synced_index();
 }
 
+// A pending unlink would hit the file that has the same id in a recreated log.
 bool IdlePass::removable(const Log& log) {
   const ActiveFile file = log.active_file();
-  return file.empty && !file.unsynced && log.sealed_files()->empty() &&
+  return file.empty && !file.unsynced && log.sealed_files()->empty() && log.obsolete_files().empty() &&
          file.first_seq <= host_.recovery_floor().value;
 }
 
@@ -123,6 +124,9 @@ Result<bool> IdlePass::seal(Log& log, std::int64_t now_us) {
   if (!done && (done.error().code == Errc::full || done.error().code == Errc::busy)) return false;
   if (!done) return logs_.poison(std::move(done).error());
   logs_.mark_changed(log.id());
+  // Done now, so that a later write needs no free inode. After a failure the writer tries again.
+  const FileKey next = log.active_key();
+  log.set_tracked(logs_.manifest().add({&next, 1}).has_value());
   return true;
 }
 
@@ -130,6 +134,7 @@ bool IdlePass::plan_removal(Log& log) {
   const std::unique_lock log_lock(log.log_lock(), std::try_to_lock);
   if (!log_lock || log.removed() || !removable(log)) return false;
   log.plan_removal();
+  log.set_tracked(false);
   logs_.mark_changed(log.id());
   // Discard any earlier, cancelled removal: the checkpoint it waited for may list the log.
   std::erase_if(removals_, [&](const Removal& removal) { return removal.log == log.id(); });
@@ -189,7 +194,9 @@ Status IdlePass::rename_to_dead(const Log& log) {
     if (auto done = sweep_dead(shared.disk, dead); !done) return done;
   }
   if (auto done = write_removal_marker(); !done) return done;
-  shared.drop(log.active_key());
+  const FileKey file = log.active_key();
+  if (auto done = logs_.manifest().remove({&file, 1}); !done) return done;
+  shared.drop(file);
   if (auto done = shared.disk.rename(log_directory(root, log.id()), dead); !done) return done;
   if (auto done = shared.disk.sync_dir(root); !done) return logs_.poison(std::move(done).error());
   return {};

@@ -51,7 +51,6 @@ void Log::hide_files(const std::vector<std::uint32_t>& file_ids) {
   std::erase_if(*sealed, [&](const SealedFile& file) { return lists_file(file_ids, file.id); });
   const std::lock_guard guard(mutex_);
   sealed_ = std::move(sealed);
-  std::erase_if(obsolete_, [&](std::uint32_t id) { return lists_file(file_ids, id); });
   swaps_.fetch_add(1, std::memory_order_release);
 }
 

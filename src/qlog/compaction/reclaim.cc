@@ -276,13 +276,20 @@ ReclaimReport Reclaimer::pass() {
   return report_;
 }
 
-// Hides obsolete files from readers once the durable checkpoint no longer lists them.
+// Takes obsolete files out of the manifest and hides them from readers, once the durable checkpoint no longer
+// lists them.
 void Reclaimer::hide_obsolete() {
   const std::uint64_t durable = host_.checkpoints_durable();
   std::unordered_map<LogId, std::vector<std::uint32_t>> due;
-  for (const auto& obsolete : obsolete_)
-    if (!obsolete.hidden && obsolete.checkpoints_begun < durable)
-      due[obsolete.log].push_back(obsolete.file.id);
+  std::vector<FileKey> keys;
+  for (const auto& obsolete : obsolete_) {
+    if (obsolete.hidden || obsolete.checkpoints_begun >= durable) continue;
+    due[obsolete.log].push_back(obsolete.file.id);
+    keys.push_back({obsolete.log, obsolete.file.id});
+  }
+  if (keys.empty()) return;
+  if (auto done = logs_.manifest().remove(keys); !done)
+    return logs_.shared().log.warn("unlink_failed", {{"error", done.error().what}});
   for (const auto& [id, files] : due) {
     if (const auto log = logs_.find(id)) {
       const std::unique_lock log_lock(log->log_lock(), std::try_to_lock);
@@ -314,6 +321,7 @@ bool Reclaimer::unlink(const ObsoleteFile& obsolete) {
   ignore(shared.disk.remove_file(index_path(root, obsolete.log, obsolete.file.id)),
          "an index without its file is removed at the next open");
   drop({obsolete.log, obsolete.file.id, obsolete.file.generation});
+  if (const auto log = logs_.find(obsolete.log)) log->unmark_obsolete(obsolete.file.id);
   ++report_.unlinked;
   report_.freed_bytes += obsolete.file.bytes;
   return true;

@@ -108,6 +108,11 @@ Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory,
   if (!shards) return shards.error();
   if (has_logs == HasLogs::yes && !*lanes) return missing(directory, kLanesFile);
   if (has_logs == HasLogs::yes && !*shards) return missing(directory, kShardsFile);
+  if (known && !*lanes && !*shards)
+    return Error{Errc::corrupt,
+                 fmt::format("{}/LANES and SHARDS are missing, although the checkpoint was made "
+                             "after them, so the logs have been lost; restore a backup",
+                             directory)};
   if (known) {
     if (auto same = check_matches(directory, kLanesFile, *lanes, known->lanes); !same)
       return std::move(same).error();

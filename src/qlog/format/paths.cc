@@ -36,6 +36,12 @@ std::string truncation_marker_path(const std::string& root) {
 std::string dead_directory(const std::string& root, LogId log) {
   return log_directory(root, log) + ".dead";
 }
+std::string manifest_directory(const std::string& root) {
+  return root + "/manifest";
+}
+std::string manifest_path(const std::string& root, LogId log, std::uint32_t file_id) {
+  return log_directory(manifest_directory(root), log) + "-" + file_name(file_id, "");
+}
 
 std::optional<LogId> parse_log_directory(std::string_view name) {
   if (!name.starts_with('q')) return std::nullopt;
@@ -65,6 +71,15 @@ std::optional<std::uint32_t> parse_file_name(std::string_view name, std::string_
   const auto id = to_number<std::uint32_t>(name.substr(1, name.size() - 1 - suffix.size()));
   if (!id || *id == 0 || file_name(*id, suffix) != name) return std::nullopt;
   return id;
+}
+
+std::optional<std::pair<LogId, std::uint32_t>> parse_manifest_name(std::string_view name) {
+  const auto dash = name.find('-');
+  if (dash == std::string_view::npos) return std::nullopt;
+  const auto log = parse_log_directory(name.substr(0, dash));
+  const auto file_id = parse_file_name(name.substr(dash + 1), "");
+  if (!log || !file_id) return std::nullopt;
+  return std::pair(*log, *file_id);
 }
 
 Result<std::vector<LogId>> list_logs(disk::Disk& disk, const std::string& root) {

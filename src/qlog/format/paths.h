@@ -21,11 +21,15 @@ std::string removal_marker_path(const std::string& root);                       
 std::string truncation_marker_path(const std::string& root);                          // <root>/TRUNCATE
 std::string dead_directory(const std::string& root, LogId log);                       // <root>/q<id>.dead
 std::string directory_path(const std::string& root, LogId log, std::uint32_t first, std::uint32_t last);
+std::string manifest_directory(const std::string& root);                               // <root>/manifest
+std::string manifest_path(const std::string& root, LogId log, std::uint32_t file_id);  // …/q<id>-r00000001
 
 // Parses `q<decimal>`. Rejects leading zeros.
 std::optional<LogId> parse_log_directory(std::string_view name);
 // Parses `r<id><suffix>`, where the id is non-zero and zero-padded to eight digits.
 std::optional<std::uint32_t> parse_file_name(std::string_view name, std::string_view suffix);
+// Parses `q<decimal>-r<id>`.
+std::optional<std::pair<LogId, std::uint32_t>> parse_manifest_name(std::string_view name);
 
 // Parses `dirx-<first>-<last>.qdx` into its two file ids.
 std::optional<std::pair<std::uint32_t, std::uint32_t>> parse_directory_name(std::string_view name);

@@ -6,6 +6,7 @@
 
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
+#include "qlog/log.h"
 #include "qlog/recovery/damage_policy.h"
 #include "qlog/recovery/truncation_marker.h"
 
@@ -23,7 +24,6 @@ class Inspection {
     if (auto done = list_files(); !done) return std::move(done).error();
     if (auto done = read_headers(); !done) return std::move(done).error();
     if (auto done = check_listed(); !done) return std::move(done).error();
-    if (image_.files.empty()) image_.evidence.unfinished = true;
     for (std::size_t i = 0; i < image_.files.size(); ++i) {
       const bool active = i + 1 == image_.files.size();
       auto done = active ? inspect_active(image_.files[i]) : inspect_sealed(i);
@@ -65,9 +65,10 @@ class Inspection {
 
   void mark_index_leftover(std::uint32_t id) { image_.leftovers.push_back(fmt::format("r{:08}.qidx", id)); }
 
-  // Reads all file headers, and marks the newest file as a leftover if it was never used.
+  // Reads all file headers, and marks the files that were never used or have lost everything as leftovers.
   Status read_headers() {
     std::uint64_t before = 1;
+    std::vector<std::uint32_t> blank;
     for (auto& file : image_.files) {
       const bool newest = &file == &image_.files.back();
       auto used = read_header(file, newest);
@@ -84,9 +85,9 @@ class Inspection {
       image_.leftovers.push_back(fmt::format("r{:08}.qlog", file.id));
       if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
         mark_index_leftover(file.id);
-      image_.files.pop_back();
-      break;
+      blank.push_back(file.id);
     }
+    std::erase_if(image_.files, [&](const FoundFile& file) { return lists_file(blank, file.id); });
     // The header of an empty file may be torn. Any seq up to the first of the next file is true of it.
     std::uint64_t next = kUnusedFirstSeq - 1;
     for (auto& file : std::views::reverse(image_.files))
@@ -104,33 +105,40 @@ class Inspection {
                       field);
   }
 
-  // Returns false if this is the newest file and it was never used.
+  // Asked only about files without a usable header, so that a boot does not pay for it.
+  bool in_manifest(std::uint32_t id) const {
+    return context_.disk.exists(manifest_path(context_.options.directory, image_.id, id)).value_or(true);
+  }
+
+  // Returns false for the newest file if it was never used, and for a file that merge() will report as lost.
   Result<bool> read_header(FoundFile& file, bool newest) {
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     const auto size = (*opened)->size();
     if (!size) return size.error();
     file.bytes = *size;
-    const bool may_be_unused = newest && !listed(file.id);
-    // A crash during its creation leaves a file without a header. So does damage to a file with records.
-    const auto without_header = [&] {
-      image_.evidence.unfinished = true;
-      return false;
+    // A crash during its creation leaves a file without a header. The manifest tells that from damage.
+    const auto may_be_blank = [&] {
+      return newest ? !listed(file.id)
+                    : is_after_checkpoint(context_.durable, image_.id, file.id) && in_manifest(file.id);
     };
-    if (*size < kFileHeaderBytes && may_be_unused) return without_header();
+    if (*size < kFileHeaderBytes && may_be_blank()) return false;
     const auto header = read_file_header(**opened);
     if (!header && header.error().code != Errc::corrupt) return header.error();
     if (!header) {
       // Records are written only after the header is synced, so a zeroed header followed by data is damage.
       const auto data_at = first_non_zero(**opened, *size, 0);
       if (!data_at) return data_at.error();
-      if (may_be_unused && !*data_at) return without_header();
+      if (!*data_at && may_be_blank()) return false;
       return header_damaged(file.id, header.error().what);
     }
     if (header->file_id != file.id)
       return header_damaged(file.id, fmt::format("file id {}, expected {}", header->file_id, file.id));
     const bool v2 = header->version == FileVersion::v2, empty = *size == kFileHeaderBytes;
-    if (header->first_seq == kUnusedFirstSeq && may_be_unused && (empty || !v2)) return false;
+    // A torn header reads like a precreated one, but a precreated file is not in the manifest.
+    if (header->first_seq == kUnusedFirstSeq && (empty || !v2) && newest && !listed(file.id) &&
+        !in_manifest(file.id))
+      return false;
     if ((header->first_seq == kUnusedFirstSeq && !(v2 && empty)) || header->first_seq == 0)
       return header_damaged(file.id, v2 ? "first seq" : fmt::format("first seq {}", header->first_seq));
     file.first_seq = header->first_seq;
@@ -318,9 +326,8 @@ class Inspection {
   }
 
   Status inspect_active(FoundFile& file) {
-    const bool has_index =
-        context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false);
-    if (has_index) mark_index_leftover(file.id);
+    if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
+      mark_index_leftover(file.id);
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     FileScanner scanner(**opened, file.bytes);
@@ -348,8 +355,6 @@ class Inspection {
     image_.active_starts = std::move(starts_);
     image_.complete_seq = std::max(image_.complete_seq, file.first_seq - 1);
     if (scanner.position() < file.sealed_bytes) image_.evidence.lost_synced = true;
-    // A roll writes the seal and the index before it starts the next file. Version 1 has no seal.
-    if (has_index || scanner.position() == file.sealed_bytes) image_.evidence.unfinished = true;
     image_.highest_seq = std::max(file.highest_seq, file.first_seq - 1);
     return {};
   }
@@ -436,6 +441,11 @@ Result<std::uint64_t> read_truncation(disk::Disk& disk, const std::string& root,
       "{} asks to remove the entries from {} on, but the last checkpoint includes entry {}; "
       "refusing to truncate acknowledged data",
       truncation_marker_path(root), (*pending)->value, durable.durable_index);
+}
+
+bool is_after_checkpoint(const DurableState& durable, LogId log, std::uint32_t file_id) {
+  const auto row = durable.files.find(log);
+  return row == durable.files.end() || row->second.empty() || file_id > row->second.back();
 }
 
 Result<LogImage> inspect_log(const InspectContext& context, LogId log) {

@@ -56,7 +56,7 @@ struct LogImage {
   std::vector<FoundFile> files;         // ascending; the last one is active
   std::vector<std::uint32_t> unlisted;  // absent from the checkpoint's list, but below its highest id
   std::vector<std::pair<std::uint32_t, std::uint32_t>> directories;  // file id ranges of directory files
-  std::vector<std::string> leftovers;       // names to remove, unused newest files included
+  std::vector<std::string> leftovers;       // names to remove, files without a header included
   std::uint64_t active_end = 0;             // end of the active file's valid records
   std::int64_t active_since_us = 0;         // time of the active file's first record; 0 = none
   std::vector<IndexRecord> active_records;  // in file order
@@ -71,7 +71,6 @@ struct LogImage {
     std::uint64_t last_part_seq = 0;
     std::uint64_t synced_seq = 0;  // the entries up to here had been synced
     bool lost_synced = false;      // bytes that had been synced are unreadable or missing
-    bool unfinished = false;       // a file was about to be created, or it was lost with its records
     std::string unreadable;        // says where the active file is; empty if only zeros follow its records
   } evidence;
 };
@@ -121,6 +120,9 @@ struct InspectContext {
 
 // Converts a valid entry record or stub to an EntryPart.
 EntryPart part_of(const ScanResult& found, LogId log, std::uint32_t file_id, std::uint64_t position);
+
+// Returns whether the file is newer than all that the checkpoint lists for its log.
+bool is_after_checkpoint(const DurableState& durable, LogId log, std::uint32_t file_id);
 
 // Errors: corrupt (a damaged record or header, seqs out of order, a missing file), unavailable.
 Result<LogImage> inspect_log(const InspectContext& context, LogId log);

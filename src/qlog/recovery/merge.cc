@@ -8,6 +8,7 @@
 
 #include "qlog/format/paths.h"
 #include "qlog/recovery/damage_policy.h"
+#include "qlog/recovery/manifest.h"
 
 namespace queen::qlog::detail {
 namespace {
@@ -96,7 +97,23 @@ Result<bool> complete(const Collected& all, Parts parts, const Readers& readers)
   return true;
 }
 
+Status find_lost_files(const InspectContext& context, const std::vector<LogImage>& images, Merged& merged) {
+  const auto manifest = read_manifest(context.disk, context.options.directory);
+  if (!manifest) return manifest.error();
+  for (const FileKey& file : *manifest) {
+    const auto image = std::ranges::lower_bound(images, file.log, {}, &LogImage::id);
+    if (image != images.end() && image->id == file.log &&
+        std::ranges::binary_search(image->files, file.file_id, {}, &FoundFile::id))
+      continue;
+    const bool lost = is_after_checkpoint(context.durable, file.log, file.file_id);
+    (lost ? merged.lost_files : merged.stale_files).push_back(file);
+  }
+  return {};
+}
+
 void weigh_evidence(const std::vector<LogImage>& images, Merged& merged) {
+  // Nothing tells which entries a lost file held, so it counts as having had the next one.
+  if (!merged.lost_files.empty()) merged.synced = merged.truncate_from;
   std::uint64_t last = 0;
   for (const LogImage& image : images) {
     last = std::max(last, image.evidence.last_part_seq);
@@ -109,8 +126,23 @@ void weigh_evidence(const std::vector<LogImage>& images, Merged& merged) {
 }
 
 // Reports an incomplete entry that had been synced. A file is sealed only after its entries are durable.
-Status report_synced_loss(const std::vector<LogImage>& images, const Merged& merged, DamagePolicy& policy) {
+Status report_synced_loss(const InspectContext& context, const std::vector<LogImage>& images,
+                          const Merged& merged) {
   const std::uint64_t first = merged.truncate_from;
+  const std::string refusal = fmt::format(
+      "refusing to truncate acknowledged data (`queenctl data truncate --from {}` gives up that entry and "
+      "all "
+      "later ones)",
+      first);
+  for (const FileKey& file : merged.lost_files) {
+    const std::string path = record_file(context.options.directory, file.log, file.file_id);
+    auto done = context.policy.damage({FindingKind::missing_file, path, {}},
+                                      boot_error("log q{}: {} is missing or empty, but the manifest lists "
+                                                 "it, and the remaining files end before entry {}; {}",
+                                                 file.log.value, path, first, refusal));
+    if (!done) return done;
+  }
+  if (!merged.lost_files.empty()) return {};
   std::string proof = fmt::format("the logs show that the entries up to {} had been synced", merged.synced);
   std::optional<std::uint64_t> position;
   std::string places;
@@ -124,12 +156,10 @@ Status report_synced_loss(const std::vector<LogImage>& images, const Merged& mer
     proof = fmt::format("the sealed file {} of log q{} holds seq {} (from byte {})", file->id, image.id.value,
                         file->highest_seq, *position);
   }
-  return policy.damage(
+  return context.policy.damage(
       {FindingKind::broken_sequence, {}, position},
-      boot_error("entry {0} is missing or incomplete{2}, but {1}, so this is not a torn write; "
-                 "refusing to truncate acknowledged data (`queenctl data truncate --from {0}` "
-                 "gives up that entry and all later ones)",
-                 first, proof, places));
+      boot_error("entry {} is missing or incomplete{}, but {}, so this is not a torn write; {}", first,
+                 places, proof, refusal));
 }
 
 // Returns the lowest file id that is missing below the newest file, if any.
@@ -155,6 +185,8 @@ Status check_first_files(const std::vector<LogImage>& images, const DurableState
   for (const auto& image : images) {
     const auto missing = missing_file(image);
     if (!missing || image.highest_seq < merged.truncate_from) continue;
+    // A file that is still in the manifest was not reclaimed.
+    if (std::ranges::count(merged.lost_files, FileKey{image.id, *missing}) > 0) continue;
     auto done = policy.damage(
         {FindingKind::short_log, {}, {}},
         boot_error(
@@ -253,13 +285,14 @@ Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>&
     context.progress.entries(merged.replay.size());
     at += parts.size();
   }
+  if (auto done = find_lost_files(context, images, merged); !done) return std::move(done).error();
   weigh_evidence(images, merged);
   if (auto done = check_first_files(images, durable, merged, policy); !done) return std::move(done).error();
   // A requested truncation may cut any file.
   if (merged.synced < merged.truncate_from || merged.truncate_from == context.drop_from ||
       context.may_cut_synced)
     return merged;
-  if (auto done = report_synced_loss(images, merged, policy); !done) return std::move(done).error();
+  if (auto done = report_synced_loss(context, images, merged); !done) return std::move(done).error();
   return merged;
 }
 

@@ -7,6 +7,7 @@
 #include <span>
 #include <vector>
 
+#include "qlog/read/lru_cache.h"
 #include "qlog/recovery/inspect.h"
 
 namespace queen::qlog::detail {
@@ -26,6 +27,9 @@ struct Merged {
   std::uint64_t synced = 0;  // the logs prove that the entries up to here had been synced
   std::vector<ReplayEntry> replay;
   std::map<LogId, std::uint64_t> tails;  // last entry to replay that has a part in the log
+  // The files that are in the manifest, but are missing or have no header. A stale one has an id that the
+  // checkpoint accounts for.
+  std::vector<FileKey> lost_files, stale_files;
 };
 
 // Reads one record. Errors: corrupt, unavailable.
@@ -38,6 +42,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
 // Checks that the parts of one entry are consistent. `parts` must not be empty.
 Status check_parts(std::span<const EntryPart> parts, DamagePolicy& policy);
 
+// `images` must be in ascending order of their ids.
 // Errors: corrupt (inconsistent parts, an undecodable entry, or missing acknowledged data), unavailable.
 Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>& images,
                      const AppendsOf& appends_of, const ReadEntry& read_entry);

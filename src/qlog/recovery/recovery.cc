@@ -55,6 +55,7 @@ class Recovery {
     report(found->images, found->merged);
     if (auto done = repair_logs(std::move(found->images), found->merged.truncate_from); !done)
       return std::move(done).error();
+    if (auto done = prune_manifest(found->merged); !done) return std::move(done).error();
     if (found->drop_from != kNoTruncation)
       if (auto done = clear_truncation(disk(), root()); !done) return std::move(done).error();
     recovered_.replay = std::move(found->merged.replay);
@@ -99,23 +100,25 @@ class Recovery {
   Status record_cut(const Analysis& found) {
     const auto cuts = find_cut_bytes(disk(), root(), found.images, found.merged.truncate_from);
     if (!cuts) return cuts.error();
-    // A lost file leaves no bytes to remove, but the other files of its log show that it may have existed.
-    const auto may_lack_a_file = [&](const LogImage& image) {
-      return image.evidence.unfinished || image.highest_seq >= found.merged.truncate_from;
+    // A header shows that entries were written, even if no byte of them is left.
+    const auto is_ahead = [&](const LogImage& image) {
+      return image.highest_seq >= found.merged.truncate_from;
     };
-    if (cuts->empty() && std::ranges::none_of(found.images, may_lack_a_file)) return {};
+    if (cuts->empty() && found.merged.lost_files.empty() && std::ranges::none_of(found.images, is_ahead))
+      return {};
     if (auto done = announce_cut(found.merged); !done) return done;
     keep_cut_bytes(disk(), shared_->options, *cuts, found.merged, shared_->log);
-    for (const LogImage& image : found.images) {
-      // Where bytes were removed, they explain a high seq.
-      if (cuts->empty() ? !may_lack_a_file(image) : !image.evidence.unfinished) continue;
-      shared_->log.warn(
-          "log_file_missing",
-          {{"directory", log_directory(root(), image.id)},
-           {"last_index", found.merged.truncate_from - 1},
-           {"reason", "the node stopped while it created the next file, or that file was lost"}});
-    }
+    for (const FileKey& file : found.merged.lost_files)
+      shared_->log.warn("log_file_missing", {{"file", record_file(root(), file.log, file.file_id)},
+                                             {"last_index", found.merged.truncate_from - 1}});
     return {};
+  }
+
+  // The lost files are given up only after the cut, so that a crash before it finds the same damage.
+  Status prune_manifest(const Merged& merged) {
+    std::vector<FileKey> files = merged.lost_files;
+    files.insert(files.end(), merged.stale_files.begin(), merged.stale_files.end());
+    return Manifest(*shared_).remove(files);
   }
 
   Result<Directory> list_directory() {
@@ -218,6 +221,7 @@ class Recovery {
       const auto row = durable_.files.find(ids[i]);
       if (row == durable_.files.end() || row->second != log->listed_files())
         recovered_.changed_files.insert(ids[i]);
+      log->set_tracked(row != durable_.files.end() && lists_file(row->second, log->active_file().id));
       recovered_.logs.emplace(ids[i], std::move(log));
     }
     return {};

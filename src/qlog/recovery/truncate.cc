@@ -131,7 +131,6 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
     if (auto done = remove_if_exists(disk, directory + "/" + name); !done) return std::move(done).error();
 
   if (image.files.empty()) {
-    // Otherwise every later open would take the directory for the trace of a lost file.
     ignore(disk.remove_dir(directory), "it holds files that are not ours, or the next open retries");
     if (auto done = disk.sync_dir(root); !done) return std::move(done).error();
     return LogState{};

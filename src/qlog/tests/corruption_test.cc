@@ -158,6 +158,8 @@ TEST_F(LogCorruption, ReclaimedFilesWithoutCheckpoint) {
   node_.logs.reset();
   for (const char* name : {"r00000001.qlog", "r00000001.qidx", "r00000002.qlog", "r00000002.qidx"})
     ASSERT_TRUE(node_.disk.remove_file(std::string("/data/qlog/q3/") + name));
+  for (const char* name : {"q3-r00000001", "q3-r00000002"})
+    ASSERT_TRUE(node_.disk.remove_file(std::string("/data/qlog/manifest/") + name));
   node_.expect_open_fails({"log q3", "no checkpoint", "index 1", kRepair});
 }
 

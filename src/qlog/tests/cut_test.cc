@@ -85,28 +85,6 @@ TEST_F(Cut, PreallocatedZerosAreNoCut) {
   EXPECT_TRUE(kept().empty());
 }
 
-TEST_F(Cut, AZeroedFileThatNoCheckpointListsIsACut) {
-  node_.options.segment_bytes = kFileHeaderBytes + 1;  // a file for each entry
-  node_.options.precreate = false;
-  write_entries(1);
-  node_.checkpoint();
-  node_.durable = node_.on_disk.state;
-  ASSERT_TRUE(node_.append(5, 1, 1, {"in a new file"}));
-  node_.put(node_.file(5, 2), Bytes(node_.bytes_of(node_.file(5, 2)).size(), '\0'));
-  node_.must_open();
-  EXPECT_EQ(node_.logs->recovery().last_index, 1U);
-  ASSERT_EQ(cuts_.size(), 1U);
-  EXPECT_EQ(cuts_[0].first.value, 2U);
-}
-
-TEST_F(Cut, AZeroedFirstFileOfALogIsACut) {
-  const auto starts = write_entries(1);
-  node_.put(node_.file(5, 1), Bytes(starts.back(), '\0'));
-  node_.must_open();
-  ASSERT_EQ(cuts_.size(), 1U);
-  EXPECT_EQ(cuts_[0].first.value, 1U);
-}
-
 // The newest files hold the entries after the checkpoint, and no other log has a part of those.
 class LostFile : public Cut {
  protected:
@@ -122,16 +100,26 @@ class LostFile : public Cut {
   }
   void lose(const std::string& path) { node_.disk.lose_file(path); }
 
-  // Recovery removes the traces, or the node would be in doubt after every start.
-  void expect_one_cut_from(std::uint64_t first) {
-    for (int open = 0; open < 2; ++open) {
-      node_.must_open();
-      EXPECT_EQ(node_.logs->recovery().last_index, first - 1);
-      ASSERT_EQ(cuts_.size(), 1U);
-      EXPECT_EQ(cuts_[0].first.value, first);
-      node_.disk.crash();
-    }
+  // A single node refuses. A member cuts once, and not again after that.
+  void expect_loss(const std::string& path, std::uint64_t first) {
+    node_.disk.crash();
+    node_.expect_open_fails({path + " is missing or empty", "--from " + std::to_string(first)});
+    node_.options.may_cut_synced = true;
+    node_.must_open();
+    EXPECT_EQ(node_.logs->recovery().last_index, first - 1);
+    ASSERT_FALSE(cuts_.empty());
+    EXPECT_EQ(cuts_[0].first.value, first);
+    EXPECT_EQ(cuts_[0].synced.value, first);
+    node_.options.may_cut_synced = false;
+    expect_no_loss(first - 1);
     EXPECT_EQ(std::ranges::count(node_.log.events, "log_file_missing"), 1);
+  }
+  void expect_no_loss(std::uint64_t last_index) {
+    cuts_.clear();
+    node_.disk.crash();
+    node_.must_open();
+    EXPECT_EQ(node_.logs->recovery().last_index, last_index);
+    EXPECT_TRUE(cuts_.empty());
   }
 };
 
@@ -141,45 +129,151 @@ TEST_F(LostFile, NoneIsSuspectedAfterARollOrBesideAPrecreatedFile) {
   node_.must_start();
   for (std::uint64_t i = 0; i < 8; ++i) {
     ASSERT_TRUE(node_.append(5, 1, i, {"text"}));
-    node_.must_open();
+    expect_no_loss(i + 1);
   }
-  EXPECT_TRUE(cuts_.empty());
 }
 
-TEST_F(LostFile, IsRevealedByTheSealOfTheFileBeforeIt) {
+TEST_F(LostFile, IsNoticedIfItIsTheNewest) {
   write_second_file();
   lose(node_.file(5, 2));
-  lose(node_.index_of(5, 1));
-  expect_one_cut_from(2);
+  expect_loss(node_.file(5, 2), 2);
 }
 
-TEST_F(LostFile, IsRevealedByTheIndexOfAFileWithoutASeal) {
+TEST_F(LostFile, IsNoticedInVersionOne) {
   node_.options.file_version = FileVersion::v1;
   write_second_file();
   lose(node_.file(5, 2));
-  expect_one_cut_from(2);
+  expect_loss(node_.file(5, 2), 2);
 }
 
-TEST_F(LostFile, IsRevealedIfItIsEmpty) {
-  node_.options.file_version = FileVersion::v1;
+TEST_F(LostFile, IsNoticedIfItIsEmpty) {
   write_second_file();
   node_.put(node_.file(5, 2), "");
-  lose(node_.index_of(5, 1));
-  expect_one_cut_from(2);
+  expect_loss(node_.file(5, 2), 2);
 }
 
-TEST_F(LostFile, IsRevealedByTheHeaderOfAnEmptyFileAfterIt) {
+TEST_F(LostFile, IsNoticedIfItIsAllZeros) {
   write_second_file();
-  node_.put(node_.file(5, 3), encode_file_header({3, 3, FileVersion::v2}));
-  lose(node_.file(5, 2));
-  expect_one_cut_from(2);
+  node_.put(node_.file(5, 2), Bytes(node_.bytes_of(node_.file(5, 2)).size(), '\0'));
+  expect_loss(node_.file(5, 2), 2);
 }
 
-TEST_F(LostFile, IsRevealedByTheDirectoryOfANewLog) {
+TEST_F(LostFile, IsNoticedIfAnEmptyFileFollowsIt) {
+  write_second_file();
+  ASSERT_EQ(node_.compaction->idle_pass(10'000'000'000'000)->sealed, 1U);
+  lose(node_.file(5, 2));
+  expect_loss(node_.file(5, 2), 2);
+}
+
+TEST_F(LostFile, IsNoticedIfItIsTheFirstOfItsLog) {
   write_entries(1);
   lose(node_.file(5, 1));
+  expect_loss(node_.file(5, 1), 1);
+}
+
+TEST_F(LostFile, IsNoticedIfItsDirectoryIsGone) {
+  write_entries(1);
+  node_.checkpoint();
+  node_.durable = node_.on_disk.state;
+  ASSERT_TRUE(node_.append(6, 2, 0, {"in a new log"}));
+  lose(detail::log_directory(node_.options.directory, {6}));
+  expect_loss(node_.file(6, 1), 2);
+}
+
+TEST_F(LostFile, CanBeGivenUpByTheOperator) {
+  write_second_file();
+  lose(node_.file(5, 2));
+  ASSERT_TRUE(request_truncation(node_.disk, node_.options.directory, {2}));
   node_.must_open();
-  expect_one_cut_from(1);
+  node_.must_write({push(2, 6, 2, 0, {"later"})});
+  expect_no_loss(2);
+}
+
+TEST_F(LostFile, IsNoticedIfItIsEmptyAndAnotherFileFollowsIt) {
+  write_second_file();
+  node_.put(node_.file(5, 2), "");
+  node_.put(node_.file(5, 3), encode_file_header({3, kUnusedFirstSeq, FileVersion::v2}));
+  expect_loss(node_.file(5, 2), 2);
+}
+
+TEST_F(LostFile, IsNoticedIfItIsAllZerosBetweenOthersBeforeTheFirstCheckpoint) {
+  node_.must_start();
+  for (std::uint64_t i = 0; i < 3; ++i) ASSERT_TRUE(node_.append(5, 1, i, {"text"}));
+  node_.put(node_.file(5, 2), Bytes(node_.bytes_of(node_.file(5, 2)).size(), '\0'));
+  expect_loss(node_.file(5, 2), 2);
+}
+
+TEST_F(LostFile, IsNotAnEmptyFileWhoseHeaderIsTorn) {
+  write_second_file();
+  node_.put(node_.file(5, 2), node_.bytes_of(node_.file(5, 2)).substr(0, kFileHeaderBytes));
+  node_.flip(node_.file(5, 2), 16);
+  node_.must_open();
+  expect_no_loss(1);
+}
+
+TEST_F(LostFile, IsNoticedAfterAWriteHasCancelledTheRemovalOfItsLog) {
+  node_.must_start();
+  node_.must_write({push(1, 5, 1, 0, {"overruled"})});
+  ASSERT_TRUE(node_.logs->truncate({1}));
+  ASSERT_TRUE(node_.touch(1000));
+  node_.checkpoint();
+  lose(detail::manifest_directory(node_.options.directory));
+  node_.must_start();
+  ASSERT_TRUE(node_.compaction->idle_pass(0));
+  node_.checkpoint();
+  ASSERT_TRUE(node_.listed(5).empty());
+  node_.durable = node_.on_disk.state;
+  ASSERT_TRUE(node_.append(5, 1, 0, {"back"}));
+  lose(node_.file(5, 1));
+  expect_loss(node_.file(5, 1), 2);
+}
+
+// Deletions must work on a volume that has no inode left.
+TEST_F(LostFile, NeedsNoNewMarkerToWriteAfterASealOrARestore) {
+  node_.options.segment_bytes = 1U << 20;
+  write_entries(1);
+  ASSERT_EQ(node_.compaction->idle_pass(10'000'000'000'000)->sealed, 1U);
+  const auto expect_no_new_file = [&](std::uint64_t offset) {
+    const std::size_t before = node_.disk.files().size();
+    ASSERT_TRUE(node_.append(5, 1, offset, {"text"}));
+    EXPECT_EQ(node_.disk.files().size(), before);
+  };
+  expect_no_new_file(1);
+  node_.checkpoint();
+  lose(detail::manifest_directory(node_.options.directory));
+  node_.must_start();
+  expect_no_new_file(2);
+}
+
+TEST_F(LostFile, IsNoticedInADirectoryThatHadNoManifest) {
+  write_second_file();
+  lose(detail::manifest_directory(node_.options.directory));
+  node_.options.segment_bytes = 1U << 20;
+  expect_no_loss(2);
+  node_.must_write({push(3, 5, 1, 2, {"in the same file"})});
+  lose(node_.file(5, 2));
+  expect_loss(node_.file(5, 2), 2);
+}
+
+// A version that does not know the manifest reclaims files without updating it.
+TEST_F(LostFile, IsNotOneThatTheCheckpointHasDropped) {
+  write_second_file();
+  node_.checkpoint();
+  node_.durable = node_.on_disk.state;
+  node_.durable.files[{5}] = {2};
+  lose(node_.file(5, 1));
+  expect_no_loss(2);
+  EXPECT_FALSE(node_.has(detail::manifest_path(node_.options.directory, {5}, 1)));
+}
+
+TEST_F(LostFile, IsNoticedAfterAWriteThatFoundNoSpaceForTheManifest) {
+  write_entries(1);
+  node_.disk.fail(disk::RamOp::sync_dir, 2, Errc::full);  // the first is that of the log's directory
+  ASSERT_EQ(node_.append(5, 1, 1, {"refused"}).error().code, Errc::full);
+  ASSERT_TRUE(node_.has(detail::manifest_path(node_.options.directory, {5}, 2)));
+  ASSERT_TRUE(node_.append(5, 1, 1, {"accepted"}));
+  lose(node_.file(5, 2));
+  expect_loss(node_.file(5, 2), 2);
 }
 
 TEST_F(Cut, RemovesNothingIfTheCutCannotBeRecorded) {

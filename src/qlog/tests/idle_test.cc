@@ -274,6 +274,27 @@ TEST(IdlePass, PushRecreatesRemovedLog) {
   EXPECT_EQ(node.texts({5}, {8}), (Texts{"again"}));
 }
 
+TEST(IdlePass, PendingUnlinkSparesARecreatedLog) {
+  CompactionNode node;
+  one_sealed_file(node, 5, 1);
+  node.dead_below(1, 1);
+  ASSERT_TRUE(node.touch(1000));
+  node.checkpoint();
+  node.pass();
+  node.checkpoint();
+  node.disk.fail(disk::RamOp::remove_file, 2, Errc::unavailable);  // the first is that in the manifest
+  ASSERT_EQ(node.pass().unlinked, 0u);
+  ASSERT_FALSE(node.has(detail::manifest_path(node.options.directory, {5}, 1)));
+  for (int i = 0; i < 2; ++i) {
+    EXPECT_TRUE(node.compaction->idle_pass(0));
+    node.checkpoint();
+  }
+  ASSERT_TRUE(node.append(5, 8, 0, {"again"}));
+  EXPECT_EQ(node.pass().unlinked, 1u);
+  node.must_start();
+  EXPECT_EQ(node.texts({5}, {8}), (Texts{"again"}));
+}
+
 // The log's checkpoint rows must be restored too.
 TEST(IdlePass, WriteCancelsPlannedRemoval) {
   CompactionNode node;
@@ -297,7 +318,7 @@ TEST(IdlePass, ALogThatCannotBeDeletedIsSweptAtTheNextBoot) {
   make_empty_log(node, 5);
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
-  node.disk.fail(disk::RamOp::remove_file, 1, Errc::unavailable, EIO);
+  node.disk.fail(disk::RamOp::remove_file, 2, Errc::unavailable, EIO);  // the first is that in the manifest
   EXPECT_EQ(node.compaction->idle_pass(0)->removed, 1u);
   EXPECT_TRUE(*node.disk.exists(directory_of(5) + ".dead"));
   ASSERT_TRUE(node.append(5, 8, 0, {"again"}));
@@ -307,6 +328,27 @@ TEST(IdlePass, ALogThatCannotBeDeletedIsSweptAtTheNextBoot) {
   EXPECT_EQ(node.texts({5}, {8}), (Texts{"again"}));
 }
 
+TEST(IdlePass, ALogLeavesTheManifestOnlyIfItIsRemoved) {
+  for (const bool rename_fails : {false, true}) {
+    CompactionNode node;
+    node.must_start();
+    node.must_write({push(1, 5, 1, 0, {"overruled"})});
+    ASSERT_TRUE(node.logs->truncate({1}));
+    ASSERT_TRUE(node.touch(1000));
+    node.checkpoint();
+    ASSERT_TRUE(node.compaction->idle_pass(0));  // plans the removal
+    node.checkpoint();
+    if (rename_fails) node.disk.fail(disk::RamOp::rename, 1, Errc::unavailable, EIO);
+    ASSERT_EQ(node.compaction->idle_pass(0)->removed, rename_fails ? 0u : 1u);
+    if (rename_fails) {
+      ASSERT_TRUE(node.append(5, 8, 0, {"again"}));
+    }
+    node.disk.crash();
+    EXPECT_EQ(node.has(detail::manifest_path(node.options.directory, {5}, 1)), rename_fails);
+    node.must_start();
+  }
+}
+
 // After a failed sync the rename may or may not survive a crash, so no checkpoint may list the log.
 TEST(IdlePass, FailedRemovalSyncStopsWritesAndLeavesLogUnlisted) {
   for (const bool power_off : {false, true}) {
@@ -314,7 +356,7 @@ TEST(IdlePass, FailedRemovalSyncStopsWritesAndLeavesLogUnlisted) {
     make_empty_log(node, 5);
     ASSERT_TRUE(node.compaction->idle_pass(kLong));  // plans the removal
     node.checkpoint();
-    node.disk.fail(disk::RamOp::sync_dir, 2, Errc::unavailable, EIO);  // the first sync is for the marker
+    node.disk.fail(disk::RamOp::sync_dir, 3, Errc::unavailable, EIO);  // after REMOVED and the manifest
     EXPECT_FALSE(node.compaction->idle_pass(kLong));
     ASSERT_EQ(node.disk.failures_left(), 0U);
     EXPECT_FALSE(node.append(5, 5, 1, {"more"}));
@@ -331,7 +373,7 @@ TEST(IdlePass, RemovalDeletesLeftoversOfEarlierRemoval) {
   make_empty_log(node, 5);
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
-  node.disk.fail(disk::RamOp::remove_file, 1, Errc::unavailable, EIO);
+  node.disk.fail(disk::RamOp::remove_file, 2, Errc::unavailable, EIO);  // the first is that in the manifest
   ASSERT_EQ(node.compaction->idle_pass(0)->removed, 1u);
   ASSERT_TRUE(node.append(5, 8, 0, {"again"}));
   ASSERT_EQ(node.compaction->idle_pass(kLong)->sealed, 2u);

@@ -101,6 +101,15 @@ TEST(LayoutFiles, MissingOnesComeFromTheCheckpoint) {
   EXPECT_EQ(node.bytes_of("/data/qlog/SHARDS"), "2\n");
 }
 
+TEST(LayoutFiles, RevealTheLossOfAllLogsBeforeAnEntryIsCheckpointed) {
+  Node node;
+  node.must_open();
+  node.must_write({push(1, 5, 1, 0, {"text"})});
+  node.durable.layout = Layout{};
+  node.disk.lose_file("/data/qlog");
+  node.expect_open_fails({"the logs have been lost"});
+}
+
 TEST(Paths, ParsesOnlyCanonicalNames) {
   using namespace detail;
   EXPECT_EQ(record_file("/q", {12}, 3), "/q/q12/r00000003.qlog");

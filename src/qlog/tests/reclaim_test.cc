@@ -349,10 +349,26 @@ TEST(Reclaim, RetriesFailedUnlink) {
   node.dead_below(1, 1);
   node.pass();
   node.checkpoint();
-  node.disk.fail(disk::RamOp::remove_file, 1, Errc::unavailable, EIO);
+  node.disk.fail(disk::RamOp::remove_file, 2, Errc::unavailable, EIO);  // the first is that in the manifest
   EXPECT_EQ(node.pass().unlinked, 0u);
   EXPECT_EQ(node.texts({5}, {1}, 0), (Texts{"text 1", "text 2"}));
   EXPECT_EQ(node.pass().unlinked, 1u);
+}
+
+TEST(Reclaim, KeepsAFileUntilItHasDurablyLeftTheManifest) {
+  for (const auto op : {disk::RamOp::remove_file, disk::RamOp::sync_dir}) {
+    CompactionNode node;
+    one_per_file(node, 5, 1, 3);
+    node.checkpoint();
+    node.dead_below(1, 1);
+    node.pass();
+    node.checkpoint();
+    node.disk.fail(op, 1, Errc::unavailable, EIO);
+    EXPECT_EQ(node.pass().unlinked, 0u);
+    EXPECT_EQ(node.pass().unlinked, 1u);
+    node.disk.crash();
+    EXPECT_FALSE(node.has(detail::manifest_path(node.options.directory, {5}, 1)));
+  }
 }
 
 }  // namespace

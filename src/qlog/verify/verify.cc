@@ -534,7 +534,8 @@ class Verification {
         note(FindingKind::leftover_file, path, "a removed log: the next boot deletes it");
       else if (!directory && name.ends_with(".tmp"))
         note(FindingKind::leftover_file, path, "temporary file: the next boot removes it");
-      else if (name != "LANES" && name != "SHARDS" && name != "REMOVED" && name != "TRUNCATE")
+      else if (name != "LANES" && name != "SHARDS" && name != "REMOVED" && name != "TRUNCATE" &&
+               path != manifest_directory(input_.directory))
         note(FindingKind::unknown_file, path, "unknown file: ignored");
     }
     std::ranges::sort(logs);
@@ -586,10 +587,13 @@ class Verification {
     summary_.files += image->files.size();
     for (const auto& file : image->files) summary_.bytes += file.bytes;
     const std::string directory = log_directory(input_.directory, log);
-    for (const auto& name : image->leftovers)
+    for (const auto& name : image->leftovers) {
+      const auto id = parse_file_name(name, ".qlog");
+      if (id && input_.disk.exists(manifest_path(input_.directory, log, *id)).value_or(false))
+        continue;  // lost
       note(FindingKind::leftover_file, directory + "/" + name,
-           name.ends_with(".qlog") ? "precreated and unused: the next boot removes it"
-                                   : "a leftover that the next boot removes");
+           id ? "precreated and unused: the next boot removes it" : "a leftover that the next boot removes");
+    }
     for (const auto id : image->unlisted)
       note(FindingKind::leftover_file, record_file(input_.directory, log, id),
            "not in the last checkpoint's list: reclaim was stopped before it could remove it");

@@ -154,7 +154,20 @@ Status QueueLogsImpl::prepare_logs(std::span<const EntryToWrite> group) {
     if (batches_used_ == batches_.size()) batches_.emplace_back();
     if (auto done = lock_log(batches_[batches_used_++], id, group.front()); !done) return done;
   }
-  return roll_full_logs(group.front());
+  if (auto done = roll_full_logs(group.front()); !done) return done;
+  return add_to_manifest();
+}
+
+// All new files of a group share one sync.
+Status QueueLogsImpl::add_to_manifest() {
+  const auto batches = std::span(batches_).first(batches_used_);
+  std::vector<FileKey> files;
+  for (const LogBatch& batch : batches)
+    if (!batch.log->is_tracked()) files.push_back(batch.log->active_key());
+  if (files.empty()) return {};
+  if (auto done = manifest_.add(files); !done) return done;
+  for (const LogBatch& batch : batches) batch.log->set_tracked(true);
+  return {};
 }
 
 Status QueueLogsImpl::roll_full_logs(const EntryToWrite& first) {

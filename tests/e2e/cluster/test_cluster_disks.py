@@ -35,6 +35,9 @@ def file_of_message(node: Node, name: str) -> pathlib.Path:
     return path
 
 
+LOSSES = [pytest.param(pathlib.Path.unlink, id="file"), pytest.param(lambda path: shutil.rmtree(path.parent), id="directory")]
+
+
 def flip_message(node: Node, name: str) -> pathlib.Path:
     """Flips one bit in the record of the ledger's message `name`, and returns its file."""
     needle, path = payload_of(name), file_of_message(node, name)
@@ -100,7 +103,8 @@ def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_clu
 
 
 @pytest.mark.full
-def test_a_follower_that_lost_its_newest_file_waits_for_the_leader(make_cluster):
+@pytest.mark.parametrize("lose", LOSSES)
+def test_a_follower_that_lost_its_newest_file_waits_for_the_leader(make_cluster, lose):
     cluster = make_cluster(QUEEN_RAFT_SEGMENT_BYTES="33", **NO_CHECKPOINTS, **SHORT_DEADLINES).start()  # a file for each write
     leader, damaged, behind = cluster.roles()
     ledger = Ledger()
@@ -110,7 +114,7 @@ def test_a_follower_that_lost_its_newest_file_waits_for_the_leader(make_cluster)
     ledger.push(leader, 2)
     for node in (damaged, leader):
         node.kill9()
-    file_of_message(damaged, "q-3").unlink()
+    lose(file_of_message(damaged, "q-3"))
     for node in (damaged, behind):
         node.spawn()
     wait_problem(damaged, "log_in_doubt")
@@ -226,6 +230,25 @@ def test_a_single_node_refuses_to_cut_synced_entries_until_the_operator_does(mak
     assert (truncate("1"), truncate(first)) == (2, 0)
     assert [record["transactionId"] for record in broker.start().fetch_all("q", "p")] == ledger.names[:2]
     assert broker.files_with("cut", "q-7")
+
+
+@pytest.mark.parametrize("lose", LOSSES)
+@pytest.mark.parametrize("replicator", ["local", "raft"])
+def test_a_single_node_refuses_to_start_without_its_newest_file(make_broker, replicator, lose):
+    broker = make_broker(QUEEN_RAFT_REPLICATOR=replicator, QUEEN_RAFT_SEGMENT_BYTES="33", **NO_CHECKPOINTS).start()
+    Ledger().push(broker, 3)
+    broker.kill9()
+    lost = file_of_message(broker, "q-2")
+    lose(lost)
+    kept = ["q-0", "q-1"] if lost.parent.exists() else []
+    assert broker.spawn().wait_exit() == 1 and "is missing or empty" in broker.log()
+    verify = subprocess.run([QUEENCTL, "data", "verify", broker.directory], capture_output=True, text=True)
+    assert verify.returncode == 1 and str(lost) in verify.stdout
+    first = broker.log().split("queenctl data truncate --from ")[1].split("`")[0]
+    subprocess.run([QUEENCTL, "data", "truncate", broker.directory, "--from", first], check=True)
+    broker.start().push([{"queue": "q", "partition": "p", "transactionId": "later", "payload": 1}])
+    broker.kill9()
+    assert [record["transactionId"] for record in broker.start().fetch_all("q", "p")] == [*kept, "later"]
 
 
 # ---- a lost directory ----

@@ -93,7 +93,7 @@ class Logs:
         self.root = directory / "qlog"
 
     def directories(self) -> list[pathlib.Path]:
-        return sorted((path for path in self.root.iterdir() if path.is_dir()), key=lambda path: int(path.name[1:]))
+        return sorted(self.root.glob("q*"), key=lambda path: int(path.name[1:]))
 
     def files(self, log: pathlib.Path) -> list[pathlib.Path]:
         """Returns the files in use, ordered by id."""

@@ -10,7 +10,7 @@
 namespace queen::sim {
 namespace {
 
-constexpr std::string_view kLogFiles = "/data/qlog/";
+constexpr std::string_view kLogFiles = "/data/qlog/", kManifest = "/data/qlog/manifest/";
 
 struct PlacedRecord {
   std::string path;
@@ -85,7 +85,7 @@ struct Injury {
   // What is not synced may still be lost, so both outcomes count.
   bool leaves_valid_shorter_log(const disk::RamDisk& disk) const {
     if (kind == DamagePlan::Kind::removed || (kind == DamagePlan::Kind::truncated && position == 0))
-      return false;  // the rest of its log shows that the file is missing
+      return false;  // the manifest shows that the file is missing
     for (const bool power_loss : {false, true}) {
       const auto before = disk.copy();
       power_loss ? before->crash() : before->end_process();
@@ -108,7 +108,7 @@ DiskDamage::Done DiskDamage::damage(disk::RamDisk& disk, Area area, DamagePlan::
   };
   if (area == Area::any_file || area == Area::log_file) {
     for (const auto& [path, bytes] : disk.files())
-      if (area == Area::any_file || path.starts_with(kLogFiles))
+      if ((area == Area::any_file || path.starts_with(kLogFiles)) && !path.starts_with(kManifest))
         targets.push_back({path, 0, bytes.find_last_not_of('\0') + 1, {}});
   } else if (area == Area::new_record) {
     targets = ReadableLogs(disk).records;
@@ -126,8 +126,10 @@ DiskDamage::Done DiskDamage::damage(disk::RamDisk& disk, Area area, DamagePlan::
   if (area == Area::old_record) old_records_.insert(identity(target));
   // The start of a record is the hardest place for a truncation.
   const std::size_t offset = rng_.chance(15) ? 0 : rng_.below(target.bytes);
-  const Injury injury{target.path, kind, target.position + offset, rng_.pick<std::size_t>({8, 512, 4096}),
-                      rng_.below(8)};
+  Injury injury{target.path, kind, target.position + offset, rng_.pick<std::size_t>({8, 512, 4096}),
+                rng_.below(8)};
+  if (kind == DamagePlan::Kind::removed && injury.path.ends_with(".qlog") && rng_.chance(30))
+    injury.path.resize(injury.path.rfind('/'));  // the whole log
   if (injury.leaves_valid_shorter_log(disk)) return Done::excused;
   constexpr std::array kNames = {"flipped", "zeroed", "truncated", "removed"};
   trace_.note("damage", "{} {} at byte {} (seq {})", injury.path, kNames.at(static_cast<std::size_t>(kind)),
