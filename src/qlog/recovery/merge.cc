@@ -131,8 +131,7 @@ Status report_synced_loss(const InspectContext& context, const std::vector<LogIm
   const std::uint64_t first = merged.truncate_from;
   const std::string refusal = fmt::format(
       "refusing to truncate acknowledged data (`queenctl data truncate --from {}` gives up that entry and "
-      "all "
-      "later ones)",
+      "all later ones)",
       first);
   for (const FileKey& file : merged.lost_files) {
     const std::string path = record_file(context.options.directory, file.log, file.file_id);
