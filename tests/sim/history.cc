@@ -232,7 +232,8 @@ void History::step_until(const std::function<bool()>& done, std::int64_t until_u
     supervise_node();
     if (scheduler_.steps() > kStepsMax)
       return trace_.violate("progress", "{} steps and no end", scheduler_.steps());
-    if (!scheduler_.step()) {
+    // Faults and boots are not tasks. While the node is down, the next task may be a timeout in 10 s.
+    if (!scheduler_.step(node_.up() ? until_us : std::min(until_us, boot_at_us_))) {
       if (node_.up()) return trace_.violate("progress", "nothing is left to run");
       scheduler_.pass(kMsUs);
     }

@@ -136,7 +136,7 @@ void Scheduler::run_one(Lane& lane) {
   if (lane.after_task) lane.after_task();
 }
 
-bool Scheduler::step() {
+bool Scheduler::step(std::int64_t wake_us) {
   ++steps_;
   if (steps_ % 64 == 0) drop_unused_lanes();
   if (Lane* lane = pick_ready()) {
@@ -152,7 +152,7 @@ bool Scheduler::step() {
   }
   const std::int64_t due = next_due();
   if (due == kNever) return false;
-  now_us_ = std::max(now_us_, due);
+  now_us_ = std::max(now_us_, std::min(due, wake_us));
   return true;
 }
 

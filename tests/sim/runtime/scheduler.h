@@ -103,8 +103,9 @@ class Scheduler {
   // Both drop `work` if the lane is stopped. `at_us` is virtual time.
   void post(Lane& lane, Executor::Work work);
   void post_at(Lane& lane, std::int64_t at_us, Executor::Work work);
-  // Runs one ready task or advances time to the next. Returns false if nothing is left to run.
-  bool step();
+  // Runs one ready task or advances time to the next, but not beyond `wake_us`. Returns false if nothing is
+  // left to run.
+  bool step(std::int64_t wake_us = INT64_MAX);
   // Steps until `done`. Returns false if the tasks or `steps_max` run out first.
   bool run_until(const std::function<bool()>& done, std::uint64_t steps_max);
   // Calls `work`, during which only the lanes of `process` run, and then sets the time back.
