@@ -8,6 +8,7 @@
 #include "qlog/format/paths.h"
 #include "qlog/log.h"
 #include "qlog/recovery/damage_policy.h"
+#include "qlog/recovery/manifest.h"
 #include "qlog/recovery/truncation_marker.h"
 
 namespace queen::qlog::detail {
@@ -24,6 +25,7 @@ class Inspection {
     if (auto done = list_files(); !done) return std::move(done).error();
     if (auto done = read_headers(); !done) return std::move(done).error();
     if (auto done = check_listed(); !done) return std::move(done).error();
+    if (image_.files.empty()) image_.evidence.unfinished = true;
     for (std::size_t i = 0; i < image_.files.size(); ++i) {
       const bool active = i + 1 == image_.files.size();
       auto done = active ? inspect_active(image_.files[i]) : inspect_sealed(i);
@@ -48,17 +50,16 @@ class Inspection {
   Status list_files() {
     const auto names = context_.disk.list(log_directory(context_.options.directory, image_.id));
     if (!names) return names.error();
-    std::vector<std::uint32_t> indexes;
     for (const auto& [name, directory] : *names) {
       if (directory) continue;
       if (const auto id = parse_file_name(name, ".qlog")) image_.files.push_back({.id = *id});
-      if (const auto id = parse_file_name(name, ".qidx")) indexes.push_back(*id);
+      if (const auto id = parse_file_name(name, ".qidx")) indexes_.push_back(*id);
       if (const auto range = parse_directory_name(name)) image_.directories.push_back(*range);
       if (name.ends_with(".tmp") || name.ends_with(".compact")) image_.leftovers.push_back(name);
     }
     std::ranges::sort(image_.files, {}, &FoundFile::id);
     // An index has no record file if reclaim was interrupted between the two unlinks.
-    for (const auto id : indexes)
+    for (const auto id : indexes_)
       if (!std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) mark_index_leftover(id);
     return {};
   }
@@ -83,8 +84,7 @@ class Inspection {
       if (file.first_seq != kUnusedFirstSeq) before = std::max(before, file.first_seq);
       if (*used) continue;
       image_.leftovers.push_back(fmt::format("r{:08}.qlog", file.id));
-      if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
-        mark_index_leftover(file.id);
+      if (lists_file(indexes_, file.id)) mark_index_leftover(file.id);
       blank.push_back(file.id);
     }
     std::erase_if(image_.files, [&](const FoundFile& file) { return lists_file(blank, file.id); });
@@ -106,8 +106,19 @@ class Inspection {
   }
 
   // Asked only about files without a usable header, so that a boot does not pay for it.
-  bool in_manifest(std::uint32_t id) const {
-    return context_.disk.exists(manifest_path(context_.options.directory, image_.id, id)).value_or(true);
+  Result<bool> in_manifest(std::uint32_t id) const {
+    return is_in_manifest(context_.disk, context_.options.directory, {image_.id, id});
+  }
+
+  // Returns false or an error. A crash during its creation leaves the newest file without a header, and so
+  // does damage to a file with records.
+  Result<bool> accept_blank(const FoundFile& file, bool newest, std::string_view damage) {
+    Result<bool> accepted = newest && !listed(file.id);
+    if (!newest && is_after_checkpoint(context_.durable, image_.id, file.id)) accepted = in_manifest(file.id);
+    if (!accepted) return accepted;
+    if (!*accepted) return header_damaged(file.id, damage);
+    image_.evidence.unfinished = true;
+    return false;
   }
 
   // Returns false for the newest file if it was never used, and for a file that merge() will report as lost.
@@ -117,28 +128,23 @@ class Inspection {
     const auto size = (*opened)->size();
     if (!size) return size.error();
     file.bytes = *size;
-    // A crash during its creation leaves a file without a header. The manifest tells that from damage.
-    const auto may_be_blank = [&] {
-      return newest ? !listed(file.id)
-                    : is_after_checkpoint(context_.durable, image_.id, file.id) && in_manifest(file.id);
-    };
-    if (*size < kFileHeaderBytes && may_be_blank()) return false;
     const auto header = read_file_header(**opened);
     if (!header && header.error().code != Errc::corrupt) return header.error();
     if (!header) {
       // Records are written only after the header is synced, so a zeroed header followed by data is damage.
       const auto data_at = first_non_zero(**opened, *size, 0);
       if (!data_at) return data_at.error();
-      if (!*data_at && may_be_blank()) return false;
+      if (!*data_at || *size < kFileHeaderBytes) return accept_blank(file, newest, header.error().what);
       return header_damaged(file.id, header.error().what);
     }
     if (header->file_id != file.id)
       return header_damaged(file.id, fmt::format("file id {}, expected {}", header->file_id, file.id));
     const bool v2 = header->version == FileVersion::v2, empty = *size == kFileHeaderBytes;
     // A torn header reads like a precreated one, but a precreated file is not in the manifest.
-    if (header->first_seq == kUnusedFirstSeq && (empty || !v2) && newest && !listed(file.id) &&
-        !in_manifest(file.id))
-      return false;
+    if (header->first_seq == kUnusedFirstSeq && (empty || !v2) && newest && !listed(file.id)) {
+      auto used = in_manifest(file.id);
+      if (!used || !*used) return used;
+    }
     if ((header->first_seq == kUnusedFirstSeq && !(v2 && empty)) || header->first_seq == 0)
       return header_damaged(file.id, v2 ? "first seq" : fmt::format("first seq {}", header->first_seq));
     file.first_seq = header->first_seq;
@@ -326,8 +332,8 @@ class Inspection {
   }
 
   Status inspect_active(FoundFile& file) {
-    if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
-      mark_index_leftover(file.id);
+    const bool has_index = lists_file(indexes_, file.id);
+    if (has_index) mark_index_leftover(file.id);
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     FileScanner scanner(**opened, file.bytes);
@@ -355,6 +361,8 @@ class Inspection {
     image_.active_starts = std::move(starts_);
     image_.complete_seq = std::max(image_.complete_seq, file.first_seq - 1);
     if (scanner.position() < file.sealed_bytes) image_.evidence.lost_synced = true;
+    // A roll writes the seal and the index before it starts the next file. Version 1 has no seal.
+    if (has_index || scanner.position() == file.sealed_bytes) image_.evidence.unfinished = true;
     image_.highest_seq = std::max(file.highest_seq, file.first_seq - 1);
     return {};
   }
@@ -393,8 +401,9 @@ class Inspection {
 
   const InspectContext& context_;
   LogImage image_;
-  std::vector<SeqStart> starts_;  // for the file being scanned
-  bool boot_scans_ = true;        // whether a boot would scan the current sealed file
+  std::vector<std::uint32_t> indexes_;  // ids of the files that have an index
+  std::vector<SeqStart> starts_;        // for the file being scanned
+  bool boot_scans_ = true;              // whether a boot would scan the current sealed file
   std::uint64_t last_seq_ = 0, last_position_ = 0;
   bool last_is_part_ = false;
 };

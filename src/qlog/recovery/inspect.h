@@ -71,6 +71,7 @@ struct LogImage {
     std::uint64_t last_part_seq = 0;
     std::uint64_t synced_seq = 0;  // the entries up to here had been synced
     bool lost_synced = false;      // bytes that had been synced are unreadable or missing
+    bool unfinished = false;       // a file was about to be created, or it was lost with its records
     std::string unreadable;        // says where the active file is; empty if only zeros follow its records
   } evidence;
 };

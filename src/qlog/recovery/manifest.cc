@@ -38,4 +38,8 @@ Result<std::vector<FileKey>> read_manifest(disk::Disk& disk, const std::string& 
   return files;
 }
 
+Result<bool> is_in_manifest(disk::Disk& disk, const std::string& root, const FileKey& file) {
+  return disk.exists(manifest_path(root, file.log, file.file_id));
+}
+
 }  // namespace queen::qlog::detail

@@ -32,4 +32,7 @@ class Manifest {
 // Returns nothing if there is no manifest. Errors: unavailable.
 Result<std::vector<FileKey>> read_manifest(disk::Disk& disk, const std::string& root);
 
+// Errors: unavailable.
+Result<bool> is_in_manifest(disk::Disk& disk, const std::string& root, const FileKey& file);
+
 }  // namespace queen::qlog::detail

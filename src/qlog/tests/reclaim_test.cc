@@ -300,13 +300,18 @@ TEST(Reclaim, KeepsUnlistedFileWithLiveRecords) {
   EXPECT_EQ(node.texts({9}, {2}).size(), 3u);
 }
 
-TEST(Reclaim, NeverWaitsForLogLock) {
-  CompactionNode node;
+// Leaves the first of three files to be unlinked by the next pass.
+void unlist_file_one(CompactionNode& node) {
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);
   node.pass();
   node.checkpoint();
+}
+
+TEST(Reclaim, NeverWaitsForLogLock) {
+  CompactionNode node;
+  unlist_file_one(node);
   detail::LogLock& log_lock = static_cast<detail::QueueLogsImpl&>(*node.logs).find({5})->log_lock();
   std::thread([&] {
     const std::lock_guard guard(log_lock);
@@ -344,11 +349,7 @@ TEST(Reclaim, DoesNothingDuringShutdown) {
 // The file is hidden from readers even though the unlink failed.
 TEST(Reclaim, RetriesFailedUnlink) {
   CompactionNode node;
-  one_per_file(node, 5, 1, 3);
-  node.checkpoint();
-  node.dead_below(1, 1);
-  node.pass();
-  node.checkpoint();
+  unlist_file_one(node);
   node.disk.fail(disk::RamOp::remove_file, 2, Errc::unavailable, EIO);  // the first is that in the manifest
   EXPECT_EQ(node.pass().unlinked, 0u);
   EXPECT_EQ(node.texts({5}, {1}, 0), (Texts{"text 1", "text 2"}));
@@ -358,11 +359,7 @@ TEST(Reclaim, RetriesFailedUnlink) {
 TEST(Reclaim, KeepsAFileUntilItHasDurablyLeftTheManifest) {
   for (const auto op : {disk::RamOp::remove_file, disk::RamOp::sync_dir}) {
     CompactionNode node;
-    one_per_file(node, 5, 1, 3);
-    node.checkpoint();
-    node.dead_below(1, 1);
-    node.pass();
-    node.checkpoint();
+    unlist_file_one(node);
     node.disk.fail(op, 1, Errc::unavailable, EIO);
     EXPECT_EQ(node.pass().unlinked, 0u);
     EXPECT_EQ(node.pass().unlinked, 1u);

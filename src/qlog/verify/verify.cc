@@ -18,6 +18,7 @@
 #include "qlog/log.h"
 #include "qlog/queue_logs_impl.h"
 #include "qlog/recovery/inspect.h"
+#include "qlog/recovery/manifest.h"
 #include "qlog/recovery/merge.h"
 
 namespace queen::qlog {
@@ -589,8 +590,9 @@ class Verification {
     const std::string directory = log_directory(input_.directory, log);
     for (const auto& name : image->leftovers) {
       const auto id = parse_file_name(name, ".qlog");
-      if (id && input_.disk.exists(manifest_path(input_.directory, log, *id)).value_or(false))
-        continue;  // lost
+      const auto lost = id ? is_in_manifest(input_.disk, input_.directory, {log, *id}) : false;
+      if (!lost) return lost.error();
+      if (*lost) continue;
       note(FindingKind::leftover_file, directory + "/" + name,
            id ? "precreated and unused: the next boot removes it" : "a leftover that the next boot removes");
     }
