@@ -99,8 +99,25 @@ struct Injury {
 
 }  // namespace
 
+DiskDamage::Done DiskDamage::lose_newest_file(disk::RamDisk& disk) {
+  const std::vector<PlacedRecord> records = ReadableLogs(disk).records;
+  std::uint64_t first = 0;
+  for (const PlacedRecord& each : records)
+    if (each.position == qlog::kFileHeaderBytes) first = std::max(first, each.record.seq);
+  if (first <= checkpoint_of(disk)) return Done::nothing_to_damage;
+  trace_.note("damage", "lost the newest file, and the entries from {} on", first);
+  for (const PlacedRecord& each : records) {
+    if (each.record.seq < first) continue;
+    Injury injury{each.path, DamagePlan::Kind::truncated, each.position};
+    if (each.position == qlog::kFileHeaderBytes) injury.kind = DamagePlan::Kind::removed;
+    injury.inflict(disk);
+  }
+  return Done::damaged;
+}
+
 DiskDamage::Done DiskDamage::damage(disk::RamDisk& disk, Area area, DamagePlan::Kind kind) {
   if (disk.power_is_off()) return Done::nothing_to_damage;
+  if (area == Area::newest_file) return lose_newest_file(disk);
   std::vector<PlacedRecord> targets;
   const auto identity = [](const PlacedRecord& each) {
     return std::tuple(each.path.substr(0, each.path.rfind('/')), each.record.seq,

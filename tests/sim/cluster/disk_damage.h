@@ -17,9 +17,10 @@ class DiskDamage {
 
   enum class Area : std::uint8_t {
     any_file,
-    log_file,    // any file of the queue logs
-    new_record,  // one of the last records
-    old_record,  // a checkpointed record that was not damaged on any node before; always one flipped bit
+    log_file,     // any file of the queue logs
+    new_record,   // one of the last records
+    newest_file,  // always removed, with its entries in the other files, so that no gap shows
+    old_record,   // a checkpointed record that was not damaged on any node before; always one flipped bit
   };
   enum class Done : std::uint8_t {
     damaged,
@@ -29,6 +30,8 @@ class DiskDamage {
   Done damage(disk::RamDisk& disk, Area area, DamagePlan::Kind kind);
 
  private:
+  Done lose_newest_file(disk::RamDisk& disk);
+
   Rng& rng_;
   Trace& trace_;
   std::set<std::tuple<std::string, std::uint64_t, std::uint64_t, std::uint64_t>> old_records_;

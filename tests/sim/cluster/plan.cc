@@ -139,7 +139,8 @@ ClusterFault draw_fault(Rng& rng, Kind kind, std::int64_t at_us) {
       out.target = Target::bad_disk;
       out.area = rng.pick({Area::any_file, Area::log_file, Area::log_file, Area::new_record});
       out.damage = draw_damage(rng).kind;
-      if (kind == Kind::lost_tail) out.area = Area::new_record;
+      if (kind == Kind::lost_tail)
+        out.area = out.damage == DamagePlan::Kind::removed ? Area::newest_file : Area::new_record;
       if (kind != Kind::rot) break;
       // A process does not notice that an open file is cut or removed, and it ends when its store is damaged.
       out.area = rng.pick({Area::log_file, Area::new_record});
