@@ -14,7 +14,8 @@ import subprocess
 import sys
 import time
 
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, OffsetSpec
 
 import apache_kafka
 import peers
@@ -39,7 +40,11 @@ class Target:
     def topic(self, partitions: int, config: dict) -> str:
         name = secrets.token_hex(4)
         self.admin.create_topics([NewTopic(name, partitions, len(self.brokers), config=config)])[name].result()
-        time.sleep(1)  # Kafka responds before the partitions have leaders
+        # Kafka responds before the partitions have leaders. If one rejects a producer's first batch and accepts the second,
+        # the first stays out of sequence until it expires (KAFKA-15591).
+        ends = {TopicPartition(name, number): OffsetSpec.latest() for number in range(partitions)}
+        servers.wait_until(lambda _: name in self.admin.list_topics(timeout=60).topics  # the client would cache that it is unknown
+                           and not any(end.exception() for end in self.admin.list_offsets(ends, request_timeout=1).values()), 0)
         return name
 
     def producer(self, options: str = "") -> str:
