@@ -154,9 +154,8 @@ Status check_version(const store::Store& store) {
     return boot_error(
         "store keyspace meta: cluster_version does not parse; restore a backup of the directory");
   if (*found < machine::kDataVersionMin)
-    return boot_error(fmt::format(
-        "the store has data version {} and this build supports {} to {}: start the build that wrote it",
-        *found, machine::kDataVersionMin, machine::kDataVersion));
+    return boot_error(fmt::format("the store has data version {} and this build reads none below {}: {}",
+                                  *found, machine::kDataVersionMin, machine::kOldDataAdvice));
   if (*found <= machine::kDataVersion) return {};
   return boot_error(
       fmt::format("the store has data version {} and this build supports {}: start the build that wrote "

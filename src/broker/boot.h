@@ -32,7 +32,8 @@ Status check_owner(const std::string& directory, disk::Disk& disk);
 // rows are malformed or inconsistent).
 Result<qlog::DurableState> durable_state(const store::Store& store);
 
-// Checks that the store was not written by a newer build. Errors: corrupt.
+// Checks that this build reads the store's data version. A store has none until a member of a cluster has
+// applied its first entry. Errors: corrupt.
 Status check_version(const store::Store& store);
 
 // Locks the directory and loads its checkpoint. The logs stay closed.

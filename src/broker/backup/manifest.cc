@@ -69,7 +69,8 @@ Status read_group_snapshot(const ListedGroup& in, std::uint64_t& total_bytes, Gr
     return newer_backup("data version", in.data_version, machine::kDataVersion);
   if (in.data_version < machine::kDataVersionMin)
     return corrupt_backup(
-        fmt::format("has data version {} and this build reads none below {}: use the build that wrote it",
+        fmt::format("has data version {} and this build reads none below {}: restore it with release 0.1, "
+                    "and back it up again",
                     in.data_version, machine::kDataVersionMin));
   out = {EntryIndex{in.index}, in.term, in.data_version, {}};
   for (const auto& [path, bytes] : in.files) {

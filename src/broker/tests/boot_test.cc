@@ -162,7 +162,7 @@ TEST_F(BootTest, RejectsADataVersionThatIsNoLongerRead) {
   ASSERT_EQ(open(), "");
   close();
   write_meta(store::kMetaClusterVersion, machine::kDataVersionMin - 1);
-  expect_boot_error(HasSubstr(fmt::format("data version {}", machine::kDataVersionMin - 1)));
+  expect_boot_error(AllOf(HasSubstr("data version 11"), HasSubstr("upgrade it with release 0.1")));
 }
 
 // An older build may be unable to read this build's entries.

@@ -3,11 +3,19 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 namespace queen::machine {
 
-// This build opens data from kDataVersionMin to kDataVersion.
-inline constexpr std::uint32_t kDataVersionMin = 9, kDataVersion = 12;
+// This build opens directories, snapshots and backups from kDataVersionMin, which is that of release 0.1, to
+// kDataVersion. An entry carries the lowest version that has its effects, so entries of any version occur.
+inline constexpr std::uint32_t kDataVersionMin = 12;
+inline constexpr std::uint32_t kDataVersion = 12;
+
+// Ends every error about data that is older than kDataVersionMin.
+inline constexpr std::string_view kOldDataAdvice =
+    "upgrade it with release 0.1 first: run that on every node, and stop it cleanly once /health shows "
+    "clusterVersion 12";
 // From this data version on, a dead letter refers to its message in the log instead of holding a copy.
 inline constexpr std::uint32_t kDeadLetterInLogVersion = 10;
 // This one added full messages, backoff, pauses and the other controls, and redrive.

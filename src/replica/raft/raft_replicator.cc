@@ -143,6 +143,7 @@ class RaftReplicator final : public Replicator, private Cluster {
     auto message = decode_peer_message(shared);
     if (!message) return std::move(message).error();
     if (auto accepted = links_.accept(from, *message); !accepted) {
+      if (accepted.error().code != Errc::conflict) return accepted;
       thread_->post(
           [this, from, as_member = message->to_directory != 0] { node_.on_other_cluster(from, as_member); });
       // The sender refuses this response in turn, and so learns why it has no leader.

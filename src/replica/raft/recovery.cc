@@ -80,6 +80,10 @@ Status check_recovered(const RaftDirectory& directory, const RecoveredLog& log) 
         Errc::corrupt,
         fmt::format("the cluster has data version {} and this build supports {}: start a newer build",
                     latest.data_version, directory.settings.data_version_max)};
+  if (!latest.members.empty() && latest.data_version < machine::kDataVersionMin)
+    return Error{Errc::corrupt,
+                 fmt::format("the cluster has data version {} and this build reads none below {}: {}",
+                             latest.data_version, machine::kDataVersionMin, machine::kOldDataAdvice)};
   if (latest.members.size() > 1 && directory.settings.peers.empty())
     return Error{Errc::invalid, fmt::format("{} belongs to a cluster of {} nodes: set QUEEN_RAFT_PEERS",
                                             directory.path, latest.members.size())};

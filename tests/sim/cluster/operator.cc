@@ -36,7 +36,7 @@ bool may_repeat(ErrorCode code) {
 
 std::uint32_t initial_data_version(const ClusterPlan& plan) {
   const bool upgrades = std::ranges::count(plan.faults, ClusterFault::Kind::upgrade, &ClusterFault::kind) > 0;
-  return machine::kDataVersion - (upgrades ? 1 : 0);
+  return upgrades ? machine::kDataVersionMin : machine::kDataVersion;
 }
 
 void Operator::submit(const ClusterFault& order, std::vector<Machine*> targets) {

@@ -42,6 +42,12 @@ bool PeerLinks::send(NodeId to, PeerMessage::Body body, std::uint64_t to_directo
 }
 
 Status PeerLinks::accept(NodeId from, PeerMessage& message) const {
+  // A cluster that was founded with such a node would have its data version.
+  if (message.data_version_max < machine::kDataVersionMin)
+    return Error{
+        Errc::invalid,
+        fmt::format("node {} reads data version {} and this build needs {}: upgrade it to release 0.1",
+                    from.value, message.data_version_max, machine::kDataVersionMin)};
   if (const std::uint64_t own = cluster_id_; own != 0 && message.cluster_id != 0 && message.cluster_id != own)
     return Error{
         Errc::conflict,
