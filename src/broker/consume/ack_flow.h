@@ -1,9 +1,6 @@
-// Runs an ack or a transaction. Below kDeadLetterInLogVersion, it first reads the messages that it may
-// dead-letter, because the planner does no I/O.
+// Runs an ack or a transaction, and then searches the log and the lake for the messages that the planner
+// could not find, because it does no I/O.
 #pragma once
-
-#include <deque>
-#include <mutex>
 
 #include "broker/pipeline/submitter.h"
 #include "broker/query/reads.h"
@@ -20,13 +17,8 @@ class AckFlow {
   OutcomeTask ack(machine::Command& command);
 
  private:
-  Task<Status> fill_in_turn(machine::Command& command);
-
   const Submitter& submitter_;
   Reads& reads_;
-  std::mutex mutex_;                     // guards everything below
-  bool filling_ = false;                 // a request is loading its payloads
-  std::deque<Completer<void>> waiting_;  // for their turn to do so
 };
 
 }  // namespace queen::broker

@@ -17,11 +17,6 @@ constexpr std::array<std::int64_t, 3> kLookBackSteps = {1'024, 16'384, 65'536};
 
 }  // namespace
 
-Error ColdLog::limit_error() {
-  return Error{Errc::full, "the request needs a log search of more than " + std::to_string(kMessagesMax) +
-                               " messages; split it into smaller requests"};
-}
-
 Status ColdLog::read(std::span<const ColdRead> lookups, ColdData& facts) const {
   std::int64_t messages_left = kMessagesMax;
   for (const ColdRead& lookup : lookups) {
@@ -60,7 +55,10 @@ Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left
       const auto base = static_cast<std::int64_t>(location.base_offset);
       if (base > lookup.to || (lookup.bytes_max > 0 && bytes >= lookup.bytes_max)) break;
       if (lookup.bytes_max == 0) messages_left -= location.count;
-      if (messages_left < 0) return limit_error();
+      if (messages_left < 0)
+        return Error{Errc::full, "the request needs a log search of more than " +
+                                     std::to_string(kMessagesMax) +
+                                     " messages; split it into smaller requests"};
       ColdAppend append{
           static_cast<std::int64_t>(location.end) - 1, location.created_at, location.stored_bytes, {}};
       auto read = logs_.hashes_at(log, lookup.pid, location.base_offset);

@@ -26,8 +26,6 @@ class ColdLog {
   Status look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) const;
 
   static constexpr std::int64_t kMessagesMax = 1 << 20;  // per command
-  // Returns the `full` error for a command that exceeds kMessagesMax.
-  static Error limit_error();
 
  private:
   Status read_start(const machine::ColdRead& lookup, machine::ColdData& facts) const;

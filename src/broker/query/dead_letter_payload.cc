@@ -14,7 +14,7 @@ Bytes DeadLetterPayload::encode() const {
 }
 
 DeadLetterPayload DeadLetterPayload::decode(BytesView field) {
-  if (field.empty()) return {"null", false};  // older builds could store a dead letter without its payload
+  if (field.empty()) return {"null", false};  // an upgraded directory may have such a row
   if (field.starts_with(kEncryptedFlag)) return {field.substr(1), true};
   return {field, false};
 }

@@ -1,13 +1,10 @@
 #include "broker/query/reads.h"
 
 #include <algorithm>
-#include <map>
 
 #include "broker/pipeline/placement.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
-#include "machine/model/match_hashes.h"
-#include "machine/model/retry_policy.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -112,89 +109,6 @@ Messages Reads::whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t offs
   auto batch = logs_.read(log, pid, append->base_offset, {append->end, append->count, UINT64_MAX});
   if (batch) append_messages(out, std::move(*batch));
   return out;
-}
-
-// Requires the store's read lock. Visits the span's hashes in offset order until `visit` returns false.
-// Evicted rows are taken from `cold`.
-void Reads::each_hash(Pid pid, Span span, const machine::ColdData& cold,
-                      const std::function<bool(std::int64_t, const Hash128&)>& visit) const {
-  const auto visit_append = [&](std::int64_t base, BytesView hashes) {
-    for (std::size_t at = 0; at + 16 <= hashes.size(); at += 16) {
-      const std::int64_t offset = base + static_cast<std::int64_t>(at / 16);
-      if (offset > span.to) return false;
-      if (offset < span.from) continue;
-      Hash128 hash;
-      std::copy_n(hashes.data() + at, 16, reinterpret_cast<char*>(hash.canonical.data()));
-      if (!visit(offset, hash)) return false;
-    }
-    return true;
-  };
-  std::int64_t next = span.from;
-  for (auto at = cold.at(pid, next); at != cold.appends.end() && at->first.pid == pid; ++at) {
-    if (!visit_append(at->first.base, at->second.hashes)) return;
-    next = at->second.end + 1;
-  }
-  store::each_append(store_, pid, next, [&](const store::AppendView& append) {
-    return append.base <= span.to && visit_append(append.base, append.hashes);
-  });
-}
-
-// Requires the store's read lock.
-std::vector<std::optional<std::uint64_t>> Reads::offsets_of(Pid pid, Span span, const machine::ColdData& cold,
-                                                            const std::vector<Hash128>& hashes) const {
-  std::vector<std::optional<std::uint64_t>> out(hashes.size());
-  machine::match_hashes(
-      std::span(out), [&](std::size_t i) { return hashes[i]; },
-      [&](const auto& visit) { each_hash(pid, span, cold, visit); });
-  return out;
-}
-
-// Requires the store's read lock.
-Reads::Span Reads::ack_span(const store::Queue& queue, const std::string& group,
-                            ResolvedAcks& resolved) const {
-  // Dead-lettering requires a lease, but one may be in flight, so search a bounded range anyway.
-  constexpr std::int64_t kSearchMessages = 65'536;
-  const auto cursor = store::cursor_of(store_, resolved.pid, group);
-  if (!cursor) return {0, kSearchMessages};
-  if (queue.row) {
-    // An ack in flight may use the last retry.
-    resolved.keeps_failed =
-        machine::keeps_dead_letters(*queue.row) && machine::retries_left(*queue.row, *cursor) <= 1;
-  }
-  Span span{cursor->committed + 1, 0};
-  span.to = cursor->batch_end.value_or(span.from + kSearchMessages);
-  if (cursor->lease_conflated && cursor->batch_end) span.from = *cursor->batch_end;
-  return span;
-}
-
-Result<std::optional<Reads::ResolvedAcks>> Reads::resolve_acks(const std::string& tenant, Pid pid,
-                                                               const std::string& group,
-                                                               const std::vector<Hash128>& hashes) {
-  ResolvedAcks out;
-  out.pid = pid;
-  while (true) {
-    machine::ColdRead lookup;
-    {
-      const auto store_lock = store_.read_lock();
-      const auto partition = store_.partition(pid);
-      if (!partition) return std::optional<ResolvedAcks>();
-      const store::Queue& queue = *store_.queue(partition->queue);
-      if (queue.tenant != tenant) return std::optional<ResolvedAcks>();
-      out.queue_id = queue.hash;
-      const Span span = ack_span(queue, group, out);
-      lookup.pid = pid;
-      lookup.queue_id = out.queue_id;
-      lookup.from = std::max(span.from, partition->txns_start);
-      lookup.to = std::min(span.to, partition->rows_start - 1);
-      if (out.cold.covers(pid, lookup.from, lookup.to)) {
-        out.offsets = offsets_of(pid, span, out.cold, hashes);
-        return std::optional<ResolvedAcks>(std::move(out));
-      }
-    }
-    // Read without the lock. More rows may be evicted meanwhile, so check again afterwards.
-    out.cold = {};
-    if (Status status = cold_.read({&lookup, 1}, out.cold); !status) return status.error();
-  }
 }
 
 void Reads::count(const std::string& tenant, QueueSummary& summary) {

@@ -1,7 +1,6 @@
 // Reads applied state: locations come from the store, and message bytes from the queue logs.
 #pragma once
 
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -56,32 +55,10 @@ class Reads {
   // missing or unreadable. The messages are not decrypted.
   std::optional<qlog::AppendInfo> locate_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset);
   Messages whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset);
-  // The result of resolve_acks(), which finds the offsets of `hashes` above the group's cursor. The k-th
-  // occurrence of a hash is the k-th message with that hash. It returns nullopt if the tenant has no such
-  // partition. Errors: as ColdLog::read().
-  struct ResolvedAcks {
-    Pid pid;
-    std::uint64_t queue_id = 0;
-    bool keeps_failed = true;  // a `failed` ack may create a dead letter
-    std::vector<std::optional<std::uint64_t>> offsets;
-    machine::ColdData cold;  // the evicted rows that were used, for the planner
-  };
-  Result<std::optional<ResolvedAcks>> resolve_acks(const std::string& tenant, Pid pid,
-                                                   const std::string& group,
-                                                   const std::vector<Hash128>& hashes);
 
   QueuesResponse queues(const std::string& tenant, QueueDetail detail);
 
  private:
-  // An inclusive range of offsets that a nack may refer to.
-  struct Span {
-    std::int64_t from = 0, to = 0;
-  };
-  Span ack_span(const store::Queue& queue, const std::string& group, ResolvedAcks& resolved) const;
-  void each_hash(Pid pid, Span span, const machine::ColdData& cold,
-                 const std::function<bool(std::int64_t offset, const Hash128& hash)>& visit) const;
-  std::vector<std::optional<std::uint64_t>> offsets_of(Pid pid, Span span, const machine::ColdData& cold,
-                                                       const std::vector<Hash128>& hashes) const;
   void count(const std::string& tenant, QueueSummary& summary);
 
   const store::Store& store_;

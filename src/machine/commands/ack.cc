@@ -15,8 +15,6 @@ namespace {
 constexpr std::string_view kBadLease = "invalid or expired lease";
 constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
-constexpr std::string_view kNoPayload =
-    "the queue's options or the lease changed while the dead letter was prepared; repeat the acknowledgment";
 constexpr std::string_view kNoCopy =
     "the dead letters were not all copied from the lake; repeat the acknowledgment, with fewer messages";
 constexpr std::string_view kSearchTooLong =
@@ -147,8 +145,7 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   effect.row.group = target.group.name;
   effect.row.offset = message.offset;
   effect.row.transaction_id = message.item->transaction_id;
-  effect.row.in_log = data_version(context.cycle.view) >= kDeadLetterInLogVersion &&
-                      !(message.item->payload && target.only_in_lake(message.offset));
+  effect.row.in_log = !(message.item->payload && target.only_in_lake(message.offset));
   if (!effect.row.in_log) {
     effect.row.message_id = message.item->message_id;
     effect.row.payload = *message.item->payload;
@@ -235,7 +232,7 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
 }
 
 // Returns why the messages cannot become dead letters, or nothing.
-std::string_view check_dead_letters(const AckContext& context, const AckTarget& target,
+std::string_view check_dead_letters(const AckTarget& target,
                                     const std::vector<const ResolvedAck*>& messages) {
   if (messages.empty() || target.cursor.on_redriven()) return {};
   const auto lacks_copy = [&target](const ResolvedAck* message) {
@@ -244,11 +241,7 @@ std::string_view check_dead_letters(const AckContext& context, const AckTarget& 
   if (target.only_in_lake(messages.front()->offset))
     return std::ranges::any_of(messages, lacks_copy) ? kNoCopy : std::string_view();
   // Compaction may already have removed a record below txns_start.
-  if (data_version(context.cycle.view) >= kDeadLetterInLogVersion)
-    return messages.front()->offset < target.partition.txns_start ? kUnresolvable : std::string_view();
-  // The broker attaches payloads before planning, and only where it expects a dead letter.
-  const auto has_payload = [](const ResolvedAck* message) { return message->item->payload.has_value(); };
-  return std::ranges::all_of(messages, has_payload) ? std::string_view() : kNoPayload;
+  return messages.front()->offset < target.partition.txns_start ? kUnresolvable : std::string_view();
 }
 
 void ack_target(const AckContext& context, AckTarget& target) {
@@ -265,8 +258,7 @@ void ack_target(const AckContext& context, AckTarget& target) {
   if (!resolved.empty())
     settlement =
         live ? settle_leased(target, resolved, context.cycle.now) : settle_unleased(target, resolved);
-  if (const std::string_view error = check_dead_letters(context, target, settlement.dead_lettered);
-      !error.empty())
+  if (const std::string_view error = check_dead_letters(target, settlement.dead_lettered); !error.empty())
     return context.fail(target.items, error);
   if (!live && passes_too_many_failures(context.cycle, target.pid, target.group.name.view(),
                                         std::max(target.cursor.committed + 1,

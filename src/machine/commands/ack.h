@@ -17,8 +17,7 @@ struct AckItem {
   AckStatus status = AckStatus::completed;
   std::optional<std::string> error;
   Uuid dlq_id;  // generated for every item that is not completed
-  // The original message, if the item may be dead-lettered. Only below kDeadLetterInLogVersion, or from the
-  // lake.
+  // The original message, if the item may be dead-lettered and only the lake has it.
   std::optional<Uuid> message_id;
   std::optional<Bytes> payload;
 

@@ -171,43 +171,16 @@ TEST_F(Ack, NackWithoutAnyLeaseDoesNothing) {
   EXPECT_EQ(node.dead_letters(), 0U);
 }
 
-TEST_F(Ack, ADeadLetterHoldsItsPayloadUntilTheClusterCanReadItFromTheLog) {
-  const Pid pid = node.push("p", {"a", "b"}).pid;
-  for (const std::uint32_t version : {kDeadLetterInLogVersion - 1, kDeadLetterInLogVersion}) {
-    node.store.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(version));
-    const bool in_log = version == kDeadLetterInLogVersion;
-    node.pop(1);
-    AckCommand command;
-    command.items.push_back(node.ack_item(pid, in_log ? "b" : "a", AckStatus::dlq, node.last_lease));
-    ASSERT_TRUE(node.one<AckOutcome>(command).items.at(0).dlq);
-    const auto row = *store::DeadLetterRow::decode(
-        *node.store.get(store::Keyspace::dlq, store::dlq_key(kTenant, "q", command.items[0].dlq_id)));
-    EXPECT_EQ(row.in_log, in_log);
-    EXPECT_EQ(row.payload, in_log ? "" : "payload of a");
-  }
-}
-
-TEST_F(Ack, ChangesNothingIfADeadLetterLacksItsPayload) {
-  node.store.put(store::Keyspace::meta, store::kMetaClusterVersion,
-                 store::encode_meta_u64(kDeadLetterInLogVersion - 1));
-  node.configure({{"retryLimit", 0}});
-  const Pid pid = node.push("p", {"a", "b"}).pid;
-  node.pop();
-  AckCommand whole;
-  for (const char* id : {"a", "b"}) whole.items.push_back(node.ack_item(pid, id, kFailed, node.last_lease));
-  AckCommand lacking = whole;
-  lacking.items[1].payload.reset();
-
-  const auto rejected = node.one<AckOutcome>(lacking);
-  EXPECT_FALSE(rejected.items[0].success);
-  EXPECT_THAT(rejected.items[1].error, HasSubstr("repeat the acknowledgment"));
-  TransactionCommand transaction;
-  transaction.acks.push_back(lacking);
-  EXPECT_EQ(node.one<TransactionOutcome>(std::move(transaction)).reason, "rejected_ack");
-  EXPECT_EQ(node.dead_letters(), 0U);
-
-  EXPECT_TRUE(node.one<AckOutcome>(whole).items[1].dlq);
-  EXPECT_EQ(node.dead_letters(), 2U);
+TEST_F(Ack, ADeadLetterRefersToItsMessageInTheLog) {
+  const Pid pid = node.push("p", {"a"}).pid;
+  node.pop(1);
+  AckCommand command;
+  command.items.push_back(node.ack_item(pid, "a", AckStatus::dlq, node.last_lease));
+  ASSERT_TRUE(node.one<AckOutcome>(command).items.at(0).dlq);
+  const auto row = *store::DeadLetterRow::decode(
+      *node.store.get(store::Keyspace::dlq, store::dlq_key(kTenant, "q", command.items[0].dlq_id)));
+  EXPECT_TRUE(row.in_log);
+  EXPECT_EQ(row.payload, "");
 }
 
 TEST_F(Ack, GroupWithoutCursorIsUnresolvable) {
