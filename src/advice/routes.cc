@@ -57,8 +57,7 @@ Task<api::Reply<AdviceList>> cluster_advice(api::Request& request) {
   if (!cluster) co_return RequestError{ErrorCode::internal, cluster.error().what};
   co_await resume_on(request.broker().queries());
   const broker::StateReads& state = request.broker().queries().state();
-  cluster->old_data_version =
-      state.has_data_version() && state.require_data_version("", machine::kDataVersion).has_value();
+  cluster->old_data_version = state.require_data_version("", machine::kDataVersion).has_value();
   AdviceList out;
   advise_on_cluster(*cluster, out);
   co_return out;

@@ -79,22 +79,6 @@ std::optional<RequestError> Request::check_memory() const {
                   node.memory_used_bytes >> 20, node.memory_limit_bytes >> 20)};
 }
 
-std::optional<RequestError> Request::check_extended() const {
-  const broker::StateReads& state = broker().queries().state();
-  // The leader does not read payloads, so it cannot check for a node that is still joining.
-  if (broker().cluster() != nullptr && !state.has_data_version())
-    return RequestError{ErrorCode::retry, "this node does not know the cluster's data version yet; retry"};
-  return state.require_data_version("headers, a key, a timestamp or a binary value");
-}
-
-std::optional<RequestError> Request::check_extended(std::span<const broker::PushItem> items,
-                                                    std::span<const machine::TimerOp> timers) const {
-  const bool used =
-      std::ranges::any_of(items, [](const auto& item) { return is_extended_payload(item.payload); }) ||
-      std::ranges::any_of(timers, [](const auto& op) { return !op.raw && is_extended_payload(op.payload); });
-  return used ? check_extended() : std::nullopt;
-}
-
 std::optional<http::Response> Request::check_policy(const RequestSummary& summary) const {
   return policy() != nullptr ? policy()->check(summary) : std::nullopt;
 }

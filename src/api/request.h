@@ -49,12 +49,6 @@ class Request : public std::enable_shared_from_this<Request> {
   // only after it has been copied several times.
   std::optional<RequestError> check_memory() const;
 
-  // Returns an error until every node of the cluster can read extended payloads (base/message_content.h).
-  // The second does so only if one of the messages has such a payload.
-  std::optional<RequestError> check_extended() const;
-  std::optional<RequestError> check_extended(std::span<const broker::PushItem> items,
-                                             std::span<const machine::TimerOp> timers = {}) const;
-
   // Null unless the request came through the proxy.
   const RequestPolicy* policy() const { return dynamic_cast<const RequestPolicy*>(http.principal.get()); }
   // Return the policy's rejection, if any. The second summarizes `parts`, and only if there is a policy.

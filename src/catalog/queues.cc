@@ -194,8 +194,7 @@ std::optional<RequestError> check_mirrors(const Lake& lake, const std::string& q
                                   api::quoted_excerpt(to_valid_utf8(queue)), remedy)};
 }
 
-RequestResult<lake::Columns> change_columns(const Request& request, const VersionedColumns& stored,
-                                            const VersionedColumns& wanted) {
+RequestResult<lake::Columns> change_columns(const VersionedColumns& stored, const VersionedColumns& wanted) {
   if (wanted.version && wanted.version != stored.version)
     return RequestError{ErrorCode::columns_conflict,
                         fmt::format("version is {}, but the columns have version {}; read them again",
@@ -211,11 +210,6 @@ RequestResult<lake::Columns> change_columns(const Request& request, const Versio
   // The ids have made the document longer.
   if (const auto fits = sink::parse_columns_document(sink::encode_columns_document(*next)); !fits)
     return api::bad_request(fits.error().what);
-  if (next->revision > 0 ||
-      std::ranges::count(*next, lake::EpochUnit::none, &lake::Column::unit) < std::ssize(*next))
-    if (auto error = request.broker().queries().state().require_data_version("a unit or a changed column",
-                                                                             machine::kLakeLifecycleVersion))
-      return *error;
   return *std::move(next);
 }
 
@@ -235,7 +229,7 @@ Task<Reply<LakeColumns>> put_columns(Request& request) {
   if (const auto error = check_mirrors(*lake, queue)) co_return *error;
   const sink::Committed pointer = committed_or_empty(*lake, queue);
   const VersionedColumns stored = stored_columns(*lake, queue, pointer);
-  const auto next = change_columns(request, stored, *wanted);
+  const auto next = change_columns(stored, *wanted);
   if (!next) co_return next.error();
 
   // The write fails if the row has changed since it was read, so that no request removes another's column.
@@ -304,10 +298,7 @@ Task<Reply<LakeContinuation>> request_continuation(Request& request) {
   const auto lake = Lake::of(request);
   if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
-  auto error = lake->pointer(queue).value_or(std::nullopt) ? std::nullopt : check_mirrors(*lake, queue);
-  if (!error)
-    error = request.broker().queries().state().require_data_version("continuing a lake",
-                                                                    machine::kLakeLifecycleVersion);
+  const auto error = lake->pointer(queue).value_or(std::nullopt) ? std::nullopt : check_mirrors(*lake, queue);
   if (error) co_return *error;
   if (auto rejection = request.check_policy({})) co_return *rejection;
   machine::KvCommand put{

@@ -37,7 +37,7 @@ struct Context {
   std::shared_ptr<Coordinator> coordinator{};  // use it only on `executor`
   Pool* parsers = nullptr;                     // decodes large requests; may be null
   std::uint64_t request_bytes_max = 0;
-  // The last term in which a read barrier has passed and the data version has allowed the protocol.
+  // The last term in which a read barrier has passed.
   std::atomic<std::int64_t> ready_term = -1;
   mutable std::atomic<std::uint64_t> node_id = 0;  // 0 until it is first needed
   std::atomic<std::int64_t> warnings_refilled_us = 0;

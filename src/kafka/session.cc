@@ -333,8 +333,6 @@ Task<Reply<void>> Exchange::check_node() {
   if (std::cmp_greater_equal(ready_term, call.term)) co_return {};
   const Reply<void> caught_up = co_await call.catch_up_or_close();
   if (!caught_up) co_return caught_up;
-  if (const auto error = call.state().require_data_version("the Kafka protocol", machine::kKafkaVersion))
-    co_return call.failure({ErrorCode::retry, error->error});
   context.ready_term = static_cast<std::int64_t>(call.term);
   co_return {};
 }

@@ -85,8 +85,6 @@ CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& 
   ChangedPage page;
   page.error = std::move(entry.error);
   page.safe_time = response.safe_time_us;
-  page.maintenance_allowed =
-      !broker.queries().state().require_data_version("maintenance", machine::kLakeLifecycleVersion);
   page.next = std::move(entry.next);
   for (broker::ChangedPartition& partition : entry.partitions)
     page.partitions.push_back({.name = std::move(partition.name),
@@ -111,8 +109,8 @@ Task<CallOutcome<machine::KvOutcome>> run_kv(broker::Broker& broker, machine::Co
 
 Task<CallOutcome<machine::Nothing>> run_erasure(broker::Broker& broker, machine::Command command) {
   co_await resume_on(broker.queries());
-  auto failure = broker.queries().state().require_data_version("an erasure", machine::kLakeLifecycleVersion);
-  if (!failure) failure = broker::failure_of(co_await broker.writes().submit(std::move(command)));
+  const auto result = co_await broker.writes().submit(std::move(command));
+  const auto failure = broker::failure_of(result);
   if (!failure) co_return machine::Nothing();
   CallError error = call_error_of(*failure);
   error.retriable = error.status != 400;  // a quota may be raised

@@ -98,7 +98,6 @@ struct ChangedPage {
   // Read after the rows, with the last page or kErrorUnknown, so that a pass misses no partition.
   std::vector<Tombstone> tombstones = {};
   bool more_tombstones = false;
-  bool maintenance_allowed = true;  // the cluster's data version has maintenance windows
 };
 
 using ErasureChange = std::variant<machine::EraseCommand, machine::ErasureProgressCommand>;

@@ -111,7 +111,7 @@ RequestResult<OptionChanges> read_options(const Request& request, const Configur
   return out;
 }
 
-std::optional<RequestError> check_backoff(const Request& request, const OptionChanges& options) {
+std::optional<RequestError> check_backoff(const OptionChanges& options) {
   const auto given = [](const auto& option, double otherwise) -> double {
     return option && *option ? **option : otherwise;
   };
@@ -120,8 +120,7 @@ std::optional<RequestError> check_backoff(const Request& request, const OptionCh
   if (multiplier < 1 || multiplier > 100) return bad_request("retryMultiplier must be within 1..100");
   if (jitter < 0 || jitter > 1) return bad_request("retryJitter must be within 0..1");
   if (max_ms < 0) return bad_request("retryDelayMax must be within 0..2147483647");
-  if (multiplier == 1 && jitter == 0 && max_ms == 0) return std::nullopt;
-  return request.broker().queries().state().require_data_version("backoff");
+  return std::nullopt;
 }
 
 // Points the hold at the sink that will serve the reads.
@@ -136,8 +135,6 @@ Task<std::optional<RequestError>> hold_for_history(Request& request, std::string
     co_return bad_request(
         fmt::format("with readBeyondRetention, retentionSinkHold must be {}; leave it out", *sink));
   options.retention_sink_hold.emplace(*sink);
-  if (auto old = queries.state().require_data_version("readBeyondRetention", machine::kLakeLifecycleVersion))
-    co_return old;
   auto complete = co_await request.scan();
   if (complete)
     complete = co_await request.wait(queries.history()->check_nothing_skipped(request.tenant, queue, *sink));
@@ -245,7 +242,7 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (!names_fit(request.tenant, in.queue, {})) co_return name_too_long();
   auto options = read_options(request, in);
   if (!options) co_return options.error();
-  if (auto error = check_backoff(request, *options)) co_return *error;
+  if (auto error = check_backoff(*options)) co_return *error;
   if (auto error = co_await hold_for_history(request, in.queue, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
   add_options(command, *options);

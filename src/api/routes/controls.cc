@@ -19,7 +19,6 @@ template <class Command>
 Task<RequestResult<typename Command::Outcome>> control(Request& request, Command command) {
   auto error = request.check_path_names();
   if (!error) error = check_unread_body(request);
-  if (!error) error = request.broker().queries().state().require_data_version("controls");
   if (error) co_return *error;
   co_return co_await request.submit(std::move(command));
 }

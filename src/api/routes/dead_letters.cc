@@ -336,9 +336,7 @@ machine::DeadLetterReplayCommand prepare(const Request& request, Replayed& repla
   broker::PushItem item;
   item.queue = replay.queue;
   item.partition = replay.partition;
-  // During a rolling upgrade the copy goes without the header.
-  const Bytes payload =
-      request.check_extended() ? dead_letter.row.payload : with_original_id(dead_letter.row);
+  const Bytes payload = with_original_id(dead_letter.row);
   item.null_payload = payload == "null";
   if (!item.null_payload) item.payload = payload;
   item.transaction_id = replay.replayed_as.transaction_id;

@@ -89,7 +89,7 @@ struct EphemeralPushed {
 };
 BOOST_DESCRIBE_STRUCT(EphemeralPushed, (), (pushed))
 
-RequestResult<std::vector<Bytes>> payloads_of(const Request& request, const EphemeralPush& in) {
+RequestResult<std::vector<Bytes>> payloads_of(const EphemeralPush& in) {
   std::vector<Bytes> out;
   out.reserve(in.messages.size());
   for (const EphemeralPayload& message : in.messages) {
@@ -103,15 +103,13 @@ RequestResult<std::vector<Bytes>> payloads_of(const Request& request, const Ephe
     if (!payload) return RequestError{ErrorCode::ephemeral_bad_request, payload.error().error};
     out.push_back(payload->empty() ? "null" : *std::move(payload));
   }
-  if (std::ranges::any_of(out, is_extended_payload))
-    if (auto error = request.check_extended()) return *std::move(error);
   return out;
 }
 
 Task<Reply<EphemeralPushed>> push(Request& request, Body<EphemeralPush> in) {
   if (auto error = check_name("queue", in.queue)) co_return *error;
   if (auto error = check_name("partition", in.partition)) co_return *error;
-  auto payloads = payloads_of(request, in);
+  auto payloads = payloads_of(in);
   if (!payloads) co_return payloads.error();
   RequestSummary summary;
   for (const Bytes& payload : *payloads) summary.add_message(payload.size());

@@ -83,9 +83,6 @@ Erasure describe_erasure(Request& request, std::string queue, const store::Erasu
 Task<Reply<Erasure>> erase_partition(Request& request) {
   auto error = request.check_path_names();
   if (!error) error = check_unread_body(request);
-  if (!error)
-    error =
-        request.broker().queries().state().require_data_version("an erasure", machine::kLakeLifecycleVersion);
   if (error) co_return *error;
   machine::EraseCommand command{request.param("queue"), request.param("partition")};
   const auto done = co_await request.submit(std::move(command));

@@ -245,7 +245,6 @@ Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
     if (!to.partition || in->position || in->to_end || in->timestamp)
       co_return bad_request(
           "offset needs a partition, and cannot be combined with position, toEnd or timestamp");
-    if (auto error = request.broker().queries().state().require_data_version("offset")) co_return *error;
     to.offset = in->offset;
   } else if (in && in->position) {
     if (in->to_end || in->timestamp)

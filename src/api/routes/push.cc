@@ -224,7 +224,6 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   request.report(body->ignored);
   if (body->items.empty()) co_return render_push(request, *body, {}, {});
   if (auto error = check_push_names(*body, request.tenant)) co_return *error;
-  if (auto error = request.check_extended(body->items)) co_return *error;
   if (auto denial = request.check_content(body->items)) co_return *denial;
 
   request.timeout_text = kWriteTimeout;

@@ -103,8 +103,6 @@ std::optional<RequestError> check_names(const Request& request, const RedriveReq
 
 Task<Reply<Redrive, RedriveCount>> start_redrive(Request& request, Body<RedriveRequest> in) {
   if (in.from && in.to && in.from->us > in.to->us) co_return bad_request("from must not be after to");
-  if (auto error = request.broker().queries().state().require_data_version("a redrive"))
-    co_return *std::move(error);
   if (auto error = check_names(request, in)) co_return *std::move(error);
   store::RedriveFilter filter = filter_of(in);
   const auto found = broker::select_for_redrive(rows_of(request), request.tenant, in.queue, filter, 0);

@@ -419,7 +419,6 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
   StringArena arena;
   const auto items = cycle_items(in, request.tenant, arena);
   if (!items) co_return items.error();
-  if (auto error = request.check_extended(*items)) co_return *error;
   if (auto rejection = request.check_content(*items, *base)) co_return *rejection;
   auto pid = parse_pid(in.partition_id);
   if (!pid) {

@@ -161,7 +161,6 @@ Task<Reply<TimerResults>> batch(Request& request) {
   machine::TimersCommand timers;
   if (const auto rejection = read_timers(request, *operations, timers)) co_return reject(*rejection);
   if (timers.ops.empty()) co_return TimerResults{};
-  if (auto error = request.check_extended({}, timers.ops)) co_return *error;
   if (auto rejection = request.check_content(timers)) co_return *rejection;
 
   const TimerUsage usage = usage_of(timers);

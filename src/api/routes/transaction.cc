@@ -430,8 +430,6 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
   if (auto failure = TransactionReader(request, transaction).read()) co_return *failure;
   // Checked after reading, because a transaction that only acks must be accepted.
   if (auto error = transaction.push.items.empty() ? std::nullopt : request.check_memory()) co_return *error;
-  if (auto error = request.check_extended(transaction.push.items, transaction.command.timers.ops))
-    co_return *error;
   if (auto rejection = request.check_content(transaction.push.items, transaction.command))
     co_return *rejection;
 

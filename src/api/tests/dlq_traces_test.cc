@@ -40,23 +40,6 @@ struct DeadLetterHarness : ApiHarness {
   }
 };
 
-TEST(Replay, NoRouteStoresAHeaderBeforeEveryNodeCanReadIt) {
-  DeadLetterHarness harness;
-  harness.broker.store.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(10));
-  const std::string item = R"("queue":"q","payload":"MQ==","headers":{"a":"b"})";
-  const std::string timer = R"([{"op":"schedule","timerKey":"k","txn":"t","delayMs":0,)" + item + "}]";
-  for (const auto& [path, request] :
-       {std::pair("/api/v1/push", R"({"items":[{)" + item + "}]}"),
-        {"/api/v1/transaction", R"({"operations":[{"type":"push",)" + item + "}]}"},
-        {"/api/v1/transaction", R"({"timers":)" + timer + "}"},
-        {"/api/v1/timers", timer}})
-    EXPECT_EQ(response_of(harness.post(path, request)).substr(0, 3), "503") << request;
-  const auto sent = harness.replay();
-  const auto& body = std::get<machine::DeadLetterReplayCommand>(harness.broker.commands.at(0).body);
-  EXPECT_EQ(body.copy.batches.at(0).frames.view().find(kReplayHeader), Bytes::npos);
-  harness.complete({{}, {}, machine::DeadLetterReplayOutcome{Verdict::moved, 57}});
-}
-
 TEST(Replay, PreparesACopyOfTheMessageUnderAFixedId) {
   DeadLetterHarness harness;
   const auto sent = harness.replay();

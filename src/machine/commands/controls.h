@@ -1,5 +1,5 @@
 // What an operator does about a stuck or unwanted message: pausing delivery, freeing a partition, and
-// purging. Each command needs kControlsVersion, and fails with not_found for an unknown queue, partition or
+// purging. Each command fails with not_found for an unknown queue, partition or
 // group.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Erasing an entity (docs/internals/erasure.md). The commands need kLakeLifecycleVersion.
+// Erasing an entity (docs/internals/erasure.md).
 #pragma once
 
 #include "machine/commands/command.h"

@@ -16,13 +16,5 @@ inline constexpr std::uint32_t kDataVersion = 12;
 inline constexpr std::string_view kOldDataAdvice =
     "upgrade it with release 0.1 first: run that on every node, and stop it cleanly once /health shows "
     "clusterVersion 12";
-// From this data version on, a dead letter refers to its message in the log instead of holding a copy.
-inline constexpr std::uint32_t kDeadLetterInLogVersion = 10;
-// This one added full messages, backoff, pauses and the other controls, and redrive.
-inline constexpr std::uint32_t kControlsVersion = 11;
-// Lake maintenance, reads beyond retention and erasure.
-inline constexpr std::uint32_t kLakeLifecycleVersion = 12;
-// Topics, producers, transactions and groups of the Kafka protocol.
-inline constexpr std::uint32_t kKafkaVersion = 12;
 
 }  // namespace queen::machine

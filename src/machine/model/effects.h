@@ -44,7 +44,7 @@ struct Noop {
   static constexpr EffectKind kKind{0, {1}};
 };
 struct QueueUpsert {
-  static constexpr EffectKind kKind{1, {1, 3, 5, kControlsVersion, kLakeLifecycleVersion}};
+  static constexpr EffectKind kKind{1, {1, 3, 5, 11, 12}};
   std::string tenant, queue;
   store::QueueRow row;
 };
@@ -55,7 +55,7 @@ struct QueueDelete {
   std::string tenant, queue;
 };
 struct GroupUpsert {
-  static constexpr EffectKind kKind{3, {1, kKafkaVersion}};
+  static constexpr EffectKind kKind{3, {1, 12}};
   std::string tenant, queue, group;
   store::GroupRow row;
 };
@@ -91,7 +91,7 @@ struct Append {
 };
 
 struct CursorSet {
-  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5, kControlsVersion}};
+  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5, 11}};
   Pid pid;
   SharedBytes group;
   store::CursorRow row;
@@ -106,7 +106,7 @@ struct CursorDelete {
   std::uint64_t queue_id = 0;  // not encoded
 };
 struct DlqInsert {
-  static constexpr EffectKind kKind{10, {1, kDeadLetterInLogVersion}};
+  static constexpr EffectKind kKind{10, {1, 10}};
   Uuid dlq_id;
   std::string tenant, queue;
   store::DeadLetterRow row;
@@ -118,14 +118,14 @@ struct DlqDelete {
 };
 // Without a row the redrive is deleted.
 struct RedriveSet {
-  static constexpr EffectKind kKind{40, {kControlsVersion}};
+  static constexpr EffectKind kKind{40, {11}};
   store::RedriveKey key;
   std::optional<store::RedriveRow> row;
 };
 // Marks a message for another delivery to one group, and keeps it in the log until then. The command counts
 // it in the group's cursor. Ignored if the partition does not exist.
 struct RedrivenInsert {
-  static constexpr EffectKind kKind{41, {kControlsVersion}};
+  static constexpr EffectKind kKind{41, {11}};
   Pid pid;
   std::string group;
   std::int64_t offset = 0;
@@ -133,7 +133,7 @@ struct RedrivenInsert {
   std::uint64_t queue_id = 0;  // not encoded
 };
 struct RedrivenDelete {
-  static constexpr EffectKind kKind{42, {kControlsVersion}};
+  static constexpr EffectKind kKind{42, {11}};
   Pid pid;
   std::string group;
   std::int64_t first = 0, last = 0;  // offsets, both inclusive
@@ -192,12 +192,12 @@ struct TraceExpire {
   std::uint32_t limit = 0;
 };
 struct TraceDelete {
-  static constexpr EffectKind kKind{43, {kLakeLifecycleVersion}};
+  static constexpr EffectKind kKind{43, {12}};
   store::TraceKey key;
 };
 // Without a row the erasure is deleted.
 struct ErasureSet {
-  static constexpr EffectKind kKind{44, {kLakeLifecycleVersion}};
+  static constexpr EffectKind kKind{44, {12}};
   store::ErasureKey key;
   std::optional<store::ErasureRow> row;
 };
@@ -278,27 +278,27 @@ struct TenantPurge {
 
 // Ignored if the queue does not exist. QueueDelete removes the row.
 struct TopicSet {
-  static constexpr EffectKind kKind{50, {kKafkaVersion}};
+  static constexpr EffectKind kKind{50, {12}};
   std::string tenant, queue;
   store::TopicRow row;
 };
 
 // Without a row it is deleted.
 struct SequenceSet {
-  static constexpr EffectKind kKind{51, {kKafkaVersion}};
+  static constexpr EffectKind kKind{51, {12}};
   store::SequenceKey key;
   std::optional<store::SequenceRow> row;
 };
 
 // Without a row it is deleted. Unless the row is open, what the former one had staged is deleted too.
 struct TransactorSet {
-  static constexpr EffectKind kKind{52, {kKafkaVersion}};
+  static constexpr EffectKind kKind{52, {12}};
   store::TransactorKey key;
   std::optional<store::TransactorRow> row;
 };
 
 struct StagedInsert {
-  static constexpr EffectKind kKind{53, {kKafkaVersion}};
+  static constexpr EffectKind kKind{53, {12}};
   store::StagedKey key;
   store::StagedRow row;
 };

@@ -64,11 +64,11 @@ struct LogState {
 Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::uint64_t otherwise);
 // Returns the highest data version that a new entry may use.
 std::uint64_t data_version(const View& view);
-// Refuses `feature`, such as "backoff", with the code `retry` until the cluster has version `needed`. The
+// Refuses `feature`, which the error names, with the code `retry` until the cluster has version `needed`. The
 // node that receives a request must call it, because an older leader may not decode the command, or may
 // ignore a part.
 std::optional<RequestError> require_data_version(const View& view, std::string_view feature,
-                                                 std::uint32_t needed = kControlsVersion);
+                                                 std::uint32_t needed);
 // Returns the number of rows with `prefix`, counting no further than `count_max`.
 std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix,
                        std::size_t count_max = SIZE_MAX);

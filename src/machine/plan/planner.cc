@@ -175,10 +175,6 @@ std::optional<RecordedOutcome> record_outcome(const Command& command, const Outc
 namespace detail {
 
 void Cycle::emit(Effect effect) {
-  // A failure is only information, so during an upgrade it is dropped instead of refusing the ack or pop.
-  if (auto* set = std::get_if<CursorSet>(&effect);
-      set != nullptr && set->row.failure && data_version(view) < kControlsVersion)
-    set->row.failure.reset();
   if (entry.effects.size() < entry.effects.capacity())
     prefetch_bytes(std::to_address(entry.effects.end()), sizeof effect);
   const EffectContext context{view, index, static_cast<std::uint32_t>(entry.effects.size()), now};

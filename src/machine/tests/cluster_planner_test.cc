@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "machine/model/command_codec.h"
+#include "machine/model/row_lookup.h"
 #include "machine/tests/harness.h"
 
 namespace queen::machine::cluster_planner_test {
@@ -82,6 +83,15 @@ TEST(DataVersion, ACommandThatNeedsANewerOneIsRefusedUntilItIsRaised) {
   EXPECT_EQ(run(3, node.command(kv_of(KvKind::put, "a", "1"))).code, ErrorCode::none);
   EXPECT_EQ(run(4, flag).code, ErrorCode::none);
   EXPECT_EQ(node.store.rows(store::Keyspace::flags), 1U);
+}
+
+TEST(DataVersion, AFeatureIsRefusedUntilTheClusterHasItsVersion) {
+  Node node;
+  node.store.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(12));
+  EXPECT_FALSE(detail::require_data_version(node.store, "pauses", 12));
+  const RequestError refused = detail::require_data_version(node.store, "a new option", 13).value();
+  EXPECT_EQ(refused.code, ErrorCode::retry);
+  EXPECT_THAT(refused.error, HasSubstr("data version 13 for a new option, and the cluster has 12"));
 }
 
 // The node leads, loses an entry, applies the entries of another leader, and leads again.

@@ -184,18 +184,6 @@ TEST_F(Controls, TheLastFailureLastsUntilItsMessageIsSettled) {
   EXPECT_FALSE(failure());
 }
 
-TEST_F(Controls, DuringAnUpgradeFailuresAreNotStoredAndPausesAreRefused) {
-  {
-    const auto store_lock = node.store.write_lock();
-    node.store.put(store::Keyspace::meta, store::kMetaClusterVersion,
-                   store::encode_meta_u64(kControlsVersion - 1));
-  }
-  node.pop();
-  EXPECT_TRUE(ack("a", AckStatus::failed, "down"));
-  EXPECT_FALSE(node.cursor(pid)->failure);
-  EXPECT_EQ(code_of(PauseCommand{"q", {}, {}}), ErrorCode::retry);
-}
-
 TEST_F(Controls, BackoffGrowsToItsMaximum) {
   node.configure({{"retryLimit", 9}, {"retryMultiplier", 1500}, {"retryDelayMax", 3000}});
   std::vector<std::int64_t> delays_ms;

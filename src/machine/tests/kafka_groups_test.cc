@@ -26,7 +26,7 @@ class KafkaGroupsTest : public ::testing::Test, protected Node {
 
 TEST_F(KafkaGroupsTest, AGroupEitherCommitsOffsetsOrPops) {
   EXPECT_EQ(commit(1), ErrorCode::none);
-  EXPECT_EQ(data_version_of(entries.back().effects.front()), kKafkaVersion);
+  EXPECT_EQ(data_version_of(entries.back().effects.front()), 12U);
   EXPECT_EQ(code_of(share_pop()), ErrorCode::conflict);
   EXPECT_EQ(commit(-1), ErrorCode::none);
   EXPECT_EQ(code_of(share_pop()), ErrorCode::none);

@@ -21,8 +21,7 @@ void Fitness::tick() {
   if (context.consensus->status().leads) return lead(trouble, reason);
   majority_lacks_space_ = false;
   const NodeId leader = parts_.peers.leader();
-  if (trouble != Trouble{} && parts_.peers.reads_version(leader, kRepairDataVersion))
-    context.links.send(leader, trouble);
+  if (trouble != Trouble{} && leader != NodeId{}) context.links.send(leader, trouble);
 }
 
 bool Fitness::left_behind() const {

@@ -21,7 +21,7 @@ struct StateFormat {
   std::array<std::string_view, N> names;
 };
 constexpr StateFormat<5> kStateFormat{1, {"node", "directory", "term", "vote", "membershipCommit"}};
-// Only while the node is in doubt. An older build refuses the file, instead of voting.
+// Only while the node is in doubt.
 constexpr StateFormat<7> kDoubtFormat{
     2, {"node", "directory", "term", "vote", "membershipCommit", "doubtTerm", "doubtSynced"}};
 constexpr StateFormat<1> kPurgedFormat{1, {"purged"}};

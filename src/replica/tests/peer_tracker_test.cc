@@ -41,6 +41,30 @@ TEST_F(PeerTrackerTest, IgnoresALateAcknowledgmentOfAReplacedMember) {
   EXPECT_TRUE(accepts_acknowledgment(48));
 }
 
+TEST_F(PeerTrackerTest, TheCommonDataVersionIsTheHighestThatEveryLiveMemberReads) {
+  settings_.data_version_max = 14;
+  set_membership(10, 7);
+  EXPECT_EQ(peers_.common_data_version(), 0U) << "the learner has not responded";
+  RaftMessage response;
+  response.kind = RaftMessage::Kind::heartbeat_response;
+  response.term = 1;
+  PeerMessage message;
+  message.body = response;
+  for (const std::uint32_t version : {12U, 13U, 15U}) {
+    message.data_version_max = version;
+    peers_.heard(kLearner, message);
+    EXPECT_EQ(peers_.common_data_version(), std::min(version, 14U));
+  }
+}
+
+TEST_F(PeerTrackerTest, ANodeFromBeforeTheFirstReleaseIsRefused) {
+  PeerMessage message;
+  message.data_version_max = 11;
+  EXPECT_EQ(links_.accept(kLearner, message).error().code, Errc::invalid);
+  message.data_version_max = 12;
+  EXPECT_TRUE(links_.accept(kLearner, message));
+}
+
 // Otherwise that node would never follow a leader again.
 TEST_F(PeerTrackerTest, AcceptsTheResponseOfANodeInALaterTerm) {
   set_membership(46, 0);

@@ -54,7 +54,7 @@ class Maintainer::Pass {
       : owner_(owner), job_(owner.job_), schedule_(owner.context_.schedule), from_(std::move(from)) {}
 
   Task<void> run() {
-    const bool enabled = job_.sink.unit.maintenance && from_.allowed;
+    const bool enabled = job_.sink.unit.maintenance;
     if (enabled) {
       const bool loaded = co_await load_documents();
       if (!loaded) co_return;
@@ -75,8 +75,7 @@ class Maintainer::Pass {
     if (has_table && periodic) co_await check_files();
     if (has_table && enabled) co_await mark_and_sweep();
     if (enabled) co_await prepare_window();
-    if (!from_.allowed) error_ = "maintenance waits until every node of the cluster has been upgraded";
-    if (job_.sink.unit.maintenance) status().error = error_;
+    if (enabled) status().error = error_;
   }
 
  private:

@@ -12,7 +12,6 @@ namespace queen::sink {
 struct MaintenanceStart {
   Committed pointer;
   std::int64_t complete_through = 0, now = 0;
-  bool allowed = false;  // every node of the cluster understands maintenance windows
   bool queue_missing = false;
 };
 

@@ -184,18 +184,15 @@ Task<std::optional<RunStop>> QueueRun::start() {
 }
 
 Task<std::optional<RunStop>> QueueRun::maintain() {
-  if (!engine_->between_windows() || last_page_.safe_time == 0 || context_.interrupt.any())
-    co_return std::nullopt;
+  if (!engine_->between_windows() || last_safe_time_ == 0 || context_.interrupt.any()) co_return std::nullopt;
   const Committed& pointer = sequence_.pointer();
   const auto complete_through = [&] {
-    return std::max(pointer.t_end, engine_->missing()
-                                       ? last_page_.safe_time - context_.sink.node.safe_guard_us
-                                       : engine_->complete_through().value_or(0));
+    return std::max(pointer.t_end, engine_->missing() ? last_safe_time_ - context_.sink.node.safe_guard_us
+                                                      : engine_->complete_through().value_or(0));
   };
   if (pointer.k == 0) co_await erase_from_empty_lake(context_, complete_through());
   if (maintainer_.due(pointer))
-    maintainer_.start({pointer, complete_through(), last_page_.safe_time, last_page_.maintenance_allowed,
-                       engine_->missing()});
+    maintainer_.start({pointer, complete_through(), last_safe_time_, engine_->missing()});
   // The run of a deleted queue ends after this step.
   if (engine_->missing()) {
     if (context_.sink.unit.maintenance) context_.sink.board.health_forget(context_.queue);
@@ -420,7 +417,7 @@ Task<void> QueueRun::discover(ChangedRequest request) {
   std::optional<std::int64_t> retry_after_us;
   if (page) {
     engine_->on_discovered(*page);
-    last_page_ = {page->safe_time, page->maintenance_allowed};
+    last_safe_time_ = page->safe_time;
     if (page->error.empty()) {
       context_.set_absent(false);
       update_safe_time(page->safe_time);

@@ -67,10 +67,7 @@ class QueueRun {
   std::optional<std::int64_t> safe_time_;  // the highest reported by the broker
   std::int64_t safe_time_seen_us_ = 0;     // monotonic time of the last report
   Maintainer maintainer_{context_, lease_};
-  struct {
-    std::int64_t safe_time = 0;
-    bool maintenance_allowed = false;
-  } last_page_;  // of discovery, even if the queue was missing
+  std::int64_t last_safe_time_ = 0;  // of the last discovery, even if the queue was missing
   LossCheck loss_check_{context_, lease_};
   struct {
     std::string after;                              // key of the last tombstone passed to the engine

@@ -507,15 +507,6 @@ TEST_F(Maintenance, RepairKeepsTheLostRangesOfADestroyedPage) {
   EXPECT_EQ(parse_page(page(), store.object(page()).value()).value().lost, (OffsetRanges{{"p0", 1, 1}}));
 }
 
-TEST_F(Maintenance, WaitsForTheDataVersion) {
-  broker.at(kQueue).maintenance_allowed = false;
-  const Node node(*this, eager(), maintained());
-  commit_windows(4);
-  settle();
-  EXPECT_EQ(committed_k(), 4U);
-  EXPECT_THAT(node.row().maintenance->error, HasSubstr("upgraded"));
-}
-
 TEST(Garbage, HasOnlyOwnNamesThatTheInventoryReplaced) {
   const LakePath path{"queen", "t", "q"};
   const auto window = [&](std::uint64_t k) { return data_key(path, Align::hour, {k, 1, 2}, "parquet"); };

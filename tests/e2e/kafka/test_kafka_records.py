@@ -12,7 +12,6 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from cluster import Cluster
-from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from waiting import wait_until
@@ -128,30 +127,6 @@ def test_clients_follow_the_leader(work, stop):
                 producer.produce(topic, value)
             assert producer.flush(60) == 0
             assert [message.value() for message in first + poll(consumer, len(values) - 1)] == values
-        assert not cluster.crashes()
-
-
-@pytest.mark.full
-def test_clients_wait_until_every_node_is_upgraded(work):
-    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
-    with contextlib.closing(Cluster(work, QUEEN_RAFT_CLUSTER_VERSION_MS="100")) as cluster:
-        def upgrade(node):
-            node.binary = BINARY
-            node.settings.update(kafka_env())
-            node.restart()
-
-        for node in cluster:
-            node.binary = BASELINE / "queen"
-        *first, last = cluster.start()
-        for node in first:
-            upgrade(node)
-        producer = Producer({"bootstrap.servers": bootstrap_of(*first), "enable.idempotence": True})
-        producer.produce("orders", b"1")
-        wait_until(lambda: any("request_rejected" in node.log() and "the Kafka protocol" in node.log() for node in first))
-        assert last.get("/api/v1/resources/queues").json()["queues"] == []
-        upgrade(last)
-        assert producer.flush(60) == 0
-        assert len(cluster.leader().fetch_all("orders", "0")) == 1
         assert not cluster.crashes()
 
 

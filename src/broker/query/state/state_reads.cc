@@ -18,11 +18,6 @@ std::optional<Row> read(const store::Store& store, Keyspace keyspace, const Byte
 
 }  // namespace
 
-bool StateReads::has_data_version() const {
-  const auto store_lock = store_.read_lock();
-  return store_.get(Keyspace::meta, store::kMetaClusterVersion).has_value();
-}
-
 std::optional<RequestError> StateReads::require_data_version(std::string_view feature,
                                                              std::uint32_t needed) const {
   const auto store_lock = store_.read_lock();

@@ -32,11 +32,8 @@ class StateReads {
   explicit StateReads(const store::Store& store, QueueNames* names = nullptr)
       : store_(store), names_(names) {}
 
-  // False on a cluster node that has not applied a membership yet.
-  bool has_data_version() const;
   // See machine::detail::require_data_version().
-  std::optional<RequestError> require_data_version(std::string_view feature,
-                                                   std::uint32_t needed = machine::kControlsVersion) const;
+  std::optional<RequestError> require_data_version(std::string_view feature, std::uint32_t needed) const;
   // See QueueNames::find().
   std::string queue_name(std::string_view tenant, const Uuid& id) const;
   // Returns true if the queue exists and has encryption enabled.

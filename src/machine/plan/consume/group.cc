@@ -63,7 +63,7 @@ bool pinned_registers(const Cycle& cycle, const PopTarget& target) {
   return !target.pinned || !cycle.view.cursor(*target.pinned, target.group_id());
 }
 
-std::optional<RequestError> check_target(const View& view, const PopTarget& target) {
+std::optional<RequestError> check_target(const PopTarget& target) {
   if (target.group != nullptr && target.group->commits_offsets())
     return RequestError{
         ErrorCode::conflict,
@@ -73,7 +73,7 @@ std::optional<RequestError> check_target(const View& view, const PopTarget& targ
   if (!target.pop.share) return std::nullopt;
   if (!target.queue || target.options().uuid != target.pop.queue_uuid)
     return RequestError{ErrorCode::not_found, fmt::format("topic {} has been deleted", target.name)};
-  return require_data_version(view, "a share group", kKafkaVersion);
+  return std::nullopt;
 }
 
 void decide_policy(PopTarget& target, PopOutcome& out) {
@@ -121,7 +121,7 @@ bool register_group(Cycle& cycle, GroupUpsert group) {
 std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   const PopCommand& pop = target.pop;
   resolve_names(cycle.view, target);
-  if (auto error = check_target(cycle.view, target)) return error;
+  if (auto error = check_target(target)) return error;
   if (pop.partition) {
     if (pinned_registers(cycle, target)) register_pinned(cycle, target, out);
   } else {

@@ -46,7 +46,7 @@ std::optional<RequestError> check_kafka_group(const View& view, std::string_view
         fmt::format("group {} leases the messages of {}, so a Kafka consumer group cannot commit "
                     "offsets for it; use another group id, or delete the group",
                     group, queue)};
-  return require_data_version(view, "a Kafka consumer group", kKafkaVersion);
+  return std::nullopt;
 }
 
 bool plan_position(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {

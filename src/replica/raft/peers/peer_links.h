@@ -25,7 +25,7 @@ class PeerLinks {
   // Returns false if the message will never arrive. See PeerMessage::to_directory.
   bool send(NodeId to, PeerMessage::Body body, std::uint64_t to_directory = 0);
   // Checks that a received message is from this cluster, and fills in what the transport knows. Errors:
-  // conflict.
+  // conflict (another cluster), invalid (the sender is older than release 0.1).
   Status accept(NodeId from, PeerMessage& message) const;
 
   std::uint64_t dropped() const { return dropped_.load(std::memory_order_relaxed); }

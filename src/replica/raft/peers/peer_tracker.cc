@@ -130,14 +130,9 @@ Trouble PeerTracker::trouble_of(NodeId member) const {
   return current ? peer->second.reported.trouble : Trouble{};
 }
 
-bool PeerTracker::reads_version(NodeId member, std::uint32_t version) const {
-  const auto peer = peers_.find(member);
-  return peer != peers_.end() && peer->second.data_version_max >= version;
-}
-
 std::optional<Member> PeerTracker::wiped_member() const {
   for (const auto& [id, peer] : peers_) {
-    if (peer.other_directory == 0 || !reads_version(id, context_.membership().data_version)) continue;
+    if (peer.other_directory == 0 || peer.data_version_max < context_.membership().data_version) continue;
     Member member = *context_.membership().find(id);
     member.directory_id = peer.other_directory;
     return member;

@@ -47,8 +47,6 @@ class PeerTracker {
   bool any_draining() const;
   // Returns what a member has recently reported.
   Trouble trouble_of(NodeId member) const;
-  // Returns whether `member` understands the messages of data version `version`.
-  bool reads_version(NodeId member, std::uint32_t version) const;
   // Returns a member that has responded from another data directory than its own, with the id of that one.
   std::optional<Member> wiped_member() const;
   // The other voters that have recently said that they are in doubt, and those that have said nothing.

@@ -45,9 +45,6 @@ void LogRepair::begin_attempt() {
   }
   const Membership membership = node_.membership();
   if (membership.members.size() < 2) return postpone(file, "there is no other member");
-  if (membership.data_version < kRepairDataVersion)
-    return postpone(file, fmt::format("repairs need data version {}, and the cluster has {}",
-                                      kRepairDataVersion, membership.data_version));
   attempt_ = Attempt{parts_.random.next(), file, std::move(**hole), {}};
   for (const Member& member : membership.members)
     if (member.id != parts_.settings.self) attempt_->downloads[member.id].next_seq = attempt_->hole.first_seq;
@@ -147,8 +144,7 @@ void LogRepair::postpone(File file, const std::string& reason) {
 
 Result<std::unique_ptr<BootRepair>> BootRepair::start(Parts parts) {
   Membership membership = checkpoint_membership(parts.store);
-  if (parts.directory.settings.transport == nullptr || membership.members.size() < 2 ||
-      membership.data_version < kRepairDataVersion)
+  if (parts.directory.settings.transport == nullptr || membership.members.size() < 2)
     return Error{Errc::not_found, "no other member can repair this node"};
   const auto suspects = qlog::suspect_files(parts.directory.disk, parts.logs, parts.durable);
   if (!suspects) return suspects.error();

@@ -40,7 +40,7 @@ class FakeLog {
   std::optional<std::int64_t> pinned_safe;
   std::map<std::string, LogPartition> partitions;
   std::vector<std::string> order;  // partition names in creation order
-  bool exists = true, maintenance_allowed = true;
+  bool exists = true;
   std::map<std::string, std::string> entry_errors;  // per partition
   std::uint64_t records_per_response = 10'000;
 
@@ -84,7 +84,6 @@ class FakeLog {
   ChangedPage changed(const ChangedRequest& request) const {
     ChangedPage page;
     page.safe_time = pinned_safe.value_or(now);
-    page.maintenance_allowed = maintenance_allowed;
     if (!exists) {
       page.error = kErrorUnknown;
       return page;
