@@ -67,8 +67,7 @@ struct SharedState {
 
   disk::Disk& disk;
   const Options options;
-  const disk::Open open_mode;             // the mode for opening existing record files
-  std::atomic<FileVersion> file_version;  // of new files
+  const disk::Open open_mode;  // the mode for opening existing record files
   LruCache<disk::File> files;
   Logger log;
   IndexCache indexes;
@@ -130,7 +129,7 @@ struct LogState {
     std::int64_t oldest_us = 0;     // timestamp of its oldest message; 0 = none
     ActiveIndex index;
     SeqPoints points;
-    FileVersion version = FileVersion::v1;
+    FileVersion version = FileVersion::v2;
 
     bool empty() const { return length <= kFileHeaderBytes; }
   } active;
@@ -179,7 +178,6 @@ class Log {
   // Durably creates the directory and the first file. Errors: full, busy, unavailable.
   Status create(std::uint64_t first_seq, std::int64_t now_us);
   bool must_roll() const;
-  FileVersion active_version() const { return active_.version; }
   // Seals the active file and starts the next. Its entries must be synced in every log they touch. Errors:
   // full or busy (the active file remains usable), unavailable.
   Status roll(std::uint64_t first_seq, std::int64_t now_us);

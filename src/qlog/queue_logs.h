@@ -58,10 +58,9 @@ struct Options {
   bool directories = true;                    // build directory files over sealed files
   // Sleeps for the given µs while waiting for a file descriptor. If unset, the call fails without waiting.
   std::function<void(std::int64_t)> pause;
-  std::uint64_t maps_limit = 65530;            // vm.max_map_count of this machine
-  Clock* clock = nullptr;                      // optional; enables recovery progress logging and read-ahead
-  CrashPoints* crash_points = nullptr;         // outlives the logs; null = none
-  FileVersion file_version = FileVersion::v2;  // of new files; see QueueLogs::upgrade_files()
+  std::uint64_t maps_limit = 65530;     // vm.max_map_count of this machine
+  Clock* clock = nullptr;               // optional; enables recovery progress logging and read-ahead
+  CrashPoints* crash_points = nullptr;  // outlives the logs; null = none
 
   std::string cut_directory = {};  // receives the bytes that recovery removes; empty = they are not kept
   // Runs before recovery removes anything but zeros, or gives up a lost file. It may
@@ -79,7 +78,7 @@ struct DurableState {
   std::map<LogId, std::uint64_t> tails;  // qlog_tail rows
   bool store_missing = false;  // there was no checkpoint file: the logs must be complete from entry 1
   std::map<LogId, std::vector<std::uint32_t>> files;  // qlog_files rows, ascending
-  // The qlog_layout row, which LANES and SHARDS must match. Older versions did not write it.
+  // The qlog_layout row, which LANES and SHARDS must match. A new directory has none yet.
   std::optional<Layout> layout = std::nullopt;
 };
 
@@ -226,8 +225,6 @@ class QueueLogs {
   virtual Status replay(const std::function<Status(const RecoveredEntry&)>& apply) = 0;
 
   virtual const Layout& layout() const = 0;
-  // Creates files of version 2 from now on. Thread-safe.
-  virtual void upgrade_files() = 0;
 
   // Writes a group with one contiguous write per touched log; message records precede their entry's part. On
   // return the group is readable, but not durable until sync(). Full files are rolled first, which syncs all

@@ -39,7 +39,6 @@ class QueueLogsImpl final : public QueueLogs {
   const RecoveryReport& recovery() const override { return recovered_.report; }
   Status replay(const std::function<Status(const RecoveredEntry&)>& apply) override;
   const Layout& layout() const override { return recovered_.layout; }
-  void upgrade_files() override { shared_->file_version = FileVersion::v2; }
   Result<WrittenGroup> write_group(std::span<const EntryToWrite> group) override;
   Status sync(const WrittenGroup& group) override;
   Status truncate(EntryIndex first) override;

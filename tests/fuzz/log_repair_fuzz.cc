@@ -16,7 +16,7 @@ constexpr LogId kLog{5};
 
 // The numbers are small, so that the two files often have records in common.
 Bytes make_file(FuzzedDataProvider& input) {
-  Bytes file = encode_file_header({.file_id = 1, .first_seq = 1, .version = FileVersion::v2});
+  Bytes file = encode_file_header({.file_id = 1, .first_seq = 1});
   std::uint64_t seq = 1;
   for (int left = input.ConsumeIntegralInRange(0, 12); left > 0; --left) {
     const auto bits = input.ConsumeIntegral<std::uint8_t>();

@@ -207,7 +207,7 @@ Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file
   IndexFile index{.file_id = file.id, .file_bytes = 0, .records = {}};
   index.records.reserve(live.size());
   Copier copier(**opened, index);
-  FileHeader header{file.id, file.first_seq, shared.file_version, kFileHeaderBytes};
+  FileHeader header{file.id, file.first_seq, kFileHeaderBytes};
   for (const IndexRecord& record : live) header.sealed_bytes += record.length;
   auto done = (*opened)->truncate(0);
   if (done) done = copier.put(encode_file_header(header));

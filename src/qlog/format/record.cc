@@ -52,7 +52,7 @@ std::uint64_t seal_of(std::uint64_t file_id, std::uint64_t bytes) {
 }
 
 FileHeader decode_header_v2(ByteReader& reader) {
-  FileHeader header{.file_id = reader.le<std::uint32_t>(), .version = FileVersion::v2};
+  FileHeader header{.file_id = reader.le<std::uint32_t>()};
   const auto check = reader.le<std::uint32_t>();
   const auto first_seq = reader.le<std::uint64_t>();
   const bool intact = check == static_cast<std::uint32_t>(header_check(header.file_id, first_seq));
@@ -79,9 +79,9 @@ Result<FileHeader> decode_file_header(BytesView bytes) {
   ByteReader reader(bytes.substr(0, kFileHeaderBytes));
   const BytesView magic = reader.take(kMagicV1.size());
   if (magic != kMagicV1 && magic != kMagicV2) return Error{Errc::corrupt, "magic"};
-  const FileHeader header = magic == kMagicV2
-                                ? decode_header_v2(reader)
-                                : FileHeader{reader.le<std::uint64_t>(), reader.le<std::uint64_t>()};
+  const FileHeader header = magic == kMagicV2 ? decode_header_v2(reader)
+                                              : FileHeader{reader.le<std::uint64_t>(),
+                                                           reader.le<std::uint64_t>(), 0, FileVersion::v1};
   if (header.file_id == 0) return Error{Errc::corrupt, "file id"};
   if (magic == kMagicV1 && reader.le<std::uint64_t>() != 0) return Error{Errc::corrupt, "reserved"};
   return header;

@@ -24,14 +24,15 @@ inline constexpr std::size_t kCompressFromBytes = 512;  // smaller payload secti
 
 enum class RecordKind : std::uint8_t { message = 0, entry = 2, entry_stub = 3, padding = 4 };
 
-// Version 2 records what recovery needs to tell a torn write from damage.
+// New files have version 2. A directory of release 0.1 may have files of version 1, whose header lacks the
+// check and the seal. Such a file keeps its version, because a crash could tear a conversion.
 enum class FileVersion : std::uint8_t { v1 = 1, v2 = 2 };
 
 struct FileHeader {
   std::uint64_t file_id = 0;
   std::uint64_t first_seq = 0;
-  FileVersion version = FileVersion::v1;
-  std::uint64_t sealed_bytes = 0;  // version 2: the file had this length when it was sealed; 0 = unknown
+  std::uint64_t sealed_bytes = 0;  // the file had this length when it was sealed; 0 = unknown
+  FileVersion version = FileVersion::v2;
 };
 Bytes encode_file_header(const FileHeader& header);
 // A header is overwritten in place, so two fields of version 2 may be torn: a `first_seq` that fails its

@@ -25,7 +25,6 @@ class Inspection {
     if (auto done = list_files(); !done) return std::move(done).error();
     if (auto done = read_headers(); !done) return std::move(done).error();
     if (auto done = check_listed(); !done) return std::move(done).error();
-    if (image_.files.empty()) image_.evidence.unfinished = true;
     for (std::size_t i = 0; i < image_.files.size(); ++i) {
       const bool active = i + 1 == image_.files.size();
       auto done = active ? inspect_active(image_.files[i]) : inspect_sealed(i);
@@ -117,7 +116,6 @@ class Inspection {
     if (!newest && is_after_checkpoint(context_.durable, image_.id, file.id)) accepted = in_manifest(file.id);
     if (!accepted) return accepted;
     if (!*accepted) return header_damaged(file.id, damage);
-    image_.evidence.unfinished = true;
     return false;
   }
 
@@ -332,8 +330,7 @@ class Inspection {
   }
 
   Status inspect_active(FoundFile& file) {
-    const bool has_index = lists_file(indexes_, file.id);
-    if (has_index) mark_index_leftover(file.id);
+    if (lists_file(indexes_, file.id)) mark_index_leftover(file.id);
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     FileScanner scanner(**opened, file.bytes);
@@ -361,8 +358,6 @@ class Inspection {
     image_.active_starts = std::move(starts_);
     image_.complete_seq = std::max(image_.complete_seq, file.first_seq - 1);
     if (scanner.position() < file.sealed_bytes) image_.evidence.lost_synced = true;
-    // A roll writes the seal and the index before it starts the next file. Version 1 has no seal.
-    if (has_index || scanner.position() == file.sealed_bytes) image_.evidence.unfinished = true;
     image_.highest_seq = std::max(file.highest_seq, file.first_seq - 1);
     return {};
   }

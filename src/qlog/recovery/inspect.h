@@ -43,7 +43,7 @@ struct FoundFile {
   bool index_missing = false;                          // a sealed file whose index must be rebuilt
   bool header_damaged = false;                         // first_seq is a guess; only set during verification
   std::optional<std::uint64_t> cut_at = std::nullopt;  // where the pending truncation cuts it
-  FileVersion version = FileVersion::v1;
+  FileVersion version = FileVersion::v2;
   std::uint64_t sealed_bytes = 0;  // see FileHeader
 };
 
@@ -71,7 +71,6 @@ struct LogImage {
     std::uint64_t last_part_seq = 0;
     std::uint64_t synced_seq = 0;  // the entries up to here had been synced
     bool lost_synced = false;      // bytes that had been synced are unreadable or missing
-    bool unfinished = false;       // a file was about to be created, or it was lost with its records
     std::string unreadable;        // says where the active file is; empty if only zeros follow its records
   } evidence;
 };

@@ -108,14 +108,6 @@ Status find_lost_files(const InspectContext& context, const std::vector<LogImage
     const bool lost = is_after_checkpoint(context.durable, file.log, file.file_id);
     (lost ? merged.lost_files : merged.stale_files).push_back(file);
   }
-  // Until there is a file of version 2, a node can go back to a version that does not update the manifest.
-  const auto has_v2 = [](const LogImage& image) {
-    return std::ranges::count(image.files, FileVersion::v2, &FoundFile::version) > 0;
-  };
-  if (!manifest->empty() && std::ranges::any_of(images, has_v2)) return {};
-  for (const LogImage& image : images)
-    if (image.evidence.unfinished && std::ranges::count(merged.lost_files, image.id, &FileKey::log) == 0)
-      merged.unfinished_logs.push_back(image.id);
   return {};
 }
 

@@ -30,7 +30,6 @@ struct Merged {
   // The files that are in the manifest, but are missing or have no header. A stale one has an id that the
   // checkpoint accounts for.
   std::vector<FileKey> lost_files, stale_files;
-  std::vector<LogId> unfinished_logs;  // may have lost a file that a version without a manifest created
 };
 
 // Reads one record. Errors: corrupt, unavailable.

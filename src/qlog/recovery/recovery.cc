@@ -56,7 +56,6 @@ class Recovery {
     if (auto done = repair_logs(std::move(found->images), found->merged.truncate_from); !done)
       return std::move(done).error();
     if (auto done = prune_manifest(found->merged); !done) return std::move(done).error();
-    if (auto done = complete_manifest(); !done) return std::move(done).error();
     if (found->drop_from != kNoTruncation)
       if (auto done = clear_truncation(disk(), root()); !done) return std::move(done).error();
     recovered_.replay = std::move(found->merged.replay);
@@ -105,19 +104,13 @@ class Recovery {
     const auto is_ahead = [&](const LogImage& image) {
       return image.highest_seq >= found.merged.truncate_from;
     };
-    const bool lacks_files = !found.merged.lost_files.empty() || !found.merged.unfinished_logs.empty();
-    if (cuts->empty() && !lacks_files && std::ranges::none_of(found.images, is_ahead)) return {};
+    if (cuts->empty() && found.merged.lost_files.empty() && std::ranges::none_of(found.images, is_ahead))
+      return {};
     if (auto done = announce_cut(found.merged); !done) return done;
     keep_cut_bytes(disk(), shared_->options, *cuts, found.merged, shared_->log);
     for (const FileKey& file : found.merged.lost_files)
       shared_->log.warn("log_file_missing", {{"file", record_file(root(), file.log, file.file_id)},
                                              {"last_index", found.merged.truncate_from - 1}});
-    for (const LogId log : found.merged.unfinished_logs)
-      shared_->log.warn(
-          "log_file_missing",
-          {{"directory", log_directory(root(), log)},
-           {"last_index", found.merged.truncate_from - 1},
-           {"reason", "the node stopped while it created the next file, or that file was lost"}});
     return {};
   }
 
@@ -126,20 +119,6 @@ class Recovery {
     std::vector<FileKey> files = merged.lost_files;
     files.insert(files.end(), merged.stale_files.begin(), merged.stale_files.end());
     return Manifest(*shared_).remove(files);
-  }
-
-  // Adds the files that a version without a manifest created. A full volume must not prevent a start: the
-  // writer adds a file before it uses it, and the next checkpoint lists them all.
-  Status complete_manifest() {
-    std::vector<FileKey> files;
-    for (const auto& [id, log] : recovered_.logs)
-      for (const std::uint32_t file_id : log->listed_files())
-        if (is_after_checkpoint(durable_, id, file_id)) files.push_back({id, file_id});
-    if (files.empty()) return {};
-    auto done = Manifest(*shared_).add(files);
-    if (!done) return done.error().code == Errc::full ? Status() : done;
-    for (const FileKey& file : files) recovered_.logs.at(file.log)->set_tracked(true);
-    return {};
   }
 
   Result<Directory> list_directory() {

@@ -139,13 +139,6 @@ TEST_F(LostFile, IsNoticedIfItIsTheNewest) {
   expect_loss(node_.file(5, 2), 2);
 }
 
-TEST_F(LostFile, IsNoticedInVersionOne) {
-  node_.options.file_version = FileVersion::v1;
-  write_second_file();
-  lose(node_.file(5, 2));
-  expect_loss(node_.file(5, 2), 2);
-}
-
 TEST_F(LostFile, IsNoticedIfItIsEmpty) {
   write_second_file();
   node_.put(node_.file(5, 2), "");
@@ -192,7 +185,7 @@ TEST_F(LostFile, CanBeGivenUpByTheOperator) {
 TEST_F(LostFile, IsNoticedIfItIsEmptyAndAnotherFileFollowsIt) {
   write_second_file();
   node_.put(node_.file(5, 2), "");
-  node_.put(node_.file(5, 3), encode_file_header({3, kUnusedFirstSeq, FileVersion::v2}));
+  node_.put(node_.file(5, 3), encode_file_header({3, kUnusedFirstSeq}));
   expect_loss(node_.file(5, 2), 2);
 }
 
@@ -245,26 +238,6 @@ TEST_F(LostFile, NeedsNoNewMarkerToWriteAfterASealOrARestore) {
   expect_no_new_file(2);
 }
 
-TEST_F(LostFile, IsNoticedInADirectoryThatHadNoManifest) {
-  write_second_file();
-  lose(detail::manifest_directory(node_.options.directory));
-  expect_no_loss(2);
-  lose(node_.file(5, 2));
-  expect_loss(node_.file(5, 2), 2);
-}
-
-TEST_F(LostFile, IsNoticedAfterAStartThatFoundNoSpaceForTheManifest) {
-  write_second_file();
-  lose(detail::manifest_directory(node_.options.directory));
-  node_.options.segment_bytes = 1U << 20;
-  node_.disk.fail(disk::RamOp::make_dirs, 2, Errc::full);  // the first is that of the root
-  node_.must_open();
-  ASSERT_FALSE(node_.has(detail::manifest_path(node_.options.directory, {5}, 2)));
-  node_.must_write({push(3, 5, 1, 2, {"in the same file"})});
-  lose(node_.file(5, 2));
-  expect_loss(node_.file(5, 2), 2);
-}
-
 TEST_F(LostFile, IsNotSuspectedAfterACrashBeforeItsMarker) {
   write_second_file();
   lose(detail::manifest_path(node_.options.directory, {5}, 2));
@@ -272,53 +245,6 @@ TEST_F(LostFile, IsNotSuspectedAfterACrashBeforeItsMarker) {
   expect_no_loss(1);
 }
 
-// A version without a manifest created the file, so only the rest of its log shows that it may have existed.
-class LostUnmarkedFile : public LostFile {
- protected:
-  // Recovery removes the traces, or the node would be in doubt after every start.
-  void expect_one_cut_from(std::uint64_t first) {
-    node_.must_open();
-    ASSERT_EQ(cuts_.size(), 1U);
-    EXPECT_EQ(cuts_[0].first.value, first);
-    expect_no_loss(first - 1);
-    EXPECT_EQ(std::ranges::count(node_.log.events, "log_file_missing"), 1);
-  }
-  void write_second_file_after_a_downgrade() {
-    node_.options.file_version = FileVersion::v1;
-    write_second_file();
-    lose(detail::manifest_path(node_.options.directory, {5}, 2));
-  }
-};
-
-TEST_F(LostUnmarkedFile, IsRevealedByTheSealOfTheFileBeforeIt) {
-  write_second_file();
-  lose(detail::manifest_directory(node_.options.directory));
-  lose(node_.file(5, 2));
-  lose(node_.index_of(5, 1));
-  expect_one_cut_from(2);
-}
-
-TEST_F(LostUnmarkedFile, IsRevealedByTheIndexOfAFileWithoutASeal) {
-  write_second_file_after_a_downgrade();
-  lose(node_.file(5, 2));
-  expect_one_cut_from(2);
-}
-
-TEST_F(LostUnmarkedFile, IsRevealedIfItIsEmpty) {
-  write_second_file_after_a_downgrade();
-  node_.put(node_.file(5, 2), "");
-  lose(node_.index_of(5, 1));
-  expect_one_cut_from(2);
-}
-
-TEST_F(LostUnmarkedFile, IsRevealedByTheDirectoryOfANewLog) {
-  write_entries(1);
-  lose(detail::manifest_directory(node_.options.directory));
-  lose(node_.file(5, 1));
-  expect_one_cut_from(1);
-}
-
-// A version that does not know the manifest reclaims files without updating it.
 TEST_F(LostFile, IsNotOneThatTheCheckpointHasDropped) {
   write_second_file();
   node_.checkpoint();

@@ -172,7 +172,7 @@ TEST(RecordCodec, RoundTripsEveryKindAndLength) {
 }
 
 TEST(FileHeaderCodec, RoundTripsAndNamesTheDamagedField) {
-  const Bytes bytes = encode_file_header({.file_id = 9, .first_seq = 77});
+  const Bytes bytes = encode_file_header({.file_id = 9, .first_seq = 77, .version = FileVersion::v1});
   const auto header = decode_file_header(bytes);
   ASSERT_TRUE(header);
   EXPECT_EQ(header->file_id, 9u);

@@ -31,13 +31,21 @@ TEST(WriteGroup, WritesAFileOfVersion2ExactlyAsGolden) {
   EXPECT_EQ(hex_lower(node.bytes_of(node.file(5, 1))), hex_lower(golden("qlog/file_v2.hex")));
 }
 
-TEST(WriteGroup, WritesAFileOfVersion1ExactlyAsGolden) {
+TEST(WriteGroup, ContinuesAndSealsTheGoldenFileOfVersion1) {
   Node node;
-  node.options.file_version = FileVersion::v1;
   node.must_open();
   node.must_write({push(1, 5, 1, 0, {"a", "b"}),
                    {.index = 2, .messages = {{{5}, {1}, 2, {"c"}}}, .touched = {{4}}, .note = "note"}});
-  EXPECT_EQ(hex_lower(node.bytes_of(node.file(5, 1))), hex_lower(golden("qlog/file.hex")));
+  const Bytes old = golden("qlog/file.hex");
+  node.put(node.file(5, 1), old);
+  node.options.segment_bytes = old.size() + 1;
+  node.must_open();
+  node.must_write({push(3, 5, 1, 3, {"d"})});
+  node.must_write({push(4, 5, 1, 4, {"seals the file"})});
+  node.must_open();
+  EXPECT_EQ(node.texts({5}, {1}), (std::vector<std::string>{"a", "b", "c", "d", "seals the file"}));
+  EXPECT_TRUE(node.bytes_of(node.file(5, 1)).starts_with(old));
+  EXPECT_EQ(decode_file_header(node.bytes_of(node.file(5, 2))).value().version, FileVersion::v2);
 }
 
 TEST(WriteGroup, LowestLogHoldsTheEntryAndOthersStubs) {

@@ -210,8 +210,7 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
 void QueueLogsImpl::encode_part(LogId log, Record record, BytesView body) {
   LogBatch& batch = batch_for(log);
   const std::uint64_t distance = record.seq - synced_index();
-  if (batch.log->active_version() == FileVersion::v2 && distance <= UINT32_MAX)
-    record.count = static_cast<std::uint32_t>(distance);
+  if (distance <= UINT32_MAX) record.count = static_cast<std::uint32_t>(distance);
   append_record(batch.bytes, record, body);
   batch.last_seq = record.seq;
 }

@@ -37,7 +37,6 @@ SharedState::SharedState(disk::Disk& disk_in, Options options_in, Logger log_in,
     : disk(disk_in),
       options(std::move(options_in)),
       open_mode(open_mode_in),
-      file_version(options.file_version),
       files(options.fd_cache),
       log(std::move(log_in)),
       indexes(disk, log, options.maps_limit),
@@ -138,8 +137,7 @@ Result<std::shared_ptr<disk::File>> Log::make_file(const FileHeader& header) {
 Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
   const std::string& root = shared_.options.directory;
   if (auto done = shared_.disk.make_dirs(log_directory(root, id_)); !done) return done;
-  const FileVersion version = shared_.file_version;
-  auto file = make_file({1, first_seq, version});
+  auto file = make_file({1, first_seq});
   if (!file) return std::move(file).error();
   if (auto done = shared_.sync_dir(root); !done) return done;
   shared_.files.insert(first_key(1), std::move(*file), 1);
@@ -151,8 +149,7 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
              .opened_us = now_us,
              .oldest_us = 0,
              .index = {},
-             .points = {},
-             .version = version};
+             .points = {}};
   disk_bytes_ = kFileHeaderBytes;
   return {};
 }
@@ -196,7 +193,7 @@ Status Log::take_next_file(const FileHeader& header) {
 // The records are already synced, so the length is true as soon as it reaches the disk.
 Status Log::write_seal() {
   if (auto done = open_to_write(); !done) return done;
-  const Bytes header = encode_file_header({active_.id, active_.first_seq, active_.version, active_.length});
+  const Bytes header = encode_file_header({active_.id, active_.first_seq, active_.length, active_.version});
   if (auto done = writing_->pwrite(0, header); !done) return done;
   return writing_->sync();
 }
@@ -210,8 +207,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
                       active_.length, active_.index.encode(active_.id, active_.length));
   reach_point(shared_.options.crash_points, CrashPoint::seg_qidx_written);
   const std::uint32_t next = active_.id + 1;
-  const FileVersion version = shared_.file_version;
-  if (auto done = take_next_file({next, first_seq, version}); !done) return done;
+  if (auto done = take_next_file({next, first_seq}); !done) return done;
 
   shared_.files.insert(first_key(next), std::move(writing_), 1);
   writing_.reset();
@@ -226,8 +222,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
                             .opened_us = now_us,
                             .oldest_us = 0,
                             .index = {},
-                            .points = {},
-                            .version = version};
+                            .points = {}};
   const std::lock_guard guard(mutex_);
   std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
   sealed_ = std::move(sealed);
@@ -237,7 +232,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
 
 void Log::precreate() {
   if (!shared_.options.precreate || next_id_ || active_.length < shared_.options.segment_bytes / 2) return;
-  auto made = make_file({active_.id + 1, kUnusedFirstSeq, shared_.file_version});
+  auto made = make_file({active_.id + 1, kUnusedFirstSeq});
   if (!made) return;
   next_id_ = active_.id + 1;
   shared_.files.insert(first_key(*next_id_), std::move(*made), 1);

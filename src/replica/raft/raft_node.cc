@@ -57,7 +57,6 @@ RaftNode::RaftNode(const Parts& parts)
       }) {
   context_.links.set_membership(context_.membership());
   peers_.on_membership();
-  use_data_version(context_.membership());
   status_.term = context_.consensus->status().term;  // no event may be delivered yet
   publish_status();
 }
@@ -250,12 +249,7 @@ void RaftNode::send(const RaftMessage& message) {
   context_.links.send(message.to, message, member == nullptr ? 0 : member->directory_id);
 }
 
-void RaftNode::use_data_version(const Membership& membership) {
-  if (membership.data_version >= kRepairDataVersion) parts_.host.logs.upgrade_files();
-}
-
 void RaftNode::on_membership(const Membership& membership) {
-  use_data_version(membership);
   context_.links.set_membership(membership);
   peers_.on_membership();
   context_.log.info("membership", {{"index", membership.index.value},
@@ -274,7 +268,6 @@ void RaftNode::on_durable(std::uint64_t number) {
 void RaftNode::found_cluster() {
   auto membership = discovery_.take_founding_membership();
   if (!membership || !save({std::max<std::uint64_t>(state_.hard.term, 1), state_.hard.vote, {}})) return;
-  use_data_version(*membership);
   founding_ = std::move(membership);
   log_.write(0, {make_membership_entry(*founding_, 1, context_.thread.clock().wall_us())});
 }

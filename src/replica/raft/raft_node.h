@@ -86,7 +86,6 @@ class RaftNode final : private ConsensusHost {
   void on_entries_lost();
   void install(const SnapshotOffer& offer);
   void make_space_for(const SnapshotOffer& offer);
-  void use_data_version(const Membership& membership);
   void fail(const Error& cause);
 
   void tick_parts();

@@ -195,7 +195,6 @@ qlog::Options member_log_options(const RaftDirectory& directory, NodeState& stat
   const Membership membership = checkpoint_membership(store);
   const RaftSettings& settings = directory.settings;
   const std::size_t voters = membership.members.empty() ? settings.peers.size() : membership.voters();
-  options.file_version = qlog::FileVersion::v1;  // until the cluster's data version is known
   options.may_cut_synced = voters > 1 || settings.force_recover;
   options.before_cut = [&directory, &state](const qlog::TailCut& cut) {
     return record_doubt(directory, state, cut.synced < cut.first ? EntryIndex{} : cut.synced);

@@ -66,9 +66,6 @@ struct BrokerData {
 };
 BOOST_DESCRIBE_STRUCT(BrokerData, (), (bytes))
 
-// The data version from which nodes understand the messages below, and queue-log files of version 2.
-inline constexpr std::uint32_t kRepairDataVersion = 10;
-
 // What speaks against a member as the leader. It repeats this to the leader for as long as any field is set.
 struct Trouble {
   bool faulty = false;       // its disk is stalled, or has damage that is not repaired yet
