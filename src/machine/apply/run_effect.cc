@@ -16,7 +16,7 @@ using namespace detail;
 
 using store::QueueCounters;
 
-// Names must also fit the keys of the index tables of store format 1, which other nodes may still use.
+// Bounds names as if they were parts of one key of the store. Every node must apply the same limit.
 std::size_t key_bytes(std::initializer_list<std::string_view> names) {
   std::size_t bytes = 0;
   for (const std::string_view name : names)

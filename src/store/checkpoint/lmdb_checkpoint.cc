@@ -62,7 +62,7 @@ JournalRuns read_runs(LmdbTxn& txn) {
   const std::uint64_t format = file_number(txn, kMetaStoreFormat);
   if (format != 0 || size_of_tables(txn).rows != 0) txn.require(check_store_format(format, txn.path()));
   JournalRuns runs;
-  if (format >= kJournalFormat) {
+  if (format == kStoreFormat) {
     auto stored = JournalRuns::decode(file_meta(txn, kMetaJournal).value_or(BytesView()));
     if (txn.require(stored)) runs = std::move(*stored);
   }
@@ -70,14 +70,9 @@ JournalRuns read_runs(LmdbTxn& txn) {
   return runs;
 }
 
-void upgrade_format(LmdbTxn& txn) {
-  if (file_number(txn, kMetaStoreFormat) == kStoreFormat) return;
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
-    if (kind_of(keyspace) != TableKind::derived) continue;
-    LmdbTable(txn, name_of(keyspace)).drop();
-    LmdbTable(txn, name_of(Keyspace::meta)).erase(meta_rows(keyspace));
-  }
+// Does nothing unless the file is new.
+void write_format(LmdbTxn& txn) {
+  if (file_number(txn, kMetaStoreFormat) != 0) return;
   put_file_meta(txn, kMetaStoreFormat, encode_meta_u64(kStoreFormat));
   put_file_meta(txn, kMetaJournal, JournalRuns().encode());
 }
@@ -135,7 +130,7 @@ class TableWriter {
 bool write_to_tables(LmdbTxn& txn, const Delta& delta, std::uint64_t slack_bytes) {
   // Older rows in the journal would hide these.
   bool direct = read_runs(txn).count() == 0;
-  upgrade_format(txn);
+  write_format(txn);
   TableWriter tables(txn);
   std::uint64_t allowed_bytes = txn.touched_bytes() + slack_bytes;
   direct = direct && delta.each([&](const DeltaRow& row) {
@@ -153,7 +148,7 @@ void write_to_journal(LmdbTxn& txn, const Delta& delta) {
   // A block fills one page, so any free page fits it. Larger ones would fragment the file.
   constexpr std::uint64_t kHeaderBytes = 16;
   JournalRuns runs = read_runs(txn);
-  upgrade_format(txn);
+  write_format(txn);
   TableWriter tables(txn);
   LmdbTable journal(txn, kJournalTable, LmdbTable::Create::yes);
   JournalWriter run(runs.end_block(), txn.page_bytes() - kHeaderBytes,
@@ -397,11 +392,14 @@ Result<std::unique_ptr<CheckpointFile>> open_lmdb(const std::string& directory, 
 }
 
 Status check_store_format(std::uint64_t format, const std::string& path) {
-  if (format >= kStoreFormatMin && format <= kStoreFormat) return {};
-  return Error{Errc::corrupt,
-               fmt::format("{} has {}; this build supports {} to {}: {}", path,
-                           format == 0 ? "rows and no store_format" : fmt::format("store_format {}", format),
-                           kStoreFormatMin, kStoreFormat, kIncompatibleVersionAdvice)};
+  if (format == kStoreFormat) return {};
+  return Error{
+      Errc::corrupt,
+      fmt::format("{} has {}; this build reads only {}: {}", path,
+                  format == 0 ? "rows and no store_format" : fmt::format("store_format {}", format),
+                  kStoreFormat,
+                  format == 1 ? "upgrade it with release 0.1 first, or restore a backup of that release"
+                              : kIncompatibleVersionAdvice)};
 }
 
 Status check_row_count(Keyspace keyspace, std::uint64_t recorded, std::uint64_t found) {

@@ -12,8 +12,7 @@
 
 namespace queen::store::detail {
 
-inline constexpr std::uint64_t kStoreFormatMin = 1, kStoreFormat = 2;
-inline constexpr std::uint64_t kJournalFormat = 2;  // the first one with a journal
+inline constexpr std::uint64_t kStoreFormat = 2;
 // Advice appended to errors about a file written by another version of Queen.
 inline constexpr std::string_view kIncompatibleVersionAdvice =
     "start the version of Queen that wrote it, or restore a backup that this one made; in a cluster, empty "

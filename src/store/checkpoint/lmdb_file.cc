@@ -158,12 +158,6 @@ void LmdbTable::erase(BytesView key) {
   txn_.check(mdb_cursor_del(cursor_, 0), "deleting from");
 }
 
-void LmdbTable::drop() {
-  if (!usable()) return;
-  mdb_cursor_close(std::exchange(cursor_, nullptr));
-  txn_.check(mdb_drop(txn_.raw_, dbi_, 1), "deleting from");
-}
-
 LmdbFile::LmdbFile(std::string directory, MapSizePolicy policy, Logger log)
     : directory_(std::move(directory)),
       path_(directory_ + "/data.mdb"),

@@ -74,8 +74,6 @@ class LmdbTable {
   // `value` followed by `suffix`. The key of erase() need not exist.
   void put(BytesView key, BytesView value, BytesView suffix = {});
   void erase(BytesView key);
-  // Deletes the table.
-  void drop();
 
  private:
   bool usable() const { return cursor_ != nullptr && txn_.ok(); }

@@ -47,7 +47,7 @@ class FoundJournal {
     return *merge_;
   }
   Status check_count(std::uint64_t format) const {
-    if (format < detail::kJournalFormat) return detail::JournalRuns().check_count(count_);
+    if (format < detail::kStoreFormat) return detail::JournalRuns().check_count(count_);
     return runs_ ? runs_->check_count(count_) : Status(runs_.error());
   }
 

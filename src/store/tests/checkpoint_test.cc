@@ -164,7 +164,7 @@ TEST_F(CheckpointOnDisk, NewerFormatNamesFoundAndSupported) {
     raw_put(txn, dbi, "store_format", with_checksum(Keyspace::meta, "store_format", encode_meta_u64(3)));
   });
   expect_rejected(
-      AllOf(HasSubstr("store_format 3"), HasSubstr("supports 1 to 2"), HasSubstr("restore a backup")));
+      AllOf(HasSubstr("store_format 3"), HasSubstr("reads only 2"), HasSubstr("restore a backup")));
 }
 
 TEST_F(CheckpointOnDisk, RowsWithoutFormatAreRejected) {
@@ -173,7 +173,7 @@ TEST_F(CheckpointOnDisk, RowsWithoutFormatAreRejected) {
     MDB_val name = val(key);
     EXPECT_EQ(mdb_del(txn, dbi, &name, nullptr), 0);
   });
-  expect_rejected(AllOf(HasSubstr("no store_format"), HasSubstr("supports 1 to 2")));
+  expect_rejected(AllOf(HasSubstr("no store_format"), HasSubstr("reads only 2")));
 }
 
 TEST_F(CheckpointOnDisk, ForeignFileIsRejectedByPath) {

@@ -133,12 +133,6 @@ class JournalTest : public ::testing::Test {
     reopen();
     return before;
   }
-  void make_format_1() {
-    tamper("meta", "journal", std::nullopt);
-    for (const char* key : {"store_format", "rows/pending"})
-      tamper("meta", key, with_checksum(Keyspace::meta, key, encode_meta_u64(1)));
-    tamper("pending", "k", with_checksum(Keyspace::pending, "k", "v"));
-  }
 
   detail::JournalLimits limits_{
       .slack_bytes = 1024, .fold_bytes_min = 0, .fold_runs = 1000, .step_bytes = 32 << 10};
@@ -267,18 +261,10 @@ TEST_F(JournalTest, RefusesARowThatIsCorruptInMemory) {
   EXPECT_EQ(expect_state(), 1U);
 }
 
-TEST_F(JournalTest, TheFirstWriteDropsTheDerivedTablesOfFormat1) {
-  make_format_1();
-  expect_state();
-  write_scattered();
-  EXPECT_EQ(expect_state(), 1U);
-  EXPECT_EQ(tamper("pending", "k", ""), "");
-}
-
-TEST_F(JournalTest, ChecksTheDerivedTablesOfFormat1) {
-  make_format_1();
-  tamper("pending", "k", with_checksum(Keyspace::pending, "other", "v"));
-  expect_detected("keyspace pending");
+TEST_F(JournalTest, RefusesFormat1) {
+  tamper("meta", "journal", std::nullopt);
+  tamper("meta", "store_format", with_checksum(Keyspace::meta, "store_format", encode_meta_u64(1)));
+  expect_detected("store_format 1; this build reads only 2: upgrade it with release 0.1");
 }
 
 }  // namespace
