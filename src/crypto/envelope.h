@@ -12,8 +12,6 @@
 namespace queen::crypto {
 
 inline constexpr std::size_t kKeyIdDigits = 8;
-// The key id of what was encrypted before data version 8. No key decrypts it, but it can be recorded as lost.
-inline constexpr std::string_view kLegacyKeyId = "legacy";
 
 // `{"keyId":"<8 hex digits>","data":"<base64>"}`
 struct Envelope {

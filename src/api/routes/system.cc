@@ -122,14 +122,14 @@ struct KeyStateChange {
   std::string key_id;
   NewKeyState state{};
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
-  static constexpr const char* kBadId = "keyId must be 8 lowercase hex digits, or legacy";
+  static constexpr const char* kBadId = "keyId must be 8 lowercase hex digits";
   static constexpr std::array kFields{field("key_id").required().error(kBadId), field("state").required()};
 };
 BOOST_DESCRIBE_STRUCT(KeyStateChange, (), (key_id, state))
 
 Task<Reply<KeyStateChange>> set_key_state(Request& request, Body<KeyStateChange> in) {
   using enum broker::KeyState;
-  if (!crypto::is_key_id(in.key_id) && in.key_id != crypto::kLegacyKeyId) co_return bad_request(in.kBadId);
+  if (!crypto::is_key_id(in.key_id)) co_return bad_request(in.kBadId);
   const broker::KeyState state = in.state == NewKeyState::lost ? lost : retired;
   const broker::EncryptionKeys keys = request.context->encryption_keys();
   if (keys.cipher() != nullptr && in.key_id == keys.cipher()->current_key_id())

@@ -28,22 +28,6 @@ std::uint64_t cpu_share(std::int64_t used_us, std::int64_t passed_us) {
   return static_cast<std::uint64_t>(used_us * 10'000 / passed_us);
 }
 
-// Returns the directory of the history files, after moving there those that earlier builds kept in figures/.
-// Both directories exist after a downgrade, so the files move one by one. The next start repeats a move that
-// failed.
-std::string history_directory(disk::Disk& disk, const std::string& data_directory, Logger log) {
-  std::string directory = data_directory + "/metrics";
-  const std::string earlier = data_directory + "/figures";
-  const auto files = disk.list(earlier);
-  if (!files) return directory;
-  Status moved = disk.make_dirs(directory);
-  for (const auto& file : *files)
-    if (moved) moved = disk.rename(earlier + "/" + file.name, directory + "/" + file.name);
-  if (moved) moved = disk.remove_dir(earlier);
-  if (!moved) log.warn("metrics_history_write_failed", {{"reason", moved.error().what}});
-  return directory;
-}
-
 }  // namespace
 
 NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings,
@@ -53,7 +37,7 @@ NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, Metrics
       started_mono_us_(parts_.clock.mono_us()),
       sampler_({parts_.files, parts_.make_scans, parts_.leading}, std::min(kGaugePollUs, settings.flush_us),
                settings.series_max),
-      files_(parts_.disk, history_directory(parts_.disk, data_directory, log), limits_of(settings), log),
+      files_(parts_.disk, data_directory + "/metrics", limits_of(settings), log),
       period_from_us_(parts_.clock.wall_us()),
       used_(process()),
       used_mono_us_(started_mono_us_) {}

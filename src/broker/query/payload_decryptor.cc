@@ -11,12 +11,12 @@ RequestResult<Bytes> PayloadDecryptor::decrypt(std::string_view tenant, BytesVie
     if (auto text = cipher->decrypt({crypto::Purpose::payload, tenant}, stored)) return *std::move(text);
   }
   const auto envelope = crypto::read_envelope(stored);
-  if (keys_.state_of(envelope ? envelope->key_id : crypto::kLegacyKeyId) == KeyState::lost)
-    return json_string(stored);
-  if (envelope) return key_missing_error(envelope->key_id);
-  return RequestError{ErrorCode::encryption_key_missing,
-                      "this build cannot read what was encrypted before data version 8; to receive it "
-                      "undecrypted, record the key legacy as lost with POST /api/v1/system/encryption-keys"};
+  if (!envelope)
+    return RequestError{
+        ErrorCode::encryption_key_missing,
+        "a payload is marked as encrypted but names no key; move the group past it, or purge it"};
+  if (keys_.state_of(envelope->key_id) == KeyState::lost) return json_string(stored);
+  return key_missing_error(envelope->key_id);
 }
 
 void PayloadDecryptor::decrypt(std::string_view tenant, Messages& messages) const {

@@ -106,20 +106,6 @@ TEST_F(NodeMetricsTest, RowsOutliveARestartAndTotalsDoNot) {
   EXPECT_TRUE(metrics_->written_until_us());
 }
 
-TEST_F(NodeMetricsTest, MovesTheHistoryOfAnEarlierBuild) {
-  metrics_->of(kTenant, "orders").add(Op::push_messages, 3);
-  metrics_->finish();
-  ASSERT_TRUE(disk_.make_dirs("/data/figures"));
-  const auto files = disk_.list("/data/metrics").value();
-  for (const auto& file : files)
-    ASSERT_TRUE(disk_.rename("/data/metrics/" + file.name, "/data/figures/" + file.name));
-  files_.run_ready();
-  reopen();
-  files_.run_ready();
-  EXPECT_EQ(pushed_ever(), 3U);
-  EXPECT_FALSE(disk_.exists("/data/figures").value());
-}
-
 TEST_F(NodeMetricsTest, ToleratesInvalidHistoryFiles) {
   ASSERT_TRUE(disk_.make_dirs("/data/metrics"));
   auto file = disk_.open("/data/metrics/node-472222-1.rows", disk::Open::create);

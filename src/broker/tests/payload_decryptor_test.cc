@@ -55,12 +55,12 @@ TEST_F(PayloadDecryptorTest, StopsBeforeAMessageWhoseKeyIsMissing) {
   EXPECT_NE(messages.key_error->error.find(other->current_key_id()), std::string::npos);
 }
 
-TEST_F(PayloadDecryptorTest, RefusesAnEnvelopeFromBeforeDataVersion8) {
+TEST_F(PayloadDecryptorTest, RefusesAPayloadThatIsNotAnEnvelope) {
   const auto text = decryptor.decrypt(
       "t",
       R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})");
   ASSERT_FALSE(text);
-  EXPECT_NE(text.error().error.find("before data version 8"), std::string::npos);
+  EXPECT_NE(text.error().error.find("names no key"), std::string::npos);
 }
 
 TEST(DeadLetterPayload, IsEncryptedOnlyIfItsMessageWas) {

@@ -188,7 +188,7 @@ constexpr std::uint64_t kUnknownDurable = 1ULL << 40;
 
 constexpr auto kRootNames = std::to_array<std::string_view>(
     {"LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db", "reserve.bin", "groups", "metrics",
-     "figures", "groups.json", "snapshot.pending", "dedup", "cut"});
+     "groups.json", "snapshot.pending", "dedup", "cut"});
 
 class ReportFindings final : public Findings {
  public:

@@ -1,13 +1,12 @@
-"""Encryption keys on one node: settings, missing and lost keys, rotation, old data directories and core dumps."""
+"""Encryption keys on one node: settings, missing and lost keys, rotation and core dumps."""
 
 import json
 import re
 import signal
-import tarfile
 
 import pytest
 from envelopes import decrypt, derive, key_id
-from harness import ROOT, data_keys, lines_of
+from harness import data_keys, lines_of
 from sink_settings import FAST
 from test_encryption import KEY, MARK, OTHER, dead_letters, fetched, keyed, payload, push, set_encryption, timer
 from test_sink_requests import cores  # noqa: F401 (a fixture)
@@ -115,7 +114,7 @@ def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(ma
     assert (json.loads(decrypt(lost, KEY)), readable) == (payload(2), payload(3))
     assert fetched(broker, "vault") == [payload(1), lost, payload(3)]
     assert fetched(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], "the key was found again"
-    for body in ({"keyId": key_id(OTHER), "state": "lost"}, {"keyId": KEY, "state": "lost"}, {"keyId": "legacy", "state": "inUse"}, []):
+    for body in ({"keyId": key_id(OTHER), "state": "lost"}, {"keyId": KEY, "state": "lost"}, {"keyId": "legacy", "state": "lost"}, {"keyId": key_id(KEY), "state": "inUse"}, []):
         assert broker.post(KEYS, body).status_code == 400
 
 
@@ -150,14 +149,6 @@ def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_
     lost, readable = (json.loads(line)["payload"] for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key)))
     assert (json.loads(decrypt(lost, KEY)), readable) == (payload(1), payload(2))
     assert MARK not in broker.log()
-
-
-def test_a_directory_of_data_version_7_is_refused(make_broker, work):
-    with tarfile.open(ROOT / "tests/golden/encryption/data-version-7.tar.gz") as archive:
-        archive.extractall(work, filter="data")
-    broker = keyed(make_broker).spawn()
-    assert broker.wait_exit() == 1
-    assert re.search("FATAL: .*data version 7 .*start the build that wrote it", broker.log())
 
 
 def test_no_key_is_in_a_core_dump(make_broker, cores):  # noqa: F811
