@@ -16,7 +16,7 @@ import pytest
 
 import kv_ops
 from backups import back_up, incompressible, queenctl, restore, spawn_queenctl
-from harness import ROOT, TENANT, Broker
+from harness import TENANT, Broker
 from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("restore")
@@ -190,11 +190,6 @@ def test_an_interrupted_restore_changes_nothing(archive, work):
     process.send_signal(signal.SIGINT)
     process.communicate(timeout=60)
     assert process.returncode == 130 and list(work.iterdir()) == []
-
-
-def test_an_archive_of_format_1_stays_readable(make_broker, work):
-    queenctl("restore", "-", work / "old", stdin=gzip.decompress((ROOT / "tests/golden/backup/format-1.tar.gz").read_bytes()))
-    assert [record["payload"] for record in make_broker("old").start().fetch_all("orders", "p")] == [{"total": 42}]
 
 
 def test_leases_timers_keys_and_ephemeral_queues_are_as_the_guide_says(make_broker, work):

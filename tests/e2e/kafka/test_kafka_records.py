@@ -12,6 +12,7 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from cluster import Cluster
+from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from waiting import wait_until
@@ -127,6 +128,28 @@ def test_clients_follow_the_leader(work, stop):
                 producer.produce(topic, value)
             assert producer.flush(60) == 0
             assert [message.value() for message in first + poll(consumer, len(values) - 1)] == values
+        assert not cluster.crashes()
+
+
+@pytest.mark.full
+def test_a_transaction_stays_open_while_every_node_is_upgraded(work):
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    with contextlib.closing(Cluster(work, QUEEN_RAFT_CLUSTER_VERSION_MS="100")) as cluster:
+        for node in cluster:
+            node.binary = BASELINE / "queen"
+            node.settings.update(kafka_env())
+        server = Kafka(bootstrap_of(*cluster.start()))
+        topic = server.topic()
+        producer = Producer({**server.options, "transactional.id": "upgrade", "transaction.timeout.ms": 600_000})
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        for n, node in enumerate(cluster):
+            producer.produce(topic, str(n))
+            assert producer.flush(60) == 0
+            node.binary = BINARY
+            node.restart()
+        producer.commit_transaction(60)
+        assert [record.value() for record in server.read(topic, 3)] == [b"0", b"1", b"2"]
         assert not cluster.crashes()
 
 

@@ -26,7 +26,7 @@ GO_ENVIRONMENT = {"GOMODCACHE": str(ROOT / ".toolchain/go-modules"), "GOCACHE": 
                   "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false -modcacherw", "CGO_ENABLED": "0"}
 LAKE_SAMPLE = BINARY.parent / "lake_sample"
 # The programs of the oldest version whose data this one must read; `scripts/build baseline` builds them.
-BASELINE = pathlib.Path(os.environ.get("QUEEN_BASELINE_DIR", ROOT / "build/baseline")).absolute()
+BASELINE = pathlib.Path(os.environ.get("QUEEN_BASELINE_DIR", ROOT / "build/baseline-0e76f1c6")).absolute()
 TENANT = "00000000-0000-0000-0000-000000000001"
 
 

@@ -1,4 +1,4 @@
-"""Writes d62cc889.tar.gz: `data/`, the directory of a single node, and `lake/`, the objects of its bucket.
+"""Writes 0e76f1c6.tar.gz: `data/`, the directory of a single node that was killed, `backup.tar`, and `lake/`, the objects of its bucket.
 
     scripts/build baseline && scripts/setup test && source scripts/env.sh && python tests/golden/baseline/make.py
 
@@ -10,6 +10,8 @@ import contextlib
 import io
 import pathlib
 import signal
+import socket
+import subprocess
 import sys
 import tarfile
 import tempfile
@@ -17,19 +19,24 @@ import time
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[3] / folder) for folder in ("scripts", "tests/e2e/support", "tests/e2e/cluster")]
 
-from baseline_fixture import ARCHIVE, BUCKET, LAKES, MIRRORED, NODE, YEARS_50, item
+from confluent_kafka import Producer, TopicPartition
+
+from baseline_fixture import ARCHIVE, BUCKET, ERASED, ERASURE, FILLERS, LAKES, MAINTAINED, MIRRORED, NODE, START_S, YEARS_50, item
 from campaign.host import Host, build_library
 from harness import BASELINE, Broker, Bucket
 from iceberg_readers import wait_committed
+from kafka_support import Kafka, bootstrap_of, kafka_env
 from waiting import wait_until
-
-START_S = 1_767_225_600
 
 
 def call(broker: Broker, path: str, body) -> dict:
     response = broker.post(path, body)
     assert response.ok and '"success":false' not in response.text, response.text
     return response.json()
+
+
+def queenctl(*arguments) -> str:
+    return subprocess.run([BASELINE / "queenctl", *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def timer(key: str, delay_s: int) -> dict:
@@ -45,6 +52,10 @@ def write_state(broker: Broker) -> None:
     broker.push([item("vault", n) for n in range(4)])
     for queue, group, count, status in (("jobs", "workers", 5, "completed"), ("jobs", "workers", 1, "dlq"), ("vault", "workers", 1, "dlq")):
         broker.ack_all(broker.pop(queue, "p0", consumerGroup=group, subscriptionMode="all", batch=count), group, status)
+    broker.push([item("retries", 0)])
+    broker.ack_all(broker.pop("retries", consumerGroup="workers", subscriptionMode="all"), "workers", "dlq")
+    redrive = call(broker, "/api/v1/redrives", {"queue": "retries"})["id"]
+    wait_until(lambda: broker.get(f"/api/v1/redrives/{redrive}").json()["state"] == "completed")
     leased = broker.pop("jobs", "p1", consumerGroup="workers", subscriptionMode="all", batch=2)
     call(broker, "/api/v1/kv", [{"op": "put", "ns": "app", "key": "lease", "value": leased["messages"], "forever": True},
                                 {"op": "incr", "ns": "app", "key": "counter", "delta": 41, "forever": True},
@@ -58,8 +69,26 @@ def write_state(broker: Broker) -> None:
         "ack": {"transactionId": "jobs-4", "leaseId": popped["leaseId"], "status": "completed", "count": 3}})
 
 
+def write_kafka(broker: Broker) -> None:
+    """Leaves the transaction `open` with a record and an offset."""
+    kafka, stamp = Kafka(bootstrap_of(broker)), {"timestamp": START_S * 1000}
+    kafka.topic(2, {"retention.ms": "-1"}, "numbered")
+    kafka.topic(1, {"retention.ms": "-1", "queen.partitioning": "key"}, "keyed")
+    records = [{"key": f"k{n % 2}", "value": b"\xff%d" % n, "headers": [("h", b"v")], "partition": 0, **stamp} for n in range(3)]
+    for topic in ("numbered", "keyed"):
+        assert not any(isinstance(result, str) for result in kafka.produce(topic, records, {"enable.idempotence": True}))
+    producer = Producer({**kafka.options, "transactional.id": "open", "transaction.timeout.ms": 3_600_000})
+    producer.init_transactions(60)
+    with kafka.consumer({"group.id": "readers"}) as consumer:
+        consumer.commit(offsets=[TopicPartition("numbered", 0, 1)], asynchronous=False)
+        producer.begin_transaction()
+        producer.produce("numbered", "staged", partition=1, **stamp)
+        producer.send_offsets_to_transaction([TopicPartition("numbered", 0, 2)], consumer.consumer_group_metadata(), 60)
+        assert producer.flush(60) == 0
+
+
 def write_lakes(broker: Broker, bucket: Bucket) -> None:
-    """The last 10 records of `orders` are in a window whose upload a crash has interrupted."""
+    """Leaves out the last 10 records of `orders`."""
     for queue, settings in LAKES.items():
         broker.start(**bucket.settings(queue, **settings))
         if queue == "orders":
@@ -69,28 +98,56 @@ def write_lakes(broker: Broker, bucket: Bucket) -> None:
             broker.push([item(queue, n) for n in range(end - 10, end)])
             wait_committed(broker, queue, end)
         assert broker.terminate() == 0
-    # Without a further checkpoint, the next start has to replay these entries.
-    broker.start(**bucket.settings("orders", **LAKES["orders"]), QUEEN_S3_CRASH_AT="mid_upload", QUEEN_RAFT_DURABLE_EVERY_MS="3600000")
-    call(broker, "/api/v1/kv", [{"op": "incr", "ns": "app", "key": "counter", "delta": 1, "forever": True}])
+    broker.start(**bucket.settings("customers", **MAINTAINED))
+    broker.push([item("customers", 0), item("customers", 1), {"queue": "customers", "partition": "gone", "payload": ERASED}])
+    wait_committed(broker, "customers", 3)
+    call(broker, ERASURE, {})
+    wait_until(lambda: broker.get(ERASURE).json()["state"] == "completed", seconds=180, interval=0.2)
+    assert broker.terminate() == 0
+
+
+def start_journal(broker: Broker, work: pathlib.Path) -> None:
+    """Small changes to many pages go to the journal, and so does every later checkpoint. A backup waits for one."""
+    for name, suffix, value in (("pages", "-page", "x" * 4096), ("changes", "", 0)):
+        for first in range(0, FILLERS, 100):
+            call(broker, "/api/v1/kv", [{"op": "put", "ns": "fill", "key": f"{n:04}{suffix}", "value": value, "forever": True}
+                                        for n in range(first, first + 100)])
+        queenctl("backup", work / f"{name}.tar", "--server", broker.url(""))
+
+
+def write_node(broker: Broker, bucket: Bucket, work: pathlib.Path) -> None:
+    write_lakes(broker, bucket)
+    broker.settings["QUEEN_RAFT_DURABLE_EVERY_MS"] = "3600000"
+    broker.settings.update(kafka_env())
+    start_journal(broker.start(), work)
+    write_state(broker)
+    write_kafka(broker)
+    queenctl("backup", work / "backup.tar", "--server", broker.url(""))
+    broker.kill9()
+    # The rest is only in the logs. A crash interrupts the upload of the last window of `orders`.
+    broker.start(**bucket.settings("orders", **LAKES["orders"]), QUEEN_S3_CRASH_AT="mid_upload")
     broker.push([item("orders", n) for n in range(MIRRORED - 10, MIRRORED)])
     assert broker.wait_exit() == -signal.SIGABRT
+    call(broker.start(), "/api/v1/kv", [{"op": "incr", "ns": "app", "key": "counter", "delta": 1, "forever": True}])
+    broker.kill9()
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory() as work, contextlib.closing(Bucket(BUCKET, "moto")) as bucket:
-        data = pathlib.Path(work) / "data"
-        host = Host(build_library(data.parent), data)
+    with tempfile.TemporaryDirectory() as folder, contextlib.closing(Bucket(BUCKET, "moto")) as bucket:
+        work = pathlib.Path(folder)
+        data = work / "data"
+        host = Host(build_library(work), data)
         host.control.clock_offset_us = int((START_S - time.time()) * 1e6)
         with contextlib.closing(Broker(data, **NODE, **host.environment)) as broker:
             broker.binary = BASELINE / "queen"
-            write_state(broker.start())
-            assert broker.terminate() == 0
-            write_lakes(broker, bucket)
+            write_node(broker, bucket, work)
+        queenctl("data", "verify", data)
         files = {f"data/{path.relative_to(data)}": path.read_bytes() for path in data.rglob("*") if path.is_file() and path.name != "reserve.bin"}
+        files["backup.tar"] = (work / "backup.tar").read_bytes()
         files.update({f"lake/{key}": body for key, body in bucket.objects().items()})
         with tarfile.open(ARCHIVE, "w:gz") as archive:
             for name, content in sorted(files.items()):
-                assert work.encode() not in content, name
+                assert folder.encode() not in content and socket.gethostname().encode() not in content, name
                 member = tarfile.TarInfo(name)
                 member.size, member.mtime = len(content), START_S
                 archive.addfile(member, io.BytesIO(content))
