@@ -261,15 +261,10 @@ OutcomeTask Node::submit(machine::Command command) {
     return produce(std::move(command));
   if (holds_alternative<DeadLetterDeleteCommand>(body))
     return delete_dead_letters(submitter_, std::move(command));
-  if (holds_alternative<PurgeCommand>(body)) return purge(submitter_, std::move(command));
-  if (holds_alternative<EraseCommand>(body)) return erase_entity(submitter_, std::move(command));
+  if (has_steps(command)) return run_steps(submitter_, std::move(command));
   if (holds_alternative<UnblockCommand>(body)) return unblock_counted(std::move(command));
-  if (holds_alternative<TenantPurgeCommand>(body)) return purge_tenant(submitter_, std::move(command));
   const std::uint64_t bytes = holds_alternative<PushCommand>(body) ? 0 : estimated_bytes(command);
   if (bytes > node_.settings.entry_bytes_max) return refuse_size(bytes);
-  if (holds_alternative<QueueDeleteCommand>(body)) return delete_queue(submitter_, std::move(command));
-  if (holds_alternative<SeekCommand>(body)) return seek(submitter_, std::move(command));
-  if (holds_alternative<SubscribeCommand>(body)) return subscribe(submitter_, std::move(command));
   return submit_counted(std::move(command));
 }
 

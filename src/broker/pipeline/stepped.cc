@@ -1,47 +1,51 @@
 #include "broker/pipeline/stepped.h"
 
-#include "base/time_units.h"
 #include "broker/history/cold_lake.h"
 #include "broker/query/reads.h"
 #include "broker/query/stats/group_reads.h"
 
 namespace queen::broker {
+namespace {
 
-OutcomeTask seek(const Submitter& submitter, machine::Command command) {
-  auto& step = std::get<machine::SeekCommand>(command.body);
-  for (machine::SeekOutcome earlier;;) {
-    auto result = co_await submitter.run_step(command);
-    if (failure_of(result)) co_return result;
-    auto& total = std::get<machine::SeekOutcome>(result->body);
-    total.partitions += earlier.partitions;
-    total.found |= earlier.found;
-    if (!total.resume_from) co_return result;
-    step.from_pid = *total.resume_from;
-    step.pid_end = total.pid_end;
-    earlier = total;
-  }
+struct Progress {
+  bool more = false;
+  machine::StopsAt stops_at = machine::StopsAt::deadline;
+};
+
+// Prepares the next step of `command`, and adds `earlier` to `last`.
+Progress advance_steps(machine::Command& command, machine::Outcome& last, const machine::Outcome& earlier) {
+  const auto advance = [&]<class Body>(Body& body) {
+    Progress progress;
+    if constexpr (machine::SteppedCommand<Body>) {
+      auto& total = std::get<typename Body::Outcome>(last.body);
+      progress = {body.advance(total), Body::kStopsAt};
+      if constexpr (requires { total.add(total); }) {
+        if (const auto* before = std::get_if<typename Body::Outcome>(&earlier.body)) total.add(*before);
+      }
+    }
+    return progress;
+  };
+  return std::visit(advance, command.body);
 }
 
-OutcomeTask subscribe(const Submitter& submitter, machine::Command command) {
-  for (std::uint32_t earlier_rows = 0;;) {
-    auto result = co_await submitter.run_step(command);
-    if (failure_of(result)) co_return result;
-    auto& total = std::get<machine::SubscribeOutcome>(result->body);
-    total.rows += earlier_rows;
-    if (!total.resume_from) co_return result;
-    std::get<machine::SubscribeCommand>(command.body).from_queue = *total.resume_from;
-    earlier_rows = total.rows;
-  }
+}  // namespace
+
+bool has_steps(const machine::Command& command) {
+  return std::visit([]<class Body>(const Body&) { return machine::SteppedCommand<Body>; }, command.body);
 }
 
-OutcomeTask delete_queue(const Submitter& submitter, machine::Command command) {
-  while (true) {
+OutcomeTask run_steps(const Submitter& submitter, machine::Command command) {
+  Clock& clock = submitter.node().clock;
+  const std::int64_t slice_end_mono_us = clock.mono_us() + machine::kStepSliceUs;
+  for (machine::Outcome earlier;;) {
     auto result = co_await submitter.run_step(command);
     if (failure_of(result)) co_return result;
-    const auto& outcome = std::get<machine::QueueDeleteOutcome>(result->body);
-    if (outcome.done) co_return result;
-    std::get<machine::QueueDeleteCommand>(command.body).pid_end = outcome.pid_end;
-    command.deadline_mono_us = 0;  // a deletion that has begun is completed
+    const Progress progress = advance_steps(command, *result, earlier);
+    if (!progress.more) co_return result;
+    if (progress.stops_at == machine::StopsAt::slice && clock.mono_us() >= slice_end_mono_us)
+      co_return result;
+    if (progress.stops_at == machine::StopsAt::end) command.deadline_mono_us = 0;
+    earlier = *std::move(result);
   }
 }
 
@@ -60,33 +64,6 @@ OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command com
     left = left.subspan(chunk.size());
   } while (!left.empty());
   co_return machine::Outcome{{}, {}, total};
-}
-
-OutcomeTask purge(const Submitter& submitter, machine::Command command) {
-  auto& step = std::get<machine::PurgeCommand>(command.body);
-  for (machine::PurgeOutcome earlier;;) {
-    auto result = co_await submitter.run_step(command);
-    if (failure_of(result)) co_return result;
-    auto& total = std::get<machine::PurgeOutcome>(result->body);
-    total.messages += earlier.messages;
-    total.dead_letters += earlier.dead_letters;
-    if (total.done) co_return result;
-    step.from_pid = total.from_pid;
-    step.pid_end = total.pid_end;
-    command.deadline_mono_us = 0;  // a purge that has begun is completed
-    earlier = total;
-  }
-}
-
-OutcomeTask erase_entity(const Submitter& submitter, machine::Command command) {
-  while (true) {
-    auto result = co_await submitter.run_step(command);
-    if (failure_of(result)) co_return result;
-    const auto& outcome = std::get<machine::EraseOutcome>(result->body);
-    if (outcome.row) co_return result;
-    std::get<machine::EraseCommand>(command.body).cursor = outcome.cursor;
-    command.deadline_mono_us = 0;  // an erasure that has begun is completed
-  }
 }
 
 OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command command) {
@@ -122,21 +99,6 @@ OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command c
   }
 }
 
-OutcomeTask purge_tenant(const Submitter& submitter, machine::Command command) {
-  Clock& clock = submitter.node().clock;
-  const std::int64_t until_mono_us = clock.mono_us() + 5 * kSecondUs;
-  const bool dry_run = std::get<machine::TenantPurgeCommand>(command.body).dry_run;
-  for (machine::TenantPurgeOutcome earlier{};;) {
-    auto result = co_await submitter.run_step(command);
-    if (failure_of(result)) co_return result;
-    auto& total = std::get<machine::TenantPurgeOutcome>(result->body);
-    total.partitions += earlier.partitions;
-    total.found |= earlier.found;
-    if (total.done || dry_run || clock.mono_us() >= until_mono_us) co_return result;
-    earlier = total;
-  }
-}
-
 Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::string tenant,
                                                GroupDeletion deletion) {
   std::vector<std::string> queues;
@@ -153,20 +115,13 @@ Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::
   }
   GroupDeleted deleted;
   for (const std::string& queue : queues) {
-    bool had_group = false;
-    for (std::optional<std::uint64_t> from_pid = 0; from_pid;) {
-      machine::Command step{
-          tenant,
-          {},
-          machine::GroupDeleteCommand{queue, deletion.group, deletion.keep_registration, *from_pid}};
-      const auto result = co_await submitter.run_step(std::move(step));
-      if (auto failure = failure_of(result)) co_return *std::move(failure);
-      const auto& outcome = std::get<machine::GroupDeleteOutcome>(result->body);
-      deleted.cursors += outcome.cursors;
-      had_group |= outcome.cursors > 0 || outcome.registration_deleted;
-      from_pid = outcome.resume_from;
-    }
-    if (had_group) deleted.queues.push_back(queue);
+    machine::Command command{
+        tenant, {}, machine::GroupDeleteCommand{queue, deletion.group, deletion.keep_registration, 0}};
+    const auto result = co_await run_steps(submitter, std::move(command));
+    if (auto failure = failure_of(result)) co_return *std::move(failure);
+    const auto& total = std::get<machine::GroupDeleteOutcome>(result->body);
+    deleted.cursors += total.cursors;
+    if (total.cursors > 0 || total.registration_deleted) deleted.queues.push_back(queue);
   }
   co_return deleted;
 }

@@ -10,17 +10,15 @@ namespace queen::broker {
 
 class Reads;
 
-// Each takes the command of its name.
-OutcomeTask seek(const Submitter& submitter, machine::Command command);
-OutcomeTask subscribe(const Submitter& submitter, machine::Command command);
-OutcomeTask delete_queue(const Submitter& submitter, machine::Command command);
+// Returns whether the command is a machine::SteppedCommand.
+bool has_steps(const machine::Command& command);
+// Submits the steps of such a command, as its own header describes them.
+OutcomeTask run_steps(const Submitter& submitter, machine::Command command);
+
+// Splits the ids of a DeadLetterDeleteCommand, which may be more than fit in one entry.
 OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command command);
-OutcomeTask purge(const Submitter& submitter, machine::Command command);
-OutcomeTask erase_entity(const Submitter& submitter, machine::Command command);
 // Reads the head message from the log if it becomes a dead letter.
 OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command command);
-// Ends after five seconds even if the purge is not done.
-OutcomeTask purge_tenant(const Submitter& submitter, machine::Command command);
 
 Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::string tenant,
                                                GroupDeletion deletion);

@@ -37,21 +37,17 @@ std::vector<EvictedRows> evicted_rows_of(machine::Command& command, const machin
   const auto add = [&rows](const auto& asking, auto& asked) {
     if (!asking.cold_reads.empty()) rows.push_back({asking.cold_reads, &asked.cold});
   };
-  if (const auto* pop = std::get_if<machine::PopOutcome>(&outcome.body)) {
-    add(*pop, std::get<machine::PopCommand>(command.body));
-  } else if (const auto* ack = std::get_if<machine::AckOutcome>(&outcome.body)) {
-    add(*ack, std::get<machine::AckCommand>(command.body));
-  } else if (const auto* transaction = std::get_if<machine::TransactionOutcome>(&outcome.body)) {
+  const auto add_own = [&]<class Body>(Body& body) {
+    if constexpr (machine::ColdCommand<Body>) {
+      const auto* asking = std::get_if<typename Body::Outcome>(&outcome.body);
+      if (asking == nullptr) return;
+      if constexpr (requires { body.repeat(*asking); }) body.repeat(*asking);
+      add(*asking, body);
+    }
+  };
+  std::visit(add_own, command.body);
+  if (const auto* transaction = std::get_if<machine::TransactionOutcome>(&outcome.body))
     for (std::size_t i = 0; i < transaction->acks.size(); ++i) add(transaction->acks[i], acks_of(command)[i]);
-  } else if (const auto* head = std::get_if<machine::UnblockOutcome>(&outcome.body)) {
-    add(*head, std::get<machine::UnblockCommand>(command.body));
-  } else if (const auto* erased = std::get_if<machine::EraseOutcome>(&outcome.body)) {
-    add(*erased, std::get<machine::EraseCommand>(command.body));
-  } else if (const auto* seek = std::get_if<machine::SeekOutcome>(&outcome.body)) {
-    auto& step = std::get<machine::SeekCommand>(command.body);
-    step.pid_end = seek->pid_end;  // so that the next round covers the same partitions
-    add(*seek, step);
-  }
   return rows;
 }
 

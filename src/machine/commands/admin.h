@@ -31,6 +31,7 @@ BOOST_DESCRIBE_STRUCT(FlagCommand, (), (name, value))
 struct QuotaCommand {
   static constexpr std::size_t kCommandId = 25;
   using Outcome = Nothing;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   store::QuotaKind kind = store::QuotaKind::kv;
   std::string tenant;
   std::optional<store::QuotaRow> row;  // nullopt removes the quota

@@ -68,6 +68,38 @@ concept CommandBody = requires(const T& body, CommandRules& rules) {
   { body.grows() } -> std::same_as<bool>;
 };
 
+// When the broker stops submitting the steps of a command that has not ended.
+enum class StopsAt : std::uint8_t {
+  deadline,  // the caller's
+  end,       // the deadline only limits the wait for the first step, so what has begun is completed
+  slice,     // the deadline, or after kStepSliceUs with an outcome that tells the caller to repeat it
+};
+inline constexpr std::int64_t kStepSliceUs = 5'000'000;
+
+// A command whose work takes several entries, so that other commands run in between. After each step the
+// broker calls advance() with its outcome, and submits the command again if that returns true. The result is
+// the last outcome; if that has a member `add(earlier)`, it is first given the total of the steps before it.
+template <class T>
+concept SteppedCommand = requires(T& body, const typename T::Outcome& last) {
+  { body.advance(last) } -> std::same_as<bool>;
+};
+
+// A command whose outcome may ask for evicted append rows. The broker reads them into `cold` and submits the
+// command again, after calling `repeat(outcome)` if the command has that member.
+template <class T>
+concept ColdCommand = requires(T& body, const typename T::Outcome& outcome) {
+  body.cold;
+  outcome.cold_reads;
+};
+
+// How far the rows that a command adds may take its tenant's account. A command for which it is not `limit`
+// says so in a constant `kChargedUpTo`.
+enum class ChargedUpTo : std::uint8_t {
+  limit,
+  reserve,    // half as much again, which is for consuming
+  unlimited,  // it is needed to free memory, and may add a few rows to do so
+};
+
 // The commands of one header.
 template <CommandBody... Bodies>
 using Family = boost::mp11::mp_list<Bodies...>;

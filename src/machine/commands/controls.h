@@ -83,6 +83,8 @@ BOOST_DESCRIBE_STRUCT(UnblockOutcome, (), (pid, changed, offset, dlq_id, needs_m
 struct PurgeCommand {
   static constexpr std::size_t kCommandId = 33;
   using Outcome = struct PurgeOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::end;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kStep = 500;  // partitions and cursors, or dead letters
   std::string queue;
   std::optional<std::string> partition = {};
@@ -92,6 +94,7 @@ struct PurgeCommand {
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kStep); }
   bool grows() const { return false; }
+  bool advance(const Outcome& last);
 };
 BOOST_DESCRIBE_STRUCT(PurgeCommand, (), (queue, partition, force, from_pid, pid_end))
 
@@ -101,8 +104,19 @@ struct PurgeOutcome {
   bool done = true;
   std::uint64_t from_pid = 0;
   std::uint64_t pid_end = 0;  // excludes partitions created after the first step
+
+  void add(const PurgeOutcome& earlier) {
+    messages += earlier.messages;
+    dead_letters += earlier.dead_letters;
+  }
 };
 BOOST_DESCRIBE_STRUCT(PurgeOutcome, (), (messages, dead_letters, done, from_pid, pid_end))
+
+inline bool PurgeCommand::advance(const Outcome& last) {
+  from_pid = last.from_pid;
+  pid_end = last.pid_end;
+  return !last.done;
+}
 
 using ControlFamily = Family<PauseCommand, UnblockCommand, PurgeCommand>;
 

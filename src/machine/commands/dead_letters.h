@@ -33,6 +33,7 @@ BOOST_DESCRIBE_STRUCT(DeadLetterDeleteOutcome, (), (removed))
 struct DeadLetterReplayCommand {
   static constexpr std::size_t kCommandId = 14;
   using Outcome = struct DeadLetterReplayOutcome;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::reserve;
   std::string queue;  // the dead letter's queue
   Uuid dlq_id;
   PushCommand copy;  // one batch with one item, whose transactionId is `dlq:<dlq_id>`

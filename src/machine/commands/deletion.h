@@ -13,12 +13,15 @@ inline constexpr std::uint64_t kDeletionStepBytes = kCommandBytes + kDeleteChunk
 struct QueueDeleteCommand {
   static constexpr std::size_t kCommandId = 8;
   using Outcome = struct QueueDeleteOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::end;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue;
   std::uint64_t pid_end = 0;  // from the first step's outcome; 0 in the first step
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
   bool grows() const { return false; }
+  bool advance(const Outcome& last);
 };
 BOOST_DESCRIBE_STRUCT(QueueDeleteCommand, (), (queue, pid_end))
 
@@ -30,10 +33,17 @@ struct QueueDeleteOutcome {
 };
 BOOST_DESCRIBE_STRUCT(QueueDeleteOutcome, (), (existed, done, pid_end))
 
+inline bool QueueDeleteCommand::advance(const Outcome& last) {
+  pid_end = last.pid_end;
+  return !last.done;
+}
+
 // One step of deleting a group from a queue. Deletes at most kDeleteChunkRowsMax cursors.
 struct GroupDeleteCommand {
   static constexpr std::size_t kCommandId = 9;
   using Outcome = struct GroupDeleteOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::deadline;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue, group;
   bool keep_registration = false;
   std::uint64_t from_pid = 0;  // from the previous step's outcome
@@ -41,6 +51,7 @@ struct GroupDeleteCommand {
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
   bool grows() const { return false; }
+  bool advance(const Outcome& last);
 };
 BOOST_DESCRIBE_STRUCT(GroupDeleteCommand, (), (queue, group, keep_registration, from_pid))
 
@@ -49,13 +60,24 @@ struct GroupDeleteOutcome {
   bool registration_deleted = false;
   std::uint32_t cursors = 0;                 // deleted by this step
   std::optional<std::uint64_t> resume_from;  // from_pid of the next step
+
+  void add(const GroupDeleteOutcome& earlier) {
+    registration_deleted |= earlier.registration_deleted;
+    cursors += earlier.cursors;
+  }
 };
 BOOST_DESCRIBE_STRUCT(GroupDeleteOutcome, (), (registration_deleted, cursors, resume_from))
+
+inline bool GroupDeleteCommand::advance(const Outcome& last) {
+  from_pid = last.resume_from.value_or(0);
+  return last.resume_from.has_value();
+}
 
 // Deletes up to kDeleteChunkRowsMax rows left by deleted partitions, and expires Kafka producers.
 struct GarbageCommand {
   static constexpr std::size_t kCommandId = 10;
   using Outcome = struct GarbageOutcome;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kCommandBytes + kDeleteChunkRowsMax * sizeof(Pid); }
@@ -73,11 +95,14 @@ BOOST_DESCRIBE_STRUCT(GarbageOutcome, (), (more))
 struct TenantPurgeCommand {
   static constexpr std::size_t kCommandId = 29;
   using Outcome = struct TenantPurgeOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::slice;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   bool dry_run = false;  // only report whether the tenant has rows
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
   bool grows() const { return false; }
+  bool advance(const Outcome& last) const;
 };
 BOOST_DESCRIBE_STRUCT(TenantPurgeCommand, (), (dry_run))
 
@@ -86,8 +111,17 @@ struct TenantPurgeOutcome {
   bool found = false;            // the tenant had rows before this step
   bool done = false;             // it has none after it
   std::uint64_t partitions = 0;  // deleted by this step
+
+  void add(const TenantPurgeOutcome& earlier) {
+    found |= earlier.found;
+    partitions += earlier.partitions;
+  }
 };
 BOOST_DESCRIBE_STRUCT(TenantPurgeOutcome, (), (found, done, partitions))
+
+inline bool TenantPurgeCommand::advance(const Outcome& last) const {
+  return !last.done && !dry_run;
+}
 
 using DeletionFamily = Family<QueueDeleteCommand, GroupDeleteCommand, GarbageCommand, TenantPurgeCommand>;
 

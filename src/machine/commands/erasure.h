@@ -19,6 +19,8 @@ BOOST_DESCRIBE_STRUCT(EraseCursor, (), (removed, next_timer))
 struct EraseCommand {
   static constexpr std::size_t kCommandId = 41;
   using Outcome = struct EraseOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::end;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::reserve;
   static constexpr std::size_t kStep = 500;           // rows
   static constexpr std::size_t kRunningMax = 10'000;  // of a tenant
   std::string queue, partition;
@@ -31,6 +33,7 @@ struct EraseCommand {
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kStep); }
   bool grows() const { return false; }
+  bool advance(const Outcome& last);
 };
 BOOST_DESCRIBE_STRUCT(EraseCommand, (), (queue, partition, before, cursor, cold))
 
@@ -41,6 +44,11 @@ struct EraseOutcome {
   std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
 };
 BOOST_DESCRIBE_STRUCT(EraseOutcome, (), (cursor, row, cold_reads))
+
+inline bool EraseCommand::advance(const Outcome& last) {
+  cursor = last.cursor;
+  return !last.row;
+}
 
 // Records the progress of the erasure with this `before`. Old news, and news of a replaced one, are ignored.
 struct ErasureProgressCommand {

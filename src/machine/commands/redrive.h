@@ -40,6 +40,8 @@ BOOST_DESCRIBE_STRUCT(RedriveOutcome, (), (key, row))
 struct RedriveStepCommand {
   static constexpr std::size_t kCommandId = 35;
   using Outcome = struct RedriveStepOutcome;
+  // It replaces dead letters, and is how a tenant at its limit gets rid of them.
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kStep = 100;
 
   std::string queue;

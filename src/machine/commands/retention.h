@@ -34,6 +34,7 @@ BOOST_DESCRIBE_STRUCT(RetentionMove, (),
 struct RetentionCommand {
   static constexpr std::size_t kCommandId = 7;
   using Outcome = struct RetentionOutcome;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kMovesMax = 1'024;
   static constexpr std::uint64_t kWatermarkBytes = 64;  // in an entry
   std::vector<RetentionMove> moves;
@@ -59,6 +60,7 @@ BOOST_DESCRIBE_STRUCT(RetentionOutcome, (), (moved, dropped, removed))
 struct EvictRowsCommand {
   static constexpr std::size_t kCommandId = 30;
   using Outcome = struct EvictRowsOutcome;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::uint32_t kRowsMax = 16'384;
   std::int64_t before_us = 0;
   std::uint32_t rows_max = 0;  // 1..kRowsMax; limits the rows evicted, and also the partitions examined

@@ -9,6 +9,7 @@ namespace queen::machine {
 struct SeekCommand {
   static constexpr std::size_t kCommandId = 17;
   using Outcome = struct SeekOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::deadline;
   static constexpr std::size_t kOriginalFields = 7;
   static constexpr std::size_t kStep = 1'000;
   std::string queue, group;
@@ -23,6 +24,8 @@ struct SeekCommand {
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + (partition ? 1 : kStep)); }
   bool grows() const { return false; }
+  bool advance(const Outcome& last);
+  void repeat(const Outcome& last);
 };
 BOOST_DESCRIBE_STRUCT(SeekCommand, (), (queue, group, partition, since_us, from_pid, pid_end, cold, offset))
 
@@ -33,14 +36,31 @@ struct SeekOutcome {
   std::optional<std::uint64_t> resume_from;  // from_pid of the next step
   std::uint64_t pid_end = 0;                 // excludes partitions created after the first step
   std::vector<ColdRead> cold_reads;          // if not empty, nothing moved; read and resubmit
+
+  void add(const SeekOutcome& earlier) {
+    found |= earlier.found;
+    partitions += earlier.partitions;
+  }
 };
 BOOST_DESCRIBE_STRUCT(SeekOutcome, (), (found, partitions, resume_from, pid_end, cold_reads))
+
+inline bool SeekCommand::advance(const Outcome& last) {
+  from_pid = last.resume_from.value_or(0);
+  pid_end = last.pid_end;
+  return last.resume_from.has_value();
+}
+
+// The next round must cover the same partitions.
+inline void SeekCommand::repeat(const Outcome& last) {
+  pid_end = last.pid_end;
+}
 
 // One step of setting a group's subscription start on every queue where it is registered. Examines at most
 // kStep queues and changes at most one registration.
 struct SubscribeCommand {
   static constexpr std::size_t kCommandId = 18;
   using Outcome = struct SubscribeOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::deadline;
   static constexpr std::size_t kStep = 1'000;
   std::string group;
   std::int64_t from_us = 0;
@@ -49,6 +69,7 @@ struct SubscribeCommand {
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes; }
   bool grows() const { return false; }
+  bool advance(const Outcome& last);
 };
 BOOST_DESCRIBE_STRUCT(SubscribeCommand, (), (group, from_us, from_queue))
 
@@ -56,8 +77,15 @@ struct SubscribeOutcome {
   static constexpr std::size_t kOutcomeId = 17;
   std::uint32_t rows = 0;                  // registrations that this step updated or found up to date
   std::optional<std::string> resume_from;  // from_queue of the next step
+
+  void add(const SubscribeOutcome& earlier) { rows += earlier.rows; }
 };
 BOOST_DESCRIBE_STRUCT(SubscribeOutcome, (), (rows, resume_from))
+
+inline bool SubscribeCommand::advance(const Outcome& last) {
+  from_queue = last.resume_from.value_or("");
+  return last.resume_from.has_value();
+}
 
 using SeekFamily = Family<SeekCommand, SubscribeCommand>;
 

@@ -19,18 +19,24 @@ bool is_one_of(const auto& variant) {
   return (std::holds_alternative<Kinds>(variant) || ...);
 }
 
-// A deletion may leave garbage rows and tombstones. Timers that cannot fire would hold up those of other
-// tenants, so timers.cc postpones them instead. The sink must commit before retention removes its messages.
-// A redrive replaces dead letters, and is how a tenant at its limit gets rid of them.
-// A Kafka transaction was charged when it was staged.
+ChargedUpTo charged_up_to(const Command& command) {
+  const auto declared = []<class Body>(const Body&) {
+    if constexpr (requires { Body::kChargedUpTo; })
+      return Body::kChargedUpTo;
+    else
+      return ChargedUpTo::limit;
+  };
+  return std::visit(declared, command.body);
+}
+
+// The sink must commit before retention removes its messages. A Kafka transaction was charged when it was
+// staged.
 bool is_exempt(const Command& command) {
   if (const auto* step = std::get_if<ProducerCommand>(&command.body))
     return step->step == ProducerCommand::Step::commit;
   if (const auto* kv = std::get_if<KvCommand>(&command.body))
     return std::ranges::all_of(kv->ops, [](const KvOp& op) { return op.ns == kSinkNamespace; });
-  return is_one_of<QueueDeleteCommand, GroupDeleteCommand, GarbageCommand, TenantPurgeCommand, PurgeCommand,
-                   RetentionCommand, EvictRowsCommand, TimerFireCommand, QuotaCommand, RedriveStepCommand>(
-      command.body);
+  return charged_up_to(command) == ChargedUpTo::unlimited;
 }
 
 // A queue's options are among these, because they turn on retention.
@@ -91,8 +97,8 @@ std::optional<RequestError> CommandBudget::check(std::span<const Effect> effects
   const store::Overlay::Growth growth = overlay.growth();
   growth_bytes_ = growth.bytes;
   if (is_exempt(command_) || only_moves_cursors(command_, effects, growth)) return std::nullopt;
-  const bool consumes = is_one_of<DeadLetterReplayCommand, EraseCommand>(command_.body) ||
-                        std::ranges::all_of(effects, may_use_reserve);
+  const bool consumes =
+      charged_up_to(command_) == ChargedUpTo::reserve || std::ranges::all_of(effects, may_use_reserve);
   if (auto rejection = check_account(growth.bytes, bytes_max_ + (consumes ? bytes_max_ / 2 : 0)))
     return rejection;
   return check_node(growth.bytes);
