@@ -13,6 +13,7 @@ queen_add_module(store
   schema/key_codec.cc
   schema/keys.cc
   schema/rows.cc
+  schema/table.cc
   schema/tables.cc
   schema/topic_rows.cc
   table/block.cc

@@ -2,75 +2,32 @@
 
 #include <algorithm>
 
-#include "store/schema/erasure_rows.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::store::detail {
 namespace {
 
-BytesView after(BytesView key, std::size_t bytes) {
-  return key.substr(std::min(bytes, key.size()));
-}
+// By the number of the table.
+constexpr auto kOwnerFields = [] {
+  std::array<OwnerField, kKeyspaceCount> fields{};
+  for (const AnyTable& table : kTables)
+    if (table.owner != Owner::node) fields[static_cast<std::size_t>(table.keyspace)] = table.owner_field;
+  return fields;
+}();
 
 }  // namespace
 
-// There is no default case, so that a new table does not compile until its rows have an owner.
+bool MemoryAccounts::needs_value(Keyspace keyspace) {
+  return kOwnerFields[static_cast<std::size_t>(keyspace)].kind == OwnerField::Kind::tenant_in_value;
+}
+
 void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, std::int64_t bytes) {
-  using enum Keyspace;
-  switch (keyspace) {
-    case queues:
-    case groups:
-    case dlq:
-    case kv:
-    case timers:
-    case streams_queries:
-    case eph_config:
-    case traces:
-    case trace_names:
-    case topics:
-    case sequences:
-    case transactors:
-    case staged:
-      return charge_tenant(key, bytes);
-    case erasures:
-      return charge_tenant(after(key, sizeof(ErasureStage)), bytes);
-    case timers_due:
-      return charge_tenant(after(key, sizeof(std::int64_t)), bytes);
-    case producer_expiry:
-      return charge_tenant(after(key, sizeof(Keyspace) + sizeof(std::int64_t)), bytes);
-    case quotas:
-      return charge_tenant(after(key, sizeof(QuotaKind)), bytes);
-    case kv_expiry:
-    case trace_expiry:
-      return charge_tenant(decode_bytes_row(value).value_or(Bytes()), bytes);
-    case redrives:
-      return charge_tenant(after(key, sizeof(RedriveState)), bytes);
-    case redriven:
-    case dlq_by_pos:
-    case garbage:
-      return charge_partition(key, bytes);
-    case streams_state:
-      return charge_partition(after(key, sizeof(Uuid)), bytes);
-    case partitions:
-    case partitions_by_key:
-    case queue_partitions:
-    case cursors:
-    case leases_by_worker:
-    case pending:
-    case txns:
-    case counters:
-      return;  // they have no rows of bytes
-    case meta:
-    case flags:
-    case dedup:
-    case request_ids:
-    case request_expiry:
-    case partition_files:
-    case seg_loc:
-    case files:
-      default_bytes_ += bytes;
-  }
+  const auto [kind, offset] = kOwnerFields[static_cast<std::size_t>(keyspace)];
+  if (kind == OwnerField::Kind::none) return charge(kDefaultTenant, bytes);
+  BytesView owner = kind == OwnerField::Kind::tenant_in_value ? value : key;
+  owner.remove_prefix(std::min(offset, owner.size()));
+  if (kind == OwnerField::Kind::pid) return charge(Pid{KeyReader(owner).u64()}, bytes);
+  charge(owner.substr(0, owner.find('\0')), bytes);  // a tenant is a UUID, so its name has no escapes
 }
 
 void MemoryAccounts::add_partition(Pid pid, std::string_view tenant) {
@@ -89,19 +46,10 @@ void MemoryAccounts::add(Accounts::value_type& owner, std::int64_t bytes) {
   if (owner.second.bytes == 0 && owner.second.partitions == 0) accounts_.erase(accounts_.find(owner.first));
 }
 
-// A tenant is a UUID, so its name has no escapes.
-void MemoryAccounts::charge_tenant(BytesView name, std::int64_t bytes) {
-  charge(name.substr(0, name.find('\0')), bytes);
-}
-
 void MemoryAccounts::charge(std::string_view tenant, std::int64_t bytes) {
   if (bytes == 0) return;
   if (tenant != kDefaultTenant) return add(account(tenant), bytes);
   default_bytes_ += bytes;
-}
-
-void MemoryAccounts::charge_partition(BytesView pid, std::int64_t bytes) {
-  charge(Pid{KeyReader(pid).u64()}, bytes);
 }
 
 void MemoryAccounts::charge(Pid pid, std::int64_t bytes) {

@@ -16,9 +16,7 @@ namespace queen::store::detail {
 class MemoryAccounts {
  public:
   // Whether charge() needs the value of a row of this table.
-  static bool needs_value(Keyspace keyspace) {
-    return keyspace == Keyspace::kv_expiry || keyspace == Keyspace::trace_expiry;
-  }
+  static bool needs_value(Keyspace keyspace);
   // Call it before a new partition is charged.
   void add_partition(Pid pid, std::string_view tenant);
   // Adds `bytes`, which may be negative, to the account of the row's tenant.
@@ -42,9 +40,6 @@ class MemoryAccounts {
 
   Accounts::value_type& account(std::string_view tenant);
   void add(Accounts::value_type& owner, std::int64_t bytes);
-  // The argument is the rest of a key, from its tenant or its pid.
-  void charge_tenant(BytesView name, std::int64_t bytes);
-  void charge_partition(BytesView pid, std::int64_t bytes);
 
   std::int64_t default_bytes_ = 0;
   Accounts accounts_;  // of the other tenants

@@ -133,12 +133,14 @@ void Store::put(Keyspace keyspace, BytesView key, BytesView value) {
 
 bool Store::erase(Keyspace keyspace, BytesView key) {
   detail::Table& table = state_->table(keyspace);
-  const auto value = detail::MemoryAccounts::needs_value(keyspace) ? get(keyspace, key) : std::nullopt;
+  const bool needs_value = detail::MemoryAccounts::needs_value(keyspace);
+  if (const auto value = needs_value ? find(keyspace, key) : std::nullopt)
+    accounts().charge(keyspace, key, *value, -charged_bytes(key.size() + value->size()));
   const std::size_t value_bytes = table.value_bytes();
   if (!table.erase(key)) return false;
   state_->write_sum -= row_checksum(keyspace, key, {}) | 1;
-  accounts().charge(keyspace, key, value ? BytesView(*value) : BytesView(),
-                    -charged_bytes(key.size() + value_bytes - table.value_bytes()));
+  if (!needs_value)
+    accounts().charge(keyspace, key, {}, -charged_bytes(key.size() + value_bytes - table.value_bytes()));
   return true;
 }
 

@@ -6,8 +6,7 @@
 
 #include "broker/query/cold_log.h"
 #include "qlog/format/record.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 
 namespace queen::crash {
@@ -206,7 +205,7 @@ std::string timers_differ(const Model& model, MiniNode& node) {
       return fmt::format("{} rows of timers instead of {}", node.store().rows(table), model.timers.size());
   for (const auto& [name, timer] : model.timers) {
     const auto bytes =
-        node.store().get(Keyspace::timers, store::timer_key(kDefaultTenant, name.first, name.second));
+        node.store().get(Keyspace::timers, store::kTimers.key(kDefaultTenant, name.first, name.second));
     const auto row = bytes ? store::TimerRow::decode(*bytes) : Error{Errc::not_found, "no timer"};
     if (!row || row->transaction_id != transaction_id(timer.number) || row->deliver_at != timer.deliver_at ||
         row->payload != message_text(timer.number))
@@ -258,7 +257,7 @@ std::string difference(const Model& model, MiniNode& node, Reads reads) {
   if (node.store().rows(Keyspace::kv) != model.kv.size())
     return fmt::format("{} KV rows instead of {}", node.store().rows(Keyspace::kv), model.kv.size());
   for (const auto& [key, value] : model.kv) {
-    const auto bytes = node.store().get(Keyspace::kv, store::kv_key(kDefaultTenant, "ns", key));
+    const auto bytes = node.store().get(Keyspace::kv, store::kKv.key(kDefaultTenant, "ns", key));
     const auto row = bytes ? store::KvRow::decode(*bytes) : Error{Errc::not_found, "no row"};
     if (!row || row->value != value) return fmt::format("KV {} differs", key);
   }

@@ -4,9 +4,7 @@
 #include <cstdint>
 
 #include "base/invariant.h"
-#include "store/schema/erasure_rows.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace {
 
@@ -41,17 +39,17 @@ void decode_small_rows(BytesView bytes) {
 }
 
 void parse_keys(BytesView bytes) {
-  if (const auto key = parse_txns_key(bytes))
-    INVARIANT(txns_key(key->pid, key->base_offset) == bytes, "a txns key of {} bytes", bytes.size());
-  if (const auto key = parse_queue_key(bytes))
-    INVARIANT(queue_key(key->tenant, key->queue) == bytes, "a queue key of {} bytes", bytes.size());
-  if (const auto key = parse_group_key(bytes))
-    INVARIANT(group_key(key->tenant, key->queue, key->group) == bytes, "a group key of {} bytes",
+  if (const auto key = kTxns.parse(bytes))
+    INVARIANT(kTxns.key(key->pid, key->base_offset) == bytes, "a txns key of {} bytes", bytes.size());
+  if (const auto key = kQueues.parse(bytes))
+    INVARIANT(kQueues.key(key->tenant, key->queue) == bytes, "a queue key of {} bytes", bytes.size());
+  if (const auto key = kGroups.parse(bytes))
+    INVARIANT(kGroups.key(key->tenant, key->queue, key->group) == bytes, "a group key of {} bytes",
               bytes.size());
-  if (const auto key = parse_cursor_key(bytes))
-    INVARIANT(cursor_key(key->pid, key->group) == bytes, "a cursor key of {} bytes", bytes.size());
-  if (const auto key = parse_counter_key(bytes))
-    INVARIANT(counter_key(key->scope, key->id, key->counter) == bytes, "a counter key of {} bytes",
+  if (const auto key = kCursors.parse(bytes))
+    INVARIANT(kCursors.key(key->pid, key->group) == bytes, "a cursor key of {} bytes", bytes.size());
+  if (const auto key = kCounters.parse(bytes))
+    INVARIANT(kCounters.key(key->scope, key->id, key->counter) == bytes, "a counter key of {} bytes",
               bytes.size());
 }
 
@@ -59,8 +57,7 @@ using Decoder = void (*)(BytesView);
 constexpr std::array<Decoder, 13> kDecoders = {
     decode_row<QueueRow>,        decode_row<GroupRow>, decode_row<PartitionRow>,  decode_row<CursorRow>,
     decode_row<AppendRow>,       decode_row<KvRow>,    decode_row<DeadLetterRow>, decode_row<TimerRow>,
-    decode_row<StreamsQueryRow>, decode_row<QuotaRow>, decode_row<GarbageRow>,    decode_row<RequestIdRow>,
-    decode_small_rows,
+    decode_row<StreamsQueryRow>, decode_row<QuotaRow>, decode_row<GarbageRow>,    decode_small_rows,
 };
 
 }  // namespace

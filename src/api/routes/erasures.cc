@@ -7,6 +7,7 @@
 
 #include "api/route.h"
 #include "broker/query/state/erasure_reads.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::erasure_routes {
 namespace {
@@ -120,8 +121,8 @@ Reply<ErasureList> list_erasures(Request& request, Query<ErasuresQuery> in) {
       first;
   const broker::ErasureReads reads(request.broker().queries().state());
   for (const store::ErasureStage stage : store::kErasureStages) {
-    Bytes prefix = in.queue ? store::erasures_prefix(stage, request.tenant, *in.queue)
-                            : store::erasures_prefix(stage, request.tenant);
+    Bytes prefix = in.queue ? store::kErasures.prefix(stage, request.tenant, *in.queue)
+                            : store::kErasures.prefix(stage, request.tenant);
     if (in.partition) prefix += machine::erasure_hash(*in.partition).view();
     reads.each(prefix, [&](store::ErasureKey key, store::ErasureRow row) {
       const std::pair rank(row.completed_at == 0, row.before);

@@ -6,7 +6,7 @@
 #include "broker/query/state/kv_reads.h"
 #include "machine/model/decimal.h"
 #include "machine/model/sink_keys.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::kv_routes {
 namespace {
@@ -187,7 +187,7 @@ class KvReader {
       if (key.empty() || key.find('\0') != std::string::npos || !is_utf8(key))
         return invalid("kv_bad_key", kBadKey);
       if (key.size() > store::kKeyBytesMax ||
-          store::kv_key(request_.tenant, op.ns, key).size() > store::kKeyBytesMax)
+          store::kKv.key(request_.tenant, op.ns, key).size() > store::kKeyBytesMax)
         return OperationError{ErrorCode::payload_too_large, "kv_key_too_large",
                               "key, tenant and namespace must total at most 511 bytes when encoded"};
     }

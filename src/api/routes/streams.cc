@@ -5,7 +5,7 @@
 #include "base/time_units.h"
 #include "broker/query/state/streams_reads.h"
 #include "broker/quota/tenant_footprint.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::stream_routes {
 namespace {
@@ -343,7 +343,7 @@ RequestResult<machine::StreamsCycleCommand> cycle_command(const StreamsCycleRequ
   if (!names_fit(tenant, {}, {}, out.group)) return name_too_long();
   for (const StreamsStateOp& op : in.state_ops) {
     if (op.type != "upsert" && op.type != "delete") return bad_request("type must be upsert or delete");
-    if (store::streams_state_key(Uuid{}, Pid{}, op.key).size() > store::kKeyBytesMax) return name_too_long();
+    if (store::kStreamsState.key(Uuid{}, Pid{}, op.key).size() > store::kKeyBytesMax) return name_too_long();
     out.state.push_back({op.key, std::nullopt});
     if (op.type == "upsert") out.state.back().value = op.value.text;
   }

@@ -9,7 +9,7 @@
 #include "broker/query/payload_decryptor.h"
 #include "broker/query/state/timer_reads.h"
 #include "qlog/format/record.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::timer_routes {
 namespace {
@@ -44,7 +44,7 @@ bool is_server_owned(std::string_view name) {
 Rejection check_lengths(std::string_view tenant, std::string_view queue, std::string_view key,
                         std::string_view partition) {
   if (names_fit(tenant, queue, partition) &&
-      store::timer_due_key(0, tenant, queue, key).size() <= store::kKeyBytesMax)
+      store::kTimersDue.key(0, tenant, queue, key).size() <= store::kKeyBytesMax)
     return std::nullopt;
   return OperationError{ErrorCode::name_too_long, {}, "queue, partition or timerKey is too long"};
 }

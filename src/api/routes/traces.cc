@@ -4,7 +4,7 @@
 #include <set>
 
 #include "api/routes/views.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::trace_routes {
 namespace {
@@ -45,7 +45,7 @@ RequestResult<store::TraceRow> row_of(const Request& request, const NewTrace& in
   if (!trace_id) return bad_request("traceId must be a UUID");
   if (in.event_type.empty()) return bad_request("eventType must not be empty");
   const auto pid = only_if(in.partition_id.has_value(), Pid{});
-  if (store::trace_key(request.tenant, pid, in.transaction_id, 0).size() > store::kKeyBytesMax)
+  if (store::kTraces.key(request.tenant, pid, in.transaction_id, 0).size() > store::kKeyBytesMax)
     return RequestError{ErrorCode::name_too_long, "transactionId makes a key longer than 511 bytes"};
   Bytes data(in.data.is_null() ? "null" : in.data.text);
   store::TraceRow row{id,        *trace_id, in.event_type, std::move(data), in.message_id, in.consumer_group,
@@ -55,7 +55,7 @@ RequestResult<store::TraceRow> row_of(const Request& request, const NewTrace& in
     if (name.empty()) return bad_request("a trace name must not be empty");
     if (!seen.insert(name).second) continue;
     if (seen.size() > kNamesMax) return bad_request("traceNames has more than 256 names");
-    if (store::trace_name_key(request.tenant, name, 0, Uuid{}).size() > store::kKeyBytesMax)
+    if (store::kTraceNames.key(request.tenant, name, 0, Uuid{}).size() > store::kKeyBytesMax)
       return RequestError{ErrorCode::name_too_long, "a trace name makes a key longer than 511 bytes"};
     row.names.push_back(name);
   }

@@ -4,6 +4,7 @@
 
 #include "api/tests/fake_broker.h"
 #include "broker/cluster_service.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::cluster_test {
 namespace {
@@ -79,8 +80,8 @@ TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
     store::QuotaRow row;
     row.max_rows = 5;
     const auto store_lock = harness.broker.store.write_lock();
-    harness.broker.store.put(store::Keyspace::quotas, store::quota_key(store::QuotaKind::kv, kDefaultTenant),
-                             row.encode());
+    harness.broker.store.put(store::Keyspace::quotas,
+                             store::kQuotas.key(store::QuotaKind::kv, kDefaultTenant), row.encode());
   }
   harness.timers.run_for(broker::TenantLimiter::kTickUs);
   ASSERT_EQ(barriers.size(), 1U);

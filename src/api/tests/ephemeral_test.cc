@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "api/tests/fake_broker.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::ephemeral_test {
 namespace {
@@ -172,7 +173,7 @@ TEST(EphemeralRoutes, DeclarationsGoThroughTheLogAndThenToTheEngine) {
   EXPECT_EQ(command.row.max_length, 2);
   {
     const auto store_lock = harness.broker.store.write_lock();
-    harness.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
+    harness.broker.store.put(store::Keyspace::eph_config, store::kEphConfig.key(kDefaultTenant, "q"),
                              command.row.encode());
   }
   machine::Outcome outcome;
@@ -193,7 +194,7 @@ TEST(EphemeralRoutes, LoadsDeclaredQueuesFromTheStore) {
   row.max_length = 1;
   {
     const auto store_lock = harness.broker.store.write_lock();
-    harness.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
+    harness.broker.store.put(store::Keyspace::eph_config, store::kEphConfig.key(kDefaultTenant, "q"),
                              row.encode());
   }
   EXPECT_EQ(response_of(harness.get("/api/v1/ephemeral/queues/q/depth")),

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "api/tests/fake_broker.h"
+#include "store/schema/tables.h"
 
 namespace queen::api::switches_test {
 namespace {
@@ -43,7 +44,7 @@ TEST(KvTimersSwitches, ForwardBrokerErrors) {
 
 void store_flag(ApiHarness& harness, std::string_view name, std::string_view value) {
   const auto store_lock = harness.broker.store.write_lock();
-  harness.broker.store.put(store::Keyspace::flags, store::flag_key(name), store::encode_bytes_row(value));
+  harness.broker.store.put(store::Keyspace::flags, store::kFlags.key(name), store::encode_bytes_row(value));
 }
 
 TEST(KvTimersSwitches, ReportStoredFlags) {
@@ -99,7 +100,7 @@ TEST(Quota, IsStoredForTheTenantOfTheRequestByDefault) {
 
 void store_quota(ApiHarness& harness, const store::QuotaRow& row) {
   const auto store_lock = harness.broker.store.write_lock();
-  harness.broker.store.put(store::Keyspace::quotas, store::quota_key(store::QuotaKind::kv, kDefaultTenant),
+  harness.broker.store.put(store::Keyspace::quotas, store::kQuotas.key(store::QuotaKind::kv, kDefaultTenant),
                            row.encode());
 }
 

@@ -65,7 +65,7 @@ class GroupRestore {
   bool had_sink() const {
     bool found = false;
     storage_.store->scan(store::Keyspace::kv, {}, {}, [&found](BytesView key, BytesView) {
-      const auto name = store::parse_kv_key(key);
+      const auto name = store::kKv.parse(key);
       found = name && name->ns == machine::kSinkNamespace && name->key == machine::kErasureSyncKey;
       return !found;
     });
@@ -84,7 +84,7 @@ class GroupRestore {
       return std::move(applied).error();
 
     if (had_sink())
-      storage_.store->put(store::Keyspace::flags, store::flag_key(machine::kRestoredAtFlag),
+      storage_.store->put(store::Keyspace::flags, store::kFlags.key(machine::kRestoredAtFlag),
                           store::encode_bytes_row(store::encode_i64_row(entry.now_us)));
     ThreadExecutor stopped("queen-restore", parts_.clock);  // finish() runs on this thread
     stopped.stop();

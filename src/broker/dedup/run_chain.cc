@@ -223,7 +223,7 @@ IdCutoffs id_cutoffs(const NodeContext& node) {
   }();
   IdCutoffs out;
   each_row(node.store, store::Keyspace::queues, {}, [&](BytesView key, BytesView value) {
-    const auto name = intact(store::parse_queue_key(key));
+    const auto name = intact(store::kQueues.parse(key));
     const std::int64_t window_us = decode_row<store::QueueRow>(value).dedup_window_seconds * kSecondUs;
     const std::int64_t cutoff = now_us - std::max(window_us, node.settings.retention.txn_window_min_us);
     const auto tag = static_cast<QueueTag>(qlog::Layout::queue_id(name.tenant, name.queue).value);

@@ -9,7 +9,7 @@
 #include "broker/leader/timer_firing.h"
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -75,7 +75,7 @@ bool has_expired_kv_row(const store::Store& store) {
   const auto store_lock = store.read_lock();
   const std::int64_t now = machine::safe_time_us(store);
   store.scan(store::Keyspace::kv_expiry, {}, {}, [&](BytesView key, BytesView) {
-    const auto first = intact(store::parse_kv_expiry_key(key));
+    const auto first = intact(store::kKvExpiry.parse(key));
     found = first.expires_at <= now;
     return false;
   });

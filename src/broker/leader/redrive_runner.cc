@@ -43,7 +43,7 @@ void RedriveRunner::refresh_jobs() {
   std::erase_if(next_scan_mono_us_,
                 [this](const auto& one) { return one.second <= executor_.clock().mono_us(); });
   std::map<Bytes, Job> known = std::exchange(jobs_, {});
-  each_row(store_, store::Keyspace::redrives, store::redrives_prefix(store::RedriveState::running),
+  each_row(store_, store::Keyspace::redrives, store::kRedrives.prefix(store::RedriveState::running),
            [&](BytesView key, BytesView) {
              jobs_.emplace(key, std::move(known[Bytes(key)]));
              return true;
@@ -52,7 +52,7 @@ void RedriveRunner::refresh_jobs() {
 
 // Returns nullopt if the redrive has ended, or must wait for a scan.
 std::optional<machine::Command> RedriveRunner::next_step(const Bytes& key, Job& job) {
-  store::RedriveKey name = intact(store::parse_redrive_key(key));
+  store::RedriveKey name = intact(store::kRedrives.parse(key));
   RedriveSelection& selection = job.selection;
   if (job.taken == selection.oldest.size()) {
     if (next_scan_mono_us_.contains(name.tenant)) return std::nullopt;

@@ -206,7 +206,7 @@ DueTimers due_timers(const store::Store& store, std::int64_t now_us, const Timer
   std::map<std::pair<std::string, std::string>, bool> waits;
   std::int64_t held = 0;
   each_row(store, Keyspace::timers_due, {}, [&](BytesView key, BytesView) {
-    auto due = intact(store::parse_timer_due_key(key));
+    auto due = intact(store::kTimersDue.parse(key));
     if (due.due > now_us || step.full()) return false;
     const auto [queue, fresh] = waits.try_emplace({due.tenant, due.queue});
     if (fresh) queue->second = may_lack_erasures(store, due.tenant, due.queue, restored_at);
@@ -215,7 +215,7 @@ DueTimers due_timers(const store::Store& store, std::int64_t now_us, const Timer
       return true;
     }
     store::TimerKey name{std::move(due.tenant), std::move(due.queue), std::move(due.timer)};
-    const auto row = store.get(Keyspace::timers, store::timer_key(name.tenant, name.queue, name.timer));
+    const auto row = store.get(Keyspace::timers, store::kTimers.key(name.tenant, name.queue, name.timer));
     INVARIANT(row.has_value(), "a timers_due row has no timer");
     return step.add(std::move(name), decode_row<store::TimerRow>(*row));
   });

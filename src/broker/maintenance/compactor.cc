@@ -7,8 +7,7 @@
 #include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -26,7 +25,7 @@ std::int64_t log_time_us(const store::Store& store, Clock& clock) {
 qlog::SealLimits seal_limits(const store::Store& store, const qlog::Layout& layout) {
   qlog::SealLimits limits;
   each_row(store, store::Keyspace::topics, {}, [&](BytesView key, BytesView value) {
-    const auto name = intact(store::parse_queue_key(key));
+    const auto name = intact(store::kQueues.parse(key));
     const auto topic = decode_row<store::TopicRow>(value);
     for (std::uint64_t lane = 0; lane < layout.lanes; ++lane) {
       auto& [age_ms, bytes] =
@@ -82,7 +81,7 @@ std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) 
 std::optional<Bytes> Compactor::next_pin(Pid pid, BytesView from) const {
   std::optional<Bytes> lowest;
   for (const auto keyspace : {store::Keyspace::dlq_by_pos, store::Keyspace::redriven})
-    store_.scan(keyspace, store::dlq_by_pos_prefix(pid), from, [&lowest](BytesView key, BytesView) {
+    store_.scan(keyspace, store::kDlqByPos.prefix(pid), from, [&lowest](BytesView key, BytesView) {
       if (!lowest || key < *lowest) lowest = Bytes(key);
       return false;
     });
@@ -97,10 +96,10 @@ std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from
     const auto store_lock = store_.read_lock();
     const auto key = next_pin(pid, next);
     if (!key) break;
-    const auto at = intact(store::parse_dlq_by_pos_key(*key));
+    const auto at = intact(store::kDlqByPos.parse(*key));
     if (at.offset >= first && at.offset <= last) offsets.push_back(static_cast<std::uint64_t>(at.offset));
-    next = at.offset >= last ? after_name(store::dlq_by_pos_prefix(pid, at.group))
-                             : store::dlq_by_pos_key(pid, at.group, std::max(first, at.offset + 1));
+    next = at.offset >= last ? after_name(store::kDlqByPos.prefix(pid, at.group))
+                             : store::kDlqByPos.key(pid, at.group, std::max(first, at.offset + 1));
   }
   std::ranges::sort(offsets);
   return offsets;

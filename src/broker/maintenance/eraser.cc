@@ -35,7 +35,7 @@ void Eraser::poll() {
   const std::uint64_t erased = reads_.index_in(machine::kErasedThroughFlag);
   if (erased == 0) return;
   std::uint64_t count = 0;
-  each_row(node_.store, store::Keyspace::erasures, store::erasures_prefix(store::ErasureStage::running),
+  each_row(node_.store, store::Keyspace::erasures, store::kErasures.prefix(store::ErasureStage::running),
            [&count](BytesView, BytesView) {
              ++count;
              return true;
@@ -131,7 +131,7 @@ Task<void> Eraser::report() {
 
 std::vector<machine::Command> Eraser::progress_of_erasures() const {
   std::vector<std::pair<store::ErasureKey, store::ErasureRow>> running;
-  reads_.each(store::erasures_prefix(store::ErasureStage::running),
+  reads_.each(store::kErasures.prefix(store::ErasureStage::running),
               [&](store::ErasureKey key, store::ErasureRow row) {
                 if (row.index <= *purged_) running.emplace_back(std::move(key), std::move(row));
                 return true;

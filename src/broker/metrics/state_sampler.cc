@@ -63,7 +63,7 @@ class QueueLagScan {
 class StreamStateScan {
  public:
   StreamStateScan(const store::Store& store, const store::StreamsQueryKey& key, std::string name)
-      : rows_(store, Keyspace::streams_state, store::streams_state_prefix(key.query_id), kLargeRowsPerStep),
+      : rows_(store, Keyspace::streams_state, store::kStreamsState.prefix(key.query_id), kLargeRowsPerStep),
         stream_{.tenant = key.tenant, .name = std::move(name)} {}
 
   bool step(StateSample& sample) {
@@ -116,7 +116,7 @@ class PendingTimerScan final : public StateScan {
 
   bool step(StateSample& sample) override {
     const bool more = rows_.step([&](BytesView key, BytesView) {
-      const auto name = intact(store::parse_timer_key(key));
+      const auto name = intact(store::kTimers.parse(key));
       if (name.tenant != queue_.tenant || name.queue != queue_.name) {
         end_queue(sample);
         queue_ = {.tenant = name.tenant, .name = name.queue};
@@ -207,11 +207,11 @@ void StateSampler::run_slice() {
 std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::Store& store, qlog::QueueLogs& logs,
                                                          Clock& clock) {
   const auto of_queue = [&store, &logs, &clock](BytesView key, BytesView) {
-    const auto name = intact(store::parse_queue_key(key));
+    const auto name = intact(store::kQueues.parse(key));
     return std::make_unique<QueueLagScan>(store, logs, clock, name);
   };
   const auto of_stream = [&store](BytesView key, BytesView value) {
-    const auto query = intact(store::parse_streams_query_key(key));
+    const auto query = intact(store::kStreamsQueries.parse(key));
     return std::make_unique<StreamStateScan>(store, query, decode_row<store::StreamsQueryRow>(value).name);
   };
   std::vector<std::unique_ptr<StateScan>> scans;

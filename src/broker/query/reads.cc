@@ -5,8 +5,7 @@
 #include "broker/pipeline/placement.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -144,14 +143,14 @@ QueuesResponse Reads::queues(const std::string& tenant, QueueDetail detail) {
     return true;
   });
   if (detail == QueueDetail::counts) {
-    each_row(store_, Keyspace::kv, store::kv_prefix(tenant), [&](BytesView key, BytesView value) {
-      const auto name = intact(store::parse_kv_key(key));
+    each_row(store_, Keyspace::kv, store::kKv.prefix(tenant), [&](BytesView key, BytesView value) {
+      const auto name = intact(store::kKv.parse(key));
       ++out.kv_rows;
       out.kv_bytes += name.key.size() + decode_row<store::KvRow>(value).value.size();
       return true;
     });
-    each_row(store_, Keyspace::timers, store::timers_prefix(tenant), [&](BytesView key, BytesView value) {
-      const auto name = intact(store::parse_timer_key(key));
+    each_row(store_, Keyspace::timers, store::kTimers.prefix(tenant), [&](BytesView key, BytesView value) {
+      const auto name = intact(store::kTimers.parse(key));
       ++out.timer_rows;
       out.timer_bytes += name.timer.size() + value.size();
       return true;

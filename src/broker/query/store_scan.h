@@ -7,8 +7,7 @@
 #include <string>
 
 #include "base/invariant.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/store.h"
 #include "store/typed/lookups.h"
 
@@ -144,16 +143,14 @@ void each_partition(const store::Store& store, std::string_view tenant, std::str
 // These two call `visit(name, row bytes)`.
 template <class Visit>
 void each_queue(const store::Store& store, std::string_view tenant, const Visit& visit) {
-  each_row(store, store::Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView row) {
-    return visit(intact(store::parse_queue_key(key)).queue, row);
-  });
+  each_row(store, store::Keyspace::queues, store::kQueues.prefix(tenant),
+           [&](BytesView key, BytesView row) { return visit(intact(store::kQueues.parse(key)).queue, row); });
 }
 template <class Visit>
 void each_group(const store::Store& store, std::string_view tenant, std::string_view queue,
                 const Visit& visit) {
-  each_row(
-      store, store::Keyspace::groups, store::groups_prefix(tenant, queue),
-      [&](BytesView key, BytesView row) { return visit(intact(store::parse_group_key(key)).group, row); });
+  each_row(store, store::Keyspace::groups, store::kGroups.prefix(tenant, queue),
+           [&](BytesView key, BytesView row) { return visit(intact(store::kGroups.parse(key)).group, row); });
 }
 
 }  // namespace queen::broker

@@ -16,21 +16,21 @@ TenantFootprint measure_footprint(const StateReads& state, const std::string& te
     const auto store_lock = rows.read_lock();
     out.bytes = rows.memory_of(tenant);
   }
-  each_row(rows, store::Keyspace::timers, store::timers_prefix(tenant), [&](BytesView key, BytesView value) {
+  each_row(rows, store::Keyspace::timers, store::kTimers.prefix(tenant), [&](BytesView key, BytesView value) {
     if (detail == NameDetail::none) return false;
-    const auto name = intact(store::parse_timer_key(key));
+    const auto name = intact(store::kTimers.parse(key));
     auto& partitions = out.names[name.queue];
     if (detail == NameDetail::partitions) partitions.insert(decode_row<store::TimerRow>(value).partition);
     return true;
   });
-  each_row(rows, store::Keyspace::staged, store::staged_prefix(tenant), [&](BytesView, BytesView value) {
+  each_row(rows, store::Keyspace::staged, store::kStaged.prefix(tenant), [&](BytesView, BytesView value) {
     if (detail != NameDetail::partitions) return false;
     const auto staged = decode_row<store::StagedRow>(value);
     for (const store::StagedAppend& append : staged.appends) out.names[staged.topic].insert(append.partition);
     return true;
   });
-  each_row(rows, store::Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView) {
-    const auto name = intact(store::parse_queue_key(key));
+  each_row(rows, store::Keyspace::queues, store::kQueues.prefix(tenant), [&](BytesView key, BytesView) {
+    const auto name = intact(store::kQueues.parse(key));
     out.bytes += std::max<std::int64_t>(counters_of(rows, tenant, name.queue).retained_bytes, 0);
     if (detail != NameDetail::none) out.names.try_emplace(name.queue);
     return true;
@@ -58,7 +58,7 @@ bool has_group(const StateReads& state, std::string_view tenant, std::string_vie
 
 bool has_streams_query(const StateReads& state, std::string_view tenant, std::string_view name) {
   bool found = false;
-  each_row(state.rows(), store::Keyspace::streams_queries, store::streams_queries_prefix(tenant),
+  each_row(state.rows(), store::Keyspace::streams_queries, store::kStreamsQueries.prefix(tenant),
            [&](BytesView, BytesView value) {
              found = decode_row<store::StreamsQueryRow>(value).name == name;
              return !found;

@@ -13,8 +13,7 @@
 #include "broker/broker.h"
 #include "broker/settings.h"
 #include "store/checkpoint/checkpoint_file.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker::boot_test {
 namespace {
@@ -137,7 +136,7 @@ TEST_F(BootTest, RejectsUnknownRowVersion) {
   put("k", "1");
   close();
   store::Store changed;
-  const Bytes key = store::kv_key(kDefaultTenant, "ns", "k");
+  const Bytes key = store::kKv.key(kDefaultTenant, "ns", "k");
   changed.put(store::Keyspace::kv, key, "\x07 row of the future");
   {
     auto file = store::open_lmdb_checkpoint(directory_ + "/store", 0, Logger(null_log(), "store"));

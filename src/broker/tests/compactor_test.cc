@@ -6,8 +6,7 @@
 
 #include "broker/pipeline/placement.h"
 #include "machine/model/effects.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "support/manual_executor.h"
 #include "support/memory_checkpoint.h"
 #include "support/ram_disk.h"
@@ -177,7 +176,7 @@ class CompactorTest : public ::testing::Test {
 TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {
   const auto set_dead_letter = [this](const char* group, std::int64_t offset, bool exists) {
     const auto store_lock = store_->write_lock();
-    const Bytes key = store::dlq_by_pos_key({7}, group, offset);
+    const Bytes key = store::kDlqByPos.key({7}, group, offset);
     if (exists) return store_->put(store::Keyspace::dlq_by_pos, key, store::encode_uuids_row({Uuid{}}));
     store_->erase(store::Keyspace::dlq_by_pos, key);
   };
@@ -295,7 +294,7 @@ TEST_F(TrackedCompaction, FindsAnUnreportedReleaseAfterSixHours) {
 }
 
 TEST_F(TrackedCompaction, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
-  const Bytes key = store::dlq_by_pos_key({7}, "g", 0);
+  const Bytes key = store::kDlqByPos.key({7}, "g", 0);
   {
     const auto store_lock = store_->write_lock();
     store_->put(store::Keyspace::dlq_by_pos, key, store::encode_uuids_row({Uuid{}}));

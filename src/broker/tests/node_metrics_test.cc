@@ -3,8 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "support/manual_executor.h"
 #include "support/ram_disk.h"
 
@@ -31,7 +30,7 @@ class NodeMetricsTest : public ::testing::Test {
     store::QueueRow row;
     row.created_at = clock_.wall_us();
     const auto store_lock = store_.write_lock();
-    store_.put(store::Keyspace::queues, store::queue_key(kTenant, name), row.encode());
+    store_.put(store::Keyspace::queues, store::kQueues.key(kTenant, name), row.encode());
   }
   void reopen() {
     metrics_.emplace(NodeMetrics::Parts{store_, disk_, clock_, files_, timers_, [this] { return gauges_; },

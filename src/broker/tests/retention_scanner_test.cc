@@ -7,8 +7,7 @@
 #include "broker/settings.h"
 #include "machine/apply/apply.h"
 #include "machine/plan/planner.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "support/manual_executor.h"
 #include "support/ram_disk.h"
 
@@ -341,7 +340,7 @@ TEST_F(RetentionScan, ASinkHoldKeepsWhatTheSinkHasNotCommitted) {
   pointer.value = R"({"tEnd":")" + iso_micros(began + 170 * kSecond) + R"("})";
   {
     const auto store_lock = store_.write_lock();
-    store_.put(store::Keyspace::kv, store::kv_key(kDefaultTenant, "queen-s3", "s3:lake:q:committed"),
+    store_.put(store::Keyspace::kv, store::kKv.key(kDefaultTenant, "queen-s3", "s3:lake:q:committed"),
                pointer.encode());
   }
   executor_.run_for(6 * kSecond);

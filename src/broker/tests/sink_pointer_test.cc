@@ -2,7 +2,7 @@
 
 #include "broker/leader/retention_scanner.h"
 #include "machine/model/sink_keys.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -16,7 +16,7 @@ TEST(SinkEnd, IsReadFromAShortenedKey) {
   kv.value = R"({"tEnd": "2026-11-07T09:04:51.004417Z"})";
   kv.version = 1;
   rows.put(store::Keyspace::kv,
-           store::kv_key("t", "queen-s3", machine::sink_document_key("lake", queue, "committed")),
+           store::kKv.key("t", "queen-s3", machine::sink_document_key("lake", queue, "committed")),
            kv.encode());
   EXPECT_EQ(sink_end_us(rows, "t", queue, row, 0), 1'794'042'291'004'000);
 }
@@ -29,7 +29,7 @@ TEST(SinkEnd, IsReadFromTheQueuesCommitPointerToTheMillisecond) {
     store::KvRow kv;
     kv.value = value;
     kv.version = 1;
-    rows.put(store::Keyspace::kv, store::kv_key("t", "queen-s3", "s3:lake:a%20b%2F%C3%BC%3Ac:committed"),
+    rows.put(store::Keyspace::kv, store::kKv.key("t", "queen-s3", "s3:lake:a%20b%2F%C3%BC%3Ac:committed"),
              kv.encode());
   };
   pointer(R"({"k": 57, "tEnd": "2026-11-07T09:04:51.004417Z", "manifest": "m"})");

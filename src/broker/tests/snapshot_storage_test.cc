@@ -10,7 +10,7 @@
 
 #include "broker/leader/leader_tasks.h"
 #include "broker/maintenance/maintenance.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 #include "support/manual_executor.h"
 
 namespace queen::broker::snapshot_storage_test {
@@ -382,7 +382,7 @@ TEST_F(SnapshotStorageTest, RejectsTheDataOfANewerBuild) {
                    store::encode_meta_u64(machine::kDataVersion + 1));
   expect_rejected(position, "data version");
   receive();
-  put_received_row(store::Keyspace::partitions, store::partition_key(Pid{999}), "\x7f");
+  put_received_row(store::Keyspace::partitions, store::kPartitions.key(Pid{999}), "\x7f");
   expect_rejected(position, "version 127");
 }
 

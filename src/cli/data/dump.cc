@@ -20,7 +20,7 @@ namespace queen::cli {
 namespace {
 
 // Members with these names hold user data, in every row that has one.
-constexpr std::array<std::string_view, 5> kPayloadMembers{"frames", "value", "payload", "data", "outcome"};
+constexpr std::array<std::string_view, 4> kPayloadMembers{"frames", "value", "payload", "data"};
 
 // Returns the member's name in camel case, without the suffix of `namespace_name`.
 std::string printed_name(std::string_view member) {
@@ -291,15 +291,13 @@ Status dump_store(const std::string& directory, const DumpOptions& options, cons
 
 RowJson row_json(store::Keyspace keyspace, BytesView key, BytesView value, Payloads payloads) {
   const RowPrinter printer(payloads);
-  const auto typed = [&](const auto& parsed, const auto& row) {
-    return RowJson{parsed ? printer.object(*parsed).str() : hex_of(key),
-                   row ? printer.object(*row).str() : undecoded(value, payloads)};
-  };
-  return store::visit_row(keyspace, key, value, typed, [&] {
-    if (keyspace == store::Keyspace::meta)
-      return RowJson{JsonObject().add("name", key).str(), meta(key, value)};
-    return RowJson{hex_of(key), undecoded(value, payloads)};
+  if (keyspace == store::Keyspace::meta) return {JsonObject().add("name", key).str(), meta(key, value)};
+  RowJson out{hex_of(key), undecoded(value, payloads)};
+  store::visit_row(keyspace, key, value, [&](const auto& parsed, const auto& row) {
+    if (parsed) out.key = printer.object(*parsed).str();
+    if (row) out.row = printer.object(*row).str();
   });
+  return out;
 }
 
 Status dump_directory(disk::Disk& disk, const std::string& directory, const DumpOptions& options,

@@ -19,8 +19,7 @@
 #include "qlog/verify/verify.h"
 #include "replica/raft/apply_skip.h"
 #include "replica/raft/snapshot/snapshots.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/store.h"
 #include "store/typed/lookups.h"
 
@@ -73,7 +72,7 @@ Coverage::Coverage(CoverageInput input, Findings& findings) : input_(std::move(i
     return true;
   });
   input_.store.scan(store::Keyspace::redriven, {}, {}, [&](BytesView key, BytesView) {
-    if (const auto at = store::parse_redriven_key(key); at && input_.store.partition(at->pid))
+    if (const auto at = store::kRedriven.parse(key); at && input_.store.partition(at->pid))
       pinned_.emplace(at->pid, at->offset);
     return true;
   });
@@ -113,7 +112,7 @@ void Coverage::gap(Pid pid, const Partition& partition, std::int64_t from, std::
   finding.kind = FindingKind::message_coverage;
   finding.path = fmt::format("{}/q{}", input_.directory, partition.log.value);
   finding.keyspace = "partitions";
-  finding.key = store::partition_key(pid);
+  finding.key = store::kPartitions.key(pid);
   finding.what =
       fmt::format("offsets {} to {} of partition {} are missing from the logs", from, to, pid.value);
   findings_.add(std::move(finding));
@@ -174,7 +173,7 @@ void Coverage::finish() {
     finding.kind = FindingKind::message_coverage;
     finding.path = input_.directory;
     finding.keyspace = "partitions";
-    finding.key = store::partition_key(pid);
+    finding.key = store::kPartitions.key(pid);
     finding.what =
         fmt::format("offset {} of partition {} is missing from the logs, and a dead letter refers to it",
                     offset, pid.value);

@@ -66,8 +66,8 @@ std::size_t erase_appends(View& view, Pid pid, std::size_t limit) {
 
 std::vector<std::string> group_names(const View& view, std::string_view tenant, std::string_view queue) {
   std::vector<std::string> names;
-  view.scan(Keyspace::groups, store::groups_prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
-    if (auto name = store::parse_group_key(key)) names.push_back(std::move(name->group));
+  view.scan(Keyspace::groups, store::kGroups.prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
+    if (auto name = store::kGroups.parse(key)) names.push_back(std::move(name->group));
     return true;
   });
   return names;
@@ -85,7 +85,7 @@ void make_garbage(View& view, Pid pid, const Uuid& queue_uuid, std::int64_t dele
   store::GarbageRow row;
   row.deleted_at = deleted_at;
   row.queue_uuid = queue_uuid;
-  view.put(Keyspace::garbage, store::garbage_key(pid), row.encode());
+  view.put(Keyspace::garbage, store::kGarbage.key(pid), row.encode());
   erase_partition(view, pid);
 }
 
@@ -100,7 +100,7 @@ class Chunk {
   bool spent() const { return left_ == 0; }
   // Resumes at the stage where the previous chunk stopped.
   Status take(Pid pid) {
-    const Bytes key = store::garbage_key(pid);
+    const Bytes key = store::kGarbage.key(pid);
     const auto found = read_row<store::GarbageRow>(view_, Keyspace::garbage, key);
     if (!found) return found.error();
     if (!*found) return {};
@@ -125,8 +125,8 @@ class Chunk {
     if (stage == Stage::cursors) return erase_cursors(view_, pid, left_);
     if (stage == Stage::dead_letters) {
       const std::size_t erased =
-          erase_front(view_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), left_);
-      return erased + erase_front(view_, Keyspace::redriven, store::redriven_prefix(pid), left_ - erased);
+          erase_front(view_, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), left_);
+      return erased + erase_front(view_, Keyspace::redriven, store::kRedriven.prefix(pid), left_ - erased);
     }
     if (stage == Stage::streams) return erase_streams_state(view_, pid, left_);
     return erase_appends(view_, pid, left_);
@@ -139,7 +139,7 @@ class Chunk {
 Result<std::vector<Uuid>> dead_letters_of(const View& view, Pid pid) {
   std::vector<Uuid> out;
   bool corrupt = false;
-  view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), {}, [&](BytesView, BytesView value) {
+  view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {}, [&](BytesView, BytesView value) {
     const auto ids = store::decode_uuids_row(value);
     corrupt = !ids;
     if (!corrupt) out.insert(out.end(), ids->begin(), ids->end());
@@ -151,7 +151,7 @@ Result<std::vector<Uuid>> dead_letters_of(const View& view, Pid pid) {
 
 Status erase_position(const EffectContext& context, const store::DeadLetterRow& dead_letter,
                       const Uuid& dlq_id) {
-  const Bytes key = store::dlq_by_pos_key(dead_letter.pid, dead_letter.group, dead_letter.offset);
+  const Bytes key = store::kDlqByPos.key(dead_letter.pid, dead_letter.group, dead_letter.offset);
   const auto bytes = context.view.get(Keyspace::dlq_by_pos, key);
   if (!bytes) return {};
   auto ids = store::decode_uuids_row(*bytes);
@@ -168,7 +168,7 @@ Status erase_position(const EffectContext& context, const store::DeadLetterRow& 
 
 Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
                          const Uuid& dlq_id) {
-  const Bytes key = store::dlq_key(tenant, queue, dlq_id);
+  const Bytes key = store::kDlq.key(tenant, queue, dlq_id);
   const auto dead_letter = read_row<store::DeadLetterRow>(context.view, Keyspace::dlq, key);
   if (!dead_letter) return dead_letter.error();
   if (!*dead_letter) return {};
@@ -188,12 +188,12 @@ Status run(const EffectContext& context, const QueueDelete& effect) {
     make_garbage(context.view, pid, queue->row->uuid, context.now_us);
     return true;
   });
-  erase_front(context.view, Keyspace::dlq, store::dlq_prefix(effect.tenant, effect.queue), kAll);
+  erase_front(context.view, Keyspace::dlq, store::kDlq.prefix(effect.tenant, effect.queue), kAll);
   for (const store::RedriveState state : store::kRedriveStates)
-    erase_front(context.view, Keyspace::redrives, store::redrives_prefix(state, effect.tenant, effect.queue),
+    erase_front(context.view, Keyspace::redrives, store::kRedrives.prefix(state, effect.tenant, effect.queue),
                 kAll);
-  context.view.erase(Keyspace::topics, store::queue_key(effect.tenant, effect.queue));
-  context.view.erase(Keyspace::queues, store::queue_key(effect.tenant, effect.queue));
+  context.view.erase(Keyspace::topics, store::kQueues.key(effect.tenant, effect.queue));
+  context.view.erase(Keyspace::queues, store::kQueues.key(effect.tenant, effect.queue));
   context.view.erase_queue(queue->id);
   return {};
 }
@@ -203,7 +203,7 @@ Status run(const EffectContext& context, const GroupDelete& effect) {
   if (found == nullptr || !found->row) return {};
   store::Group group = *found;
   group.row.reset();
-  context.view.erase(Keyspace::groups, store::group_key(effect.tenant, effect.queue, effect.group));
+  context.view.erase(Keyspace::groups, store::kGroups.key(effect.tenant, effect.queue, effect.group));
   context.view.put_group(group);
   add_to_counter(context.view, group.queue, &store::QueueCounters::groups, -1);
   erase_group_if_unused(context.view, group.id);
@@ -219,7 +219,7 @@ Status run(const EffectContext& context, const PartitionDelete& effect) {
   for (const Uuid& dead_letter : *dead_letters)
     if (Status status = erase_dead_letter(context, queue.tenant, queue.name, dead_letter); !status)
       return status;
-  erase_front(context.view, Keyspace::redriven, store::redriven_prefix(effect.pid), kAll);
+  erase_front(context.view, Keyspace::redriven, store::kRedriven.prefix(effect.pid), kAll);
   erase_partition(context.view, effect.pid);
   erase_cursors(context.view, effect.pid, kAll);
   erase_appends(context.view, effect.pid, kAll);
@@ -257,7 +257,7 @@ Status run(const EffectContext& context, const DeleteChunk& effect) {
 
 Status run(const EffectContext& context, const ErasureSet& effect) {
   const auto& [stage, tenant, queue, partition_hash] = effect.key;
-  const Bytes key = store::erasure_key(stage, tenant, queue, partition_hash);
+  const Bytes key = store::kErasures.key(stage, tenant, queue, partition_hash);
   if (effect.row)
     context.put(Keyspace::erasures, key, effect.row->encode());
   else
@@ -270,7 +270,7 @@ Status run(const EffectContext& context, const TenantPurge& effect) {
   const auto traces = tenant_keys(context.view, Keyspace::traces, effect.tenant, effect.limit);
   for (const Bytes& key : traces)
     if (Status status = erase_trace(context.view, key); !status) return status;
-  erase_front(context.view, Keyspace::streams_queries, store::streams_queries_prefix(effect.tenant),
+  erase_front(context.view, Keyspace::streams_queries, store::kStreamsQueries.prefix(effect.tenant),
               effect.limit - traces.size());
   return {};
 }

@@ -16,9 +16,9 @@ Result<std::optional<Row>> replace_expiring(const EffectContext& context, Keyspa
     context.view.erase(table, key);
   if (*old && row && (*old)->expires_at == row->expires_at) return old;
   if (*old)
-    context.view.erase(Keyspace::producer_expiry, store::producer_expiry_key(table, (*old)->expires_at, key));
+    context.view.erase(Keyspace::producer_expiry, store::kProducerExpiry.key(table, (*old)->expires_at, key));
   if (row)
-    context.put(Keyspace::producer_expiry, store::producer_expiry_key(table, row->expires_at, key), {});
+    context.put(Keyspace::producer_expiry, store::kProducerExpiry.key(table, row->expires_at, key), {});
   return old;
 }
 
@@ -26,21 +26,21 @@ Result<std::optional<Row>> replace_expiring(const EffectContext& context, Keyspa
 
 Status run(const EffectContext& context, const TopicSet& effect) {
   if (queue_row(context.view, effect.tenant, effect.queue) != nullptr)
-    context.put(Keyspace::topics, store::queue_key(effect.tenant, effect.queue), effect.row.encode());
+    context.put(Keyspace::topics, store::kQueues.key(effect.tenant, effect.queue), effect.row.encode());
   return {};
 }
 
 Status run(const EffectContext& context, const SequenceSet& effect) {
   const auto& [tenant, producer_id, topic, partition] = effect.key;
   const auto old = replace_expiring(context, Keyspace::sequences,
-                                    store::sequence_key(tenant, producer_id, topic, partition), effect.row);
+                                    store::kSequences.key(tenant, producer_id, topic, partition), effect.row);
   return old ? Status() : old.error();
 }
 
 Status run(const EffectContext& context, const TransactorSet& effect) {
   const auto& [tenant, id] = effect.key;
   const auto old =
-      replace_expiring(context, Keyspace::transactors, store::transactor_key(tenant, id), effect.row);
+      replace_expiring(context, Keyspace::transactors, store::kTransactors.key(tenant, id), effect.row);
   if (!old) return old.error();
   if (!*old || (effect.row && effect.row->state == store::TransactorState::open)) return {};
   for (const Bytes& key : staged_keys_of(context.view, tenant, **old))
@@ -50,7 +50,7 @@ Status run(const EffectContext& context, const TransactorSet& effect) {
 
 Status run(const EffectContext& context, const StagedInsert& effect) {
   const auto& [tenant, group, producer_id, number] = effect.key;
-  context.put(Keyspace::staged, store::staged_key(tenant, group, producer_id, number), effect.row.encode());
+  context.put(Keyspace::staged, store::kStaged.key(tenant, group, producer_id, number), effect.row.encode());
   return {};
 }
 

@@ -4,7 +4,8 @@
 namespace queen::machine::detail {
 
 Status run(const EffectContext& context, const RedriveSet& effect) {
-  const Bytes key = store::redrive_key(effect.key.state, effect.key.tenant, effect.key.queue, effect.key.id);
+  const Bytes key =
+      store::kRedrives.key(effect.key.state, effect.key.tenant, effect.key.queue, effect.key.id);
   if (effect.row)
     context.put(Keyspace::redrives, key, effect.row->encode());
   else
@@ -14,16 +15,16 @@ Status run(const EffectContext& context, const RedriveSet& effect) {
 
 Status run(const EffectContext& context, const RedrivenInsert& effect) {
   if (!context.view.partition(effect.pid)) return {};
-  context.put(Keyspace::redriven, store::redriven_key(effect.pid, effect.group, effect.offset),
+  context.put(Keyspace::redriven, store::kRedriven.key(effect.pid, effect.group, effect.offset),
               store::encode_bytes_row(effect.transaction_id));
   return {};
 }
 
 Status run(const EffectContext& context, const RedrivenDelete& effect) {
-  const Bytes last = store::redriven_key(effect.pid, effect.group, effect.last);
+  const Bytes last = store::kRedriven.key(effect.pid, effect.group, effect.last);
   std::vector<Bytes> keys;
-  context.view.scan(Keyspace::redriven, store::redriven_prefix(effect.pid, effect.group),
-                    store::redriven_key(effect.pid, effect.group, effect.first),
+  context.view.scan(Keyspace::redriven, store::kRedriven.prefix(effect.pid, effect.group),
+                    store::kRedriven.key(effect.pid, effect.group, effect.first),
                     [&](BytesView key, BytesView) {
                       if (key <= last) keys.emplace_back(key);
                       return key < last;

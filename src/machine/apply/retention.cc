@@ -13,9 +13,9 @@ Status erase_dead_letters(const EffectContext& context, const store::Partition& 
   std::vector<Uuid> to_erase;
   bool corrupt = false;
   if (dead_letters_max == 0) return {};
-  context.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), {},
+  context.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {},
                     [&](BytesView key, BytesView value) {
-                      const auto position = store::parse_dlq_by_pos_key(key);
+                      const auto position = store::kDlqByPos.parse(key);
                       const auto ids = store::decode_uuids_row(value);
                       corrupt = !position || !ids;
                       if (corrupt) return false;

@@ -41,7 +41,7 @@ const store::Group& group_named(View& view, store::QueueId queue, std::string_vi
 }
 
 Status run(const EffectContext& context, const QueueUpsert& effect) {
-  context.put(Keyspace::queues, store::queue_key(effect.tenant, effect.queue), effect.row.encode());
+  context.put(Keyspace::queues, store::kQueues.key(effect.tenant, effect.queue), effect.row.encode());
   store::Queue queue = queue_named(context.view, effect.tenant, effect.queue);
   const store::QueueRow before = std::exchange(queue.row, effect.row).value_or(store::QueueRow{});
   context.view.put_queue(std::move(queue));
@@ -61,7 +61,7 @@ Status run(const EffectContext& context, const GroupUpsert& effect) {
   const auto old = std::exchange(group.row, effect.row);
   group.row->reg_index = old ? old->reg_index : context.index.value;
   group.row->reg_effect = old ? old->reg_effect : context.ordinal;
-  const Bytes key = store::group_key(effect.tenant, effect.queue, effect.group);
+  const Bytes key = store::kGroups.key(effect.tenant, effect.queue, effect.group);
   context.put(Keyspace::groups, key, group.row->encode());
   context.check_key(Keyspace::pending, key.size() + sizeof(Pid));
   context.view.put_group(std::move(group));
@@ -122,8 +122,9 @@ Status run(const EffectContext& context, const CursorSet& effect) {
 }
 
 Status run(const EffectContext& context, const DlqInsert& effect) {
-  context.put(Keyspace::dlq, store::dlq_key(effect.tenant, effect.queue, effect.dlq_id), effect.row.encode());
-  const Bytes key = store::dlq_by_pos_key(effect.row.pid, effect.row.group, effect.row.offset);
+  context.put(Keyspace::dlq, store::kDlq.key(effect.tenant, effect.queue, effect.dlq_id),
+              effect.row.encode());
+  const Bytes key = store::kDlqByPos.key(effect.row.pid, effect.row.group, effect.row.offset);
   std::vector<Uuid> ids;
   if (const auto bytes = context.view.get(Keyspace::dlq_by_pos, key)) {
     auto old = store::decode_uuids_row(*bytes);
@@ -141,22 +142,22 @@ Status drop_expiry(const EffectContext& context, BytesView key) {
   const auto old = read_row<store::KvRow>(context.view, Keyspace::kv, key);
   if (!old) return old.error();
   if (*old && (*old)->expires_at)
-    context.view.erase(Keyspace::kv_expiry, store::kv_expiry_key(*(*old)->expires_at, (*old)->version));
+    context.view.erase(Keyspace::kv_expiry, store::kKvExpiry.key(*(*old)->expires_at, (*old)->version));
   return {};
 }
 
 Status run(const EffectContext& context, const KvPut& effect) {
-  const Bytes key = store::kv_key(effect.tenant, effect.ns, effect.key);
+  const Bytes key = store::kKv.key(effect.tenant, effect.ns, effect.key);
   if (Status status = drop_expiry(context, key); !status) return status;
   context.put(Keyspace::kv, key, effect.row.encode());
   if (effect.row.expires_at)
-    context.put(Keyspace::kv_expiry, store::kv_expiry_key(*effect.row.expires_at, effect.row.version),
+    context.put(Keyspace::kv_expiry, store::kKvExpiry.key(*effect.row.expires_at, effect.row.version),
                 store::encode_bytes_row(key));
   return {};
 }
 
 Status run(const EffectContext& context, const KvDelete& effect) {
-  const Bytes key = store::kv_key(effect.tenant, effect.ns, effect.key);
+  const Bytes key = store::kKv.key(effect.tenant, effect.ns, effect.key);
   if (Status status = drop_expiry(context, key); !status) return status;
   context.view.erase(Keyspace::kv, key);
   return {};

@@ -6,13 +6,13 @@
 namespace queen::machine::detail {
 
 Status run(const EffectContext& context, const StreamsQueryUpsert& effect) {
-  const Bytes key = store::streams_query_key(effect.tenant, effect.id);
+  const Bytes key = store::kStreamsQueries.key(effect.tenant, effect.id);
   const auto old = read_row<store::StreamsQueryRow>(context.view, Keyspace::streams_queries, key);
   if (!old) return old.error();
   context.put(Keyspace::streams_queries, key, effect.row.encode());
   if (!*old || (*old)->config_hash == effect.row.config_hash) return {};
   std::vector<Bytes> state;
-  context.view.scan(Keyspace::streams_state, store::streams_state_prefix(effect.id), {},
+  context.view.scan(Keyspace::streams_state, store::kStreamsState.prefix(effect.id), {},
                     [&](BytesView state_key, BytesView) {
                       state.emplace_back(state_key);
                       return true;
@@ -22,18 +22,18 @@ Status run(const EffectContext& context, const StreamsQueryUpsert& effect) {
 }
 
 Status run(const EffectContext& context, const StreamsStatePut& effect) {
-  context.put(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key),
+  context.put(Keyspace::streams_state, store::kStreamsState.key(effect.id, effect.pid, effect.key),
               effect.row.encode());
   return {};
 }
 
 Status run(const EffectContext& context, const StreamsStateDelete& effect) {
-  context.view.erase(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key));
+  context.view.erase(Keyspace::streams_state, store::kStreamsState.key(effect.id, effect.pid, effect.key));
   return {};
 }
 
 Status run(const EffectContext& context, const FlagSet& effect) {
-  const Bytes key = store::flag_key(effect.name);
+  const Bytes key = store::kFlags.key(effect.name);
   if (effect.value)
     context.put(Keyspace::flags, key, store::encode_bytes_row(*effect.value));
   else
@@ -42,7 +42,7 @@ Status run(const EffectContext& context, const FlagSet& effect) {
 }
 
 Status run(const EffectContext& context, const QuotaSet& effect) {
-  const Bytes key = store::quota_key(effect.kind, effect.tenant);
+  const Bytes key = store::kQuotas.key(effect.kind, effect.tenant);
   if (effect.row)
     context.put(Keyspace::quotas, key, effect.row->encode());
   else
@@ -51,12 +51,12 @@ Status run(const EffectContext& context, const QuotaSet& effect) {
 }
 
 Status run(const EffectContext& context, const EphemeralConfigSet& effect) {
-  context.put(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue), effect.row.encode());
+  context.put(Keyspace::eph_config, store::kEphConfig.key(effect.tenant, effect.queue), effect.row.encode());
   return {};
 }
 
 Status run(const EffectContext& context, const EphemeralConfigDelete& effect) {
-  context.view.erase(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue));
+  context.view.erase(Keyspace::eph_config, store::kEphConfig.key(effect.tenant, effect.queue));
   return {};
 }
 

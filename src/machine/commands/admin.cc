@@ -9,14 +9,14 @@ namespace {
 std::optional<store::EphemeralRow> declared(const Cycle& cycle, const Command& command,
                                             std::string_view queue) {
   return must(read_row<store::EphemeralRow>(cycle.view, Keyspace::eph_config,
-                                            store::eph_config_key(command.tenant, queue)));
+                                            store::kEphConfig.key(command.tenant, queue)));
 }
 
 // Returns the id of a key that is in use and not among `held`.
 std::optional<std::string> key_not_held(const View& view, std::string_view held) {
   std::optional<std::string> missing;
   view.scan(Keyspace::flags, {}, {}, [&](BytesView key, BytesView row) {
-    const auto name = store::parse_flag_key(key);
+    const auto name = store::kFlags.parse_last(key);
     if (!name || !name->starts_with(kKeyFlagPrefix) || must(store::decode_bytes_row(row)) == kKeyLost)
       return true;
     std::string id = name->substr(kKeyFlagPrefix.size());
@@ -36,15 +36,15 @@ RequestResult<Nothing> plan(Cycle& cycle, const Command&, const FlagCommand& bod
       return RequestError{ErrorCode::encryption_key_missing, *std::move(id)};
     value = Bytes(kKeyInUse);
   }
-  std::optional<Bytes> old = cycle.view.get(Keyspace::flags, store::flag_key(body.name));
+  std::optional<Bytes> old = cycle.view.get(Keyspace::flags, store::kFlags.key(body.name));
   if (old) old = must(store::decode_bytes_row(*old));
   if (old != value) cycle.emit(FlagSet{body.name, std::move(value)});
   return Nothing{};
 }
 
 Nothing plan(Cycle& cycle, const Command&, const QuotaCommand& body) {
-  const auto old =
-      must(read_row<store::QuotaRow>(cycle.view, Keyspace::quotas, store::quota_key(body.kind, body.tenant)));
+  const auto old = must(
+      read_row<store::QuotaRow>(cycle.view, Keyspace::quotas, store::kQuotas.key(body.kind, body.tenant)));
   if (old != body.row) cycle.emit(QuotaSet{body.kind, body.tenant, body.row});
   return {};
 }

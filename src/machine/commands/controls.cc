@@ -213,7 +213,7 @@ void delete_partition(Cycle& cycle, const Command& command, const Controlled& wh
   const Pid pid = *what.pid;
   const store::PartitionRow row = store::named_partition(cycle.view, pid).value();
   std::vector<Uuid> ids;
-  cycle.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), {}, [&](BytesView, BytesView value) {
+  cycle.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {}, [&](BytesView, BytesView value) {
     std::ranges::copy(must(store::decode_uuids_row(value)), std::back_inserter(ids));
     return ids.size() <= PurgeCommand::kStep;
   });

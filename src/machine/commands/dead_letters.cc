@@ -8,7 +8,7 @@ namespace {
 
 bool dead_letter_exists(const Cycle& cycle, const Command& command, std::string_view queue,
                         const Uuid& dlq_id) {
-  return cycle.view.get(Keyspace::dlq, store::dlq_key(command.tenant, queue, dlq_id)).has_value();
+  return cycle.view.get(Keyspace::dlq, store::kDlq.key(command.tenant, queue, dlq_id)).has_value();
 }
 
 }  // namespace

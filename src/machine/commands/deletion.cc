@@ -17,8 +17,8 @@ constexpr std::size_t kChunkPids = kStep / 2;
 std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std::string_view queue,
                                   std::size_t limit) {
   std::vector<Uuid> ids;
-  view.scan(Keyspace::dlq, store::dlq_prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
-    const auto dead_letter = store::parse_dlq_key(key);
+  view.scan(Keyspace::dlq, store::kDlq.prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
+    const auto dead_letter = store::kDlq.parse(key);
     INVARIANT(dead_letter.has_value(), "a dead letter key of queue {} is damaged", queue);
     if (ids.size() == limit) return false;
     ids.push_back(dead_letter->dlq_id);
@@ -64,19 +64,19 @@ class PurgeStep {
   }
 
   bool delete_timers() {
-    return remove_first(Keyspace::timers, kDeleteChunkRowsMax, store::parse_timer_key,
+    return remove_first(Keyspace::timers, kDeleteChunkRowsMax, store::kTimers.parse,
                         [this](const store::TimerKey& name) {
                           cycle_.emit(TimerDelete{name.tenant, name.queue, name.timer});
                         });
   }
   bool delete_kv() {
     return remove_first(
-        Keyspace::kv, kDeleteChunkRowsMax, store::parse_kv_key,
+        Keyspace::kv, kDeleteChunkRowsMax, store::kKv.parse,
         [this](const store::KvKey& name) { cycle_.emit(KvDelete{name.tenant, name.ns, name.key}); });
   }
   bool delete_declarations() {
     return remove_first(
-        Keyspace::eph_config, kDeleteChunkRowsMax, store::parse_eph_config_key,
+        Keyspace::eph_config, kDeleteChunkRowsMax, store::kEphConfig.parse,
         [this](const store::QueueKey& name) { cycle_.emit(EphemeralConfigDelete{name.tenant, name.queue}); });
   }
   // A transaction may have many staged rows, so each open one ends the step.
@@ -85,24 +85,24 @@ class PurgeStep {
     const auto delete_transactor = [&](const store::TransactorKey& key) {
       if (staged) return;
       const Bytes row =
-          cycle_.view.get(Keyspace::transactors, store::transactor_key(key.tenant, key.transactional_id))
+          cycle_.view.get(Keyspace::transactors, store::kTransactors.key(key.tenant, key.transactional_id))
               .value();
       staged = must(store::TransactorRow::decode(row)).staged.rows > 0;
       cycle_.emit(TransactorSet{key, std::nullopt});
     };
-    return remove_first(Keyspace::transactors, kStep, store::parse_transactor_key, delete_transactor) ||
+    return remove_first(Keyspace::transactors, kStep, store::kTransactors.parse, delete_transactor) ||
            remove_first(
-               Keyspace::sequences, kStep, store::parse_sequence_key,
+               Keyspace::sequences, kStep, store::kSequences.parse,
                [this](const store::SequenceKey& key) { cycle_.emit(SequenceSet{key, std::nullopt}); });
   }
 
   bool delete_erasures() {
-    return remove_first(Keyspace::erasures, kDeleteChunkRowsMax, store::parse_erasure_key,
+    return remove_first(Keyspace::erasures, kDeleteChunkRowsMax, store::kErasures.parse,
                         [this](const store::ErasureKey& key) { cycle_.emit(ErasureSet{key, std::nullopt}); });
   }
 
   bool delete_queue() {
-    return remove_first(Keyspace::queues, 1, store::parse_queue_key, [this](const store::QueueKey& name) {
+    return remove_first(Keyspace::queues, 1, store::kQueues.parse, [this](const store::QueueKey& name) {
       // A step of a queue's deletion takes no more than these.
       const auto pids = partitions_of(cycle_.view, name.tenant, name.queue, 0, ~0ULL, kDeleteChunkRowsMax);
       plan(cycle_, command_, QueueDeleteCommand{name.queue, 0});
@@ -202,7 +202,7 @@ GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
   DeleteChunk chunk;
   chunk.limit = kDeleteChunkRowsMax;
   cycle.view.scan(Keyspace::garbage, {}, {}, [&](BytesView key, BytesView) {
-    const auto pid = store::parse_garbage_key(key);
+    const auto pid = store::kGarbage.parse_last(key);
     INVARIANT(pid.has_value(), "a garbage key is damaged");
     chunk.pids.push_back(*pid);
     return chunk.pids.size() < kChunkPids;

@@ -66,7 +66,7 @@ class EraseStep {
       return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
     // A restored sink starts its queues, and so ends erasures, only after it has repeated all of them.
     if (body_.before) return std::nullopt;
-    const Bytes running = store::erasures_prefix(ErasureStage::running, command_.tenant);
+    const Bytes running = store::kErasures.prefix(ErasureStage::running, command_.tenant);
     if (count_rows(cycle_.view, Keyspace::erasures, running, EraseCommand::kRunningMax) ==
         EraseCommand::kRunningMax)
       return RequestError{
@@ -82,7 +82,7 @@ class EraseStep {
   bool has_timers_or_lake() const {
     for (const std::string& sink : sinks_with_lake(cycle_.view, command_.tenant, body_.queue))
       if (mirrored_before_us(cycle_.view, command_.tenant, body_.queue, sink, cycle_.now)) return true;
-    return count_rows(cycle_.view, Keyspace::timers, store::timers_prefix(command_.tenant, body_.queue), 1) >
+    return count_rows(cycle_.view, Keyspace::timers, store::kTimers.prefix(command_.tenant, body_.queue), 1) >
            0;
   }
 
@@ -109,21 +109,21 @@ class EraseStep {
   }
 
   void delete_timers() {
-    const Bytes from = store::timer_key(command_.tenant, body_.queue, *out_.cursor.next_timer);
+    const Bytes from = store::kTimers.key(command_.tenant, body_.queue, *out_.cursor.next_timer);
     out_.cursor.next_timer.reset();
     std::vector<Effect> deletions;
     std::size_t bytes = 0;
-    cycle_.view.scan(Keyspace::timers, store::timers_prefix(command_.tenant, body_.queue), from,
+    cycle_.view.scan(Keyspace::timers, store::kTimers.prefix(command_.tenant, body_.queue), from,
                      [&](BytesView key, BytesView value) {
                        if (bytes >= kTimerBytesPerStep || deletions.size() == rows_left_) {
-                         out_.cursor.next_timer = store::parse_timer_key(key).value().timer;
+                         out_.cursor.next_timer = store::kTimers.parse(key).value().timer;
                          return false;
                        }
                        bytes += key.size() + value.size();
                        const auto row = must(store::TimerRow::decode(value));
                        if (row.partition == body_.partition && covers(row.created))
                          deletions.emplace_back(TimerDelete{command_.tenant, body_.queue,
-                                                            store::parse_timer_key(key).value().timer});
+                                                            store::kTimers.parse(key).value().timer});
                        return true;
                      });
     emit_all(std::move(deletions), removed().timers);
@@ -131,9 +131,9 @@ class EraseStep {
 
   void delete_dead_letters() {
     std::vector<Effect> deletions;
-    cycle_.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(*pid_), {},
+    cycle_.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(*pid_), {},
                      [&](BytesView key, BytesView value) {
-                       if (store::parse_dlq_by_pos_key(key).value().offset >= end_) return true;
+                       if (store::kDlqByPos.parse(key).value().offset >= end_) return true;
                        for (const Uuid& id : must(store::decode_uuids_row(value)))
                          if (deletions.size() < rows_left_)
                            deletions.emplace_back(DlqDelete{command_.tenant, body_.queue, id});
@@ -144,8 +144,8 @@ class EraseStep {
 
   void delete_redriven() {
     std::map<std::string, std::size_t> counts;  // by group
-    cycle_.view.scan(Keyspace::redriven, store::redriven_prefix(*pid_), {}, [&](BytesView key, BytesView) {
-      const auto at = store::parse_redriven_key(key).value();
+    cycle_.view.scan(Keyspace::redriven, store::kRedriven.prefix(*pid_), {}, [&](BytesView key, BytesView) {
+      const auto at = store::kRedriven.parse(key).value();
       if (rows_left_ > 0 && at.offset < end_) {
         ++counts[at.group];
         --rows_left_;
@@ -158,11 +158,11 @@ class EraseStep {
 
   void delete_traces() {
     std::vector<Effect> deletions;
-    cycle_.view.scan(Keyspace::traces, store::traces_prefix(command_.tenant, pid_), {},
+    cycle_.view.scan(Keyspace::traces, store::kTraces.prefix(command_.tenant, pid_), {},
                      [&](BytesView key, BytesView value) {
                        if (deletions.size() == rows_left_) return false;
                        if (covers(must(store::TraceRow::decode(value)).created_at))
-                         deletions.emplace_back(TraceDelete{store::parse_trace_key(key).value()});
+                         deletions.emplace_back(TraceDelete{store::kTraces.parse(key).value()});
                        return true;
                      });
     emit_all(std::move(deletions), removed().traces);
@@ -172,7 +172,7 @@ class EraseStep {
   void delete_stream_state() {
     std::vector<Effect> deletions;
     for (const Bytes& key : streams_state_of(cycle_.view, *pid_, rows_left_)) {
-      auto name = store::parse_streams_state_key(key).value();
+      auto name = store::kStreamsState.parse(key).value();
       deletions.emplace_back(StreamsStateDelete{name.query_id, name.pid, std::move(name.key)});
     }
     emit_all(std::move(deletions), removed().stream_state);
@@ -244,15 +244,15 @@ class EraseStep {
   void expire_receipts() {
     std::vector<store::ErasureKey> expired;
     std::size_t examined = 0;
-    const Bytes from = store::erasure_key(ErasureStage::completed, command_.tenant, body_.queue,
-                                          erasure_hash(body_.partition));
+    const Bytes from = store::kErasures.key(ErasureStage::completed, command_.tenant, body_.queue,
+                                            erasure_hash(body_.partition));
     cycle_.view.scan(
-        Keyspace::erasures, store::erasures_prefix(ErasureStage::completed, command_.tenant, body_.queue),
+        Keyspace::erasures, store::kErasures.prefix(ErasureStage::completed, command_.tenant, body_.queue),
         from, [&](BytesView key, BytesView value) {
           const auto row = must(ErasureRow::decode(value));
           const bool in_use = queue_ != nullptr && cycle_.view.find_partition(queue_->id, row.partition);
           if (!in_use && row.completed_at < cycle_.now - kReceiptLifetimeUs)
-            expired.push_back(store::parse_erasure_key(key).value());
+            expired.push_back(store::kErasures.parse(key).value());
           return ++examined < kReceiptsExamined;
         });
     for (store::ErasureKey& key : expired) cycle_.emit(ErasureSet{std::move(key), std::nullopt});

@@ -111,7 +111,7 @@ class KvEvaluator {
 
   KvOpOutcome read_prefix(const KvOp& op) {
     KvOpOutcome out;
-    const Bytes ns = store::kv_prefix(tenant_, op.ns);
+    const Bytes ns = store::kKv.prefix(tenant_, op.ns);
     const std::uint32_t limit = std::clamp<std::uint32_t>(op.limit, 1, kPageMax);
     // The first key above `after` is `after` with a zero byte.
     const Bytes from = op.after.empty() ? Bytes() : ns + op.after + '\0';
@@ -140,7 +140,7 @@ class KvEvaluator {
   };
 
   std::optional<store::KvRow> stored(std::string_view ns, std::string_view key) const {
-    return must(read_row<store::KvRow>(cycle_.view, Keyspace::kv, store::kv_key(tenant_, ns, key)));
+    return must(read_row<store::KvRow>(cycle_.view, Keyspace::kv, store::kKv.key(tenant_, ns, key)));
   }
   // The operations on one key are evaluated consecutively.
   Key& key_of(const KvOp& op) {
@@ -268,7 +268,7 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
   };
   std::vector<Expired> expired;
   cycle.view.scan(Keyspace::kv_expiry, {}, {}, [&](BytesView key, BytesView value) {
-    const auto at = store::parse_kv_expiry_key(key);
+    const auto at = store::kKvExpiry.parse(key);
     INVARIANT(at.has_value(), "a kv_expiry row has a malformed key");
     if (at->expires_at > cycle.now || expired.size() == sweep.limit) return false;
     expired.push_back({*at, must(store::decode_bytes_row(value))});
@@ -277,7 +277,7 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
   for (const Expired& one : expired) {
     const auto row = must(read_row<store::KvRow>(cycle.view, Keyspace::kv, one.key));
     if (!row || row->version != one.at.version) continue;  // the key was deleted or overwritten
-    auto name = store::parse_kv_key(one.key);
+    auto name = store::kKv.parse(one.key);
     INVARIANT(name.has_value(), "a kv row has a malformed key");
     cycle.emit(KvDelete{std::move(name->tenant), std::move(name->ns), std::move(name->key)});
   }

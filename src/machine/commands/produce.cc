@@ -26,7 +26,7 @@ class SequenceCheck {
         last_(sequence_after(batch.sequence, records - 1)),
         row_(must(read_row<store::SequenceRow>(
             cycle.view, Keyspace::sequences,
-            store::sequence_key(tenant, batch.producer.id, batch.topic, batch.partition)))) {}
+            store::kSequences.key(tenant, batch.producer.id, batch.topic, batch.partition)))) {}
 
   // Returns the outcome of a batch that must not be stored: an error, or the offset of its first copy.
   std::optional<KafkaOutcome> refusal() const {

@@ -77,7 +77,8 @@ class RetentionPlanner {
       return;
     }
     const store::Queue& queue = *cycle_.view.queue(partition.queue);
-    removed_[store::queue_key(queue.tenant, queue.name)].push_back(*store::named_partition(cycle_.view, pid));
+    removed_[store::kQueues.key(queue.tenant, queue.name)].push_back(
+        *store::named_partition(cycle_.view, pid));
     cycle_.emit(PartitionDelete{pid, queue.hash});
     moved_.insert(pid.value);
     ++out.removed;

@@ -81,9 +81,9 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
   // Queue mode always starts at the oldest message.
   if (subscribe.group == kQueueMode) return out;
   std::vector<std::string> queues;
-  cycle.view.scan(Keyspace::queues, store::queues_prefix(command.tenant),
-                  store::queue_key(command.tenant, subscribe.from_queue), [&](BytesView key, BytesView) {
-                    auto name = store::parse_queue_key(key);
+  cycle.view.scan(Keyspace::queues, store::kQueues.prefix(command.tenant),
+                  store::kQueues.key(command.tenant, subscribe.from_queue), [&](BytesView key, BytesView) {
+                    auto name = store::kQueues.parse(key);
                     INVARIANT(name.has_value(), "a queue key is damaged");
                     if (queues.size() < SubscribeCommand::kStep) {
                       queues.push_back(std::move(name->queue));

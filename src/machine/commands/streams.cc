@@ -26,11 +26,11 @@ std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std
                                                            std::string_view name) {
   std::optional<Query> found;
   std::uint64_t count = 0;
-  view.scan(Keyspace::streams_queries, store::streams_queries_prefix(tenant), {},
+  view.scan(Keyspace::streams_queries, store::kStreamsQueries.prefix(tenant), {},
             [&](BytesView key, BytesView value) {
               ++count;
               auto row = must(store::StreamsQueryRow::decode(value));
-              const auto id = store::parse_streams_query_key(key);
+              const auto id = store::kStreamsQueries.parse(key);
               INVARIANT(id.has_value(), "a streams query has a malformed key");
               if (row.name == name) found = Query{id->query_id, std::move(row)};
               return true;
@@ -163,7 +163,7 @@ StreamsRegisterOutcome plan(Cycle& cycle, const Command& command, const StreamsR
 StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycleCommand& body) {
   StreamsCycleOutcome out;
   const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, body.pid);
-  const Bytes query = store::streams_query_key(command.tenant, body.query_id);
+  const Bytes query = store::kStreamsQueries.key(command.tenant, body.query_id);
   out.found = queue != nullptr && cycle.view.get(Keyspace::streams_queries, query).has_value();
   if (!out.found) return out;
   out.queue = queue->name;
@@ -184,7 +184,7 @@ StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycl
 
 StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClaimCommand& body) {
   const auto stored =
-      cycle.view.get(Keyspace::streams_queries, store::streams_query_key(command.tenant, body.query_id));
+      cycle.view.get(Keyspace::streams_queries, store::kStreamsQueries.key(command.tenant, body.query_id));
   if (!stored) return {};
   const auto query = must(store::StreamsQueryRow::decode(*stored));
   const SharedBytes group = body.group.empty() ? "streams." + query.name : body.group;

@@ -14,8 +14,8 @@ constexpr std::string_view kTimerGroup = "__timer__";  // the group recorded for
 
 std::optional<store::TimerRow> timer_row(const Cycle& cycle, const Command& command, std::string_view queue,
                                          std::string_view key) {
-  return must(
-      read_row<store::TimerRow>(cycle.view, Keyspace::timers, store::timer_key(command.tenant, queue, key)));
+  return must(read_row<store::TimerRow>(cycle.view, Keyspace::timers,
+                                        store::kTimers.key(command.tenant, queue, key)));
 }
 
 std::int64_t saturating_add(std::int64_t at, std::int64_t delay) {

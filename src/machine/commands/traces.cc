@@ -17,7 +17,7 @@ TraceExpireOutcome plan(Cycle& cycle, const Command&, const TraceExpireCommand& 
   const std::int64_t cutoff = cycle.now - body.retention_us;
   std::uint64_t expired = 0;
   cycle.view.scan(Keyspace::trace_expiry, {}, {}, [&](BytesView key, BytesView) {
-    const auto at = store::parse_trace_expiry_key(key);
+    const auto at = store::kTraceExpiry.parse(key);
     INVARIANT(at.has_value(), "a trace_expiry row has a malformed key");
     if (at->created_at >= cutoff) return false;
     return ++expired <= body.limit;

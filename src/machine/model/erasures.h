@@ -24,7 +24,7 @@ inline std::optional<store::ErasureRow> find_erasure(const store::View& view, st
   const Uuid hash = erasure_hash(partition);
   for (const store::ErasureStage stage : store::kErasureStages) {
     auto row = detail::must(detail::read_row<store::ErasureRow>(
-        view, store::Keyspace::erasures, store::erasure_key(stage, tenant, queue, hash)));
+        view, store::Keyspace::erasures, store::kErasures.key(stage, tenant, queue, hash)));
     if (row && row->partition == partition) return row;
   }
   return std::nullopt;

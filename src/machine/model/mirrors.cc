@@ -11,7 +11,7 @@ namespace queen::machine {
 namespace {
 
 std::optional<store::KvRow> sink_row(const store::View& view, std::string_view tenant, std::string_view key) {
-  const auto bytes = view.get(store::Keyspace::kv, store::kv_key(tenant, kSinkNamespace, key));
+  const auto bytes = view.get(store::Keyspace::kv, store::kKv.key(tenant, kSinkNamespace, key));
   if (!bytes) return std::nullopt;
   auto row = store::KvRow::decode(*bytes);
   return row ? std::optional(*std::move(row)) : std::nullopt;
@@ -25,7 +25,7 @@ std::set<std::string> sinks_mirroring(const store::View& view, std::string_view 
   constexpr std::size_t kMirrorRowsScannedMax = 1024;
   std::set<std::string> sinks;
   for (const std::string& name : {std::string(kMirrorAllPrefix), mirror_prefix(queue)}) {
-    const Bytes prefix = store::kv_prefix(tenant, kSinkNamespace) + name;
+    const Bytes prefix = store::kKv.prefix(tenant, kSinkNamespace) + name;
     // The newest registrations win, so that retired sinks do not displace the running one.
     std::map<std::uint64_t, std::string> by_version;
     std::size_t rows = 0;
@@ -49,7 +49,7 @@ std::set<std::string> sinks_with_lake(const store::View& view, std::string_view 
                                       std::string_view queue) {
   constexpr int kSinksExaminedMax = 1024;
   std::set<std::string> sinks = sinks_mirroring(view, tenant, queue);
-  const Bytes prefix = store::kv_prefix(tenant, kSinkNamespace) + "s3:";
+  const Bytes prefix = store::kKv.prefix(tenant, kSinkNamespace) + "s3:";
   Bytes from;
   for (int i = 0; i < kSinksExaminedMax; ++i) {
     std::optional<std::string> sink;
@@ -60,7 +60,7 @@ std::set<std::string> sinks_with_lake(const store::View& view, std::string_view 
     });
     if (!sink) break;
     if (view.find(store::Keyspace::kv,
-                  store::kv_key(tenant, kSinkNamespace, sink_document_key(*sink, queue, "committed"))))
+                  store::kKv.key(tenant, kSinkNamespace, sink_document_key(*sink, queue, "committed"))))
       sinks.insert(*sink);
     from = prefix + *sink + ";";  // follows all of its keys
   }

@@ -84,7 +84,7 @@ std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us)
 }
 
 std::int64_t evicted_before_us(const View& view) {
-  static const Bytes key = store::flag_key(kEvictedBeforeFlag);
+  static const Bytes key = store::kFlags.key(kEvictedBeforeFlag);
   const auto row = view.find(Keyspace::flags, key);
   return row ? must(store::decode_i64_row(must(store::decode_bytes_row(*row)))) : 0;
 }
@@ -92,8 +92,8 @@ std::int64_t evicted_before_us(const View& view) {
 std::vector<RegisteredGroup> registered_groups(const View& view, const store::Queue& queue) {
   std::vector<RegisteredGroup> out;
   view.scan(
-      Keyspace::groups, store::groups_prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
-        const auto name = store::parse_group_key(key);
+      Keyspace::groups, store::kGroups.prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
+        const auto name = store::kGroups.parse(key);
         const store::Group* group = name ? view.find_group(queue.id, name->group) : nullptr;
         INVARIANT(group != nullptr && group->row, "a group row of queue {} does not decode", queue.name);
         out.push_back({group->id, store::subscription_start_us(*group->row)});
@@ -142,7 +142,7 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
   if (partition.created_at >= before || partition.last_write_at >= before) return false;
   if (std::min({partition.log_start, partition.txns_start, partition.rows_start}) <= partition.last_offset)
     return false;
-  if (count_rows(view, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), 1) > 0) return false;
+  if (count_rows(view, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), 1) > 0) return false;
   if (const auto& queue = view.queue(partition.queue)->row;
       queue && (queue->pauses.stops(pid) || queue->read_beyond_retention))
     return false;

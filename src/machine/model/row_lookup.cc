@@ -5,7 +5,7 @@
 
 #include "base/invariant.h"
 #include "machine/model/effects.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::machine::detail {
 
@@ -92,15 +92,15 @@ std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_
   while (more) {
     Bytes next;
     view.scan(Keyspace::streams_state, {}, from, [&](BytesView key, BytesView) {
-      const auto name = store::parse_streams_state_key(key);
+      const auto name = store::kStreamsState.parse(key);
       INVARIANT(name.has_value(), "a key of streams_state is damaged");
       if (name->pid == pid) {
         found.emplace_back(key);
         return found.size() < limit;
       }
       // Seek to the partition's rows in this query, or to the next query if the scan is past them.
-      next = name->pid < pid ? store::streams_state_prefix(name->query_id, pid)
-                             : prefix_successor(store::streams_state_prefix(name->query_id));
+      next = name->pid < pid ? store::kStreamsState.prefix(name->query_id, pid)
+                             : prefix_successor(store::kStreamsState.prefix(name->query_id));
       return false;
     });
     more = !next.empty() && found.size() < limit;
@@ -113,7 +113,7 @@ std::vector<Bytes> staged_keys_of(const View& view, std::string_view tenant,
                                   const store::TransactorRow& row) {
   std::vector<Bytes> keys;
   const auto add = [&](std::string_view group) {
-    view.scan(Keyspace::staged, store::staged_prefix(tenant, group, row.producer.id), {},
+    view.scan(Keyspace::staged, store::kStaged.prefix(tenant, group, row.producer.id), {},
               [&](BytesView key, BytesView) {
                 keys.emplace_back(key);
                 return true;

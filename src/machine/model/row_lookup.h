@@ -16,9 +16,7 @@
 #include "base/result.h"
 #include "base/time_units.h"
 #include "machine/model/data_version.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
-#include "store/schema/topic_rows.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 #include "store/view.h"
 

@@ -3,8 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "store/schema/erasure_rows.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::machine {
 
@@ -17,9 +16,9 @@ std::vector<Bytes> tenant_keys(const store::View& view, store::Keyspace keyspace
   };
   if (keyspace == store::Keyspace::erasures) {
     for (const auto stage : store::kErasureStages)
-      view.scan(keyspace, store::erasures_prefix(stage, tenant), {}, add);
+      view.scan(keyspace, store::kErasures.prefix(stage, tenant), {}, add);
   } else {
-    view.scan(keyspace, store::queues_prefix(tenant), {}, add);
+    view.scan(keyspace, store::kQueues.prefix(tenant), {}, add);
   }
   return keys;
 }
@@ -31,7 +30,7 @@ bool tenant_has_rows(const store::View& view, std::string_view tenant) {
                                   eph_config, traces,   sequences, transactors};
   const auto has_row = [&](store::Keyspace one) { return !tenant_keys(view, one, tenant, 1).empty(); };
   const auto has_quota = [&](store::QuotaKind kind) {
-    return view.get(quotas, store::quota_key(kind, tenant)).has_value();
+    return view.get(quotas, store::kQuotas.key(kind, tenant)).has_value();
   };
   return std::ranges::any_of(kOwners, has_row) || std::ranges::any_of(kQuotaKinds, has_quota);
 }

@@ -35,9 +35,9 @@ std::optional<std::string> exceeded_limit(const store::StagedTotals& totals, std
 
 std::vector<Bytes> expired_keys(const Cycle& cycle, Keyspace table) {
   std::vector<Bytes> keys;
-  cycle.view.scan(Keyspace::producer_expiry, store::producer_expiry_prefix(table), {},
+  cycle.view.scan(Keyspace::producer_expiry, store::kProducerExpiry.prefix(table), {},
                   [&](BytesView key, BytesView) {
-                    auto due = store::parse_producer_expiry_key(key).value();
+                    auto due = store::kProducerExpiry.parse(key).value();
                     if (due.expires_at > cycle.now) return false;
                     keys.push_back(std::move(due.key));
                     return keys.size() < kDeleteChunkRowsMax;
@@ -49,7 +49,7 @@ std::vector<Bytes> expired_keys(const Cycle& cycle, Keyspace table) {
 
 store::Producer new_producer(Cycle& cycle) {
   constexpr std::string_view kFlag = "last_producer_id";
-  const auto row = cycle.view.find(Keyspace::flags, store::flag_key(kFlag));
+  const auto row = cycle.view.find(Keyspace::flags, store::kFlags.key(kFlag));
   const std::int64_t last = row ? must(store::decode_i64_row(must(store::decode_bytes_row(*row)))) : 0;
   const std::int64_t id = std::max(last + 1, cycle.now);
   cycle.emit(FlagSet{std::string(kFlag), store::encode_i64_row(id)});
@@ -72,8 +72,8 @@ void count_appended(std::vector<AppendedCount>& counts, std::string_view queue, 
 Transactor::Transactor(Cycle& cycle, store::TransactorKey key)
     : cycle_(cycle),
       key_(std::move(key)),
-      row_(must(read_row<store::TransactorRow>(cycle.view, Keyspace::transactors,
-                                               store::transactor_key(key_.tenant, key_.transactional_id)))) {}
+      row_(must(read_row<store::TransactorRow>(
+          cycle.view, Keyspace::transactors, store::kTransactors.key(key_.tenant, key_.transactional_id)))) {}
 
 KafkaOutcome Transactor::check_epoch(const store::Producer& client) const {
   if (row_ && row_->producer == client) return {};
@@ -181,7 +181,7 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
                         {std::move(append.frames), append.compressed, true, append.raw_bytes}});
     }
     if (!staged.offsets.empty())
-      commit_offsets(cycle_, command, store::parse_staged_key(key).value().group, staged);
+      commit_offsets(cycle_, command, store::kStaged.parse(key).value().group, staged);
   }
   close(TransactorState::committed);
   return out;
@@ -203,12 +203,12 @@ std::uint64_t Transactor::expire() {
 bool expire_producers(Cycle& cycle) {
   std::uint64_t rows = 0;
   for (const Bytes& key : expired_keys(cycle, Keyspace::transactors)) {
-    rows += Transactor(cycle, store::parse_transactor_key(key).value()).expire();
+    rows += Transactor(cycle, store::kTransactors.parse(key).value()).expire();
     if (rows >= kDeleteChunkRowsMax) return true;
   }
   const std::vector<Bytes> sequences = expired_keys(cycle, Keyspace::sequences);
   for (const Bytes& key : sequences)
-    cycle.emit(SequenceSet{store::parse_sequence_key(key).value(), std::nullopt});
+    cycle.emit(SequenceSet{store::kSequences.parse(key).value(), std::nullopt});
   return sequences.size() == kDeleteChunkRowsMax;
 }
 

@@ -178,7 +178,7 @@ TEST_F(Ack, ADeadLetterRefersToItsMessageInTheLog) {
   command.items.push_back(node.ack_item(pid, "a", AckStatus::dlq, node.last_lease));
   ASSERT_TRUE(node.one<AckOutcome>(command).items.at(0).dlq);
   const auto row = *store::DeadLetterRow::decode(
-      *node.store.get(store::Keyspace::dlq, store::dlq_key(kTenant, "q", command.items[0].dlq_id)));
+      *node.store.get(store::Keyspace::dlq, store::kDlq.key(kTenant, "q", command.items[0].dlq_id)));
   EXPECT_TRUE(row.in_log);
   EXPECT_EQ(row.payload, "");
 }

@@ -60,7 +60,7 @@ TEST(CheckState, DetectsARedrivenMessageOrItsCursorAlone) {
   const Bytes dead_letter(node.store.last_at_or_below(Keyspace::dlq, {}, "\xFF").value().key);
   node.one<RedriveOutcome>(RedriveStartCommand{"q", job, {}, 1, 1});
   node.now += testing::kSecond;
-  node.one<RedriveStepOutcome>(RedriveStepCommand{"q", job, {store::parse_dlq_key(dead_letter)->dlq_id}});
+  node.one<RedriveStepOutcome>(RedriveStepCommand{"q", job, {store::kDlq.parse(dead_letter)->dlq_id}});
   EXPECT_TRUE(check(node.store).empty());
   for (const Keyspace lost : {Keyspace::redriven, Keyspace::cursors}) {
     store::Store damaged;
@@ -102,7 +102,7 @@ TEST(CheckState, DetectsWrongQueueCounters) {
         std::pair(store::Counter::last_push_us, &store::QueueCounters::last_push_us)}) {
     Node node;
     use(node);
-    const Bytes key = store::counter_key(store::CounterScope::queue, queue, counter);
+    const Bytes key = store::kCounters.key(store::CounterScope::queue, queue, counter);
     store::QueueCounters counters = node.counters();
     --(counters.*field);
     node.store.put_counters(node.store.find_queue(testing::kTenant, "q")->id, counters);
@@ -120,7 +120,7 @@ TEST(CheckState, ReportsKeyspaceAndKey) {
   const auto found = check(node.store);
   ASSERT_EQ(found.size(), 1u);
   EXPECT_EQ(found[0].keyspace, "partitions");
-  EXPECT_EQ(found[0].key, store::partition_key(Pid{2}));
+  EXPECT_EQ(found[0].key, store::kPartitions.key(Pid{2}));
 }
 
 }  // namespace

@@ -44,7 +44,7 @@ TEST(DeadLetterDelete, RemovesAndCountsExistingIds) {
   EXPECT_EQ(node.dead_letters(), 1U);
   EXPECT_EQ(node.store.rows(Keyspace::dlq_by_pos), 1U);
   EXPECT_EQ(node.counters().dead_letters, 1);
-  EXPECT_TRUE(node.store.get(Keyspace::dlq, store::dlq_key(kTenant, "q", second.id)).has_value());
+  EXPECT_TRUE(node.store.get(Keyspace::dlq, store::kDlq.key(kTenant, "q", second.id)).has_value());
   // The partition is unchanged.
   EXPECT_EQ(last_offset(node, first.pid), 1);
   // A no-op is not logged.
@@ -122,7 +122,7 @@ TEST(DeadLetterReplay, CreatesDestinationQueueAndPartition) {
   const auto out = node.one<DeadLetterReplayOutcome>(replay_of(dead.id, "other", "x"));
   EXPECT_EQ(out.verdict, Verdict::moved);
   EXPECT_EQ(out.offset, 0U);
-  EXPECT_TRUE(node.store.get(Keyspace::queues, store::queue_key(kTenant, "other")).has_value());
+  EXPECT_TRUE(node.store.get(Keyspace::queues, store::kQueues.key(kTenant, "other")).has_value());
   EXPECT_EQ(node.dead_letters(), 0U);
   EXPECT_EQ(last_offset(node, dead.pid), 0);
 }
@@ -146,7 +146,7 @@ TEST(DeadLetterReplay, HandlesTwoDeadLettersAtOneOffset) {
   Node node;
   const DeadLetter dead = make_dead_letter(node, "a");
   store::DeadLetterRow row =
-      *store::DeadLetterRow::decode(*node.store.get(Keyspace::dlq, store::dlq_key(kTenant, "q", dead.id)));
+      *store::DeadLetterRow::decode(*node.store.get(Keyspace::dlq, store::kDlq.key(kTenant, "q", dead.id)));
   Entry twin;
   twin.now_us = node.now + 60 * kSecond;
   twin.pid_base = 2;

@@ -131,7 +131,7 @@ class Commands {
       AckItem item = node_.ack_item(
           lease.claim.pid, "?", *rc::gen::element(AckStatus::completed, AckStatus::dlq, AckStatus::failed),
           lease.id);
-      const Bytes redriven = store::redriven_key(lease.claim.pid, lease.group, first);
+      const Bytes redriven = store::kRedriven.key(lease.claim.pid, lease.group, first);
       if (append && !node_.store.find(Keyspace::redriven, redriven)) item.hash = append->hash_at(first);
       ack.items.push_back(std::move(item));
     }
@@ -141,9 +141,9 @@ class Commands {
   // Deletes some dead letters or replays one.
   Command dead_letter() {
     DeadLetterDeleteCommand remove{queue(), {}};
-    node_.store.scan(Keyspace::dlq, store::dlq_prefix(kTenant, remove.queue), {},
+    node_.store.scan(Keyspace::dlq, store::kDlq.prefix(kTenant, remove.queue), {},
                      [&](BytesView key, BytesView) {
-                       remove.ids.push_back(store::parse_dlq_key(key)->dlq_id);
+                       remove.ids.push_back(store::kDlq.parse(key)->dlq_id);
                        return *rc::gen::arbitrary<bool>();
                      });
     if (remove.ids.empty() || *rc::gen::arbitrary<bool>()) return node_.command(std::move(remove));
@@ -186,7 +186,7 @@ class Commands {
   // Starts, advances or cancels a redrive of the last queue that has dead letters.
   Command redrive() {
     const auto dead =
-        store::parse_dlq_key(node_.store.last_at_or_below(Keyspace::dlq, {}, "\xFF").value().key).value();
+        store::kDlq.parse(node_.store.last_at_or_below(Keyspace::dlq, {}, "\xFF").value().key).value();
     for (const RedriveOutcome& job : redrives_of(node_.store, kTenant)) {
       if (job.key.queue != dead.queue || job.key.state != store::RedriveState::running) continue;
       if (*rc::gen::inRange(0, 8) == 7) return node_.command(RedriveCancelCommand{job.key.id});
@@ -213,7 +213,8 @@ class Commands {
     command.rows_window = *rc::gen::arbitrary<bool>();
     command.dead_letters_max = *rc::gen::inRange<std::uint32_t>(0, 2);
     node_.store.scan_stored(Keyspace::partitions, [&](BytesView key, BytesView value) {
-      command.moves.push_back(move_of(*store::parse_partition_key(key), *store::PartitionRow::decode(value)));
+      command.moves.push_back(
+          move_of(*store::kPartitions.parse_last(key), *store::PartitionRow::decode(value)));
       return true;
     });
     return node_.command(std::move(command));
@@ -312,7 +313,7 @@ RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
   node.now += 1'000 * kSecond;
   while (node.one<TraceExpireOutcome>(TraceExpireCommand{1, 7}).more) {
   }
-  const std::string flag = "flags " + hex_lower(store::flag_key("erased_through"));
+  const std::string flag = "flags " + hex_lower(store::kFlags.key("erased_through"));
   for (const std::string& row : rows_of(node.store))
     RC_ASSERT(row.starts_with("erasures ") || row.starts_with(flag));
   for (std::uint64_t id = 1; id < node.store.next_id(); ++id)

@@ -11,8 +11,7 @@
 #include "machine/model/command_codec.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 
 namespace queen::machine::testing {

@@ -160,7 +160,7 @@ TEST_F(KvIncr, FailedRequiredCheckAbortsCommand) {
 
 TEST_F(KvIncr, OverwriteKeepsCreationTime) {
   const auto created = [&] {
-    const auto bytes = node.store.get(store::Keyspace::kv, store::kv_key(kTenant, "ns", "a"));
+    const auto bytes = node.store.get(store::Keyspace::kv, store::kKv.key(kTenant, "ns", "a"));
     return store::KvRow::decode(*bytes)->created;
   };
   run(with_ttl(op(KvKind::put, "a", "1"), 100));

@@ -22,15 +22,15 @@ TEST(Push, CreatesQueueAndPartitionInTheEntryOfTheMessage) {
   ASSERT_EQ(node.entries.size(), 1U);
   EXPECT_EQ(node.entries[0].effects.size(), 3U);
   const auto row = *store::QueueRow::decode(
-      *node.store.get(store::Keyspace::queues, store::queue_key(kTenant, "acme.bill.x")));
+      *node.store.get(store::Keyspace::queues, store::kQueues.key(kTenant, "acme.bill.x")));
   EXPECT_EQ(row.namespace_name, "acme");
   EXPECT_EQ(row.task, "bill");
   EXPECT_EQ(row.lease_time, 60);
   const auto partition = node.store.partition(Pid{1}).value();
   EXPECT_EQ(partition.created_at, partition.last_created_at);
   EXPECT_EQ(node.push("p", {"a"}, "orders").pid, Pid{2});
-  const auto plain =
-      *store::QueueRow::decode(*node.store.get(store::Keyspace::queues, store::queue_key(kTenant, "orders")));
+  const auto plain = *store::QueueRow::decode(
+      *node.store.get(store::Keyspace::queues, store::kQueues.key(kTenant, "orders")));
   EXPECT_EQ(plain.namespace_name, "orders");
   EXPECT_EQ(plain.task, std::nullopt);
 }
@@ -119,7 +119,7 @@ TEST(Push, RejectsOnlyTheOversizedBatch) {
   EXPECT_EQ(out.batches[0].items[1].status, Status::queued);
   EXPECT_EQ(out.batches[1].items[0].status, Status::too_large);
   EXPECT_EQ(out.batches[1].pid, Pid{});
-  EXPECT_FALSE(node.store.get(store::Keyspace::queues, store::queue_key(kTenant, "big")));
+  EXPECT_FALSE(node.store.get(store::Keyspace::queues, store::kQueues.key(kTenant, "big")));
 }
 
 TEST(Push, PlaintextForEncryptedQueueRejectsWholePush) {

@@ -44,7 +44,7 @@ TEST(Rejection, AGroupIsNotRegisteredIfLaterPushesCouldNotBeApplied) {
   Node node;
   PopCommand pop = node.pop_command();
   pop.group = std::string(465, 'g');
-  ASSERT_LE(store::group_key(kTenant, "q", pop.group).size(), store::kKeyBytesMax);
+  ASSERT_LE(store::kGroups.key(kTenant, "q", pop.group).size(), store::kKeyBytesMax);
   EXPECT_EQ(node.run({node.command(pop)})[0].code, ErrorCode::name_too_long);
   EXPECT_EQ(node.push("p", {"a"}).items[0].status, PushItemOutcome::Status::queued);
 }

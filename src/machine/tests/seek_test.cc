@@ -215,7 +215,7 @@ TEST(Subscription, ChangesEveryRegistrationOfTheGroupInSteps) {
   EXPECT_EQ(node.entries.size(), entries + 2);
   const auto row = [&](const std::string& queue, const std::string& group) {
     return *store::GroupRow::decode(
-        *node.store.get(store::Keyspace::groups, store::group_key(kTenant, queue, group)));
+        *node.store.get(store::Keyspace::groups, store::kGroups.key(kTenant, queue, group)));
   };
   EXPECT_EQ(row("c", "g").mode, store::GroupMode::timestamp);
   EXPECT_EQ(row("c", "g").subscription_ts, node.now);

@@ -60,9 +60,9 @@ StreamsCycleCommand acking(const Uuid& query, const Leased& at) {
 // Formats a query's state in one partition as `key=value;` pairs.
 std::string state_of(const Node& node, const Uuid& query, Pid pid) {
   std::string out;
-  node.store.scan(Keyspace::streams_state, store::streams_state_prefix(query, pid), {},
+  node.store.scan(Keyspace::streams_state, store::kStreamsState.prefix(query, pid), {},
                   [&](BytesView key, BytesView value) {
-                    out += store::parse_streams_state_key(key)->key + "=" +
+                    out += store::kStreamsState.parse(key)->key + "=" +
                            store::StreamsStateRow::decode(value)->value + ";";
                     return true;
                   });
@@ -89,7 +89,7 @@ TEST(StreamsRegister, FindsAQueryByItsName) {
   EXPECT_EQ(second.query_id, first.query_id);
   EXPECT_TRUE(!second.fresh && !second.reset && !second.mismatch);
   const auto row = store::StreamsQueryRow::decode(
-      *node.store.get(Keyspace::streams_queries, store::streams_query_key(kTenant, first.query_id)));
+      *node.store.get(Keyspace::streams_queries, store::kStreamsQueries.key(kTenant, first.query_id)));
   EXPECT_EQ(row->source, "q2");
   EXPECT_EQ(row->sink, "out");
   EXPECT_EQ(row->updated, row->created + kSecond);
@@ -359,7 +359,7 @@ TEST(StreamsState, PreventsIdlePartitionCleanup) {
 TEST(StreamsState, IsFoundAmongAllQueries) {
   store::Store rows;
   const auto put = [&](std::uint64_t query, std::uint64_t pid, const char* key) {
-    rows.put(Keyspace::streams_state, store::streams_state_key(numbered_uuid(query), Pid{pid}, key),
+    rows.put(Keyspace::streams_state, store::kStreamsState.key(numbered_uuid(query), Pid{pid}, key),
              store::StreamsStateRow{"1", 1}.encode());
   };
   for (const std::uint64_t query : {1, 2, 255, 256, 0xFFFF})
@@ -380,14 +380,14 @@ TEST(StreamsState, IsCheckedAgainstQueriesAndPartitions) {
   const Uuid query = registered(node);
   const Pid pid = node.push("p", {"x"}).pid;
   const auto put = [&](const Uuid& of, Pid at) {
-    node.store.put(Keyspace::streams_state, store::streams_state_key(of, at, "k"),
+    node.store.put(Keyspace::streams_state, store::kStreamsState.key(of, at, "k"),
                    store::StreamsStateRow{"1", 1}.encode());
   };
   put(query, pid);
   EXPECT_EQ(findings_of(node), "");
   put(numbered_uuid(5000), pid);
   EXPECT_NE(findings_of(node).find("its query does not exist"), std::string::npos);
-  node.store.erase(Keyspace::streams_state, store::streams_state_key(numbered_uuid(5000), pid, "k"));
+  node.store.erase(Keyspace::streams_state, store::kStreamsState.key(numbered_uuid(5000), pid, "k"));
   put(query, Pid{999});
   EXPECT_NE(findings_of(node).find("its partition does not exist"), std::string::npos);
 }

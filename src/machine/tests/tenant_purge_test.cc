@@ -34,7 +34,7 @@ std::map<Keyspace, Rows> rows_by_keyspace(const store::Store& all) {
     Rows& rows = out[keyspace];
     all.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       // These counters belong to no tenant.
-      if (key != store::flag_key("last_producer_id") && key != store::flag_key("erased_through"))
+      if (key != store::kFlags.key("last_producer_id") && key != store::kFlags.key("erased_through"))
         rows.emplace(key, value);
       return true;
     });

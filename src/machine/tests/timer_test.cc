@@ -48,7 +48,7 @@ class Timers : public ::testing::Test {
     return run({schedule_op(key, delay_us, id)}).at(0);
   }
   std::optional<store::TimerRow> row(const std::string& key) {
-    const auto bytes = node.store.get(store::Keyspace::timers, store::timer_key(kTenant, "q", key));
+    const auto bytes = node.store.get(store::Keyspace::timers, store::kTimers.key(kTenant, "q", key));
     if (!bytes) return std::nullopt;
     return *store::TimerRow::decode(*bytes);
   }

@@ -22,9 +22,9 @@ TraceCommand trace_of(Node& node, const std::string& transaction_id, std::option
 std::vector<std::uint64_t> sequences(const Node& node, std::optional<Pid> pid,
                                      const std::string& transaction_id) {
   std::vector<std::uint64_t> out;
-  node.store.scan(Keyspace::traces, store::traces_prefix(kTenant, pid, transaction_id), {},
+  node.store.scan(Keyspace::traces, store::kTraces.prefix(kTenant, pid, transaction_id), {},
                   [&](BytesView key, BytesView) {
-                    out.push_back(store::parse_trace_key(key)->sequence);
+                    out.push_back(store::kTraces.parse(key)->sequence);
                     return true;
                   });
   return out;

@@ -281,7 +281,7 @@ TEST_F(Transaction, APositionMovesTheCursorEndsTheLeaseAndRegisters) {
   EXPECT_EQ(cursor->batch_retry_count, 0U);
   EXPECT_EQ(cursor->metadata, "m");
   EXPECT_FALSE(node.has_claims(node.last_lease));
-  EXPECT_TRUE(node.store.get(store::Keyspace::groups, store::group_key(kTenant, "q", "audit")));
+  EXPECT_TRUE(node.store.get(store::Keyspace::groups, store::kGroups.key(kTenant, "q", "audit")));
   EXPECT_TRUE(node.pending(pid, "audit"));
   // The previous lease holder can no longer ack.
   const auto late =

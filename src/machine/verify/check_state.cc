@@ -31,11 +31,11 @@ using SumsByQueue = std::map<std::pair<std::string, std::string>, Sums>;  // by 
 SumsByQueue sums_of(const View& view) {
   SumsByQueue out;
   view.scan(Keyspace::queues, {}, {}, [&](BytesView key, BytesView) {
-    if (const auto name = store::parse_queue_key(key)) out[{name->tenant, name->queue}];
+    if (const auto name = store::kQueues.parse(key)) out[{name->tenant, name->queue}];
     return true;
   });
   view.scan(Keyspace::dlq, {}, {}, [&](BytesView key, BytesView) {
-    if (const auto name = store::parse_dlq_key(key)) ++out[{name->tenant, name->queue}].dead_letters;
+    if (const auto name = store::kDlq.parse(key)) ++out[{name->tenant, name->queue}].dead_letters;
     return true;
   });
   for (auto pid = view.next_pid(Pid{}); pid; pid = view.next_pid(Pid{pid->value + 1})) {
@@ -76,8 +76,6 @@ class StateCheck {
     each(Keyspace::trace_expiry, [&](BytesView key, BytesView value) { trace_expiry(key, value); });
     each(Keyspace::streams_queries, [&](BytesView key, BytesView) { streams_query(key); });
     each(Keyspace::streams_state, [&](BytesView key, BytesView) { streams_state(key); });
-    each(Keyspace::request_ids, [&](BytesView key, BytesView value) { request(key, value); });
-    each(Keyspace::request_expiry, [&](BytesView key, BytesView) { request_expiry(key); });
     for (const auto& [queue, sums] : sums_of(view_)) counters(queue.first, queue.second, sums);
     for (const std::string& difference : view_.check_indexes())
       findings_.add(finding_of("store index: " + difference));
@@ -113,7 +111,7 @@ class StateCheck {
   }
 
   bool has(Keyspace keyspace, BytesView key) const { return view_.find(keyspace, key).has_value(); }
-  bool is_garbage(Pid pid) const { return has(Keyspace::garbage, store::garbage_key(pid)); }
+  bool is_garbage(Pid pid) const { return has(Keyspace::garbage, store::kGarbage.key(pid)); }
   std::optional<store::PartitionRow> partition_of(Pid pid) const {
     return store::named_partition(view_, pid);
   }
@@ -139,7 +137,7 @@ class StateCheck {
   }
 
   void partition(BytesView key, BytesView value) {
-    const auto pid = store::parse_partition_key(key);
+    const auto pid = store::kPartitions.parse_last(key);
     const auto row = store::PartitionRow::decode(value);
     if (!pid || !row || is_garbage(*pid)) return;
     expect(pid->value < next_pid_, key, fmt::format("the pid is not below next_pid {}", next_pid_));
@@ -152,19 +150,20 @@ class StateCheck {
     expect(row->last_created_at <= max_created_at_us_, key,
            fmt::format("its newest message has timestamp {}, later than max_created_at_us {}",
                        row->last_created_at, max_created_at_us_));
-    expect(has(Keyspace::queues, store::queue_key(row->tenant, row->queue)), key, "its queue does not exist");
+    expect(has(Keyspace::queues, store::kQueues.key(row->tenant, row->queue)), key,
+           "its queue does not exist");
   }
 
   void group(BytesView key) {
-    const auto name = store::parse_group_key(key);
+    const auto name = store::kGroups.parse(key);
     if (!name) return;
-    expect(has(Keyspace::queues, store::queue_key(name->tenant, name->queue)), key,
+    expect(has(Keyspace::queues, store::kQueues.key(name->tenant, name->queue)), key,
            "its queue does not exist");
   }
 
   // A deletion of the queue removes its partitions before its row, so a paused one may be gone.
   void paused_partitions(BytesView key, BytesView value) {
-    const auto name = store::parse_queue_key(key);
+    const auto name = store::kQueues.parse(key);
     const auto row = store::QueueRow::decode(value);
     if (!name || !row) return;
     for (const store::PartitionPause& paused : row->pauses.partitions)
@@ -174,26 +173,26 @@ class StateCheck {
   }
 
   void cursor(BytesView key, BytesView value) {
-    const auto name = store::parse_cursor_key(key);
+    const auto name = store::kCursors.parse(key);
     if (!name || is_garbage(name->pid)) return;
     expect(view_.partition(name->pid).has_value(), key, "its partition does not exist");
     const auto row = store::CursorRow::decode(value);
     if (!row || !row->redrive) return;
     const std::size_t rows =
-        count_rows(view_, Keyspace::redriven, store::redriven_prefix(name->pid, name->group));
+        count_rows(view_, Keyspace::redriven, store::kRedriven.prefix(name->pid, name->group));
     expect(rows > 0 && rows == row->redrive->waiting, key,
            fmt::format("it counts {} redriven messages, but there are {}", row->redrive->waiting, rows));
     if (!row->on_redriven()) return;
     for (const std::int64_t offset :
          {row->redrive->head, row->worker ? row->redrive->batch_end : row->redrive->head})
-      expect(has(Keyspace::redriven, store::redriven_key(name->pid, name->group, offset)), key,
+      expect(has(Keyspace::redriven, store::kRedriven.key(name->pid, name->group, offset)), key,
              fmt::format("it delivers offset {}, which is not redriven", offset));
     expect(!row->worker || row->batch_end == row->committed, key,
            "it leases both redriven and unread messages");
   }
 
   void redriven(BytesView key) {
-    const auto name = store::parse_redriven_key(key);
+    const auto name = store::kRedriven.parse(key);
     if (!name || is_garbage(name->pid)) return;
     const auto partition = view_.partition(name->pid);
     if (!partition || name->offset > partition->last_offset) return report(key, "its message does not exist");
@@ -202,7 +201,7 @@ class StateCheck {
   }
 
   void erasure(BytesView key, BytesView value) {
-    const auto name = store::parse_erasure_key(key);
+    const auto name = store::kErasures.parse(key);
     const auto row = store::ErasureRow::decode(value);
     if (name && row)
       expect(name->stage == row->stage() && name->partition_hash == erasure_hash(row->partition), key,
@@ -210,8 +209,8 @@ class StateCheck {
   }
 
   void redrive(BytesView key) {
-    if (const auto name = store::parse_redrive_key(key))
-      expect(has(Keyspace::queues, store::queue_key(name->tenant, name->queue)), key,
+    if (const auto name = store::kRedrives.parse(key))
+      expect(has(Keyspace::queues, store::kQueues.key(name->tenant, name->queue)), key,
              "its queue does not exist");
   }
 
@@ -219,11 +218,11 @@ class StateCheck {
   void expiring_rows(Keyspace table) {
     each(table, [&](BytesView key, BytesView value) {
       if (const auto row = Row::decode(value))
-        expect(has(Keyspace::producer_expiry, store::producer_expiry_key(table, row->expires_at, key)), key,
+        expect(has(Keyspace::producer_expiry, store::kProducerExpiry.key(table, row->expires_at, key)), key,
                "producer_expiry has no row for it");
     });
     each(Keyspace::producer_expiry, [&](BytesView key, BytesView) {
-      const auto due = store::parse_producer_expiry_key(key);
+      const auto due = store::kProducerExpiry.parse(key);
       if (!due || due->table != table) return;
       if (const auto row = read_row<Row>(view_, table, due->key))
         expect(*row && (*row)->expires_at == due->expires_at, key,
@@ -239,7 +238,7 @@ class StateCheck {
     expiring_rows<store::TransactorRow>(Keyspace::transactors);
     std::set<Bytes, std::less<>> owned;
     each(Keyspace::transactors, [&](BytesView key, BytesView value) {
-      const auto name = store::parse_transactor_key(key);
+      const auto name = store::kTransactors.parse(key);
       const auto row = store::TransactorRow::decode(value);
       if (!name || !row) return;
       const std::vector<Bytes> staged = staged_keys_of(view_, name->tenant, *row);
@@ -257,7 +256,7 @@ class StateCheck {
     std::int64_t next = 0;
     std::unordered_map<std::uint64_t, std::int64_t> ends;
     each(Keyspace::txns, [&](BytesView key, BytesView value) {
-      const auto name = store::parse_txns_key(key);
+      const auto name = store::kTxns.parse(key);
       const auto append = store::AppendRowView::decode(value);
       if (!name || !append) return;
       if (pid != name->pid) {
@@ -280,7 +279,7 @@ class StateCheck {
       ends[pid->value] = next;
     });
     each(Keyspace::partitions, [&](BytesView key, BytesView value) {
-      const auto name = store::parse_partition_key(key);
+      const auto name = store::kPartitions.parse_last(key);
       const auto partition = store::PartitionRow::decode(value);
       if (!name || !partition || is_garbage(*name) || partition->rows_start > partition->last_offset) return;
       const auto found = ends.find(name->value);
@@ -290,7 +289,7 @@ class StateCheck {
   }
 
   void dead_letter(BytesView key, BytesView value) {
-    const auto name = store::parse_dlq_key(key);
+    const auto name = store::kDlq.parse(key);
     const auto row = store::DeadLetterRow::decode(value);
     if (!name || !row) return;
     if (row->in_log) {
@@ -300,21 +299,20 @@ class StateCheck {
              key, "its message is not in a partition of its queue");
     }
     if (is_garbage(row->pid)) return;
-    const auto ids =
-        view_.get(Keyspace::dlq_by_pos, store::dlq_by_pos_key(row->pid, row->group, row->offset));
+    const auto ids = view_.get(Keyspace::dlq_by_pos, store::kDlqByPos.key(row->pid, row->group, row->offset));
     const auto list = ids ? store::decode_uuids_row(*ids) : Result<std::vector<Uuid>>(std::vector<Uuid>{});
     expect(!list || std::ranges::find(*list, name->dlq_id) != list->end(), key,
            "dlq_by_pos has no entry for it");
   }
 
   void dead_letters_at(BytesView key, BytesView value) {
-    const auto name = store::parse_dlq_by_pos_key(key);
+    const auto name = store::kDlqByPos.parse(key);
     const auto ids = store::decode_uuids_row(value);
     if (!name || !ids || is_garbage(name->pid)) return;
     const auto row = partition_of(name->pid);
     if (!row) return;  // a dead letter can outlive its partition
     for (const Uuid& id : *ids)
-      expect(has(Keyspace::dlq, store::dlq_key(row->tenant, row->queue, id)), key,
+      expect(has(Keyspace::dlq, store::kDlq.key(row->tenant, row->queue, id)), key,
              fmt::format("dead letter {} does not exist", id.str()));
   }
 
@@ -324,12 +322,12 @@ class StateCheck {
     expect(row->version < kv_version_next_, key,
            fmt::format("version {} is not below kv_version_next {}", row->version, kv_version_next_));
     if (!row->expires_at) return;
-    const auto found = view_.get(Keyspace::kv_expiry, store::kv_expiry_key(*row->expires_at, row->version));
+    const auto found = view_.get(Keyspace::kv_expiry, store::kKvExpiry.key(*row->expires_at, row->version));
     expect(found && *found == store::encode_bytes_row(key), key, "kv_expiry has no entry for it");
   }
 
   void kv_expiry(BytesView key, BytesView value) {
-    const auto name = store::parse_kv_expiry_key(key);
+    const auto name = store::kKvExpiry.parse(key);
     const auto target = store::decode_bytes_row(value);
     if (!name || !target) return;
     const auto row = read_row<store::KvRow>(view_, Keyspace::kv, *target);
@@ -339,37 +337,37 @@ class StateCheck {
   }
 
   void timer(BytesView key, BytesView value) {
-    const auto name = store::parse_timer_key(key);
+    const auto name = store::kTimers.parse(key);
     const auto row = store::TimerRow::decode(value);
     if (!name || !row) return;
     expect(
-        has(Keyspace::timers_due, store::timer_due_key(row->due(), name->tenant, name->queue, name->timer)),
+        has(Keyspace::timers_due, store::kTimersDue.key(row->due(), name->tenant, name->queue, name->timer)),
         key, "timers_due has no row for it");
   }
 
   void timer_due(BytesView key) {
-    const auto name = store::parse_timer_due_key(key);
+    const auto name = store::kTimersDue.parse(key);
     if (!name) return;
     const auto& [due, tenant, queue, timer] = *name;
     const auto row =
-        read_row<store::TimerRow>(view_, Keyspace::timers, store::timer_key(tenant, queue, timer));
+        read_row<store::TimerRow>(view_, Keyspace::timers, store::kTimers.key(tenant, queue, timer));
     if (!row) return;
     expect(*row && (*row)->due() == due, key, "the timer does not exist, or has a different due time");
   }
 
   void trace(BytesView key, BytesView value) {
-    const auto name = store::parse_trace_key(key);
+    const auto name = store::kTraces.parse(key);
     const auto row = store::TraceRow::decode(value);
     if (!name || !row) return;
     const auto refers_to_key = [&](Keyspace keyspace, const Bytes& target) {
       const auto found = view_.get(keyspace, target);
       return found && *found == store::encode_bytes_row(key);
     };
-    expect(refers_to_key(Keyspace::trace_expiry, store::trace_expiry_key(row->created_at, row->id)), key,
+    expect(refers_to_key(Keyspace::trace_expiry, store::kTraceExpiry.key(row->created_at, row->id)), key,
            "trace_expiry has no entry for it");
     for (const std::string& one : row->names)
       expect(refers_to_key(Keyspace::trace_names,
-                           store::trace_name_key(name->tenant, one, row->created_at, row->id)),
+                           store::kTraceNames.key(name->tenant, one, row->created_at, row->id)),
              key, fmt::format("trace_names has no entry for it under {}", one));
   }
 
@@ -382,7 +380,7 @@ class StateCheck {
   }
 
   void trace_name(BytesView key, BytesView value) {
-    const auto name = store::parse_trace_name_key(key);
+    const auto name = store::kTraceNames.parse(key);
     if (!name) return;
     const auto row = trace_at(value);
     expect(row && row->id == name->id && row->created_at == name->created_at &&
@@ -391,7 +389,7 @@ class StateCheck {
   }
 
   void trace_expiry(BytesView key, BytesView value) {
-    const auto name = store::parse_trace_expiry_key(key);
+    const auto name = store::kTraceExpiry.parse(key);
     if (!name) return;
     const auto row = trace_at(value);
     expect(row && row->id == name->id && row->created_at == name->created_at, key,
@@ -399,33 +397,17 @@ class StateCheck {
   }
 
   void streams_query(BytesView key) {
-    if (const auto name = store::parse_streams_query_key(key))
-      streams_tenants_[name->query_id] = name->tenant;
+    if (const auto name = store::kStreamsQueries.parse(key)) streams_tenants_[name->query_id] = name->tenant;
   }
 
   void streams_state(BytesView key) {
-    const auto name = store::parse_streams_state_key(key);
+    const auto name = store::kStreamsState.parse(key);
     if (!name || is_garbage(name->pid)) return;
     const auto query = streams_tenants_.find(name->query_id);
     if (query == streams_tenants_.end()) return report(key, "its query does not exist");
     const auto partition = partition_of(name->pid);
     expect(partition && partition->tenant == query->second, key,
            "its partition does not exist or belongs to another tenant");
-  }
-
-  void request(BytesView key, BytesView value) {
-    const auto id = store::parse_request_id_key(key);
-    const auto row = store::RequestIdRow::decode(value);
-    if (!id || !row) return;
-    expect(has(Keyspace::request_expiry, store::request_expiry_key(row->now, *id)), key,
-           "request_expiry has no row for it");
-  }
-
-  void request_expiry(BytesView key) {
-    const auto name = store::parse_request_expiry_key(key);
-    if (!name) return;
-    expect(has(Keyspace::request_ids, store::request_id_key(name->request_id)), key,
-           "the request id does not exist");
   }
 
   // Consumer statistics are computed from cursors and have no counters.
@@ -435,7 +417,7 @@ class StateCheck {
     const store::QueueCounters counted =
         queue != nullptr ? view_.counters(queue->id) : store::QueueCounters{};
     const auto key = [&](Counter counter) {
-      return store::counter_key(CounterScope::queue, store::counter_id(tenant, name), counter);
+      return store::kCounters.key(CounterScope::queue, store::counter_id(tenant, name), counter);
     };
     expect(counted.dead_letters == sums.dead_letters, key(Counter::dlq_count),
            fmt::format("the counter is {} but there are {} dead letters", counted.dead_letters,

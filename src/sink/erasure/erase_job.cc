@@ -2,6 +2,7 @@
 
 #include "broker/query/state/erasure_reads.h"
 #include "sink/compaction/rewrite.h"
+#include "store/schema/tables.h"
 
 namespace queen::sink {
 namespace {
@@ -17,7 +18,7 @@ constexpr std::int64_t kErasureSliceUs = 120 * kSecondUs;
 std::vector<TableErasure> due_erasures(const QueueContext& context, std::int64_t complete_through) {
   std::vector<TableErasure> due;
   for (const auto stage : {store::ErasureStage::running, store::ErasureStage::kept})
-    context.sink.calls.erasures()->each(store::erasures_prefix(stage, context.sink.tenant, context.queue),
+    context.sink.calls.erasures()->each(store::kErasures.prefix(stage, context.sink.tenant, context.queue),
                                         [&](const store::ErasureKey&, store::ErasureRow row) {
                                           if (row.before <= complete_through &&
                                               row.lake.state > LakeErasureState::pending &&
@@ -197,7 +198,7 @@ std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& int
     return erased < unlisted;
   };
   for (const store::ErasureStage stage : store::kErasureStages)
-    context.sink.calls.erasures()->each(store::erasures_prefix(stage, context.sink.tenant, context.queue),
+    context.sink.calls.erasures()->each(store::kErasures.prefix(stage, context.sink.tenant, context.queue),
                                         add);
   return std::min(erased, unlisted);
 }

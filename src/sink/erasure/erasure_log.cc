@@ -9,6 +9,7 @@
 #include "machine/model/erasures.h"
 #include "s3/digests.h"
 #include "sink/format/erasure_record.h"
+#include "store/schema/tables.h"
 #include "wire/json.h"
 
 namespace queen::sink {
@@ -68,7 +69,7 @@ class ErasureSync {
   Task<bool> record_new() {
     std::vector<ErasureRecord> records;
     sink_.calls.erasures()->each(
-        store::erasures_prefix(store::ErasureStage::running, sink_.tenant),
+        store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
         [&](store::ErasureKey key, store::ErasureRow row) {
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
             records.push_back({std::move(key.queue), std::move(row.partition), row.before});

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/text.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::sink::layout_test {
 namespace {
@@ -81,7 +81,7 @@ TEST(KvKeys, EncodeTheQueueAsTheRetentionHoldDoes) {
 
 TEST(KvKeys, AreShortenedOnlyIfTheStoreKeyWouldBeTooLong) {
   const auto fits = [](const std::string& key) {
-    return store::kv_key(kRides.tenant, "queen-s3", key).size() <= 511;
+    return store::kKv.key(kRides.tenant, "queen-s3", key).size() <= 511;
   };
   const std::string sink(64, 's');
   for (std::string name(370, 'q'); name.size() < 420; name += 'q') {

@@ -20,9 +20,6 @@ struct ErasureKey {
   Uuid partition_hash;  // XXH3-128 of the name, which may not fit in the key
 };
 BOOST_DESCRIBE_STRUCT(ErasureKey, (), (stage, tenant, queue, partition_hash))
-inline constexpr KeyBuilder<ErasureKey> erasure_key;
-inline constexpr PrefixBuilder<ErasureKey> erasures_prefix;
-inline constexpr KeyParser<ErasureKey> parse_erasure_key;
 
 struct ErasedCounts {
   std::uint64_t messages = 0, dead_letters = 0, timers = 0, traces = 0, stream_state = 0;

@@ -8,6 +8,7 @@
 // Builders never fail, so callers must reject names that would exceed kKeyBytesMax.
 #pragma once
 
+#include <array>
 #include <optional>
 #include <utility>
 
@@ -19,7 +20,7 @@ namespace queen::store {
 
 enum class KeyEncoding : std::uint8_t {
   by_type,
-  raw,    // a string that is not escaped; KeyParser takes it to be the rest of the key
+  raw,    // a string that is not escaped; parse_key() takes it to be the rest of the key
   count,  // a number that is not negative: a length byte, then its significant bytes in big-endian order
 };
 template <auto Field>
@@ -61,6 +62,12 @@ class KeyReader {
   ByteReader reader_;
 };
 
+struct KeyField {
+  std::string_view name;
+  std::size_t bytes = 0;  // when encoded; 0 if that varies
+  bool is_pid = false, is_raw = false;
+};
+
 namespace detail {
 
 void append_key_part(Bytes& key, std::string_view name);
@@ -77,6 +84,13 @@ struct KeyPart {
   using Type = std::remove_cvref_t<decltype(std::declval<Key>().*kField)>;
   using Argument = std::conditional_t<std::is_same_v<Type, std::string>, std::string_view, Type>;
 
+  static constexpr KeyField describe() {
+    constexpr bool kFixed =
+        kKeyEncoding<kField> == KeyEncoding::by_type &&
+        (std::is_scalar_v<Type> || std::is_same_v<Type, Pid> || std::is_same_v<Type, Uuid>);
+    return {boost::mp11::mp_at_c<wire::detail::FieldList<Key>, Index>::name, kFixed ? sizeof(Type) : 0,
+            std::is_same_v<Type, Pid>, kKeyEncoding<kField> == KeyEncoding::raw};
+  }
   static void append(Bytes& key, const Argument& part) {
     if constexpr (kKeyEncoding<kField> == KeyEncoding::raw)
       key.append(part);
@@ -97,55 +111,72 @@ struct KeyPart {
   }
 };
 
+template <class Key>
+using KeyIndexes = std::make_index_sequence<wire::detail::kFieldCount<Key>>;
+
 }  // namespace detail
 
-// A function of the key's fields, in order, that returns the key.
-template <class Key, class Fields = std::make_index_sequence<wire::detail::kFieldCount<Key>>>
-struct KeyBuilder;
+// Returns the fields of a key, or nullopt if it is malformed.
+template <class Key>
+std::optional<Key> parse_key(BytesView bytes) {
+  KeyReader reader(bytes);
+  std::optional<Key> key(std::in_place);
+  boost::mp11::mp_for_each<boost::mp11::mp_iota_c<wire::detail::kFieldCount<Key>>>(
+      [&](auto index) { detail::KeyPart<Key, index>::read(reader, *key); });
+  if (!reader.done()) key.reset();
+  return key;
+}
+
+template <class Key, class Indexes = detail::KeyIndexes<Key>>
+struct KeyCodec;
 template <class Key, std::size_t... Index>
-struct KeyBuilder<Key, std::index_sequence<Index...>> {
-  Bytes operator()(typename detail::KeyPart<Key, Index>::Argument... parts) const {
-    Bytes key;
-    (detail::KeyPart<Key, Index>::append(key, parts), ...);
-    return key;
-  }
-};
+struct KeyCodec<Key, std::index_sequence<Index...>> {
+  static constexpr std::array<KeyField, sizeof...(Index)> kFields{detail::KeyPart<Key, Index>::describe()...};
 
-// A function of the key's first fields that returns a prefix for View::scan().
-template <class Key>
-struct PrefixBuilder {
-  Bytes operator()(const auto&... parts) const {
-    return KeyBuilder<Key, std::make_index_sequence<sizeof...(parts)>>()(parts...);
+  // These return the encoded key.
+  static Bytes key(typename detail::KeyPart<Key, Index>::Argument... parts) {
+    Bytes out;
+    (detail::KeyPart<Key, Index>::append(out, parts), ...);
+    return out;
   }
-};
+  static Bytes key(const Key& fields) { return key(fields.*detail::KeyPart<Key, Index>::kField...); }
+  // Returns what all keys with these first fields start with.
+  static Bytes prefix(const auto&... parts) {
+    return KeyCodec<Key, std::make_index_sequence<sizeof...(parts)>>::key(parts...);
+  }
 
-// A function that returns the fields of a key, or nullopt if it is malformed.
-template <class Key>
-struct KeyParser {
-  std::optional<Key> operator()(BytesView bytes) const {
+  static std::optional<Key> parse(BytesView bytes) { return parse_key<Key>(bytes); }
+  // Like parse(), but returns only the last field. The others must be names, and cost no allocation.
+  static auto parse_last(BytesView bytes) {
     KeyReader reader(bytes);
-    std::optional<Key> key(std::in_place);
-    boost::mp11::mp_for_each<boost::mp11::mp_iota_c<wire::detail::kFieldCount<Key>>>(
-        [&](auto index) { detail::KeyPart<Key, index>::read(reader, *key); });
-    if (!reader.done()) key.reset();
-    return key;
-  }
-};
-
-// Like KeyParser, but returns only the last field. The others must be names, and cost no allocation.
-template <class Key>
-struct LastPartParser {
-  static constexpr std::size_t kNames = wire::detail::kFieldCount<Key> - 1;
-  using Last = typename detail::KeyPart<Key, kNames>::Type;
-
-  std::optional<Last> operator()(BytesView bytes) const {
-    KeyReader reader(bytes);
-    for (std::size_t i = 0; i != kNames; ++i) reader.skip_name();
-    Last last;
-    reader.read(last);
-    if (!reader.done()) return std::nullopt;
+    for (std::size_t i = 1; i < sizeof...(Index); ++i) reader.skip_name();
+    std::optional<typename detail::KeyPart<Key, sizeof...(Index) - 1>::Type> last(std::in_place);
+    reader.read(*last);
+    if (!reader.done()) last.reset();
     return last;
   }
+};
+
+// Marks bytes as a key that is already encoded.
+struct Encoded {
+  BytesView bytes;
+};
+
+// The parameter that names one row: `{tenant, queue}`, a Key, or `Encoded{bytes}`, which it borrows.
+template <class Key, class Indexes = detail::KeyIndexes<Key>>
+class KeyOf;
+template <class Key, std::size_t... Index>
+class KeyOf<Key, std::index_sequence<Index...>> {
+ public:
+  KeyOf(typename detail::KeyPart<Key, Index>::Argument... parts) : own_(KeyCodec<Key>::key(parts...)) {}
+  KeyOf(const Key& fields) : own_(KeyCodec<Key>::key(fields)) {}
+  KeyOf(Encoded encoded) : borrowed_(encoded.bytes) {}
+
+  BytesView bytes() const { return own_.empty() ? borrowed_ : BytesView(own_); }
+
+ private:
+  Bytes own_;
+  BytesView borrowed_;
 };
 
 }  // namespace queen::store

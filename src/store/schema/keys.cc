@@ -43,16 +43,17 @@ bool meta_is_node_local(BytesView key) {
          key.starts_with(kMetaQlogFilesPrefix) || key.starts_with(kMetaRowsPrefix);
 }
 
-std::optional<CounterKey> parse_counter_key(BytesView key) {
+template <>
+std::optional<CounterKey> parse_key<CounterKey>(BytesView bytes) {
   constexpr std::array kNamesOfScope{0, 2, 1, 3};
-  KeyReader reader(key);
+  KeyReader reader(bytes);
   CounterKey out;
   reader.read(out.scope);
   if (out.scope == CounterScope::partition) reader.u64();
   for (int i = 0; i < kNamesOfScope[static_cast<std::size_t>(out.scope)]; ++i) reader.skip_name();
   reader.read(out.counter);
   if (!reader.done()) return std::nullopt;
-  out.id = key.substr(sizeof out.scope, key.size() - sizeof out.scope - sizeof out.counter);
+  out.id = bytes.substr(sizeof out.scope, bytes.size() - sizeof out.scope - sizeof out.counter);
   return out;
 }
 

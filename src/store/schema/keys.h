@@ -1,6 +1,5 @@
 // The keys of the store's tables (docs/formats/store.md). Each is a described struct, from which key_codec.h
-// derives its functions: `group_key(tenant, queue, group)`, `groups_prefix(tenant)`,
-// `parse_group_key(bytes)`. Times are microseconds since the epoch.
+// derives its encoding. Times are microseconds since the epoch.
 #pragma once
 
 #include "base/hash.h"
@@ -44,32 +43,22 @@ struct QueueKey {
   std::string tenant, queue;
 };
 BOOST_DESCRIBE_STRUCT(QueueKey, (), (tenant, queue))
-inline constexpr KeyBuilder<QueueKey> queue_key, eph_config_key;
-inline constexpr PrefixBuilder<QueueKey> queues_prefix, eph_config_prefix;
-inline constexpr KeyParser<QueueKey> parse_queue_key, parse_eph_config_key;
 
 struct GroupKey {
   std::string tenant, queue, group;
 };
 BOOST_DESCRIBE_STRUCT(GroupKey, (), (tenant, queue, group))
-inline constexpr KeyBuilder<GroupKey> group_key;
-inline constexpr PrefixBuilder<GroupKey> groups_prefix;
-inline constexpr KeyParser<GroupKey> parse_group_key;
 
 struct PidKey {
   Pid pid;
 };
 BOOST_DESCRIBE_STRUCT(PidKey, (), (pid))
-inline constexpr KeyBuilder<PidKey> partition_key, garbage_key;
-inline constexpr LastPartParser<PidKey> parse_partition_key, parse_garbage_key;
 
 struct CursorKey {
   Pid pid;
   std::string group;
 };
 BOOST_DESCRIBE_STRUCT(CursorKey, (), (pid, group))
-inline constexpr KeyBuilder<CursorKey> cursor_key;
-inline constexpr KeyParser<CursorKey> parse_cursor_key;
 
 struct TxnsKey {
   Pid pid;
@@ -78,17 +67,12 @@ struct TxnsKey {
 BOOST_DESCRIBE_STRUCT(TxnsKey, (), (pid, base_offset))
 template <>
 inline constexpr KeyEncoding kKeyEncoding<&TxnsKey::base_offset> = KeyEncoding::count;
-inline constexpr KeyBuilder<TxnsKey> txns_key;
-inline constexpr KeyParser<TxnsKey> parse_txns_key;
 
 struct DlqKey {
   std::string tenant, queue;
   Uuid dlq_id;
 };
 BOOST_DESCRIBE_STRUCT(DlqKey, (), (tenant, queue, dlq_id))
-inline constexpr KeyBuilder<DlqKey> dlq_key;
-inline constexpr PrefixBuilder<DlqKey> dlq_prefix;
-inline constexpr KeyParser<DlqKey> parse_dlq_key;
 
 // `offset` is -1 for a dead-lettered timer.
 struct DlqByPosKey {
@@ -97,9 +81,6 @@ struct DlqByPosKey {
   std::int64_t offset = 0;
 };
 BOOST_DESCRIBE_STRUCT(DlqByPosKey, (), (pid, group, offset))
-inline constexpr KeyBuilder<DlqByPosKey> dlq_by_pos_key, redriven_key;
-inline constexpr PrefixBuilder<DlqByPosKey> dlq_by_pos_prefix, redriven_prefix;
-inline constexpr KeyParser<DlqByPosKey> parse_dlq_by_pos_key, parse_redriven_key;
 
 BOOST_DEFINE_FIXED_ENUM_CLASS(RedriveState, std::uint8_t, running, completed, cancelled)
 inline constexpr std::array kRedriveStates = {RedriveState::running, RedriveState::completed,
@@ -112,9 +93,6 @@ struct RedriveKey {
   Uuid id;
 };
 BOOST_DESCRIBE_STRUCT(RedriveKey, (), (state, tenant, queue, id))
-inline constexpr KeyBuilder<RedriveKey> redrive_key;
-inline constexpr PrefixBuilder<RedriveKey> redrives_prefix;
-inline constexpr KeyParser<RedriveKey> parse_redrive_key;
 
 struct KvKey {
   std::string tenant, ns;
@@ -123,48 +101,23 @@ struct KvKey {
 BOOST_DESCRIBE_STRUCT(KvKey, (), (tenant, ns, key))
 template <>
 inline constexpr KeyEncoding kKeyEncoding<&KvKey::key> = KeyEncoding::raw;
-inline constexpr KeyBuilder<KvKey> kv_key;
-inline constexpr PrefixBuilder<KvKey> kv_prefix;
-inline constexpr KeyParser<KvKey> parse_kv_key;
 
 struct KvExpiryKey {
   std::int64_t expires_at = 0;
   std::uint64_t version = 0;
 };
 BOOST_DESCRIBE_STRUCT(KvExpiryKey, (), (expires_at, version))
-inline constexpr KeyBuilder<KvExpiryKey> kv_expiry_key;
-inline constexpr KeyParser<KvExpiryKey> parse_kv_expiry_key;
 
 struct TimerKey {
   std::string tenant, queue, timer;
 };
 BOOST_DESCRIBE_STRUCT(TimerKey, (), (tenant, queue, timer))
-inline constexpr KeyBuilder<TimerKey> timer_key;
-inline constexpr PrefixBuilder<TimerKey> timers_prefix;
-inline constexpr KeyParser<TimerKey> parse_timer_key;
 
 struct TimerDueKey {
   std::int64_t due = 0;
   std::string tenant, queue, timer;
 };
 BOOST_DESCRIBE_STRUCT(TimerDueKey, (), (due, tenant, queue, timer))
-inline constexpr KeyBuilder<TimerDueKey> timer_due_key;
-inline constexpr KeyParser<TimerDueKey> parse_timer_due_key;
-
-struct RequestIdKey {
-  Uuid request_id;
-};
-BOOST_DESCRIBE_STRUCT(RequestIdKey, (), (request_id))
-inline constexpr KeyBuilder<RequestIdKey> request_id_key;
-inline constexpr LastPartParser<RequestIdKey> parse_request_id_key;
-
-struct RequestExpiryKey {
-  std::int64_t now = 0;
-  Uuid request_id;
-};
-BOOST_DESCRIBE_STRUCT(RequestExpiryKey, (), (now, request_id))
-inline constexpr KeyBuilder<RequestExpiryKey> request_expiry_key;
-inline constexpr KeyParser<RequestExpiryKey> parse_request_expiry_key;
 
 // The values of the enumerators in this file are stored, so add new ones at the end.
 BOOST_DEFINE_FIXED_ENUM_CLASS(CounterScope, std::uint8_t, partition, queue, tenant, group)
@@ -180,13 +133,13 @@ struct CounterKey {
 BOOST_DESCRIBE_STRUCT(CounterKey, (), (scope, id, counter))
 template <>
 inline constexpr KeyEncoding kKeyEncoding<&CounterKey::id> = KeyEncoding::raw;
-inline constexpr KeyBuilder<CounterKey> counter_key;
-std::optional<CounterKey> parse_counter_key(BytesView key);
+template <>
+std::optional<CounterKey> parse_key<CounterKey>(BytesView bytes);
 inline Bytes counter_id(Pid pid) {
-  return partition_key(pid);
+  return KeyCodec<PidKey>::key(pid);
 }
 Bytes counter_id(std::string_view tenant, const auto&... names) {
-  return groups_prefix(tenant, names...);
+  return KeyCodec<GroupKey>::prefix(tenant, names...);
 }
 
 struct StreamsQueryKey {
@@ -194,9 +147,6 @@ struct StreamsQueryKey {
   Uuid query_id;
 };
 BOOST_DESCRIBE_STRUCT(StreamsQueryKey, (), (tenant, query_id))
-inline constexpr KeyBuilder<StreamsQueryKey> streams_query_key;
-inline constexpr PrefixBuilder<StreamsQueryKey> streams_queries_prefix;
-inline constexpr KeyParser<StreamsQueryKey> parse_streams_query_key;
 
 struct StreamsStateKey {
   Uuid query_id;
@@ -204,16 +154,11 @@ struct StreamsStateKey {
   std::string key;
 };
 BOOST_DESCRIBE_STRUCT(StreamsStateKey, (), (query_id, pid, key))
-inline constexpr KeyBuilder<StreamsStateKey> streams_state_key;
-inline constexpr PrefixBuilder<StreamsStateKey> streams_state_prefix;
-inline constexpr KeyParser<StreamsStateKey> parse_streams_state_key;
 
 struct FlagKey {
   std::string name;
 };
 BOOST_DESCRIBE_STRUCT(FlagKey, (), (name))
-inline constexpr KeyBuilder<FlagKey> flag_key;
-inline constexpr LastPartParser<FlagKey> parse_flag_key;
 
 BOOST_DEFINE_FIXED_ENUM_CLASS(QuotaKind, std::uint8_t, kv, ephemeral, streams)
 
@@ -222,9 +167,6 @@ struct QuotaKey {
   std::string tenant;
 };
 BOOST_DESCRIBE_STRUCT(QuotaKey, (), (kind, tenant))
-inline constexpr KeyBuilder<QuotaKey> quota_key;
-inline constexpr PrefixBuilder<QuotaKey> quotas_prefix;
-inline constexpr KeyParser<QuotaKey> parse_quota_key;
 
 // An absent pid sorts before every pid.
 struct TraceKey {
@@ -234,9 +176,6 @@ struct TraceKey {
   std::uint64_t sequence = 0;
 };
 BOOST_DESCRIBE_STRUCT(TraceKey, (), (tenant, pid, transaction_id, sequence))
-inline constexpr KeyBuilder<TraceKey> trace_key;
-inline constexpr PrefixBuilder<TraceKey> traces_prefix;
-inline constexpr KeyParser<TraceKey> parse_trace_key;
 
 struct TraceNameKey {
   std::string tenant, name;
@@ -244,16 +183,11 @@ struct TraceNameKey {
   Uuid id;
 };
 BOOST_DESCRIBE_STRUCT(TraceNameKey, (), (tenant, name, created_at, id))
-inline constexpr KeyBuilder<TraceNameKey> trace_name_key;
-inline constexpr PrefixBuilder<TraceNameKey> trace_names_prefix;
-inline constexpr KeyParser<TraceNameKey> parse_trace_name_key;
 
 struct TraceExpiryKey {
   std::int64_t created_at = 0;
   Uuid id;
 };
 BOOST_DESCRIBE_STRUCT(TraceExpiryKey, (), (created_at, id))
-inline constexpr KeyBuilder<TraceExpiryKey> trace_expiry_key;
-inline constexpr KeyParser<TraceExpiryKey> parse_trace_expiry_key;
 
 }  // namespace queen::store

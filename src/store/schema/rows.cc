@@ -472,13 +472,6 @@ Result<GarbageRow> GarbageRow::decode(BytesView bytes) {
   return decode_row<GarbageRow>(bytes, "garbage");
 }
 
-Bytes RequestIdRow::encode() const {
-  return encode_row(*this);
-}
-Result<RequestIdRow> RequestIdRow::decode(BytesView bytes) {
-  return decode_row<RequestIdRow>(bytes, "request id");
-}
-
 Bytes encode_i64_row(std::int64_t value) {
   return encode_row(value, 0);
 }

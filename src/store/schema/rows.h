@@ -486,22 +486,13 @@ struct GarbageRow {
 };
 BOOST_DESCRIBE_STRUCT(GarbageRow, (), (deleted_at, scope, name, queue_uuid, resume))
 
-struct RequestIdRow {
-  std::int64_t now = 0;  // timestamp of the entry that contained the request
-  Bytes outcome;         // encoded as in the entry: tag, version and bytes
-
-  bool operator==(const RequestIdRow&) const = default;
-  Bytes encode() const;
-  static Result<RequestIdRow> decode(BytesView bytes);
-};
-BOOST_DESCRIBE_STRUCT(RequestIdRow, (), (now, outcome))
-
 Bytes encode_i64_row(std::int64_t value);  // counters
 Result<std::int64_t> decode_i64_row(BytesView bytes);
 Bytes encode_uuids_row(const std::vector<Uuid>& ids);  // dlq_by_pos
 Result<std::vector<Uuid>> decode_uuids_row(BytesView bytes);
 Bytes encode_bytes_row(BytesView value);  // kv_expiry, trace_names, trace_expiry (a key); flags; redriven
 Result<Bytes> decode_bytes_row(BytesView bytes);
+inline constexpr std::size_t kBytesRowHeadBytes = 5;  // the version and the length precede the bytes
 
 Bytes encode_meta_u64(std::uint64_t value);
 Result<std::uint64_t> decode_meta_u64(BytesView bytes);

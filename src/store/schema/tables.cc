@@ -12,6 +12,19 @@
 namespace queen::store {
 namespace {
 
+constexpr bool names_its_owner(const AnyTable& table) {
+  using Kind = OwnerField::Kind;
+  const Kind kind = table.owner_field.kind;
+  if (!table.ordered() || table.owner == Owner::node) return true;
+  if (table.owner == Owner::tenant) return kind == Kind::tenant || kind == Kind::tenant_and_queue;
+  if (table.owner == Owner::queue) return kind == Kind::tenant_and_queue;
+  return table.owner == Owner::partition ? kind == Kind::pid : kind != Kind::none;
+}
+static_assert(std::ranges::all_of(kTables, names_its_owner),
+              "a key must have the fields of its Owner, and only fields of fixed size before them");
+static_assert(std::ranges::adjacent_find(kTables, std::greater_equal(), &AnyTable::keyspace) == kTables.end(),
+              "kTables must be in the order of Keyspace");
+
 Error invalid_row(std::string_view what) {
   return {Errc::corrupt, std::string(what)};
 }
@@ -76,18 +89,11 @@ Error version_error(const std::string& path, Keyspace keyspace, BytesView key, B
 
 }  // namespace
 
-Result<EmptyRow> EmptyRow::decode(BytesView bytes) {
-  if (!bytes.empty()) return invalid_row("the row must be empty");
-  return EmptyRow{};
-}
-
 Status check_row(Keyspace keyspace, BytesView key, BytesView value) {
-  const auto typed = [](const auto& parsed, const auto& row) { return check_key_value(parsed, row); };
-  return visit_row(keyspace, key, value, typed, [&]() -> Status {
-    if (keyspace == Keyspace::meta) return check_meta(key, value);
-    if (keyspace == Keyspace::dedup) return {};
-    return invalid_row("the table must be empty");
-  });
+  if (keyspace == Keyspace::meta) return check_meta(key, value);
+  Status status;
+  const auto check = [&](const auto& parsed, const auto& row) { status = check_key_value(parsed, row); };
+  return visit_row(keyspace, key, value, check) ? status : Status(invalid_row("the table must be empty"));
 }
 
 Status RowVersionCheck::operator()(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t) {

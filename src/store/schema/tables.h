@@ -1,100 +1,82 @@
-// The key and row type of each table, and the checks that follow from them.
+// Every table of the store, declared once (docs/formats/store.md). The check and the dump of rows, memory
+// accounting, and what the deletion of a tenant, a queue or a partition removes all follow from kTables. The
+// one table that is not here is `meta`, whose rows each have a type of their own. CONTRIBUTING.md shows how
+// to add a table.
 #pragma once
 
+#include <algorithm>
 #include <bitset>
 
 #include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/table.h"
 #include "store/schema/topic_rows.h"
 
 namespace queen::store {
 
-// The value in a table that is only an index.
-struct EmptyRow {
-  static Result<EmptyRow> decode(BytesView bytes);
-};
-BOOST_DESCRIBE_STRUCT(EmptyRow, (), ())
+inline constexpr Table<QueueKey, QueueRow> kQueues{Keyspace::queues, Owner::tenant, OnErase::unaffected};
+inline constexpr Table<GroupKey, GroupRow> kGroups{Keyspace::groups, Owner::queue, OnErase::unaffected};
+inline constexpr Table<PidKey, PartitionRow> kPartitions{Keyspace::partitions, Owner::queue,
+                                                         OnErase::reported};
+inline constexpr Table<CursorKey, CursorRow> kCursors{Keyspace::cursors, Owner::partition, OnErase::removed};
+inline constexpr Table<TxnsKey, AppendRow> kTxns{Keyspace::txns, Owner::partition, OnErase::removed};
+inline constexpr Table<DlqKey, DeadLetterRow> kDlq{Keyspace::dlq, Owner::queue, OnErase::removed};
+inline constexpr Table<DlqByPosKey, std::vector<Uuid>> kDlqByPos{Keyspace::dlq_by_pos, Owner::partition,
+                                                                 OnErase::follows};
+inline constexpr Table<KvKey, KvRow> kKv{Keyspace::kv, Owner::tenant, OnErase::reported};
+inline constexpr Table<KvExpiryKey, Bytes> kKvExpiry{Keyspace::kv_expiry, Owner::row, OnErase::follows};
+inline constexpr Table<TimerKey, TimerRow> kTimers{Keyspace::timers, Owner::tenant, OnErase::removed};
+inline constexpr Table<TimerDueKey, EmptyRow> kTimersDue{Keyspace::timers_due, Owner::row, OnErase::follows};
+inline constexpr Table<CounterKey, std::int64_t> kCounters{Keyspace::counters, Owner::queue,
+                                                           OnErase::unaffected};
+inline constexpr Table<StreamsQueryKey, StreamsQueryRow> kStreamsQueries{Keyspace::streams_queries,
+                                                                         Owner::tenant, OnErase::unaffected};
+inline constexpr Table<StreamsStateKey, StreamsStateRow> kStreamsState{Keyspace::streams_state,
+                                                                       Owner::partition, OnErase::removed};
+inline constexpr Table<FlagKey, Bytes> kFlags{Keyspace::flags, Owner::node, OnErase::unaffected};
+inline constexpr Table<QuotaKey, QuotaRow> kQuotas{Keyspace::quotas, Owner::tenant, OnErase::unaffected};
+inline constexpr Table<QueueKey, EphemeralRow> kEphConfig{Keyspace::eph_config, Owner::tenant,
+                                                          OnErase::unaffected};
+inline constexpr Table<TraceKey, TraceRow> kTraces{Keyspace::traces, Owner::tenant, OnErase::removed};
+inline constexpr Table<TraceNameKey, Bytes> kTraceNames{Keyspace::trace_names, Owner::row, OnErase::follows};
+inline constexpr Table<TraceExpiryKey, Bytes> kTraceExpiry{Keyspace::trace_expiry, Owner::row,
+                                                           OnErase::follows};
+inline constexpr Table<PidKey, GarbageRow> kGarbage{Keyspace::garbage, Owner::partition, OnErase::unaffected};
+inline constexpr Table<RedriveKey, RedriveRow> kRedrives{Keyspace::redrives, Owner::queue, OnErase::reported};
+inline constexpr Table<DlqByPosKey, Bytes> kRedriven{Keyspace::redriven, Owner::partition, OnErase::removed};
+inline constexpr Table<QueueKey, TopicRow> kTopics{Keyspace::topics, Owner::queue, OnErase::unaffected};
+inline constexpr Table<SequenceKey, SequenceRow> kSequences{Keyspace::sequences, Owner::tenant,
+                                                            OnErase::unaffected};
+inline constexpr Table<TransactorKey, TransactorRow> kTransactors{Keyspace::transactors, Owner::tenant,
+                                                                  OnErase::unaffected};
+inline constexpr Table<StagedKey, StagedRow> kStaged{Keyspace::staged, Owner::row, OnErase::reported};
+inline constexpr Table<ProducerExpiryKey, EmptyRow> kProducerExpiry{Keyspace::producer_expiry, Owner::row,
+                                                                    OnErase::follows};
+inline constexpr Table<ErasureKey, ErasureRow> kErasures{Keyspace::erasures, Owner::tenant,
+                                                         OnErase::reported};
 
-// Returns `visit(std::optional<Key>, Result<Row>)` for the types of the table, or `untyped()` for `meta` and
-// the tables that nothing writes. There is no default case, so that a new table does not compile without
-// types.
-auto visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& visit, const auto& untyped) {
-  switch (keyspace) {
-    case Keyspace::queues:
-      return visit(parse_queue_key(key), QueueRow::decode(value));
-    case Keyspace::groups:
-      return visit(parse_group_key(key), GroupRow::decode(value));
-    case Keyspace::partitions:
-      return visit(KeyParser<PidKey>()(key), PartitionRow::decode(value));
-    case Keyspace::cursors:
-      return visit(parse_cursor_key(key), CursorRow::decode(value));
-    case Keyspace::txns:
-      return visit(parse_txns_key(key), AppendRow::decode(value));
-    case Keyspace::dlq:
-      return visit(parse_dlq_key(key), DeadLetterRow::decode(value));
-    case Keyspace::dlq_by_pos:
-      return visit(parse_dlq_by_pos_key(key), decode_uuids_row(value));
-    case Keyspace::redrives:
-      return visit(parse_redrive_key(key), RedriveRow::decode(value));
-    case Keyspace::erasures:
-      return visit(parse_erasure_key(key), ErasureRow::decode(value));
-    case Keyspace::redriven:
-      return visit(parse_redriven_key(key), decode_bytes_row(value));
-    case Keyspace::kv:
-      return visit(parse_kv_key(key), KvRow::decode(value));
-    case Keyspace::kv_expiry:
-      return visit(parse_kv_expiry_key(key), decode_bytes_row(value));
-    case Keyspace::timers:
-      return visit(parse_timer_key(key), TimerRow::decode(value));
-    case Keyspace::timers_due:
-      return visit(parse_timer_due_key(key), EmptyRow::decode(value));
-    case Keyspace::request_ids:
-      return visit(KeyParser<RequestIdKey>()(key), RequestIdRow::decode(value));
-    case Keyspace::request_expiry:
-      return visit(parse_request_expiry_key(key), EmptyRow::decode(value));
-    case Keyspace::counters:
-      return visit(parse_counter_key(key), decode_i64_row(value));
-    case Keyspace::streams_queries:
-      return visit(parse_streams_query_key(key), StreamsQueryRow::decode(value));
-    case Keyspace::streams_state:
-      return visit(parse_streams_state_key(key), StreamsStateRow::decode(value));
-    case Keyspace::flags:
-      return visit(KeyParser<FlagKey>()(key), decode_bytes_row(value));
-    case Keyspace::quotas:
-      return visit(parse_quota_key(key), QuotaRow::decode(value));
-    case Keyspace::eph_config:
-      return visit(parse_eph_config_key(key), EphemeralRow::decode(value));
-    case Keyspace::traces:
-      return visit(parse_trace_key(key), TraceRow::decode(value));
-    case Keyspace::trace_names:
-      return visit(parse_trace_name_key(key), decode_bytes_row(value));
-    case Keyspace::trace_expiry:
-      return visit(parse_trace_expiry_key(key), decode_bytes_row(value));
-    case Keyspace::garbage:
-      return visit(KeyParser<PidKey>()(key), GarbageRow::decode(value));
-    case Keyspace::topics:
-      return visit(parse_queue_key(key), TopicRow::decode(value));
-    case Keyspace::sequences:
-      return visit(parse_sequence_key(key), SequenceRow::decode(value));
-    case Keyspace::transactors:
-      return visit(parse_transactor_key(key), TransactorRow::decode(value));
-    case Keyspace::staged:
-      return visit(parse_staged_key(key), StagedRow::decode(value));
-    case Keyspace::producer_expiry:
-      return visit(parse_producer_expiry_key(key), EmptyRow::decode(value));
-    case Keyspace::meta:
-    case Keyspace::partitions_by_key:
-    case Keyspace::queue_partitions:
-    case Keyspace::leases_by_worker:
-    case Keyspace::pending:
-    case Keyspace::dedup:
-    case Keyspace::partition_files:
-    case Keyspace::seg_loc:
-    case Keyspace::files:
-      break;
-  }
-  return untyped();
+// In the order of their numbers, which is also the order in which apply deletes their rows.
+inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kTxns, kDlq, kDlqByPos, kKv, kKvExpiry,
+                           kTimers, kTimersDue, kCounters, kStreamsQueries, kStreamsState, kFlags, kQuotas,
+                           kEphConfig, kTraces, kTraceNames, kTraceExpiry, kGarbage, kRedrives, kRedriven,
+                           kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures>
+    kTables{};
+
+// Returns whether `handled`, a list of anything with a member `keyspace`, has each table for
+// which `needs` is true. For a static_assert beside code that treats those tables one by one.
+constexpr bool handles_all(const auto& handled, bool (*needs)(const AnyTable&)) {
+  return std::ranges::all_of(kTables, [&](const AnyTable& table) {
+    const auto is_it = [&](const auto& one) { return one.keyspace == table.keyspace; };
+    return !needs(table) || std::ranges::any_of(handled, is_it);
+  });
+}
+
+// Calls `visit(std::optional<Key>, Result<Row>)` with the types of the table. Returns false for `meta`.
+bool visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& visit) {
+  return kTables.any([&](const auto& table) {
+    if (table.keyspace == keyspace) visit(table.parse(key), table.decode(value));
+    return table.keyspace == keyspace;
+  });
 }
 
 // Fails with Errc::corrupt if the key does not parse or the value does not decode.

@@ -49,8 +49,6 @@ struct SequenceKey {
   std::int64_t partition = 0;
 };
 BOOST_DESCRIBE_STRUCT(SequenceKey, (), (tenant, producer_id, topic, partition))
-inline constexpr KeyBuilder<SequenceKey> sequence_key;
-inline constexpr KeyParser<SequenceKey> parse_sequence_key;
 
 struct SequencedBatch {
   std::int32_t first = 0, last = 0;  // sequence numbers, both inclusive; they wrap from 2^31 - 1 to 0
@@ -76,8 +74,6 @@ struct TransactorKey {
   std::string tenant, transactional_id;
 };
 BOOST_DESCRIBE_STRUCT(TransactorKey, (), (tenant, transactional_id))
-inline constexpr KeyBuilder<TransactorKey> transactor_key;
-inline constexpr KeyParser<TransactorKey> parse_transactor_key;
 
 // `idle`: the epoch has had no transaction. `timed_out`: the broker aborted the last one of `previous`.
 BOOST_DEFINE_FIXED_ENUM_CLASS(TransactorState, std::uint8_t, idle, open, committed, aborted, timed_out)
@@ -112,9 +108,6 @@ struct StagedKey {
   std::uint64_t number = 0;  // counts the rows of the transaction
 };
 BOOST_DESCRIBE_STRUCT(StagedKey, (), (tenant, group, producer_id, number))
-inline constexpr KeyBuilder<StagedKey> staged_key;
-inline constexpr PrefixBuilder<StagedKey> staged_prefix;
-inline constexpr KeyParser<StagedKey> parse_staged_key;
 
 // The messages for one partition, as the log will store them.
 struct StagedAppend {
@@ -153,8 +146,5 @@ struct ProducerExpiryKey {
 BOOST_DESCRIBE_STRUCT(ProducerExpiryKey, (), (table, expires_at, key))
 template <>
 inline constexpr KeyEncoding kKeyEncoding<&ProducerExpiryKey::key> = KeyEncoding::raw;
-inline constexpr KeyBuilder<ProducerExpiryKey> producer_expiry_key;
-inline constexpr PrefixBuilder<ProducerExpiryKey> producer_expiry_prefix;
-inline constexpr KeyParser<ProducerExpiryKey> parse_producer_expiry_key;
 
 }  // namespace queen::store

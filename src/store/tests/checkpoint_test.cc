@@ -9,8 +9,7 @@
 #include "base/ids.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/checkpoint/lmdb_checkpoint.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/tests/lmdb_test_util.h"
 #include "store/tests/model.h"
 #include "support/memory_checkpoint.h"
@@ -50,10 +49,10 @@ void write_all(CheckpointFile& file, Store& store) {
 void fill(Store& store) {
   store.put(Keyspace::meta, kMetaAppliedIndex, encode_meta_u64(7));
   for (int i = 0; i < 300; ++i)
-    store.put(Keyspace::queues, queue_key("tenant", "queue-" + std::to_string(i)), Bytes(60, 'q'));
-  store.put(Keyspace::kv, kv_key("tenant", "ns", "big"), Bytes(9000, 'b'));
-  store.put(Keyspace::kv, kv_key("tenant", "ns", "small"), "s");
-  store.put(Keyspace::timers_due, timer_due_key(1, "tenant", "queue-1", "k"), {});
+    store.put(Keyspace::queues, kQueues.key("tenant", "queue-" + std::to_string(i)), Bytes(60, 'q'));
+  store.put(Keyspace::kv, kKv.key("tenant", "ns", "big"), Bytes(9000, 'b'));
+  store.put(Keyspace::kv, kKv.key("tenant", "ns", "small"), "s");
+  store.put(Keyspace::timers_due, kTimersDue.key(1, "tenant", "queue-1", "k"), {});
 }
 
 class CheckpointOnDisk : public ::testing::Test {
@@ -74,7 +73,7 @@ class CheckpointOnDisk : public ::testing::Test {
   }
   TempCheckpointDir folder_;
   Store store_;
-  const Bytes queue_ = queue_key("tenant", "queue-5");
+  const Bytes queue_ = kQueues.key("tenant", "queue-5");
 };
 
 TEST_F(CheckpointOnDisk, LoadRestoresEveryRow) {
@@ -107,7 +106,7 @@ TEST_F(CheckpointOnDisk, FlippedValueNamesKeyspaceKeyAndCause) {
 
 TEST_F(CheckpointOnDisk, ValueUnderAnotherKeyIsRejected) {
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) {
-    raw_put(txn, dbi, queue_, raw_get(txn, dbi, queue_key("tenant", "queue-6")));
+    raw_put(txn, dbi, queue_, raw_get(txn, dbi, kQueues.key("tenant", "queue-6")));
   });
   expect_rejected(AllOf(HasSubstr("queue-5"), HasSubstr("checksum does not match")));
 }
@@ -141,7 +140,7 @@ TEST_F(CheckpointOnDisk, LostRowIsStillSeenAfterTheNextCheckpoint) {
   {
     auto file = open_small(folder_);
     ASSERT_TRUE(file);
-    store_.put(Keyspace::queues, queue_key("tenant", "new"), "v");
+    store_.put(Keyspace::queues, kQueues.key("tenant", "new"), "v");
     write_all(**file, store_);
   }
   expect_rejected(HasSubstr("should have 301 rows and has 300"));
@@ -235,7 +234,7 @@ TEST_F(CheckpointOnDisk, CorruptBranchesAreRejectedBeforeTheyAreWrittenTo) {
   while (branch < whole.size() && load_le<std::uint16_t>(whole.data() + branch + 10) != 1) branch += 4096;
   ASSERT_LT(branch, whole.size());
   for (int i = 0; i < 300; ++i)
-    store_.put(Keyspace::queues, queue_key("tenant", "queue-" + std::to_string(i)), Bytes(61, 'r'));
+    store_.put(Keyspace::queues, kQueues.key("tenant", "queue-" + std::to_string(i)), Bytes(61, 'r'));
   const Delta delta = store_.take_delta();
   int rejected = 0;
   for (std::size_t at = branch; at < branch + 4096; ++at) {

@@ -10,8 +10,7 @@
 #include "base/ids.h"
 #include "base/text.h"
 #include "store/checkpoint/verify.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/scrub.h"
 #include "store/tests/golden.h"
 #include "store/tests/lmdb_test_util.h"
@@ -33,7 +32,7 @@ Bytes block_of(std::uint64_t number, const std::vector<DeltaRow>& rows) {
 
 // The worked example of docs/formats/store.md.
 TEST(JournalBlock, EncodesExactlyAsGolden) {
-  const Bytes key = kv_key("t", "n", "k"), erased = kv_key("t", "n", "l");
+  const Bytes key = kKv.key("t", "n", "k"), erased = kKv.key("t", "n", "l");
   const Bytes value = KvRow{"value", 9, 3000, 1000, 2000}.encode();
   EXPECT_EQ(hex_lower(block_of(7, {{Keyspace::kv, key, value, row_checksum(Keyspace::kv, key, value)},
                                    {Keyspace::kv, erased, std::nullopt, 0}})),
@@ -56,7 +55,7 @@ class JournalTest : public ::testing::Test {
   // Two tables, one with keys that are equal in their first 16 bytes.
   static Keyspace table_of(std::uint64_t i) { return i % 2 == 0 ? Keyspace::kv : Keyspace::flags; }
   static Bytes key_of(std::uint64_t i) {
-    return i % 2 == 0 ? kv_key(kDefaultTenant, "n", std::to_string(i)) : flag_key(std::to_string(i));
+    return i % 2 == 0 ? kKv.key(kDefaultTenant, "n", std::to_string(i)) : kFlags.key(std::to_string(i));
   }
   void put(std::uint64_t i) {
     const Bytes text(i % 499 == 7 ? 9000 : random_.next() % 200, static_cast<char>(random_.next()));
@@ -147,9 +146,9 @@ TEST_F(JournalTest, ARewriteDuringAFoldAndAScrubKeepsTheRowsAndNoDeletedBytes) {
     return (std::ostringstream() << std::ifstream(folder_.file()).rdbuf()).str().find("secret") !=
            Bytes::npos;
   };
-  store_.put(Keyspace::flags, flag_key("x"), encode_bytes_row("secret"));
+  store_.put(Keyspace::flags, kFlags.key("x"), encode_bytes_row("secret"));
   write_scattered();
-  store_.erase(Keyspace::flags, flag_key("x"));
+  store_.erase(Keyspace::flags, kFlags.key("x"));
   write_scattered();
   ASSERT_TRUE(file_->fold(Fold::now).value());
   ASSERT_TRUE(has_secret());

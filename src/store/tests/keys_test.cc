@@ -1,5 +1,3 @@
-#include "store/schema/keys.h"
-
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -7,6 +5,7 @@
 #include <tuple>
 
 #include "base/text.h"
+#include "store/schema/tables.h"
 #include "store/tests/golden.h"
 
 namespace queen::store::keys_test {
@@ -29,18 +28,18 @@ TEST(Keys, EncodeExactlyAsGolden) {
   const std::string zero("a\0b", 3);
   Uuid id;
   for (std::size_t i = 0; i < 16; ++i) id.bytes[i] = static_cast<std::uint8_t>(i);
-  EXPECT_EQ(hex_lower(queue_key("t", "q")), golden("key-queue"));
-  EXPECT_EQ(hex_lower(queue_key("t", zero)), golden("key-queue-zero"));
-  EXPECT_EQ(hex_lower(dlq_by_pos_key(Pid{7}, "g", -1)), golden("key-dlq-by-pos"));
-  EXPECT_EQ(hex_lower(kv_key("t", "n", zero)), golden("key-kv"));
-  EXPECT_EQ(hex_lower(counter_key(CounterScope::queue, counter_id("t", "q"), Counter::consumed)),
+  EXPECT_EQ(hex_lower(kQueues.key("t", "q")), golden("key-queue"));
+  EXPECT_EQ(hex_lower(kQueues.key("t", zero)), golden("key-queue-zero"));
+  EXPECT_EQ(hex_lower(kDlqByPos.key(Pid{7}, "g", -1)), golden("key-dlq-by-pos"));
+  EXPECT_EQ(hex_lower(kKv.key("t", "n", zero)), golden("key-kv"));
+  EXPECT_EQ(hex_lower(kCounters.key(CounterScope::queue, counter_id("t", "q"), Counter::consumed)),
             golden("key-counter"));
-  EXPECT_EQ(hex_lower(timer_due_key(1'000'000, "t", "q", "k")), golden("key-timer-due"));
-  EXPECT_EQ(hex_lower(trace_key("t", std::nullopt, "x", 3)), golden("key-trace"));
-  EXPECT_EQ(hex_lower(trace_name_key("t", "n", 258, id)), golden("key-trace-name"));
-  EXPECT_EQ(hex_lower(trace_expiry_key(258, id)), golden("key-trace-expiry"));
-  EXPECT_EQ(hex_lower(dlq_key("t", "q", id)), golden("key-dlq"));
-  EXPECT_EQ(hex_lower(txns_key(Pid{7}, 258)), golden("key-txns"));
+  EXPECT_EQ(hex_lower(kTimersDue.key(1'000'000, "t", "q", "k")), golden("key-timer-due"));
+  EXPECT_EQ(hex_lower(kTraces.key("t", std::nullopt, "x", 3)), golden("key-trace"));
+  EXPECT_EQ(hex_lower(kTraceNames.key("t", "n", 258, id)), golden("key-trace-name"));
+  EXPECT_EQ(hex_lower(kTraceExpiry.key(258, id)), golden("key-trace-expiry"));
+  EXPECT_EQ(hex_lower(kDlq.key("t", "q", id)), golden("key-dlq"));
+  EXPECT_EQ(hex_lower(kTxns.key(Pid{7}, 258)), golden("key-txns"));
 }
 
 RC_GTEST_PROP(Keys, TraceKeysRoundTrip, ()) {
@@ -50,17 +49,17 @@ RC_GTEST_PROP(Keys, TraceKeysRoundTrip, ()) {
   const auto number = *rc::gen::arbitrary<std::uint64_t>();
   const auto time = *rc::gen::arbitrary<std::int64_t>();
   const Uuid id = *uuids();
-  const auto trace = parse_trace_key(trace_key(tenant, pid, text, number));
+  const auto trace = kTraces.parse(kTraces.key(tenant, pid, text, number));
   RC_ASSERT(trace.has_value() && trace->tenant == tenant && trace->pid == pid);
   RC_ASSERT(trace->transaction_id == text && trace->sequence == number);
-  const auto name = parse_trace_name_key(trace_name_key(tenant, text, time, id));
+  const auto name = kTraceNames.parse(kTraceNames.key(tenant, text, time, id));
   RC_ASSERT(name.has_value() && name->tenant == tenant && name->name == text);
   RC_ASSERT(name->created_at == time && name->id == id);
-  const auto expiry = parse_trace_expiry_key(trace_expiry_key(time, id));
+  const auto expiry = kTraceExpiry.parse(kTraceExpiry.key(time, id));
   RC_ASSERT(expiry.has_value() && expiry->created_at == time && expiry->id == id);
-  Bytes unknown = trace_key("t", std::nullopt, "x", 1);
+  Bytes unknown = kTraces.key("t", std::nullopt, "x", 1);
   unknown[3] = '\2';
-  RC_ASSERT(!parse_trace_key(unknown) && !parse_trace_key(unknown.substr(1)));
+  RC_ASSERT(!kTraces.parse(unknown) && !kTraces.parse(unknown.substr(1)));
 }
 
 TEST(Keys, MetaNamesAreRawAscii) {
@@ -90,8 +89,8 @@ TEST(Keys, ClassifiesNodeLocalMetaKeys) {
 RC_GTEST_PROP(Keys, GroupKeysSortAsTheirTuples, ()) {
   const auto a = *rc::gen::tuple(names(), names(), names());
   const auto b = *rc::gen::tuple(names(), names(), names());
-  const Bytes key_a = std::apply([](auto&... part) { return group_key(part...); }, a);
-  const Bytes key_b = std::apply([](auto&... part) { return group_key(part...); }, b);
+  const Bytes key_a = std::apply([](auto&... part) { return kGroups.key(part...); }, a);
+  const Bytes key_b = std::apply([](auto&... part) { return kGroups.key(part...); }, b);
   // char_traits compares as unsigned bytes, for the tuples' strings too.
   RC_ASSERT((key_a < key_b) == (a < b));
   RC_ASSERT((key_a == key_b) == (a == b));
@@ -103,7 +102,7 @@ RC_GTEST_PROP(Keys, DlqByPosKeysSortAsTheirTuples, ()) {
   const auto a = *part;
   const auto b = *part;
   const auto key = [](const auto& of) {
-    return dlq_by_pos_key(Pid{std::get<0>(of)}, std::get<1>(of), std::get<2>(of));
+    return kDlqByPos.key(Pid{std::get<0>(of)}, std::get<1>(of), std::get<2>(of));
   };
   RC_ASSERT((key(a) < key(b)) == (a < b));
 }
@@ -116,32 +115,32 @@ RC_GTEST_PROP(Keys, TxnsKeysSortAsTheirTuples, ()) {
                    });
   const auto a = *rc::gen::pair(rc::gen::inRange<std::uint64_t>(0, 3), offsets);
   const auto b = *rc::gen::pair(rc::gen::inRange<std::uint64_t>(0, 3), offsets);
-  const auto key = [](const auto& of) { return txns_key(Pid{of.first}, of.second); };
+  const auto key = [](const auto& of) { return kTxns.key(Pid{of.first}, of.second); };
   RC_ASSERT((key(a) < key(b)) == (a < b));
   RC_ASSERT((key(a) == key(b)) == (a == b));
 }
 
 TEST(Keys, OffsetEncodingIsCanonical) {
   const Bytes pid(8, '\0');
-  EXPECT_TRUE(parse_txns_key(pid + Bytes("\0", 1)));
+  EXPECT_TRUE(kTxns.parse(pid + Bytes("\0", 1)));
   for (const Bytes& bad : {Bytes(), Bytes("\1\0", 2), Bytes("\2\0\1", 3), Bytes("\1"), Bytes("\0\0", 2),
                            Bytes("\x08\x80\0\0\0\0\0\0\0", 9), Bytes("\x09\1\1\1\1\1\1\1\1\1", 10)})
-    EXPECT_FALSE(parse_txns_key(pid + bad)) << hex_lower(bad);
+    EXPECT_FALSE(kTxns.parse(pid + bad)) << hex_lower(bad);
 }
 
 RC_GTEST_PROP(Keys, KvKeysSortAsTheirTuplesAndKeepTheRawTail, ()) {
   const auto a = *rc::gen::tuple(names(), names(), names());
   const auto b = *rc::gen::tuple(names(), names(), names());
-  const auto key = [](const auto& of) { return kv_key(std::get<0>(of), std::get<1>(of), std::get<2>(of)); };
+  const auto key = [](const auto& of) { return kKv.key(std::get<0>(of), std::get<1>(of), std::get<2>(of)); };
   RC_ASSERT((key(a) < key(b)) == (a < b));
-  const auto back = parse_kv_key(key(a));
+  const auto back = kKv.parse(key(a));
   RC_ASSERT(back.has_value());
   RC_ASSERT(std::tie(back->tenant, back->ns, back->key) ==
             std::tie(std::get<0>(a), std::get<1>(a), std::get<2>(a)));
 }
 
 RC_GTEST_PROP(Keys, TimesSortAcrossZero, (std::int64_t a, std::int64_t b, std::uint64_t version)) {
-  RC_ASSERT((kv_expiry_key(a, version) < kv_expiry_key(b, version)) == (a < b));
+  RC_ASSERT((kKvExpiry.key(a, version) < kKvExpiry.key(b, version)) == (a < b));
 }
 
 RC_GTEST_PROP(Keys, PrefixHoldsExactlyTheKeysOfItsNames, ()) {
@@ -149,9 +148,9 @@ RC_GTEST_PROP(Keys, PrefixHoldsExactlyTheKeysOfItsNames, ()) {
   const auto queue = *names();
   const auto other_tenant = *names();
   const auto other_queue = *names();
-  const Bytes key = group_key(other_tenant, other_queue, "g");
+  const Bytes key = kGroups.key(other_tenant, other_queue, "g");
   const bool same = tenant == other_tenant && queue == other_queue;
-  RC_ASSERT(key.starts_with(groups_prefix(tenant, queue)) == same);
+  RC_ASSERT(key.starts_with(kGroups.prefix(tenant, queue)) == same);
 }
 
 RC_GTEST_PROP(Keys, MessagingKeysRoundTrip, (std::uint64_t number, std::int64_t time)) {
@@ -160,18 +159,18 @@ RC_GTEST_PROP(Keys, MessagingKeysRoundTrip, (std::uint64_t number, std::int64_t 
   const auto c = *names();
   const Uuid id = *uuids();
   const Pid pid{number};
-  const auto queue = parse_queue_key(queue_key(a, b));
+  const auto queue = kQueues.parse(kQueues.key(a, b));
   RC_ASSERT(queue && queue->tenant == a && queue->queue == b);
-  const auto group = parse_group_key(group_key(a, b, c));
+  const auto group = kGroups.parse(kGroups.key(a, b, c));
   RC_ASSERT(group && group->tenant == a && group->queue == b && group->group == c);
-  RC_ASSERT(parse_partition_key(partition_key(pid)) == pid);
-  const auto cursor = parse_cursor_key(cursor_key(pid, a));
+  RC_ASSERT(kPartitions.parse_last(kPartitions.key(pid)) == pid);
+  const auto cursor = kCursors.parse(kCursors.key(pid, a));
   RC_ASSERT(cursor && cursor->pid == pid && cursor->group == a);
-  const auto txns = parse_txns_key(txns_key(pid, time & INT64_MAX));
+  const auto txns = kTxns.parse(kTxns.key(pid, time & INT64_MAX));
   RC_ASSERT(txns && txns->pid == pid && txns->base_offset == (time & INT64_MAX));
-  const auto dlq = parse_dlq_key(dlq_key(a, b, id));
+  const auto dlq = kDlq.parse(kDlq.key(a, b, id));
   RC_ASSERT(dlq && dlq->tenant == a && dlq->queue == b && dlq->dlq_id == id);
-  const auto position = parse_dlq_by_pos_key(dlq_by_pos_key(pid, a, time));
+  const auto position = kDlqByPos.parse(kDlqByPos.key(pid, a, time));
   RC_ASSERT(position && position->pid == pid && position->group == a && position->offset == time);
 }
 
@@ -180,21 +179,18 @@ RC_GTEST_PROP(Keys, StateKeysRoundTrip, (std::uint64_t number, std::int64_t time
   const auto b = *names();
   const auto c = *names();
   const Uuid id = *uuids();
-  const auto expiry = parse_kv_expiry_key(kv_expiry_key(time, number));
+  const auto expiry = kKvExpiry.parse(kKvExpiry.key(time, number));
   RC_ASSERT(expiry && expiry->expires_at == time && expiry->version == number);
-  const auto timer = parse_timer_key(timer_key(a, b, c));
+  const auto timer = kTimers.parse(kTimers.key(a, b, c));
   RC_ASSERT(timer && timer->tenant == a && timer->queue == b && timer->timer == c);
-  const auto due = parse_timer_due_key(timer_due_key(time, a, b, c));
+  const auto due = kTimersDue.parse(kTimersDue.key(time, a, b, c));
   RC_ASSERT(due && due->due == time && due->tenant == a && due->queue == b && due->timer == c);
-  RC_ASSERT(parse_request_id_key(request_id_key(id)) == id);
-  const auto request = parse_request_expiry_key(request_expiry_key(time, id));
-  RC_ASSERT(request && request->now == time && request->request_id == id);
-  const auto query = parse_streams_query_key(streams_query_key(a, id));
+  const auto query = kStreamsQueries.parse(kStreamsQueries.key(a, id));
   RC_ASSERT(query && query->tenant == a && query->query_id == id);
-  const auto state = parse_streams_state_key(streams_state_key(id, Pid{number}, a));
+  const auto state = kStreamsState.parse(kStreamsState.key(id, Pid{number}, a));
   RC_ASSERT(state && state->query_id == id && state->pid == Pid{number} && state->key == a);
-  RC_ASSERT(parse_flag_key(flag_key(a)) == a);
-  RC_ASSERT(parse_garbage_key(garbage_key(Pid{number})) == Pid{number});
+  RC_ASSERT(kFlags.parse_last(kFlags.key(a)) == a);
+  RC_ASSERT(kGarbage.parse_last(kGarbage.key(Pid{number})) == Pid{number});
 }
 
 RC_GTEST_PROP(Keys, CounterKeysParseInEveryScope, (std::uint64_t number)) {
@@ -204,8 +200,8 @@ RC_GTEST_PROP(Keys, CounterKeysParseInEveryScope, (std::uint64_t number)) {
   const std::array<Bytes, 4> ids{counter_id(Pid{number}), counter_id(a, b), counter_id(a),
                                  counter_id(a, b, c)};
   for (std::size_t scope = 0; scope < ids.size(); ++scope) {
-    const auto key = counter_key(static_cast<CounterScope>(scope), ids[scope], Counter::last_pop_us);
-    const auto back = parse_counter_key(key);
+    const auto key = kCounters.key(static_cast<CounterScope>(scope), ids[scope], Counter::last_pop_us);
+    const auto back = kCounters.parse(key);
     RC_ASSERT(back && back->scope == static_cast<CounterScope>(scope) && back->id == ids[scope]);
     RC_ASSERT(back->counter == Counter::last_pop_us);
     RC_ASSERT(key.starts_with(static_cast<char>(scope) + ids[scope]));
@@ -214,20 +210,20 @@ RC_GTEST_PROP(Keys, CounterKeysParseInEveryScope, (std::uint64_t number)) {
 
 TEST(Keys, ParsersRejectEveryTruncationAndALeftoverByte) {
   const std::string zero("a\0", 2);
-  const Bytes group = group_key("t", zero, "g");
+  const Bytes group = kGroups.key("t", zero, "g");
   for (std::size_t n = 0; n < group.size(); ++n)
-    EXPECT_FALSE(parse_group_key(BytesView(group).substr(0, n))) << n;
-  EXPECT_FALSE(parse_group_key(group + "x"));
-  const Bytes position = dlq_by_pos_key(Pid{1}, zero, 2);
+    EXPECT_FALSE(kGroups.parse(BytesView(group).substr(0, n))) << n;
+  EXPECT_FALSE(kGroups.parse(group + "x"));
+  const Bytes position = kDlqByPos.key(Pid{1}, zero, 2);
   for (std::size_t n = 0; n < position.size(); ++n)
-    EXPECT_FALSE(parse_dlq_by_pos_key(BytesView(position).substr(0, n))) << n;
-  EXPECT_FALSE(parse_dlq_by_pos_key(position + "x"));
+    EXPECT_FALSE(kDlqByPos.parse(BytesView(position).substr(0, n))) << n;
+  EXPECT_FALSE(kDlqByPos.parse(position + "x"));
 }
 
 TEST(Keys, ParsersRejectInvalidEscapes) {
-  EXPECT_FALSE(parse_flag_key(BytesView("a\0\1b\0\0", 6)));
-  EXPECT_FALSE(parse_queue_key(BytesView("a\0\1b\0\0c\0\0", 9)));
-  EXPECT_FALSE(parse_counter_key(BytesView("\4aaaaaaaa\0\0", 11)));
+  EXPECT_FALSE(kFlags.parse_last(BytesView("a\0\1b\0\0", 6)));
+  EXPECT_FALSE(kQueues.parse(BytesView("a\0\1b\0\0c\0\0", 9)));
+  EXPECT_FALSE(kCounters.parse(BytesView("\4aaaaaaaa\0\0", 11)));
 }
 
 }  // namespace

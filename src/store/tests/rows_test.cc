@@ -152,9 +152,6 @@ QuotaRow sample_quota() {
 GarbageRow sample_garbage() {
   return {77, GarbageScope::queue, "", uuid_from(80), "resume"};
 }
-RequestIdRow sample_request() {
-  return {88, "outcome"};
-}
 
 // A row type, an encoded sample, and a predicate that decodes bytes and checks the round trip.
 struct Kind {
@@ -200,8 +197,7 @@ std::vector<Kind> kinds() {
           kind("row-streams-state", sample_state()),
           kind("row-ephemeral", sample_ephemeral()),
           kind("row-quota", sample_quota()),
-          kind("row-garbage", sample_garbage()),
-          kind("row-request-id", sample_request())};
+          kind("row-garbage", sample_garbage())};
 }
 
 TEST(Rows, EncodeExactlyAsGolden) {
@@ -265,7 +261,6 @@ TEST(Rows, AllRowTypesRoundTrip) {
   EXPECT_EQ(EphemeralRow::decode(sample_ephemeral().encode()).value(), sample_ephemeral());
   EXPECT_EQ(QuotaRow::decode(sample_quota().encode()).value(), sample_quota());
   EXPECT_EQ(GarbageRow::decode(sample_garbage().encode()).value(), sample_garbage());
-  EXPECT_EQ(RequestIdRow::decode(sample_request().encode()).value(), sample_request());
 }
 
 TEST(Rows, AKafkaGroupIsVersion1FollowedByItsKind) {

@@ -3,8 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/tests/lmdb_test_util.h"
 
 namespace queen::store::scrub_test {
@@ -13,12 +12,12 @@ namespace {
 using ::testing::AllOf;
 using ::testing::HasSubstr;
 
-constexpr std::size_t kQueues = 300;
+constexpr std::size_t kQueueCount = 300;
 
 void fill(Store& store) {
-  for (std::size_t i = 0; i < kQueues; ++i)
-    store.put(Keyspace::queues, queue_key("tenant", "queue-" + std::to_string(i)), Bytes(60, 'q'));
-  store.put(Keyspace::kv, kv_key("tenant", "ns", "big"), Bytes(9000, 'b'));
+  for (std::size_t i = 0; i < kQueueCount; ++i)
+    store.put(Keyspace::queues, kQueues.key("tenant", "queue-" + std::to_string(i)), Bytes(60, 'q'));
+  store.put(Keyspace::kv, kKv.key("tenant", "ns", "big"), Bytes(9000, 'b'));
   store.put(Keyspace::files, "last table", "v");
 }
 
@@ -52,9 +51,9 @@ class ScrubTest : public ::testing::Test {
 TEST_F(ScrubTest, CoversTheFileAndThenRamInStepsOfAnySize) {
   Scrub scrub(store_, *file_);
   // The file also holds its format version, its list of runs and the row counts of three tables.
-  constexpr std::size_t kRows = kQueues + 2;
+  constexpr std::size_t kRows = kQueueCount + 2;
   constexpr std::size_t kMetadataRows = 2 + 3;
-  for (const std::size_t rows_max : {std::size_t{1}, std::size_t{7}, kQueues, std::size_t{100'000}}) {
+  for (const std::size_t rows_max : {std::size_t{1}, std::size_t{7}, kQueueCount, std::size_t{100'000}}) {
     const auto rows = pass(scrub, rows_max);
     ASSERT_TRUE(rows) << rows.error().what;
     EXPECT_EQ(*rows, 2 * kRows + kMetadataRows) << rows_max;
@@ -63,7 +62,7 @@ TEST_F(ScrubTest, CoversTheFileAndThenRamInStepsOfAnySize) {
 
 TEST_F(ScrubTest, FinishesAFileSoLargeThatItIsClosedAfterThePass) {
   for (int i = 0; i < 10'000; ++i)
-    store_.put(Keyspace::kv, kv_key("tenant", "ns", std::to_string(i)), Bytes(4000, 'v'));
+    store_.put(Keyspace::kv, kKv.key("tenant", "ns", std::to_string(i)), Bytes(4000, 'v'));
   ASSERT_TRUE(file_->write(store_.take_delta()));
   Scrub scrub(store_, *file_);
   EXPECT_TRUE(pass(scrub, 1000));
@@ -71,7 +70,7 @@ TEST_F(ScrubTest, FinishesAFileSoLargeThatItIsClosedAfterThePass) {
 }
 
 TEST_F(ScrubTest, ReportsCorruptValueInFile) {
-  const Bytes key = queue_key("tenant", "queue-17");
+  const Bytes key = kQueues.key("tenant", "queue-17");
   file_.reset();
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) {
     Bytes stored = raw_get(txn, dbi, key);
@@ -104,7 +103,7 @@ TEST_F(ScrubTest, ToleratesChangesBetweenSteps) {
   Scrub scrub(store_, *file_);
   SeededRandom random(3);
   for (int i = 0; i < 400; ++i) {
-    const Bytes key = queue_key("tenant", "queue-" + std::to_string(random.next() % 600));
+    const Bytes key = kQueues.key("tenant", "queue-" + std::to_string(random.next() % 600));
     if (random.next() % 2 == 0)
       store_.put(Keyspace::queues, key, Bytes(random.next() % 700, 'x'));
     else

@@ -8,8 +8,7 @@
 
 #include "base/hash.h"
 #include "base/ids.h"
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/table/table.h"
 #include "store/tests/model.h"
 
@@ -64,7 +63,7 @@ TEST(Store, KeepsOrderThroughSplitsAndMerges) {
     for (int i = 0; i < 4000; ++i) {
       const Pid pid{random.next() % 3000};
       const Bytes key =
-          phase % 2 == 0 ? partition_key(pid) : queue_key("tenant", "queue") + partition_key(pid);
+          phase % 2 == 0 ? kPartitions.key(pid) : kQueues.key("tenant", "queue") + kPartitions.key(pid);
       if (random.next() % 10 < (phase < 3 ? 8U : 2U)) {
         const Bytes value(random.next() % 700, static_cast<char>('a' + phase));
         store.put(kSpace, key, value);
@@ -105,14 +104,14 @@ TEST(Store, TablesDoNotMix) {
 
 TEST(Store, LastAtOrBelowStaysInsideThePrefix) {
   Store store;
-  store.put(kSpace, txns_key(Pid{1}, 0), "a");
-  store.put(kSpace, txns_key(Pid{1}, 10), "b");
-  store.put(kSpace, txns_key(Pid{2}, 5), "c");
-  EXPECT_EQ(store.last_at_or_below(kSpace, partition_key(Pid{1}), txns_key(Pid{1}, 9))->value, "a");
-  EXPECT_EQ(store.last_at_or_below(kSpace, partition_key(Pid{1}), txns_key(Pid{1}, 10))->value, "b");
-  EXPECT_EQ(store.last_at_or_below(kSpace, partition_key(Pid{1}), txns_key(Pid{3}, 0))->value, "b");
-  EXPECT_FALSE(store.last_at_or_below(kSpace, partition_key(Pid{2}), txns_key(Pid{2}, 4)));
-  EXPECT_FALSE(store.last_at_or_below(kSpace, partition_key(Pid{3}), txns_key(Pid{3}, 4)));
+  store.put(kSpace, kTxns.key(Pid{1}, 0), "a");
+  store.put(kSpace, kTxns.key(Pid{1}, 10), "b");
+  store.put(kSpace, kTxns.key(Pid{2}, 5), "c");
+  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kTxns.key(Pid{1}, 9))->value, "a");
+  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kTxns.key(Pid{1}, 10))->value, "b");
+  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kTxns.key(Pid{3}, 0))->value, "b");
+  EXPECT_FALSE(store.last_at_or_below(kSpace, kPartitions.key(Pid{2}), kTxns.key(Pid{2}, 4)));
+  EXPECT_FALSE(store.last_at_or_below(kSpace, kPartitions.key(Pid{3}), kTxns.key(Pid{3}, 4)));
 }
 
 TEST(Checksum, IsTheChainOfKeyspaceKeyAndValue) {
@@ -125,7 +124,7 @@ TEST(Checksum, IsTheChainOfKeyspaceKeyAndValue) {
 // The worked example of docs/formats/store.md.
 TEST(Checksum, MatchesDocumentedExample) {
   const Bytes value = KvRow{"value", 9, 3000, 1000, 2000}.encode();
-  EXPECT_EQ(row_checksum(Keyspace::kv, kv_key("t", "n", "k"), value), 0x5EB413D24BFD6D3EU);
+  EXPECT_EQ(row_checksum(Keyspace::kv, kKv.key("t", "n", "k"), value), 0x5EB413D24BFD6D3EU);
 }
 
 TEST(Delta, HoldsEveryChangeOnceInKeyOrderWithItsChecksum) {
@@ -390,7 +389,7 @@ TEST(Table, PerRowOverheadIsSmall) {
   detail::Table table;
   constexpr std::size_t kRows = 20'000;
   for (std::size_t i = 0; i < kRows; ++i)
-    table.put(queue_key(kDefaultTenant, "queue-name") + partition_key(Pid{i}), {}, 0, detail::Dirty::no);
+    table.put(kQueues.key(kDefaultTenant, "queue-name") + kPartitions.key(Pid{i}), {}, 0, detail::Dirty::no);
   EXPECT_LT(table.block_bytes() / kRows, 20U);
   EXPECT_GT(kRows / table.blocks(), 100U);
 }
@@ -398,10 +397,10 @@ TEST(Table, PerRowOverheadIsSmall) {
 TEST(Memory, IsReleasedWhenRowsAreErased) {
   Store store;
   constexpr std::uint64_t kRows = 20'000;
-  for (std::uint64_t i = 1; i <= kRows; ++i) store.put(kSpace, partition_key(Pid{i}), Bytes(60, 'v'));
+  for (std::uint64_t i = 1; i <= kRows; ++i) store.put(kSpace, kPartitions.key(Pid{i}), Bytes(60, 'v'));
   const std::size_t full = store.bytes(kSpace);
   for (std::uint64_t i = 1; i <= kRows; ++i)
-    if (i % 10 != 0) store.erase(kSpace, partition_key(Pid{i}));
+    if (i % 10 != 0) store.erase(kSpace, kPartitions.key(Pid{i}));
   EXPECT_LE(store.bytes(kSpace), full / 4);
   EXPECT_EQ(store.rows(kSpace), kRows / 10);
 }

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 #include "store/view.h"
 
@@ -151,8 +151,8 @@ class RandomWrite {
     const std::int64_t percent = below(100);
     if (found == nullptr || percent < 4) return configure_queue();
     if (percent < 5) return delete_queue();
-    if (percent < 12) return register_group(group_of(below(kGroups)));
-    if (percent < 14) return unregister(group_of(below(kGroups)));
+    if (percent < 12) return register_group(group_of(below(kGroupCount)));
+    if (percent < 14) return unregister(group_of(below(kGroupCount)));
     if (percent < 22) return collect_garbage();
     const std::string name = std::to_string(below(5));
     const auto pid = view_.find_partition(queue_.id, name);
@@ -165,7 +165,7 @@ class RandomWrite {
   }
 
  private:
-  static constexpr std::int64_t kGroups = 3;
+  static constexpr std::int64_t kGroupCount = 3;
   std::int64_t below(std::int64_t end) { return static_cast<std::int64_t>(random_()) % end; }
 
   // The model has no ordered tables.
@@ -184,14 +184,14 @@ class RandomWrite {
     queue_.row = QueueRow{};
     queue_.row->delayed_processing = below(2) == 0 ? 0 : 20;
     queue_.row->window_buffer = below(2) == 0 ? 0 : 30;
-    mirror(Keyspace::queues, queue_key(queue_.tenant, queue_.name), queue_.row);
+    mirror(Keyspace::queues, kQueues.key(queue_.tenant, queue_.name), queue_.row);
     view_.put_queue(queue_);
   }
   void delete_queue() {
     while (const auto pid = view_.next_partition(queue_.id, Pid{})) delete_partition(*pid);
-    for (std::int64_t number = 0; number < kGroups; ++number) unregister(group_of(number));
+    for (std::int64_t number = 0; number < kGroupCount; ++number) unregister(group_of(number));
     queue_.row.reset();
-    mirror(Keyspace::queues, queue_key(queue_.tenant, queue_.name), queue_.row);
+    mirror(Keyspace::queues, kQueues.key(queue_.tenant, queue_.name), queue_.row);
     view_.erase_queue(queue_.id);
   }
 
@@ -201,7 +201,7 @@ class RandomWrite {
     return found != nullptr ? *found : Group{{view_.next_id()}, queue_.id, queue_.tenant, name, {}};
   }
   void put_group(const Group& group) {
-    mirror(Keyspace::groups, group_key(queue_.tenant, queue_.name, group.name), group.row);
+    mirror(Keyspace::groups, kGroups.key(queue_.tenant, queue_.name, group.name), group.row);
     view_.put_group(group);
   }
   void register_group(Group group) {
@@ -269,7 +269,7 @@ class RandomWrite {
   }
 
   void set_cursor(Pid pid) {
-    const std::int64_t number = below(kGroups), last = view_.partition(pid)->last_offset;
+    const std::int64_t number = below(kGroupCount), last = view_.partition(pid)->last_offset;
     const Group group = group_of(number);
     if (view_.group(group.id) == nullptr) view_.put_group(group);
     CursorRow row;
@@ -280,7 +280,7 @@ class RandomWrite {
     if (below(8) == 0) row.retry_at = now_us_ + below(50) * kTickUs;
     if (below(8) == 0) row.metadata = "metadata";
     if (below(2) == 0) {
-      row.worker = lease(number + kGroups * below(kLeases / kGroups));  // groups do not share a lease
+      row.worker = lease(number + kGroupCount * below(kLeases / kGroupCount));  // groups do not share a lease
       row.lease_expires = now_us_ + below(50) * kTickUs;
     }
     view_.put_cursor(pid, group.id, row);

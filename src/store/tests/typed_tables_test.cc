@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "store/overlay.h"
+#include "store/schema/tables.h"
 #include "store/tests/typed_model.h"
 #include "store/tests/typed_snapshot.h"
 
@@ -238,7 +239,7 @@ void add_message(Store& store, Pid pid) {
 // Gives each partition a message and a cursor.
 void populate(Store& store, std::uint64_t partitions) {
   const std::string tenant(kDefaultTenant);
-  store.put(Keyspace::queues, queue_key(tenant, "q"), QueueRow{}.encode());
+  store.put(Keyspace::queues, kQueues.key(tenant, "q"), QueueRow{}.encode());
   store.put_queue({kQueue, tenant, "q", queue_hash(tenant, "q"), QueueRow{}});
   store.put_counters(kQueue, {.pushed = 1, .partitions = static_cast<std::int64_t>(partitions)});
   store.put_group({kGroup, kQueue, tenant, "g", std::nullopt});
@@ -252,13 +253,13 @@ void populate(Store& store, std::uint64_t partitions) {
 }
 
 TEST(TypedDelta, IsCollectedInSlicesWhileAnotherThreadWrites) {
-  constexpr std::uint64_t kPartitions = 5'000;
+  constexpr std::uint64_t kPartitionCount = 5'000;
   Store store;
-  populate(store, kPartitions);
+  populate(store, kPartitionCount);
   const Stored expected = stored_rows(store);
   store.begin_delta();
   std::jthread writer([&] {
-    for (Pid pid{1}; pid.value <= kPartitions; pid.value += 3) {
+    for (Pid pid{1}; pid.value <= kPartitionCount; pid.value += 3) {
       const auto store_lock = store.write_lock();
       store.drop_appends(pid, 1);
       add_message(store, pid);
@@ -290,7 +291,7 @@ TEST(TypedAppends, AreFoundInEveryBlockOfALongPartition) {
 // A sanitizer replaces the allocator that these tests measure, so they then pass trivially.
 class TypedMemory : public ::testing::Test {
  protected:
-  static constexpr std::int64_t kPartitions = 20'000;
+  static constexpr std::int64_t kPartitionCount = 20'000;
   static std::int64_t heap_bytes() {
 #if __GLIBC_PREREQ(2, 33)
     const auto heap = ::mallinfo2();
@@ -310,17 +311,17 @@ class TypedMemory : public ::testing::Test {
 
 // The limits are the goals of `scripts/bench scaling` and `storage` for the whole process.
 TEST_F(TypedMemory, APartitionOfOneMessageTakesAtMost420BytesWithACursorAnd300Without) {
-  populate(store_, kPartitions);
-  EXPECT_LE(bytes_after_checkpoint() / kPartitions, 420);
+  populate(store_, kPartitionCount);
+  EXPECT_LE(bytes_after_checkpoint() / kPartitionCount, 420);
   EXPECT_LE(bytes_after_checkpoint(), store_.memory_of(kDefaultTenant) * 11 / 10);
-  for (Pid pid{1}; pid.value <= kPartitions; ++pid.value) store_.erase_cursor(pid, kGroup);
-  EXPECT_LE(bytes_after_checkpoint() / kPartitions, 300);
+  for (Pid pid{1}; pid.value <= kPartitionCount; ++pid.value) store_.erase_cursor(pid, kGroup);
+  EXPECT_LE(bytes_after_checkpoint() / kPartitionCount, 300);
 }
 
 TEST_F(TypedMemory, IsReleasedWhenNineOfTenPartitionsAreErased) {
-  populate(store_, kPartitions);
+  populate(store_, kPartitionCount);
   const std::int64_t full_bytes = bytes_after_checkpoint();
-  for (Pid pid{1}; pid.value <= kPartitions; ++pid.value) {
+  for (Pid pid{1}; pid.value <= kPartitionCount; ++pid.value) {
     if (pid.value % 10 == 0) continue;
     store_.erase_partition(pid);
     store_.erase_cursor(pid, kGroup);

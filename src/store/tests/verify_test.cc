@@ -6,8 +6,6 @@
 #include <fstream>
 #include <map>
 
-#include "store/schema/keys.h"
-#include "store/schema/rows.h"
 #include "store/schema/tables.h"
 #include "store/tests/lmdb_test_util.h"
 
@@ -36,10 +34,10 @@ class VerifyStore : public ::testing::Test {
     auto file = open_small(folder_);
     ASSERT_TRUE(file) << file.error().what;
     for (int i = 0; i < 300; ++i)
-      store_.put(Keyspace::queues, queue_key("tenant", "queue-" + std::to_string(i)), QueueRow{}.encode());
+      store_.put(Keyspace::queues, kQueues.key("tenant", "queue-" + std::to_string(i)), QueueRow{}.encode());
     KvRow big;
     big.value = Bytes(9000, 'b');
-    store_.put(Keyspace::kv, kv_key("tenant", "ns", "big"), big.encode());
+    store_.put(Keyspace::kv, kKv.key("tenant", "ns", "big"), big.encode());
     ASSERT_TRUE((*file)->write(store_.take_delta()));
   }
   void flip(std::size_t at) {
@@ -109,10 +107,10 @@ TEST_F(VerifyStore, ACorruptPageHidesOnlyItsOwnRows) {
 }
 
 TEST(CheckRow, RejectsKeysAndValuesOfOtherTables) {
-  EXPECT_TRUE(check_row(Keyspace::queues, queue_key("t", "q"), QueueRow{}.encode()));
+  EXPECT_TRUE(check_row(Keyspace::queues, kQueues.key("t", "q"), QueueRow{}.encode()));
   EXPECT_FALSE(check_row(Keyspace::queues, "t", QueueRow{}.encode()));
-  EXPECT_FALSE(check_row(Keyspace::queues, queue_key("t", "q"), KvRow{}.encode()));
-  EXPECT_FALSE(check_row(Keyspace::timers_due, timer_due_key(1, "t", "q", "k"), "x"));
+  EXPECT_FALSE(check_row(Keyspace::queues, kQueues.key("t", "q"), KvRow{}.encode()));
+  EXPECT_FALSE(check_row(Keyspace::timers_due, kTimersDue.key(1, "t", "q", "k"), "x"));
   EXPECT_FALSE(check_row(Keyspace::files, "k", ""));
   EXPECT_FALSE(check_row(Keyspace::meta, meta_qlog_files({3}), encode_meta_u32_list({2, 1})));
   EXPECT_TRUE(check_row(Keyspace::meta, meta_qlog_files({3}), encode_meta_u32_list({1, 2})));

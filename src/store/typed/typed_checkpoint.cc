@@ -4,7 +4,7 @@
 #include "base/invariant.h"
 #include "base/prefetch.h"
 #include "store/delta.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 #include "store/typed/typed_state.h"
 
@@ -26,7 +26,7 @@ bool has_intact_names(const Queue& queue) {
 }
 
 Bytes retained_bytes_key(Pid pid) {
-  return counter_key(CounterScope::partition, counter_id(pid), Counter::retained_bytes);
+  return kCounters.key(CounterScope::partition, counter_id(pid), Counter::retained_bytes);
 }
 
 void visit_counter(BytesView key, std::int64_t number, bool intact, VisitEncoded visit) {
@@ -64,7 +64,7 @@ struct RowLoader {
   }
 
   Status partition(BytesView key, BytesView value) {
-    const auto pid = parse_partition_key(key);
+    const auto pid = kPartitions.parse_last(key);
     if (!pid || *pid == Pid{} || *pid == kPidEnd) return malformed("the key is malformed");
     const auto row = PartitionRow::decode(value);
     if (!row) return row.error();
@@ -75,7 +75,7 @@ struct RowLoader {
   }
 
   Status cursor(BytesView key, BytesView value) {
-    const auto name = parse_cursor_key(key);
+    const auto name = kCursors.parse(key);
     if (!name) return malformed("the key is malformed");
     const auto row = CursorRow::decode(value);
     if (!row) return row.error();
@@ -85,7 +85,7 @@ struct RowLoader {
   }
 
   Status append(BytesView key, BytesView value) {
-    const auto name = parse_txns_key(key);
+    const auto name = kTxns.parse(key);
     if (!name) return malformed("the key is malformed");
     const auto row = AppendRowView::decode(value);
     if (!row) return row.error();
@@ -99,7 +99,7 @@ struct RowLoader {
   }
 
   Status counter(BytesView key, BytesView value) {
-    const auto name = parse_counter_key(key);
+    const auto name = kCounters.parse(key);
     if (!name) return malformed("the key is malformed");
     const auto number = decode_i64_row(value);
     if (!number) return number.error();
@@ -126,14 +126,14 @@ struct RowLoader {
 
   bool set_counter(const CounterKey& key, std::int64_t number) {
     if (key.scope == CounterScope::partition && key.counter == Counter::retained_bytes) {
-      const Pid pid = parse_partition_key(key.id).value_or(Pid{});
+      const Pid pid = kPartitions.parse_last(key.id).value_or(Pid{});
       PartitionSlot* slot = rows.partitions.find(pid.value);
       if (slot == nullptr || !slot->exists()) return false;
       slot->row.retained_bytes = number;
       slot->checksum = checksum_of(pid, *tables.queue(slot->row.queue), *slot);
       return true;
     }
-    const auto name = parse_queue_key(key.id);
+    const auto name = kQueues.parse(key.id);
     if (key.scope != CounterScope::queue || !name) return false;
     for (const auto& [stored, field] : kStoredCounters) {
       if (stored != key.counter) continue;
@@ -151,7 +151,7 @@ void RowEncoder::partition(Pid pid, const Queue& queue, const PartitionSlot& slo
   assign_row(named_, queue, slot.name, slot.row);
   value_.clear();
   named_.append_to(value_);
-  visit(Keyspace::partitions, partition_key(pid), value_, intact);
+  visit(Keyspace::partitions, kPartitions.key(pid), value_, intact);
   visit_counter(retained_bytes_key(pid), slot.row.retained_bytes, intact, visit);
 }
 
@@ -169,15 +169,15 @@ void RowEncoder::append(Pid pid, const StoredAppend& stored, VisitEncoded visit)
   const AppendView& view = stored.view;
   value_.clear();
   AppendRowView{view.end, view.created_at, view.hashes, view.retained_bytes}.append_to(value_);
-  visit(Keyspace::txns, txns_key(pid, view.base), value_, stored.checksum == checksum_of(pid, view));
+  visit(Keyspace::txns, kTxns.key(pid, view.base), value_, stored.checksum == checksum_of(pid, view));
 }
 
 void RowEncoder::counters(const QueueSlot& slot, VisitEncoded visit) {
   const bool intact = slot.checksum == checksum_of(slot) && has_intact_names(slot.queue);
-  const Bytes id = queue_key(slot.queue.tenant, slot.queue.name);
+  const Bytes id = kQueues.key(slot.queue.tenant, slot.queue.name);
   for (const auto& [counter, field] : kStoredCounters) {
     // A queue whose name leaves no room for this key has none for a partition either, so it counts nothing.
-    const Bytes key = counter_key(CounterScope::queue, id, counter);
+    const Bytes key = kCounters.key(CounterScope::queue, id, counter);
     if (key.size() <= kKeyBytesMax) visit_counter(key, slot.counters.*field, intact, visit);
   }
 }
@@ -253,11 +253,11 @@ bool TypedTables::collect_typed(std::size_t rows) {
       done += state.collect(pid, *slot);
   });
   drain(left.erased_partitions, [&](Pid pid) {
-    state.delta->erase(Keyspace::partitions, partition_key(pid));
+    state.delta->erase(Keyspace::partitions, kPartitions.key(pid));
     state.delta->erase(Keyspace::counters, detail::retained_bytes_key(pid));
   });
   drain(left.erased_appends,
-        [&](const auto& key) { state.delta->erase(Keyspace::txns, txns_key(key.first, key.second)); });
+        [&](const auto& key) { state.delta->erase(Keyspace::txns, kTxns.key(key.first, key.second)); });
   drain(left.erased_keys, [&](const auto& key) { state.delta->erase(key.first, key.second); });
   if (done >= rows) return true;
   left = {};
@@ -278,13 +278,13 @@ Status TypedTables::load_typed(Keyspace keyspace, BytesView key, BytesView value
 void TypedTables::end_typed_load() {
   detail::RowLoader load{*this, *typed_};
   scan(Keyspace::queues, {}, {}, [&](BytesView key, BytesView value) {
-    const auto name = parse_queue_key(key);
+    const auto name = kQueues.parse(key);
     if (const auto row = QueueRow::decode(value); name && row)
       load.queue_named(name->tenant, name->queue).queue.row = *row;
     return true;
   });
   scan(Keyspace::groups, {}, {}, [&](BytesView key, BytesView value) {
-    const auto name = parse_group_key(key);
+    const auto name = kGroups.parse(key);
     const auto row = GroupRow::decode(value);
     if (!name || !row) return true;
     Group registered =
@@ -321,7 +321,7 @@ void TypedTables::scan_typed(Keyspace keyspace, const Visit& visit) const {
   if (keyspace != Keyspace::counters) return;
   std::map<Bytes, const detail::QueueSlot*> by_key;
   typed_->rows.queues.each([&](std::uint64_t, const auto& slot) {
-    by_key.emplace(queue_key(slot->queue.tenant, slot->queue.name), slot.get());
+    by_key.emplace(kQueues.key(slot->queue.tenant, slot->queue.name), slot.get());
   });
   for (const auto& [key, slot] : by_key) detail::RowEncoder::counters(*slot, pass);
 }

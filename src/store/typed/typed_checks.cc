@@ -1,7 +1,7 @@
 // Verifies the checksums of the typed rows, and the indexes that are derived from them.
 #include <fmt/format.h>
 
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 #include "store/typed/typed_state.h"
 
@@ -68,7 +68,7 @@ class IndexCheck {
            cursors_[group.id]);
     expect(group.row || slot.cursors > 0, "group {} has neither a registration nor a cursor", name);
     if (const Queue* queue = tables_.queue(group.queue))
-      expect(is_copy_of(tables_, Keyspace::groups, group_key(queue->tenant, queue->name, name), group.row),
+      expect(is_copy_of(tables_, Keyspace::groups, kGroups.key(queue->tenant, queue->name, name), group.row),
              "group {} differs from its row", name);
     const std::size_t pending = group.row ? check_ready(slot) : 0;
     expect(slot.ready.size() == pending, "the ready set of group {} has {} partitions, expected {}", name,
@@ -97,7 +97,7 @@ class IndexCheck {
     const OfQueue& found = queues_[queue.id];
     expect(tables_.find_queue(queue.tenant, queue.name) == &queue, "queue {} is not found by its name",
            queue.name);
-    expect(is_copy_of(tables_, Keyspace::queues, queue_key(queue.tenant, queue.name), queue.row),
+    expect(is_copy_of(tables_, Keyspace::queues, kQueues.key(queue.tenant, queue.name), queue.row),
            "queue {} differs from its row", queue.name);
     expect(slot.pids == found.pids && std::ssize(slot.partition_names) == found.partitions &&
                slot.counters.partitions == found.partitions,
@@ -121,9 +121,9 @@ void verify_queue(const View& view, const QueueSlot& slot, VisitEncoded check) {
     check(keyspace, key, std::nullopt, !copy || is_copy_of(view, keyspace, key, copy));
   };
   const Queue& queue = slot.queue;
-  compare(Keyspace::queues, queue_key(queue.tenant, queue.name), queue.row);
+  compare(Keyspace::queues, kQueues.key(queue.tenant, queue.name), queue.row);
   for (const GroupSlot* one : slot.registered)
-    compare(Keyspace::groups, group_key(queue.tenant, queue.name, one->group.name), one->group.row);
+    compare(Keyspace::groups, kGroups.key(queue.tenant, queue.name, one->group.name), one->group.row);
 }
 
 }  // namespace
@@ -135,7 +135,7 @@ std::vector<std::string> TypedTables::check_indexes() const {
 
 // A position is the next id and, for appends, offset. A partition's counter is verified with its row.
 Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::size_t rows_max) const {
-  const TxnsKey start = parse_txns_key(from.after).value_or(TxnsKey{});
+  const TxnsKey start = kTxns.parse(from.after).value_or(TxnsKey{});
   VerifyProgress out{0, next_table(from.keyspace)};
   Status status;
   const auto check = [&](Keyspace keyspace, BytesView key, std::optional<BytesView> value, bool intact) {
@@ -145,7 +145,7 @@ Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::
   std::size_t visits = 0;  // bounds a step over partitions that have no such rows
   const auto goes_on_at = [&](std::uint64_t id, std::int64_t offset) {
     if (out.rows < rows_max && ++visits / 64 < rows_max) return true;
-    out.next = ScanPosition{from.keyspace, txns_key(Pid{id}, offset)};
+    out.next = ScanPosition{from.keyspace, kTxns.key(Pid{id}, offset)};
     return false;
   };
   detail::RowEncoder encoder;

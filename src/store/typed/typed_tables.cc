@@ -4,7 +4,7 @@
 #include "base/invariant.h"
 #include "base/prefetch.h"
 #include "base/small_vector.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 #include "store/typed/typed_state.h"
 
@@ -308,7 +308,7 @@ void TypedTables::put_cursor(Pid pid, GroupId group, const CursorRow& row) {
   if (!std::exchange(slot.dirty, true))
     changes.count(kEncodedCursorBytes + slot.name().size() + row.metadata.size());
   if (owner.cursors > cursors_before && !changes.erased_keys.empty())
-    changes.erased_keys.erase({Keyspace::cursors, cursor_key(pid, slot.name())});
+    changes.erased_keys.erase({Keyspace::cursors, kCursors.key(pid, slot.name())});
   typed_->update_ready(*this, pid, owner);
 }
 
@@ -316,7 +316,7 @@ void TypedTables::erase_cursor(Pid pid, GroupId group) {
   PartitionSlot& slot = typed_->change(pid);
   GroupSlot& owner = *typed_->rows.group(group);
   accounts().charge(pid, typed_->rows.erase_cursor(slot, owner));
-  Bytes key = cursor_key(pid, owner.group.name);
+  Bytes key = kCursors.key(pid, owner.group.name);
   typed_->write_sum -= xxh3_64(key);
   typed_->changes.count(key.size());
   typed_->changes.erased_keys.emplace(Keyspace::cursors, std::move(key));

@@ -3,6 +3,7 @@
 #include "broker/query/state/state_reads.h"
 #include "machine/verify/check_state.h"
 #include "sim/workloads/traffic.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 
 namespace queen::sim {
@@ -376,7 +377,7 @@ ControlsWorkload::Backlog ControlsWorkload::read_backlog(const broker::StateRead
     out.redriving = out.redriving || job.key.state == store::RedriveState::running;
   if (out.redriving) return out;
   bool any = false;
-  rows.scan(store::Keyspace::dlq, store::dlq_prefix(kDefaultTenant, kQueue), {},
+  rows.scan(store::Keyspace::dlq, store::kDlq.prefix(kDefaultTenant, kQueue), {},
             [&](BytesView, BytesView row) {
               check_not_left_behind(rows, store::DeadLetterRow::decode(row).value());
               return any = true;

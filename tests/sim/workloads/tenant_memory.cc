@@ -5,6 +5,7 @@
 #include "broker/query/browse/dead_letters.h"
 #include "broker/query/state/state_reads.h"
 #include "sim/workloads/traffic.h"
+#include "store/schema/tables.h"
 
 namespace queen::sim {
 namespace {
@@ -143,7 +144,7 @@ Task<void> TenantMemoryWorkload::write_keys(Client& client) {
     op.ns = "fill";
     op.key = key_of(deletes ? client.rng().below(number) : number);
     if (!deletes) op.value = Bytes(static_cast<std::size_t>(plan_.value_bytes), '1');
-    const Bytes key = store::kv_key(kFullTenant, op.ns, op.key);
+    const Bytes key = store::kKv.key(kFullTenant, op.ns, op.key);
     const auto outcome = co_await run_command(client, std::move(kv));
     if (outcome && outcome->code == kOverQuota) {
       if (deletes) harness_.trace.violate("deletions go on at the limit", "round {}", round);
@@ -160,7 +161,7 @@ void TenantMemoryWorkload::check_accounts() {
     harness_.trace.violate("accounts match the rows", "the account has {} bytes",
                            rows.memory_of(kFullTenant));
   std::int64_t value_bytes = 0;
-  rows.scan(store::Keyspace::kv, store::kv_prefix(kFullTenant), {}, [&](BytesView, BytesView value) {
+  rows.scan(store::Keyspace::kv, store::kKv.prefix(kFullTenant), {}, [&](BytesView, BytesView value) {
     value_bytes += std::ssize(value);
     return true;
   });

@@ -10,7 +10,7 @@
 #include "broker/query/partition_lookup.h"
 #include "broker/query/reads.h"
 #include "broker/query/store_scan.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -21,7 +21,7 @@ store::DeadLetterHead head_of(BytesView value) {
   return decode_row<store::DeadLetterHead>(value);
 }
 Uuid id_of(BytesView key) {
-  return intact(store::parse_dlq_key(key)).dlq_id;
+  return intact(store::kDlq.parse(key)).dlq_id;
 }
 
 // Keeps the newest `max_count` keys that are added.
@@ -88,7 +88,7 @@ bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& 
 
 // A dead letter that was created while the node lacked the key still holds the envelope.
 std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) const {
-  const auto name = intact(store::parse_dlq_key(key));
+  const auto name = intact(store::kDlq.parse(key));
   DeadLetter dead_letter{name.dlq_id, name.queue, std::nullopt, {}};
   {
     const auto store_lock = store_.read_lock();
@@ -129,7 +129,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
                                  const PageRange& range) const {
   DeadLetterPage out;
   Newest newest(range.offset + range.limit);
-  const Bytes prefix = filter.queue ? store::dlq_prefix(tenant, *filter.queue) : store::dlq_prefix(tenant);
+  const Bytes prefix = filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant);
   each_row(store_, Keyspace::dlq, prefix, [&](BytesView key, BytesView value) {
     const auto head = head_of(value);
     if (!filter.matches(store_, head, value)) return true;
@@ -152,7 +152,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
 
 // An id does not identify its queue, so this tries every queue that has dead letters.
 std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uuid& id) const {
-  const Bytes prefix = store::dlq_prefix(tenant);
+  const Bytes prefix = store::kDlq.prefix(tenant);
   Bytes from = prefix;
   std::optional<Bytes> key;
   bool more = true;
@@ -161,9 +161,9 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
     for (std::size_t step = 0; more && !key && step < kRowsPerStep; ++step) {
       more = false;
       store_.scan(Keyspace::dlq, prefix, from, [&](BytesView first, BytesView) {
-        const auto name = intact(store::parse_dlq_key(first));
-        key = store::dlq_key(tenant, name.queue, id);
-        from = after_name(store::dlq_prefix(tenant, name.queue));
+        const auto name = intact(store::kDlq.parse(first));
+        key = store::kDlq.key(tenant, name.queue, id);
+        from = after_name(store::kDlq.prefix(tenant, name.queue));
         more = true;
         return false;
       });
@@ -176,7 +176,7 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
 
 std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
   std::vector<std::tuple<Pid, std::uint64_t, std::uint64_t>> pinned;  // with the offset and the queue id
-  each_row(store_, Keyspace::dlq, store::dlq_prefix(tenant), [&](BytesView, BytesView value) {
+  each_row(store_, Keyspace::dlq, store::kDlq.prefix(tenant), [&](BytesView, BytesView value) {
     const auto head = head_of(value);
     const auto partition = head.in_log ? store_.partition(head.pid) : std::nullopt;
     if (partition && head.offset < partition->log_start)
@@ -188,12 +188,12 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
     RowScan scan(store_, Keyspace::redriven, {}, kRowsPerStep);
     scan.start_at(*std::exchange(next, std::nullopt));
     const auto visit = [&](BytesView key, BytesView) {
-      const auto at = intact(store::parse_redriven_key(key));
+      const auto at = intact(store::kRedriven.parse(key));
       const store::Queue* queue = queue_of_partition(store_, at.pid);
       if (queue != nullptr && queue->tenant == tenant && at.offset < store_.partition(at.pid)->log_start)
         pinned.emplace_back(at.pid, at.offset, queue->hash);
       else
-        next = after_name(store::redriven_prefix(at.pid, at.group));
+        next = after_name(store::kRedriven.prefix(at.pid, at.group));
       return !next;
     };
     while (scan.step(visit)) {
@@ -215,7 +215,7 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
 std::vector<Uuid> DeadLetters::of_queue(const std::string& tenant, const std::string& queue,
                                         const std::optional<std::string>& group) const {
   std::vector<Uuid> ids;
-  each_row(store_, Keyspace::dlq, store::dlq_prefix(tenant, queue), [&](BytesView key, BytesView value) {
+  each_row(store_, Keyspace::dlq, store::kDlq.prefix(tenant, queue), [&](BytesView key, BytesView value) {
     if (!group || head_of(value).group == *group) ids.push_back(id_of(key));
     return true;
   });
@@ -234,10 +234,10 @@ std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string&
     if (queue == nullptr) return std::nullopt;
     out.queue = queue->name;
   }
-  each_row(store_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(*pid), [&](BytesView, BytesView value) {
+  each_row(store_, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(*pid), [&](BytesView, BytesView value) {
     const auto ids = intact(store::decode_uuids_row(value));
     for (const Uuid& id : ids) {
-      const auto row = store_.get(Keyspace::dlq, store::dlq_key(tenant, out.queue, id));
+      const auto row = store_.get(Keyspace::dlq, store::kDlq.key(tenant, out.queue, id));
       if (row && head_of(*row).transaction_id == transaction_id) out.ids.push_back(id);
     }
     return true;

@@ -66,7 +66,7 @@ MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const Me
   };
   if (query.queue) {
     const auto store_lock = store_.read_lock();
-    if (const auto bytes = store_.get(Keyspace::queues, store::queue_key(tenant, *query.queue)))
+    if (const auto bytes = store_.get(Keyspace::queues, store::kQueues.key(tenant, *query.queue)))
       take(*query.queue, *bytes);
     return out;
   }
@@ -403,13 +403,13 @@ void MessageReads::add_failures(const std::string& tenant, const NamedPartition&
     });
   }
   std::int64_t latest = -1;
-  each_row(store_, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(partition.pid),
+  each_row(store_, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(partition.pid),
            [&](BytesView key, BytesView value) {
-             const auto location = store::parse_dlq_by_pos_key(key);
+             const auto location = store::kDlqByPos.parse(key);
              if (!location || location->offset != offset) return true;
              const auto ids = intact(store::decode_uuids_row(value));
              for (const Uuid& id : ids) {
-               const auto bytes = store_.get(Keyspace::dlq, store::dlq_key(tenant, partition.queue, id));
+               const auto bytes = store_.get(Keyspace::dlq, store::kDlq.key(tenant, partition.queue, id));
                if (!bytes) continue;
                auto dead_letter = decode_row<store::DeadLetterRow>(*bytes);
                if (dead_letter.failed_at <= latest) continue;
@@ -468,18 +468,18 @@ MessageStatuses::MessageStatuses(const store::Store& store, Clock& clock, Pid pi
   const auto offsets_in = [&](Keyspace table, BytesView prefix) {
     OffsetRanges out;
     each_row(store, table, prefix, [&](BytesView key, BytesView) {
-      const std::int64_t offset = intact(store::parse_dlq_by_pos_key(key)).offset;
+      const std::int64_t offset = intact(store::kDlqByPos.parse(key)).offset;
       if (offset >= from && offset <= to) out.push_back({offset, offset});
       return true;
     });
     coalesce(out);
     return out;
   };
-  dead_ = offsets_in(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid));
+  dead_ = offsets_in(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid));
   for (const CursorState& cursor : cursors_) {
     if (cursor.redriven == 0) continue;
     OffsetRanges& own = redriven_by_group_[cursor.group.str()];
-    own = offsets_in(Keyspace::redriven, store::redriven_prefix(pid, cursor.group.view()));
+    own = offsets_in(Keyspace::redriven, store::kRedriven.prefix(pid, cursor.group.view()));
     for (const OffsetRange range : own) redriven_.push_back(range);
   }
   coalesce(redriven_);

@@ -23,7 +23,7 @@ RedriveSelection select_for_redrive(const store::Store& store, std::string_view 
   // Ids do not give the order: they are random within a millisecond, and come from the clocks of all nodes.
   std::priority_queue<std::tuple<std::int64_t, Pid, std::int64_t, Uuid>> oldest;
   const auto visit = [&](BytesView key, BytesView value) {
-    const Uuid id = intact(store::LastPartParser<store::DlqKey>()(key));
+    const Uuid id = intact(store::kDlq.parse_last(key));
     if (!filter.ids.empty() && !std::ranges::binary_search(filter.ids, id)) return true;
     const auto head = decode_row<store::DeadLetterHead>(value);
     if (!wanted.matches(store, head, value)) return true;
@@ -37,7 +37,7 @@ RedriveSelection select_for_redrive(const store::Store& store, std::string_view 
     ++out.later;
     return true;
   };
-  RowScan scan(store, store::Keyspace::dlq, store::dlq_prefix(tenant, queue), kRowsPerLock);
+  RowScan scan(store, store::Keyspace::dlq, store::kDlq.prefix(tenant, queue), kRowsPerLock);
   while (scan.step(visit)) {
   }
   for (out.oldest.resize(oldest.size()); !oldest.empty(); oldest.pop())

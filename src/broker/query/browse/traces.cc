@@ -7,7 +7,7 @@
 #include "base/table_hash.h"
 #include "broker/query/partition_lookup.h"
 #include "broker/query/store_scan.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -53,7 +53,7 @@ std::optional<Pid> Traces::partition(const std::string& tenant, std::string_view
 }
 
 std::optional<TraceEvent> Traces::read(BytesView key) const {
-  const auto name = intact(store::parse_trace_key(key));
+  const auto name = intact(store::kTraces.parse(key));
   const auto store_lock = store_.read_lock();
   const auto bytes = store_.get(Keyspace::traces, key);
   if (!bytes) return std::nullopt;
@@ -84,7 +84,7 @@ TracePage Traces::page(const std::vector<Bytes>& keys, std::uint64_t total, std:
 TracePage Traces::of_message(const std::string& tenant, Pid pid, const std::string& transaction_id,
                              const PageRange& range) const {
   PageRows found =
-      last_rows(store_, Keyspace::traces, store::traces_prefix(tenant, pid, transaction_id), range);
+      last_rows(store_, Keyspace::traces, store::kTraces.prefix(tenant, pid, transaction_id), range);
   std::vector<Bytes> keys;
   keys.reserve(found.rows.size());
   for (auto& row : found.rows) keys.push_back(std::move(row.key));
@@ -93,7 +93,7 @@ TracePage Traces::of_message(const std::string& tenant, Pid pid, const std::stri
 
 TracePage Traces::by_name(const std::string& tenant, const std::string& name, const PageRange& range) const {
   const PageRows found =
-      last_rows(store_, Keyspace::trace_names, store::trace_names_prefix(tenant, name), range);
+      last_rows(store_, Keyspace::trace_names, store::kTraceNames.prefix(tenant, name), range);
   std::vector<Bytes> keys;
   keys.reserve(found.rows.size());
   for (const auto& row : found.rows) keys.push_back(named_key(row.value));
@@ -105,9 +105,9 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   TraceName out;
   out.name = name;
   std::unordered_set<Hash128, TableHash> messages;
-  each_row(store_, Keyspace::trace_names, store::trace_names_prefix(tenant, name),
+  each_row(store_, Keyspace::trace_names, store::kTraceNames.prefix(tenant, name),
            [&](BytesView key, BytesView value) {
-             const auto at = intact(store::parse_trace_name_key(key));
+             const auto at = intact(store::kTraceNames.parse(key));
              const Bytes trace = named_key(value);
              messages.insert(xxh3_128(BytesView(trace).substr(0, trace.size() - kSequenceBytes)));
              ++out.traces;
@@ -122,7 +122,7 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
 TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) const {
   TraceNamesPage out;
   std::vector<std::string> wanted;
-  const Bytes prefix = store::trace_names_prefix(tenant);
+  const Bytes prefix = store::kTraceNames.prefix(tenant);
   Bytes from = prefix;
   bool more = true;
   while (more) {
@@ -130,8 +130,8 @@ TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) 
     for (std::size_t step = 0; more && step < kRowsPerStep; ++step) {
       more = false;
       store_.scan(Keyspace::trace_names, prefix, from, [&](BytesView key, BytesView) {
-        auto at = intact(store::parse_trace_name_key(key));
-        from = after_name(store::trace_names_prefix(tenant, at.name));
+        auto at = intact(store::kTraceNames.parse(key));
+        from = after_name(store::kTraceNames.prefix(tenant, at.name));
         if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(std::move(at.name));
         ++out.total;
         more = true;

@@ -21,7 +21,7 @@ std::optional<store::ErasureRow> ErasureReads::find(std::string_view tenant, std
 void ErasureReads::each(BytesView prefix,
                         FunctionRef<bool(store::ErasureKey, store::ErasureRow)> visit) const {
   each_row(store_, store::Keyspace::erasures, prefix, [&](BytesView key, BytesView value) {
-    return visit(intact(store::parse_erasure_key(key)), intact(store::ErasureRow::decode(value)));
+    return visit(intact(store::kErasures.parse(key)), intact(store::ErasureRow::decode(value)));
   });
 }
 
@@ -29,11 +29,11 @@ std::vector<std::string> ErasureReads::queues(store::ErasureStage stage, std::st
   std::vector<std::string> names;
   for (std::size_t lookups = 0; names.size() == lookups; ++lookups) {
     const Bytes from =
-        names.empty() ? Bytes() : after_name(store::erasures_prefix(stage, tenant, names.back()));
+        names.empty() ? Bytes() : after_name(store::kErasures.prefix(stage, tenant, names.back()));
     const auto store_lock = store_.read_lock();
-    store_.scan(store::Keyspace::erasures, store::erasures_prefix(stage, tenant), from,
+    store_.scan(store::Keyspace::erasures, store::kErasures.prefix(stage, tenant), from,
                 [&](BytesView key, BytesView) {
-                  names.push_back(intact(store::parse_erasure_key(key)).queue);
+                  names.push_back(intact(store::kErasures.parse(key)).queue);
                   return false;
                 });
   }
@@ -49,12 +49,12 @@ bool ErasureReads::has_other_lake(std::string_view tenant, std::string_view queu
 
 bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue,
                        std::int64_t restored_at) {
-  if (const auto flag = store.find(store::Keyspace::flags, store::flag_key(machine::kRestoredAtFlag)))
+  if (const auto flag = store.find(store::Keyspace::flags, store::kFlags.key(machine::kRestoredAtFlag)))
     restored_at =
         std::max(restored_at, store::decode_i64_row(intact(store::decode_bytes_row(*flag))).value_or(0));
   if (restored_at == 0) return false;
   const auto synced = find_row<store::KvRow>(
-      store, store::Keyspace::kv, store::kv_key(tenant, machine::kSinkNamespace, machine::kErasureSyncKey));
+      store, store::Keyspace::kv, store::kKv.key(tenant, machine::kSinkNamespace, machine::kErasureSyncKey));
   return synced && synced->updated <= restored_at && !machine::sinks_mirroring(store, tenant, queue).empty();
 }
 

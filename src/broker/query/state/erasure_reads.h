@@ -23,7 +23,7 @@ class ErasureReads {
 
   std::optional<store::ErasureRow> find(std::string_view tenant, std::string_view queue,
                                         std::string_view partition) const;
-  // Scans the rows under a store::erasures_prefix() until `visit` returns false. `visit` must not read the
+  // Scans the rows under a store::kErasures.prefix() until `visit` returns false. `visit` must not read the
   // store.
   void each(BytesView prefix, FunctionRef<bool(store::ErasureKey, store::ErasureRow)> visit) const;
   // Returns the queues that have an erasure in this stage, with one lookup for each.

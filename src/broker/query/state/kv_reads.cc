@@ -4,7 +4,7 @@
 
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -22,8 +22,8 @@ std::int64_t last_applied_time(const store::Store& store) {
 
 std::vector<KvNamespace> KvReads::namespaces(const std::string& tenant) const {
   std::vector<KvNamespace> out;
-  each_row(store_, Keyspace::kv, store::kv_prefix(tenant), [&](BytesView key, BytesView) {
-    auto name = intact(store::parse_kv_key(key));
+  each_row(store_, Keyspace::kv, store::kKv.prefix(tenant), [&](BytesView key, BytesView) {
+    auto name = intact(store::kKv.parse(key));
     if (out.empty() || out.back().name != name.ns) out.push_back({std::move(name.ns), 0});
     ++out.back().keys;
     return true;
@@ -33,7 +33,7 @@ std::vector<KvNamespace> KvReads::namespaces(const std::string& tenant) const {
 
 KvListPage KvReads::list(const std::string& tenant, const KvListQuery& query, std::int64_t wall_us) const {
   KvListPage out;
-  const Bytes ns = store::kv_prefix(tenant, query.ns);
+  const Bytes ns = store::kKv.prefix(tenant, query.ns);
   const std::int64_t now = std::max(wall_us, last_applied_time(store_));
   RowScan scan(store_, Keyspace::kv, ns + query.prefix, kRowsPerStep);
   // The first key above `after` is `after` with a zero byte.

@@ -27,22 +27,23 @@ std::int32_t OffsetReads::lease_seconds(std::string_view topic) const {
 
 std::optional<std::string> OffsetReads::config(std::string_view key) const {
   const auto store_lock = store_.read_lock();
-  auto row =
-      find_row<store::KvRow>(store_, store::Keyspace::kv, store::kv_key(tenant_, kGroupConfigNamespace, key));
+  auto row = find_row<store::KvRow>(store_, store::Keyspace::kv,
+                                    store::kKv.key(tenant_, kGroupConfigNamespace, key));
   return row ? std::optional(std::move(row->value)) : std::nullopt;
 }
 
 OffsetReads::Groups OffsetReads::groups() const {
   Groups out;
-  each_row(store_, store::Keyspace::groups, store::groups_prefix(tenant_), [&](BytesView key, BytesView row) {
-    const store::GroupKind registered_as = decode_row<store::GroupRow>(row).kind;
-    if (registered_as == store::GroupKind::queen) return true;
-    auto names = intact(store::parse_group_key(key));
-    Group& group = out[names.group];
-    if (registered_as == store::GroupKind::kafka) group.kind = registered_as;
-    group.topics.push_back(std::move(names.queue));
-    return true;
-  });
+  each_row(store_, store::Keyspace::groups, store::kGroups.prefix(tenant_),
+           [&](BytesView key, BytesView row) {
+             const store::GroupKind registered_as = decode_row<store::GroupRow>(row).kind;
+             if (registered_as == store::GroupKind::queen) return true;
+             auto names = intact(store::kGroups.parse(key));
+             Group& group = out[names.group];
+             if (registered_as == store::GroupKind::kafka) group.kind = registered_as;
+             group.topics.push_back(std::move(names.queue));
+             return true;
+           });
   return out;
 }
 

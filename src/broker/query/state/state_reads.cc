@@ -49,19 +49,19 @@ bool StateReads::encrypts(std::string_view tenant, std::string_view queue) const
 
 std::optional<Bytes> StateReads::flag(std::string_view name) const {
   const auto store_lock = store_.read_lock();
-  const auto bytes = store_.get(Keyspace::flags, store::flag_key(name));
+  const auto bytes = store_.get(Keyspace::flags, store::kFlags.key(name));
   if (!bytes) return std::nullopt;
   return intact(store::decode_bytes_row(*bytes));
 }
 
 std::optional<store::QuotaRow> StateReads::quota(store::QuotaKind kind, std::string_view tenant) const {
-  return read<store::QuotaRow>(store_, Keyspace::quotas, store::quota_key(kind, tenant));
+  return read<store::QuotaRow>(store_, Keyspace::quotas, store::kQuotas.key(kind, tenant));
 }
 
 std::vector<std::pair<std::string, store::QuotaRow>> StateReads::quotas(store::QuotaKind kind) const {
   std::vector<std::pair<std::string, store::QuotaRow>> out;
-  each_row(store_, Keyspace::quotas, store::quotas_prefix(kind), [&](BytesView key, BytesView value) {
-    auto name = intact(store::parse_quota_key(key));
+  each_row(store_, Keyspace::quotas, store::kQuotas.prefix(kind), [&](BytesView key, BytesView value) {
+    auto name = intact(store::kQuotas.parse(key));
     out.emplace_back(std::move(name.tenant), decode_row<store::QuotaRow>(value));
     return true;
   });
@@ -70,16 +70,16 @@ std::vector<std::pair<std::string, store::QuotaRow>> StateReads::quotas(store::Q
 
 std::optional<store::EphemeralRow> StateReads::ephemeral(std::string_view tenant,
                                                          std::string_view queue) const {
-  return read<store::EphemeralRow>(store_, Keyspace::eph_config, store::eph_config_key(tenant, queue));
+  return read<store::EphemeralRow>(store_, Keyspace::eph_config, store::kEphConfig.key(tenant, queue));
 }
 
 std::vector<std::pair<std::string, store::EphemeralRow>> StateReads::ephemerals(
     std::string_view tenant) const {
   std::vector<std::pair<std::string, store::EphemeralRow>> out;
   const auto store_lock = store_.read_lock();
-  store_.scan(Keyspace::eph_config, store::eph_config_prefix(tenant), {},
+  store_.scan(Keyspace::eph_config, store::kEphConfig.prefix(tenant), {},
               [&](BytesView key, BytesView value) {
-                auto name = store::parse_eph_config_key(key);
+                auto name = store::kEphConfig.parse(key);
                 auto row = store::EphemeralRow::decode(value);
                 INVARIANT(name && row, "a row of eph_config does not decode");
                 out.emplace_back(std::move(name->queue), std::move(*row));

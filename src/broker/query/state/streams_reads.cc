@@ -14,7 +14,7 @@ using store::Keyspace;
 
 // Requires the store's read lock.
 bool StreamsReads::tenant_owns(const std::string& tenant, const Uuid& query, Pid pid) const {
-  if (!store_.get(Keyspace::streams_queries, store::streams_query_key(tenant, query))) return false;
+  if (!store_.get(Keyspace::streams_queries, store::kStreamsQueries.key(tenant, query))) return false;
   const store::Queue* queue = queue_of_partition(store_, pid);
   return queue != nullptr && queue->tenant == tenant;
 }
@@ -46,17 +46,17 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
   if (!tenant_owns(tenant, query, pid)) return tl::unexpected(StreamsStateError::not_found);
   if (!filter.keys.empty()) {
     for (std::string& key : keys) {
-      const auto row = store_.get(Keyspace::streams_state, store::streams_state_key(query, pid, key));
+      const auto row = store_.get(Keyspace::streams_state, store::kStreamsState.key(query, pid, key));
       if (row && !add(std::move(key), *row)) return tl::unexpected(StreamsStateError::too_large);
     }
     return out;
   }
   // Remove the name's two-byte terminator to get a key prefix.
-  Bytes start = store::streams_state_key(query, pid, filter.key_prefix);
+  Bytes start = store::kStreamsState.key(query, pid, filter.key_prefix);
   start.resize(start.size() - 2);
   bool fits = true;
   store_.scan(Keyspace::streams_state, start, {}, [&](BytesView key, BytesView value) {
-    auto name = intact(store::parse_streams_state_key(key));
+    auto name = intact(store::kStreamsState.parse(key));
     fits = add(std::move(name.key), value);
     return fits;
   });
@@ -67,12 +67,12 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
 std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& tenant, const Uuid& query,
                                                              const StreamsPartitionFilter& filter) const {
   if (const auto store_lock = store_.read_lock();
-      !store_.get(Keyspace::streams_queries, store::streams_query_key(tenant, query)))
+      !store_.get(Keyspace::streams_queries, store::kStreamsQueries.key(tenant, query)))
     return std::nullopt;
   StreamsPartitionPage page;
   std::optional<Pid> skipped = filter.after;
   const auto visit = [&](BytesView key, BytesView value) {
-    const auto parsed = intact(store::parse_streams_state_key(key));
+    const auto parsed = intact(store::kStreamsState.parse(key));
     const Pid pid = parsed.pid;
     if (pid == skipped) return true;
     if (page.partitions.empty() || page.partitions.back().pid != pid) {
@@ -90,8 +90,8 @@ std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& 
     }
     return true;
   };
-  RowScan scan(store_, Keyspace::streams_state, store::streams_state_prefix(query), kRowsPerStep);
-  if (filter.after) scan.start_at(store::streams_state_prefix(query, *filter.after));
+  RowScan scan(store_, Keyspace::streams_state, store::kStreamsState.prefix(query), kRowsPerStep);
+  if (filter.after) scan.start_at(store::kStreamsState.prefix(query, *filter.after));
   while (scan.step(visit)) {
   }
   return page;

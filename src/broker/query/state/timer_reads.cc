@@ -12,7 +12,7 @@ constexpr std::size_t kTimerPageBytesMax = 8ULL << 20;  // of names, ids and err
 constexpr std::size_t kTimersPerStep = 64;
 
 std::string key_of(BytesView key) {
-  return intact(store::parse_timer_key(key)).timer;
+  return intact(store::kTimers.parse(key)).timer;
 }
 
 }  // namespace
@@ -20,7 +20,7 @@ std::string key_of(BytesView key) {
 std::optional<TimerView> TimerReads::peek(std::string_view tenant, std::string_view queue,
                                           std::string_view key) const {
   const auto store_lock = store_.read_lock();
-  const auto row = store_.get(Keyspace::timers, store::timer_key(tenant, queue, key));
+  const auto row = store_.get(Keyspace::timers, store::kTimers.key(tenant, queue, key));
   if (!row) return std::nullopt;
   return TimerView{std::string(key), decode_row<store::TimerRow>(*row)};
 }
@@ -29,8 +29,8 @@ TimerPage TimerReads::page(std::string_view tenant, std::string_view queue, std:
                            std::size_t limit) const {
   TimerPage out;
   std::size_t bytes = 0;
-  RowScan scan(store_, Keyspace::timers, store::timers_prefix(tenant, queue), kTimersPerStep);
-  const Bytes passed = store::timer_key(tenant, queue, after);
+  RowScan scan(store_, Keyspace::timers, store::kTimers.prefix(tenant, queue), kTimersPerStep);
+  const Bytes passed = store::kTimers.key(tenant, queue, after);
   if (!after.empty()) scan.start_at(passed);
   const auto take = [&](BytesView key, BytesView value) {
     if (!after.empty() && key == passed) return true;
@@ -49,7 +49,7 @@ TimerPage TimerReads::page(std::string_view tenant, std::string_view queue, std:
 
 std::uint64_t TimerReads::count(std::string_view tenant, std::string_view queue,
                                 std::string_view prefix) const {
-  Bytes keys = store::timers_prefix(tenant, queue);
+  Bytes keys = store::kTimers.prefix(tenant, queue);
   keys.append(prefix);
   std::uint64_t count = 0;
   each_row(store_, Keyspace::timers, keys, [&](BytesView, BytesView) {

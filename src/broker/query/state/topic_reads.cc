@@ -38,7 +38,7 @@ std::vector<Topic> TopicReads::all() const {
 std::set<std::pair<std::string, std::int32_t>> TopicReads::pending_offsets(std::string_view group) const {
   std::set<std::pair<std::string, std::int32_t>> pending;
   if (group.empty()) return pending;
-  each_row(state_.rows(), store::Keyspace::staged, store::staged_prefix(tenant_, group),
+  each_row(state_.rows(), store::Keyspace::staged, store::kStaged.prefix(tenant_, group),
            [&](BytesView, BytesView value) {
              const auto row = decode_row<store::StagedRow>(value);
              for (const store::StagedOffset& offset : row.offsets)
@@ -51,7 +51,7 @@ std::set<std::pair<std::string, std::int32_t>> TopicReads::pending_offsets(std::
 std::optional<store::TransactorRow> TopicReads::transactor(std::string_view transactional_id) const {
   const auto store_lock = state_.rows().read_lock();
   return find_row<store::TransactorRow>(state_.rows(), store::Keyspace::transactors,
-                                        store::transactor_key(tenant_, transactional_id));
+                                        store::kTransactors.key(tenant_, transactional_id));
 }
 
 }  // namespace queen::broker

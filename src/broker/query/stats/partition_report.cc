@@ -28,9 +28,9 @@ struct GroupReporter {
     if (cursor.lease_expires && cursor.on_redriven) return GroupReport::Head{cursor.leased_from, true};
     std::optional<GroupReport::Head> out;
     if (cursor.redriven > 0 && !cursor.lease_expires)
-      view.scan(store::Keyspace::redriven, store::redriven_prefix(partition.pid, cursor.group.view()), {},
+      view.scan(store::Keyspace::redriven, store::kRedriven.prefix(partition.pid, cursor.group.view()), {},
                 [&](BytesView key, BytesView) {
-                  out = GroupReport::Head{intact(store::parse_redriven_key(key)).offset, true};
+                  out = GroupReport::Head{intact(store::kRedriven.parse(key)).offset, true};
                   return false;
                 });
     if (out || cursor.unread(partition.row) == 0) return out;
@@ -112,7 +112,7 @@ RequestResult<PartitionReport> report_rows(const store::Store& store, Clock& clo
 RequestResult<PartitionReport> report_partition(Reads& reads, Clock& clock, const PartitionQuery& query) {
   auto out = report_rows(reads.store(), clock, query);
   if (!out) return out;
-  each_row(reads.store(), store::Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(out->pid),
+  each_row(reads.store(), store::Keyspace::dlq_by_pos, store::kDlqByPos.prefix(out->pid),
            [&](BytesView, BytesView ids) {
              out->stats.dead_letter += std::ssize(intact(store::decode_uuids_row(ids)));
              return true;

@@ -54,8 +54,8 @@ void coalesce(OffsetRanges& ranges) {
 
 CursorReader::CursorReader(const store::Store& store, const store::Queue& queue) : store_(store) {
   store.scan(
-      Keyspace::groups, store::groups_prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
-        const store::Group& group = *store.find_group(queue.id, intact(store::parse_group_key(key)).group);
+      Keyspace::groups, store::kGroups.prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
+        const store::Group& group = *store.find_group(queue.id, intact(store::kGroups.parse(key)).group);
         registered_.push_back({group.name, store::subscription_start_us(*group.row)});
         return true;
       });
@@ -168,7 +168,7 @@ MessageStats message_stats(const store::Partition& row, const CursorStates& curs
 
 std::int64_t dead_letters_of(const store::Store& store, Pid pid) {
   std::int64_t count = 0;
-  store.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), {}, [&](BytesView, BytesView value) {
+  store.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {}, [&](BytesView, BytesView value) {
     const auto ids = intact(store::decode_uuids_row(value));
     count += static_cast<std::int64_t>(ids.size());
     return true;

@@ -8,7 +8,7 @@
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/commands.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 namespace {
@@ -331,7 +331,7 @@ void QueueReads::add_dead_letters(const std::string& tenant, const std::string& 
   std::map<std::string, std::uint64_t> errors;
   for (auto& [error, count] : out.errors) errors.emplace(std::move(error), count);
   std::set<Pid> partitions;
-  each_row(store_, Keyspace::dlq, store::dlq_prefix(tenant, queue), [&](BytesView, BytesView value) {
+  each_row(store_, Keyspace::dlq, store::kDlq.prefix(tenant, queue), [&](BytesView, BytesView value) {
     auto row = decode_row<store::DeadLetterRow>(value);
     partitions.insert(row.pid);
     const bool known = errors.contains(row.error);

@@ -88,9 +88,9 @@ std::vector<QueueSummaryView> SummaryCache::read(const std::string& tenant,
 std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
                                                  const std::optional<std::string>& queue) const {
   std::vector<QueueSummaryView> views;
-  const Bytes prefix = queue ? store::queue_key(tenant, *queue) : store::queues_prefix(tenant);
+  const Bytes prefix = queue ? store::kQueues.key(tenant, *queue) : store::kQueues.prefix(tenant);
   each_row(store_, store::Keyspace::queues, prefix, [&](BytesView key, BytesView value) {
-    auto name = intact(store::parse_queue_key(key));
+    auto name = intact(store::kQueues.parse(key));
     if (queue && name.queue != *queue) return false;
     QueueSummaryView& view = views.emplace_back();
     view.name = std::move(name.queue);

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 #include "store/typed/rows.h"
 
 namespace queen::machine::detail {
@@ -28,7 +28,7 @@ class PopHints {
   GroupHint& of(store::GroupId group) { return at(groups_, group); }
   // The round-robin position of the group's next discovery pop.
   std::string& next_queue(std::string_view tenant, std::string_view group) {
-    return at(next_queues_, store::group_key(tenant, "", group));
+    return at(next_queues_, store::kGroups.key(tenant, "", group));
   }
   // The timestamp of a delayed message whose append is evicted, once a cold read has found it.
   std::optional<std::int64_t>& cold_timestamp(Pid pid, std::int64_t offset) {

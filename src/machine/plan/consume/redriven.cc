@@ -27,9 +27,9 @@ void turn_to_unread(store::CursorRow& row) {
 
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
                    FunctionRef<bool(std::int64_t, std::string_view)> visit) {
-  view.scan(Keyspace::redriven, store::redriven_prefix(pid, group), store::redriven_key(pid, group, from),
+  view.scan(Keyspace::redriven, store::kRedriven.prefix(pid, group), store::kRedriven.key(pid, group, from),
             [&](BytesView key, BytesView row) {
-              return visit(store::parse_redriven_key(key).value().offset, must(store::decode_bytes_row(row)));
+              return visit(store::kRedriven.parse(key).value().offset, must(store::decode_bytes_row(row)));
             });
 }
 
@@ -84,10 +84,9 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
   const auto count = [&](std::int64_t offset, std::string_view) {
     return offset <= last && ++rows <= kRowsMax;
   };
-  cycle.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid, group),
-                  store::dlq_by_pos_key(pid, group, first), [&](BytesView key, BytesView ids) {
-                    return count(store::parse_dlq_by_pos_key(key).value().offset, ids);
-                  });
+  cycle.view.scan(
+      Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid, group), store::kDlqByPos.key(pid, group, first),
+      [&](BytesView key, BytesView ids) { return count(store::kDlqByPos.parse(key).value().offset, ids); });
   each_redriven(cycle.view, pid, group, first, count);
   cycle.budget->add_searched_ids(static_cast<std::uint64_t>(rows));
   return rows > kRowsMax;
@@ -104,9 +103,9 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
       before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
   const std::int64_t first = before.lease_conflated ? last : std::max(before.committed + 1, delivered);
   std::vector<Effect> deletions;
-  cycle.view.scan(Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(set.pid, set.group.view()),
-                  store::dlq_by_pos_key(set.pid, set.group.view(), first), [&](BytesView key, BytesView ids) {
-                    const std::int64_t offset = store::parse_dlq_by_pos_key(key).value().offset;
+  cycle.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(set.pid, set.group.view()),
+                  store::kDlqByPos.key(set.pid, set.group.view(), first), [&](BytesView key, BytesView ids) {
+                    const std::int64_t offset = store::kDlqByPos.parse(key).value().offset;
                     if (offset <= last && completed(offset))
                       for (const Uuid& id : must(store::decode_uuids_row(ids)))
                         deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});

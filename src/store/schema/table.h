@@ -1,0 +1,289 @@
+// Typed access to one table of the store, and the rules that it is declared with. Callers name keys by their
+// fields and get decoded rows. Code that treats all tables alike, such as memory accounting and deletion,
+// uses AnyTable. The tables themselves are in tables.h.
+//
+// Rows are verified when they are loaded, so one that does not decode later means corrupt memory, and ends
+// the process. The methods named try_ return Errc::corrupt instead.
+#pragma once
+
+#include <vector>
+
+#include "store/integrity.h"
+#include "store/schema/key_codec.h"
+#include "store/schema/rows.h"
+#include "store/view.h"
+
+namespace queen::store {
+
+// What a row belongs to, and is deleted with. Except for `node`, it is charged to the tenant of that.
+enum class Owner : std::uint8_t {
+  node,
+  tenant,     // the key has the field `tenant`
+  queue,      // the key has the fields `tenant` and `queue`
+  partition,  // the key has a Pid
+  row,        // a row of another table, whose effects also write and erase this one
+};
+
+// What the erasure of an entity does to the table (docs/internals/erasure.md).
+enum class OnErase : std::uint8_t {
+  unaffected,  // it has no data of an entity
+  removed,     // by a step in machine/commands/erasure.cc
+  reported,    // it may keep data of the entity, and a sentence in api/routes/erasures.cc says so
+  follows,     // it is an index, and its rows go or stay with those that they refer to
+};
+
+// Where the bytes of a row name its tenant or partition. Only fields of fixed size precede that.
+struct OwnerField {
+  enum class Kind : std::uint8_t {
+    none,
+    tenant,
+    tenant_and_queue,
+    pid,
+    tenant_in_value,  // the value is a key of another table, which begins with the tenant
+  };
+  Kind kind = Kind::none;
+  std::size_t offset = 0;  // in the key, or for tenant_in_value in the value
+};
+
+// The part of a table that does not depend on its types. The keys that it takes and returns are encoded. Its
+// methods, and those of Table that take a view, are for tables of TableKind::ordered.
+struct AnyTable {
+  static constexpr std::size_t kAll = SIZE_MAX;
+
+  Keyspace keyspace{};
+  Owner owner{};
+  OnErase on_erase{};
+  OwnerField owner_field;
+  bool has_group = false;  // the key has the field `group`
+
+  constexpr bool ordered() const { return kind_of(keyspace) == TableKind::ordered; }
+  // Returns the number of rows with `prefix`, counting no further than `count_max`, which is positive.
+  std::size_t count(const View& view, BytesView prefix, std::size_t count_max = kAll) const;
+  // These return the first `limit` keys that match, in ascending order. If fields precede the owner in the
+  // key, each distinct value of them costs one or two seeks.
+  std::vector<Bytes> keys(const View& view, BytesView prefix, std::size_t limit = kAll) const;
+  std::vector<Bytes> keys_of_tenant(const View& view, std::string_view tenant,
+                                    std::size_t limit = kAll) const;
+  std::vector<Bytes> keys_of_queue(const View& view, std::string_view tenant, std::string_view queue) const;
+  std::vector<Bytes> keys_of_partition(const View& view, Pid pid, std::size_t limit = kAll) const;
+  // Returns the number of keys.
+  std::size_t erase_all(View& view, const std::vector<Bytes>& encoded_keys) const;
+
+ protected:
+  Error damage(BytesView key, std::string_view what) const { return row_corruption(keyspace, key, what); }
+  [[noreturn]] static void abort_on(const Error& error);
+  template <class T>
+  static T intact(Result<T> result) {
+    if (!result) abort_on(result.error());
+    if constexpr (!std::is_void_v<T>) return *std::move(result);
+  }
+};
+
+// The value in a table that is only an index.
+struct EmptyRow {
+  Bytes encode() const { return {}; }
+  static Result<EmptyRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(EmptyRow, (), ())
+
+// Whether `Visit` takes `Arguments`, with or without a View before them.
+template <class Visit, class... Arguments>
+concept Takes = std::is_invocable_v<const Visit&, Arguments...> ||
+                std::is_invocable_v<const Visit&, const View&, Arguments...>;
+
+// Calls such a visitor. Returns whether the scan goes on, which it does if the visitor returns nothing.
+template <class Visit, class... Arguments>
+  requires Takes<Visit, Arguments...>
+bool call_visitor(const View& view, const Visit& visit, Arguments&&... arguments) {
+  if constexpr (!std::is_invocable_v<const Visit&, Arguments...>) {
+    return call_visitor(view, visit, view, std::forward<Arguments>(arguments)...);
+  } else if constexpr (std::is_void_v<std::invoke_result_t<const Visit&, Arguments...>>) {
+    visit(std::forward<Arguments>(arguments)...);
+    return true;
+  } else {
+    return visit(std::forward<Arguments>(arguments)...);
+  }
+}
+
+// A row as a scan finds it, for a visitor that needs its bytes or decodes only some rows. Borrows from the
+// scan.
+template <class Key, class Row>
+struct Stored;
+
+// `Key` is a described struct (key_codec.h). `Row` has encode() and decode(), or is Bytes, a list of UUIDs or
+// a number.
+template <class Key, class Row>
+class Table : public AnyTable, public KeyCodec<Key> {
+ public:
+  using KeyType = Key;
+  using RowType = Row;
+
+  // No argument has a default, so that a new table does not compile until each is decided.
+  constexpr Table(Keyspace number, Owner belongs_to, OnErase erasure)
+      : AnyTable{number, belongs_to, erasure, find_owner(), has_field("group")} {}
+
+  static Bytes encode(const Row& row) {
+    if constexpr (std::is_same_v<Row, Bytes>)
+      return encode_bytes_row(row);
+    else if constexpr (std::is_same_v<Row, std::vector<Uuid>>)
+      return encode_uuids_row(row);
+    else
+      return row.encode();
+  }
+  // Errors: corrupt.
+  static Result<Row> decode(BytesView value) {
+    if constexpr (std::is_same_v<Row, Bytes>)
+      return decode_bytes_row(value);
+    else if constexpr (std::is_same_v<Row, std::vector<Uuid>>)
+      return decode_uuids_row(value);
+    else if constexpr (std::is_same_v<Row, std::int64_t>)
+      return decode_i64_row(value);
+    else
+      return Row::decode(value);
+  }
+  // Returns the fields of a key that was read from the table.
+  Key fields_of(BytesView encoded_key) const {
+    auto parsed = this->parse(encoded_key);
+    if (!parsed) abort_on(damage(encoded_key, kMalformedKey));
+    return *std::move(parsed);
+  }
+  // Decodes a value that was read from the table: the row, or a type such as DeadLetterHead for a part of it.
+  template <class Part = Row>
+  Part row_of(BytesView value) const {
+    if constexpr (std::is_same_v<Part, Row>)
+      return intact(decode(value));
+    else
+      return intact(Part::decode(value));
+  }
+
+  // Returns the encoded row; see View::find().
+  std::optional<BytesView> find(const View& view, const KeyOf<Key>& at) const {
+    return view.find(keyspace, at.bytes());
+  }
+  bool contains(const View& view, const KeyOf<Key>& at) const { return find(view, at).has_value(); }
+  Result<std::optional<Row>> try_get(const View& view, const KeyOf<Key>& at) const {
+    const auto value = find(view, at);
+    if (!value) return std::optional<Row>();
+    auto row = decode(*value);
+    if (!row) return damage(at.bytes(), row.error().what);
+    return std::optional<Row>(*std::move(row));
+  }
+  std::optional<Row> get(const View& view, const KeyOf<Key>& at) const { return intact(try_get(view, at)); }
+  // The key must have at most kKeyBytesMax bytes.
+  void put(View& view, const KeyOf<Key>& at, const Row& row) const {
+    view.put(keyspace, at.bytes(), encode(row));
+  }
+  // Returns false if the row did not exist.
+  bool erase(View& view, const KeyOf<Key>& at) const { return view.erase(keyspace, at.bytes()); }
+
+  // Visits the rows whose key starts with `start` and is at least `from`, in key order, until `visit` returns
+  // false; see call_visitor(). Only what it takes is decoded: (Key, Row), (Key), (Row), () or (Stored). It
+  // must not change the view.
+  Status try_each(const View& view, BytesView start, BytesView from, const auto& visit) const {
+    Status status;
+    view.scan(keyspace, start, from, [&](BytesView encoded_key, BytesView value) {
+      return try_visit(view, visit, encoded_key, value, status);
+    });
+    return status;
+  }
+  void each(const View& view, BytesView start, BytesView from, const auto& visit) const {
+    intact(try_each(view, start, from, visit));
+  }
+  void each(const View& view, BytesView start, const auto& visit) const { each(view, start, {}, visit); }
+  // Does for one row what each() does for all.
+  bool visit_one(const View& view, const auto& visit, BytesView encoded_key, BytesView value) const {
+    Status status;
+    const bool more = try_visit(view, visit, encoded_key, value, status);
+    intact(std::move(status));
+    return more;
+  }
+  // Returns the key that each() would visit first.
+  std::optional<Key> first(const View& view, BytesView start, BytesView from = {}) const {
+    std::optional<Key> found;
+    each(view, start, from, [&](Key fields) {
+      found = std::move(fields);
+      return false;
+    });
+    return found;
+  }
+
+ private:
+  static constexpr std::string_view kMalformedKey = "the key is malformed";
+
+  template <class Visit>
+  bool try_visit(const View& view, const Visit& visit, BytesView encoded_key, BytesView value,
+                 Status& status) const {
+    const auto fail = [&](std::string_view what) {
+      status = damage(encoded_key, what);
+      return false;
+    };
+    if constexpr (Takes<Visit>) {
+      (void)fail;
+      return call_visitor(view, visit);
+    } else if constexpr (Takes<Visit, Stored<Key, Row>>) {
+      (void)fail;
+      return call_visitor(view, visit, Stored<Key, Row>{*this, encoded_key, value});
+    } else if constexpr (Takes<Visit, Row>) {
+      auto row = decode(value);
+      return row ? call_visitor(view, visit, *std::move(row)) : fail(row.error().what);
+    } else {
+      auto parsed = this->parse(encoded_key);
+      if (!parsed) return fail(kMalformedKey);
+      if constexpr (Takes<Visit, Key>) {
+        return call_visitor(view, visit, *std::move(parsed));
+      } else {
+        auto row = decode(value);
+        return row ? call_visitor(view, visit, *std::move(parsed), *std::move(row)) : fail(row.error().what);
+      }
+    }
+  }
+
+  static constexpr bool has_field(std::string_view name) {
+    for (const KeyField& field : Table::kFields)
+      if (field.name == name) return true;
+    return false;
+  }
+
+  // A raw field named `key` is a key of another table, which begins with the tenant.
+  static constexpr OwnerField find_owner() {
+    using Kind = OwnerField::Kind;
+    constexpr auto& kAllFields = Table::kFields;
+    std::size_t offset = 0;
+    for (std::size_t i = 0; i < kAllFields.size(); offset += kAllFields[i++].bytes) {
+      const KeyField& field = kAllFields[i];
+      if (field.name == "tenant" && i + 1 < kAllFields.size() && kAllFields[i + 1].name == "queue")
+        return {Kind::tenant_and_queue, offset};
+      if (field.name == "tenant" || (field.name == "key" && field.is_raw)) return {Kind::tenant, offset};
+      if (field.is_pid) return {Kind::pid, offset};
+      if (field.bytes == 0) return {};
+    }
+    return std::is_same_v<Row, Bytes> ? OwnerField{Kind::tenant_in_value, kBytesRowHeadBytes} : OwnerField{};
+  }
+};
+
+template <class Key, class Row>
+struct Stored {
+  const Table<Key, Row>& table;
+  BytesView encoded_key, value;
+
+  Key key() const { return table.fields_of(encoded_key); }
+  // See Table::row_of().
+  template <class Part = Row>
+  Part row() const {
+    return table.template row_of<Part>(value);
+  }
+};
+
+// A list of tables that keeps their types.
+template <const auto&... kMembers>
+struct TableList {
+  static constexpr std::array<AnyTable, sizeof...(kMembers)> kAny{static_cast<const AnyTable&>(kMembers)...};
+
+  constexpr auto begin() const { return kAny.begin(); }
+  constexpr auto end() const { return kAny.end(); }
+  constexpr bool contains(Keyspace keyspace) const { return ((kMembers.keyspace == keyspace) || ...); }
+  // Calls `visit` with each Table in order until it returns true, and returns whether it did.
+  bool any(const auto& visit) const { return (visit(kMembers) || ...); }
+};
+
+}  // namespace queen::store
