@@ -37,7 +37,6 @@ queen_add_module(machine
   model/retention_policy.cc
   model/retry_policy.cc
   model/row_lookup.cc
-  model/tenant_rows.cc
   model/topic.cc
   model/validate.cc
   plan/command_budget.cc

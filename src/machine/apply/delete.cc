@@ -1,6 +1,4 @@
 // Applies the effects that delete tenants, queues, groups, partitions, cursors and dead letters.
-#include <fmt/format.h>
-
 #include <algorithm>
 
 #include "machine/apply/run_effect.h"
@@ -10,29 +8,22 @@
 namespace queen::machine::detail {
 namespace {
 
-// Returns the first `limit` keys with `prefix`.
-std::vector<Bytes> front(const View& view, Keyspace keyspace, BytesView prefix, std::size_t limit) {
-  std::vector<Bytes> keys;
-  if (limit == 0) return keys;
-  view.scan(keyspace, prefix, {}, [&](BytesView key, BytesView) {
-    keys.emplace_back(key);
-    return keys.size() < limit;
-  });
-  return keys;
+using store::AnyTable, store::Owner;
+
+constexpr std::size_t kAll = AnyTable::kAll;
+
+// Erases up to `limit` rows of the partition from those ordered tables that `in` selects, and returns their
+// number. Its row in `garbage` stays, because it records how far that has come.
+std::size_t erase_rows_of(View& view, Pid pid, std::size_t limit, bool (*in)(const AnyTable&)) {
+  std::size_t erased = 0;
+  for (const AnyTable& table : store::kTables)
+    if (table.owner == Owner::partition && table.ordered() && table.keyspace != Keyspace::garbage &&
+        in(table))
+      erased += table.erase_all(view, table.keys_of_partition(view, pid, limit - erased));
+  return erased;
 }
-
-constexpr std::size_t kAll = ~std::size_t{0};
-
-std::size_t erase_front(View& view, Keyspace keyspace, BytesView prefix, std::size_t limit) {
-  const std::vector<Bytes> keys = front(view, keyspace, prefix, limit);
-  for (const Bytes& key : keys) view.erase(keyspace, key);
-  return keys.size();
-}
-
-std::size_t erase_streams_state(View& view, Pid pid, std::size_t limit) {
-  const std::vector<Bytes> keys = streams_state_of(view, pid, limit);
-  for (const Bytes& key : keys) view.erase(Keyspace::streams_state, key);
-  return keys.size();
+bool begins_with_pid(const AnyTable& table) {
+  return table.owner_field.offset == 0;
 }
 
 void erase_group_if_unused(View& view, store::GroupId id) {
@@ -64,15 +55,6 @@ std::size_t erase_appends(View& view, Pid pid, std::size_t limit) {
   return count;
 }
 
-std::vector<std::string> group_names(const View& view, std::string_view tenant, std::string_view queue) {
-  std::vector<std::string> names;
-  view.scan(Keyspace::groups, store::kGroups.prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
-    if (auto name = store::kGroups.parse(key)) names.push_back(std::move(name->group));
-    return true;
-  });
-  return names;
-}
-
 // Leaves its cursors and appends.
 void erase_partition(View& view, Pid pid) {
   const store::Partition partition = view.partition(pid).value();
@@ -85,12 +67,12 @@ void make_garbage(View& view, Pid pid, const Uuid& queue_uuid, std::int64_t dele
   store::GarbageRow row;
   row.deleted_at = deleted_at;
   row.queue_uuid = queue_uuid;
-  view.put(Keyspace::garbage, store::kGarbage.key(pid), row.encode());
+  store::kGarbage.put(view, pid, row);
   erase_partition(view, pid);
 }
 
 // The stages of garbage collection, in order. The values are persisted in GarbageRow::resume.
-enum class Stage : std::uint8_t { cursors, dead_letters, appends, streams, last };
+enum class Stage : std::uint8_t { cursors, tables_by_pid, appends, other_tables, last };
 
 // Deletes up to `left` rows of garbage partitions.
 class Chunk {
@@ -100,8 +82,7 @@ class Chunk {
   bool spent() const { return left_ == 0; }
   // Resumes at the stage where the previous chunk stopped.
   Status take(Pid pid) {
-    const Bytes key = store::kGarbage.key(pid);
-    const auto found = read_row<store::GarbageRow>(view_, Keyspace::garbage, key);
+    const auto found = store::kGarbage.try_get(view_, pid);
     if (!found) return found.error();
     if (!*found) return {};
     store::GarbageRow row = **found;
@@ -112,10 +93,10 @@ class Chunk {
     }
     if (spent()) {
       row.resume = Bytes(1, static_cast<char>(stage));
-      view_.put(Keyspace::garbage, key, row.encode());
+      store::kGarbage.put(view_, pid, row);
       return {};
     }
-    view_.erase(Keyspace::garbage, key);
+    store::kGarbage.erase(view_, pid);
     --left_;
     return {};
   }
@@ -123,44 +104,24 @@ class Chunk {
  private:
   std::size_t run(Stage stage, Pid pid) {
     if (stage == Stage::cursors) return erase_cursors(view_, pid, left_);
-    if (stage == Stage::dead_letters) {
-      const std::size_t erased =
-          erase_front(view_, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), left_);
-      return erased + erase_front(view_, Keyspace::redriven, store::kRedriven.prefix(pid), left_ - erased);
-    }
-    if (stage == Stage::streams) return erase_streams_state(view_, pid, left_);
-    return erase_appends(view_, pid, left_);
+    if (stage == Stage::tables_by_pid) return erase_rows_of(view_, pid, left_, begins_with_pid);
+    if (stage == Stage::appends) return erase_appends(view_, pid, left_);
+    return erase_rows_of(view_, pid, left_, [](const AnyTable& table) { return !begins_with_pid(table); });
   }
 
   View& view_;
   std::size_t left_;
 };
 
-Result<std::vector<Uuid>> dead_letters_of(const View& view, Pid pid) {
-  std::vector<Uuid> out;
-  bool corrupt = false;
-  view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {}, [&](BytesView, BytesView value) {
-    const auto ids = store::decode_uuids_row(value);
-    corrupt = !ids;
-    if (!corrupt) out.insert(out.end(), ids->begin(), ids->end());
-    return !corrupt;
-  });
-  if (corrupt) return fatal(fmt::format("dead letters of partition {} do not decode", pid.value));
-  return out;
-}
-
 Status erase_position(const EffectContext& context, const store::DeadLetterRow& dead_letter,
                       const Uuid& dlq_id) {
-  const Bytes key = store::kDlqByPos.key(dead_letter.pid, dead_letter.group, dead_letter.offset);
-  const auto bytes = context.view.get(Keyspace::dlq_by_pos, key);
-  if (!bytes) return {};
-  auto ids = store::decode_uuids_row(*bytes);
+  const store::KeyOf<store::DlqByPosKey> key{dead_letter.pid, dead_letter.group, dead_letter.offset};
+  auto ids = store::kDlqByPos.try_get(context.view, key);
   if (!ids) return ids.error();
-  std::erase(*ids, dlq_id);
-  if (ids->empty())
-    context.view.erase(Keyspace::dlq_by_pos, key);
-  else
-    context.put(Keyspace::dlq_by_pos, key, store::encode_uuids_row(*ids));
+  if (!*ids) return {};
+  std::erase(**ids, dlq_id);
+  if ((*ids)->empty()) ids->reset();
+  context.set(store::kDlqByPos, key, *ids);
   return {};
 }
 
@@ -168,11 +129,11 @@ Status erase_position(const EffectContext& context, const store::DeadLetterRow& 
 
 Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
                          const Uuid& dlq_id) {
-  const Bytes key = store::kDlq.key(tenant, queue, dlq_id);
-  const auto dead_letter = read_row<store::DeadLetterRow>(context.view, Keyspace::dlq, key);
+  const store::KeyOf<store::DlqKey> key{tenant, queue, dlq_id};
+  const auto dead_letter = store::kDlq.try_get(context.view, key);
   if (!dead_letter) return dead_letter.error();
   if (!*dead_letter) return {};
-  context.view.erase(Keyspace::dlq, key);
+  store::kDlq.erase(context.view, key);
   if (Status status = erase_position(context, **dead_letter, dlq_id); !status) return status;
   if (const store::Queue* owner = context.view.find_queue(tenant, queue))
     add_to_counter(context.view, owner->id, &store::QueueCounters::dead_letters, -1);
@@ -182,18 +143,18 @@ Status erase_dead_letter(const EffectContext& context, std::string_view tenant, 
 Status run(const EffectContext& context, const QueueDelete& effect) {
   const store::Queue* queue = context.view.find_queue(effect.tenant, effect.queue);
   if (queue == nullptr || !queue->row) return {};
-  for (const std::string& group : group_names(context.view, effect.tenant, effect.queue))
-    if (Status status = run(context, GroupDelete{effect.tenant, effect.queue, group}); !status) return status;
+  for (const Bytes& key : store::kGroups.keys_of_queue(context.view, effect.tenant, effect.queue)) {
+    const GroupDelete deletion{effect.tenant, effect.queue, store::kGroups.parse_last(key).value_or("")};
+    if (Status status = run(context, deletion); !status) return status;
+  }
   store::each_pid(context.view, queue->id, {}, [&](Pid pid) {
     make_garbage(context.view, pid, queue->row->uuid, context.now_us);
     return true;
   });
-  erase_front(context.view, Keyspace::dlq, store::kDlq.prefix(effect.tenant, effect.queue), kAll);
-  for (const store::RedriveState state : store::kRedriveStates)
-    erase_front(context.view, Keyspace::redrives, store::kRedrives.prefix(state, effect.tenant, effect.queue),
-                kAll);
-  context.view.erase(Keyspace::topics, store::kQueues.key(effect.tenant, effect.queue));
-  context.view.erase(Keyspace::queues, store::kQueues.key(effect.tenant, effect.queue));
+  for (const AnyTable& table : store::kTables)
+    if (table.owner == Owner::queue && table.ordered())
+      table.erase_all(context.view, table.keys_of_queue(context.view, effect.tenant, effect.queue));
+  store::kQueues.erase(context.view, {effect.tenant, effect.queue});
   context.view.erase_queue(queue->id);
   return {};
 }
@@ -203,7 +164,7 @@ Status run(const EffectContext& context, const GroupDelete& effect) {
   if (found == nullptr || !found->row) return {};
   store::Group group = *found;
   group.row.reset();
-  context.view.erase(Keyspace::groups, store::kGroups.key(effect.tenant, effect.queue, effect.group));
+  store::kGroups.erase(context.view, {effect.tenant, effect.queue, effect.group});
   context.view.put_group(group);
   add_to_counter(context.view, group.queue, &store::QueueCounters::groups, -1);
   erase_group_if_unused(context.view, group.id);
@@ -214,16 +175,20 @@ Status run(const EffectContext& context, const PartitionDelete& effect) {
   const auto partition = context.view.partition(effect.pid);
   if (!partition) return {};
   const store::Queue& queue = *context.view.queue(partition->queue);
-  const auto dead_letters = dead_letters_of(context.view, effect.pid);
-  if (!dead_letters) return dead_letters.error();
-  for (const Uuid& dead_letter : *dead_letters)
+  std::vector<Uuid> dead_letters;
+  const auto add = [&](const std::vector<Uuid>& ids) {
+    std::ranges::copy(ids, std::back_inserter(dead_letters));
+  };
+  if (Status read = store::kDlqByPos.try_each(context.view, store::kDlqByPos.prefix(effect.pid), {}, add);
+      !read)
+    return read;
+  for (const Uuid& dead_letter : dead_letters)
     if (Status status = erase_dead_letter(context, queue.tenant, queue.name, dead_letter); !status)
       return status;
-  erase_front(context.view, Keyspace::redriven, store::kRedriven.prefix(effect.pid), kAll);
+  erase_rows_of(context.view, effect.pid, kAll, [](const AnyTable&) { return true; });
   erase_partition(context.view, effect.pid);
   erase_cursors(context.view, effect.pid, kAll);
   erase_appends(context.view, effect.pid, kAll);
-  erase_streams_state(context.view, effect.pid, kAll);
   return {};
 }
 
@@ -256,22 +221,20 @@ Status run(const EffectContext& context, const DeleteChunk& effect) {
 }
 
 Status run(const EffectContext& context, const ErasureSet& effect) {
-  const auto& [stage, tenant, queue, partition_hash] = effect.key;
-  const Bytes key = store::kErasures.key(stage, tenant, queue, partition_hash);
-  if (effect.row)
-    context.put(Keyspace::erasures, key, effect.row->encode());
-  else
-    context.view.erase(Keyspace::erasures, key);
+  context.set(store::kErasures, effect.key, effect.row);
   return {};
 }
 
-// A query's state belongs to partitions, so it has gone with them.
+// Traces come first, because their indexes go with them.
 Status run(const EffectContext& context, const TenantPurge& effect) {
-  const auto traces = tenant_keys(context.view, Keyspace::traces, effect.tenant, effect.limit);
+  const auto traces = store::kTraces.keys_of_tenant(context.view, effect.tenant, effect.limit);
   for (const Bytes& key : traces)
     if (Status status = erase_trace(context.view, key); !status) return status;
-  erase_front(context.view, Keyspace::streams_queries, store::kStreamsQueries.prefix(effect.tenant),
-              effect.limit - traces.size());
+  std::size_t left = effect.limit - traces.size();
+  for (const AnyTable& table : store::kTables)
+    if (table.owner == Owner::tenant && !kPurgedFirst.contains(table.keyspace) &&
+        table.keyspace != Keyspace::quotas)
+      left -= table.erase_all(context.view, table.keys_of_tenant(context.view, effect.tenant, left));
   return {};
 }
 

@@ -5,20 +5,16 @@ namespace queen::machine::detail {
 namespace {
 
 // Writes or deletes a row and its entry in `producer_expiry`. Returns the row that it replaces.
-template <class Row>
-Result<std::optional<Row>> replace_expiring(const EffectContext& context, Keyspace table, BytesView key,
-                                            const std::optional<Row>& row) {
-  auto old = read_row<Row>(context.view, table, key);
+template <class Key, class Row>
+Result<std::optional<Row>> replace_expiring(const EffectContext& context, const store::Table<Key, Row>& table,
+                                            const Key& name, const std::optional<Row>& row) {
+  const store::KeyOf<Key> key(name);
+  auto old = table.try_get(context.view, key);
   if (!old) return old;
-  if (row)
-    context.put(table, key, row->encode());
-  else
-    context.view.erase(table, key);
+  context.set(table, key, row);
   if (*old && row && (*old)->expires_at == row->expires_at) return old;
-  if (*old)
-    context.view.erase(Keyspace::producer_expiry, store::kProducerExpiry.key(table, (*old)->expires_at, key));
-  if (row)
-    context.put(Keyspace::producer_expiry, store::kProducerExpiry.key(table, row->expires_at, key), {});
+  if (*old) store::kProducerExpiry.erase(context.view, {table.keyspace, (*old)->expires_at, key.bytes()});
+  if (row) context.put(store::kProducerExpiry, {table.keyspace, row->expires_at, key.bytes()}, {});
   return old;
 }
 
@@ -26,31 +22,25 @@ Result<std::optional<Row>> replace_expiring(const EffectContext& context, Keyspa
 
 Status run(const EffectContext& context, const TopicSet& effect) {
   if (queue_row(context.view, effect.tenant, effect.queue) != nullptr)
-    context.put(Keyspace::topics, store::kQueues.key(effect.tenant, effect.queue), effect.row.encode());
+    context.put(store::kTopics, {effect.tenant, effect.queue}, effect.row);
   return {};
 }
 
 Status run(const EffectContext& context, const SequenceSet& effect) {
-  const auto& [tenant, producer_id, topic, partition] = effect.key;
-  const auto old = replace_expiring(context, Keyspace::sequences,
-                                    store::kSequences.key(tenant, producer_id, topic, partition), effect.row);
+  const auto old = replace_expiring(context, store::kSequences, effect.key, effect.row);
   return old ? Status() : old.error();
 }
 
 Status run(const EffectContext& context, const TransactorSet& effect) {
-  const auto& [tenant, id] = effect.key;
-  const auto old =
-      replace_expiring(context, Keyspace::transactors, store::kTransactors.key(tenant, id), effect.row);
+  const auto old = replace_expiring(context, store::kTransactors, effect.key, effect.row);
   if (!old) return old.error();
   if (!*old || (effect.row && effect.row->state == store::TransactorState::open)) return {};
-  for (const Bytes& key : staged_keys_of(context.view, tenant, **old))
-    context.view.erase(Keyspace::staged, key);
+  store::kStaged.erase_all(context.view, staged_keys_of(context.view, effect.key.tenant, **old));
   return {};
 }
 
 Status run(const EffectContext& context, const StagedInsert& effect) {
-  const auto& [tenant, group, producer_id, number] = effect.key;
-  context.put(Keyspace::staged, store::kStaged.key(tenant, group, producer_id, number), effect.row.encode());
+  context.put(store::kStaged, effect.key, effect.row);
   return {};
 }
 

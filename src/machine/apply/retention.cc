@@ -11,21 +11,15 @@ namespace {
 Status erase_dead_letters(const EffectContext& context, const store::Partition& partition, Pid pid,
                           std::uint32_t dead_letters_max) {
   std::vector<Uuid> to_erase;
-  bool corrupt = false;
   if (dead_letters_max == 0) return {};
-  context.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {},
-                    [&](BytesView key, BytesView value) {
-                      const auto position = store::kDlqByPos.parse(key);
-                      const auto ids = store::decode_uuids_row(value);
-                      corrupt = !position || !ids;
-                      if (corrupt) return false;
-                      if (position->offset < 0 || position->offset >= partition.log_start) return true;
-                      for (const Uuid& id : *ids)
-                        if (to_erase.size() < dead_letters_max) to_erase.push_back(id);
-                      return to_erase.size() < dead_letters_max;
-                    });
-  if (corrupt)
-    return fatal(fmt::format("a dead letter's position in partition {} does not decode", pid.value));
+  const auto take = [&](const store::DlqByPosKey& position, const std::vector<Uuid>& ids) {
+    if (position.offset < 0 || position.offset >= partition.log_start) return true;
+    for (const Uuid& id : ids)
+      if (to_erase.size() < dead_letters_max) to_erase.push_back(id);
+    return to_erase.size() < dead_letters_max;
+  };
+  if (Status read = store::kDlqByPos.try_each(context.view, store::kDlqByPos.prefix(pid), {}, take); !read)
+    return read;
   const store::Queue& queue = *context.view.queue(partition.queue);
   for (const Uuid& id : to_erase)
     if (Status status = erase_dead_letter(context, queue.tenant, queue.name, id); !status) return status;

@@ -41,7 +41,7 @@ const store::Group& group_named(View& view, store::QueueId queue, std::string_vi
 }
 
 Status run(const EffectContext& context, const QueueUpsert& effect) {
-  context.put(Keyspace::queues, store::kQueues.key(effect.tenant, effect.queue), effect.row.encode());
+  context.put(store::kQueues, {effect.tenant, effect.queue}, effect.row);
   store::Queue queue = queue_named(context.view, effect.tenant, effect.queue);
   const store::QueueRow before = std::exchange(queue.row, effect.row).value_or(store::QueueRow{});
   context.view.put_queue(std::move(queue));
@@ -61,9 +61,9 @@ Status run(const EffectContext& context, const GroupUpsert& effect) {
   const auto old = std::exchange(group.row, effect.row);
   group.row->reg_index = old ? old->reg_index : context.index.value;
   group.row->reg_effect = old ? old->reg_effect : context.ordinal;
-  const Bytes key = store::kGroups.key(effect.tenant, effect.queue, effect.group);
-  context.put(Keyspace::groups, key, group.row->encode());
-  context.check_key(Keyspace::pending, key.size() + sizeof(Pid));
+  const store::KeyOf<store::GroupKey> key{effect.tenant, effect.queue, effect.group};
+  context.put(store::kGroups, key, *group.row);
+  context.check_key(Keyspace::pending, key.bytes().size() + sizeof(Pid));
   context.view.put_group(std::move(group));
   if (!old) add_to_counter(context.view, queue, &QueueCounters::groups, 1);
   return {};
@@ -122,44 +122,38 @@ Status run(const EffectContext& context, const CursorSet& effect) {
 }
 
 Status run(const EffectContext& context, const DlqInsert& effect) {
-  context.put(Keyspace::dlq, store::kDlq.key(effect.tenant, effect.queue, effect.dlq_id),
-              effect.row.encode());
-  const Bytes key = store::kDlqByPos.key(effect.row.pid, effect.row.group, effect.row.offset);
-  std::vector<Uuid> ids;
-  if (const auto bytes = context.view.get(Keyspace::dlq_by_pos, key)) {
-    auto old = store::decode_uuids_row(*bytes);
-    if (!old) return old.error();
-    ids = std::move(*old);
-  }
-  ids.push_back(effect.dlq_id);
-  context.put(Keyspace::dlq_by_pos, key, store::encode_uuids_row(ids));
+  context.put(store::kDlq, {effect.tenant, effect.queue, effect.dlq_id}, effect.row);
+  const store::KeyOf<store::DlqByPosKey> key{effect.row.pid, effect.row.group, effect.row.offset};
+  auto ids = store::kDlqByPos.try_get(context.view, key);
+  if (!ids) return ids.error();
+  if (!*ids) ids->emplace();
+  (*ids)->push_back(effect.dlq_id);
+  context.set(store::kDlqByPos, key, *ids);
   add_to_counter(context.view, queue_named(context.view, effect.tenant, effect.queue).id,
                  &QueueCounters::dead_letters, 1);
   return {};
 }
 
-Status drop_expiry(const EffectContext& context, BytesView key) {
-  const auto old = read_row<store::KvRow>(context.view, Keyspace::kv, key);
+Status drop_expiry(const EffectContext& context, const store::KeyOf<store::KvKey>& key) {
+  const auto old = store::kKv.try_get(context.view, key);
   if (!old) return old.error();
   if (*old && (*old)->expires_at)
-    context.view.erase(Keyspace::kv_expiry, store::kKvExpiry.key(*(*old)->expires_at, (*old)->version));
+    store::kKvExpiry.erase(context.view, {*(*old)->expires_at, (*old)->version});
   return {};
 }
 
 Status run(const EffectContext& context, const KvPut& effect) {
   const Bytes key = store::kKv.key(effect.tenant, effect.ns, effect.key);
-  if (Status status = drop_expiry(context, key); !status) return status;
-  context.put(Keyspace::kv, key, effect.row.encode());
-  if (effect.row.expires_at)
-    context.put(Keyspace::kv_expiry, store::kKvExpiry.key(*effect.row.expires_at, effect.row.version),
-                store::encode_bytes_row(key));
+  if (Status status = drop_expiry(context, store::Encoded{key}); !status) return status;
+  context.put(store::kKv, store::Encoded{key}, effect.row);
+  if (effect.row.expires_at) context.put(store::kKvExpiry, {*effect.row.expires_at, effect.row.version}, key);
   return {};
 }
 
 Status run(const EffectContext& context, const KvDelete& effect) {
-  const Bytes key = store::kKv.key(effect.tenant, effect.ns, effect.key);
+  const store::KeyOf<store::KvKey> key{effect.tenant, effect.ns, effect.key};
   if (Status status = drop_expiry(context, key); !status) return status;
-  context.view.erase(Keyspace::kv, key);
+  store::kKv.erase(context.view, key);
   return {};
 }
 

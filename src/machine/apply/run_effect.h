@@ -29,6 +29,18 @@ struct EffectContext {
   void put(Keyspace keyspace, BytesView key, BytesView value) const {
     if (check_key(keyspace, key.size())) view.put(keyspace, key, value);
   }
+  template <class Table>
+  void put(const Table& table, const store::KeyOf<typename Table::KeyType>& key,
+           const typename Table::RowType& row) const {
+    put(table.keyspace, key.bytes(), table.encode(row));
+  }
+  // Erases the row if `row` is empty.
+  template <class Table>
+  void set(const Table& table, const store::KeyOf<typename Table::KeyType>& key,
+           const std::optional<typename Table::RowType>& row) const {
+    if (row) return put(table, key, *row);
+    table.erase(view, key);
+  }
 };
 
 // Like machine::run_effect(), but leaves an invalid key to the caller.

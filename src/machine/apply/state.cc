@@ -1,62 +1,46 @@
 // Applies the effects for streams, feature flags, quotas, ephemeral queues and the membership.
-#include <vector>
-
 #include "machine/apply/run_effect.h"
 
 namespace queen::machine::detail {
 
 Status run(const EffectContext& context, const StreamsQueryUpsert& effect) {
-  const Bytes key = store::kStreamsQueries.key(effect.tenant, effect.id);
-  const auto old = read_row<store::StreamsQueryRow>(context.view, Keyspace::streams_queries, key);
+  const store::KeyOf<store::StreamsQueryKey> key{effect.tenant, effect.id};
+  const auto old = store::kStreamsQueries.try_get(context.view, key);
   if (!old) return old.error();
-  context.put(Keyspace::streams_queries, key, effect.row.encode());
+  context.put(store::kStreamsQueries, key, effect.row);
   if (!*old || (*old)->config_hash == effect.row.config_hash) return {};
-  std::vector<Bytes> state;
-  context.view.scan(Keyspace::streams_state, store::kStreamsState.prefix(effect.id), {},
-                    [&](BytesView state_key, BytesView) {
-                      state.emplace_back(state_key);
-                      return true;
-                    });
-  for (const Bytes& one : state) context.view.erase(Keyspace::streams_state, one);
+  const auto& state = store::kStreamsState;
+  state.erase_all(context.view, state.keys(context.view, state.prefix(effect.id)));
   return {};
 }
 
 Status run(const EffectContext& context, const StreamsStatePut& effect) {
-  context.put(Keyspace::streams_state, store::kStreamsState.key(effect.id, effect.pid, effect.key),
-              effect.row.encode());
+  context.put(store::kStreamsState, {effect.id, effect.pid, effect.key}, effect.row);
   return {};
 }
 
 Status run(const EffectContext& context, const StreamsStateDelete& effect) {
-  context.view.erase(Keyspace::streams_state, store::kStreamsState.key(effect.id, effect.pid, effect.key));
+  store::kStreamsState.erase(context.view, {effect.id, effect.pid, effect.key});
   return {};
 }
 
 Status run(const EffectContext& context, const FlagSet& effect) {
-  const Bytes key = store::kFlags.key(effect.name);
-  if (effect.value)
-    context.put(Keyspace::flags, key, store::encode_bytes_row(*effect.value));
-  else
-    context.view.erase(Keyspace::flags, key);
+  context.set(store::kFlags, {effect.name}, effect.value);
   return {};
 }
 
 Status run(const EffectContext& context, const QuotaSet& effect) {
-  const Bytes key = store::kQuotas.key(effect.kind, effect.tenant);
-  if (effect.row)
-    context.put(Keyspace::quotas, key, effect.row->encode());
-  else
-    context.view.erase(Keyspace::quotas, key);
+  context.set(store::kQuotas, {effect.kind, effect.tenant}, effect.row);
   return {};
 }
 
 Status run(const EffectContext& context, const EphemeralConfigSet& effect) {
-  context.put(Keyspace::eph_config, store::kEphConfig.key(effect.tenant, effect.queue), effect.row.encode());
+  context.put(store::kEphConfig, {effect.tenant, effect.queue}, effect.row);
   return {};
 }
 
 Status run(const EffectContext& context, const EphemeralConfigDelete& effect) {
-  context.view.erase(Keyspace::eph_config, store::kEphConfig.key(effect.tenant, effect.queue));
+  store::kEphConfig.erase(context.view, {effect.tenant, effect.queue});
   return {};
 }
 

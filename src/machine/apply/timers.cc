@@ -8,21 +8,17 @@ struct TimerAt {
   std::string_view tenant, queue, key;
 };
 
-Bytes due_key(const TimerAt& timer, const store::TimerRow& row) {
-  return store::kTimersDue.key(row.due(), timer.tenant, timer.queue, timer.key);
-}
-
 // Erases the timer's `timers_due` entry and returns the timer, if it exists. Errors: corrupt.
 Result<std::optional<store::TimerRow>> take(const EffectContext& context, const TimerAt& timer) {
-  auto row = read_row<store::TimerRow>(context.view, Keyspace::timers,
-                                       store::kTimers.key(timer.tenant, timer.queue, timer.key));
-  if (row && *row) context.view.erase(Keyspace::timers_due, due_key(timer, **row));
+  auto row = store::kTimers.try_get(context.view, {timer.tenant, timer.queue, timer.key});
+  if (row && *row)
+    store::kTimersDue.erase(context.view, {(*row)->due(), timer.tenant, timer.queue, timer.key});
   return row;
 }
 
 void put(const EffectContext& context, const TimerAt& timer, const store::TimerRow& row) {
-  context.put(Keyspace::timers, store::kTimers.key(timer.tenant, timer.queue, timer.key), row.encode());
-  context.put(Keyspace::timers_due, due_key(timer, row), {});
+  context.put(store::kTimers, {timer.tenant, timer.queue, timer.key}, row);
+  context.put(store::kTimersDue, {row.due(), timer.tenant, timer.queue, timer.key}, {});
 }
 
 }  // namespace
@@ -38,7 +34,7 @@ Status run(const EffectContext& context, const TimerDelete& effect) {
   const TimerAt timer{effect.tenant, effect.queue, effect.key};
   const auto old = take(context, timer);
   if (!old) return old.error();
-  if (*old) context.view.erase(Keyspace::timers, store::kTimers.key(timer.tenant, timer.queue, timer.key));
+  if (*old) store::kTimers.erase(context.view, {timer.tenant, timer.queue, timer.key});
   return {};
 }
 

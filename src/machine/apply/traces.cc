@@ -16,34 +16,17 @@ Result<std::uint64_t> next_sequence(const View& view, const TraceAppend& effect)
   return key->sequence + 1;
 }
 
-// Returns the keys of the expired events.
-Result<std::vector<Bytes>> expired_before(const View& view, const TraceExpire& effect) {
-  std::vector<Bytes> out;
-  bool corrupt = false;
-  view.scan(Keyspace::trace_expiry, {}, {}, [&](BytesView key, BytesView value) {
-    const auto at = store::kTraceExpiry.parse(key);
-    auto trace = store::decode_bytes_row(value);
-    corrupt = !at || !trace;
-    if (corrupt || at->created_at >= effect.cutoff) return false;
-    out.push_back(std::move(*trace));
-    return out.size() < effect.limit;
-  });
-  if (corrupt) return fatal("a trace_expiry row is damaged");
-  return out;
-}
-
 }  // namespace
 
 Status erase_trace(View& view, BytesView key) {
   const auto name = store::kTraces.parse(key);
-  const auto found = read_row<store::TraceRow>(view, Keyspace::traces, key);
+  const auto found = store::kTraces.try_get(view, store::Encoded{key});
   if (!name || !found || !*found) return fatal("a trace is missing or damaged");
   const store::TraceRow& row = **found;
   for (const std::string& trace_name : row.names)
-    view.erase(Keyspace::trace_names,
-               store::kTraceNames.key(name->tenant, trace_name, row.created_at, row.id));
-  view.erase(Keyspace::trace_expiry, store::kTraceExpiry.key(row.created_at, row.id));
-  view.erase(Keyspace::traces, key);
+    store::kTraceNames.erase(view, {name->tenant, trace_name, row.created_at, row.id});
+  store::kTraceExpiry.erase(view, {row.created_at, row.id});
+  store::kTraces.erase(view, store::Encoded{key});
   return {};
 }
 
@@ -52,25 +35,28 @@ Status run(const EffectContext& context, const TraceAppend& effect) {
   if (!sequence) return sequence.error();
   const store::TraceRow& row = effect.row;
   const Bytes key = store::kTraces.key(effect.tenant, effect.pid, effect.transaction_id, *sequence);
-  context.put(Keyspace::traces, key, row.encode());
+  context.put(store::kTraces, store::Encoded{key}, row);
   for (const std::string& name : row.names)
-    context.put(Keyspace::trace_names, store::kTraceNames.key(effect.tenant, name, row.created_at, row.id),
-                store::encode_bytes_row(key));
-  context.put(Keyspace::trace_expiry, store::kTraceExpiry.key(row.created_at, row.id),
-              store::encode_bytes_row(key));
+    context.put(store::kTraceNames, {effect.tenant, name, row.created_at, row.id}, key);
+  context.put(store::kTraceExpiry, {row.created_at, row.id}, key);
   return {};
 }
 
 Status run(const EffectContext& context, const TraceDelete& effect) {
-  const auto& [tenant, pid, transaction_id, sequence] = effect.key;
-  const Bytes key = store::kTraces.key(tenant, pid, transaction_id, sequence);
-  return context.view.find(Keyspace::traces, key) ? erase_trace(context.view, key) : Status();
+  const Bytes key = store::kTraces.key(effect.key);
+  return store::kTraces.contains(context.view, store::Encoded{key}) ? erase_trace(context.view, key)
+                                                                    : Status();
 }
 
 Status run(const EffectContext& context, const TraceExpire& effect) {
-  const auto expired = expired_before(context.view, effect);
-  if (!expired) return expired.error();
-  for (const Bytes& key : *expired)
+  std::vector<Bytes> expired;
+  const auto take = [&](const store::TraceExpiryKey& at, Bytes trace) {
+    if (at.created_at >= effect.cutoff) return false;
+    expired.push_back(std::move(trace));
+    return expired.size() < effect.limit;
+  };
+  if (Status read = store::kTraceExpiry.try_each(context.view, {}, {}, take); !read) return read;
+  for (const Bytes& key : expired)
     if (Status status = erase_trace(context.view, key); !status) return status;
   return {};
 }

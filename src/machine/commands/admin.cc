@@ -8,18 +8,15 @@ namespace {
 
 std::optional<store::EphemeralRow> declared(const Cycle& cycle, const Command& command,
                                             std::string_view queue) {
-  return must(read_row<store::EphemeralRow>(cycle.view, Keyspace::eph_config,
-                                            store::kEphConfig.key(command.tenant, queue)));
+  return store::kEphConfig.get(cycle.view, {command.tenant, queue});
 }
 
 // Returns the id of a key that is in use and not among `held`.
 std::optional<std::string> key_not_held(const View& view, std::string_view held) {
   std::optional<std::string> missing;
-  view.scan(Keyspace::flags, {}, {}, [&](BytesView key, BytesView row) {
-    const auto name = store::kFlags.parse_last(key);
-    if (!name || !name->starts_with(kKeyFlagPrefix) || must(store::decode_bytes_row(row)) == kKeyLost)
-      return true;
-    std::string id = name->substr(kKeyFlagPrefix.size());
+  store::kFlags.each(view, {}, [&](const store::FlagKey& key, const Bytes& value) {
+    if (!key.name.starts_with(kKeyFlagPrefix) || value == kKeyLost) return true;
+    std::string id = key.name.substr(kKeyFlagPrefix.size());
     if (held.find(id) == std::string_view::npos) missing = std::move(id);
     return !missing;
   });
@@ -36,15 +33,12 @@ RequestResult<Nothing> plan(Cycle& cycle, const Command&, const FlagCommand& bod
       return RequestError{ErrorCode::encryption_key_missing, *std::move(id)};
     value = Bytes(kKeyInUse);
   }
-  std::optional<Bytes> old = cycle.view.get(Keyspace::flags, store::kFlags.key(body.name));
-  if (old) old = must(store::decode_bytes_row(*old));
-  if (old != value) cycle.emit(FlagSet{body.name, std::move(value)});
+  if (store::kFlags.get(cycle.view, {body.name}) != value) cycle.emit(FlagSet{body.name, std::move(value)});
   return Nothing{};
 }
 
 Nothing plan(Cycle& cycle, const Command&, const QuotaCommand& body) {
-  const auto old = must(
-      read_row<store::QuotaRow>(cycle.view, Keyspace::quotas, store::kQuotas.key(body.kind, body.tenant)));
+  const auto old = store::kQuotas.get(cycle.view, {body.kind, body.tenant});
   if (old != body.row) cycle.emit(QuotaSet{body.kind, body.tenant, body.row});
   return {};
 }

@@ -213,8 +213,8 @@ void delete_partition(Cycle& cycle, const Command& command, const Controlled& wh
   const Pid pid = *what.pid;
   const store::PartitionRow row = store::named_partition(cycle.view, pid).value();
   std::vector<Uuid> ids;
-  cycle.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {}, [&](BytesView, BytesView value) {
-    std::ranges::copy(must(store::decode_uuids_row(value)), std::back_inserter(ids));
+  store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(pid), [&](const std::vector<Uuid>& of_message) {
+    std::ranges::copy(of_message, std::back_inserter(ids));
     return ids.size() <= PurgeCommand::kStep;
   });
   out.done = ids.size() <= PurgeCommand::kStep;

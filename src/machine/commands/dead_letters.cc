@@ -4,21 +4,13 @@
 
 namespace queen::machine {
 namespace detail {
-namespace {
-
-bool dead_letter_exists(const Cycle& cycle, const Command& command, std::string_view queue,
-                        const Uuid& dlq_id) {
-  return cycle.view.get(Keyspace::dlq, store::kDlq.key(command.tenant, queue, dlq_id)).has_value();
-}
-
-}  // namespace
 
 DeadLetterDeleteOutcome plan(Cycle& cycle, const Command& command, const DeadLetterDeleteCommand& body) {
   INVARIANT(body.ids.size() <= kDeleteChunkRowsMax, "too many dead letters in one command: {}",
             body.ids.size());
   DeadLetterDeleteOutcome out;
   for (const Uuid& id : body.ids) {
-    if (!dead_letter_exists(cycle, command, body.queue, id)) continue;
+    if (!store::kDlq.contains(cycle.view, {command.tenant, body.queue, id})) continue;
     cycle.emit(DlqDelete{command.tenant, body.queue, id});
     ++out.removed;
   }
@@ -30,7 +22,7 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
                                             const DeadLetterReplayCommand& body) {
   using Verdict = DeadLetterReplayOutcome::Verdict;
   using Status = PushItemOutcome::Status;
-  if (!dead_letter_exists(cycle, command, body.queue, body.dlq_id))
+  if (!store::kDlq.contains(cycle.view, {command.tenant, body.queue, body.dlq_id}))
     return DeadLetterReplayOutcome{Verdict::gone, 0};
   auto pushed = plan(cycle, command, body.copy);
   if (!pushed) return pushed.error();

@@ -17,12 +17,9 @@ constexpr std::size_t kChunkPids = kStep / 2;
 std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std::string_view queue,
                                   std::size_t limit) {
   std::vector<Uuid> ids;
-  view.scan(Keyspace::dlq, store::kDlq.prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
-    const auto dead_letter = store::kDlq.parse(key);
-    INVARIANT(dead_letter.has_value(), "a dead letter key of queue {} is damaged", queue);
-    if (ids.size() == limit) return false;
-    ids.push_back(dead_letter->dlq_id);
-    return true;
+  store::kDlq.each(view, store::kDlq.prefix(tenant, queue), [&](const store::DlqKey& key) {
+    ids.push_back(key.dlq_id);
+    return ids.size() < limit;
   });
   return ids;
 }
@@ -32,17 +29,12 @@ class PurgeStep {
  public:
   PurgeStep(Cycle& cycle, const Command& command) : cycle_(cycle), command_(command) {}
 
-  // Timers go before queues, because a timer that fires creates its queue. So does the KV, because the
-  // registrations of sinks would make a deleted queue leave tombstones.
   TenantPurgeOutcome run() {
     out_.found = tenant_has_rows(cycle_.view, tenant());
-    if (delete_timers() || delete_kv() || delete_declarations() || delete_producers() || delete_erasures() ||
-        delete_queue())
-      return out_;
+    if (kPurgedFirst.any([this](const auto& table) { return remove_first(table); })) return out_;
     // Garbage rows name no tenant, so all of them have to go.
     if (plan(cycle_, command_, GarbageCommand{}).more) return out_;
-    for (const store::QuotaKind kind : kQuotaKinds)
-      plan(cycle_, command_, QuotaCommand{kind, tenant(), std::nullopt});
+    remove_first(store::kQuotas);
     // Also emitted if it has no row to remove, for the metrics history.
     cycle_.emit(TenantPurge{tenant(), kDeleteChunkRowsMax});
     out_.done = !tenant_has_rows(cycle_.view, tenant());
@@ -52,63 +44,42 @@ class PurgeStep {
  private:
   const std::string& tenant() const { return command_.tenant; }
 
-  // Calls `remove` with the tenant's first keys, parsed. Returns false if it has none.
-  bool remove_first(Keyspace keyspace, std::size_t limit, auto parse, auto remove) {
-    const std::vector<Bytes> keys = tenant_keys(cycle_.view, keyspace, tenant(), limit);
-    for (const Bytes& key : keys) {
-      const auto name = parse(key);
-      INVARIANT(name.has_value(), "a key of {} is damaged", store::name_of(keyspace));
-      remove(*name);
-    }
+  // Returns false if the tenant has no row in the table.
+  bool remove_first(const auto& table) {
+    const std::size_t limit = table.keyspace == Keyspace::queues ? 1 : kStep;
+    const std::vector<Bytes> keys = table.keys_of_tenant(cycle_.view, tenant(), limit);
+    for (const Bytes& key : keys)
+      if (!remove(table.keyspace, table.fields_of(key))) break;
     return !keys.empty();
   }
 
-  bool delete_timers() {
-    return remove_first(Keyspace::timers, kDeleteChunkRowsMax, store::kTimers.parse,
-                        [this](const store::TimerKey& name) {
-                          cycle_.emit(TimerDelete{name.tenant, name.queue, name.timer});
-                        });
+  // These return whether the step has room for another row.
+  bool emit(Effect deletion) {
+    cycle_.emit(std::move(deletion));
+    return true;
   }
-  bool delete_kv() {
-    return remove_first(
-        Keyspace::kv, kDeleteChunkRowsMax, store::kKv.parse,
-        [this](const store::KvKey& name) { cycle_.emit(KvDelete{name.tenant, name.ns, name.key}); });
+  bool remove(Keyspace, const store::TimerKey& key) {
+    return emit(TimerDelete{key.tenant, key.queue, key.timer});
   }
-  bool delete_declarations() {
-    return remove_first(
-        Keyspace::eph_config, kDeleteChunkRowsMax, store::kEphConfig.parse,
-        [this](const store::QueueKey& name) { cycle_.emit(EphemeralConfigDelete{name.tenant, name.queue}); });
+  bool remove(Keyspace, const store::KvKey& key) { return emit(KvDelete{key.tenant, key.ns, key.key}); }
+  bool remove(Keyspace, const store::SequenceKey& key) { return emit(SequenceSet{key, std::nullopt}); }
+  bool remove(Keyspace, const store::ErasureKey& key) { return emit(ErasureSet{key, std::nullopt}); }
+  bool remove(Keyspace, const store::QuotaKey& key) {
+    return emit(QuotaSet{key.kind, key.tenant, std::nullopt});
   }
   // A transaction may have many staged rows, so each open one ends the step.
-  bool delete_producers() {
-    bool staged = false;
-    const auto delete_transactor = [&](const store::TransactorKey& key) {
-      if (staged) return;
-      const Bytes row =
-          cycle_.view.get(Keyspace::transactors, store::kTransactors.key(key.tenant, key.transactional_id))
-              .value();
-      staged = must(store::TransactorRow::decode(row)).staged.rows > 0;
-      cycle_.emit(TransactorSet{key, std::nullopt});
-    };
-    return remove_first(Keyspace::transactors, kStep, store::kTransactors.parse, delete_transactor) ||
-           remove_first(
-               Keyspace::sequences, kStep, store::kSequences.parse,
-               [this](const store::SequenceKey& key) { cycle_.emit(SequenceSet{key, std::nullopt}); });
+  bool remove(Keyspace, const store::TransactorKey& key) {
+    const bool staged = store::kTransactors.get(cycle_.view, key).value().staged.rows > 0;
+    return emit(TransactorSet{key, std::nullopt}) && !staged;
   }
-
-  bool delete_erasures() {
-    return remove_first(Keyspace::erasures, kDeleteChunkRowsMax, store::kErasures.parse,
-                        [this](const store::ErasureKey& key) { cycle_.emit(ErasureSet{key, std::nullopt}); });
-  }
-
-  bool delete_queue() {
-    return remove_first(Keyspace::queues, 1, store::kQueues.parse, [this](const store::QueueKey& name) {
-      // A step of a queue's deletion takes no more than these.
-      const auto pids = partitions_of(cycle_.view, name.tenant, name.queue, 0, ~0ULL, kDeleteChunkRowsMax);
-      plan(cycle_, command_, QueueDeleteCommand{name.queue, 0});
-      for (const Pid pid : pids)
-        if (!cycle_.view.partition(pid)) ++out_.partitions;
-    });
+  bool remove(Keyspace table, const store::QueueKey& key) {
+    if (table == Keyspace::eph_config) return emit(EphemeralConfigDelete{key.tenant, key.queue});
+    // A step of a queue's deletion takes no more than these.
+    const auto pids = partitions_of(cycle_.view, key.tenant, key.queue, 0, ~0ULL, kDeleteChunkRowsMax);
+    plan(cycle_, command_, QueueDeleteCommand{key.queue, 0});
+    for (const Pid pid : pids)
+      if (!cycle_.view.partition(pid)) ++out_.partitions;
+    return false;
   }
 
   Cycle& cycle_;
@@ -169,6 +140,15 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   return out;
 }
 
+// A group's deletion removes its rows from the first three. Its dead letters stay, and so do offsets that an
+// open transaction has staged for it, which end with that transaction.
+constexpr store::TableList<store::kGroups, store::kCursors, store::kRedriven, store::kDlqByPos,
+                           store::kStaged>
+    kTablesOfGroups{};
+static_assert(store::handles_all(kTablesOfGroups,
+                                 [](const store::AnyTable& table) { return table.has_group; }),
+              "decide below what the deletion of a group does to the table");
+
 // The registration is deleted before the cursors. A pop between two steps registers the group again and may
 // resume from a cursor that is about to be deleted.
 GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteCommand& body) {
@@ -198,22 +178,16 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
 }
 
 GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
-  bool more = expire_producers(cycle);
+  const bool more = expire_producers(cycle);
   DeleteChunk chunk;
   chunk.limit = kDeleteChunkRowsMax;
-  cycle.view.scan(Keyspace::garbage, {}, {}, [&](BytesView key, BytesView) {
-    const auto pid = store::kGarbage.parse_last(key);
-    INVARIANT(pid.has_value(), "a garbage key is damaged");
-    chunk.pids.push_back(*pid);
+  store::kGarbage.each(cycle.view, {}, [&](const store::PidKey& key) {
+    chunk.pids.push_back(key.pid);
     return chunk.pids.size() < kChunkPids;
   });
   if (chunk.pids.empty()) return {more};
   cycle.emit(std::move(chunk));
-  cycle.view.scan(Keyspace::garbage, {}, {}, [&](BytesView, BytesView) {
-    more = true;
-    return false;
-  });
-  return {more};
+  return {more || store::kGarbage.count(cycle.view, {}, 1) > 0};
 }
 
 TenantPurgeOutcome plan(Cycle& cycle, const Command& command, const TenantPurgeCommand& body) {

@@ -27,6 +27,12 @@ void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   cycle.emit(ErasureSet{std::move(key), std::move(row)});
 }
 
+// delete_messages() does it for the partition's cursors and appends.
+constexpr bool needs_erasing_step(const store::AnyTable& table) {
+  return table.on_erase == store::OnErase::removed && table.keyspace != Keyspace::cursors &&
+         table.keyspace != Keyspace::txns;
+}
+
 // The messages go last, because a timer or a dead letter that is left can become one.
 class EraseStep {
  public:
@@ -37,18 +43,25 @@ class EraseStep {
         queue_(cycle.view.find_queue(command.tenant, body.queue)) {}
 
   RequestResult<EraseOutcome> run() {
+    struct Step {
+      Keyspace keyspace;
+      void (EraseStep::*run)();
+    };
+    static constexpr std::array kSteps{Step{Keyspace::timers, &EraseStep::delete_timers},
+                                       Step{Keyspace::dlq, &EraseStep::delete_dead_letters},
+                                       Step{Keyspace::redriven, &EraseStep::delete_redriven},
+                                       Step{Keyspace::traces, &EraseStep::delete_traces},
+                                       Step{Keyspace::streams_state, &EraseStep::delete_stream_state}};
+    static_assert(store::handles_all(kSteps, needs_erasing_step),
+                  "a table with OnErase::removed has no step");
+
     const auto earlier = find_erasure(cycle_.view, command_.tenant, body_.queue, body_.partition);
     if (earlier && body_.before && earlier->before >= *body_.before)
       return EraseOutcome{out_.cursor, earlier};
     if (auto error = check()) return *error;
     if (!find_messages()) return out_;
-    if (out_.cursor.next_timer) delete_timers();
-    if (pid_) {
-      delete_dead_letters();
-      delete_redriven();
-      delete_traces();
-      delete_stream_state();
-    }
+    for (const Step& step : kSteps)
+      if (pid_ || step.keyspace == Keyspace::timers) (this->*step.run)();
     // Garbage may be of a deleted partition that had this name.
     if (out_.cursor.next_timer || rows_left_ == 0 || plan(cycle_, command_, GarbageCommand{}).more)
       return out_;
@@ -67,8 +80,7 @@ class EraseStep {
     // A restored sink starts its queues, and so ends erasures, only after it has repeated all of them.
     if (body_.before) return std::nullopt;
     const Bytes running = store::kErasures.prefix(ErasureStage::running, command_.tenant);
-    if (count_rows(cycle_.view, Keyspace::erasures, running, EraseCommand::kRunningMax) ==
-        EraseCommand::kRunningMax)
+    if (store::kErasures.count(cycle_.view, running, EraseCommand::kRunningMax) == EraseCommand::kRunningMax)
       return RequestError{
           ErrorCode::overloaded,
           fmt::format(
@@ -82,8 +94,7 @@ class EraseStep {
   bool has_timers_or_lake() const {
     for (const std::string& sink : sinks_with_lake(cycle_.view, command_.tenant, body_.queue))
       if (mirrored_before_us(cycle_.view, command_.tenant, body_.queue, sink, cycle_.now)) return true;
-    return count_rows(cycle_.view, Keyspace::timers, store::kTimers.prefix(command_.tenant, body_.queue), 1) >
-           0;
+    return store::kTimers.count(cycle_.view, store::kTimers.prefix(command_.tenant, body_.queue), 1) > 0;
   }
 
   // Returns false if that needs a cold read.
@@ -109,43 +120,41 @@ class EraseStep {
   }
 
   void delete_timers() {
+    if (!out_.cursor.next_timer) return;
     const Bytes from = store::kTimers.key(command_.tenant, body_.queue, *out_.cursor.next_timer);
     out_.cursor.next_timer.reset();
     std::vector<Effect> deletions;
     std::size_t bytes = 0;
-    cycle_.view.scan(Keyspace::timers, store::kTimers.prefix(command_.tenant, body_.queue), from,
-                     [&](BytesView key, BytesView value) {
-                       if (bytes >= kTimerBytesPerStep || deletions.size() == rows_left_) {
-                         out_.cursor.next_timer = store::kTimers.parse(key).value().timer;
-                         return false;
-                       }
-                       bytes += key.size() + value.size();
-                       const auto row = must(store::TimerRow::decode(value));
-                       if (row.partition == body_.partition && covers(row.created))
-                         deletions.emplace_back(TimerDelete{command_.tenant, body_.queue,
-                                                            store::kTimers.parse(key).value().timer});
-                       return true;
-                     });
+    const auto visit = [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
+      if (bytes >= kTimerBytesPerStep || deletions.size() == rows_left_) {
+        out_.cursor.next_timer = timer.key().timer;
+        return false;
+      }
+      bytes += timer.encoded_key.size() + timer.value.size();
+      if (const auto row = timer.row(); row.partition == body_.partition && covers(row.created))
+        deletions.emplace_back(TimerDelete{command_.tenant, body_.queue, timer.key().timer});
+      return true;
+    };
+    store::kTimers.each(cycle_.view, store::kTimers.prefix(command_.tenant, body_.queue), from, visit);
     emit_all(std::move(deletions), removed().timers);
   }
 
   void delete_dead_letters() {
     std::vector<Effect> deletions;
-    cycle_.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(*pid_), {},
-                     [&](BytesView key, BytesView value) {
-                       if (store::kDlqByPos.parse(key).value().offset >= end_) return true;
-                       for (const Uuid& id : must(store::decode_uuids_row(value)))
-                         if (deletions.size() < rows_left_)
-                           deletions.emplace_back(DlqDelete{command_.tenant, body_.queue, id});
-                       return deletions.size() < rows_left_;
-                     });
+    const auto visit = [&](const store::DlqByPosKey& at, const std::vector<Uuid>& ids) {
+      if (at.offset >= end_) return true;
+      for (const Uuid& id : ids)
+        if (deletions.size() < rows_left_)
+          deletions.emplace_back(DlqDelete{command_.tenant, body_.queue, id});
+      return deletions.size() < rows_left_;
+    };
+    store::kDlqByPos.each(cycle_.view, store::kDlqByPos.prefix(*pid_), visit);
     emit_all(std::move(deletions), removed().dead_letters);
   }
 
   void delete_redriven() {
     std::map<std::string, std::size_t> counts;  // by group
-    cycle_.view.scan(Keyspace::redriven, store::kRedriven.prefix(*pid_), {}, [&](BytesView key, BytesView) {
-      const auto at = store::kRedriven.parse(key).value();
+    store::kRedriven.each(cycle_.view, store::kRedriven.prefix(*pid_), [&](const store::DlqByPosKey& at) {
       if (rows_left_ > 0 && at.offset < end_) {
         ++counts[at.group];
         --rows_left_;
@@ -158,21 +167,20 @@ class EraseStep {
 
   void delete_traces() {
     std::vector<Effect> deletions;
-    cycle_.view.scan(Keyspace::traces, store::kTraces.prefix(command_.tenant, pid_), {},
-                     [&](BytesView key, BytesView value) {
-                       if (deletions.size() == rows_left_) return false;
-                       if (covers(must(store::TraceRow::decode(value)).created_at))
-                         deletions.emplace_back(TraceDelete{store::kTraces.parse(key).value()});
-                       return true;
-                     });
+    const auto visit = [&](store::TraceKey key, const store::TraceRow& row) {
+      if (deletions.size() == rows_left_) return false;
+      if (covers(row.created_at)) deletions.emplace_back(TraceDelete{std::move(key)});
+      return true;
+    };
+    store::kTraces.each(cycle_.view, store::kTraces.prefix(command_.tenant, pid_), visit);
     emit_all(std::move(deletions), removed().traces);
   }
 
   // Also state that was written after `before`, because it may be computed from the erased messages.
   void delete_stream_state() {
     std::vector<Effect> deletions;
-    for (const Bytes& key : streams_state_of(cycle_.view, *pid_, rows_left_)) {
-      auto name = store::kStreamsState.parse(key).value();
+    for (const Bytes& key : store::kStreamsState.keys_of_partition(cycle_.view, *pid_, rows_left_)) {
+      auto name = store::kStreamsState.fields_of(key);
       deletions.emplace_back(StreamsStateDelete{name.query_id, name.pid, std::move(name.key)});
     }
     emit_all(std::move(deletions), removed().stream_state);
@@ -246,15 +254,14 @@ class EraseStep {
     std::size_t examined = 0;
     const Bytes from = store::kErasures.key(ErasureStage::completed, command_.tenant, body_.queue,
                                             erasure_hash(body_.partition));
-    cycle_.view.scan(
-        Keyspace::erasures, store::kErasures.prefix(ErasureStage::completed, command_.tenant, body_.queue),
-        from, [&](BytesView key, BytesView value) {
-          const auto row = must(ErasureRow::decode(value));
-          const bool in_use = queue_ != nullptr && cycle_.view.find_partition(queue_->id, row.partition);
-          if (!in_use && row.completed_at < cycle_.now - kReceiptLifetimeUs)
-            expired.push_back(store::kErasures.parse(key).value());
-          return ++examined < kReceiptsExamined;
-        });
+    const auto visit = [&](store::ErasureKey key, const ErasureRow& row) {
+      const bool in_use = queue_ != nullptr && cycle_.view.find_partition(queue_->id, row.partition);
+      if (!in_use && row.completed_at < cycle_.now - kReceiptLifetimeUs) expired.push_back(std::move(key));
+      return ++examined < kReceiptsExamined;
+    };
+    store::kErasures.each(cycle_.view,
+                          store::kErasures.prefix(ErasureStage::completed, command_.tenant, body_.queue),
+                          from, visit);
     for (store::ErasureKey& key : expired) cycle_.emit(ErasureSet{std::move(key), std::nullopt});
   }
 

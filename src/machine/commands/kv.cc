@@ -115,18 +115,19 @@ class KvEvaluator {
     const std::uint32_t limit = std::clamp<std::uint32_t>(op.limit, 1, kPageMax);
     // The first key above `after` is `after` with a zero byte.
     const Bytes from = op.after.empty() ? Bytes() : ns + op.after + '\0';
-    cycle_.view.scan(Keyspace::kv, ns + op.prefix, from, [&](BytesView key, BytesView value) {
-      auto row = must(store::KvRow::decode(value));
-      if (!row.live_at(cycle_.now)) return true;
-      out.truncated = out.rows.size() == limit || budget_.spent();
-      if (out.truncated) return false;
-      if (op.keys_only)
-        row.value.clear();
-      else
-        budget_.spend(row);
-      out.rows.push_back(found(key.substr(ns.size()), row));
-      return true;
-    });
+    store::kKv.each(cycle_.view, ns + op.prefix, from,
+                    [&](const store::Stored<store::KvKey, store::KvRow>& entry) {
+                      auto row = entry.row();
+                      if (!row.live_at(cycle_.now)) return true;
+                      out.truncated = out.rows.size() == limit || budget_.spent();
+                      if (out.truncated) return false;
+                      if (op.keys_only)
+                        row.value.clear();
+                      else
+                        budget_.spend(row);
+                      out.rows.push_back(found(entry.encoded_key.substr(ns.size()), row));
+                      return true;
+                    });
     if (out.truncated && !out.rows.empty()) out.next_after = out.rows.back().key;
     if (out.truncated && out.rows.empty() && !op.after.empty()) out.next_after = op.after;
     return out;
@@ -140,7 +141,7 @@ class KvEvaluator {
   };
 
   std::optional<store::KvRow> stored(std::string_view ns, std::string_view key) const {
-    return must(read_row<store::KvRow>(cycle_.view, Keyspace::kv, store::kKv.key(tenant_, ns, key)));
+    return store::kKv.get(cycle_.view, {tenant_, ns, key});
   }
   // The operations on one key are evaluated consecutively.
   Key& key_of(const KvOp& op) {
@@ -267,19 +268,17 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
     Bytes key;
   };
   std::vector<Expired> expired;
-  cycle.view.scan(Keyspace::kv_expiry, {}, {}, [&](BytesView key, BytesView value) {
-    const auto at = store::kKvExpiry.parse(key);
-    INVARIANT(at.has_value(), "a kv_expiry row has a malformed key");
-    if (at->expires_at > cycle.now || expired.size() == sweep.limit) return false;
-    expired.push_back({*at, must(store::decode_bytes_row(value))});
+  store::kKvExpiry.each(cycle.view, {}, [&](const store::Stored<store::KvExpiryKey, Bytes>& entry) {
+    const store::KvExpiryKey at = entry.key();
+    if (at.expires_at > cycle.now || expired.size() == sweep.limit) return false;
+    expired.push_back({at, entry.row()});
     return true;
   });
   for (const Expired& one : expired) {
-    const auto row = must(read_row<store::KvRow>(cycle.view, Keyspace::kv, one.key));
+    const auto row = store::kKv.get(cycle.view, store::Encoded{one.key});
     if (!row || row->version != one.at.version) continue;  // the key was deleted or overwritten
-    auto name = store::kKv.parse(one.key);
-    INVARIANT(name.has_value(), "a kv row has a malformed key");
-    cycle.emit(KvDelete{std::move(name->tenant), std::move(name->ns), std::move(name->key)});
+    store::KvKey name = store::kKv.fields_of(one.key);
+    cycle.emit(KvDelete{std::move(name.tenant), std::move(name.ns), std::move(name.key)});
   }
   return {};
 }

@@ -86,13 +86,10 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
 std::vector<std::string> labelled_queues(const Cycle& cycle, std::string_view tenant, const PopLabels& labels,
                                          const std::string& from) {
   std::vector<std::string> names;
-  cycle.view.scan(Keyspace::queues, store::kQueues.prefix(tenant), {}, [&](BytesView key, BytesView value) {
-    if (!labels.match(must(store::QueueRow::decode(value)))) return true;
-    auto parsed = store::kQueues.parse(key);
-    INVARIANT(parsed.has_value(), "a queue of tenant {} has a malformed key", tenant);
-    names.push_back(std::move(parsed->queue));
-    return true;
-  });
+  const auto visit = [&](const store::Stored<store::QueueKey, store::QueueRow>& queue) {
+    if (labels.match(queue.row())) names.push_back(queue.key().queue);
+  };
+  store::kQueues.each(cycle.view, store::kQueues.prefix(tenant), visit);
   std::rotate(names.begin(), std::lower_bound(names.begin(), names.end(), from), names.end());
   return names;
 }

@@ -24,9 +24,7 @@ class SequenceCheck {
         batch_(batch),
         key_{tenant, batch.producer.id, batch.topic, batch.partition},
         last_(sequence_after(batch.sequence, records - 1)),
-        row_(must(read_row<store::SequenceRow>(
-            cycle.view, Keyspace::sequences,
-            store::kSequences.key(tenant, batch.producer.id, batch.topic, batch.partition)))) {}
+        row_(store::kSequences.get(cycle.view, key_)) {}
 
   // Returns the outcome of a batch that must not be stored: an error, or the offset of its first copy.
   std::optional<KafkaOutcome> refusal() const {

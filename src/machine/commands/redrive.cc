@@ -36,12 +36,12 @@ std::uint64_t move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive, 
   std::map<std::pair<Pid, std::string>, std::uint64_t> added;  // by cursor
   std::uint64_t moved = 0;
   for (const Uuid& id : ids) {
-    const auto found = cycle.view.find(Keyspace::dlq, store::kDlq.key(redrive.tenant, redrive.queue, id));
+    const auto found = store::kDlq.find(cycle.view, {redrive.tenant, redrive.queue, id});
     if (!found) continue;
-    const auto head = must(store::DeadLetterHead::decode(*found));
+    const auto head = store::kDlq.row_of<store::DeadLetterHead>(*found);
     if (!can_redrive(cycle.view, head)) continue;
     // After a seek, a group can have several dead letters of one message.
-    if (!cycle.view.find(Keyspace::redriven, store::kRedriven.key(head.pid, head.group, head.offset)))
+    if (!store::kRedriven.contains(cycle.view, {head.pid, head.group, head.offset}))
       ++added[{head.pid, std::string(head.group)}];
     cycle.emit(RedrivenInsert{head.pid, std::string(head.group), head.offset,
                               std::string(head.transaction_id), queue});
@@ -85,8 +85,7 @@ RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const R
 }
 
 RequestResult<RedriveStepOutcome> plan(Cycle& cycle, const Command& command, const RedriveStepCommand& body) {
-  const Bytes key = store::kRedrives.key(RedriveState::running, command.tenant, body.queue, body.id);
-  auto found = must(read_row<store::RedriveRow>(cycle.view, Keyspace::redrives, key));
+  auto found = store::kRedrives.get(cycle.view, {RedriveState::running, command.tenant, body.queue, body.id});
   if (!found)
     return RequestError{ErrorCode::not_found, fmt::format("redrive {} is not running", body.id.str())};
   RedriveOutcome redrive{{RedriveState::running, command.tenant, body.queue, body.id}, *std::move(found)};
@@ -122,12 +121,10 @@ RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const R
 std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_view tenant) {
   std::vector<RedriveOutcome> all;
   for (const store::RedriveState state : store::kRedriveStates)
-    view.scan(
-        store::Keyspace::redrives, store::kRedrives.prefix(state, tenant), {},
-        [&](BytesView key, BytesView row) {
-          all.push_back({store::kRedrives.parse(key).value(), detail::must(store::RedriveRow::decode(row))});
-          return true;
-        });
+    store::kRedrives.each(view, store::kRedrives.prefix(state, tenant),
+                          [&](store::RedriveKey key, store::RedriveRow row) {
+                            all.push_back({std::move(key), std::move(row)});
+                          });
   std::ranges::sort(all, std::greater<>(),
                     [](const RedriveOutcome& one) { return std::pair(one.row.created_at, one.key.id); });
   return all;

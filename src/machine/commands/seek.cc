@@ -81,17 +81,15 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
   // Queue mode always starts at the oldest message.
   if (subscribe.group == kQueueMode) return out;
   std::vector<std::string> queues;
-  cycle.view.scan(Keyspace::queues, store::kQueues.prefix(command.tenant),
-                  store::kQueues.key(command.tenant, subscribe.from_queue), [&](BytesView key, BytesView) {
-                    auto name = store::kQueues.parse(key);
-                    INVARIANT(name.has_value(), "a queue key is damaged");
-                    if (queues.size() < SubscribeCommand::kStep) {
-                      queues.push_back(std::move(name->queue));
-                      return true;
-                    }
-                    out.resume_from = std::move(name->queue);
-                    return false;
-                  });
+  const auto take = [&](store::QueueKey key) {
+    if (queues.size() == SubscribeCommand::kStep)
+      out.resume_from = std::move(key.queue);
+    else
+      queues.push_back(std::move(key.queue));
+    return !out.resume_from;
+  };
+  store::kQueues.each(cycle.view, store::kQueues.prefix(command.tenant),
+                      store::kQueues.key(command.tenant, subscribe.from_queue), take);
   for (std::size_t i = 0; i < queues.size(); ++i) {
     const auto* registered = group_row(cycle.view, command.tenant, queues[i], subscribe.group);
     if (!registered) continue;

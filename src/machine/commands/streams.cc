@@ -26,15 +26,11 @@ std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std
                                                            std::string_view name) {
   std::optional<Query> found;
   std::uint64_t count = 0;
-  view.scan(Keyspace::streams_queries, store::kStreamsQueries.prefix(tenant), {},
-            [&](BytesView key, BytesView value) {
-              ++count;
-              auto row = must(store::StreamsQueryRow::decode(value));
-              const auto id = store::kStreamsQueries.parse(key);
-              INVARIANT(id.has_value(), "a streams query has a malformed key");
-              if (row.name == name) found = Query{id->query_id, std::move(row)};
-              return true;
-            });
+  const auto visit = [&](const store::StreamsQueryKey& key, store::StreamsQueryRow row) {
+    ++count;
+    if (row.name == name) found = Query{key.query_id, std::move(row)};
+  };
+  store::kStreamsQueries.each(view, store::kStreamsQueries.prefix(tenant), visit);
   return {std::move(found), count};
 }
 
@@ -163,8 +159,8 @@ StreamsRegisterOutcome plan(Cycle& cycle, const Command& command, const StreamsR
 StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycleCommand& body) {
   StreamsCycleOutcome out;
   const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, body.pid);
-  const Bytes query = store::kStreamsQueries.key(command.tenant, body.query_id);
-  out.found = queue != nullptr && cycle.view.get(Keyspace::streams_queries, query).has_value();
+  out.found =
+      queue != nullptr && store::kStreamsQueries.contains(cycle.view, {command.tenant, body.query_id});
   if (!out.found) return out;
   out.queue = queue->name;
   TentativeCycle tentative(cycle);
@@ -183,10 +179,9 @@ StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycl
 }
 
 StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClaimCommand& body) {
-  const auto stored =
-      cycle.view.get(Keyspace::streams_queries, store::kStreamsQueries.key(command.tenant, body.query_id));
+  const auto stored = store::kStreamsQueries.get(cycle.view, {command.tenant, body.query_id});
   if (!stored) return {};
-  const auto query = must(store::StreamsQueryRow::decode(*stored));
+  const store::StreamsQueryRow& query = *stored;
   const SharedBytes group = body.group.empty() ? "streams." + query.name : body.group;
   StreamsClaimOutcome out{true, cycle.now, cycle.now + body.lease_seconds * kSecondUs, {}};
   for (const Pid pid : body.pids) {

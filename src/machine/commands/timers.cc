@@ -12,12 +12,6 @@ namespace {
 
 constexpr std::string_view kTimerGroup = "__timer__";  // the group recorded for dead-lettered timers
 
-std::optional<store::TimerRow> timer_row(const Cycle& cycle, const Command& command, std::string_view queue,
-                                         std::string_view key) {
-  return must(read_row<store::TimerRow>(cycle.view, Keyspace::timers,
-                                        store::kTimers.key(command.tenant, queue, key)));
-}
-
 std::int64_t saturating_add(std::int64_t at, std::int64_t delay) {
   constexpr std::int64_t kEnd = std::numeric_limits<std::int64_t>::max();
   if (delay > 0 && at > kEnd - delay) return kEnd;
@@ -25,7 +19,7 @@ std::int64_t saturating_add(std::int64_t at, std::int64_t delay) {
 }
 
 TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op) {
-  const auto old = timer_row(cycle, command, op.queue, op.key);
+  const auto old = store::kTimers.get(cycle.view, {command.tenant, op.queue, op.key});
   store::TimerRow row;
   row.partition = op.partition;
   row.deliver_at = saturating_add(cycle.now, op.delay_us);
@@ -46,7 +40,7 @@ TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op)
 
 TimerOpOutcome cancel(Cycle& cycle, const Command& command, const TimerOp& op) {
   using Status = TimerOpOutcome::Status;
-  const auto old = timer_row(cycle, command, op.queue, op.key);
+  const auto old = store::kTimers.get(cycle.view, {command.tenant, op.queue, op.key});
   if (!old) return {Status::absent, op.transaction_id, {}, 0};
   cycle.emit(TimerDelete{command.tenant, op.queue, op.key});
   return {Status::cancelled, old->transaction_id, {}, 0};
@@ -84,7 +78,7 @@ class TimerFirePlanner {
     for (std::size_t b = 0; b < selected.size(); ++b) selected[b].resize(fire_.push.batches[b].items());
     std::size_t fan_out = 0;
     for (const TimerFireCommand::Timer& timer : fire_.timers) {
-      auto row = timer_row(cycle_, command_, timer.queue, timer.key);
+      auto row = store::kTimers.get(cycle_.view, {command_.tenant, timer.queue, timer.key});
       if (!row || row->message_id != timer.message_id || row->due() > cycle_.now || fan_out > kFanOutMax) {
         ++out_.skipped;
         continue;

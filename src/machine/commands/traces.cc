@@ -16,11 +16,8 @@ TraceOutcome plan(Cycle& cycle, const Command& command, const TraceCommand& body
 TraceExpireOutcome plan(Cycle& cycle, const Command&, const TraceExpireCommand& body) {
   const std::int64_t cutoff = cycle.now - body.retention_us;
   std::uint64_t expired = 0;
-  cycle.view.scan(Keyspace::trace_expiry, {}, {}, [&](BytesView key, BytesView) {
-    const auto at = store::kTraceExpiry.parse(key);
-    INVARIANT(at.has_value(), "a trace_expiry row has a malformed key");
-    if (at->created_at >= cutoff) return false;
-    return ++expired <= body.limit;
+  store::kTraceExpiry.each(cycle.view, {}, [&](const store::TraceExpiryKey& at) {
+    return at.created_at < cutoff && ++expired <= body.limit;
   });
   if (expired == 0) return {};
   cycle.emit(TraceExpire{cutoff, body.limit});

@@ -2,7 +2,6 @@
 #pragma once
 
 #include "machine/model/row_lookup.h"
-#include "store/schema/erasure_rows.h"
 
 namespace queen::machine {
 
@@ -23,8 +22,7 @@ inline std::optional<store::ErasureRow> find_erasure(const store::View& view, st
                                                      std::string_view queue, std::string_view partition) {
   const Uuid hash = erasure_hash(partition);
   for (const store::ErasureStage stage : store::kErasureStages) {
-    auto row = detail::must(detail::read_row<store::ErasureRow>(
-        view, store::Keyspace::erasures, store::kErasures.key(stage, tenant, queue, hash)));
+    auto row = store::kErasures.get(view, {stage, tenant, queue, hash});
     if (row && row->partition == partition) return row;
   }
   return std::nullopt;

@@ -11,10 +11,7 @@ namespace queen::machine {
 namespace {
 
 std::optional<store::KvRow> sink_row(const store::View& view, std::string_view tenant, std::string_view key) {
-  const auto bytes = view.get(store::Keyspace::kv, store::kKv.key(tenant, kSinkNamespace, key));
-  if (!bytes) return std::nullopt;
-  auto row = store::KvRow::decode(*bytes);
-  return row ? std::optional(*std::move(row)) : std::nullopt;
+  return store::kKv.try_get(view, {tenant, kSinkNamespace, key}).value_or(std::nullopt);
 }
 
 }  // namespace
@@ -29,9 +26,9 @@ std::set<std::string> sinks_mirroring(const store::View& view, std::string_view 
     // The newest registrations win, so that retired sinks do not displace the running one.
     std::map<std::uint64_t, std::string> by_version;
     std::size_t rows = 0;
-    view.scan(store::Keyspace::kv, prefix, {}, [&](BytesView key, BytesView value) {
-      if (key.size() - prefix.size() <= kSinkNameBytesMax)
-        by_version.emplace(detail::must(store::KvRow::decode(value)).version, key.substr(prefix.size()));
+    store::kKv.each(view, prefix, [&](const store::Stored<store::KvKey, store::KvRow>& entry) {
+      const BytesView sink = entry.encoded_key.substr(prefix.size());
+      if (sink.size() <= kSinkNameBytesMax) by_version.emplace(entry.row().version, sink);
       if (by_version.size() > kMirrorsPerPrefixMax) by_version.erase(by_version.begin());
       return ++rows < kMirrorRowsScannedMax;
     });
@@ -49,20 +46,17 @@ std::set<std::string> sinks_with_lake(const store::View& view, std::string_view 
                                       std::string_view queue) {
   constexpr int kSinksExaminedMax = 1024;
   std::set<std::string> sinks = sinks_mirroring(view, tenant, queue);
-  const Bytes prefix = store::kKv.prefix(tenant, kSinkNamespace) + "s3:";
+  constexpr std::string_view kDocuments = "s3:";
+  const Bytes prefix = store::kKv.key(tenant, kSinkNamespace, kDocuments);
   Bytes from;
   for (int i = 0; i < kSinksExaminedMax; ++i) {
-    std::optional<std::string> sink;
-    view.scan(store::Keyspace::kv, prefix, from, [&](BytesView key, BytesView) {
-      key.remove_prefix(prefix.size());
-      sink = key.substr(0, key.find(':'));
-      return false;
-    });
-    if (!sink) break;
-    if (view.find(store::Keyspace::kv,
-                  store::kKv.key(tenant, kSinkNamespace, sink_document_key(*sink, queue, "committed"))))
-      sinks.insert(*sink);
-    from = prefix + *sink + ";";  // follows all of its keys
+    const auto next = store::kKv.first(view, prefix, from);
+    if (!next) break;
+    const std::string sink =
+        next->key.substr(kDocuments.size(), next->key.find(':', kDocuments.size()) - kDocuments.size());
+    if (store::kKv.contains(view, {tenant, kSinkNamespace, sink_document_key(sink, queue, "committed")}))
+      sinks.insert(sink);
+    from = prefix + sink + ";";  // follows all of its keys
   }
   return sinks;
 }

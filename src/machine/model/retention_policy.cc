@@ -84,21 +84,17 @@ std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us)
 }
 
 std::int64_t evicted_before_us(const View& view) {
-  static const Bytes key = store::kFlags.key(kEvictedBeforeFlag);
-  const auto row = view.find(Keyspace::flags, key);
-  return row ? must(store::decode_i64_row(must(store::decode_bytes_row(*row)))) : 0;
+  static const store::KeyOf<store::FlagKey> key(kEvictedBeforeFlag);
+  return number_flag(view, key);
 }
 
 std::vector<RegisteredGroup> registered_groups(const View& view, const store::Queue& queue) {
   std::vector<RegisteredGroup> out;
-  view.scan(
-      Keyspace::groups, store::kGroups.prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
-        const auto name = store::kGroups.parse(key);
-        const store::Group* group = name ? view.find_group(queue.id, name->group) : nullptr;
-        INVARIANT(group != nullptr && group->row, "a group row of queue {} does not decode", queue.name);
-        out.push_back({group->id, store::subscription_start_us(*group->row)});
-        return true;
-      });
+  store::kGroups.each(view, store::kGroups.prefix(queue.tenant, queue.name), [&](const store::GroupKey& key) {
+    const store::Group* group = view.find_group(queue.id, key.group);
+    INVARIANT(group != nullptr && group->row, "a group row of queue {} does not decode", queue.name);
+    out.push_back({group->id, store::subscription_start_us(*group->row)});
+  });
   return out;
 }
 
@@ -142,7 +138,7 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
   if (partition.created_at >= before || partition.last_write_at >= before) return false;
   if (std::min({partition.log_start, partition.txns_start, partition.rows_start}) <= partition.last_offset)
     return false;
-  if (count_rows(view, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), 1) > 0) return false;
+  if (store::kDlqByPos.count(view, store::kDlqByPos.prefix(pid), 1) > 0) return false;
   if (const auto& queue = view.queue(partition.queue)->row;
       queue && (queue->pauses.stops(pid) || queue->read_beyond_retention))
     return false;
@@ -153,7 +149,7 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
     return idle;
   });
   // Streams state keeps the partition alive: open windows wait indefinitely for its next message.
-  return idle && detail::streams_state_of(view, pid, 1).empty();
+  return idle && store::kStreamsState.keys_of_partition(view, pid, 1).empty();
 }
 
 }  // namespace queen::machine

@@ -68,59 +68,17 @@ std::optional<RequestError> require_data_version(const View& view, std::string_v
                                   needed, feature, version)};
 }
 
-std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix, std::size_t count_max) {
-  std::size_t count = 0;
-  view.scan(keyspace, prefix, {}, [&](BytesView, BytesView) { return ++count < count_max; });
-  return count;
-}
-
-namespace {
-
-// Returns the smallest key greater than every key with `prefix`, or an empty key if there is none.
-Bytes prefix_successor(Bytes prefix) {
-  while (!prefix.empty() && prefix.back() == '\xFF') prefix.pop_back();
-  if (!prefix.empty()) prefix.back() = static_cast<char>(static_cast<unsigned char>(prefix.back()) + 1);
-  return prefix;
-}
-
-}  // namespace
-
-std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t limit) {
-  std::vector<Bytes> found;
-  Bytes from;
-  bool more = limit > 0;
-  while (more) {
-    Bytes next;
-    view.scan(Keyspace::streams_state, {}, from, [&](BytesView key, BytesView) {
-      const auto name = store::kStreamsState.parse(key);
-      INVARIANT(name.has_value(), "a key of streams_state is damaged");
-      if (name->pid == pid) {
-        found.emplace_back(key);
-        return found.size() < limit;
-      }
-      // Seek to the partition's rows in this query, or to the next query if the scan is past them.
-      next = name->pid < pid ? store::kStreamsState.prefix(name->query_id, pid)
-                             : prefix_successor(store::kStreamsState.prefix(name->query_id));
-      return false;
-    });
-    more = !next.empty() && found.size() < limit;
-    from = std::move(next);
-  }
-  return found;
+std::int64_t number_flag(const View& view, const store::KeyOf<store::FlagKey>& name) {
+  const auto value = store::kFlags.get(view, name);
+  return value ? must(store::decode_i64_row(*value)) : 0;
 }
 
 std::vector<Bytes> staged_keys_of(const View& view, std::string_view tenant,
                                   const store::TransactorRow& row) {
-  std::vector<Bytes> keys;
-  const auto add = [&](std::string_view group) {
-    view.scan(Keyspace::staged, store::kStaged.prefix(tenant, group, row.producer.id), {},
-              [&](BytesView key, BytesView) {
-                keys.emplace_back(key);
-                return true;
-              });
-  };
-  add({});
-  for (const std::string& group : row.staged.groups) add(group);
+  std::vector<Bytes> keys = store::kStaged.keys(view, store::kStaged.prefix(tenant, "", row.producer.id));
+  for (const std::string& group : row.staged.groups)
+    std::ranges::move(store::kStaged.keys(view, store::kStaged.prefix(tenant, group, row.producer.id)),
+                      std::back_inserter(keys));
   return keys;
 }
 

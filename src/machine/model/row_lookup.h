@@ -1,4 +1,4 @@
-// Lookups in the ordered tables, shared by planning and apply. See also store/typed/lookups.h.
+// Lookups that are shared by planning and apply. See also store/typed/lookups.h.
 #pragma once
 
 #include <cstddef>
@@ -24,16 +24,6 @@ namespace queen::machine::detail {
 
 using store::Keyspace;
 using store::View;
-
-// Returns the decoded row, or nullopt if the key does not exist. Errors: corrupt.
-template <class Row>
-Result<std::optional<Row>> read_row(const View& view, Keyspace keyspace, BytesView key) {
-  const auto bytes = view.find(keyspace, key);
-  if (!bytes) return std::optional<Row>();
-  auto row = Row::decode(*bytes);
-  if (!row) return row.error();
-  return std::optional<Row>(std::move(*row));
-}
 
 // Unwraps `result` or aborts. The store is verified on load, so a later decode failure means corrupt memory.
 template <class T>
@@ -67,12 +57,9 @@ std::uint64_t data_version(const View& view);
 // ignore a part.
 std::optional<RequestError> require_data_version(const View& view, std::string_view feature,
                                                  std::uint32_t needed);
-// Returns the number of rows with `prefix`, counting no further than `count_max`.
-std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix,
-                       std::size_t count_max = SIZE_MAX);
 
-// Returns up to `limit` of the partition's keys, in key order. Costs one or two seeks per query.
-std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t limit);
+// Returns the value of a flag that holds an i64 row, or 0 if it is not set.
+std::int64_t number_flag(const View& view, const store::KeyOf<store::FlagKey>& name);
 
 // Returns the keys of what the transaction has staged: its records in order, then the offsets of each group.
 std::vector<Bytes> staged_keys_of(const View& view, std::string_view tenant, const store::TransactorRow& row);

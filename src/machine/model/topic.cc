@@ -51,8 +51,7 @@ bool rule_accepts(const TopicConfigRule& rule, std::string_view value) {
 }
 
 std::optional<store::TopicRow> topic_row(const store::View& view, const store::Queue& queue) {
-  return detail::must(detail::read_row<store::TopicRow>(view, store::Keyspace::topics,
-                                                        store::kQueues.key(queue.tenant, queue.name)));
+  return store::kTopics.get(view, {queue.tenant, queue.name});
 }
 
 // A queue may have a million partitions, so this bisects instead of listing them.

@@ -35,13 +35,12 @@ std::optional<std::string> exceeded_limit(const store::StagedTotals& totals, std
 
 std::vector<Bytes> expired_keys(const Cycle& cycle, Keyspace table) {
   std::vector<Bytes> keys;
-  cycle.view.scan(Keyspace::producer_expiry, store::kProducerExpiry.prefix(table), {},
-                  [&](BytesView key, BytesView) {
-                    auto due = store::kProducerExpiry.parse(key).value();
-                    if (due.expires_at > cycle.now) return false;
-                    keys.push_back(std::move(due.key));
-                    return keys.size() < kDeleteChunkRowsMax;
-                  });
+  store::kProducerExpiry.each(cycle.view, store::kProducerExpiry.prefix(table),
+                              [&](store::ProducerExpiryKey due) {
+                                if (due.expires_at > cycle.now) return false;
+                                keys.push_back(std::move(due.key));
+                                return keys.size() < kDeleteChunkRowsMax;
+                              });
   return keys;
 }
 
@@ -49,9 +48,7 @@ std::vector<Bytes> expired_keys(const Cycle& cycle, Keyspace table) {
 
 store::Producer new_producer(Cycle& cycle) {
   constexpr std::string_view kFlag = "last_producer_id";
-  const auto row = cycle.view.find(Keyspace::flags, store::kFlags.key(kFlag));
-  const std::int64_t last = row ? must(store::decode_i64_row(must(store::decode_bytes_row(*row)))) : 0;
-  const std::int64_t id = std::max(last + 1, cycle.now);
+  const std::int64_t id = std::max(number_flag(cycle.view, kFlag) + 1, cycle.now);
   cycle.emit(FlagSet{std::string(kFlag), store::encode_i64_row(id)});
   return {id, 0};
 }
@@ -70,10 +67,7 @@ void count_appended(std::vector<AppendedCount>& counts, std::string_view queue, 
 }
 
 Transactor::Transactor(Cycle& cycle, store::TransactorKey key)
-    : cycle_(cycle),
-      key_(std::move(key)),
-      row_(must(read_row<store::TransactorRow>(
-          cycle.view, Keyspace::transactors, store::kTransactors.key(key_.tenant, key_.transactional_id)))) {}
+    : cycle_(cycle), key_(std::move(key)), row_(store::kTransactors.get(cycle.view, key_)) {}
 
 KafkaOutcome Transactor::check_epoch(const store::Producer& client) const {
   if (row_ && row_->producer == client) return {};
@@ -169,7 +163,7 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
   ProducerOutcome out{check_open(client)};
   if (!out.result.ok()) return out;
   for (const Bytes& key : staged_keys_of(cycle_.view, key_.tenant, *row_)) {
-    store::StagedRow staged = must(read_row<store::StagedRow>(cycle_.view, Keyspace::staged, key)).value();
+    store::StagedRow staged = store::kStaged.get(cycle_.view, store::Encoded{key}).value();
     const store::Queue* queue = cycle_.view.find_queue(key_.tenant, staged.topic);
     // As in Kafka, the records of a deleted topic go with it.
     if (queue == nullptr || !queue->row || queue->row->uuid != staged.topic_id) continue;
@@ -180,8 +174,7 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
                         std::move(append.hashes),
                         {std::move(append.frames), append.compressed, true, append.raw_bytes}});
     }
-    if (!staged.offsets.empty())
-      commit_offsets(cycle_, command, store::kStaged.parse(key).value().group, staged);
+    if (!staged.offsets.empty()) commit_offsets(cycle_, command, store::kStaged.fields_of(key).group, staged);
   }
   close(TransactorState::committed);
   return out;
@@ -203,12 +196,11 @@ std::uint64_t Transactor::expire() {
 bool expire_producers(Cycle& cycle) {
   std::uint64_t rows = 0;
   for (const Bytes& key : expired_keys(cycle, Keyspace::transactors)) {
-    rows += Transactor(cycle, store::kTransactors.parse(key).value()).expire();
+    rows += Transactor(cycle, store::kTransactors.fields_of(key)).expire();
     if (rows >= kDeleteChunkRowsMax) return true;
   }
   const std::vector<Bytes> sequences = expired_keys(cycle, Keyspace::sequences);
-  for (const Bytes& key : sequences)
-    cycle.emit(SequenceSet{store::kSequences.parse(key).value(), std::nullopt});
+  for (const Bytes& key : sequences) cycle.emit(SequenceSet{store::kSequences.fields_of(key), std::nullopt});
   return sequences.size() == kDeleteChunkRowsMax;
 }
 

@@ -367,12 +367,12 @@ TEST(StreamsState, IsFoundAmongAllQueries) {
   put(2, 7, "b");
   put(300, 9, "only behind");
   put(301, 3, "only before");
-  EXPECT_EQ(detail::streams_state_of(rows, Pid{7}, 100).size(), 6U);
-  EXPECT_EQ(detail::streams_state_of(rows, Pid{7}, 2).size(), 2U);
-  EXPECT_EQ(detail::streams_state_of(rows, Pid{7}, 0).size(), 0U);
-  EXPECT_EQ(detail::streams_state_of(rows, Pid{8}, 100).size(), 0U);
-  EXPECT_EQ(detail::streams_state_of(rows, Pid{3}, 100).size(), 6U);
-  EXPECT_EQ(detail::streams_state_of(rows, Pid{9}, 100).size(), 6U);
+  EXPECT_EQ(store::kStreamsState.keys_of_partition(rows, Pid{7}, 100).size(), 6U);
+  EXPECT_EQ(store::kStreamsState.keys_of_partition(rows, Pid{7}, 2).size(), 2U);
+  EXPECT_EQ(store::kStreamsState.keys_of_partition(rows, Pid{7}, 0).size(), 0U);
+  EXPECT_EQ(store::kStreamsState.keys_of_partition(rows, Pid{8}, 100).size(), 0U);
+  EXPECT_EQ(store::kStreamsState.keys_of_partition(rows, Pid{3}, 100).size(), 6U);
+  EXPECT_EQ(store::kStreamsState.keys_of_partition(rows, Pid{9}, 100).size(), 6U);
 }
 
 TEST(StreamsState, IsCheckedAgainstQueriesAndPartitions) {

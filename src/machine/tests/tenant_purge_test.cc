@@ -125,7 +125,8 @@ class TenantPurgeTest : public ::testing::Test {
     stream(tenant, pid);
     node_.one<EraseOutcome>(EraseCommand{"q", "erased"}, tenant);
     node_.one<EphemeralConfigureOutcome>(EphemeralConfigureCommand{"inbox", {}}, tenant);
-    for (const store::QuotaKind kind : kQuotaKinds)
+    for (const store::QuotaKind kind :
+         {store::QuotaKind::kv, store::QuotaKind::ephemeral, store::QuotaKind::streams})
       node_.one<Nothing>(QuotaCommand{kind, tenant, store::QuotaRow{}});
   }
 

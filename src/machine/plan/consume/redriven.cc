@@ -27,10 +27,8 @@ void turn_to_unread(store::CursorRow& row) {
 
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
                    FunctionRef<bool(std::int64_t, std::string_view)> visit) {
-  view.scan(Keyspace::redriven, store::kRedriven.prefix(pid, group), store::kRedriven.key(pid, group, from),
-            [&](BytesView key, BytesView row) {
-              return visit(store::kRedriven.parse(key).value().offset, must(store::decode_bytes_row(row)));
-            });
+  store::kRedriven.each(view, store::kRedriven.prefix(pid, group), store::kRedriven.key(pid, group, from),
+                        [&](const store::DlqByPosKey& at, const Bytes& id) { return visit(at.offset, id); });
 }
 
 void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row) {
@@ -84,9 +82,9 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
   const auto count = [&](std::int64_t offset, std::string_view) {
     return offset <= last && ++rows <= kRowsMax;
   };
-  cycle.view.scan(
-      Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid, group), store::kDlqByPos.key(pid, group, first),
-      [&](BytesView key, BytesView ids) { return count(store::kDlqByPos.parse(key).value().offset, ids); });
+  store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(pid, group),
+                        store::kDlqByPos.key(pid, group, first),
+                        [&](const store::DlqByPosKey& at) { return count(at.offset, {}); });
   each_redriven(cycle.view, pid, group, first, count);
   cycle.budget->add_searched_ids(static_cast<std::uint64_t>(rows));
   return rows > kRowsMax;
@@ -103,14 +101,14 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
       before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
   const std::int64_t first = before.lease_conflated ? last : std::max(before.committed + 1, delivered);
   std::vector<Effect> deletions;
-  cycle.view.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(set.pid, set.group.view()),
-                  store::kDlqByPos.key(set.pid, set.group.view(), first), [&](BytesView key, BytesView ids) {
-                    const std::int64_t offset = store::kDlqByPos.parse(key).value().offset;
-                    if (offset <= last && completed(offset))
-                      for (const Uuid& id : must(store::decode_uuids_row(ids)))
-                        deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});
-                    return offset < last;
-                  });
+  const auto visit = [&](const store::Stored<store::DlqByPosKey, std::vector<Uuid>>& ids) {
+    const std::int64_t offset = ids.key().offset;
+    if (offset <= last && completed(offset))
+      for (const Uuid& id : ids.row()) deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});
+    return offset < last;
+  };
+  store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(set.pid, set.group.view()),
+                        store::kDlqByPos.key(set.pid, set.group.view(), first), visit);
   if (before.redrive && !before.on_redriven()) {
     std::uint64_t& waiting = set.row.redrive->waiting;
     each_redriven(cycle.view, set.pid, set.group, first, [&](std::int64_t offset, std::string_view) {
