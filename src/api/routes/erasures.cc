@@ -53,6 +53,26 @@ std::vector<std::string> waits_of(broker::Broker& self, const store::ErasureRow&
   return out;
 }
 
+// What the receipt says about each table that may keep data of the entity.
+struct Remainder {
+  store::Keyspace keyspace;
+  std::string_view sentence;
+};
+constexpr std::string_view kNameRemains =
+    "The partition's name: in this receipt, the list of partitions, redrives that select it, process logs "
+    "and a lake's metadata.";
+constexpr std::array kRemainders{
+    Remainder{store::Keyspace::partitions, kNameRemains}, Remainder{store::Keyspace::erasures, kNameRemains},
+    Remainder{store::Keyspace::redrives, kNameRemains},
+    Remainder{store::Keyspace::kv,
+              "KV entries, messages in other queues, and traces that are not linked to the partition."},
+    Remainder{store::Keyspace::staged, "Records that an open Kafka transaction has staged, if it commits."}};
+static_assert(store::handles_all(kRemainders,
+                                 [](const store::AnyTable& table) {
+                                   return table.on_erase == store::OnErase::reported;
+                                 }),
+              "a table with OnErase::reported has no sentence in the receipt");
+
 std::vector<std::string_view> remains_of(LakeState lake) {
   std::vector<std::string_view> out;
   if (lake == LakeState::kept)
@@ -62,11 +82,9 @@ std::vector<std::string_view> remains_of(LakeState lake) {
         "Records may remain in the lake of an earlier sink or prefix, or in files whose manifests are lost.");
   if (lake != LakeState::none)
     out.emplace_back("Old object versions and replicas, if the bucket keeps them.");
-  out.insert(
-      out.end(),
-      {"Backups, lakes that no sink writes any more, and the disks of former members.",
-       "The partition's name: in this receipt, the list of partitions, process logs and a lake's metadata.",
-       "KV entries, messages in other queues, and traces that are not linked to the partition."});
+  out.emplace_back("Backups, lakes that no sink writes any more, and the disks of former members.");
+  for (const Remainder& remainder : kRemainders)
+    if (out.back() != remainder.sentence) out.push_back(remainder.sentence);
   return out;
 }
 
