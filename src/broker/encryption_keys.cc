@@ -36,13 +36,9 @@ RequestError key_missing_error(std::string_view key_id) {
 
 std::vector<EncryptionKeys::Key> EncryptionKeys::recorded() const {
   std::vector<Key> keys;
-  each_row(state_.rows(), store::Keyspace::flags, Bytes(), [&](BytesView key, BytesView row) {
-    const auto name = store::kFlags.parse_last(key);
-    const auto value = store::decode_bytes_row(row);
-    INVARIANT(name && value, "a flag does not decode");
-    if (name->starts_with(kKeyFlagPrefix))
-      keys.push_back({name->substr(kKeyFlagPrefix.size()), state_of_flag(*value)});
-    return true;
+  each_row(state_.rows(), store::kFlags, {}, [&](const store::FlagKey& key, const Bytes& value) {
+    if (key.name.starts_with(kKeyFlagPrefix))
+      keys.push_back({key.name.substr(kKeyFlagPrefix.size()), state_of_flag(value)});
   });
   return keys;
 }

@@ -38,7 +38,7 @@ struct NodeThreads {
 // The node owns everything referenced here, and stops the threads before it destroys any of its parts.
 struct NodeContext {
   const Settings& settings;
-  store::Store& store;
+  store::Store& writer_store;  // for the apply thread and checkpoints; all else uses `store`
   store::CheckpointFile& checkpoint;
   qlog::QueueLogs& logs;
   NodeThreads& threads;
@@ -47,6 +47,7 @@ struct NodeContext {
   Random& random;
   Logger log;
   ColdLake* lake = nullptr;  // null only in tests of single parts
+  const store::SharedStore& store = writer_store;
 };
 
 }  // namespace queen::broker

@@ -298,9 +298,8 @@ void write_tenant_memory(MetricsPage& out, const std::vector<broker::Broker*>& b
   constexpr std::size_t kTenantsMax = 100;
   store::MemoryByTenant sum;
   for (broker::Broker* broker : brokers) {
-    const store::Store& rows = broker->queries().state().rows();
-    const auto store_lock = rows.read_lock();
-    for (const auto& [tenant, bytes] : rows.memory_by_tenant()) sum[tenant] += bytes;
+    const auto view = broker->queries().state().rows().read();
+    for (const auto& [tenant, bytes] : view->memory_by_tenant()) sum[tenant] += bytes;
   }
   std::vector<std::pair<std::string, std::int64_t>> largest(sum.begin(), sum.end());
   std::ranges::stable_sort(largest, std::greater(), [](const auto& tenant) { return tenant.second; });

@@ -15,8 +15,7 @@
 
 namespace queen::store {
 
-// Not thread-safe. Reads see the current state of the base, so the caller must hold any lock that it
-// requires.
+// Not thread-safe. Reads see the current state of the base, which must not change during one.
 class Overlay final : public TypedOverlay {
  public:
   // `base` must outlive the overlay.

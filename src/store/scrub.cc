@@ -4,7 +4,7 @@ namespace queen::store {
 
 Result<Scrub::Step> Scrub::step(std::size_t rows_max) {
   auto verified =
-      part_ == Part::file ? file_.verify(position_, rows_max) : store_.verify(position_, rows_max);
+      part_ == Part::file ? file_.verify(position_, rows_max) : store_.read()->verify(position_, rows_max);
   if (!verified) return std::move(verified).error();
   Step out{verified->rows, false};
   if (verified->next) {

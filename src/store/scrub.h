@@ -13,7 +13,7 @@ namespace queen::store {
 class Scrub {
  public:
   // Both must outlive the scrub.
-  Scrub(const Store& store, CheckpointFile& file) : store_(store), file_(file) {}
+  Scrub(const SharedStore& store, CheckpointFile& file) : store_(store), file_(file) {}
 
   struct Step {
     std::size_t rows = 0;
@@ -26,7 +26,7 @@ class Scrub {
  private:
   enum class Part : std::uint8_t { file, memory };
 
-  const Store& store_;
+  const SharedStore& store_;
   CheckpointFile& file_;
   Part part_ = Part::file;
   ScanPosition position_;

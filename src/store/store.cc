@@ -85,18 +85,18 @@ Store::Store(VerifyReads verify_reads)
     : TypedTables(verify_reads), state_(std::make_unique<State>(verify_reads)) {}
 Store::~Store() = default;
 
-Store::ReadLock Store::read_lock() const {
-  return ReadLock(*this);
+ReadView SharedStore::read() const {
+  return ReadView(static_cast<const Store&>(*this));
 }
 Store::WriteLock Store::write_lock() {
   return WriteLock(*this);
 }
 
-Store::ReadLock::ReadLock(const Store& store) : store_(&store) {
-  store.state_->mutex.lock_shared();
+ReadView::ReadView(const Store& store) : store_(store) {
+  store_.state_->mutex.lock_shared();
 }
-Store::ReadLock::~ReadLock() {
-  if (store_ != nullptr) store_->state_->mutex.unlock();
+ReadView::~ReadView() {
+  store_.state_->mutex.unlock();
 }
 Store::WriteLock::WriteLock(Store& store) : store_(&store) {
   store.state_->mutex.lock();
@@ -292,7 +292,6 @@ void Store::requeue_delta(Delta delta) {
 }
 
 Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_max) const {
-  const auto store_lock = read_lock();
   if (kind_of(from.keyspace) == TableKind::typed) return verify_typed(from, rows_max);
   if (kind_of(from.keyspace) == TableKind::derived) return VerifyProgress{0, next_table(from.keyspace)};
   VerifyProgress out;
@@ -318,8 +317,8 @@ Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_
   return out;
 }
 
-void Store::poison() {
-  state_->mutex.lock();
+void SharedStore::poison() const {
+  static_cast<const Store&>(*this).state_->mutex.lock();
 }
 
 std::uint64_t Store::digest() const {

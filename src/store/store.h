@@ -24,19 +24,35 @@ constexpr std::int64_t charged_bytes(std::size_t row_bytes) {
 }
 using MemoryByTenant = std::map<std::string, std::int64_t>;
 
-// The writer holds write_lock() while it applies an entry, so a holder of read_lock() never sees a partial
-// entry. Neither lock may be held across I/O. Writers have priority, so readers cannot starve apply.
-class Store final : public TypedTables {
+class ReadView;
+
+// The store as every thread but the writer's has it. The rows can only be reached through read(), so a
+// function that takes a SharedStore may lock it, and one that takes a View is called with the lock held.
+class SharedStore {
+ public:
+  // Blocks while an entry is being applied. Not recursive.
+  [[nodiscard]] ReadView read() const;
+  // Takes the write lock permanently so that a corrupt store serves no more requests. The caller must not
+  // hold the lock, and must terminate the process.
+  void poison() const;
+
+ private:
+  friend class Store;
+  SharedStore() = default;
+  ~SharedStore() = default;
+};
+
+// The store as its one writer has it. The writer reads without a lock. Once other threads have the
+// SharedStore, it holds write_lock() for every change, and for a whole entry, so that they never see a part
+// of one. Writers have priority, so readers cannot starve apply. No lock may be held across I/O.
+class Store final : public TypedTables, public SharedStore {
  public:
   explicit Store(VerifyReads verify_reads = VerifyReads::no);
   ~Store() override;
 
-  class ReadLock;
   class WriteLock;
-  [[nodiscard]] ReadLock read_lock() const;
   [[nodiscard]] WriteLock write_lock();
 
-  // Reads require the read lock, except on the writer's thread. put() and erase() require the write lock.
   std::optional<BytesView> find(Keyspace keyspace, BytesView key) const override;
   void put(Keyspace keyspace, BytesView key, BytesView value) override;
   bool erase(Keyspace keyspace, BytesView key) override;
@@ -45,7 +61,7 @@ class Store final : public TypedTables {
 
   // Visits all rows of an ordered or typed keyspace as a checkpoint stores them, in key order.
   void scan_stored(Keyspace keyspace, const Visit& visit) const;
-  // Returns the sum of the checksums of the rows written since the last call. Requires the write lock.
+  // Returns the sum of the checksums of the rows written since the last call.
   std::uint64_t take_write_sum();
 
   // Bulk-loads a checkpoint row into an initially empty store without marking it dirty. Tables must come in
@@ -71,29 +87,28 @@ class Store final : public TypedTables {
 
   // Estimates the rows of the next delta and the bytes of their keys and values, in constant time.
   TableSize changes() const;
-  // Snapshots the changes so far in constant time. Requires the write lock and must be called between
-  // entries. The previous delta must have been collected.
+  // Snapshots the changes so far in constant time. Call it between entries, after the previous delta has
+  // been collected.
   void begin_delta();
   // Returns the changed rows as of begin_delta(). May run on any thread that does not hold the lock. Takes
   // the write lock for small batches and yields to waiting writers.
   Delta collect_delta();
-  // Combines begin_delta() and collect_delta(). Requires the write lock.
+  // Combines begin_delta() and collect_delta().
   Delta take_delta();
-  // Makes the last delta, which failed to write, the beginning of the next one. Requires the write lock.
+  // Makes the last delta, which failed to write, the beginning of the next one.
   void requeue_delta(Delta delta);
 
-  // Takes the read lock and verifies up to `rows_max` rows after `from`. On Errc::corrupt, which names the
+  // Verifies up to `rows_max` rows after `from`. On Errc::corrupt, which names the
   // keyspace, key and cause, the caller must terminate the process.
   Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) const;
-  // Takes the write lock permanently so that a corrupt store serves no more requests. The caller must not
-  // hold the lock, and must terminate the process.
-  void poison();
 
   // Hashes all replicated rows (see meta_is_node_local()). Nodes at the same applied index have equal
   // digests. Slow; intended for tests.
   std::uint64_t digest() const;
 
  private:
+  friend class ReadView;
+  friend class SharedStore;
   struct State;
   enum class Locked : bool { no, yes };
   Delta collect(Locked locked);
@@ -102,15 +117,23 @@ class Store final : public TypedTables {
   std::unique_ptr<State> state_;
 };
 
-class Store::ReadLock {
+// Holds the store's read lock, and converts to its View. What is borrowed from the rows is valid while it
+// exists, which for `store.read()->partition(pid)` is to the end of the statement.
+class ReadView {
  public:
-  explicit ReadLock(const Store& store);
-  ~ReadLock();
-  ReadLock(ReadLock&& other) noexcept : store_(std::exchange(other.store_, nullptr)) {}
-  ReadLock& operator=(ReadLock&&) = delete;
+  ~ReadView();
+  ReadView(const ReadView&) = delete;
+  ReadView& operator=(const ReadView&) = delete;
+
+  const Store* operator->() const { return &store_; }
+  const Store& operator*() const { return store_; }
+  operator const View&() const { return store_; }
 
  private:
-  const Store* store_;
+  friend class SharedStore;
+  explicit ReadView(const Store& store);
+
+  const Store& store_;
 };
 
 class Store::WriteLock {

@@ -75,7 +75,7 @@ Planned MiniNode::plan(const std::vector<machine::Command>& commands) {
   planned.index = next_++;
   broker::settle_payloads(*cycle.entry, compressors_, 1);
   planned.entry = std::make_shared<const machine::Entry>(std::move(*cycle.entry));
-  const auto store_lock = store().read_lock();
+  const auto store_lock = store().read();
   const broker::LogExists exists = [this](LogId log) { return logs().exists(log); };
   planned.proposal = broker::make_proposal(planned.entry, {logs().layout(), store(), exists});
   return planned;

@@ -9,13 +9,12 @@ namespace {
 
 using Start = machine::RedriveStartCommand;
 
-const store::Store& rows_of(const Request& request) {
+const store::SharedStore& rows_of(const Request& request) {
   return request.broker().queries().state().rows();
 }
 
 std::vector<machine::RedriveOutcome> all_of_tenant(const Request& request) {
-  const auto store_lock = rows_of(request).read_lock();
-  return machine::redrives_of(rows_of(request), request.tenant);
+  return machine::redrives_of(rows_of(request).read(), request.tenant);
 }
 
 RequestResult<machine::RedriveOutcome> named_in_path(const Request& request) {
@@ -87,16 +86,15 @@ store::RedriveFilter filter_of(const RedriveRequest& in) {
 }
 
 std::optional<RequestError> check_names(const Request& request, const RedriveRequest& in) {
-  const store::Store& rows = rows_of(request);
-  const auto store_lock = rows.read_lock();
+  const auto view = rows_of(request).read();
   const auto missing = [](std::string_view what, const std::string& name) {
     return RequestError{ErrorCode::not_found, fmt::format("{} {} does not exist", what, name)};
   };
-  const store::Queue* queue = rows.find_queue(request.tenant, in.queue);
+  const store::Queue* queue = view->find_queue(request.tenant, in.queue);
   if (queue == nullptr) return missing("queue", in.queue);
-  if (in.partition && !rows.find_partition(queue->id, *in.partition))
+  if (in.partition && !view->find_partition(queue->id, *in.partition))
     return missing("partition", *in.partition);
-  if (in.consumer_group && rows.find_group(queue->id, *in.consumer_group) == nullptr)
+  if (in.consumer_group && view->find_group(queue->id, *in.consumer_group) == nullptr)
     return missing("consumerGroup", *in.consumer_group);
   return std::nullopt;
 }

@@ -64,9 +64,8 @@ class GroupRestore {
 
   bool had_sink() const {
     bool found = false;
-    storage_.store->scan(store::Keyspace::kv, {}, {}, [&found](BytesView key, BytesView) {
-      const auto name = store::kKv.parse(key);
-      found = name && name->ns == machine::kSinkNamespace && name->key == machine::kErasureSyncKey;
+    store::kKv.each(*storage_.store, {}, [&found](const store::KvKey& name) {
+      found = name.ns == machine::kSinkNamespace && name.key == machine::kErasureSyncKey;
       return !found;
     });
     return found;
@@ -84,8 +83,7 @@ class GroupRestore {
       return std::move(applied).error();
 
     if (had_sink())
-      storage_.store->put(store::Keyspace::flags, store::kFlags.key(machine::kRestoredAtFlag),
-                          store::encode_bytes_row(store::encode_i64_row(entry.now_us)));
+      store::kFlags.put(*storage_.store, machine::kRestoredAtFlag, store::encode_i64_row(entry.now_us));
     ThreadExecutor stopped("queen-restore", parts_.clock);  // finish() runs on this thread
     stopped.stop();
     Checkpointer checkpointer(*storage_.store, *storage_.checkpoint, *storage_.logs, stopped, stopped,

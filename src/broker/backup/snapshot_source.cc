@@ -25,8 +25,8 @@ Task<RequestResult<GroupSnapshot>> SnapshotSource::create(std::string directory)
 }
 
 std::uint64_t SnapshotSource::data_version() const {
-  const auto store_lock = node_.store.read_lock();
-  const auto row = node_.store.get(store::Keyspace::meta, store::kMetaClusterVersion);
+  const auto view = node_.store.read();
+  const auto row = view->get(store::Keyspace::meta, store::kMetaClusterVersion);
   return store::decode_meta_u64(row.value_or("")).value_or(machine::kDataVersion);
 }
 

@@ -23,8 +23,7 @@ replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& r
     host.events.on_leader = [this] { router_.on_leader(); };
     host.events.on_message = [this](NodeId from, BytesView bytes) { return on_message(from, bytes); };
     const auto term_at = [this](EntryIndex index) {
-      const auto store_lock = node_.store.read_lock();
-      return replica::applied_term_at(node_.store, index);
+      return replica::applied_term_at(node_.store.read(), index);
     };
     const auto trouble = [this] {
       return replica::Trouble{sequencer_.applier().stall_us() >= Applier::kLongStallUs, watermark_.closed()};
@@ -57,9 +56,8 @@ void ClusterNode::describe(Health& health) const {
   const std::uint64_t commit = std::max(status.committed, status.leader_committed).value;
   const std::uint64_t behind = commit - std::min(commit, health.applied);
   if (behind > 0) {
-    const auto store_lock = node_.store.read_lock();
     health.apply_lag_us =
-        std::max<std::int64_t>(node_.clock.wall_us() - machine::safe_time_us(node_.store), 0);
+        std::max<std::int64_t>(node_.clock.wall_us() - machine::safe_time_us(node_.store.read()), 0);
   }
   const bool lags = behind > settings.ready_lag_entries && health.apply_lag_us > settings.ready_lag_us;
   const bool has_quorum = settings.ready_quorum_us == 0

@@ -17,7 +17,7 @@ constexpr std::int64_t kRouterStopUs = 1'000'000;
 
 CommandRouter::CommandRouter(const NodeContext& node, Sequencer& sequencer)
     : node_(node), sequencer_(sequencer), session_(node.random.next()) {
-  applied_.index = machine::applied_index(node.store);
+  applied_.index = machine::applied_index(node.store.read());
 }
 
 void CommandRouter::submit(Pending pending) {

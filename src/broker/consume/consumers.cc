@@ -97,8 +97,8 @@ void Consumers::drop_ended_leases(Entry& entry) const {
   constexpr std::size_t kCapacityMin = 16;
   auto& leases = entry.leases;
   {
-    const auto store_lock = store_.read_lock();
-    std::erase_if(leases, [this](const store::LeaseId& lease) { return !store_.next_claim(lease, Pid{}); });
+    const auto view = store_.read();
+    std::erase_if(leases, [&](const store::LeaseId& lease) { return !view->next_claim(lease, Pid{}); });
   }
   leases.resize(std::min(leases.size(), kLeasesMax));
   const std::size_t capacity = std::max(2 * leases.size(), kCapacityMin);
@@ -111,8 +111,8 @@ void Consumers::drop_idle_consumers() {
   if (now_us < next_sweep_mono_us_) return;
   next_sweep_mono_us_ = now_us + kActiveUs / 4;
   const auto is_held = [this](const store::LeaseId& lease) {
-    const auto store_lock = store_.read_lock();
-    return store_.next_claim(lease, Pid{}).has_value();
+    const auto view = store_.read();
+    return view->next_claim(lease, Pid{}).has_value();
   };
   for (auto& [tenant, entries] : tenants_)
     count_ -= std::erase_if(entries, [&](const auto& one) {
@@ -124,12 +124,12 @@ void Consumers::drop_idle_consumers() {
 }
 
 std::uint64_t Consumers::leased_partitions(std::string_view queue, const store::LeaseId& lease) const {
-  const auto store_lock = store_.read_lock();
+  const auto view = store_.read();
   std::uint64_t count = 0;
-  for (Pid from; const auto claim = store_.next_claim(lease, from); from = Pid{claim->pid.value + 1}) {
-    const store::Queue* found = queue_of_partition(store_, claim->pid);
+  for (Pid from; const auto claim = view->next_claim(lease, from); from = Pid{claim->pid.value + 1}) {
+    const store::Queue* found = queue_of_partition(view, claim->pid);
     if (found == nullptr || found->name != queue) continue;
-    if (machine::detail::lease_live(*store_.cursor(claim->pid, claim->group), lease_now_us(store_, clock_)))
+    if (machine::detail::lease_live(*view->cursor(claim->pid, claim->group), lease_now_us(view, clock_)))
       ++count;
   }
   return count;
@@ -156,8 +156,8 @@ ConsumerList Consumers::list(const ConsumerQuery& query) {
     }
     consumer.idle_us = consumer.waiting_pops > 0 ? 0 : clock_.mono_us() - last_pop_mono_us;
     if (consumer.idle_us > kActiveUs && consumer.leased_partitions == 0) continue;
-    const auto store_lock = store_.read_lock();
-    if (store_.find_queue(query.tenant, consumer.queue) != nullptr)
+    const auto view = store_.read();
+    if (view->find_queue(query.tenant, consumer.queue) != nullptr)
       out.consumers.push_back(std::move(consumer));
   }
   return out;

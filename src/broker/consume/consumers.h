@@ -72,7 +72,7 @@ class Consumers {
   static constexpr std::size_t kLeasesMax = 4096;  // recorded for each consumer; the oldest are kept
 
   // Both outlive it.
-  Consumers(const store::Store& store, Clock& clock) : store_(store), clock_(clock) {}
+  Consumers(const store::SharedStore& store, Clock& clock) : store_(store), clock_(clock) {}
 
   // Records a pop until end(). It allocates only for a new consumer or for more concurrent
   // leases. A pop by namespace or task is recorded only on the queues that deliver to it.
@@ -118,7 +118,7 @@ class Consumers {
   void drop_ended_leases(Entry& entry) const;
   void drop_idle_consumers();
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   Clock& clock_;
   mutable std::mutex mutex_;  // guards everything below
   std::unordered_map<std::string, Entries, TableHash, std::equal_to<>> tenants_;

@@ -26,18 +26,18 @@ struct ReadyPartitions {
 
 // Counts the partitions that are ready for the group by log time `by_us`. Returns `limit` if the group is not
 // registered. Takes the store's read lock.
-ReadyPartitions ready_partitions(const store::Store& store, const QueueName& name,
+ReadyPartitions ready_partitions(const store::SharedStore& store, const QueueName& name,
                                  std::string_view group_name, std::int64_t by_us, std::size_t limit) {
-  const auto store_lock = store.read_lock();
-  const store::Group* group = store::group_of(store, name.tenant, name.queue, group_name);
+  const auto view = store.read();
+  const store::Group* group = store::group_of(view, name.tenant, name.queue, group_name);
   if (group == nullptr || !group->row) return {limit, std::nullopt};
-  if (const auto& options = store.queue(group->queue)->row; options && options->pauses.stops(group_name))
+  if (const auto& options = view->queue(group->queue)->row; options && options->pauses.stops(group_name))
     return {};
   // The caller estimates log time from its own clock, which may be behind the leader's.
-  by_us = std::max(by_us, machine::safe_time_us(store));
+  by_us = std::max(by_us, machine::safe_time_us(view));
   ReadyPartitions out;
   for (Pid from; out.count < limit; ++out.count) {
-    const store::NextDue next = store.next_ready(group->id, from, store::kPidEnd, by_us);
+    const store::NextDue next = view->next_ready(group->id, from, store::kPidEnd, by_us);
     if (next.later_us < out.next_us.value_or(store::kNever)) out.next_us = next.later_us;
     if (!next.pid) break;
     from = Pid{next.pid->value + 1};

@@ -173,10 +173,7 @@ void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
 }
 
 Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers) {
-  const std::int64_t evicted_before = [this] {
-    const auto store_lock = node_.store.read_lock();
-    return machine::evicted_before_us(node_.store);
-  }();
+  const std::int64_t evicted_before = machine::evicted_before_us(node_.store.read());
   std::unique_lock lock(mutex_);
   const IdRuns runs = runs_;
   const std::int64_t until = until_us_;

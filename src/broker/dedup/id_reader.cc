@@ -22,25 +22,24 @@ Status IdReader::read() {
 
 // Stops early at a partition whose next appends may be evicted.
 std::optional<IdReader::Evicted> IdReader::read_rows() {
-  const store::Store& store = node_.store;
-  const auto store_lock = store.read_lock();
-  const std::int64_t evicted_before = machine::evicted_before_us(store);
+  const auto view = node_.store.read();
+  const std::int64_t evicted_before = machine::evicted_before_us(view);
   for (std::size_t i = 0; i < kPartitionsPerStep; ++i, move_to(Pid{pid_.value + 1})) {
-    const auto pid = store.next_pid(pid_);
+    const auto pid = view->next_pid(pid_);
     done_ = !pid;
     if (done_) break;
     if (*pid != pid_) move_to(*pid);
-    const auto partition = store.partition(pid_);
+    const auto partition = view->partition(pid_);
     if (!partition) continue;
-    const LogId queue{store.queue(partition->queue)->hash};
+    const LogId queue{view->queue(partition->queue)->hash};
     const auto since_us = needed_since_us(*partition, queue);
     if (!since_us) continue;
     offset_ = std::max(offset_, partition->txns_start);
     if (offset_ < partition->rows_start && evicted_before > *since_us)
       return Evicted{queue, *since_us, static_cast<std::uint64_t>(partition->rows_start)};
-    offset_ = store::first_offset_since(store, pid_, *partition, std::max(offset_, partition->rows_start),
+    offset_ = store::first_offset_since(view, pid_, *partition, std::max(offset_, partition->rows_start),
                                         *since_us);
-    if (!read_appends(queue)) break;
+    if (!read_appends(view, queue)) break;
   }
   return std::nullopt;
 }
@@ -54,9 +53,9 @@ std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& pa
 }
 
 // Returns false if the partition has more ids than fit in this call.
-bool IdReader::read_appends(LogId queue) {
+bool IdReader::read_appends(const store::View& view, LogId queue) {
   while (entries_.size() < kIdsPerLock) {
-    const auto append = node_.store.next_append(pid_, offset_);
+    const auto append = view.next_append(pid_, offset_);
     if (!append || append->created_at >= run_.until_us) return true;
     add(queue, static_cast<std::uint64_t>(append->base), append->hashes);
     offset_ = append->end + 1;

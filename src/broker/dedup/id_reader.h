@@ -36,7 +36,7 @@ class IdReader {
 
   std::optional<Evicted> read_rows();
   std::optional<std::int64_t> needed_since_us(const store::Partition& partition, LogId queue) const;
-  bool read_appends(LogId queue);
+  bool read_appends(const store::View& view, LogId queue);
   Status read_log(const Evicted& evicted);
   void add(LogId queue, std::uint64_t base_offset, BytesView hashes);
   void move_to(Pid pid);

@@ -19,9 +19,8 @@ constexpr std::int64_t kIndexRetryUs = kSecondUs;
 
 }  // namespace
 
-std::uint64_t append_row_bytes(const store::Store& store) {
-  const auto store_lock = store.read_lock();
-  return store.typed_size(store::Keyspace::txns).bytes;
+std::uint64_t append_row_bytes(const store::SharedStore& store) {
+  return store.read()->typed_size(store::Keyspace::txns).bytes;
 }
 
 void RowEvictor::start() {
@@ -51,8 +50,8 @@ void RowEvictor::check() {
 // Only checkpointed appends are indexed, so that a restart never finds runs from beyond its applied state.
 void RowEvictor::advance_marks() {
   const bool below_half = counted_bytes() < budget() / 2;
-  const auto store_lock = node_.store.read_lock();
-  const Mark now{machine::applied_index(node_.store), machine::safe_time_us(node_.store) + 1};
+  const auto view = node_.store.read();
+  const Mark now{machine::applied_index(view), machine::safe_time_us(view) + 1};
   if (below_half || older_half_us_ == 0) older_half_us_ = now.time_us;
   if (host_.durable() < next_mark_.index) return;
   durable_us_ = host_.durable() < now.index ? next_mark_.time_us : now.time_us;
@@ -61,10 +60,7 @@ void RowEvictor::advance_marks() {
 
 // Returns whether rows should be evicted.
 Result<bool> RowEvictor::update_index() {
-  const std::int64_t evicted_before = [this] {
-    const auto store_lock = node_.store.read_lock();
-    return machine::evicted_before_us(node_.store);
-  }();
+  const std::int64_t evicted_before = machine::evicted_before_us(node_.store.read());
   // Followers start before the budget is reached, so that they read rows and not the logs.
   const bool due = counted_bytes() > budget() - budget() / 8 && node_.settings.retention.rows_window;
   // This is how a follower notices an eviction.

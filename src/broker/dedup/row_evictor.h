@@ -10,7 +10,7 @@
 namespace queen::broker {
 
 // Returns the memory that the append rows are charged with. Takes the store's read lock.
-std::uint64_t append_row_bytes(const store::Store& store);
+std::uint64_t append_row_bytes(const store::SharedStore& store);
 
 // Runs on the node's `dedup` thread, which must be stopped before this is destroyed.
 class RowEvictor {

@@ -89,10 +89,7 @@ RunChain::RunChain(const NodeContext& node, const std::atomic<bool>& cancelled)
     : node_(node), cancelled_(cancelled), directory_(node.settings.directory + "/dedup") {}
 
 void RunChain::open() {
-  const std::int64_t applied_us = [this] {
-    const auto store_lock = node_.store.read_lock();
-    return machine::safe_time_us(node_.store);
-  }();
+  const std::int64_t applied_us = machine::safe_time_us(node_.store.read());
   IdRuns found;
   for (const disk::DirEntry& file : node_.disk.list(directory_).value_or(std::vector<disk::DirEntry>())) {
     if (!file.name.ends_with(".ids")) continue;
@@ -217,19 +214,14 @@ void RunChain::remove_unused_files() {
 
 IdCutoffs id_cutoffs(const NodeContext& node) {
   // The time is read first, so that a window that grows during the scan cannot look older than it is.
-  const std::int64_t now_us = [&] {
-    const auto store_lock = node.store.read_lock();
-    return machine::safe_time_us(node.store);
-  }();
+  const std::int64_t now_us = machine::safe_time_us(node.store.read());
   IdCutoffs out;
-  each_row(node.store, store::Keyspace::queues, {}, [&](BytesView key, BytesView value) {
-    const auto name = intact(store::kQueues.parse(key));
-    const std::int64_t window_us = decode_row<store::QueueRow>(value).dedup_window_seconds * kSecondUs;
+  each_row(node.store, store::kQueues, {}, [&](const store::QueueKey& name, const store::QueueRow& row) {
+    const std::int64_t window_us = row.dedup_window_seconds * kSecondUs;
     const std::int64_t cutoff = now_us - std::max(window_us, node.settings.retention.txn_window_min_us);
     const auto tag = static_cast<QueueTag>(qlog::Layout::queue_id(name.tenant, name.queue).value);
     std::int64_t& earliest = out.try_emplace(tag, cutoff).first->second;
     earliest = std::min(earliest, cutoff);
-    return true;
   });
   return out;
 }

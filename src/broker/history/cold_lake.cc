@@ -126,12 +126,10 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
 Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const PartitionHistory& expired) {
   constexpr int kPartitionsPerRound = 256;
   const auto next_ready = [&](Pid after) -> std::optional<Pid> {
-    const store::Store& state = node_.store;
-    const auto store_lock = state.read_lock();
-    const store::Group* group = state.find_group(expired.row.queue, pop.group);
+    const auto view = node_.store.read();
+    const store::Group* group = view->find_group(expired.row.queue, pop.group);
     if (group == nullptr) return std::nullopt;
-    return state.next_ready(group->id, Pid{after.value + 1}, store::kPidEnd, machine::safe_time_us(state))
-        .pid;
+    return view->next_ready(group->id, Pid{after.value + 1}, store::kPidEnd, machine::safe_time_us(view)).pid;
   };
   auto pid = next_ready(expired.pid);
   for (int i = 0; pid && i < kPartitionsPerRound; ++i, pid = next_ready(*pid)) {

@@ -14,18 +14,18 @@ namespace queen::broker {
 namespace {
 
 // Returns a message in the log that is older than `start_us`. Writes can proceed between two partitions.
-std::optional<LakeRange> message_before(const store::Store& store, const LakeSource& source,
+std::optional<LakeRange> message_before(const store::SharedStore& store, const LakeSource& source,
                                         std::int64_t start_us) {
   for (Pid from{0};;) {
-    const auto store_lock = store.read_lock();
-    const store::Queue* queue = store.find_queue(source.tenant, source.queue);
-    const auto pid = queue != nullptr ? store.next_partition(queue->id, from) : std::nullopt;
+    const auto view = store.read();
+    const store::Queue* queue = view->find_queue(source.tenant, source.queue);
+    const auto pid = queue != nullptr ? view->next_partition(queue->id, from) : std::nullopt;
     if (!pid) return std::nullopt;
     from = Pid{pid->value + 1};
-    const auto row = store.partition(*pid);
+    const auto row = view->partition(*pid);
     if (!row || row->oldest_live_at.value_or(start_us) >= start_us) continue;
     const auto offset = static_cast<std::uint64_t>(row->log_start);
-    return LakeRange{std::string(store.partition_name(*pid)),
+    return LakeRange{std::string(view->partition_name(*pid)),
                      {*row->oldest_live_at, *row->oldest_live_at},
                      offset,
                      offset + 1};
@@ -51,12 +51,12 @@ Task<RequestResult<void>> History::check_nothing_skipped(std::string tenant, std
   LakeSource source{tenant, queue, sink, ""};
   std::optional<std::int64_t> start_us;
   {
-    const auto store_lock = store_.read_lock();
-    const store::Queue* found = store_.find_queue(tenant, queue);
+    const auto view = store_.read();
+    const store::Queue* found = view->find_queue(tenant, queue);
     if (found && found->row && found->row->read_beyond_retention && found->row->retention_sink_hold == sink)
       co_return RequestResult<void>();
-    start_us = machine::mirrored_from_us(store_, tenant, queue, sink);
-    if (auto pointer = machine::commit_pointer(store_, tenant, queue, sink))
+    start_us = machine::mirrored_from_us(view, tenant, queue, sink);
+    if (auto pointer = machine::commit_pointer(view, tenant, queue, sink))
       source.pointer = std::move(pointer->value);
   }
   const auto older = start_us ? message_before(store_, source, *start_us) : std::nullopt;
@@ -75,27 +75,27 @@ Task<RequestResult<void>> History::check_nothing_skipped(std::string tenant, std
 }
 
 bool History::enabled(const std::string& tenant, const std::string& queue) const {
-  const auto store_lock = store_.read_lock();
-  const store::Queue* found = store_.find_queue(tenant, queue);
+  const auto view = store_.read();
+  const store::Queue* found = view->find_queue(tenant, queue);
   return found != nullptr && found->row && found->row->read_beyond_retention;
 }
 
 std::optional<PartitionHistory> History::of(Pid pid) const {
-  const auto store_lock = store_.read_lock();
-  const auto row = store_.partition(pid);
-  if (!row || store::first_readable(store_, *row) == row->log_start) return std::nullopt;
-  const store::Queue& queue = *store_.queue(row->queue);
+  const auto view = store_.read();
+  const auto row = view->partition(pid);
+  if (!row || store::first_readable(view, *row) == row->log_start) return std::nullopt;
+  const store::Queue& queue = *view->queue(row->queue);
   const store::QueueRow& options = *queue.row;
   LakeRange range{
-      std::string(store_.partition_name(pid)),
+      std::string(view->partition_name(pid)),
       {std::max(row->created_at, options.purged_before), row->oldest_live_at.value_or(row->last_created_at)},
       0,
       static_cast<std::uint64_t>(row->log_start)};
   range.created_at = row->created_at;
-  if (const auto erasure = machine::find_erasure(store_, queue.tenant, queue.name, range.partition))
+  if (const auto erasure = machine::find_erasure(view, queue.tenant, queue.name, range.partition))
     range.times.from = std::max(range.times.from, erasure->before);
   const std::int64_t newest_us =
-      std::min(range.times.to, machine::removed_before_us(options, machine::safe_time_us(store_)));
+      std::min(range.times.to, machine::removed_before_us(options, machine::safe_time_us(view)));
   return PartitionHistory{pid,
                           *row,
                           queue.tenant,
@@ -108,10 +108,7 @@ std::optional<PartitionHistory> History::of(Pid pid) const {
 
 std::optional<PartitionHistory> History::of(const std::string& tenant, const std::string& queue,
                                             std::string_view partition) const {
-  const auto pid = [&] {
-    const auto store_lock = store_.read_lock();
-    return store::pid_of(store_, tenant, queue, partition);
-  }();
+  const auto pid = store::pid_of(store_.read(), tenant, queue, partition);
   return pid ? of(*pid) : std::nullopt;
 }
 
@@ -122,8 +119,8 @@ RequestResult<LakeSource> History::source_of(const PartitionHistory& at) const {
                         fmt::format("offsets {} to {} of partition {} of queue {} are in the lake, and this "
                                     "node does not run the sink {}",
                                     at.range.from, at.range.end - 1, at.range.partition, at.queue, at.sink)};
-  const auto store_lock = store_.read_lock();
-  auto pointer = machine::commit_pointer(store_, at.tenant, at.queue, at.sink);
+  const auto view = store_.read();
+  auto pointer = machine::commit_pointer(view, at.tenant, at.queue, at.sink);
   return LakeSource{at.tenant, at.queue, at.sink, pointer ? std::move(pointer->value) : ""};
 }
 

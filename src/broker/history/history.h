@@ -10,7 +10,7 @@
 #include "store/typed/rows.h"
 
 namespace queen::store {
-class Store;
+class SharedStore;
 }
 
 namespace queen::broker {
@@ -35,7 +35,7 @@ class History {
   // Of each pool whose tasks call wait_for_lake(). A tenant uses one at a time.
   static constexpr std::size_t kWaitingThreadsMax = 16;
 
-  explicit History(const store::Store& store) : store_(store) {}
+  explicit History(const store::SharedStore& store) : store_(store) {}
 
   // Until this call, reads fail. `reader` must outlive the broker's threads.
   void attach(LakeReader& reader) { reader_ = &reader; }
@@ -75,7 +75,7 @@ class History {
  private:
   RequestResult<LakeSource> source_of(const PartitionHistory& partition) const;
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   std::atomic<LakeReader*> reader_ = nullptr;
 };
 

@@ -16,17 +16,17 @@ std::string ReplayOrder::key_of(const std::string& group, const PartitionHistory
   return std::to_string(any.row.queue.value) + "/" + group;
 }
 
-std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::Group& group, Pid pid,
-                                                         const Run& run) const {
+std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::View& view, const store::Group& group,
+                                                         Pid pid, const Run& run) const {
   using Kind = machine::ColdRead::Kind;
-  const auto row = store_.partition(pid);
-  if (!row || !store::has_unread(store_, pid, group)) return std::nullopt;
-  const auto cursor = store_.cursor(pid, group.id);
+  const auto row = view.partition(pid);
+  if (!row || !store::has_unread(view, pid, group)) return std::nullopt;
+  const auto cursor = view.cursor(pid, group.id);
   const std::int64_t since = cursor ? INT64_MIN : store::subscription_start_us(*group.row);
-  const std::int64_t from = std::max(cursor ? cursor->committed + 1 : 0, store::first_readable(store_, *row));
+  const std::int64_t from = std::max(cursor ? cursor->committed + 1 : 0, store::first_readable(view, *row));
   const std::int64_t to = std::min(run.last, row->log_start - 1);
   if (from > to || run.times.to < std::max(since, row->created_at)) return std::nullopt;
-  const std::uint64_t queue = store_.queue(row->queue)->hash;
+  const std::uint64_t queue = view.queue(row->queue)->hash;
   if (since > row->created_at)
     return machine::ColdRead{Kind::start, pid, queue, from, row->rows_start - 1, since, 0};
   return machine::ColdRead{Kind::appends, pid, queue, from, to, 0, LakeRange().bytes_max};
@@ -38,16 +38,16 @@ std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::Gr
   std::vector<machine::ColdRead> out;
   std::int64_t left = asked.batch;
   for (std::size_t n = replay.unread.size(); n > 0 && left > 0 && out.size() < asked.partitions_max; --n) {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     const Pid pid = replay.unread.front();
     replay.unread.pop_front();
-    const store::Group* group = store_.group(id);
+    const store::Group* group = view->group(id);
     const auto run = replay.runs.find(pid);
-    auto lookup =
-        group != nullptr && run != replay.runs.end() ? lookup_for(*group, pid, run->second) : std::nullopt;
+    auto lookup = group != nullptr && run != replay.runs.end() ? lookup_for(view, *group, pid, run->second)
+                                                               : std::nullopt;
     if (!lookup) continue;
     replay.unread.push_back(pid);
-    if (store::ready_at(store_, pid, *group) > machine::safe_time_us(store_)) continue;
+    if (store::ready_at(view, pid, *group) > machine::safe_time_us(view)) continue;
     if (lookup->kind == machine::ColdRead::Kind::appends) {
       lookup->to = std::min(lookup->to, lookup->from + left - 1);
       left -= lookup->to + 1 - lookup->from;
@@ -80,11 +80,11 @@ std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::Gro
   std::optional<machine::ColdRead> behind;
   std::size_t added = 0, behind_count = 0;
   for (const LakeRun& found : step.runs) {
-    const auto store_lock = store_.read_lock();
-    const store::Group* group = store_.group(id);
-    const auto pid = group != nullptr ? store_.find_partition(group->queue, found.partition) : std::nullopt;
+    const auto view = store_.read();
+    const store::Group* group = view->group(id);
+    const auto pid = group != nullptr ? view->find_partition(group->queue, found.partition) : std::nullopt;
     const Run run{static_cast<std::int64_t>(found.first), static_cast<std::int64_t>(found.last), found.times};
-    const auto lookup = pid ? lookup_for(*group, *pid, run) : std::nullopt;
+    const auto lookup = pid ? lookup_for(view, *group, *pid, run) : std::nullopt;
     if (!lookup) continue;
     ++added;
     if (!replay.runs.insert_or_assign(*pid, run).second) continue;
@@ -123,10 +123,10 @@ Task<std::vector<machine::ColdRead>> ReplayOrder::choose(const std::string& grou
   std::vector<machine::ColdRead> out;
   store::GroupId id;
   {
-    const auto store_lock = store_.read_lock();
-    const store::Group* found = store_.find_group(first.row.queue, group);
-    if (found == nullptr || !store_.partition(first.pid) ||
-        store_.counters(first.row.queue).partitions <= kUnorderedPartitionsMax)
+    const auto view = store_.read();
+    const store::Group* found = view->find_group(first.row.queue, group);
+    if (found == nullptr || !view->partition(first.pid) ||
+        view->counters(first.row.queue).partitions <= kUnorderedPartitionsMax)
       co_return out;
     id = found->id;
   }

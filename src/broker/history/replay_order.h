@@ -15,7 +15,7 @@ namespace queen::broker {
 // Thread-safe. It follows the 64 most recent groups, and keeps one step of LakeReader::scan() for each.
 class ReplayOrder {
  public:
-  ReplayOrder(const store::Store& store, const History& history) : store_(store), history_(history) {}
+  ReplayOrder(const store::SharedStore& store, const History& history) : store_(store), history_(history) {}
 
   // Returns the lookups to serve in place of those of `asked`, or none. `first` is the partition of its
   // first.
@@ -38,8 +38,9 @@ class ReplayOrder {
   };
 
   static std::string key_of(const std::string& group, const PartitionHistory& any);
-  // Requires the store's read lock. Returns the planner's next lookup, or nullopt if the group is past `run`.
-  std::optional<machine::ColdRead> lookup_for(const store::Group& group, Pid pid, const Run& run) const;
+  // Returns the planner's next lookup, or nullopt if the group is past `run`.
+  std::optional<machine::ColdRead> lookup_for(const store::View& view, const store::Group& group, Pid pid,
+                                              const Run& run) const;
   std::vector<machine::ColdRead> take_turns(Replay& replay, store::GroupId id,
                                             const machine::PopOutcome& asked);
   Task<std::optional<LakePosition>> position_of(machine::ColdRead lookup);
@@ -47,7 +48,7 @@ class ReplayOrder {
   // Returns the lookup of a partition that has earlier messages to read, if most do.
   std::optional<machine::ColdRead> install(Replay& replay, store::GroupId id, const LakeStep& step);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   const History& history_;
   std::mutex mutex_;  // guards the replays; taken before the store's lock
   LruCache<std::string, Replay> replays_{64};

@@ -70,16 +70,10 @@ bool reports_more(const machine::Outcome& outcome) {
   return body != nullptr && body->more;
 }
 
-bool has_expired_kv_row(const store::Store& store) {
-  bool found = false;
-  const auto store_lock = store.read_lock();
-  const std::int64_t now = machine::safe_time_us(store);
-  store.scan(store::Keyspace::kv_expiry, {}, {}, [&](BytesView key, BytesView) {
-    const auto first = intact(store::kKvExpiry.parse(key));
-    found = first.expires_at <= now;
-    return false;
-  });
-  return found;
+bool has_expired_kv_row(const store::SharedStore& store) {
+  const auto view = store.read();
+  const auto first = store::kKvExpiry.first(view, {});
+  return first && first->expires_at <= machine::safe_time_us(view);
 }
 
 }  // namespace

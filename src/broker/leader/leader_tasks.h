@@ -19,7 +19,7 @@ namespace queen::broker {
 class Sweeps {
  public:
   // The references outlive it.
-  Sweeps(Submit submit, const store::Store& store, const Settings& settings, Executor& executor,
+  Sweeps(Submit submit, const store::SharedStore& store, const Settings& settings, Executor& executor,
          Random& random)
       : submit_(std::move(submit)),
         store_(store),
@@ -33,7 +33,7 @@ class Sweeps {
   Task<void> sweep(decltype(machine::Command::body) body, HasMore has_more, std::int64_t interval_us);
 
   const Submit submit_;
-  const store::Store& store_;
+  const store::SharedStore& store_;
   const Settings& settings_;
   Executor& executor_;
   Random& random_;

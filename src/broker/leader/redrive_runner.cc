@@ -43,24 +43,21 @@ void RedriveRunner::refresh_jobs() {
   std::erase_if(next_scan_mono_us_,
                 [this](const auto& one) { return one.second <= executor_.clock().mono_us(); });
   std::map<Bytes, Job> known = std::exchange(jobs_, {});
-  each_row(store_, store::Keyspace::redrives, store::kRedrives.prefix(store::RedriveState::running),
-           [&](BytesView key, BytesView) {
-             jobs_.emplace(key, std::move(known[Bytes(key)]));
-             return true;
+  each_row(store_, store::kRedrives, store::kRedrives.prefix(store::RedriveState::running),
+           [&](const store::RedriveKey& name) {
+             const Bytes key = store::kRedrives.key(name);
+             jobs_.emplace(key, std::move(known[key]));
            });
 }
 
 // Returns nullopt if the redrive has ended, or must wait for a scan.
 std::optional<machine::Command> RedriveRunner::next_step(const Bytes& key, Job& job) {
-  store::RedriveKey name = intact(store::kRedrives.parse(key));
+  store::RedriveKey name = store::kRedrives.fields_of(key);
   RedriveSelection& selection = job.selection;
   if (job.taken == selection.oldest.size()) {
     if (next_scan_mono_us_.contains(name.tenant)) return std::nullopt;
     const std::int64_t began_us = executor_.clock().mono_us();
-    auto row = [&] {
-      const auto store_lock = store_.read_lock();
-      return find_row<store::RedriveRow>(store_, store::Keyspace::redrives, key);
-    }();
+    auto row = store::kRedrives.get(store_.read(), name);
     if (!row) return std::nullopt;
     row->filter.to_us = std::min(row->filter.to_us.value_or(store::kNever), row->created_at);
     selection = select_for_redrive(store_, name.tenant, name.queue, row->filter,

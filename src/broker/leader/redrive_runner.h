@@ -15,7 +15,7 @@ namespace queen::broker {
 class RedriveRunner {
  public:
   // The references outlive it.
-  RedriveRunner(Submit submit, const store::Store& store, Executor& executor, Random& random)
+  RedriveRunner(Submit submit, const store::SharedStore& store, Executor& executor, Random& random)
       : submit_(std::move(submit)), store_(store), executor_(executor), random_(random) {}
 
   // Thread-safe.
@@ -33,7 +33,7 @@ class RedriveRunner {
   std::optional<machine::Command> next_step(const Bytes& key, Job& job);
 
   const Submit submit_;
-  const store::Store& store_;
+  const store::SharedStore& store_;
   Executor& executor_;
   Random& random_;
   std::map<Bytes, Job> jobs_;                              // by key in `redrives`

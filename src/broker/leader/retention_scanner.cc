@@ -49,7 +49,7 @@ struct RetentionScanner::Held {
   Candidate candidate;
 };
 
-RetentionScanner::RetentionScanner(const store::Store& store, qlog::QueueLogs& logs, Executor& executor,
+RetentionScanner::RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Executor& executor,
                                    RetentionSettings settings, Submit submit, std::function<bool()> stopped,
                                    std::function<std::int64_t()> clock_lead_us, Logger log)
     : store_(store),
@@ -94,17 +94,17 @@ std::vector<RetentionScanner::Held> RetentionScanner::visit(std::span<const Pid>
   PolicyCache cache;
   const std::int64_t now_us = log_time_us();
   for (std::size_t at = 0; at < pids.size(); at += kPartitionsPerLock) {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (const Pid pid : pids.subspan(at, std::min(kPartitionsPerLock, pids.size() - at))) {
       if (proposed_.contains(pid.value)) continue;
       ++visits_;
-      const auto partition = store_.partition(pid);
-      const Policy* policy = partition ? policy_of(partition->queue, cache) : nullptr;
-      if (auto found = policy ? examine(pid, *partition, *policy) : std::nullopt)
+      const auto partition = view->partition(pid);
+      const Policy* policy = partition ? policy_of(view, partition->queue, cache) : nullptr;
+      if (auto found = policy ? examine(view, pid, *partition, *policy) : std::nullopt)
         candidates.push_back(std::move(*found));
       else
-        schedule_.postpone(pid, now_us);
-      if (auto kept = policy ? examine_hold(pid, *partition, *policy) : std::nullopt)
+        schedule_.postpone(view, pid, now_us);
+      if (auto kept = policy ? examine_hold(view, pid, *partition, *policy) : std::nullopt)
         held.push_back(std::move(*kept));
     }
   }
@@ -129,23 +129,24 @@ void RetentionScanner::schedule_catch_up() {
 }
 
 // Returns null if the queue has no options.
-const RetentionScanner::Policy* RetentionScanner::policy_of(store::QueueId id, PolicyCache& cache) const {
+const RetentionScanner::Policy* RetentionScanner::policy_of(const store::View& view, store::QueueId id,
+                                                            PolicyCache& cache) const {
   if (const auto found = cache.find(id); found != cache.end()) return &found->second;
-  const store::Queue& queue = *store_.queue(id);
+  const store::Queue& queue = *view.queue(id);
   if (!queue.row) return nullptr;
   Policy& policy = cache[id];
   policy.now_us = log_time_us();
-  const auto end = sink_end_us(store_, queue.tenant, queue.name, *queue.row, policy.now_us);
+  const auto end = sink_end_us(view, queue.tenant, queue.name, *queue.row, policy.now_us);
   policy.cutoffs = machine::cutoffs_of(*queue.row, policy.now_us, end, settings_.txn_window_min_us);
   policy.without_hold = machine::cutoffs_without_hold(*queue.row, policy.now_us, settings_.txn_window_min_us);
   policy.sink = queue.row->retention_sink_hold;
   if (end) policy.sink_progress = machine::SinkProgress{policy.sink, *end};
-  if (policy.cutoffs.completed != Cutoffs::kNever) policy.groups = machine::registered_groups(store_, queue);
+  if (policy.cutoffs.completed != Cutoffs::kNever) policy.groups = machine::registered_groups(view, queue);
   return &policy;
 }
 
-// Requires the store's read lock. Usually reads only the partition row and its first append row.
-std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
+// Usually reads only the partition row and its first append row.
+std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store::View& view, Pid pid,
                                                                      const store::Partition& partition,
                                                                      const Policy& policy) const {
   const Cutoffs& cutoffs = policy.cutoffs;
@@ -157,14 +158,14 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   out.last_offset = partition.last_offset;
   out.cutoffs = cutoffs;
   if (settings_.cleanup_us > 0)
-    out.remove = machine::partition_dead(store_, pid, partition, policy.now_us, settings_.cleanup_us);
+    out.remove = machine::partition_dead(view, pid, partition, policy.now_us, settings_.cleanup_us);
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
       *partition.oldest_live_at < cutoffs.furthest()) {
     if (cutoffs.completed != Cutoffs::kNever)
-      out.completion = machine::completion_of(store_, pid, partition.log_start, policy.groups);
+      out.completion = machine::completion_of(view, pid, partition.log_start, policy.groups);
     out.log = machine::message_due(cutoffs, out.completion, partition.log_start, *partition.oldest_live_at);
   }
-  const auto first_row = store_.next_append(pid, partition.rows_start);
+  const auto first_row = view.next_append(pid, partition.rows_start);
   out.rows = settings_.rows_window && first_row && first_row->created_at < cutoffs.rows;
   // Evicted rows are old enough, unless they were evicted to save memory; make_proposal() checks.
   const bool old_list =
@@ -172,20 +173,20 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);
   if (!out.log && !out.txns && !out.rows && !out.remove) return std::nullopt;
   out.sink_progress = policy.sink_progress;
-  out.queue_id = store_.queue(partition.queue)->hash;
+  out.queue_id = view.queue(partition.queue)->hash;
   out.retained_bytes = std::max<std::int64_t>(partition.retained_bytes, 0);
   return out;
 }
 
-// Requires the store's read lock. Cheap if the queue has no hold or its sink is up to date.
-std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(Pid pid,
+// Cheap if the queue has no hold or its sink is up to date.
+std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store::View& view, Pid pid,
                                                                      const store::Partition& partition,
                                                                      const Policy& policy) const {
   if (policy.sink.empty() || !partition.oldest_live_at) return std::nullopt;
   const bool due = partition.log_start <= partition.last_offset &&
                    *partition.oldest_live_at < policy.without_hold.furthest();
   if (!due) return std::nullopt;
-  const store::Queue& queue = *store_.queue(partition.queue);
+  const store::Queue& queue = *view.queue(partition.queue);
   Held out{.tenant = queue.tenant, .queue = queue.name, .sink = policy.sink, .candidate = {}};
   Candidate& at = out.candidate;
   at.pid = pid;
@@ -195,7 +196,7 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(Pid pid,
   at.last_offset = partition.last_offset;
   at.cutoffs = policy.without_hold;
   if (at.cutoffs.completed != Cutoffs::kNever)
-    at.completion = machine::completion_of(store_, pid, partition.log_start, policy.groups);
+    at.completion = machine::completion_of(view, pid, partition.log_start, policy.groups);
   at.retained_bytes = std::max<std::int64_t>(partition.retained_bytes, 0);
   return out;
 }
@@ -231,8 +232,7 @@ void RetentionScanner::propose(const std::vector<Candidate>& candidates) {
     }
     const machine::RetentionMove& move = proposal->move;
     if (!move.remove && move.log_timestamp == 0 && move.txns_timestamp == 0 && move.rows_timestamp == 0) {
-      const auto store_lock = store_.read_lock();
-      schedule_.postpone(candidate.pid, log_time_us(), proposal->hashes_at);
+      schedule_.postpone(store_.read(), candidate.pid, log_time_us(), proposal->hashes_at);
       continue;
     }
     proposed_.insert(candidate.pid.value);
@@ -266,7 +266,8 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     const auto due = [&](const Append& append) {
       return append.created_at < at.cutoffs.txns && append.end < move.log_start;
     };
-    // examine() cannot tell the age of evicted rows, and each further append may be in another file's index.
+    // examine(view, ) cannot tell the age of evicted rows, and each further append may be in another file's
+    // index.
     auto appends = appends_from(at, at.txns_start, 1);
     if (appends && !appends->empty() && due(appends->front()))
       appends = appends_from(at, at.txns_start, max_count);
@@ -306,8 +307,8 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
     }
   }
   if (out.size() == max_count) return out;
-  const auto store_lock = store_.read_lock();
-  store::each_append(store_, at.pid, std::max(from, at.rows_start), [&](const store::AppendView& row) {
+  const auto view = store_.read();
+  store::each_append(view, at.pid, std::max(from, at.rows_start), [&](const store::AppendView& row) {
     out.push_back({row.base, row.end, row.created_at, row.retained_bytes.value_or(0)});
     return out.size() < max_count;
   });

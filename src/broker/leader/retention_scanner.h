@@ -69,7 +69,7 @@ class RetentionScanner {
   // Submits a command. `done` runs once, on any thread, with true if the command was applied.
   using Submit = std::function<void(machine::RetentionCommand command, UniqueFunction<void(bool)> done)>;
   // The scan ends once `stopped` returns true. `clock_lead_us` returns log time minus wall time.
-  RetentionScanner(const store::Store& store, qlog::QueueLogs& logs, Executor& executor,
+  RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Executor& executor,
                    RetentionSettings settings, Submit submit, std::function<bool()> stopped,
                    std::function<std::int64_t()> clock_lead_us, Logger log);
 
@@ -112,9 +112,11 @@ class RetentionScanner {
   std::vector<Held> visit(std::span<const Pid> pids);
   void catch_up();
   void schedule_catch_up();
-  const Policy* policy_of(store::QueueId id, PolicyCache& cache) const;
-  std::optional<Candidate> examine(Pid pid, const store::Partition& partition, const Policy& policy) const;
-  std::optional<Held> examine_hold(Pid pid, const store::Partition& partition, const Policy& policy) const;
+  const Policy* policy_of(const store::View& view, store::QueueId id, PolicyCache& cache) const;
+  std::optional<Candidate> examine(const store::View& view, Pid pid, const store::Partition& partition,
+                                   const Policy& policy) const;
+  std::optional<Held> examine_hold(const store::View& view, Pid pid, const store::Partition& partition,
+                                   const Policy& policy) const;
   void count_held(const Held& held);
   void propose(const std::vector<Candidate>& candidates);
   Result<Proposal> make_proposal(const Candidate& candidate) const;
@@ -125,7 +127,7 @@ class RetentionScanner {
   void send();
   void on_sent(bool applied);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
   Executor& executor_;
   const RetentionSettings settings_;

@@ -25,17 +25,15 @@ void RetentionSchedule::begin_round(std::int64_t now_us) {
     if (pid < unseen_) set(pid, 0);
     return pid < unseen_;
   };
-  for (const store::QueueId queue : take_changed_queues())
-    for (PartitionScan scan(store_, queue); scan.step(make_due);) {
-    }
+  for (const store::QueueId queue : take_changed_queues()) PartitionScan(store_, queue).run(make_due);
 }
 
 std::vector<store::QueueId> RetentionSchedule::take_changed_queues() {
   std::vector<store::QueueId> changed;
   for (auto queue = queues_.begin(); queue != queues_.end();) {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (std::size_t i = 0; i < kRowsPerStep && queue != queues_.end(); ++i, ++queue)
-      if (lifetimes_of(queue->first) != queue->second) changed.push_back(queue->first);
+      if (lifetimes_of(view, queue->first) != queue->second) changed.push_back(queue->first);
   }
   for (const store::QueueId queue : changed) queues_.erase(queue);
   return changed;
@@ -63,28 +61,29 @@ std::vector<Pid> RetentionSchedule::next_due(std::int64_t now_us, std::size_t co
   };
   PartitionScan scan(store_);
   scan.start_at(unseen_);
-  while (scan.step(take_new)) {
-  }
+  scan.run(take_new);
   return due;
 }
 
-void RetentionSchedule::postpone(Pid pid, std::int64_t now_us, std::optional<std::int64_t> hashes_at) {
+void RetentionSchedule::postpone(const store::View& view, Pid pid, std::int64_t now_us,
+                                 std::optional<std::int64_t> hashes_at) {
   if (pid >= unseen_) return;
-  const auto partition = store_.partition(pid);
+  const auto partition = view.partition(pid);
   if (!partition) return erase(pid);
   auto queue = queues_.find(partition->queue);
   if (queue == queues_.end()) {
-    const auto lifetimes = lifetimes_of(partition->queue);
+    const auto lifetimes = lifetimes_of(view, partition->queue);
     if (!lifetimes) return;
     queue = queues_.emplace(partition->queue, *lifetimes).first;
   }
   latest_us_ = std::max(latest_us_, now_us);
-  set(pid, expiry_us(pid, *partition, queue->second, now_us, hashes_at));
+  set(pid, expiry_us(view, pid, *partition, queue->second, now_us, hashes_at));
 }
 
 // Returns nullopt if the queue has no options.
-std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(store::QueueId id) const {
-  const store::Queue* queue = store_.queue(id);
+std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(const store::View& view,
+                                                                            store::QueueId id) const {
+  const store::Queue* queue = view.queue(id);
   if (queue == nullptr || !queue->row) return std::nullopt;
   const machine::Cutoffs at_zero = machine::cutoffs_without_hold(*queue->row, 0, settings_.txn_window_min_us);
   Lifetimes out{std::nullopt, -at_zero.txns, -at_zero.rows, queue->row->read_beyond_retention};
@@ -95,10 +94,10 @@ std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(stor
 // Where the partition has nothing, the next push counts as happening now; one that is being committed expires
 // later by that delay at most. Hashes, and then the partition itself, can expire only after a removal, which
 // is followed by a visit.
-std::int64_t RetentionSchedule::expiry_us(Pid pid, const store::Partition& partition,
+std::int64_t RetentionSchedule::expiry_us(const store::View& view, Pid pid, const store::Partition& partition,
                                           const Lifetimes& lifetimes, std::int64_t now_us,
                                           std::optional<std::int64_t> hashes_at) const {
-  const auto first_row = store_.next_append(pid, partition.rows_start);
+  const auto first_row = view.next_append(pid, partition.rows_start);
   const std::int64_t rows_at = first_row ? first_row->created_at : now_us;
   if (partition.txns_start >= partition.rows_start) hashes_at = rows_at;
   std::int64_t due_us = now_us + kWaitUsMax;

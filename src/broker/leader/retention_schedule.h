@@ -26,7 +26,7 @@ class RetentionSchedule {
   static constexpr std::int64_t kWaitUsMax = kHourUs;
 
   // The arguments outlive it.
-  RetentionSchedule(const store::Store& store, const RetentionSettings& settings)
+  RetentionSchedule(const store::SharedStore& store, const RetentionSettings& settings)
       : store_(store), settings_(settings) {}
 
   // These two take the store's read lock, for a batch of rows at a time.
@@ -37,8 +37,9 @@ class RetentionSchedule {
 
   // Schedules a partition in which a visit found nothing to remove, or forgets a deleted one. One that only
   // waits for a consumer or a sink stays due. `hashes_at` is the timestamp of the append at txns_start, if
-  // its row is evicted and the caller knows it. Requires the store's read lock.
-  void postpone(Pid pid, std::int64_t now_us, std::optional<std::int64_t> hashes_at = std::nullopt);
+  // its row is evicted and the caller knows it.
+  void postpone(const store::View& view, Pid pid, std::int64_t now_us,
+                std::optional<std::int64_t> hashes_at = std::nullopt);
 
  private:
   // The lowest ages at which a queue's options remove something.
@@ -52,14 +53,15 @@ class RetentionSchedule {
   static constexpr std::size_t kBlockPids = 64;
   using Block = std::array<std::uint32_t, kBlockPids>;
 
-  std::optional<Lifetimes> lifetimes_of(store::QueueId id) const;
-  std::int64_t expiry_us(Pid pid, const store::Partition& partition, const Lifetimes& lifetimes,
-                         std::int64_t now_us, std::optional<std::int64_t> hashes_at) const;
+  std::optional<Lifetimes> lifetimes_of(const store::View& view, store::QueueId id) const;
+  std::int64_t expiry_us(const store::View& view, Pid pid, const store::Partition& partition,
+                         const Lifetimes& lifetimes, std::int64_t now_us,
+                         std::optional<std::int64_t> hashes_at) const;
   std::vector<store::QueueId> take_changed_queues();
   void set(Pid pid, std::int64_t due_us);
   void erase(Pid pid);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   const RetentionSettings& settings_;
   std::map<std::uint64_t, Block> blocks_;       // by pid / kBlockPids
   std::map<store::QueueId, Lifetimes> queues_;  // what the times in blocks_ were computed from

@@ -91,8 +91,6 @@ bool TimerFiring::record(const RequestResult<machine::Outcome>& response) {
 
 namespace {
 
-using store::Keyspace;
-
 // The size of a timer in a command, excluding its transactionId, subject and payload.
 constexpr std::uint64_t kTimerWeight = 32 + sizeof(Hash128) + machine::PushBatch::kItemWeight;
 
@@ -199,25 +197,24 @@ std::string raw_message(BytesView payload) {
   return R"({"_raw_b64":")" + base64(payload) + "\"}";
 }
 
-DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
+DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at) {
   Step step(settings, entry_bytes_max);
   // Decided once for a queue, so that its timers stay in order if the wait ends during the scan.
   std::map<std::pair<std::string, std::string>, bool> waits;
   std::int64_t held = 0;
-  each_row(store, Keyspace::timers_due, {}, [&](BytesView key, BytesView) {
-    auto due = intact(store::kTimersDue.parse(key));
+  each_row(store, store::kTimersDue, {}, [&](const store::View& view, store::TimerDueKey due) {
     if (due.due > now_us || step.full()) return false;
     const auto [queue, fresh] = waits.try_emplace({due.tenant, due.queue});
-    if (fresh) queue->second = may_lack_erasures(store, due.tenant, due.queue, restored_at);
+    if (fresh) queue->second = may_lack_erasures(view, due.tenant, due.queue, restored_at);
     if (queue->second) {
       ++held;
       return true;
     }
     store::TimerKey name{std::move(due.tenant), std::move(due.queue), std::move(due.timer)};
-    const auto row = store.get(Keyspace::timers, store::kTimers.key(name.tenant, name.queue, name.timer));
+    auto row = store::kTimers.get(view, name);
     INVARIANT(row.has_value(), "a timers_due row has no timer");
-    return step.add(std::move(name), decode_row<store::TimerRow>(*row));
+    return step.add(std::move(name), *std::move(row));
   });
   return {step.take().tenants, held};
 }

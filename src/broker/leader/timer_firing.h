@@ -31,7 +31,7 @@ struct DueTimers {
 // `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
 // queues that may_lack_erasures() with `restored_at`, because the timer of an erased entity would become a
 // message that no erasure covers.
-DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
+DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0);
 
 // Returns a timer's payload as JSON. A raw payload is wrapped as `{"_raw_b64":"…"}`.

@@ -16,24 +16,20 @@ constexpr std::int64_t kIdlePassUs = 5'000'000;
 constexpr std::int64_t kReclaimPassUs = 1'000'000;
 
 // A lower bound of log time, which stays ahead of a wall clock that was set back.
-std::int64_t log_time_us(const store::Store& store, Clock& clock) {
-  const auto store_lock = store.read_lock();
-  return std::max(clock.wall_us(), machine::safe_time_us(store));
+std::int64_t log_time_us(const store::SharedStore& store, Clock& clock) {
+  return std::max(clock.wall_us(), machine::safe_time_us(store.read()));
 }
 
 // From the configs of Kafka topics. A shared log gets the lowest limits of its topics.
-qlog::SealLimits seal_limits(const store::Store& store, const qlog::Layout& layout) {
+qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout& layout) {
   qlog::SealLimits limits;
-  each_row(store, store::Keyspace::topics, {}, [&](BytesView key, BytesView value) {
-    const auto name = intact(store::kQueues.parse(key));
-    const auto topic = decode_row<store::TopicRow>(value);
+  each_row(store, store::kTopics, {}, [&](const store::QueueKey& name, const store::TopicRow& topic) {
     for (std::uint64_t lane = 0; lane < layout.lanes; ++lane) {
       auto& [age_ms, bytes] =
           limits[layout.of_partition(qlog::Layout::queue_id(name.tenant, name.queue), Pid{lane})];
       age_ms = std::min(age_ms, machine::configured_limit(topic, machine::kSegmentMsConfig));
       bytes = std::min(bytes, machine::configured_limit(topic, machine::kSegmentBytesConfig));
     }
-    return true;
   });
   return limits;
 }
@@ -45,7 +41,7 @@ qlog::CompactionSettings with_clock(qlog::CompactionSettings settings, Executor&
 
 }  // namespace
 
-Compactor::Compactor(qlog::QueueLogs& logs, store::Store& store, Checkpointer& checkpointer,
+Compactor::Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer,
                      Executor& executor, qlog::CompactionSettings settings, CompactionFailure failure,
                      Logger log)
     : logs_(logs),
@@ -66,22 +62,23 @@ bool Compactor::should_continue() {
   return !stopping_.load(std::memory_order_relaxed) && failure_.node_is_healthy();
 }
 
-std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) const {
-  const auto row = store_.partition(pid);
+std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(const store::View& view,
+                                                                       Pid pid) const {
+  const auto row = view.partition(pid);
   if (!row) return std::nullopt;
   INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
-  const LogId queue{store_.queue(row->queue)->hash};
+  const LogId queue{view.queue(row->queue)->hash};
   return Partition{.log = logs_.layout().of_partition(queue, pid),
                    .txns_start = static_cast<std::uint64_t>(row->txns_start),
-                   .has_pins = row->txns_start > 0 && next_pin(pid, {}).has_value()};
+                   .has_pins = row->txns_start > 0 && next_pin(view, pid, {}).has_value()};
 }
 
-// Requires the store's read lock. A message moves between the two tables, in both directions and with the
-// same key, so they must be read under one lock.
-std::optional<Bytes> Compactor::next_pin(Pid pid, BytesView from) const {
+// A message moves between the two tables, in both directions and with the same key, so they must be read
+// in one view.
+std::optional<Bytes> Compactor::next_pin(const store::View& view, Pid pid, BytesView from) const {
   std::optional<Bytes> lowest;
   for (const auto keyspace : {store::Keyspace::dlq_by_pos, store::Keyspace::redriven})
-    store_.scan(keyspace, store::kDlqByPos.prefix(pid), from, [&lowest](BytesView key, BytesView) {
+    view.scan(keyspace, store::kDlqByPos.prefix(pid), from, [&lowest](BytesView key, BytesView) {
       if (!lowest || key < *lowest) lowest = Bytes(key);
       return false;
     });
@@ -93,10 +90,10 @@ std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from
   const auto first = static_cast<std::int64_t>(from), last = static_cast<std::int64_t>(end) - 1;
   std::vector<std::uint64_t> offsets;
   for (Bytes next;;) {
-    const auto store_lock = store_.read_lock();
-    const auto key = next_pin(pid, next);
+    const auto view = store_.read();
+    const auto key = next_pin(view, pid, next);
     if (!key) break;
-    const auto at = intact(store::kDlqByPos.parse(*key));
+    const auto at = store::kDlqByPos.fields_of(*key);
     if (at.offset >= first && at.offset <= last) offsets.push_back(static_cast<std::uint64_t>(at.offset));
     next = at.offset >= last ? after_name(store::kDlqByPos.prefix(pid, at.group))
                              : store::kDlqByPos.key(pid, at.group, std::max(first, at.offset + 1));
@@ -108,8 +105,8 @@ std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from
 std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(std::span<const Pid> pids) {
   std::vector<std::optional<Partition>> partitions;
   partitions.reserve(pids.size());
-  const auto store_lock = store_.read_lock();
-  for (const Pid pid : pids) partitions.push_back(partition_of(pid));
+  const auto view = store_.read();
+  for (const Pid pid : pids) partitions.push_back(partition_of(view, pid));
   return partitions;
 }
 

@@ -25,8 +25,8 @@ struct CompactionFailure {
 class Compactor final : public qlog::CompactionHost {
  public:
   // The references must outlive it, and the executor must be stopped before it is destroyed.
-  Compactor(qlog::QueueLogs& logs, store::Store& store, Checkpointer& checkpointer, Executor& executor,
-            qlog::CompactionSettings settings, CompactionFailure failure, Logger log);
+  Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer,
+            Executor& executor, qlog::CompactionSettings settings, CompactionFailure failure, Logger log);
 
   // `floor` is thread-safe, and returns the highest index that is no longer needed as an entry. By default
   // that is the index of the last checkpoint. Call it before start().
@@ -60,11 +60,11 @@ class Compactor final : public qlog::CompactionHost {
  private:
   void tick_idle();
   void tick_reclaim();
-  std::optional<Partition> partition_of(Pid pid) const;
-  std::optional<Bytes> next_pin(Pid pid, BytesView from) const;
+  std::optional<Partition> partition_of(const store::View& view, Pid pid) const;
+  std::optional<Bytes> next_pin(const store::View& view, Pid pid, BytesView from) const;
 
   qlog::QueueLogs& logs_;
-  store::Store& store_;
+  const store::SharedStore& store_;
   Checkpointer& checkpointer_;
   std::function<EntryIndex()> floor_ = [this] { return checkpointer_.durable(); };
   ReleaseTracker* releases_ = nullptr;

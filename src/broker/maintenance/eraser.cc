@@ -35,11 +35,8 @@ void Eraser::poll() {
   const std::uint64_t erased = reads_.index_in(machine::kErasedThroughFlag);
   if (erased == 0) return;
   std::uint64_t count = 0;
-  each_row(node_.store, store::Keyspace::erasures, store::kErasures.prefix(store::ErasureStage::running),
-           [&count](BytesView, BytesView) {
-             ++count;
-             return true;
-           });
+  each_row(node_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
+           [&count] { ++count; });
   running_ = count;
   // An unreadable marker only causes another purge.
   if (!purged_)
@@ -140,8 +137,8 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
   for (const auto& [key, row] : running) {
     machine::ErasureProgressCommand progress{key.queue, row.partition, row.before, {}, row.index};
     if (row.files_purged) {
-      const auto store_lock = node_.store.read_lock();
-      if (!machine::sinks_mirroring(node_.store, key.tenant, key.queue).empty()) continue;
+      const auto view = node_.store.read();
+      if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
       progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
     } else if (!reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
                     .empty()) {

@@ -35,7 +35,7 @@ class Maintenance {
   MemoryWatermark& memory_;
   IdIndex& ids_;
   const std::function<std::optional<std::string>()> disk_hint_;
-  ReleaseTracker releases_{node_.store, node_.logs.layout()};
+  ReleaseTracker releases_{node_.writer_store, node_.logs.layout()};
   Compactor compaction_;
   Eraser eraser_;
   LogScrub log_scrub_;

@@ -20,7 +20,7 @@ std::size_t rows_per_step(std::uint64_t rows_per_s) {
 
 }  // namespace
 
-StoreScrub::StoreScrub(const store::Store& store, store::CheckpointFile& file, Executor& checkpoint,
+StoreScrub::StoreScrub(const store::SharedStore& store, store::CheckpointFile& file, Executor& checkpoint,
                        Limits limits, std::function<void(Error)> damaged, Logger log)
     : scrub_(store, file),
       checkpoint_(checkpoint),
@@ -72,7 +72,7 @@ ScrubStats StoreScrub::stats() const {
   return {passes_.load(), rows_.load(), last_pass_wall_us_.load(), last_pass_took_us_.load()};
 }
 
-Status verify_store(const store::Store& store, store::CheckpointFile& file, Clock& clock, Logger log) {
+Status verify_store(const store::SharedStore& store, store::CheckpointFile& file, Clock& clock, Logger log) {
   store::Scrub scrub(store, file);
   const std::int64_t began = clock.mono_us();
   std::uint64_t rows = 0;
@@ -84,7 +84,7 @@ Status verify_store(const store::Store& store, store::CheckpointFile& file, Cloc
   }
   std::uint64_t bytes = 0;
   for (std::size_t i = 0; i < store::kKeyspaceCount; ++i)
-    bytes += store.bytes(static_cast<store::Keyspace>(i));
+    bytes += store.read()->bytes(static_cast<store::Keyspace>(i));
   log.info("store_verified", {{"tables", store::kKeyspaceCount},
                               {"rows", rows},
                               {"bytes", bytes},
@@ -92,7 +92,7 @@ Status verify_store(const store::Store& store, store::CheckpointFile& file, Cloc
   return {};
 }
 
-void abort_on_corruption(store::Store& store, const Error& damage) {
+void abort_on_corruption(const store::SharedStore& store, const Error& damage) {
   store.poison();
   invariant_failed("the store's rows verify", __FILE__, __LINE__, damage.what);
 }

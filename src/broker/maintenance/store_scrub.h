@@ -28,8 +28,8 @@ class StoreScrub {
   };
   // `damaged` runs on the checkpoint executor when a row is corrupt, and must end the process. The references
   // must stay valid until the executor has stopped.
-  StoreScrub(const store::Store& store, store::CheckpointFile& file, Executor& checkpoint, Limits limits,
-             std::function<void(Error)> damaged, Logger log);
+  StoreScrub(const store::SharedStore& store, store::CheckpointFile& file, Executor& checkpoint,
+             Limits limits, std::function<void(Error)> damaged, Logger log);
 
   // The first pass begins after a random fraction of the period, so that nodes do not scrub together.
   void start(Random& random);
@@ -55,9 +55,9 @@ class StoreScrub {
 };
 
 // Verifies the whole store on this thread and logs a report. Errors: corrupt, unavailable.
-Status verify_store(const store::Store& store, store::CheckpointFile& file, Clock& clock, Logger log);
+Status verify_store(const store::SharedStore& store, store::CheckpointFile& file, Clock& clock, Logger log);
 
 // Poisons the store so that it serves no more reads, reports the corrupt row and ends the process.
-[[noreturn]] void abort_on_corruption(store::Store& store, const Error& damage);
+[[noreturn]] void abort_on_corruption(const store::SharedStore& store, const Error& damage);
 
 }  // namespace queen::broker

@@ -148,9 +148,7 @@ void NodeMetrics::sample_gauges() {
 }
 
 std::optional<std::int64_t> NodeMetrics::created_at(std::string_view tenant, std::string_view queue) const {
-  const auto store_lock = parts_.store.read_lock();
-  const auto row =
-      find_row<store::QueueRow>(parts_.store, store::Keyspace::queues, store::kQueues.key(tenant, queue));
+  const auto row = store::kQueues.get(parts_.store.read(), {tenant, queue});
   return row ? std::optional(row->created_at) : std::nullopt;
 }
 

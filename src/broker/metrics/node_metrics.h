@@ -100,7 +100,7 @@ struct CounterHandle {
 class NodeMetrics final : public Metrics {
  public:
   struct Parts {
-    const store::Store& store;
+    const store::SharedStore& store;
     disk::Disk& disk;
     Clock& clock;
     Executor& files;   // samples the gauges and writes the rows

@@ -35,13 +35,13 @@ class QueueIndex {
     return index;
   }
 
-  // `id` and the store's read lock must outlive this. A partition that the tenant does not own maps to the
+  // `id` and `view` must outlive this. A partition that the tenant does not own maps to the
   // empty queue name.
-  std::uint32_t of_partition(const store::Store& store, std::string_view id) {
+  std::uint32_t of_partition(const store::View& view, std::string_view id) {
     if (id == last_id_ && !id.empty()) return last_;
     last_id_ = id;
-    const auto partition = store.partition(parse_pid(id).value_or(Pid{}));
-    const store::Queue* queue = partition ? store.queue(partition->queue) : nullptr;
+    const auto partition = view.partition(parse_pid(id).value_or(Pid{}));
+    const store::Queue* queue = partition ? view.queue(partition->queue) : nullptr;
     return last_ = of_queue(queue != nullptr && queue->tenant == tenant_ ? queue->name : std::string_view());
   }
 
@@ -122,11 +122,10 @@ void AckContext::count_pushes(const machine::PushOutcome& push) const {
   }
 }
 
-void mark_items(const machine::AckCommand& ack, const store::Store& store, QueueIndex& queues,
+void mark_items(const machine::AckCommand& ack, const store::View& view, QueueIndex& queues,
                 AckContext& plan) {
   for (const machine::AckItem& item : ack.items)
-    plan.items.push_back(
-        {queues.of_partition(store, item.partition_id), item.status == AckStatus::completed});
+    plan.items.push_back({queues.of_partition(view, item.partition_id), item.status == AckStatus::completed});
 }
 
 LagSum lag_of(const PopPart& part, std::int64_t now_us) {
@@ -144,11 +143,10 @@ CounterHandle counters_of_queue(NodeMetrics& metrics, const store::Queue& queue)
   return metrics.of(queue.tenant, queue.name);
 }
 
-// Returns the retention rule that removes the oldest message of a partition, or nullopt for a purge. Requires
-// the store's read lock.
-std::optional<Op> removal_cause(const store::Store& store, Pid pid, const store::Partition& partition,
+// Returns the retention rule that removes the oldest message of a partition, or nullopt for a purge.
+std::optional<Op> removal_cause(const store::View& view, Pid pid, const store::Partition& partition,
                                 std::int64_t now_us) {
-  const auto& row = store.queue(partition.queue)->row;
+  const auto& row = view.queue(partition.queue)->row;
   if (!row) return Op::removed_by_age;
   // A hold only delays the removal.
   const machine::Cutoffs cutoffs = machine::cutoffs_without_hold(*row, now_us, 0);
@@ -157,7 +155,7 @@ std::optional<Op> removal_cause(const store::Store& store, Pid pid, const store:
   if (timestamp < cutoffs.all) return Op::removed_by_age;
   if (timestamp >= cutoffs.wait) return Op::removed_completed;
   if (timestamp >= cutoffs.completed) return Op::removed_by_wait;
-  const auto completion = machine::completion_of(store, pid, partition.log_start, {});
+  const auto completion = machine::completion_of(view, pid, partition.log_start, {});
   const bool completed = machine::completed(completion, partition.log_start, timestamp);
   return completed ? Op::removed_completed : Op::removed_by_wait;
 }
@@ -216,15 +214,15 @@ void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& q
 
 RequestMetrics::Count<machine::Outcome> RequestMetrics::ack(const machine::Command& command) {
   AckContext plan;
-  const auto store_lock = store_.read_lock();
+  const auto view = store_.read();
   QueueIndex queues(metrics_, command.tenant, plan.queues);
   plan.node = &metrics_.node();
   if (const auto* ack = std::get_if<machine::AckCommand>(&command.body)) {
     plan.items.reserve(ack->items.size());
-    mark_items(*ack, store_, queues, plan);
+    mark_items(*ack, view, queues, plan);
   } else if (const auto* whole = std::get_if<machine::TransactionCommand>(&command.body)) {
     plan.transaction = true;
-    for (const auto& part : whole->acks) mark_items(part, store_, queues, plan);
+    for (const auto& part : whole->acks) mark_items(part, view, queues, plan);
     for (const auto& batch : whole->push.batches) plan.pushes.push_back(queues.of_queue(batch.queue));
   }
   return [plan = std::move(plan)](const RequestResult<machine::Outcome>& response) { plan.count(response); };
@@ -260,13 +258,13 @@ void RequestMetrics::other(const machine::Outcome& outcome) {
 
 // All messages of a step are attributed to the rule that removes the first.
 void RequestMetrics::count_removal(const machine::Watermark& watermark, std::int64_t now_us) {
-  const auto store_lock = store_.read_lock();
-  const auto row = store_.partition(watermark.pid);
+  const auto view = store_.read();
+  const auto row = view->partition(watermark.pid);
   if (!row) return;
   if (watermark.log_start <= row->log_start) return;
-  const auto cause = removal_cause(store_, watermark.pid, *row, now_us);
+  const auto cause = removal_cause(view, watermark.pid, *row, now_us);
   if (!cause) return;
-  const CounterHandle queue = counters_of_queue(metrics_, *store_.queue(row->queue));
+  const CounterHandle queue = counters_of_queue(metrics_, *view->queue(row->queue));
   queue.add(*cause, static_cast<std::uint64_t>(watermark.log_start - row->log_start));
   queue.add(Op::retention_steps, 1);
 }
@@ -276,10 +274,10 @@ void RequestMetrics::entry(const machine::Entry& entry) {
     if (const auto* created = std::get_if<machine::PartitionCreate>(&effect)) {
       metrics_.of(created->tenant, created->queue).add(Op::partitions_created, 1);
     } else if (const auto* deleted = std::get_if<machine::PartitionDelete>(&effect)) {
-      const auto store_lock = store_.read_lock();
-      const auto row = store_.partition(deleted->pid);
+      const auto view = store_.read();
+      const auto row = view->partition(deleted->pid);
       if (!row) continue;
-      counters_of_queue(metrics_, *store_.queue(row->queue)).add(Op::partitions_deleted, 1);
+      counters_of_queue(metrics_, *view->queue(row->queue)).add(Op::partitions_deleted, 1);
     } else if (const auto* watermark = std::get_if<machine::Watermark>(&effect)) {
       count_removal(*watermark, entry.now_us);
     } else if (const auto* purge = std::get_if<machine::TenantPurge>(&effect)) {

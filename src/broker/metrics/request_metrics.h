@@ -13,7 +13,7 @@ class RequestMetrics {
   template <class T>
   using Count = UniqueFunction<void(const RequestResult<T>&)>;
 
-  RequestMetrics(NodeMetrics& metrics, const store::Store& store, Clock& clock)
+  RequestMetrics(NodeMetrics& metrics, const store::SharedStore& store, Clock& clock)
       : metrics_(metrics), store_(store), clock_(clock) {}
 
   struct PushCount {
@@ -41,7 +41,7 @@ class RequestMetrics {
   void count_removal(const machine::Watermark& watermark, std::int64_t now_us);
 
   NodeMetrics& metrics_;
-  const store::Store& store_;
+  const store::SharedStore& store_;
   Clock& clock_;
 };
 

@@ -12,15 +12,13 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
 // Smaller than kRowsPerStep, because a timer or a row of stream state may be large.
 constexpr std::size_t kLargeRowsPerStep = 64;
 
 // Counts one queue and the lag of its consumer groups.
 class QueueLagScan {
  public:
-  QueueLagScan(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, store::QueueKey name)
+  QueueLagScan(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, store::QueueKey name)
       : store_(store),
         name_(std::move(name)),
         appends_(store, logs),
@@ -37,7 +35,7 @@ class QueueLagScan {
     const auto& [tenant, queue] = name_;
     ++sample.queue_count;
     sample.partitions += counts.partitions;
-    const store::QueueCounters stored = counters();
+    const store::QueueCounters stored = counters_of(store_.read(), tenant, queue);
     sample.queues.add({tenant, queue, {}, counts.retained, stored.retained_bytes});
     if (stored.dead_letters > 0) sample.dead_letters.add({tenant, queue, {}, stored.dead_letters});
     if (const auto pauses = StateReads(store_).pauses(tenant, queue); pauses && !pauses->empty())
@@ -48,12 +46,7 @@ class QueueLagScan {
     }
   }
 
-  store::QueueCounters counters() const {
-    const auto store_lock = store_.read_lock();
-    return counters_of(store_, name_.tenant, name_.queue);
-  }
-
-  const store::Store& store_;
+  const store::SharedStore& store_;
   const store::QueueKey name_;
   AppendIndex appends_;
   QueueCounter counter_;
@@ -62,67 +55,62 @@ class QueueLagScan {
 // Sums the state rows of one stream query.
 class StreamStateScan {
  public:
-  StreamStateScan(const store::Store& store, const store::StreamsQueryKey& key, std::string name)
-      : rows_(store, Keyspace::streams_state, store::kStreamsState.prefix(key.query_id), kLargeRowsPerStep),
+  StreamStateScan(const store::SharedStore& store, const store::StreamsQueryKey& key, std::string name)
+      : rows_(store, store::kStreamsState, store::kStreamsState.prefix(key.query_id), kLargeRowsPerStep),
         stream_{.tenant = key.tenant, .name = std::move(name)} {}
 
   bool step(StateSample& sample) {
-    const bool more = rows_.step([this](BytesView key, BytesView value) {
-      ++stream_.count;
-      stream_.bytes += std::ssize(key) + std::ssize(value);
-      return true;
-    });
+    const bool more =
+        rows_.step([this](const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& row) {
+          ++stream_.count;
+          stream_.bytes += std::ssize(row.encoded_key) + std::ssize(row.value);
+        });
     if (!more) sample.streams.add(stream_);
     return more;
   }
 
  private:
-  RowScan rows_;
+  RowScan<store::StreamsStateKey, store::StreamsStateRow> rows_;
   Series stream_;
 };
 
-// For each row of a keyspace, runs the scan that `make(key, value)` returns. `make` runs without the lock.
-template <class Make>
+// For each row of a table, runs the scan that `make(key, row)` returns. `make` runs without the lock.
+template <class Key, class Row, class Make>
 class NestedScan final : public StateScan {
  public:
-  NestedScan(const store::Store& store, Keyspace keyspace, Make make)
-      : outer_(store, keyspace, {}, 1), make_(std::move(make)) {}
+  NestedScan(const store::SharedStore& store, const store::Table<Key, Row>& table, Make make)
+      : outer_(store, table, {}, 1), make_(std::move(make)) {}
 
   bool step(StateSample& sample) override {
     if (!inner_) {
-      std::optional<std::pair<Bytes, Bytes>> row;
-      more_ = outer_.step([&row](BytesView key, BytesView value) {
-        row.emplace(key, value);
-        return true;
-      });
-      if (!row) return false;
-      inner_ = make_(row->first, row->second);
+      std::optional<std::pair<Key, Row>> next;
+      more_ = outer_.step([&next](Key key, Row row) { next.emplace(std::move(key), std::move(row)); });
+      if (!next) return false;
+      inner_ = make_(next->first, next->second);
     }
     if (!inner_->step(sample)) inner_.reset();
     return inner_ != nullptr || more_;
   }
 
  private:
-  RowScan outer_;
+  RowScan<Key, Row> outer_;
   Make make_;
-  std::invoke_result_t<Make, BytesView, BytesView> inner_;
+  std::invoke_result_t<Make, Key, Row> inner_;
   bool more_ = true;
 };
 
 class PendingTimerScan final : public StateScan {
  public:
-  explicit PendingTimerScan(const store::Store& store)
-      : rows_(store, Keyspace::timers, {}, kLargeRowsPerStep) {}
+  explicit PendingTimerScan(const store::SharedStore& store)
+      : rows_(store, store::kTimers, {}, kLargeRowsPerStep) {}
 
   bool step(StateSample& sample) override {
-    const bool more = rows_.step([&](BytesView key, BytesView) {
-      const auto name = intact(store::kTimers.parse(key));
+    const bool more = rows_.step([&](const store::TimerKey& name) {
       if (name.tenant != queue_.tenant || name.queue != queue_.name) {
         end_queue(sample);
         queue_ = {.tenant = name.tenant, .name = name.queue};
       }
       ++queue_.count;
-      return true;
     });
     if (!more) end_queue(sample);
     return more;
@@ -133,30 +121,30 @@ class PendingTimerScan final : public StateScan {
     if (queue_.count > 0) sample.timers.add(queue_);
   }
 
-  RowScan rows_;
+  RowScan<store::TimerKey, store::TimerRow> rows_;
   Series queue_;
 };
 
 class DueTimerScan final : public StateScan {
  public:
-  DueTimerScan(const store::Store& store, Clock& clock)
-      : store_(store), clock_(clock), rows_(store, Keyspace::timers_due, {}, kRowsPerStep) {}
+  DueTimerScan(const store::SharedStore& store, Clock& clock)
+      : clock_(clock), rows_(store, store::kTimersDue, {}) {}
 
   bool step(StateSample& sample) override {
-    return rows_.step([&](BytesView key, BytesView) {
-      if (!now_us_) now_us_ = lease_now_us(store_, clock_);
-      const std::int64_t late_us = *now_us_ - store::KeyReader(key).i64();
-      if (late_us < 0) return false;
-      ++sample.timers_due;
-      sample.timers_late_us = std::max(sample.timers_late_us, late_us);
-      return true;
-    });
+    return rows_.step(
+        [&](const store::View& view, const store::Stored<store::TimerDueKey, store::EmptyRow>& row) {
+          if (!now_us_) now_us_ = lease_now_us(view, clock_);
+          const std::int64_t late_us = *now_us_ - store::KeyReader(row.encoded_key).i64();
+          if (late_us < 0) return false;
+          ++sample.timers_due;
+          sample.timers_late_us = std::max(sample.timers_late_us, late_us);
+          return true;
+        });
   }
 
  private:
-  const store::Store& store_;
   Clock& clock_;
-  RowScan rows_;
+  RowScan<store::TimerDueKey, store::EmptyRow> rows_;
   std::optional<std::int64_t> now_us_;  // when the scan began
 };
 
@@ -204,19 +192,17 @@ void StateSampler::run_slice() {
   parts_.executor.post_after(pause_us, [this] { run_slice(); });
 }
 
-std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::Store& store, qlog::QueueLogs& logs,
-                                                         Clock& clock) {
-  const auto of_queue = [&store, &logs, &clock](BytesView key, BytesView) {
-    const auto name = intact(store::kQueues.parse(key));
+std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::SharedStore& store,
+                                                         qlog::QueueLogs& logs, Clock& clock) {
+  const auto of_queue = [&store, &logs, &clock](const store::QueueKey& name, const store::QueueRow&) {
     return std::make_unique<QueueLagScan>(store, logs, clock, name);
   };
-  const auto of_stream = [&store](BytesView key, BytesView value) {
-    const auto query = intact(store::kStreamsQueries.parse(key));
-    return std::make_unique<StreamStateScan>(store, query, decode_row<store::StreamsQueryRow>(value).name);
+  const auto of_stream = [&store](const store::StreamsQueryKey& query, const store::StreamsQueryRow& row) {
+    return std::make_unique<StreamStateScan>(store, query, row.name);
   };
   std::vector<std::unique_ptr<StateScan>> scans;
-  scans.emplace_back(new NestedScan(store, Keyspace::queues, of_queue));
-  scans.emplace_back(new NestedScan(store, Keyspace::streams_queries, of_stream));
+  scans.emplace_back(new NestedScan(store, store::kQueues, of_queue));
+  scans.emplace_back(new NestedScan(store, store::kStreamsQueries, of_stream));
   scans.push_back(std::make_unique<PendingTimerScan>(store));
   scans.push_back(std::make_unique<DueTimerScan>(store, clock));
   return scans;

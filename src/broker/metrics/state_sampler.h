@@ -23,8 +23,8 @@ class StateScan {
 };
 
 // Returns the scans of one pass. The arguments must outlive them.
-std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::Store& store, qlog::QueueLogs& logs,
-                                                         Clock& clock);
+std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::SharedStore& store,
+                                                         qlog::QueueLogs& logs, Clock& clock);
 
 // Works in short slices and pauses between them, so that it uses about 2% of one core at most, whatever the
 // size of the store. A large store makes a pass longer instead.

@@ -8,9 +8,8 @@ namespace queen::broker {
 
 Applier::Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hooks)
     : node_(node), checkpointer_(checkpointer), hooks_(std::move(hooks)) {
-  const auto store_lock = node.store.read_lock();
-  for (const auto& [index, term] : machine::applied_skips(node.store))
-    skipped_.push_back({index.value, term});
+  const auto view = node.store.read();
+  for (const auto& [index, term] : machine::applied_skips(view)) skipped_.push_back({index.value, term});
 }
 
 Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogEntry& entry) {
@@ -25,7 +24,7 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   hooks_.before(*decoded);
   const Status injected = node_.settings.apply_fault ? node_.settings.apply_fault(*decoded) : Status{};
   const auto applied =
-      injected ? machine::apply_entry(node_.store, entry.index, entry.term, *decoded, crash_points)
+      injected ? machine::apply_entry(node_.writer_store, entry.index, entry.term, *decoded, crash_points)
                : Result<machine::Applied>(injected.error());
   if (!applied) {
     // An invalid entry fails on every node; a disk or memory error is local.

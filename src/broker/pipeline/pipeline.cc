@@ -39,7 +39,7 @@ Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
       admission_({node.settings.admit_bytes_max, node.settings.admit_hold_us}, *node.threads.timers,
                  node.random, node.log),
       checkpointer_(
-          node.store, node.checkpoint, node.logs, *node.threads.apply, *node.threads.checkpoint,
+          node.writer_store, node.checkpoint, node.logs, *node.threads.apply, *node.threads.checkpoint,
           [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
       sequencer_(node, checkpointer_, watermark_, memory_, ids_, sequencer_hooks(std::move(hooks))) {
   if (!node.settings.raft) return;

@@ -25,16 +25,16 @@ std::span<machine::PushBatch> first_slice(std::span<machine::PushBatch> batches)
 }
 
 // Returns the first batches whose queues have few enough groups in total, and at least one.
-std::span<machine::PushBatch> limit_fan_out(const store::Store& store, std::string_view tenant,
+std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std::string_view tenant,
                                             std::span<machine::PushBatch> batches) {
   constexpr std::size_t kSliceFanOutMax = machine::kFanOutMax / 4;
   if (batches.size() < 2) return batches;
-  const auto store_lock = store.read_lock();
-  if (store.rows(store::Keyspace::groups) * batches.size() <= kSliceFanOutMax) return batches;
+  const auto view = store.read();
+  if (view->rows(store::Keyspace::groups) * batches.size() <= kSliceFanOutMax) return batches;
   std::size_t fan_out = 0, count = 0;
   for (; count < batches.size(); ++count) {
-    if (const store::Queue* queue = store.find_queue(tenant, batches[count].queue))
-      fan_out += static_cast<std::size_t>(store.counters(queue->id).groups);
+    if (const store::Queue* queue = view->find_queue(tenant, batches[count].queue))
+      fan_out += static_cast<std::size_t>(view->counters(queue->id).groups);
     if (fan_out > kSliceFanOutMax) break;
   }
   return batches.first(std::max<std::size_t>(count, 1));
@@ -42,7 +42,7 @@ std::span<machine::PushBatch> limit_fan_out(const store::Store& store, std::stri
 
 // Moves the next slice out of `command`, of which `done` batches are committed.
 machine::Command take_slice(machine::Command& command, std::size_t done, const Submitter& submitter,
-                            const store::Store& store) {
+                            const store::SharedStore& store) {
   auto& push = std::get<machine::PushCommand>(command.body);
   const auto batches =
       limit_fan_out(store, command.tenant, first_slice(std::span(push.batches).subspan(done)));

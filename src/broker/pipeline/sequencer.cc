@@ -30,7 +30,7 @@ RequestError not_leader_error() {
 
 Sequencer::Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark,
                      MemoryWatermark& memory, IdIndex& ids, Hooks hooks)
-    : store_(node.store),
+    : store_(node.writer_store),
       logs_(node.logs),
       checkpointer_(checkpointer),
       watermark_(watermark),
@@ -42,7 +42,7 @@ Sequencer::Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWa
       applier_(node, checkpointer, hooks_.apply),
       log_(node.log),
       clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
-      planner_(node.store, machine::Planner::kEffectBytesMax, &ids) {}
+      planner_(node.writer_store, machine::Planner::kEffectBytesMax, &ids) {}
 
 Sequencer::~Sequencer() {
   stop();
@@ -290,8 +290,7 @@ void Sequencer::take_batch() {
 void Sequencer::enter_epoch(const replica::Epoch& epoch) {
   if (std::exchange(planned_epoch_, epoch.number) == epoch.number) return;
   planner_.reset();
-  const auto store_lock = store_.read_lock();
-  clock_.resume(machine::safe_time_us(store_));
+  clock_.resume(machine::safe_time_us(store_.read()));
 }
 
 // Charges the work of the planned commands to their tenants, and moves the others back to the queue.
@@ -354,10 +353,10 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   settle_payloads(entry, compressors_, settings_.zstd_level);
   std::shared_ptr<replica::LogEntry> proposal;
   {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     const LogExists exists = [this](LogId log) { return logs_.exists(log); };
     proposal = make_proposal(std::make_shared<const machine::Entry>(std::move(entry)),
-                             {logs_.layout(), store_, exists});
+                             {logs_.layout(), view, exists});
   }
   const EntryIndex index = replicator_->next_index();
   {

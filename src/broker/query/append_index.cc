@@ -7,9 +7,9 @@ namespace queen::broker {
 std::vector<AppendSpan> AppendIndex::rows_down(Pid pid, std::int64_t offset, std::int64_t log_start,
                                                std::size_t max_count) {
   std::vector<AppendSpan> out;
-  const auto store_lock = store_.read_lock();
+  const auto view = store_.read();
   while (offset >= log_start && out.size() < max_count) {
-    const auto row = store::append_at(store_, pid, offset);
+    const auto row = store::append_at(view, pid, offset);
     if (!row) break;
     out.push_back({row->base, row->end, row->created_at});
     offset = row->base - 1;
@@ -44,7 +44,7 @@ Result<std::vector<AppendSpan>> AppendIndex::down_from(Pid pid, std::uint64_t qu
 
 Result<std::optional<std::int64_t>> AppendIndex::timestamp(Pid pid, std::uint64_t queue_id,
                                                            std::int64_t offset) {
-  if (const auto store_lock = store_.read_lock(); const auto append = store::append_at(store_, pid, offset))
+  if (const auto view = store_.read(); const auto append = store::append_at(view, pid, offset))
     return std::optional(append->created_at);
   const auto found = in_log(pid, queue_id, offset);
   if (!found) return found.error();

@@ -21,7 +21,7 @@ struct AppendSpan {
 // Layout::queue_id(). Errors: as QueueLogs::locate().
 class AppendIndex {
  public:
-  AppendIndex(const store::Store& store, qlog::QueueLogs& logs) : store_(store), logs_(logs) {}
+  AppendIndex(const store::SharedStore& store, qlog::QueueLogs& logs) : store_(store), logs_(logs) {}
 
   // Returns up to `max_count` appends in descending order, starting with the one that contains `offset`. It
   // is empty only if no message is at or below `offset`. Offsets lost to corruption are skipped.
@@ -38,7 +38,7 @@ class AppendIndex {
                                     std::size_t max_count);
   Result<std::optional<AppendSpan>> in_log(Pid pid, std::uint64_t queue_id, std::int64_t offset);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
 };
 

@@ -12,7 +12,7 @@ namespace queen::broker {
 
 // Returns the tenant's partition whose number or UUID is `text`, if any. A UUID requires a scan of all
 // partitions. Thread-safe; the caller must not hold the store lock.
-std::optional<Pid> find_partition(const store::Store& store, const std::string& tenant,
+std::optional<Pid> find_partition(const store::SharedStore& store, const std::string& tenant,
                                   std::string_view text);
 
 }  // namespace queen::broker

@@ -14,7 +14,7 @@ namespace queen::broker {
 class PayloadDecryptor {
  public:
   // The arguments outlive it. `cipher` is null on a node without a key.
-  PayloadDecryptor(const crypto::PayloadCipher* cipher, const store::Store& store)
+  PayloadDecryptor(const crypto::PayloadCipher* cipher, const store::SharedStore& store)
       : keys_(cipher, StateReads(store)) {}
 
   // Returns the plaintext of a flagged payload or, if its key is recorded as lost, `stored` as a JSON string.

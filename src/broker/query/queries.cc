@@ -6,24 +6,24 @@
 
 namespace queen::broker {
 
-bool Queries::queue_exists(const std::string& tenant, const std::string& queue) const {
-  const store::Queue* found = store_.find_queue(tenant, queue);
+bool Queries::queue_exists(const store::View& view, const std::string& tenant,
+                           const std::string& queue) const {
+  const store::Queue* found = view.find_queue(tenant, queue);
   return found != nullptr && found->row;
 }
 
-// Requires the store's read lock.
-std::optional<Queries::PartitionBounds> Queries::bounds_of(const std::string& tenant,
+std::optional<Queries::PartitionBounds> Queries::bounds_of(const store::View& view, const std::string& tenant,
                                                            const std::string& queue,
                                                            const std::string& partition) const {
-  const auto pid = store::pid_of(store_, tenant, queue, partition);
-  const auto row = pid ? store_.partition(*pid) : std::nullopt;
+  const auto pid = store::pid_of(view, tenant, queue, partition);
+  const auto row = pid ? view.partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
   return PartitionBounds{*pid,
-                         store_.queue(row->queue)->hash,
+                         view.queue(row->queue)->hash,
                          static_cast<std::uint64_t>(row->log_start),
                          static_cast<std::uint64_t>(row->last_offset + 1),
                          row->uuid,
-                         store::first_readable(store_, *row) < row->log_start};
+                         store::first_readable(view, *row) < row->log_start};
 }
 
 RequestResult<void> Queries::fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
@@ -54,10 +54,10 @@ RequestResult<std::vector<FetchEntryResponse>> Queries::fetch(const std::string&
   std::vector<std::optional<PartitionBounds>> bounds(entries.size());
   {
     // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (std::size_t i = 0; i < entries.size(); ++i) {
-      if (queue_exists(tenant, entries[i].queue)) {
-        bounds[i] = bounds_of(tenant, entries[i].queue, entries[i].partition);
+      if (queue_exists(view, tenant, entries[i].queue)) {
+        bounds[i] = bounds_of(view, tenant, entries[i].queue, entries[i].partition);
       } else {
         out[i].error = "UNKNOWN_TOPIC_OR_PARTITION";
       }
@@ -77,12 +77,12 @@ RequestResult<OffsetEntryResponse> Queries::offset_of(const std::string& tenant,
   OffsetEntryResponse out;
   std::optional<PartitionBounds> at;
   {
-    const auto store_lock = store_.read_lock();
-    if (!queue_exists(tenant, entry.queue)) {
+    const auto view = store_.read();
+    if (!queue_exists(view, tenant, entry.queue)) {
       out.error = "UNKNOWN_TOPIC_OR_PARTITION";
       return out;
     }
-    at = bounds_of(tenant, entry.queue, entry.partition);
+    at = bounds_of(view, tenant, entry.queue, entry.partition);
   }
   if (!at) return out;
   out.high_watermark = at->end;
@@ -115,12 +115,9 @@ RequestResult<std::vector<OffsetEntryResponse>> Queries::offsets(const std::stri
 
 ChangedEntryResponse Queries::changed_one(const std::string& tenant, const ChangedEntry& entry) {
   ChangedEntryResponse out;
-  {
-    const auto store_lock = store_.read_lock();
-    if (!queue_exists(tenant, entry.queue)) {
-      out.error = "UNKNOWN_TOPIC_OR_PARTITION";
-      return out;
-    }
+  if (!queue_exists(store_.read(), tenant, entry.queue)) {
+    out.error = "UNKNOWN_TOPIC_OR_PARTITION";
+    return out;
   }
   std::uint64_t after = 0;  // pids start at 1
   if (!entry.after.empty()) {
@@ -130,29 +127,25 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
       return out;
     }
   }
-  const auto visit = [&](Pid pid, const store::Partition& row) {
+  const auto visit = [&](const store::View& view, Pid pid, const store::Partition& row) {
     if (out.partitions.size() == entry.limit) return false;
     after = pid.value;
     if (entry.since_us && row.last_write_at < *entry.since_us) return true;
-    out.partitions.push_back({std::string(store_.partition_name(pid)), row.uuid, row.last_offset,
+    out.partitions.push_back({std::string(view.partition_name(pid)), row.uuid, row.last_offset,
                               static_cast<std::uint64_t>(row.log_start), row.last_write_at, row.created_at});
     return true;
   };
   PartitionScan scan(store_, tenant, entry.queue);
   scan.start_at(Pid{after + 1});
-  while (scan.step(visit)) {
-  }
+  scan.run(visit);
   if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
   return out;
 }
 
 ChangedResponse Queries::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
   ChangedResponse out;
-  {
-    // Read the safe time first: anything applied during the scan gets a later timestamp.
-    const auto store_lock = store_.read_lock();
-    out.safe_time_us = machine::safe_time_us(store_);
-  }
+  // Read the safe time first: anything applied during the scan gets a later timestamp.
+  out.safe_time_us = machine::safe_time_us(store_.read());
   for (const ChangedEntry& entry : entries) out.entries.push_back(changed_one(tenant, entry));
   return out;
 }
@@ -167,8 +160,8 @@ Queries::WaitId Queries::on_partition_append(const std::string& tenant, std::spa
                                              UniqueFunction<void()> wake) {
   Wait wait{tenant, {}, std::move(wake)};
   for (const FetchEntry& entry : entries) {
-    const auto store_lock = store_.read_lock();
-    if (const auto pid = store::pid_of(store_, tenant, entry.queue, entry.partition)) {
+    const auto view = store_.read();
+    if (const auto pid = store::pid_of(view, tenant, entry.queue, entry.partition)) {
       wait.partitions.push_back(*pid);
     } else if (wait.queues.empty() || wait.queues.back() != entry.queue) {
       wait.queues.push_back(entry.queue);

@@ -55,9 +55,9 @@ class Queries final : public QueryService {
     Uuid id;
     bool has_history = false;
   };
-  bool queue_exists(const std::string& tenant, const std::string& queue) const;
-  std::optional<PartitionBounds> bounds_of(const std::string& tenant, const std::string& queue,
-                                           const std::string& partition) const;
+  bool queue_exists(const store::View& view, const std::string& tenant, const std::string& queue) const;
+  std::optional<PartitionBounds> bounds_of(const store::View& view, const std::string& tenant,
+                                           const std::string& queue, const std::string& partition) const;
   // Fills in the bounds and messages of the partition `at`.
   RequestResult<void> fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
                                 FetchEntryResponse& response);
@@ -69,7 +69,7 @@ class Queries final : public QueryService {
   const Submitter& submitter_;
   const PayloadDecryptor& decryptor_;
   History& history_;
-  const store::Store& store_ = submitter_.node().store;
+  const store::SharedStore& store_ = submitter_.node().store;
   qlog::QueueLogs& logs_ = submitter_.node().logs;
   QueueNames queue_names_;
   const StateReads state_{store_, &queue_names_};

@@ -10,8 +10,6 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
 // A record is decoded whole, so a few messages of a large push would keep all of it in memory. If they need
 // less than half of their buffers, they are copied into one of their own.
 void shrink_buffers(qlog::ReadBatch& batch) {
@@ -78,8 +76,8 @@ Result<std::optional<Uuid>> Reads::id_of(Pid pid, std::uint64_t queue_id, std::u
   if (batch && !batch->messages.empty()) return std::optional(batch->messages.front().frame.message_id);
   if (batch) return std::optional<Uuid>();
   // A read error below log_start is harmless: the message has expired and may be being reclaimed.
-  const auto store_lock = store_.read_lock();
-  const auto partition = store_.partition(pid);
+  const auto view = store_.read();
+  const auto partition = view->partition(pid);
   if (partition && partition->log_start <= static_cast<std::int64_t>(offset)) return batch.error();
   return std::optional<Uuid>();
 }
@@ -115,14 +113,14 @@ void Reads::count(const std::string& tenant, QueueSummary& summary) {
   QueueSegments segments(logs_);
   MessageStats sum;
   CursorScan scan(store_, clock_, tenant, summary.name);
-  scan.run([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+  scan.run([&](const store::View&, Pid pid, const store::Partition& row, const CursorStates& cursors) {
     sum += message_stats(row, cursors);
     ++summary.partitions;
     segments.add(queue_id, pid);
     return true;
   });
-  const auto store_lock = store_.read_lock();
-  const store::QueueCounters counters = counters_of(store_, tenant, summary.name);
+  const auto view = store_.read();
+  const store::QueueCounters counters = counters_of(view, tenant, summary.name);
   sum.dead_letter = counters.dead_letters;
   summary.retained_bytes = counters.retained_bytes;
   summary.segments = segments.count();
@@ -135,26 +133,22 @@ void Reads::count(const std::string& tenant, QueueSummary& summary) {
 
 QueuesResponse Reads::queues(const std::string& tenant, QueueDetail detail) {
   QueuesResponse out;
-  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
-    QueueSummary summary;
-    summary.name = name;
-    summary.row = decode_row<store::QueueRow>(value);
-    out.queues.push_back(std::move(summary));
-    return true;
+  each_queue(store_, tenant, [&](store::QueueKey key, store::QueueRow row) {
+    QueueSummary& summary = out.queues.emplace_back();
+    summary.name = std::move(key.queue);
+    summary.row = std::move(row);
   });
   if (detail == QueueDetail::counts) {
-    each_row(store_, Keyspace::kv, store::kKv.prefix(tenant), [&](BytesView key, BytesView value) {
-      const auto name = intact(store::kKv.parse(key));
-      ++out.kv_rows;
-      out.kv_bytes += name.key.size() + decode_row<store::KvRow>(value).value.size();
-      return true;
-    });
-    each_row(store_, Keyspace::timers, store::kTimers.prefix(tenant), [&](BytesView key, BytesView value) {
-      const auto name = intact(store::kTimers.parse(key));
-      ++out.timer_rows;
-      out.timer_bytes += name.timer.size() + value.size();
-      return true;
-    });
+    each_row(store_, store::kKv, store::kKv.prefix(tenant),
+             [&](const store::KvKey& name, const store::KvRow& row) {
+               ++out.kv_rows;
+               out.kv_bytes += name.key.size() + row.value.size();
+             });
+    each_row(store_, store::kTimers, store::kTimers.prefix(tenant),
+             [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
+               ++out.timer_rows;
+               out.timer_bytes += timer.key().timer.size() + timer.value.size();
+             });
   }
   std::stable_sort(out.queues.begin(), out.queues.end(), [](const QueueSummary& a, const QueueSummary& b) {
     return a.row.created_at > b.row.created_at;
@@ -163,8 +157,8 @@ QueuesResponse Reads::queues(const std::string& tenant, QueueDetail detail) {
     if (detail == QueueDetail::counts || detail == QueueDetail::stats) {
       count(tenant, queue);
     } else if (detail == QueueDetail::partitions) {
-      const auto store_lock = store_.read_lock();
-      queue.partitions = static_cast<std::uint64_t>(counters_of(store_, tenant, queue.name).partitions);
+      queue.partitions =
+          static_cast<std::uint64_t>(counters_of(store_.read(), tenant, queue.name).partitions);
     }
   }
   return out;

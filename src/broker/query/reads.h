@@ -24,7 +24,7 @@ void append_messages(Messages& to, qlog::ReadBatch batch);
 class Reads {
  public:
   // `cipher` must outlive this. It is null on a node without a key.
-  Reads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock,
+  Reads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock,
         const crypto::PayloadCipher* cipher = nullptr, const History* history = nullptr)
       : store_(store),
         logs_(logs),
@@ -33,7 +33,7 @@ class Reads {
         decryptor_(cipher, store),
         history_(history) {}
 
-  const store::Store& store() const { return store_; }
+  const store::SharedStore& store() const { return store_; }
   const ColdLog& cold() const { return cold_; }
   const PayloadDecryptor& decryptor() const { return decryptor_; }
   // It is not null if history_of() has returned a partition.
@@ -61,7 +61,7 @@ class Reads {
  private:
   void count(const std::string& tenant, QueueSummary& summary);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
   Clock& clock_;
   ColdLog cold_;

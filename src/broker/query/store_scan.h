@@ -1,12 +1,10 @@
-// Typed row lookups, and store scans that release the read lock between batches of rows, so that apply is not
-// blocked for long.
+// Scans of the store that release its lock between batches of rows, so that apply is not blocked for long.
+// A visitor runs under the lock, and may take the store::View as its first parameter.
 #pragma once
 
 #include <cstdint>
-#include <source_location>
 #include <string>
 
-#include "base/invariant.h"
 #include "store/schema/tables.h"
 #include "store/store.h"
 #include "store/typed/lookups.h"
@@ -16,72 +14,56 @@ namespace queen::broker {
 inline constexpr std::size_t kRowsPerStep = 1024;
 inline constexpr std::size_t kPartitionsPerStep = 256;
 
-template <class Row>
-Row decode_row(BytesView bytes) {
-  auto row = Row::decode(bytes);
-  INVARIANT(row.has_value(), "a row in RAM does not decode: {}", row.error().what);
-  return std::move(*row);
-}
-
-// Unwraps a parsed key or a decoded row. The store is verified on load, so a failure means corrupt memory.
-template <class Decoded>
-auto intact(Decoded decoded, std::source_location at = std::source_location::current()) {
-  INVARIANT(decoded.has_value(), "a key or row in RAM does not decode at {}:{}", at.file_name(), at.line());
-  return *std::move(decoded);
-}
-
-// These require the store's read lock, and return nullopt if there is no such row.
-template <class Row>
-std::optional<Row> find_row(const store::Store& store, store::Keyspace keyspace, BytesView key) {
-  const auto bytes = store.find(keyspace, key);
-  return bytes ? std::optional(decode_row<Row>(*bytes)) : std::nullopt;
-}
-inline std::optional<store::QueueRow> row_of_queue(const store::Store& store, std::string_view tenant,
+// These return nullopt if there is no such row.
+inline std::optional<store::QueueRow> row_of_queue(const store::View& view, std::string_view tenant,
                                                    std::string_view queue) {
-  const store::Queue* found = store.find_queue(tenant, queue);
+  const store::Queue* found = view.find_queue(tenant, queue);
   return found != nullptr ? found->row : std::nullopt;
 }
-inline std::optional<store::GroupRow> row_of_group(const store::Store& store, std::string_view tenant,
+inline std::optional<store::GroupRow> row_of_group(const store::View& view, std::string_view tenant,
                                                    std::string_view queue, std::string_view group) {
-  const store::Group* found = store::group_of(store, tenant, queue, group);
+  const store::Group* found = store::group_of(view, tenant, queue, group);
   return found != nullptr ? found->row : std::nullopt;
 }
 
-// Returns null for a deleted partition. Requires the store's read lock.
-inline const store::Queue* queue_of_partition(const store::Store& store, Pid pid) {
-  const auto partition = store.partition(pid);
-  return partition ? store.queue(partition->queue) : nullptr;
+// Returns null for a deleted partition.
+inline const store::Queue* queue_of_partition(const store::View& view, Pid pid) {
+  const auto partition = view.partition(pid);
+  return partition ? view.queue(partition->queue) : nullptr;
 }
 
 // Scans an ordered table. Rows that are added or removed during the scan may or may not be seen.
+template <class Key, class Row>
 class RowScan {
  public:
-  RowScan(const store::Store& store, store::Keyspace keyspace, BytesView prefix, std::size_t rows_per_step)
-      : store_(store), keyspace_(keyspace), rows_per_step_(rows_per_step), prefix_(prefix), from_(prefix) {}
+  RowScan(const store::SharedStore& store, const store::Table<Key, Row>& table, BytesView prefix,
+          std::size_t rows_per_step = kRowsPerStep)
+      : store_(store), table_(table), rows_per_step_(rows_per_step), prefix_(prefix), from_(prefix) {}
   // The first row is at or above `from`.
   void start_at(BytesView from) { from_ = Bytes(from); }
 
-  // Takes the read lock and calls `visit(key, value)` for the next batch. Returns false when the scan has
-  // ended, because no rows remain or `visit` returned false.
-  template <class Visit>
-  bool step(const Visit& visit) {
+  // Visits the next batch as store::Table::each() does. Returns false when the scan has ended, because no
+  // rows remain or `visit` returned false.
+  bool step(const auto& visit) {
     bool more = false;
     std::size_t scanned = 0;
-    const auto store_lock = store_.read_lock();
-    store_.scan(keyspace_, prefix_, from_, [&](BytesView key, BytesView value) {
-      if (scanned++ >= rows_per_step_) {
-        from_ = Bytes(key);
-        more = true;
-        return false;
-      }
-      return static_cast<bool>(visit(key, value));
+    const auto view = store_.read();
+    view->scan(table_.keyspace, prefix_, from_, [&](BytesView key, BytesView value) {
+      more = scanned++ == rows_per_step_;
+      if (more) from_ = Bytes(key);
+      return !more && table_.visit_one(view, visit, key, value);
     });
     return more;
   }
+  // Runs all remaining steps.
+  void run(const auto& visit) {
+    while (step(visit)) {
+    }
+  }
 
  private:
-  const store::Store& store_;
-  const store::Keyspace keyspace_;
+  const store::SharedStore& store_;
+  const store::Table<Key, Row>& table_;
   const std::size_t rows_per_step_;
   const Bytes prefix_;
   Bytes from_;
@@ -90,12 +72,13 @@ class RowScan {
 // Scans partitions in creation order: those of all queues, or of one.
 class PartitionScan {
  public:
-  explicit PartitionScan(const store::Store& store) : store_(store) {}
-  PartitionScan(const store::Store& store, store::QueueId queue) : store_(store), queue_(queue) {}
-  // Takes the read lock. The scan ends if the queue is deleted, even if another gets its name.
-  PartitionScan(const store::Store& store, std::string_view tenant, std::string_view queue) : store_(store) {
-    const auto store_lock = store.read_lock();
-    const store::Queue* found = store.find_queue(tenant, queue);
+  explicit PartitionScan(const store::SharedStore& store) : store_(store) {}
+  PartitionScan(const store::SharedStore& store, store::QueueId queue) : store_(store), queue_(queue) {}
+  // The scan ends if the queue is deleted, even if another gets its name.
+  PartitionScan(const store::SharedStore& store, std::string_view tenant, std::string_view queue)
+      : store_(store) {
+    const auto view = store.read();
+    const store::Queue* found = view->find_queue(tenant, queue);
     queue_ = found != nullptr ? found->id : store::QueueId{};
   }
 
@@ -105,17 +88,23 @@ class PartitionScan {
   // As RowScan::step(), with `visit(pid, partition)`.
   template <class Visit>
   bool step(const Visit& visit) {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (std::size_t scanned = 0;; ++scanned) {
-      const auto pid = queue_ ? store_.next_partition(*queue_, from_) : store_.next_pid(from_);
+      const auto pid = queue_ ? view->next_partition(*queue_, from_) : view->next_pid(from_);
       if (!pid || scanned == kPartitionsPerStep) return pid.has_value();
       from_ = Pid{pid->value + 1};
-      if (const auto partition = store_.partition(*pid); partition && !visit(*pid, *partition)) return false;
+      if (const auto partition = view->partition(*pid);
+          partition && !store::call_visitor(view, visit, *pid, *partition))
+        return false;
+    }
+  }
+  void run(const auto& visit) {
+    while (step(visit)) {
     }
   }
 
  private:
-  const store::Store& store_;
+  const store::SharedStore& store_;
   std::optional<store::QueueId> queue_;
   Pid from_;
 };
@@ -126,31 +115,20 @@ inline Bytes after_name(Bytes prefix) {
   return prefix;
 }
 
-// Run a scan to completion.
-template <class Visit>
-void each_row(const store::Store& store, store::Keyspace keyspace, BytesView prefix, const Visit& visit) {
-  RowScan scan(store, keyspace, prefix, kRowsPerStep);
-  while (scan.step(visit)) {
-  }
+// These run a scan to its end.
+void each_row(const store::SharedStore& store, const auto& table, BytesView prefix, const auto& visit) {
+  RowScan(store, table, prefix).run(visit);
 }
-template <class Visit>
-void each_partition(const store::Store& store, std::string_view tenant, std::string_view queue,
-                    const Visit& visit) {
-  PartitionScan scan(store, tenant, queue);
-  while (scan.step(visit)) {
-  }
+void each_partition(const store::SharedStore& store, std::string_view tenant, std::string_view queue,
+                    const auto& visit) {
+  PartitionScan(store, tenant, queue).run(visit);
 }
-// These two call `visit(name, row bytes)`.
-template <class Visit>
-void each_queue(const store::Store& store, std::string_view tenant, const Visit& visit) {
-  each_row(store, store::Keyspace::queues, store::kQueues.prefix(tenant),
-           [&](BytesView key, BytesView row) { return visit(intact(store::kQueues.parse(key)).queue, row); });
+void each_queue(const store::SharedStore& store, std::string_view tenant, const auto& visit) {
+  each_row(store, store::kQueues, store::kQueues.prefix(tenant), visit);
 }
-template <class Visit>
-void each_group(const store::Store& store, std::string_view tenant, std::string_view queue,
-                const Visit& visit) {
-  each_row(store, store::Keyspace::groups, store::kGroups.prefix(tenant, queue),
-           [&](BytesView key, BytesView row) { return visit(intact(store::kGroups.parse(key)).group, row); });
+void each_group(const store::SharedStore& store, std::string_view tenant, std::string_view queue,
+                const auto& visit) {
+  each_row(store, store::kGroups, store::kGroups.prefix(tenant, queue), visit);
 }
 
 }  // namespace queen::broker

@@ -8,38 +8,31 @@
 namespace queen::broker {
 
 TenantFootprint measure_footprint(const StateReads& state, const std::string& tenant, NameDetail detail) {
-  const store::Store& rows = state.rows();
+  const store::SharedStore& rows = state.rows();
   TenantFootprint out;
   // Timers and open Kafka transactions come before queues, so that one which ends during the scan is not
   // missed by both.
-  {
-    const auto store_lock = rows.read_lock();
-    out.bytes = rows.memory_of(tenant);
-  }
-  each_row(rows, store::Keyspace::timers, store::kTimers.prefix(tenant), [&](BytesView key, BytesView value) {
-    if (detail == NameDetail::none) return false;
-    const auto name = intact(store::kTimers.parse(key));
-    auto& partitions = out.names[name.queue];
-    if (detail == NameDetail::partitions) partitions.insert(decode_row<store::TimerRow>(value).partition);
-    return true;
-  });
-  each_row(rows, store::Keyspace::staged, store::kStaged.prefix(tenant), [&](BytesView, BytesView value) {
-    if (detail != NameDetail::partitions) return false;
-    const auto staged = decode_row<store::StagedRow>(value);
-    for (const store::StagedAppend& append : staged.appends) out.names[staged.topic].insert(append.partition);
-    return true;
-  });
-  each_row(rows, store::Keyspace::queues, store::kQueues.prefix(tenant), [&](BytesView key, BytesView) {
-    const auto name = intact(store::kQueues.parse(key));
-    out.bytes += std::max<std::int64_t>(counters_of(rows, tenant, name.queue).retained_bytes, 0);
+  out.bytes = rows.read()->memory_of(tenant);
+  each_row(rows, store::kTimers, store::kTimers.prefix(tenant),
+           [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
+             if (detail == NameDetail::none) return false;
+             auto& partitions = out.names[timer.key().queue];
+             if (detail == NameDetail::partitions) partitions.insert(timer.row().partition);
+             return true;
+           });
+  if (detail == NameDetail::partitions)
+    each_row(rows, store::kStaged, store::kStaged.prefix(tenant), [&](const store::StagedRow& staged) {
+      for (const store::StagedAppend& append : staged.appends)
+        out.names[staged.topic].insert(append.partition);
+    });
+  each_queue(rows, tenant, [&](const store::View& view, const store::QueueKey& name) {
+    out.bytes += std::max<std::int64_t>(counters_of(view, tenant, name.queue).retained_bytes, 0);
     if (detail != NameDetail::none) out.names.try_emplace(name.queue);
-    return true;
   });
   if (detail != NameDetail::partitions) return out;
   for (auto& named : out.names) {
-    each_partition(rows, tenant, named.first, [&](Pid pid, const store::Partition&) {
-      named.second.emplace(rows.partition_name(pid));
-      return true;
+    each_partition(rows, tenant, named.first, [&](const store::View& view, Pid pid, const store::Partition&) {
+      named.second.emplace(view.partition_name(pid));
     });
   }
   return out;
@@ -47,20 +40,19 @@ TenantFootprint measure_footprint(const StateReads& state, const std::string& te
 
 bool has_group(const StateReads& state, std::string_view tenant, std::string_view queue,
                std::string_view group) {
-  const store::Store& rows = state.rows();
-  const auto store_lock = rows.read_lock();
-  const store::Queue* found = rows.find_queue(tenant, queue);
+  const auto view = state.rows().read();
+  const store::Queue* found = view->find_queue(tenant, queue);
   if (found == nullptr) return false;
   if (group == machine::kQueueMode) return found->row.has_value();
-  const store::Group* reader = rows.find_group(found->id, group);
+  const store::Group* reader = view->find_group(found->id, group);
   return reader != nullptr && reader->row;
 }
 
 bool has_streams_query(const StateReads& state, std::string_view tenant, std::string_view name) {
   bool found = false;
-  each_row(state.rows(), store::Keyspace::streams_queries, store::kStreamsQueries.prefix(tenant),
-           [&](BytesView, BytesView value) {
-             found = decode_row<store::StreamsQueryRow>(value).name == name;
+  each_row(state.rows(), store::kStreamsQueries, store::kStreamsQueries.prefix(tenant),
+           [&](const store::StreamsQueryRow& row) {
+             found = row.name == name;
              return !found;
            });
   return found;

@@ -13,8 +13,6 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
 // How long switches and quotas are cached.
 constexpr std::int64_t kCacheTtlUs = 1'000'000;
 constexpr std::int64_t kCountEveryUs = 10'000'000;
@@ -368,18 +366,13 @@ void TenantLimiter::count_now(const std::string& tenant) {
 TenantUsage count_usage(const StateReads& state, const std::string& tenant, UsageKind what) {
   TenantUsage out;
   if (what != UsageKind::timers) {
-    each_row(state.rows(), Keyspace::kv, store::kKv.prefix(tenant), [&](BytesView, BytesView value) {
+    each_row(state.rows(), store::kKv, store::kKv.prefix(tenant), [&](const store::KvRow& row) {
       ++out.kv_rows;
-      out.kv_bytes += static_cast<std::int64_t>(decode_row<store::KvRow>(value).value.size());
-      return true;
+      out.kv_bytes += std::ssize(row.value);
     });
   }
-  if (what != UsageKind::kv) {
-    each_row(state.rows(), Keyspace::timers, store::kTimers.prefix(tenant), [&](BytesView, BytesView) {
-      ++out.timers;
-      return true;
-    });
-  }
+  if (what != UsageKind::kv)
+    each_row(state.rows(), store::kTimers, store::kTimers.prefix(tenant), [&] { ++out.timers; });
   return out;
 }
 

@@ -252,7 +252,7 @@ class SnapshotStorageTest : public ::testing::Test {
                       {[this](const machine::Entry& entry) { maintenance_.releases().before_apply(entry); },
                        [this](const machine::Applied&) {
                          maintenance_.releases().after_apply();
-                         digests_[machine::applied_index(node_.store)] = node_.store.digest();
+                         digests_[machine::applied_index(node_.writer_store)] = node_.writer_store.digest();
                        },
                        [](std::span<const qlog::MessageToWrite>) {}},
                       nullptr}};
@@ -324,7 +324,7 @@ TEST_F(SnapshotStorageTest, GivesUpIfNoCheckpointReachesTheIndex) {
 TEST_F(SnapshotStorageTest, SendsNothingAfterFindingDamage) {
   const LogId log = qlog::Layout::queue_id(kDefaultTenant, "long");
   damage(fmt::format("{}/qlog/q{}/r00000001.qlog", settings_.directory, log.value), payload_at("long", 0));
-  node_.store.scan_stored(store::Keyspace::partitions, [&](BytesView key, BytesView) {
+  node_.writer_store.scan_stored(store::Keyspace::partitions, [&](BytesView key, BytesView) {
     const Pid pid{load_be<std::uint64_t>(key.data())};
     ignore(node_.logs.read(log, pid, 0, {.end_offset = 1, .messages_max = 1, .payload_bytes_max = 100}),
            "it finds the damage");

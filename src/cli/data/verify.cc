@@ -66,15 +66,14 @@ class Coverage final : public qlog::RecordReader {
 };
 
 Coverage::Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {
-  input_.store.scan(Keyspace::dlq, {}, {}, [this](BytesView, BytesView value) {
-    const auto head = store::DeadLetterHead::decode(value);
-    if (head && head->in_log) pinned_.emplace(head->pid, head->offset);
-    return true;
-  });
-  input_.store.scan(store::Keyspace::redriven, {}, {}, [&](BytesView key, BytesView) {
-    if (const auto at = store::kRedriven.parse(key); at && input_.store.partition(at->pid))
-      pinned_.emplace(at->pid, at->offset);
-    return true;
+  // The store has only rows that decode.
+  store::kDlq.each(input_.store, {},
+                   [this](const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
+                     if (const auto head = stored.row<store::DeadLetterHead>(); head.in_log)
+                       pinned_.emplace(head.pid, head.offset);
+                   });
+  store::kRedriven.each(input_.store, {}, [this](const store::DlqByPosKey& at) {
+    if (input_.store.partition(at.pid)) pinned_.emplace(at.pid, at.offset);
   });
 }
 

@@ -218,16 +218,16 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
   return out;
 }
 
-std::uint64_t digest_chain(const store::Store& store) {
-  return must(meta_number(store, store::kMetaDigestChain, 0));
+std::uint64_t digest_chain(const store::View& view) {
+  return must(meta_number(view, store::kMetaDigestChain, 0));
 }
 
-EntryIndex applied_index(const store::Store& store) {
-  return EntryIndex{must(meta_number(store, store::kMetaAppliedIndex, 0))};
+EntryIndex applied_index(const store::View& view) {
+  return EntryIndex{must(meta_number(view, store::kMetaAppliedIndex, 0))};
 }
 
-std::int64_t safe_time_us(const store::Store& store) {
-  const LogState state = must(LogState::load(store));
+std::int64_t safe_time_us(const store::View& view) {
+  const LogState state = must(LogState::load(view));
   return std::max(state.last_now_us, state.max_created_at_us);
 }
 

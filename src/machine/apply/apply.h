@@ -38,11 +38,11 @@ struct Applied {
 Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry,
                             CrashPoints* crash_points = nullptr);
 
-EntryIndex applied_index(const store::Store& store);
+EntryIndex applied_index(const store::View& view);
 // Returns the rolling digest of all changes to replicated rows. It is equal on nodes of one version that
 // applied the same entries, regardless of batching or restarts.
-std::uint64_t digest_chain(const store::Store& store);
+std::uint64_t digest_chain(const store::View& view);
 // Returns the greatest applied entry or message timestamp, which the API reports as `safeTime`.
-std::int64_t safe_time_us(const store::Store& store);
+std::int64_t safe_time_us(const store::View& view);
 
 }  // namespace queen::machine

@@ -79,7 +79,7 @@ BOOST_DESCRIBE_STRUCT(RedriveCancelCommand, (), (id))
 
 using RedriveFamily = Family<RedriveStartCommand, RedriveStepCommand, RedriveCancelCommand>;
 
-// Returns the tenant's redrives, newest first. These two require the store's read lock.
+// Returns the tenant's redrives, newest first.
 std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_view tenant);
 // Returns false for a timer, for a group that was deleted, and for a message that the log may have lost.
 bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter);

@@ -327,7 +327,7 @@ Planner::~Planner() = default;
 
 PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
                            const StepLimits& limits) {
-  const auto store_lock = state_->store.read_lock();
+  const auto locked = state_->store.read();  // collecting a delta changes the tables
   state_->left = limits;
   state_->overlay.set_epoch(index.value);
   View& view = state_->overlay;

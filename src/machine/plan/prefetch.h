@@ -5,7 +5,6 @@
 
 namespace queen::machine::detail {
 
-// Requires the store's read lock.
 void prefetch_for(const Command& command, const store::Store& store, const Cycle& cycle);
 
 }  // namespace queen::machine::detail

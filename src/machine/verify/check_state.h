@@ -11,8 +11,7 @@
 namespace queen::machine {
 
 // Adds each inconsistency to `findings`, attributed to the file `path`. Skips garbage partitions, and rows
-// that cannot be decoded (store/schema/tables.h reports those). Requires the store's read lock, or a store
-// without concurrent writers.
+// that cannot be decoded (store/schema/tables.h reports those).
 void check_state(const store::Store& rows, const std::string& path, Findings& findings);
 
 }  // namespace queen::machine

@@ -29,9 +29,7 @@ QuotaStatus NodeLimiter::status(const Account& account) const {
   const std::int64_t limit =
       broker::tenant_memory_limit(tenant, node.admin().metrics().gauges().tenant_limit_bytes);
   if (limit > 0) out.memory_bytes_max = limit;
-  const store::Store& rows = node.queries().state().rows();
-  const auto store_lock = rows.read_lock();
-  out.memory_bytes = rows.memory_of(tenant);
+  out.memory_bytes = node.queries().state().rows().read()->memory_of(tenant);
   return out;
 }
 

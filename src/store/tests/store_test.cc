@@ -365,7 +365,7 @@ TEST(StoreLock, ReadersSeeWholeEntriesOnly) {
   for (int i = 0; i < 3; ++i) {
     readers.emplace_back([&] {
       while (!stop.load()) {
-        const auto store_lock = store.read_lock();
+        const auto store_lock = store.read();
         if (store.get(kSpace, "left") != store.get(Keyspace::timers, "right")) ++torn;
         if (scan_of(store, kSpace, {}, {}).size() != store.rows(kSpace)) ++torn;
       }

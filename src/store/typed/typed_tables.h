@@ -68,7 +68,7 @@ class TypedTables : public View {
   TableSize typed_size(Keyspace keyspace) const;
 
   // Returns the times that writes have put into ready sets since the last call, for waking up pops. The
-  // result is valid until the next call, and may have repeats. Requires the write lock.
+  // result is valid until the next call, and may have repeats.
   struct ReadyChange {
     QueueId queue;
     std::int64_t at_us = 0;
@@ -103,7 +103,7 @@ class TypedTables : public View {
   // collect_typed() returns false. Until then a write adds its partition to `out` first, so `out` is guarded
   // by the write lock. A row that fails its checksum is added with a wrong one, which fails the checkpoint.
   void begin_typed_delta(Delta& out);
-  // Encodes about `rows` more rows. Returns whether some are left. Requires the write lock.
+  // Encodes about `rows` more rows. Returns whether some are left.
   bool collect_typed(std::size_t rows);
 
   // Like Store::verify(), for a typed keyspace, under the caller's lock. A step may exceed `rows_max` by the

@@ -29,7 +29,7 @@ void ClusterObserver::check_leader(NodeId id, SimNode& node) {
 
 // The digest chain covers every earlier entry, so it is enough to compare it after each batch.
 void ClusterObserver::check_applied(NodeId id, SimNode& node) {
-  const store::Store& store = node.broker().queries().state().rows();
+  const auto store = node.broker().queries().state().rows().read();
   const std::uint64_t index = machine::applied_index(store).value, digest = machine::digest_chain(store);
   const auto [known, fresh] = digests_.try_emplace(index, digest);
   if (fresh) access_.log_time_us = std::max(access_.log_time_us, machine::safe_time_us(store));
@@ -40,7 +40,9 @@ void ClusterObserver::check_applied(NodeId id, SimNode& node) {
 }
 
 void ClusterObserver::compare_stores() {
-  const auto digest_of = [](SimNode* node) { return node->broker().queries().state().rows().digest(); };
+  const auto digest_of = [](SimNode* node) {
+    return node->broker().queries().state().rows().read()->digest();
+  };
   const std::uint64_t first = digest_of(access_.nodes.front());
   for (std::size_t i = 1; i < access_.nodes.size(); ++i)
     if (digest_of(access_.nodes[i]) != first)

@@ -30,7 +30,7 @@ void check_kafka_log(const KafkaModel& model, const PartitionName& where, const 
 }
 
 std::int64_t committed_offset(SimNode& node, const std::string& group) {
-  const store::Store& rows = node.broker().queries().state().rows();
+  const auto rows = node.broker().queries().state().rows().read();
   const auto pid =
       store::pid_of(rows, kDefaultTenant, KafkaModel::kOffsetsOf.queue, KafkaModel::kOffsetsOf.partition);
   const auto cursor = store::cursor_of(rows, pid.value_or(Pid{}), group);

@@ -164,7 +164,7 @@ void SimNode::end_process() {
 
 void SimNode::tear_down() {
   // The next boot builds the indexes anew, which would hide a fault in their upkeep.
-  if (const auto stale = broker_->queries().state().rows().check_indexes(); !stale.empty())
+  if (const auto stale = broker_->queries().state().rows().read()->check_indexes(); !stale.empty())
     env_.trace.violate("indexes match the rows", "{}", stale.front());
   *alive_flag_ = false;
   for (auto& sink : sinks_) {

@@ -361,9 +361,10 @@ Task<void> ControlsWorkload::finish(Client& client) {
 
 // Earlier redrives must end by themselves before another is ordered.
 ControlsWorkload::Backlog ControlsWorkload::read_backlog(const broker::StateReads& state) {
-  const store::Store& rows = state.rows();
   Backlog out;
   const auto pauses = state.pauses(kDefaultTenant, kQueue).value();
+  const auto view = state.rows().read();
+  const store::Store& rows = *view;
   for (const auto& paused : pauses) out.orders.push_back({resume, paused.group, paused.partition});
   for (const std::string& group_name : contract_.groups) {
     const store::Group& group = *store::group_of(rows, kDefaultTenant, kQueue, group_name);
@@ -403,7 +404,7 @@ void ControlsWorkload::check() {
   harness_.control_counts = verdict.counts;
   if (!verdict.rule.empty()) harness_.trace.violate(verdict.rule, "{}", verdict.what);
   FindingList found;
-  machine::check_state(harness_.node.broker().queries().state().rows(), "store", found);
+  machine::check_state(*harness_.node.broker().queries().state().rows().read(), "store", found);
   if (!found.all.empty()) harness_.trace.violate("rows are consistent", "{}", found.all.front().what);
 }
 

@@ -155,8 +155,8 @@ Task<void> TenantMemoryWorkload::write_keys(Client& client) {
 }
 
 void TenantMemoryWorkload::check_accounts() {
-  const store::Store& rows = harness_.node.broker().queries().state().rows();
-  const auto store_lock = rows.read_lock();
+  const auto view = harness_.node.broker().queries().state().rows().read();
+  const store::Store& rows = *view;
   if (rows.rows(store::Keyspace::garbage) == 0 && rows.memory_by_tenant() != rows.count_memory())
     harness_.trace.violate("accounts match the rows", "the account has {} bytes",
                            rows.memory_of(kFullTenant));

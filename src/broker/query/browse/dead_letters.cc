@@ -15,15 +15,11 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
+using StoredDeadLetter = store::Stored<store::DlqKey, store::DeadLetterRow>;
 
 store::DeadLetterHead head_of(BytesView value) {
-  return decode_row<store::DeadLetterHead>(value);
+  return store::kDlq.row_of<store::DeadLetterHead>(value);
 }
-Uuid id_of(BytesView key) {
-  return intact(store::kDlq.parse(key)).dlq_id;
-}
-
 // Keeps the newest `max_count` keys that are added.
 class Newest {
  public:
@@ -88,19 +84,18 @@ bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& 
 
 // A dead letter that was created while the node lacked the key still holds the envelope.
 std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) const {
-  const auto name = intact(store::kDlq.parse(key));
+  const auto name = store::kDlq.fields_of(key);
   DeadLetter dead_letter{name.dlq_id, name.queue, std::nullopt, {}};
   {
-    const auto store_lock = store_.read_lock();
-    const auto bytes = store_.get(Keyspace::dlq, key);
-    if (!bytes) return std::nullopt;
-    dead_letter.row = decode_row<store::DeadLetterRow>(*bytes);
-    if (const Pid pid = dead_letter.row.pid; store_.partition(pid))
-      dead_letter.partition = store_.partition_name(pid);
+    const auto view = store_.read();
+    auto row = store::kDlq.get(view, store::Encoded{key});
+    if (!row) return std::nullopt;
+    dead_letter.row = *std::move(row);
+    if (const Pid pid = dead_letter.row.pid; view->partition(pid))
+      dead_letter.partition = view->partition_name(pid);
   }
   if (dead_letter.row.in_log && !read_message(name, dead_letter.row, last)) {
-    const auto store_lock = store_.read_lock();
-    if (!store_.find(Keyspace::dlq, key)) return std::nullopt;  // deleted and compacted meanwhile
+    if (!store::kDlq.contains(store_.read(), name)) return std::nullopt;  // deleted and compacted meanwhile
     dead_letter.key_error = RequestError{
         ErrorCode::internal,
         fmt::format(
@@ -117,12 +112,12 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
   return dead_letter;
 }
 
-bool DeadLetterFilter::matches(const store::Store& store, const store::DeadLetterHead& head,
+bool DeadLetterFilter::matches(const store::View& view, const store::DeadLetterHead& head,
                                BytesView row) const {
   if (group && head.group != *group) return false;
   if ((from_us && head.failed_at < *from_us) || (to_us && head.failed_at > *to_us)) return false;
-  if (partition && (!store.partition(head.pid) || store.partition_name(head.pid) != *partition)) return false;
-  return !error || error(decode_row<store::DeadLetterRow>(row).error);
+  if (partition && (!view.partition(head.pid) || view.partition_name(head.pid) != *partition)) return false;
+  return !error || error(store::kDlq.row_of(row).error);
 }
 
 DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
@@ -130,12 +125,11 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
   DeadLetterPage out;
   Newest newest(range.offset + range.limit);
   const Bytes prefix = filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant);
-  each_row(store_, Keyspace::dlq, prefix, [&](BytesView key, BytesView value) {
-    const auto head = head_of(value);
-    if (!filter.matches(store_, head, value)) return true;
+  each_row(store_, store::kDlq, prefix, [&](const store::View& view, const StoredDeadLetter& stored) {
+    const auto head = head_of(stored.value);
+    if (!filter.matches(view, head, stored.value)) return;
     ++out.total;
-    newest.add(head, key);
-    return true;
+    newest.add(head, stored.encoded_key);
   });
   std::size_t bytes = 0;
   LastAppend last;
@@ -157,17 +151,14 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
   std::optional<Bytes> key;
   bool more = true;
   while (more && !key) {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (std::size_t step = 0; more && !key && step < kRowsPerStep; ++step) {
-      more = false;
-      store_.scan(Keyspace::dlq, prefix, from, [&](BytesView first, BytesView) {
-        const auto name = intact(store::kDlq.parse(first));
-        key = store::kDlq.key(tenant, name.queue, id);
-        from = after_name(store::kDlq.prefix(tenant, name.queue));
-        more = true;
-        return false;
-      });
-      if (key && !store_.get(Keyspace::dlq, *key)) key.reset();
+      const auto first = store::kDlq.first(view, prefix, from);
+      more = first.has_value();
+      if (!more) break;
+      from = after_name(store::kDlq.prefix(tenant, first->queue));
+      if (store::kDlq.contains(view, {tenant, first->queue, id}))
+        key = store::kDlq.key(tenant, first->queue, id);
     }
   }
   LastAppend last;
@@ -176,28 +167,26 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
 
 std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
   std::vector<std::tuple<Pid, std::uint64_t, std::uint64_t>> pinned;  // with the offset and the queue id
-  each_row(store_, Keyspace::dlq, store::kDlq.prefix(tenant), [&](BytesView, BytesView value) {
-    const auto head = head_of(value);
-    const auto partition = head.in_log ? store_.partition(head.pid) : std::nullopt;
-    if (partition && head.offset < partition->log_start)
-      pinned.emplace_back(head.pid, head.offset, store_.queue(partition->queue)->hash);
-    return true;
-  });
+  each_row(store_, store::kDlq, store::kDlq.prefix(tenant),
+           [&](const store::View& view, const StoredDeadLetter& stored) {
+             const auto head = head_of(stored.value);
+             const auto partition = head.in_log ? view.partition(head.pid) : std::nullopt;
+             if (partition && head.offset < partition->log_start)
+               pinned.emplace_back(head.pid, head.offset, view.queue(partition->queue)->hash);
+           });
   // The keys name no tenant, so this seeks past the partitions of others, and past retained offsets.
   for (std::optional<Bytes> next = Bytes(); next;) {
-    RowScan scan(store_, Keyspace::redriven, {}, kRowsPerStep);
+    RowScan scan(store_, store::kRedriven, {});
     scan.start_at(*std::exchange(next, std::nullopt));
-    const auto visit = [&](BytesView key, BytesView) {
-      const auto at = intact(store::kRedriven.parse(key));
-      const store::Queue* queue = queue_of_partition(store_, at.pid);
-      if (queue != nullptr && queue->tenant == tenant && at.offset < store_.partition(at.pid)->log_start)
+    const auto visit = [&](const store::View& view, const store::DlqByPosKey& at) {
+      const store::Queue* queue = queue_of_partition(view, at.pid);
+      if (queue != nullptr && queue->tenant == tenant && at.offset < view.partition(at.pid)->log_start)
         pinned.emplace_back(at.pid, at.offset, queue->hash);
       else
         next = after_name(store::kRedriven.prefix(at.pid, at.group));
       return !next;
     };
-    while (scan.step(visit)) {
-    }
+    scan.run(visit);
   }
   std::ranges::sort(pinned);
   std::uint64_t bytes = 0;
@@ -215,9 +204,8 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
 std::vector<Uuid> DeadLetters::of_queue(const std::string& tenant, const std::string& queue,
                                         const std::optional<std::string>& group) const {
   std::vector<Uuid> ids;
-  each_row(store_, Keyspace::dlq, store::kDlq.prefix(tenant, queue), [&](BytesView key, BytesView value) {
-    if (!group || head_of(value).group == *group) ids.push_back(id_of(key));
-    return true;
+  each_row(store_, store::kDlq, store::kDlq.prefix(tenant, queue), [&](const StoredDeadLetter& stored) {
+    if (!group || head_of(stored.value).group == *group) ids.push_back(stored.key().dlq_id);
   });
   return ids;
 }
@@ -229,19 +217,18 @@ std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string&
   if (!pid) return std::nullopt;
   OfMessage out;
   {
-    const auto store_lock = store_.read_lock();
-    const store::Queue* queue = queue_of_partition(store_, *pid);
+    const auto view = store_.read();
+    const store::Queue* queue = queue_of_partition(view, *pid);
     if (queue == nullptr) return std::nullopt;
     out.queue = queue->name;
   }
-  each_row(store_, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(*pid), [&](BytesView, BytesView value) {
-    const auto ids = intact(store::decode_uuids_row(value));
+  const auto visit = [&](const store::View& view, const std::vector<Uuid>& ids) {
     for (const Uuid& id : ids) {
-      const auto row = store_.get(Keyspace::dlq, store::kDlq.key(tenant, out.queue, id));
+      const auto row = store::kDlq.find(view, {tenant, out.queue, id});
       if (row && head_of(*row).transaction_id == transaction_id) out.ids.push_back(id);
     }
-    return true;
-  });
+  };
+  each_row(store_, store::kDlqByPos, store::kDlqByPos.prefix(*pid), visit);
   std::sort(out.ids.begin(), out.ids.end());
   return out;
 }

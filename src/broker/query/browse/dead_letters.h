@@ -33,8 +33,8 @@ struct DeadLetterFilter {
   std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
   std::function<bool(std::string_view error)> error{};
 
-  // Checks all but `queue`. `head` is that of the encoded `row`. Requires the store's read lock.
-  bool matches(const store::Store& store, const store::DeadLetterHead& head, BytesView row) const;
+  // Checks all but `queue`. `head` is that of the encoded `row`.
+  bool matches(const store::View& view, const store::DeadLetterHead& head, BytesView row) const;
 };
 struct DeadLetterPage {
   std::vector<DeadLetter> dead_letters;  // newest first
@@ -49,7 +49,7 @@ class DeadLetters {
  public:
   // The arguments must outlive this. `cipher` is null on a node without a key. Without `reads`, only dead
   // letters that hold their payload can be read.
-  explicit DeadLetters(const store::Store& store, const crypto::PayloadCipher* cipher = nullptr,
+  explicit DeadLetters(const store::SharedStore& store, const crypto::PayloadCipher* cipher = nullptr,
                        Reads* reads = nullptr)
       : store_(store), decryptor_(cipher, store), reads_(reads) {}
 
@@ -80,7 +80,7 @@ class DeadLetters {
   std::optional<DeadLetter> read(BytesView key, LastAppend& last) const;
   bool read_message(const store::DlqKey& name, store::DeadLetterRow& row, LastAppend& last) const;
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   PayloadDecryptor decryptor_;
   Reads* reads_;
 };

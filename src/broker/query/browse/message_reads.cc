@@ -10,8 +10,6 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
 constexpr std::size_t kAppendsPerStep = 32;
 
 bool label_is(const std::optional<std::string>& label, const std::optional<std::string>& wanted) {
@@ -59,30 +57,23 @@ void MessageReads::Readers::add(std::string group) {
 
 MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const MessageQuery& query) const {
   Queues out;
-  const auto take = [&](const std::string& name, BytesView value) {
-    auto row = decode_row<store::QueueRow>(value);
+  const auto take = [&](const std::string& name, store::QueueRow row) {
     if (!label_is(row.namespace_name, query.namespace_name) || !label_is(row.task, query.task)) return;
     out[name] = std::make_shared<const QueueInfo>(QueueInfo{name, std::move(row)});
   };
   if (query.queue) {
-    const auto store_lock = store_.read_lock();
-    if (const auto bytes = store_.get(Keyspace::queues, store::kQueues.key(tenant, *query.queue)))
-      take(*query.queue, *bytes);
+    if (auto row = store::kQueues.get(store_.read(), {tenant, *query.queue}))
+      take(*query.queue, *std::move(row));
     return out;
   }
-  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
-    take(name, value);
-    return true;
-  });
+  each_queue(store_, tenant,
+             [&](const store::QueueKey& key, store::QueueRow row) { take(key.queue, std::move(row)); });
   return out;
 }
 
 void MessageReads::add_registered(const std::string& tenant, const std::string& queue,
                                   Readers& readers) const {
-  each_group(store_, tenant, queue, [&](const std::string& name, BytesView) {
-    readers.add(name);
-    return true;
-  });
+  each_group(store_, tenant, queue, [&](const store::GroupKey& key) { readers.add(key.group); });
 }
 
 Result<bool> MessageReads::collect_range(const Partition& partition, const MessageQuery& query,
@@ -135,9 +126,9 @@ Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   std::vector<Partition> found;
   std::int64_t latest_us = 0;
-  const auto take = [&](Pid pid, const store::Partition& row) {
+  const auto take = [&](const store::View& view, Pid pid, const store::Partition& row) {
     const std::int64_t boundary_us = row.oldest_live_at.value_or(row.last_created_at);
-    if (boundary_us > latest_us && store::first_readable(store_, row) < row.log_start)
+    if (boundary_us > latest_us && store::first_readable(view, row) < row.log_start)
       std::tie(latest, latest_us) = std::pair(pid, boundary_us);
     const bool some = row.log_start <= row.last_offset && row.last_created_at >= query.from_us;
     if (some && row.last_created_at >= newest.oldest_wanted()) found.push_back({pid, queue_id, row});
@@ -151,9 +142,9 @@ Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery
   };
   if (query.partition) {
     {
-      const auto store_lock = store_.read_lock();
-      if (const auto pid = store::pid_of(store_, tenant, queue, *query.partition))
-        take(*pid, *store_.partition(*pid));
+      const auto view = store_.read();
+      if (const auto pid = store::pid_of(view, tenant, queue, *query.partition))
+        take(view, *pid, *view->partition(*pid));
     }
     return collect_found();
   }
@@ -189,13 +180,11 @@ RequestResult<MessagesView> MessageReads::messages(const std::string& tenant, co
 
 std::optional<MessageReads::NamedPartition> MessageReads::partition_of(const std::string& tenant,
                                                                        Pid pid) const {
-  const auto store_lock = store_.read_lock();
-  const store::Queue* queue = queue_of_partition(store_, pid);
+  const auto view = store_.read();
+  const store::Queue* queue = queue_of_partition(view, pid);
   if (queue == nullptr || queue->tenant != tenant) return std::nullopt;
-  return NamedPartition{{pid, queue->hash, *store_.partition(pid)},
-                        tenant,
-                        queue->name,
-                        std::string(store_.partition_name(pid))};
+  return NamedPartition{
+      {pid, queue->hash, *view->partition(pid)}, tenant, queue->name, std::string(view->partition_name(pid))};
 }
 
 MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_ptr<const QueueInfo> queue,
@@ -334,9 +323,9 @@ std::optional<std::int64_t> MessageReads::offset_in_rows(const Partition& partit
                                                          const Hash128& hash) const {
   // Rows below log_start remain only for deduplication.
   for (std::int64_t next = partition.row.log_start;;) {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (std::size_t i = 0; i < kAppendRowsPerStep; ++i) {
-      const auto append = store_.next_append(partition.pid, next);
+      const auto append = view->next_append(partition.pid, next);
       if (!append) return std::nullopt;
       if (const auto number = find_hash(append->hashes, hash))
         return append->base + static_cast<std::int64_t>(*number);
@@ -392,9 +381,9 @@ void MessageReads::add_failures(const std::string& tenant, const NamedPartition&
                                 const MessageStatuses& statuses, MessageDetail& out) const {
   const auto offset = static_cast<std::int64_t>(out.message.offset);
   if (statuses.of(offset) != MessageStatus::dead_letter) {
-    const auto store_lock = store_.read_lock();
-    const std::int64_t now_us = lease_now_us(store_, clock_);
-    return store_.each_cursor(partition.pid, [&](const store::Group&, const store::CursorRow& cursor) {
+    const auto view = store_.read();
+    const std::int64_t now_us = lease_now_us(view, clock_);
+    return view->each_cursor(partition.pid, [&](const store::Group&, const store::CursorRow& cursor) {
       const Attempts attempts = attempts_at(cursor, partition.row, offset, now_us);
       const std::uint32_t retries = attempts.failures + attempts.expired_leases;
       if (attempts.last_error && (!out.error || retries > out.retry_count)) out.error = attempts.last_error;
@@ -403,22 +392,18 @@ void MessageReads::add_failures(const std::string& tenant, const NamedPartition&
     });
   }
   std::int64_t latest = -1;
-  each_row(store_, Keyspace::dlq_by_pos, store::kDlqByPos.prefix(partition.pid),
-           [&](BytesView key, BytesView value) {
-             const auto location = store::kDlqByPos.parse(key);
-             if (!location || location->offset != offset) return true;
-             const auto ids = intact(store::decode_uuids_row(value));
-             for (const Uuid& id : ids) {
-               const auto bytes = store_.get(Keyspace::dlq, store::kDlq.key(tenant, partition.queue, id));
-               if (!bytes) continue;
-               auto dead_letter = decode_row<store::DeadLetterRow>(*bytes);
-               if (dead_letter.failed_at <= latest) continue;
-               latest = dead_letter.failed_at;
-               out.error = std::move(dead_letter.error);
-               out.retry_count = dead_letter.retry_count;
-             }
-             return true;
-           });
+  const auto visit = [&](const store::View& view, const store::DlqByPosKey& at,
+                         const std::vector<Uuid>& ids) {
+    if (at.offset != offset) return;
+    for (const Uuid& id : ids) {
+      auto dead_letter = store::kDlq.get(view, {tenant, partition.queue, id});
+      if (!dead_letter || dead_letter->failed_at <= latest) continue;
+      latest = dead_letter->failed_at;
+      out.error = std::move(dead_letter->error);
+      out.retry_count = dead_letter->retry_count;
+    }
+  };
+  each_row(store_, store::kDlqByPos, store::kDlqByPos.prefix(partition.pid), visit);
 }
 
 RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::string& tenant,
@@ -455,31 +440,30 @@ RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::str
   return std::optional(std::move(out));
 }
 
-MessageStatuses::MessageStatuses(const store::Store& store, Clock& clock, Pid pid, std::int64_t from,
+MessageStatuses::MessageStatuses(const store::SharedStore& store, Clock& clock, Pid pid, std::int64_t from,
                                  std::int64_t to) {
   {
-    const auto store_lock = store.read_lock();
-    if (const auto row = store.partition(pid))
-      cursors_ = CursorReader(store, *store.queue(row->queue)).read(pid, *row, lease_now_us(store, clock));
+    const auto view = store.read();
+    if (const auto row = view->partition(pid))
+      cursors_ =
+          CursorReader(view, *view->queue(row->queue)).read(view, pid, *row, lease_now_us(view, clock));
   }
   completed_to_ = consumed_to(cursors_);
   leased_ = leased_ranges(cursors_);
   // The keys of both tables are alike.
-  const auto offsets_in = [&](Keyspace table, BytesView prefix) {
+  const auto offsets_in = [&](const auto& table, BytesView prefix) {
     OffsetRanges out;
-    each_row(store, table, prefix, [&](BytesView key, BytesView) {
-      const std::int64_t offset = intact(store::kDlqByPos.parse(key)).offset;
-      if (offset >= from && offset <= to) out.push_back({offset, offset});
-      return true;
+    each_row(store, table, prefix, [&](const store::DlqByPosKey& at) {
+      if (at.offset >= from && at.offset <= to) out.push_back({at.offset, at.offset});
     });
     coalesce(out);
     return out;
   };
-  dead_ = offsets_in(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid));
+  dead_ = offsets_in(store::kDlqByPos, store::kDlqByPos.prefix(pid));
   for (const CursorState& cursor : cursors_) {
     if (cursor.redriven == 0) continue;
     OffsetRanges& own = redriven_by_group_[cursor.group.str()];
-    own = offsets_in(Keyspace::redriven, store::kRedriven.prefix(pid, cursor.group.view()));
+    own = offsets_in(store::kRedriven, store::kRedriven.prefix(pid, cursor.group.view()));
     for (const OffsetRange range : own) redriven_.push_back(range);
   }
   coalesce(redriven_);

@@ -23,7 +23,7 @@ class MessageStatuses {
  public:
   // Takes the store's read lock. Keeps 16 bytes for each dead letter and redriven message in the offsets
   // `from`..`to`.
-  MessageStatuses(const store::Store& store, Clock& clock, Pid pid, std::int64_t from, std::int64_t to);
+  MessageStatuses(const store::SharedStore& store, Clock& clock, Pid pid, std::int64_t from, std::int64_t to);
 
   MessageStatus of(std::int64_t offset) const;
   // Returns the status according to the queue-mode cursor, or nullopt if there is none.
@@ -46,7 +46,7 @@ class MessageStatuses {
 // Implements the message methods of Resources.
 class MessageReads {
  public:
-  MessageReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
+  MessageReads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
       : store_(store), logs_(logs), clock_(clock), reads_(reads), appends_(store, logs) {}
 
   RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query);
@@ -119,7 +119,7 @@ class MessageReads {
   void add_failures(const std::string& tenant, const NamedPartition& partition,
                     const MessageStatuses& statuses, MessageDetail& out) const;
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
   Clock& clock_;
   Reads& reads_;

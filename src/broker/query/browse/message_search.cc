@@ -68,30 +68,28 @@ RequestResult<SearchPage> MessageSearch::run() {
 }
 
 RequestResult<void> MessageSearch::begin() {
-  const store::Store& state = reads_.store();
-  const auto store_lock = state.read_lock();
-  const store::Queue* queue = state.find_queue(query_.tenant, query_.queue);
+  const auto view = reads_.store().read();
+  const store::Queue* queue = view->find_queue(query_.tenant, query_.queue);
   if (queue == nullptr) return RequestError{ErrorCode::not_found, "there is no queue of this name"};
-  const store::QueueCounters counters = state.counters(queue->id);
+  const store::QueueCounters counters = view->counters(queue->id);
   scope_ = {queue->id, queue->hash, std::nullopt, counters.retained_bytes};
-  at_.until_us = std::max(lease_now_us(state, clock_), counters.last_push_us) + 1;
-  first_applied_ = machine::applied_index(state);
+  at_.until_us = std::max(lease_now_us(view, clock_), counters.last_push_us) + 1;
+  first_applied_ = machine::applied_index(view);
   if (query_.cursor) at_ = *query_.cursor;
   if (!query_.partition) return {};
-  scope_.only = state.find_partition(queue->id, *query_.partition);
+  scope_.only = view->find_partition(queue->id, *query_.partition);
   if (!scope_.only) return RequestError{ErrorCode::not_found, "the queue has no partition of this name"};
-  scope_.bytes = state.partition(*scope_.only)->retained_bytes;
+  scope_.bytes = view->partition(*scope_.only)->retained_bytes;
   return {};
 }
 
 // Moves the cursor past deleted partitions and messages, and returns the partition that it is then in.
 std::optional<store::Partition> MessageSearch::next_partition() {
-  const store::Store& state = reads_.store();
-  const auto store_lock = state.read_lock();
-  const auto pid = scope_.only ? scope_.only : state.next_partition(scope_.queue, at_.pid);
-  const auto row = pid && *pid >= at_.pid ? state.partition(*pid) : std::nullopt;
+  const auto view = reads_.store().read();
+  const auto pid = scope_.only ? scope_.only : view->next_partition(scope_.queue, at_.pid);
+  const auto row = pid && *pid >= at_.pid ? view->partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
-  at_.offset = std::max(*pid == at_.pid ? at_.offset : 0, store::first_readable(state, *row));
+  at_.offset = std::max(*pid == at_.pid ? at_.offset : 0, store::first_readable(view, *row));
   at_.pid = *pid;
   return row;
 }
@@ -179,8 +177,8 @@ RequestResult<void> MessageSearch::read_next(std::int64_t end) {
 // Messages that have been deleted during the step are not counted.
 void MessageSearch::skip_unreadable(std::int64_t end) {
   if (end == at_.offset) return;
-  const auto store_lock = reads_.store().read_lock();
-  if (const auto row = reads_.store().partition(at_.pid); row && row->log_start < end)
+  const auto view = reads_.store().read();
+  if (const auto row = view->partition(at_.pid); row && row->log_start < end)
     page_.unreadable += static_cast<std::uint64_t>(end - std::max(at_.offset, row->log_start));
   at_.offset = end;
 }
@@ -227,11 +225,7 @@ void MessageSearch::pace() {
   constexpr std::int64_t kTurnUs = 250, kSleepMaxUs = 5 * kMsUs;
   const std::int64_t worked_us = clock_.mono_us() - turn_mono_us_;
   if (worked_us < kTurnUs) return;
-  const auto has_written = [this] {
-    const auto store_lock = reads_.store().read_lock();
-    return machine::applied_index(reads_.store()) != first_applied_;
-  };
-  if (has_written())
+  if (machine::applied_index(reads_.store().read()) != first_applied_)
     std::this_thread::sleep_for(std::chrono::microseconds(std::min(2 * worked_us, kSleepMaxUs)));
   turn_mono_us_ = clock_.mono_us();
 }

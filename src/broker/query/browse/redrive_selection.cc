@@ -9,7 +9,7 @@
 
 namespace queen::broker {
 
-RedriveSelection select_for_redrive(const store::Store& store, std::string_view tenant,
+RedriveSelection select_for_redrive(const store::SharedStore& store, std::string_view tenant,
                                     std::string_view queue, const store::RedriveFilter& filter,
                                     std::size_t oldest_max) {
   constexpr std::size_t kRowsPerLock = 128;  // apply waits for that long
@@ -22,12 +22,13 @@ RedriveSelection select_for_redrive(const store::Store& store, std::string_view 
   RedriveSelection out;
   // Ids do not give the order: they are random within a millisecond, and come from the clocks of all nodes.
   std::priority_queue<std::tuple<std::int64_t, Pid, std::int64_t, Uuid>> oldest;
-  const auto visit = [&](BytesView key, BytesView value) {
-    const Uuid id = intact(store::kDlq.parse_last(key));
+  const auto visit = [&](const store::View& view,
+                         const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
+    const Uuid id = store::kDlq.parse_last(stored.encoded_key).value();
     if (!filter.ids.empty() && !std::ranges::binary_search(filter.ids, id)) return true;
-    const auto head = decode_row<store::DeadLetterHead>(value);
-    if (!wanted.matches(store, head, value)) return true;
-    if (!machine::can_redrive(store, head)) {
+    const auto head = stored.row<store::DeadLetterHead>();
+    if (!wanted.matches(view, head, stored.value)) return true;
+    if (!machine::can_redrive(view, head)) {
       ++out.skipped;
       return true;
     }
@@ -37,9 +38,7 @@ RedriveSelection select_for_redrive(const store::Store& store, std::string_view 
     ++out.later;
     return true;
   };
-  RowScan scan(store, store::Keyspace::dlq, store::kDlq.prefix(tenant, queue), kRowsPerLock);
-  while (scan.step(visit)) {
-  }
+  RowScan(store, store::kDlq, store::kDlq.prefix(tenant, queue), kRowsPerLock).run(visit);
   for (out.oldest.resize(oldest.size()); !oldest.empty(); oldest.pop())
     out.oldest[oldest.size() - 1] = std::get<Uuid>(oldest.top());
   return out;

@@ -16,7 +16,7 @@ struct RedriveSelection {
 
 // Scans all dead letters of the queue (store_scan.h), in memory that depends only on `oldest_max`.
 // Thread-safe.
-RedriveSelection select_for_redrive(const store::Store& store, std::string_view tenant,
+RedriveSelection select_for_redrive(const store::SharedStore& store, std::string_view tenant,
                                     std::string_view queue, const store::RedriveFilter& filter,
                                     std::size_t oldest_max);
 

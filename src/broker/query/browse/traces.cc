@@ -12,38 +12,28 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
-Bytes named_key(BytesView value) {
-  return intact(store::decode_bytes_row(value));
-}
-
-// One page of the rows under a prefix, in descending key order. The rows are counted first, so that only the
-// page is held in memory.
-struct PageRows {
-  std::vector<store::View::Row> rows;
-  std::uint64_t total = 0;
-};
-PageRows last_rows(const store::Store& store, Keyspace keyspace, const Bytes& prefix,
-                   const PageRange& range) {
-  PageRows out;
-  each_row(store, keyspace, prefix, [&](BytesView, BytesView) {
-    ++out.total;
-    return true;
-  });
-  if (range.offset >= out.total) return out;
-  const std::uint64_t end = out.total - range.offset;  // of the page, in ascending order
+// Returns the keys in `traces` of one page of the rows under a prefix, in descending order. The rows are
+// counted into `total` first, so that only the page is held in memory.
+template <class Key, class Row>
+std::vector<Bytes> last_traces(const store::SharedStore& store, const store::Table<Key, Row>& table,
+                               const Bytes& prefix, const PageRange& range, std::uint64_t& total) {
+  std::vector<Bytes> keys;
+  each_row(store, table, prefix, [&] { ++total; });
+  if (range.offset >= total) return keys;
+  const std::uint64_t end = total - range.offset;  // of the page, in ascending order
   const std::uint64_t begin = end - std::min<std::uint64_t>(end, range.limit);
   std::uint64_t at = 0;
-  each_row(store, keyspace, prefix, [&](BytesView key, BytesView value) {
+  each_row(store, table, prefix, [&](const store::Stored<Key, Row>& stored) {
     if (at++ < begin) return true;
     if (at > end) return false;
-    // Traces are read later by key. The value of a trace_names row is that key.
-    out.rows.push_back({Bytes(key), keyspace == Keyspace::trace_names ? Bytes(value) : Bytes()});
+    if constexpr (std::is_same_v<Key, store::TraceKey>)
+      keys.emplace_back(stored.encoded_key);
+    else
+      keys.push_back(stored.row());
     return true;
   });
-  std::reverse(out.rows.begin(), out.rows.end());
-  return out;
+  std::ranges::reverse(keys);
+  return keys;
 }
 
 }  // namespace
@@ -53,16 +43,15 @@ std::optional<Pid> Traces::partition(const std::string& tenant, std::string_view
 }
 
 std::optional<TraceEvent> Traces::read(BytesView key) const {
-  const auto name = intact(store::kTraces.parse(key));
-  const auto store_lock = store_.read_lock();
-  const auto bytes = store_.get(Keyspace::traces, key);
-  if (!bytes) return std::nullopt;
-  TraceEvent event{name.pid, std::nullopt, std::nullopt, name.transaction_id,
-                   decode_row<store::TraceRow>(*bytes)};
+  const auto name = store::kTraces.fields_of(key);
+  const auto view = store_.read();
+  auto row = store::kTraces.get(view, store::Encoded{key});
+  if (!row) return std::nullopt;
+  TraceEvent event{name.pid, std::nullopt, std::nullopt, name.transaction_id, *std::move(row)};
   if (!event.pid) return event;
-  if (const store::Queue* queue = queue_of_partition(store_, *event.pid)) {
+  if (const store::Queue* queue = queue_of_partition(view, *event.pid)) {
     event.queue = queue->name;
-    event.partition = store_.partition_name(*event.pid);
+    event.partition = view->partition_name(*event.pid);
   }
   return event;
 }
@@ -83,21 +72,17 @@ TracePage Traces::page(const std::vector<Bytes>& keys, std::uint64_t total, std:
 
 TracePage Traces::of_message(const std::string& tenant, Pid pid, const std::string& transaction_id,
                              const PageRange& range) const {
-  PageRows found =
-      last_rows(store_, Keyspace::traces, store::kTraces.prefix(tenant, pid, transaction_id), range);
-  std::vector<Bytes> keys;
-  keys.reserve(found.rows.size());
-  for (auto& row : found.rows) keys.push_back(std::move(row.key));
-  return page(keys, found.total, range.bytes_max);
+  std::uint64_t total = 0;
+  const auto keys =
+      last_traces(store_, store::kTraces, store::kTraces.prefix(tenant, pid, transaction_id), range, total);
+  return page(keys, total, range.bytes_max);
 }
 
 TracePage Traces::by_name(const std::string& tenant, const std::string& name, const PageRange& range) const {
-  const PageRows found =
-      last_rows(store_, Keyspace::trace_names, store::kTraceNames.prefix(tenant, name), range);
-  std::vector<Bytes> keys;
-  keys.reserve(found.rows.size());
-  for (const auto& row : found.rows) keys.push_back(named_key(row.value));
-  return page(keys, found.total, range.bytes_max);
+  std::uint64_t total = 0;
+  const auto keys =
+      last_traces(store_, store::kTraceNames, store::kTraceNames.prefix(tenant, name), range, total);
+  return page(keys, total, range.bytes_max);
 }
 
 TraceName Traces::name_summary(const std::string& tenant, const std::string& name) const {
@@ -105,14 +90,11 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   TraceName out;
   out.name = name;
   std::unordered_set<Hash128, TableHash> messages;
-  each_row(store_, Keyspace::trace_names, store::kTraceNames.prefix(tenant, name),
-           [&](BytesView key, BytesView value) {
-             const auto at = intact(store::kTraceNames.parse(key));
-             const Bytes trace = named_key(value);
+  each_row(store_, store::kTraceNames, store::kTraceNames.prefix(tenant, name),
+           [&](const store::TraceNameKey& at, const Bytes& trace) {
              messages.insert(xxh3_128(BytesView(trace).substr(0, trace.size() - kSequenceBytes)));
              ++out.traces;
              out.last_seen = at.created_at;
-             return true;
            });
   out.messages = messages.size();
   return out;
@@ -126,17 +108,14 @@ TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) 
   Bytes from = prefix;
   bool more = true;
   while (more) {
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (std::size_t step = 0; more && step < kRowsPerStep; ++step) {
-      more = false;
-      store_.scan(Keyspace::trace_names, prefix, from, [&](BytesView key, BytesView) {
-        auto at = intact(store::kTraceNames.parse(key));
-        from = after_name(store::kTraceNames.prefix(tenant, at.name));
-        if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(std::move(at.name));
-        ++out.total;
-        more = true;
-        return false;
-      });
+      auto at = store::kTraceNames.first(view, prefix, from);
+      more = at.has_value();
+      if (!more) break;
+      from = after_name(store::kTraceNames.prefix(tenant, at->name));
+      if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(std::move(at->name));
+      ++out.total;
     }
   }
   for (const std::string& name : wanted) {

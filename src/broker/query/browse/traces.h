@@ -36,7 +36,7 @@ struct TraceNamesPage {
 // Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
 class Traces {
  public:
-  explicit Traces(const store::Store& store) : store_(store) {}
+  explicit Traces(const store::SharedStore& store) : store_(store) {}
 
   // Returns the partition whose number or UUID is `text`.
   std::optional<Pid> partition(const std::string& tenant, std::string_view text) const;
@@ -50,7 +50,7 @@ class Traces {
   TracePage page(const std::vector<Bytes>& keys, std::uint64_t total, std::size_t bytes_max) const;
   TraceName name_summary(const std::string& tenant, const std::string& name) const;
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
 };
 
 }  // namespace queen::broker

@@ -3,7 +3,7 @@
 
 #include "base/function_ref.h"
 #include "broker/query/state/state_reads.h"
-#include "store/schema/erasure_rows.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker {
 
@@ -11,9 +11,8 @@ namespace queen::broker {
 std::string purged_through_flag(std::uint64_t node);
 
 // Returns whether the state was restored from a backup, the queue is mirrored, and its sink has yet to repeat
-// the later erasures. `restored_at` (µs) stands for a restore that the state does not record. Requires the
-// store's read lock.
-bool may_lack_erasures(const store::Store& store, std::string_view tenant, std::string_view queue,
+// the later erasures. `restored_at` (µs) stands for a restore that the state does not record.
+bool may_lack_erasures(const store::View& view, std::string_view tenant, std::string_view queue,
                        std::int64_t restored_at = 0);
 
 // Thread-safe. It shows what this node has applied.
@@ -40,7 +39,7 @@ class ErasureReads {
   std::vector<std::uint64_t> nodes_behind(std::uint64_t index, InCluster in_cluster) const;
 
  private:
-  const store::Store& store_;
+  const store::SharedStore& store_;
 };
 
 }  // namespace queen::broker

@@ -46,7 +46,7 @@ class KvReads {
   KvListPage list(const std::string& tenant, const KvListQuery& query, std::int64_t wall_us) const;
 
  private:
-  const store::Store& store_;
+  const store::SharedStore& store_;
 };
 
 }  // namespace queen::broker

@@ -38,7 +38,7 @@ class OffsetReads {
   Groups groups() const;
 
  private:
-  const store::Store& store_;
+  const store::SharedStore& store_;
   const std::string_view tenant_;
 };
 

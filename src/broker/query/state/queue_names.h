@@ -12,18 +12,15 @@ namespace queen::broker {
 // scan.
 class QueueNames {
  public:
-  // Returns the name that the queue has or had, or an empty one. Takes the store's read lock.
-  std::string find(const store::Store& store, std::string_view tenant, const Uuid& id) {
+  // Returns the name that the queue has or had, or an empty one.
+  std::string find(const store::SharedStore& store, std::string_view tenant, const Uuid& id) {
     const std::lock_guard lock(mutex_);
     if (std::string name = cached(tenant, id); !name.empty()) return name;
-    {
-      const auto store_lock = store.read_lock();
-      if (std::exchange(next_id_, store.next_id()) != store.next_id()) tenants_.clear();
-    }
+    const std::uint64_t next_id = store.read()->next_id();
+    if (std::exchange(next_id_, next_id) != next_id) tenants_.clear();
     if (const auto added = tenants_.try_emplace(std::string(tenant)); added.second)
-      each_queue(store, tenant, [&](const std::string& name, BytesView row) {
-        added.first->second.emplace(decode_row<store::QueueRow>(row).uuid, name);
-        return true;
+      each_queue(store, tenant, [&](const store::QueueKey& key, const store::QueueRow& row) {
+        added.first->second.emplace(row.uuid, key.queue);
       });
     return cached(tenant, id);
   }

@@ -29,7 +29,7 @@ inline constexpr std::string_view kSwitchedOff = "0";  // the flag's value when 
 class StateReads {
  public:
   // Without `names`, each queue_name() is a scan.
-  explicit StateReads(const store::Store& store, QueueNames* names = nullptr)
+  explicit StateReads(const store::SharedStore& store, QueueNames* names = nullptr)
       : store_(store), names_(names) {}
 
   // See machine::detail::require_data_version().
@@ -56,11 +56,10 @@ class StateReads {
   std::optional<store::EphemeralRow> ephemeral(std::string_view tenant, std::string_view queue) const;
   std::vector<std::pair<std::string, store::EphemeralRow>> ephemerals(std::string_view tenant) const;
 
-  // For use inside the broker module only.
-  const store::Store& rows() const { return store_; }
+  const store::SharedStore& rows() const { return store_; }
 
  private:
-  const store::Store& store_;
+  const store::SharedStore& store_;
   QueueNames* names_;
 };
 

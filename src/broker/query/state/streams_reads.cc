@@ -6,16 +6,11 @@
 #include "broker/query/store_scan.h"
 
 namespace queen::broker {
-namespace {
 
-using store::Keyspace;
-
-}  // namespace
-
-// Requires the store's read lock.
-bool StreamsReads::tenant_owns(const std::string& tenant, const Uuid& query, Pid pid) const {
-  if (!store_.get(Keyspace::streams_queries, store::kStreamsQueries.key(tenant, query))) return false;
-  const store::Queue* queue = queue_of_partition(store_, pid);
+bool StreamsReads::tenant_owns(const store::View& view, const std::string& tenant, const Uuid& query,
+                               Pid pid) const {
+  if (!store::kStreamsQueries.contains(view, {tenant, query})) return false;
+  const store::Queue* queue = queue_of_partition(view, pid);
   return queue != nullptr && queue->tenant == tenant;
 }
 
@@ -23,8 +18,8 @@ std::optional<Pid> StreamsReads::resolve_partition(const std::string& tenant, co
                                                    std::string_view text) const {
   const auto pid = find_partition(store_, tenant, text);
   if (!pid) return std::nullopt;
-  const auto store_lock = store_.read_lock();
-  return tenant_owns(tenant, query, *pid) ? pid : std::nullopt;
+  const auto view = store_.read();
+  return tenant_owns(view, tenant, query, *pid) ? pid : std::nullopt;
 }
 
 tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
@@ -39,14 +34,14 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
   const auto add = [&](std::string key, BytesView row) {
     bytes += sizeof(StreamsState) + key.size() + row.size();
     if (bytes > filter.bytes_max && !out.empty()) return false;
-    out.push_back({std::move(key), decode_row<store::StreamsStateRow>(row)});
+    out.push_back({std::move(key), store::kStreamsState.row_of(row)});
     return true;
   };
-  const auto store_lock = store_.read_lock();
-  if (!tenant_owns(tenant, query, pid)) return tl::unexpected(StreamsStateError::not_found);
+  const auto view = store_.read();
+  if (!tenant_owns(view, tenant, query, pid)) return tl::unexpected(StreamsStateError::not_found);
   if (!filter.keys.empty()) {
     for (std::string& key : keys) {
-      const auto row = store_.get(Keyspace::streams_state, store::kStreamsState.key(query, pid, key));
+      const auto row = store::kStreamsState.find(view, {query, pid, key});
       if (row && !add(std::move(key), *row)) return tl::unexpected(StreamsStateError::too_large);
     }
     return out;
@@ -55,45 +50,42 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
   Bytes start = store::kStreamsState.key(query, pid, filter.key_prefix);
   start.resize(start.size() - 2);
   bool fits = true;
-  store_.scan(Keyspace::streams_state, start, {}, [&](BytesView key, BytesView value) {
-    auto name = intact(store::kStreamsState.parse(key));
-    fits = add(std::move(name.key), value);
-    return fits;
-  });
+  store::kStreamsState.each(view, start,
+                            [&](const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& stored) {
+                              fits = add(stored.key().key, stored.value);
+                              return fits;
+                            });
   if (!fits) return tl::unexpected(StreamsStateError::too_large);
   return out;
 }
 
 std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& tenant, const Uuid& query,
                                                              const StreamsPartitionFilter& filter) const {
-  if (const auto store_lock = store_.read_lock();
-      !store_.get(Keyspace::streams_queries, store::kStreamsQueries.key(tenant, query)))
-    return std::nullopt;
+  if (!store::kStreamsQueries.contains(store_.read(), {tenant, query})) return std::nullopt;
   StreamsPartitionPage page;
   std::optional<Pid> skipped = filter.after;
-  const auto visit = [&](BytesView key, BytesView value) {
-    const auto parsed = intact(store::kStreamsState.parse(key));
-    const Pid pid = parsed.pid;
+  const auto visit = [&](const store::View& view,
+                         const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& stored) {
+    const Pid pid = stored.key().pid;
     if (pid == skipped) return true;
     if (page.partitions.empty() || page.partitions.back().pid != pid) {
       page.more = page.partitions.size() == filter.limit;
       if (page.more) return false;
-      auto row = store::named_partition(store_, pid);
+      auto row = store::named_partition(view, pid);
       if (!row) return true;  // its queue is being deleted
       page.partitions.push_back({pid, std::move(row->queue), std::move(row->partition), 0});
     }
     std::int64_t& newest = page.partitions.back().updated_us;
-    newest = std::max(newest, decode_row<store::StreamsStateRow>(value).updated);
+    newest = std::max(newest, stored.row().updated);
     if (filter.untouched_since_us && newest > *filter.untouched_since_us) {
       page.partitions.pop_back();
       skipped = pid;
     }
     return true;
   };
-  RowScan scan(store_, Keyspace::streams_state, store::kStreamsState.prefix(query), kRowsPerStep);
+  RowScan scan(store_, store::kStreamsState, store::kStreamsState.prefix(query));
   if (filter.after) scan.start_at(store::kStreamsState.prefix(query, *filter.after));
-  while (scan.step(visit)) {
-  }
+  scan.run(visit);
   return page;
 }
 

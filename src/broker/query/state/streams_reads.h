@@ -56,9 +56,9 @@ class StreamsReads {
                                                  const StreamsPartitionFilter& filter) const;
 
  private:
-  bool tenant_owns(const std::string& tenant, const Uuid& query, Pid pid) const;
+  bool tenant_owns(const store::View& view, const std::string& tenant, const Uuid& query, Pid pid) const;
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
 };
 
 }  // namespace queen::broker

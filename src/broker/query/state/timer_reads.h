@@ -33,7 +33,7 @@ class TimerReads {
   std::uint64_t count(std::string_view tenant, std::string_view queue, std::string_view prefix) const;
 
  private:
-  const store::Store& store_;
+  const store::SharedStore& store_;
 };
 
 }  // namespace queen::broker

@@ -15,8 +15,7 @@ Topic offsets_topic() {
 
 std::optional<Topic> TopicReads::find(std::string_view name) const {
   if (name == machine::kOffsetsTopic) return offsets_topic();
-  const auto store_lock = state_.rows().read_lock();
-  return machine::find_topic(state_.rows(), tenant_, name);
+  return machine::find_topic(state_.rows().read(), tenant_, name);
 }
 
 std::optional<Topic> TopicReads::find(const Uuid& id) const {
@@ -28,9 +27,8 @@ std::optional<Topic> TopicReads::find(const Uuid& id) const {
 
 std::vector<Topic> TopicReads::all() const {
   std::vector<Topic> topics{offsets_topic()};
-  each_queue(state_.rows(), tenant_, [&](const std::string& name, BytesView) {
-    if (auto topic = machine::find_topic(state_.rows(), tenant_, name)) topics.push_back(std::move(*topic));
-    return true;
+  each_queue(state_.rows(), tenant_, [&](const store::View& view, const store::QueueKey& key) {
+    if (auto topic = machine::find_topic(view, tenant_, key.queue)) topics.push_back(std::move(*topic));
   });
   return topics;
 }
@@ -38,20 +36,16 @@ std::vector<Topic> TopicReads::all() const {
 std::set<std::pair<std::string, std::int32_t>> TopicReads::pending_offsets(std::string_view group) const {
   std::set<std::pair<std::string, std::int32_t>> pending;
   if (group.empty()) return pending;
-  each_row(state_.rows(), store::Keyspace::staged, store::kStaged.prefix(tenant_, group),
-           [&](BytesView, BytesView value) {
-             const auto row = decode_row<store::StagedRow>(value);
+  each_row(state_.rows(), store::kStaged, store::kStaged.prefix(tenant_, group),
+           [&](const store::StagedRow& row) {
              for (const store::StagedOffset& offset : row.offsets)
                pending.emplace(row.topic, offset.partition);
-             return true;
            });
   return pending;
 }
 
 std::optional<store::TransactorRow> TopicReads::transactor(std::string_view transactional_id) const {
-  const auto store_lock = state_.rows().read_lock();
-  return find_row<store::TransactorRow>(state_.rows(), store::Keyspace::transactors,
-                                        store::kTransactors.key(tenant_, transactional_id));
+  return store::kTransactors.get(state_.rows().read(), {tenant_, transactional_id});
 }
 
 }  // namespace queen::broker

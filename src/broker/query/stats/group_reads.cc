@@ -21,32 +21,27 @@ void add(GroupOnQueue& sums, const GroupCursor& cursor) {
 
 std::vector<std::string> GroupReads::queue_names(const std::string& tenant) const {
   std::vector<std::string> names;
-  each_queue(store_, tenant, [&](const std::string& name, BytesView) {
-    names.push_back(name);
-    return true;
-  });
+  each_queue(store_, tenant, [&](store::QueueKey key) { names.push_back(std::move(key.queue)); });
   return names;
 }
 
 std::optional<store::GroupRow> GroupReads::registration(const std::string& tenant, const std::string& queue,
                                                         const std::string& group) const {
-  const auto store_lock = store_.read_lock();
-  return row_of_group(store_, tenant, queue, group);
+  return row_of_group(store_.read(), tenant, queue, group);
 }
 
-// Requires the store's read lock.
-void GroupReads::add_cursor(const PartitionRef& partition, const CursorState& state,
+void GroupReads::add_cursor(const store::View& view, const PartitionRef& partition, const CursorState& state,
                             CursorBatch& batch) const {
   if (batch.count == batch.cursors.size()) batch.cursors.emplace_back();
   GroupCursor& cursor = batch.cursors[batch.count++];
-  cursor.queue = store_.queue(partition.row.queue)->name;
+  cursor.queue = view.queue(partition.row.queue)->name;
   cursor.group = state.group.view();
-  cursor.partition = store_.partition_name(partition.pid);
+  cursor.partition = view.partition_name(partition.pid);
   cursor.partition_id = partition.row.uuid;
   cursor.total_consumed = state.consumed;
   cursor.implied = state.implied;
   cursor.lease_id =
-      state.lease_expires ? store::cursor_of(store_, partition.pid, state.group)->worker : std::nullopt;
+      state.lease_expires ? store::cursor_of(view, partition.pid, state.group)->worker : std::nullopt;
   cursor.lag = static_cast<std::uint64_t>(state.backlog(partition.row));
   cursor.oldest_us = cursor.lag > 0 ? batch.now : 0;
   cursor.lag_us = 0;
@@ -54,7 +49,7 @@ void GroupReads::add_cursor(const PartitionRef& partition, const CursorState& st
   if (first <= partition.row.last_offset) {
     // Fall back on the partition's oldest message if the exact time cannot be found.
     cursor.oldest_us = partition.row.oldest_live_at.value_or(partition.row.created_at);
-    if (const auto append = store::append_at(store_, partition.pid, first))
+    if (const auto append = store::append_at(view, partition.pid, first))
       cursor.oldest_us = append->created_at;
     else
       batch.cold.push_back({batch.count - 1, partition.pid, first});
@@ -80,12 +75,13 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
   for (bool more = true; more;) {
     batch.count = 0;
     batch.cold.clear();
-    more = scan.step([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
-      batch.now = scan.now_us();
-      for (const CursorState& cursor : cursors)
-        if (!group || cursor.group.view() == *group) add_cursor({pid, row}, cursor, batch);
-      return true;
-    });
+    more = scan.step(
+        [&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+          batch.now = scan.now_us();
+          for (const CursorState& cursor : cursors)
+            if (!group || cursor.group.view() == *group) add_cursor(view, {pid, row}, cursor, batch);
+          return true;
+        });
     compute_lags(queue_id, batch);
     for (GroupCursor& cursor : batch.used()) visit(cursor);
   }
@@ -137,9 +133,10 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
   return out;
 }
 
-// Requires the store's read lock. Returns nullopt for a cursor that was never advanced or set.
-std::optional<PositionResponse> GroupReads::position_at(Pid pid, const std::string& group) const {
-  auto cursor = store::cursor_of(store_, pid, group);
+// Returns nullopt for a cursor that was never advanced or set.
+std::optional<PositionResponse> GroupReads::position_at(const store::View& view, Pid pid,
+                                                        const std::string& group) const {
+  auto cursor = store::cursor_of(view, pid, group);
   if (!cursor) return std::nullopt;
   if (cursor->committed < 0 && !cursor->set_to_start && cursor->metadata.empty()) return std::nullopt;
   return PositionResponse{
@@ -153,10 +150,10 @@ std::vector<PositionResponse> GroupReads::requested_positions(
   out.reserve(requested.size());
   while (out.size() < requested.size()) {
     const std::size_t end = std::min(requested.size(), out.size() + kRowsPerStep);
-    const auto store_lock = store_.read_lock();
+    const auto view = store_.read();
     for (std::size_t i = out.size(); i < end; ++i) {
-      const auto pid = store::pid_of(store_, tenant, requested[i].queue, requested[i].partition);
-      auto found = pid ? position_at(*pid, group) : std::nullopt;
+      const auto pid = store::pid_of(view, tenant, requested[i].queue, requested[i].partition);
+      auto found = pid ? position_at(view, *pid, group) : std::nullopt;
       PositionResponse response = std::move(found).value_or(PositionResponse{});
       response.queue = requested[i].queue;
       response.partition = requested[i].partition;
@@ -173,11 +170,11 @@ std::vector<PositionResponse> GroupReads::positions(
   std::vector<PositionResponse> out;
   for (const std::string& queue : queue_names(tenant)) {
     if (!registration(tenant, queue, group)) continue;
-    each_partition(store_, tenant, queue, [&](Pid pid, const store::Partition&) {
-      auto response = position_at(pid, group);
+    each_partition(store_, tenant, queue, [&](const store::View& view, Pid pid, const store::Partition&) {
+      auto response = position_at(view, pid, group);
       if (!response) return true;
       response->queue = queue;
-      response->partition = store_.partition_name(pid);
+      response->partition = view.partition_name(pid);
       out.push_back(std::move(*response));
       return true;
     });
@@ -188,8 +185,7 @@ std::vector<PositionResponse> GroupReads::positions(
 std::vector<std::string> GroupReads::queues_of(const std::string& tenant, const std::string& group) {
   std::vector<std::string> out;
   for (const std::string& queue : queue_names(tenant)) {
-    const auto store_lock = store_.read_lock();
-    if (store::group_of(store_, tenant, queue, group) != nullptr) out.push_back(queue);
+    if (store::group_of(store_.read(), tenant, queue, group) != nullptr) out.push_back(queue);
   }
   return out;
 }

@@ -16,7 +16,7 @@ namespace queen::broker {
 
 class GroupReads final : public Groups {
  public:
-  GroupReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock)
+  GroupReads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock)
       : store_(store), clock_(clock), appends_(store, logs) {}
 
   std::vector<GroupOnQueue> all(const std::string& tenant) override;
@@ -53,13 +53,15 @@ class GroupReads final : public Groups {
                                               const std::string& group) const;
   void each_cursor(const std::string& tenant, const std::string& queue,
                    const std::optional<std::string>& group, const Visit& visit);
-  void add_cursor(const PartitionRef& partition, const CursorState& state, CursorBatch& batch) const;
+  void add_cursor(const store::View& view, const PartitionRef& partition, const CursorState& state,
+                  CursorBatch& batch) const;
   void compute_lags(std::uint64_t queue_id, CursorBatch& batch);
-  std::optional<PositionResponse> position_at(Pid pid, const std::string& group) const;
+  std::optional<PositionResponse> position_at(const store::View& view, Pid pid,
+                                              const std::string& group) const;
   std::vector<PositionResponse> requested_positions(const std::string& tenant, const std::string& group,
                                                     const std::vector<PositionRequest>& requested) const;
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   Clock& clock_;
   AppendIndex appends_;
 };

@@ -9,9 +9,8 @@
 namespace queen::broker {
 namespace {
 
-// Requires the store's read lock.
 struct GroupReporter {
-  const store::Store& view;
+  const store::View& view;
   const store::Queue& queue;
   const PartitionReport& partition;
 
@@ -26,14 +25,11 @@ struct GroupReporter {
   // Redriven messages come first, unless others are leased.
   std::optional<GroupReport::Head> head_of(const CursorState& cursor, bool conflating) const {
     if (cursor.lease_expires && cursor.on_redriven) return GroupReport::Head{cursor.leased_from, true};
-    std::optional<GroupReport::Head> out;
     if (cursor.redriven > 0 && !cursor.lease_expires)
-      view.scan(store::Keyspace::redriven, store::kRedriven.prefix(partition.pid, cursor.group.view()), {},
-                [&](BytesView key, BytesView) {
-                  out = GroupReport::Head{intact(store::kRedriven.parse(key)).offset, true};
-                  return false;
-                });
-    if (out || cursor.unread(partition.row) == 0) return out;
+      if (const auto first =
+              store::kRedriven.first(view, store::kRedriven.prefix(partition.pid, cursor.group.view())))
+        return GroupReport::Head{first->offset, true};
+    if (cursor.unread(partition.row) == 0) return std::nullopt;
     if (conflating)
       return GroupReport::Head{cursor.lease_expires ? cursor.leased_to : partition.row.last_offset};
     return GroupReport::Head{cursor.next(partition.row)};
@@ -77,20 +73,20 @@ struct GroupReporter {
   }
 };
 
-RequestResult<PartitionReport> report_rows(const store::Store& store, Clock& clock,
+RequestResult<PartitionReport> report_rows(const store::SharedStore& store, Clock& clock,
                                            const PartitionQuery& query) {
-  const auto store_lock = store.read_lock();
-  const store::Queue* queue = store.find_queue(query.tenant, query.queue);
+  const auto view = store.read();
+  const store::Queue* queue = view->find_queue(query.tenant, query.queue);
   if (queue == nullptr || !queue->row) return RequestError{ErrorCode::not_found, "there is no such queue"};
-  const auto pid = store.find_partition(queue->id, query.partition);
+  const auto pid = view->find_partition(queue->id, query.partition);
   if (!pid) return RequestError{ErrorCode::not_found, "the queue has no such partition"};
   PartitionReport out;
   out.pid = *pid;
-  out.row = store.partition(*pid).value();
+  out.row = view->partition(*pid).value();
   out.first_readable = store::first_readable(*queue, out.row);
-  out.now_us = lease_now_us(store, clock);
-  CursorReader reader(store, *queue);
-  const CursorStates& cursors = reader.read(*pid, out.row, out.now_us);
+  out.now_us = lease_now_us(view, clock);
+  CursorReader reader(view, *queue);
+  const CursorStates& cursors = reader.read(view, *pid, out.row, out.now_us);
   out.stats = message_stats(out.row, cursors);
 
   std::map<std::string_view, CursorState> groups;
@@ -100,7 +96,7 @@ RequestResult<PartitionReport> report_rows(const store::Store& store, Clock& clo
   for (const auto& [name, cursor] : groups) {
     if (query.group && query.group != name) continue;
     out.truncated = out.groups.size() == PartitionReport::kGroupsMax;
-    if (!out.truncated) out.groups.push_back(GroupReporter{store, *queue, out}.report(cursor));
+    if (!out.truncated) out.groups.push_back(GroupReporter{view, *queue, out}.report(cursor));
   }
   if (query.group && out.groups.empty())
     return RequestError{ErrorCode::not_found, "no such group reads the partition"};
@@ -112,11 +108,8 @@ RequestResult<PartitionReport> report_rows(const store::Store& store, Clock& clo
 RequestResult<PartitionReport> report_partition(Reads& reads, Clock& clock, const PartitionQuery& query) {
   auto out = report_rows(reads.store(), clock, query);
   if (!out) return out;
-  each_row(reads.store(), store::Keyspace::dlq_by_pos, store::kDlqByPos.prefix(out->pid),
-           [&](BytesView, BytesView ids) {
-             out->stats.dead_letter += std::ssize(intact(store::decode_uuids_row(ids)));
-             return true;
-           });
+  each_row(reads.store(), store::kDlqByPos, store::kDlqByPos.prefix(out->pid),
+           [&](const std::vector<Uuid>& ids) { out->stats.dead_letter += std::ssize(ids); });
   for (GroupReport& group : out->groups) {
     if (!group.head) continue;
     const auto offset = static_cast<std::uint64_t>(group.head->offset);
@@ -125,8 +118,7 @@ RequestResult<PartitionReport> report_partition(Reads& reads, Clock& clock, cons
     const auto message = std::ranges::find(read.messages, offset, &Message::offset);
     if (message == read.messages.end()) {
       // Retention may have removed it since the rows were read.
-      const auto store_lock = reads.store().read_lock();
-      const auto row = reads.store().partition(out->pid);
+      const auto row = reads.store().read()->partition(out->pid);
       const bool kept = row && (group.head->redriven || group.head->offset >= row->log_start);
       if (kept && group.state == DeliveryState::ready) group.state = DeliveryState::unreadable;
       continue;

@@ -11,8 +11,6 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
 CursorState state_of(SharedBytes group, const store::CursorRow& row, std::int64_t log_start,
                      std::int64_t now_us) {
   CursorState out{.group = std::move(group), .committed = row.committed, .consumed = row.total_consumed};
@@ -52,24 +50,23 @@ void coalesce(OffsetRanges& ranges) {
   ranges.resize(count);
 }
 
-CursorReader::CursorReader(const store::Store& store, const store::Queue& queue) : store_(store) {
-  store.scan(
-      Keyspace::groups, store::kGroups.prefix(queue.tenant, queue.name), {}, [&](BytesView key, BytesView) {
-        const store::Group& group = *store.find_group(queue.id, intact(store::kGroups.parse(key)).group);
-        registered_.push_back({group.name, store::subscription_start_us(*group.row)});
-        return true;
-      });
+CursorReader::CursorReader(const store::View& view, const store::Queue& queue) {
+  store::kGroups.each(view, store::kGroups.prefix(queue.tenant, queue.name), [&](const store::GroupKey& key) {
+    const store::Group& group = *view.find_group(queue.id, key.group);
+    registered_.push_back({group.name, store::subscription_start_us(*group.row)});
+  });
 }
 
-const CursorStates& CursorReader::read(Pid pid, const store::Partition& partition, std::int64_t now_us) {
+const CursorStates& CursorReader::read(const store::View& view, Pid pid, const store::Partition& partition,
+                                       std::int64_t now_us) {
   cursors_.clear();
-  const std::int64_t oldest = store::first_readable(store_, partition);
+  const std::int64_t oldest = store::first_readable(view, partition);
   const auto imply = [&](const Registered& one) {
     if (oldest > partition.last_offset || partition.last_created_at < one.since_us) return;
-    cursors_.push_back({one.group, store::estimated_start(store_, pid, partition, one.since_us) - 1, true});
+    cursors_.push_back({one.group, store::estimated_start(view, pid, partition, one.since_us) - 1, true});
   };
   auto next = registered_.begin();  // they are ordered by name, like the cursors
-  store_.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
+  view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
     for (; next != registered_.end() && next->group.view() <= group.name.view(); ++next)
       if (next->group.view() != group.name.view()) imply(*next);
     cursors_.push_back(state_of(group.name, row, oldest, now_us));
@@ -88,10 +85,10 @@ const CursorState* find_cursor(const CursorStates& cursors, std::string_view gro
 
 bool CursorScan::step(Visit visit) {
   now_us_ = 0;
-  return partitions_.step([&](Pid pid, const store::Partition& partition) {
-    if (now_us_ == 0) now_us_ = lease_now_us(store_, clock_);
-    if (!reader_) reader_.emplace(store_, *store_.queue(partition.queue));
-    return visit(pid, partition, reader_->read(pid, partition, now_us_));
+  return partitions_.step([&](const store::View& view, Pid pid, const store::Partition& partition) {
+    if (now_us_ == 0) now_us_ = lease_now_us(view, clock_);
+    if (!reader_) reader_.emplace(view, *view.queue(partition.queue));
+    return visit(view, pid, partition, reader_->read(view, pid, partition, now_us_));
   });
 }
 
@@ -166,23 +163,20 @@ MessageStats message_stats(const store::Partition& row, const CursorStates& curs
   return out;
 }
 
-std::int64_t dead_letters_of(const store::Store& store, Pid pid) {
+std::int64_t dead_letters_of(const store::View& view, Pid pid) {
   std::int64_t count = 0;
-  store.scan(Keyspace::dlq_by_pos, store::kDlqByPos.prefix(pid), {}, [&](BytesView, BytesView value) {
-    const auto ids = intact(store::decode_uuids_row(value));
-    count += static_cast<std::int64_t>(ids.size());
-    return true;
-  });
+  store::kDlqByPos.each(view, store::kDlqByPos.prefix(pid),
+                        [&](const std::vector<Uuid>& ids) { count += std::ssize(ids); });
   return count;
 }
 
-store::QueueCounters counters_of(const store::Store& store, std::string_view tenant, std::string_view queue) {
-  const store::Queue* found = store.find_queue(tenant, queue);
-  return found != nullptr ? store.counters(found->id) : store::QueueCounters{};
+store::QueueCounters counters_of(const store::View& view, std::string_view tenant, std::string_view queue) {
+  const store::Queue* found = view.find_queue(tenant, queue);
+  return found != nullptr ? view.counters(found->id) : store::QueueCounters{};
 }
 
-std::int64_t lease_now_us(const store::Store& store, Clock& clock) {
-  return std::max(clock.wall_us(), machine::safe_time_us(store));
+std::int64_t lease_now_us(const store::View& view, Clock& clock) {
+  return std::max(clock.wall_us(), machine::safe_time_us(view));
 }
 
 }  // namespace queen::broker

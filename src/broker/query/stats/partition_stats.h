@@ -1,4 +1,4 @@
-// Derives a partition's statistics from its cursors. Functions that take the store require its read lock.
+// Derives a partition's statistics from its cursors.
 #pragma once
 
 #include <cstdint>
@@ -63,13 +63,13 @@ class CursorReader {
     std::int64_t since_us = 0;
   };
 
-  CursorReader(const store::Store& store, const store::Queue& queue);
+  CursorReader(const store::View& view, const store::Queue& queue);
   // The result is ordered by group, and valid until the next call. A lease is live if it ends after `now_us`.
-  const CursorStates& read(Pid pid, const store::Partition& partition, std::int64_t now_us);
+  const CursorStates& read(const store::View& view, Pid pid, const store::Partition& partition,
+                           std::int64_t now_us);
   const std::vector<Registered>& registered() const { return registered_; }
 
  private:
-  const store::Store& store_;
   std::vector<Registered> registered_;
   CursorStates cursors_;
 };
@@ -104,21 +104,22 @@ class QueueSegments {
 
 // Does not set dead_letter or retained_bytes, which callers may read for the whole queue instead.
 MessageStats message_stats(const store::Partition& row, const CursorStates& cursors);
-std::int64_t dead_letters_of(const store::Store& store, Pid pid);
+std::int64_t dead_letters_of(const store::View& view, Pid pid);
 // Returns zeros if the queue does not exist.
-store::QueueCounters counters_of(const store::Store& store, std::string_view tenant, std::string_view queue);
+store::QueueCounters counters_of(const store::View& view, std::string_view tenant, std::string_view queue);
 
 // Returns the time for lease expiry checks. It includes the wall clock, as an idle node applies no entries.
-std::int64_t lease_now_us(const store::Store& store, Clock& clock);
+std::int64_t lease_now_us(const store::View& view, Clock& clock);
 
-// Scans the partitions of a queue together with their cursors. Use it without the store lock.
+// Scans the partitions of a queue together with their cursors.
 class CursorScan {
  public:
   // `store` and `clock` outlive it.
-  CursorScan(const store::Store& store, Clock& clock, std::string_view tenant, std::string_view queue)
-      : store_(store), clock_(clock), partitions_(store, tenant, queue) {}
+  CursorScan(const store::SharedStore& store, Clock& clock, std::string_view tenant, std::string_view queue)
+      : clock_(clock), partitions_(store, tenant, queue) {}
 
-  using Visit = FunctionRef<bool(Pid pid, const store::Partition& partition, const CursorStates& cursors)>;
+  using Visit = FunctionRef<bool(const store::View& view, Pid pid, const store::Partition& partition,
+                                 const CursorStates& cursors)>;
   // As RowScan::step().
   bool step(Visit visit);
   // Runs all remaining steps.
@@ -127,7 +128,6 @@ class CursorScan {
   std::int64_t now_us() const { return now_us_; }
 
  private:
-  const store::Store& store_;
   Clock& clock_;
   PartitionScan partitions_;
   std::optional<CursorReader> reader_;

@@ -8,8 +8,8 @@
 
 namespace queen::broker {
 
-QueueCounter::QueueCounter(const store::Store& store, AppendIndex& appends, Clock& clock, std::string tenant,
-                           std::string queue)
+QueueCounter::QueueCounter(const store::SharedStore& store, AppendIndex& appends, Clock& clock,
+                           std::string tenant, std::string queue)
     : store_(store),
       appends_(appends),
       clock_(clock),
@@ -17,13 +17,13 @@ QueueCounter::QueueCounter(const store::Store& store, AppendIndex& appends, Cloc
       queue_(std::move(queue)),
       queue_id_(qlog::Layout::queue_id(tenant_, queue_).value),
       scan_(store, clock, tenant_, queue_) {
-  each_group(store_, tenant_, queue_, [this](const std::string& name, BytesView) {
-    const store::Group& group = *store::group_of(store_, tenant_, queue_, name);
+  each_group(store_, tenant_, queue_, [this](const store::View& view, const store::GroupKey& key) {
+    const std::string& name = key.group;
+    const store::Group& group = *store::group_of(view, tenant_, queue_, name);
     registrations_.push_back({group.id, &backlog_of(name), std::nullopt});
     if (group.row->kind != store::GroupKind::queen) counts_.kafka_groups[name] = group.row->kind;
     if (group.row->mode != store::GroupMode::all)
       registrations_.back().since_us = store::subscription_start_us(*group.row);
-    return true;
   });
 }
 
@@ -33,75 +33,79 @@ Backlog& QueueCounter::backlog_of(std::string_view group) {
 }
 
 std::optional<QueueCounts> QueueCounter::step() {
-  const bool more = scan_.step([this](Pid pid, const store::Partition& row, const CursorStates& cursors) {
-    add_partition(pid, row, cursors);
-    return true;
-  });
+  const bool more = scan_.step(
+      [this](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+        add_partition(view, pid, row, cursors);
+        return true;
+      });
   for (Deferred& deferred : deferred_) resolve(deferred);
   deferred_.clear();
   if (more) return std::nullopt;
 
-  const auto store_lock = store_.read_lock();
+  const auto view = store_.read();
   counts_.counted_at = clock_.wall_us();
-  counts_.pushed = counters_of(store_, tenant_, queue_).pushed;
+  counts_.pushed = counters_of(view, tenant_, queue_).pushed;
   return std::move(counts_);
 }
 
-void QueueCounter::add_partition(Pid pid, const store::Partition& row, const CursorStates& cursors) {
+void QueueCounter::add_partition(const store::View& view, Pid pid, const store::Partition& row,
+                                 const CursorStates& cursors) {
   const MessageStats stats = message_stats(row, cursors);
   ++counts_.partitions;
   counts_.retained += stats.total;
   counts_.backlog.processing += stats.processing;
-  add_backlog(counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
+  add_backlog(view, counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
   for (const CursorState& cursor : cursors) {
-    if (cursor.implied) continue;  // add_unread() is exact even for evicted appends
+    if (cursor.implied) continue;  // add_unread(view, ) is exact even for evicted appends
     Backlog& backlog = backlog_of(cursor.group);
     const std::int64_t first = cursor.next(row);
     counts_.consumed += static_cast<std::int64_t>(cursor.consumed);
     backlog.processing += cursor.processing();
-    add_backlog(backlog, pid, row, first, cursor.backlog(row));
-    if (cursor.backlog(row) > 0) add_flow(pid, row, cursor);
+    add_backlog(view, backlog, pid, row, first, cursor.backlog(row));
+    if (cursor.backlog(row) > 0) add_flow(view, pid, row, cursor);
   }
   for (const Registration& registration : registrations_) {
-    const store::Group* group = store_.group(registration.group);
+    const store::Group* group = view.group(registration.group);
     if (group == nullptr || find_cursor(cursors, group->name) != nullptr) continue;
-    if (!store::has_unread(store_, pid, *group)) continue;
-    add_unread(*registration.backlog, registration, pid, row);
-    if (GroupFlow* flow = flow_of(group->name, pid, row)) add_unread(flow->backlog, registration, pid, row);
+    if (!store::has_unread(view, pid, *group)) continue;
+    add_unread(view, *registration.backlog, registration, pid, row);
+    if (GroupFlow* flow = flow_of(view, group->name, pid, row))
+      add_unread(view, flow->backlog, registration, pid, row);
   }
 }
 
 // Returns null for a paused partition.
-GroupFlow* QueueCounter::flow_of(std::string_view group, Pid pid, const store::Partition& row) {
-  if (const auto& options = store_.queue(row.queue)->row; options && options->pauses.stops(pid))
-    return nullptr;
+GroupFlow* QueueCounter::flow_of(const store::View& view, std::string_view group, Pid pid,
+                                 const store::Partition& row) {
+  if (const auto& options = view.queue(row.queue)->row; options && options->pauses.stops(pid)) return nullptr;
   const auto found = counts_.flows.find(group);
   return found != counts_.flows.end() ? &found->second : &counts_.flows[std::string(group)];
 }
 
-void QueueCounter::add_flow(Pid pid, const store::Partition& row, const CursorState& cursor) {
-  GroupFlow* flow = flow_of(cursor.group, pid, row);
-  const auto stored = store::cursor_of(store_, pid, cursor.group);
+void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Partition& row,
+                            const CursorState& cursor) {
+  GroupFlow* flow = flow_of(view, cursor.group, pid, row);
+  const auto stored = store::cursor_of(view, pid, cursor.group);
   if (flow == nullptr || !stored) return;
   if (auto stall = find_stall(row, cursor, *stored, scan_.now_us()))
-    return add_stall(*flow, *std::move(stall), store_.partition_name(pid));
+    return add_stall(*flow, *std::move(stall), view.partition_name(pid));
   if (stored->retry_at > scan_.now_us()) return;  // no consumer can shorten a retry delay
   flow->leased_partitions += cursor.lease_expires ? 1 : 0;
-  add_backlog(flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));
+  add_backlog(view, flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));
 }
 
 // Adds the messages of a partition in which the group has no cursor.
-void QueueCounter::add_unread(Backlog& backlog, const Registration& registration, Pid pid,
-                              const store::Partition& row) {
-  if (const std::int64_t first = store::first_readable(store_, row); registration.since_us <= row.created_at)
-    return add_backlog(backlog, pid, row, first, row.last_offset + 1 - first);
+void QueueCounter::add_unread(const store::View& view, Backlog& backlog, const Registration& registration,
+                              Pid pid, const store::Partition& row) {
+  if (const std::int64_t first = store::first_readable(view, row); registration.since_us <= row.created_at)
+    return add_backlog(view, backlog, pid, row, first, row.last_offset + 1 - first);
   if (row.log_start > row.last_offset || row.oldest_live_at >= registration.since_us)
-    return add_backlog(backlog, pid, row, row.log_start, row.last_offset + 1 - row.log_start);
+    return add_backlog(view, backlog, pid, row, row.log_start, row.last_offset + 1 - row.log_start);
   deferred_.push_back({&backlog, pid, row.log_start, row.last_offset + 1, registration.since_us});
 }
 
-void QueueCounter::add_backlog(Backlog& backlog, Pid pid, const store::Partition& row, std::int64_t first,
-                               std::int64_t messages) {
+void QueueCounter::add_backlog(const store::View& view, Backlog& backlog, Pid pid,
+                               const store::Partition& row, std::int64_t first, std::int64_t messages) {
   if (messages == 0) return;
   backlog.messages += messages;
   ++backlog.partitions;
@@ -110,18 +114,18 @@ void QueueCounter::add_backlog(Backlog& backlog, Pid pid, const store::Partition
   // Most partitions have no message that is older than the oldest so far, and need no lookup.
   if (backlog.oldest_at && row.oldest_live_at >= backlog.oldest_at) return;
   if (first == row.log_start && row.oldest_live_at)
-    keep_oldest(backlog, *row.oldest_live_at, pid);
-  else if (const auto append = store::append_at(store_, pid, first))
-    keep_oldest(backlog, append->created_at, pid);
+    keep_oldest(view, backlog, *row.oldest_live_at, pid);
+  else if (const auto append = store::append_at(view, pid, first))
+    keep_oldest(view, backlog, append->created_at, pid);
   else
     deferred_.push_back({&backlog, pid, first, row.last_offset + 1, std::nullopt});
 }
 
-// Requires the store's read lock.
-void QueueCounter::keep_oldest(Backlog& backlog, std::int64_t timestamp, Pid pid) const {
+void QueueCounter::keep_oldest(const store::View& view, Backlog& backlog, std::int64_t timestamp,
+                               Pid pid) const {
   if (backlog.oldest_at && *backlog.oldest_at <= timestamp) return;
   backlog.oldest_at = timestamp;
-  backlog.oldest_partition = store_.partition_name(pid);
+  backlog.oldest_partition = view.partition_name(pid);
 }
 
 // An index that cannot be read leaves its partition out of the age. /health reports the damage.
@@ -136,8 +140,7 @@ void QueueCounter::resolve(Deferred& deferred) {
   }
   const auto timestamp = appends_.timestamp(deferred.pid, queue_id_, deferred.first);
   if (!timestamp || !*timestamp) return;
-  const auto store_lock = store_.read_lock();
-  keep_oldest(*deferred.backlog, **timestamp, deferred.pid);
+  keep_oldest(store_.read(), *deferred.backlog, **timestamp, deferred.pid);
 }
 
 }  // namespace queen::broker

@@ -15,7 +15,7 @@ namespace queen::broker {
 class QueueCounter {
  public:
   // The references must outlive it.
-  QueueCounter(const store::Store& store, AppendIndex& appends, Clock& clock, std::string tenant,
+  QueueCounter(const store::SharedStore& store, AppendIndex& appends, Clock& clock, std::string tenant,
                std::string queue);
 
   // Counts the next batch of partitions. Returns the result after the last; do not call it again then.
@@ -35,17 +35,19 @@ class QueueCounter {
     std::optional<std::int64_t> since_us;  // if set, the backlog starts at this time and is not yet counted
   };
 
-  void add_partition(Pid pid, const store::Partition& row, const CursorStates& cursors);
+  void add_partition(const store::View& view, Pid pid, const store::Partition& row,
+                     const CursorStates& cursors);
   Backlog& backlog_of(std::string_view group);
-  GroupFlow* flow_of(std::string_view group, Pid pid, const store::Partition& row);
-  void add_flow(Pid pid, const store::Partition& row, const CursorState& cursor);
-  void add_unread(Backlog& backlog, const Registration& registration, Pid pid, const store::Partition& row);
-  void add_backlog(Backlog& backlog, Pid pid, const store::Partition& row, std::int64_t first,
-                   std::int64_t messages);
-  void keep_oldest(Backlog& backlog, std::int64_t timestamp, Pid pid) const;
+  GroupFlow* flow_of(const store::View& view, std::string_view group, Pid pid, const store::Partition& row);
+  void add_flow(const store::View& view, Pid pid, const store::Partition& row, const CursorState& cursor);
+  void add_unread(const store::View& view, Backlog& backlog, const Registration& registration, Pid pid,
+                  const store::Partition& row);
+  void add_backlog(const store::View& view, Backlog& backlog, Pid pid, const store::Partition& row,
+                   std::int64_t first, std::int64_t messages);
+  void keep_oldest(const store::View& view, Backlog& backlog, std::int64_t timestamp, Pid pid) const;
   void resolve(Deferred& deferred);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   AppendIndex& appends_;
   Clock& clock_;
   const std::string tenant_, queue_;

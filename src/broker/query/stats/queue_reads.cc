@@ -13,8 +13,6 @@
 namespace queen::broker {
 namespace {
 
-using store::Keyspace;
-
 struct Busy {
   BusyPartition view;
   Pid pid;
@@ -56,24 +54,23 @@ struct QueueReads::NamedQueue {
 };
 
 std::optional<store::QueueRow> QueueReads::row_of(const std::string& tenant, const std::string& queue) const {
-  const auto store_lock = store_.read_lock();
-  return row_of_queue(store_, tenant, queue);
+  return row_of_queue(store_.read(), tenant, queue);
 }
 
 std::vector<QueueReads::NamedQueue> QueueReads::queues_of(const std::string& tenant) const {
   std::vector<NamedQueue> out;
-  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
-    out.push_back({name, decode_row<store::QueueRow>(value)});
-    return true;
+  each_queue(store_, tenant, [&](store::QueueKey key, store::QueueRow row) {
+    out.push_back({std::move(key.queue), std::move(row)});
   });
   return out;
 }
 
-// Leaves out the name. Requires the store's read lock.
-PartitionView QueueReads::view_of(Pid pid, const store::Partition& row, const CursorStates& cursors) const {
+// Leaves out the name.
+PartitionView QueueReads::view_of(const store::View& view, Pid pid, const store::Partition& row,
+                                  const CursorStates& cursors) const {
   PartitionView out{{}, row.uuid, row.created_at, {}, 0, row.last_write_at, {}, {}};
   out.stats = message_stats(row, cursors);
-  out.stats.dead_letter = dead_letters_of(store_, pid);
+  out.stats.dead_letter = dead_letters_of(view, pid);
   out.stats.retained_bytes = row.retained_bytes;
   for (const CursorState& cursor : cursors) out.consumed += static_cast<std::int64_t>(cursor.consumed);
   if (out.stats.total > 0) {
@@ -92,14 +89,15 @@ std::optional<QueueView> QueueReads::queue(const std::string& tenant, const std:
   QueueSegments segments(logs_);
   const LogId queue_id = qlog::Layout::queue_id(tenant, queue);
   CursorScan scan(store_, clock_, tenant, queue);
-  scan.run([&](Pid pid, const store::Partition& partition, const CursorStates& cursors) {
-    const PartitionView view = view_of(pid, partition, cursors);
-    out.totals += view.stats;
-    segments.add(queue_id, pid);
-    out.truncated = out.partitions.size() == partitions_max;
-    if (!out.truncated) out.partitions.emplace_back(view).name = store_.partition_name(pid);
-    return true;
-  });
+  scan.run(
+      [&](const store::View& view, Pid pid, const store::Partition& partition, const CursorStates& cursors) {
+        const PartitionView shown = view_of(view, pid, partition, cursors);
+        out.totals += shown.stats;
+        segments.add(queue_id, pid);
+        out.truncated = out.partitions.size() == partitions_max;
+        if (!out.truncated) out.partitions.emplace_back(shown).name = view.partition_name(pid);
+        return true;
+      });
   out.segments = segments.count();
   std::sort(out.partitions.begin(), out.partitions.end(),
             [](const PartitionView& a, const PartitionView& b) { return a.name < b.name; });
@@ -110,9 +108,9 @@ std::optional<SizesView> QueueReads::sizes(const std::string& tenant, const std:
                                            std::size_t partitions_max) {
   if (!row_of(tenant, queue)) return std::nullopt;
   SizesView out;
-  each_partition(store_, tenant, queue, [&](Pid pid, const store::Partition& row) {
+  each_partition(store_, tenant, queue, [&](const store::View& view, Pid pid, const store::Partition& row) {
     out.truncated = out.partitions.size() == partitions_max;
-    if (!out.truncated) out.partitions.emplace_back(store_.partition_name(pid), row.retained_bytes);
+    if (!out.truncated) out.partitions.emplace_back(view.partition_name(pid), row.retained_bytes);
     return !out.truncated;
   });
   return out;
@@ -135,7 +133,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   for (const NamedQueue& one : queues) {
     const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, one.name).value;
     CursorScan scan(store_, clock_, tenant, one.name);
-    scan.run([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+    scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
       out.truncated = scanned == partitions_max;
       if (out.truncated) return false;
       ++scanned;
@@ -148,7 +146,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
                 row.last_offset};
       if (heap.size() == limit && !busier(busy, heap.front())) return true;
       busy.view.queue = one.name;
-      busy.view.name = store_.partition_name(pid);
+      busy.view.name = view.partition_name(pid);
       keep(heap, std::move(busy), limit);
       return true;
     });
@@ -182,25 +180,26 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
   CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
   while (more) {
-    more = scan.step([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
-      out.now_us = scan.now_us();
-      const MessageStats stats = message_stats(row, cursors);
-      out.totals += stats;
-      ++out.partitions;
-      if (stats.unconsumed == 0) return true;
-      ++out.lagging;
-      out.offsets.sum += stats.unconsumed;
-      out.offsets.max = std::max(out.offsets.max, stats.unconsumed);
-      const std::int64_t first = first_unconsumed(row, cursors);
-      if (first > row.last_offset) return true;
-      if (first == row.log_start && row.oldest_live_at)
-        add_age(*row.oldest_live_at);
-      else if (const auto append = store::append_at(store_, pid, first))
-        add_age(append->created_at);
-      else
-        cold.push_back({pid, first});
-      return true;
-    });
+    more = scan.step(
+        [&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+          out.now_us = scan.now_us();
+          const MessageStats stats = message_stats(row, cursors);
+          out.totals += stats;
+          ++out.partitions;
+          if (stats.unconsumed == 0) return true;
+          ++out.lagging;
+          out.offsets.sum += stats.unconsumed;
+          out.offsets.max = std::max(out.offsets.max, stats.unconsumed);
+          const std::int64_t first = first_unconsumed(row, cursors);
+          if (first > row.last_offset) return true;
+          if (first == row.log_start && row.oldest_live_at)
+            add_age(*row.oldest_live_at);
+          else if (const auto append = store::append_at(view, pid, first))
+            add_age(append->created_at);
+          else
+            cold.push_back({pid, first});
+          return true;
+        });
     for (const Lagging& one : cold) {
       const auto timestamp = appends_.timestamp(one.pid, queue_id, one.offset);
       if (!timestamp) return timestamp.error();
@@ -208,8 +207,8 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     }
     cold.clear();
   }
-  const auto store_lock = store_.read_lock();
-  out.totals.dead_letter += counters_of(store_, tenant, queue).dead_letters;
+  const auto view = store_.read();
+  out.totals.dead_letter += counters_of(view, tenant, queue).dead_letters;
   return {};
 }
 
@@ -225,17 +224,17 @@ RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
   }
   out.namespaces = namespaces.size();
   out.tasks = tasks.size();
-  const auto store_lock = store_.read_lock();
-  out.now_us = lease_now_us(store_, clock_);
+  const auto view = store_.read();
+  out.now_us = lease_now_us(view, clock_);
   return out;
 }
 
 DepthView QueueReads::depth_of_slowest(const std::string& tenant, const std::string& queue) {
   DepthView out;
   CursorScan scan(store_, clock_, tenant, queue);
-  scan.run([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
+  scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
     const MessageStats stats = message_stats(row, cursors);
-    out.partitions.push_back({std::string(store_.partition_name(pid)), stats.unconsumed, stats.processing});
+    out.partitions.push_back({std::string(view.partition_name(pid)), stats.unconsumed, stats.processing});
     return true;
   });
   return out;
@@ -247,8 +246,7 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   std::optional<store::GroupRow> registration;
   store::GroupId group_id;
-  if (const auto store_lock = store_.read_lock();
-      const auto* found = store::group_of(store_, tenant, queue, group)) {
+  if (const auto view = store_.read(); const auto* found = store::group_of(view, tenant, queue, group)) {
     registration = found->row;
     group_id = found->id;
   }
@@ -265,18 +263,19 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
   CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
   while (more) {
-    more = scan.step([&](Pid pid, const store::Partition& row, const CursorStates& cursors) {
-      const CursorState* cursor = find_cursor(cursors, group);
-      const store::Group* reader = store_.group(group_id);
-      const bool waits = cursor || !registration || (reader && store::has_unread(store_, pid, *reader));
-      CursorState state = cursor ? *cursor : CursorState{{}, waits ? -1 : row.last_offset};
-      state.beyond_log = store::first_readable(store_, row) < row.log_start;
-      out.partitions.push_back(
-          {std::string(store_.partition_name(pid)), state.backlog(row), state.processing()});
-      if (!cursor && waits && !wants_all && store::subscription_start_us(*registration) > row.created_at)
-        unread.push_back({pid, out.partitions.size() - 1, row.log_start, row.last_offset + 1});
-      return true;
-    });
+    more = scan.step(
+        [&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+          const CursorState* cursor = find_cursor(cursors, group);
+          const store::Group* reader = view.group(group_id);
+          const bool waits = cursor || !registration || (reader && store::has_unread(view, pid, *reader));
+          CursorState state = cursor ? *cursor : CursorState{{}, waits ? -1 : row.last_offset};
+          state.beyond_log = store::first_readable(view, row) < row.log_start;
+          out.partitions.push_back(
+              {std::string(view.partition_name(pid)), state.backlog(row), state.processing()});
+          if (!cursor && waits && !wants_all && store::subscription_start_us(*registration) > row.created_at)
+            unread.push_back({pid, out.partitions.size() - 1, row.log_start, row.last_offset + 1});
+          return true;
+        });
     for (const Unread& one : unread) {
       const auto first = appends_.first_at_or_after(one.pid, queue_id, one.log_start, one.end,
                                                     store::subscription_start_us(*registration));
@@ -303,12 +302,9 @@ bool QueueFilter::matches(std::string_view name, const store::QueueRow& row) con
 
 void QueueReads::add_partitions(const std::string& tenant, QueueActivity& queue) {
   std::set<std::string, std::less<>> groups;
-  each_group(store_, tenant, queue.name, [&](const std::string& name, BytesView) {
-    groups.insert(name);
-    return true;
-  });
+  each_group(store_, tenant, queue.name, [&](const store::GroupKey& key) { groups.insert(key.group); });
   CursorScan scan(store_, clock_, tenant, queue.name);
-  scan.run([&](Pid, const store::Partition& row, const CursorStates& cursors) {
+  scan.run([&](const store::View&, Pid, const store::Partition& row, const CursorStates& cursors) {
     add_write_times(row, scan.now_us(), queue);
     queue.stats += message_stats(row, cursors);
     ++queue.partitions;
@@ -331,8 +327,7 @@ void QueueReads::add_dead_letters(const std::string& tenant, const std::string& 
   std::map<std::string, std::uint64_t> errors;
   for (auto& [error, count] : out.errors) errors.emplace(std::move(error), count);
   std::set<Pid> partitions;
-  each_row(store_, Keyspace::dlq, store::kDlq.prefix(tenant, queue), [&](BytesView, BytesView value) {
-    auto row = decode_row<store::DeadLetterRow>(value);
+  each_row(store_, store::kDlq, store::kDlq.prefix(tenant, queue), [&](store::DeadLetterRow row) {
     partitions.insert(row.pid);
     const bool known = errors.contains(row.error);
     if (known || errors.size() < StatusView::kErrorsMax) ++errors[std::move(row.error)];
@@ -344,18 +339,16 @@ void QueueReads::add_dead_letters(const std::string& tenant, const std::string& 
 
 std::vector<QueueActivity> QueueReads::activity(const std::string& tenant, const QueueFilter& filter) {
   std::vector<QueueActivity> queues;
-  each_queue(store_, tenant, [&](const std::string& name, BytesView value) {
-    auto row = decode_row<store::QueueRow>(value);
-    if (!filter.matches(name, row)) return true;
+  each_queue(store_, tenant, [&](store::QueueKey key, store::QueueRow row) {
+    if (!filter.matches(key.queue, row)) return;
     QueueActivity& queue = queues.emplace_back();
-    queue.name = name;
+    queue.name = std::move(key.queue);
     queue.row = std::move(row);
-    return true;
   });
   for (QueueActivity& queue : queues) {
     add_partitions(tenant, queue);
-    const auto store_lock = store_.read_lock();
-    const store::QueueCounters counters = counters_of(store_, tenant, queue.name);
+    const auto view = store_.read();
+    const store::QueueCounters counters = counters_of(view, tenant, queue.name);
     queue.stats.dead_letter = counters.dead_letters;
     queue.stats.retained_bytes = counters.retained_bytes;
   }

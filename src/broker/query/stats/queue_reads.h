@@ -16,7 +16,7 @@ namespace queen::broker {
 
 class QueueReads final : public Resources {
  public:
-  QueueReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
+  QueueReads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
       : store_(store),
         logs_(logs),
         clock_(clock),
@@ -59,7 +59,8 @@ class QueueReads final : public Resources {
   struct Lagging;
   std::optional<store::QueueRow> row_of(const std::string& tenant, const std::string& queue) const;
   std::vector<NamedQueue> queues_of(const std::string& tenant) const;
-  PartitionView view_of(Pid pid, const store::Partition& row, const CursorStates& cursors) const;
+  PartitionView view_of(const store::View& view, Pid pid, const store::Partition& row,
+                        const CursorStates& cursors) const;
   RequestResult<std::optional<DepthView>> depth_of_group(const std::string& tenant, const std::string& queue,
                                                          const std::string& group);
   DepthView depth_of_slowest(const std::string& tenant, const std::string& queue);
@@ -67,7 +68,7 @@ class QueueReads final : public Resources {
   void add_partitions(const std::string& tenant, QueueActivity& queue);
   void add_dead_letters(const std::string& tenant, const std::string& queue, StatusView& out);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
   Clock& clock_;
   Reads& reads_;

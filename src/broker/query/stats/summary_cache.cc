@@ -89,23 +89,23 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
                                                  const std::optional<std::string>& queue) const {
   std::vector<QueueSummaryView> views;
   const Bytes prefix = queue ? store::kQueues.key(tenant, *queue) : store::kQueues.prefix(tenant);
-  each_row(store_, store::Keyspace::queues, prefix, [&](BytesView key, BytesView value) {
-    auto name = intact(store::kQueues.parse(key));
-    if (queue && name.queue != *queue) return false;
-    QueueSummaryView& view = views.emplace_back();
-    view.name = std::move(name.queue);
-    view.row = decode_row<store::QueueRow>(value);
-    const store::QueueCounters counters = counters_of(store_, tenant, view.name);
-    if (const auto& paused = view.row.pauses.partitions; !paused.empty())
-      view.paused_partition.emplace(store_.partition_name(paused.front().pid));
-    if (const auto topic = find_row<store::TopicRow>(store_, store::Keyspace::topics, key)) {
-      view.topic_partitions = topic->partitions;
-      view.keyed = topic->keyed;
-    }
-    view.dead_letters = counters.dead_letters;
-    view.retained_bytes = counters.retained_bytes;
-    return true;
-  });
+  each_row(store_, store::kQueues, prefix,
+           [&](const store::View& rows, store::QueueKey name, store::QueueRow row) {
+             if (queue && name.queue != *queue) return false;
+             QueueSummaryView& view = views.emplace_back();
+             view.name = std::move(name.queue);
+             view.row = std::move(row);
+             const store::QueueCounters counters = counters_of(rows, tenant, view.name);
+             if (const auto& paused = view.row.pauses.partitions; !paused.empty())
+               view.paused_partition.emplace(rows.partition_name(paused.front().pid));
+             if (const auto topic = store::kTopics.get(rows, {tenant, view.name})) {
+               view.topic_partitions = topic->partitions;
+               view.keyed = topic->keyed;
+             }
+             view.dead_letters = counters.dead_letters;
+             view.retained_bytes = counters.retained_bytes;
+             return true;
+           });
   return views;
 }
 

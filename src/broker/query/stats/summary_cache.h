@@ -22,7 +22,7 @@ class SummaryCache {
   static constexpr std::int64_t kAgeUsMax = 3 * kMinuteUs;
 
   // The references must outlive it.
-  SummaryCache(const store::Store& store, qlog::QueueLogs& logs, Clock& clock)
+  SummaryCache(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock)
       : store_(store), clock_(clock), appends_(store, logs) {}
 
   // As Resources::summaries().
@@ -37,7 +37,7 @@ class SummaryCache {
   std::shared_ptr<Tenant> find_tenant(const std::string& name);
   void count(Tenant& tenant, std::vector<Queue*> queues);
 
-  const store::Store& store_;
+  const store::SharedStore& store_;
   Clock& clock_;
   AppendIndex appends_;
   std::mutex mutex_;  // guards tenants_
