@@ -36,7 +36,8 @@ DeltaRow DeltaRow::take(ByteReader& in) {
   const auto table = in.le<std::uint8_t>();
   const auto key_bytes = in.le<std::uint16_t>();
   const auto value_bytes_plus_one = in.le<std::uint32_t>();
-  if (table >= kKeyspaceCount || key_bytes == 0 || key_bytes > kKeyBytesMax) in.fail();
+  if (table >= kKeyspaceCount || kKeyspaceNames[table].empty() || key_bytes == 0 || key_bytes > kKeyBytesMax)
+    in.fail();
   DeltaRow row{static_cast<Keyspace>(table), in.take(key_bytes), std::nullopt, 0};
   if (value_bytes_plus_one == 0) return row;
   row.value = in.take(value_bytes_plus_one - 1);

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/hash.h"
 #include "base/text.h"
 
@@ -39,9 +41,9 @@ Error row_corruption(Keyspace keyspace, BytesView key, std::string_view what) {
 }
 
 std::optional<ScanPosition> next_table(Keyspace keyspace) {
-  const auto next = static_cast<std::size_t>(keyspace) + 1;
-  if (next == kKeyspaceCount) return std::nullopt;
-  return ScanPosition{static_cast<Keyspace>(next), {}};
+  const auto next = std::ranges::upper_bound(kKeyspaces, keyspace);
+  if (next == kKeyspaces.end()) return std::nullopt;
+  return ScanPosition{*next, {}};
 }
 
 }  // namespace queen::store

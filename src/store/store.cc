@@ -193,15 +193,15 @@ std::optional<View::Row> Store::last_at_or_below(Keyspace keyspace, BytesView pr
 }
 
 void Store::scan_stored(Keyspace keyspace, const Visit& visit) const {
-  if (kind_of(keyspace) == TableKind::typed) scan_typed(keyspace, visit);
-  if (kind_of(keyspace) == TableKind::ordered) scan(keyspace, {}, {}, visit);
+  if (kind_of(keyspace) == TableKind::typed) return scan_typed(keyspace, visit);
+  scan(keyspace, {}, {}, visit);
 }
 
 Status Store::load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
   INVARIANT(!key.empty() && key.size() <= kKeyBytesMax, "key of {} bytes in {}", key.size(),
             name_of(keyspace));
   if (kind_of(keyspace) == TableKind::typed) return load_typed(keyspace, key, value);
-  if (kind_of(keyspace) == TableKind::ordered) state_->table(keyspace).append({key, value, checksum});
+  state_->table(keyspace).append({key, value, checksum});
   return {};
 }
 
@@ -293,7 +293,6 @@ void Store::requeue_delta(Delta delta) {
 
 Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_max) const {
   if (kind_of(from.keyspace) == TableKind::typed) return verify_typed(from, rows_max);
-  if (kind_of(from.keyspace) == TableKind::derived) return VerifyProgress{0, next_table(from.keyspace)};
   VerifyProgress out;
   std::optional<Error> damage;
   Bytes last = from.after;
@@ -324,12 +323,11 @@ void SharedStore::poison() const {
 std::uint64_t Store::digest() const {
   Xxh3Stream stream;
   Bytes lengths;
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
+  for (const Keyspace keyspace : kKeyspaces) {
     scan_stored(keyspace, [&](BytesView key, BytesView value) {
       if (keyspace == Keyspace::meta && meta_is_node_local(key)) return true;
       // Hash the lengths so that the boundary between key and value is unambiguous.
-      lengths.assign(1, static_cast<char>(i));
+      lengths.assign(1, static_cast<char>(keyspace));
       append_le(lengths, static_cast<std::uint32_t>(key.size()));
       append_le(lengths, static_cast<std::uint32_t>(value.size()));
       stream.update(lengths);

@@ -66,7 +66,7 @@ class Store final : public TypedTables, public SharedStore {
 
   // Bulk-loads a checkpoint row into an initially empty store without marking it dirty. Tables must come in
   // the order of Keyspace, and keys must be 1 to kKeyBytesMax bytes and ascend. `checksum` is not verified.
-  // Ignores the rows of derived tables. Errors: corrupt (a typed row does not decode).
+  //  Errors: corrupt (a typed row does not decode).
   Status load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
   // Builds the indexes and charges the rows. Call it once, after the last load().
   void end_load();

@@ -63,7 +63,7 @@ void StoreScrub::pass_done() {
   last_pass_wall_us_ = checkpoint_.clock().wall_us();
   ++passes_;
   log_.info("store_scrubbed",
-            {{"tables", store::kKeyspaceCount}, {"rows", rows_.load()}, {"seconds", took / kSecondUs}});
+            {{"tables", store::kKeyspaces.size()}, {"rows", rows_.load()}, {"seconds", took / kSecondUs}});
   // A pass that took longer than the period is followed by the next at once.
   checkpoint_.post_after(std::max<std::int64_t>(limits_.every_us - took, 0), [this] { begin_pass(); });
 }
@@ -83,9 +83,8 @@ Status verify_store(const store::SharedStore& store, store::CheckpointFile& file
     done = step->pass_done;
   }
   std::uint64_t bytes = 0;
-  for (std::size_t i = 0; i < store::kKeyspaceCount; ++i)
-    bytes += store.read()->bytes(static_cast<store::Keyspace>(i));
-  log.info("store_verified", {{"tables", store::kKeyspaceCount},
+  for (const store::Keyspace keyspace : store::kKeyspaces) bytes += store.read()->bytes(keyspace);
+  log.info("store_verified", {{"tables", store::kKeyspaces.size()},
                               {"rows", rows},
                               {"bytes", bytes},
                               {"seconds", static_cast<double>(clock.mono_us() - began) / kSecondUs}});

@@ -83,12 +83,12 @@ Result<DumpOptions> dump_options(const Invocation& in, disk::Disk& disk) {
     options.only_logs.assign(logs->begin(), logs->end());
   }
   if (keyspace.empty()) return options;
-  const auto found = std::ranges::find(store::kKeyspaceNames, keyspace);
-  if (found == store::kKeyspaceNames.end())
-    return Error{Errc::invalid, fmt::format("unknown keyspace {}; expected one of {}", keyspace,
-                                            fmt::join(store::kKeyspaceNames, ", "))};
-  options.keyspace = static_cast<store::Keyspace>(found - store::kKeyspaceNames.begin());
-  return options;
+  options.keyspace = store::keyspace_named(keyspace);
+  if (options.keyspace) return options;
+  std::vector<std::string_view> names;
+  for (const store::Keyspace known : store::kKeyspaces) names.push_back(store::name_of(known));
+  return Error{Errc::invalid,
+               fmt::format("unknown keyspace {}; expected one of {}", keyspace, fmt::join(names, ", "))};
 }
 
 Outcome run_data_dump(Invocation& in) {

@@ -63,7 +63,7 @@ Status run(const EffectContext& context, const GroupUpsert& effect) {
   group.row->reg_effect = old ? old->reg_effect : context.ordinal;
   const store::KeyOf<store::GroupKey> key{effect.tenant, effect.queue, effect.group};
   context.put(store::kGroups, key, *group.row);
-  context.check_key(Keyspace::pending, key.bytes().size() + sizeof(Pid));
+  context.check_key(Keyspace::groups, key.bytes().size() + sizeof(Pid));
   context.view.put_group(std::move(group));
   if (!old) add_to_counter(context.view, queue, &QueueCounters::groups, 1);
   return {};
@@ -79,8 +79,8 @@ Status run(const EffectContext& context, const PartitionCreate& effect) {
   partition.last_write_at = effect.created_at;
   if (context.view.find_partition(partition.queue, effect.partition))
     return fatal(fmt::format("partition {} has the same name as an existing partition", effect.pid.value));
-  context.check_key(Keyspace::partitions_by_key, key_bytes({effect.tenant, effect.queue, effect.partition}));
-  context.check_key(Keyspace::queue_partitions, key_bytes({effect.tenant, effect.queue}) + sizeof(Pid));
+  context.check_key(Keyspace::partitions, key_bytes({effect.tenant, effect.queue, effect.partition}));
+  context.check_key(Keyspace::queues, key_bytes({effect.tenant, effect.queue}) + sizeof(Pid));
   context.view.add_partition(effect.pid, effect.partition, partition);
   add_to_counter(context.view, partition.queue, &QueueCounters::partitions, 1);
   return {};
@@ -114,7 +114,7 @@ Status run(const EffectContext& context, const CursorSet& effect) {
   const auto partition = context.view.partition(effect.pid);
   if (!partition) return {};  // it was deleted
   const std::size_t bytes = sizeof(Pid) + key_bytes({effect.group});
-  if (effect.row.worker) context.check_key(Keyspace::leases_by_worker, kLeaseKeyBytes + bytes);
+  if (effect.row.worker) context.check_key(Keyspace::cursors, kLeaseKeyBytes + bytes);
   context.check_key(Keyspace::cursors, bytes);
   context.view.put_cursor(effect.pid, group_named(context.view, partition->queue, effect.group).id,
                           effect.row);

@@ -114,13 +114,11 @@ std::string_view key_fields(store::Keyspace keyspace) {
   using enum store::Keyspace;
   switch (keyspace) {
     case groups:
-    case pending:
       return "queue and consumerGroup";
     case cursors:
-    case leases_by_worker:
     case dlq_by_pos:
       return "consumerGroup";
-    case partitions_by_key:
+    case partitions:
       return "queue and partition";
     case kv:
       return "ns and key";

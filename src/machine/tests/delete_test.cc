@@ -21,8 +21,7 @@ QueueDeleteOutcome delete_queue(Node& node, int* steps = nullptr) {
 
 std::vector<std::pair<std::string, std::size_t>> rows_left(const Node& node) {
   std::vector<std::pair<std::string, std::size_t>> out;
-  for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
+  for (const Keyspace keyspace : store::kKeyspaces) {
     if (keyspace != Keyspace::meta && node.store.rows(keyspace) > 0)
       out.emplace_back(store::name_of(keyspace), node.store.rows(keyspace));
   }

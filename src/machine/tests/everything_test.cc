@@ -21,8 +21,7 @@ using store::Keyspace;
 using Rows = store::TypedSnapshot::Lines;
 Rows rows_of(const store::View& view) {
   Rows rows = store::TypedSnapshot::of(view);
-  for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
+  for (const Keyspace keyspace : store::kKeyspaces) {
     if (keyspace == Keyspace::meta || kind_of(keyspace) != store::TableKind::ordered) continue;
     view.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
       rows.insert(fmt::format("{} {} {}", name_of(keyspace), hex_lower(key), hex_lower(value)));

@@ -21,16 +21,13 @@ const std::string kPurged = "00000000-0000-0000-0000-0000000000b0";
 const std::vector<std::string> kNeighbours = {kTenant, "00000000-0000-0000-0000-0000000000b1"};
 
 // The keyspaces in which no command of a tenant writes a row. For any other, populate() must write one.
-const std::set<Keyspace> kNotOfTenants = {
-    Keyspace::meta,           Keyspace::flags,           Keyspace::dedup,   Keyspace::request_ids,
-    Keyspace::request_expiry, Keyspace::partition_files, Keyspace::seg_loc, Keyspace::files};
+const std::set<Keyspace> kNotOfTenants = {Keyspace::meta, Keyspace::flags};
 
 using Rows = std::map<Bytes, Bytes>;
 std::map<Keyspace, Rows> rows_by_keyspace(const store::Store& all) {
   std::map<Keyspace, Rows> out;
-  for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
-    if (keyspace == Keyspace::meta || kind_of(keyspace) == store::TableKind::derived) continue;
+  for (const Keyspace keyspace : store::kKeyspaces) {
+    if (keyspace == Keyspace::meta) continue;
     Rows& rows = out[keyspace];
     all.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       // These counters belong to no tenant.

@@ -112,7 +112,7 @@ void JournalMerge::read(Reader& reader) {
   ByteReader in(reader.rows);
   in.take(reader.at.offset);
   const DeltaRow found = DeltaRow::take(in);
-  if (!in.ok() || found.keyspace == Keyspace::meta || kind_of(found.keyspace) == TableKind::derived)
+  if (!in.ok() || found.keyspace == Keyspace::meta)
     status_ = block_corruption(block, "a row is malformed");
   else if (std::tie(found.keyspace, found.key) <= std::tie(reader.row.keyspace, reader.row.key))
     status_ = block_corruption(block, "rows are out of order");

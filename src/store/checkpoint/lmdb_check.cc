@@ -80,7 +80,8 @@ struct NamedTree {
   std::uint64_t page = 0;  // that has its header
 
   std::ptrdiff_t rank() const {
-    return name == kJournalTable ? 1 : 2 * (std::ranges::find(kKeyspaceNames, name) - kKeyspaceNames.begin());
+    const auto keyspace = keyspace_named(name);
+    return name == kJournalTable ? 1 : 2 * (keyspace ? static_cast<int>(*keyspace) : int{kKeyspaceCount});
   }
 };
 
@@ -98,8 +99,7 @@ class FileChecker {
  private:
   Error corruption(std::string_view cause, int sys_errno = 0) const {
     // Print the table name only if it is valid.
-    const std::string where =
-        std::ranges::count(kKeyspaceNames, table_) > 0 ? " (in table " + table_ + ")" : "";
+    const std::string where = keyspace_named(table_) ? " (in table " + table_ + ")" : "";
     return {Errc::corrupt, fmt::format("{} cannot be opened: {}{}", path_, cause, where), sys_errno};
   }
   Status open();

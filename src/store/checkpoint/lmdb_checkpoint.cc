@@ -49,8 +49,8 @@ std::uint64_t file_number(LmdbTxn& txn, BytesView key) {
 // Of all tables, without the journal.
 TableSize size_of_tables(LmdbTxn& txn) {
   TableSize out;
-  for (const std::string_view name : kKeyspaceNames) {
-    const TableSize size = LmdbTable(txn, name).size();
+  for (const Keyspace keyspace : kKeyspaces) {
+    const TableSize size = LmdbTable(txn, name_of(keyspace)).size();
     out.rows += size.rows;
     out.bytes += size.bytes;
   }
@@ -237,7 +237,7 @@ class TableScan {
     const auto row = decode_stored(keyspace_, item.key, item.value);
     if (!txn.require(row) || is_file_metadata(keyspace_, item.key)) return std::nullopt;
     ++rows_;
-    return kind_of(keyspace_) == TableKind::derived ? std::nullopt : std::optional(*row);
+    return *row;
   }
 
   const Keyspace keyspace_;
@@ -304,8 +304,8 @@ class LmdbCheckpoint final : public CheckpointFile {
 Status LmdbCheckpoint::scan(const RowVisitor& visit) {
   std::vector<RunPosition> runs;
   Status status = file_.read([&](LmdbTxn& txn) { runs = run_starts(read_runs(txn)); });
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-    TableScan table(static_cast<Keyspace>(i), runs, visit);
+  for (const Keyspace keyspace : kKeyspaces) {
+    TableScan table(keyspace, runs, visit);
     while (status && !table.done())
       status = file_.read([&](LmdbTxn& txn) { table.step(txn, limits_.step_bytes); });
   }

@@ -78,7 +78,6 @@ class RowChecker final : public detail::LmdbVisitor {
     const auto good = detail::decode_stored(*keyspace, key, stored);
     if (!good) return add_row(FindingKind::damaged_row, Boot::refused, *keyspace, key, good.error().what);
     if (*keyspace == Keyspace::meta) keep_meta(key, good->value);
-    if (kind_of(*keyspace) == TableKind::derived) return;
     if (*keyspace == Keyspace::meta || !pass_journal_through(*keyspace, key))
       pass({*keyspace, key, good->value, good->checksum, detail::is_file_metadata(*keyspace, key)});
   }
@@ -104,7 +103,7 @@ class RowChecker final : public detail::LmdbVisitor {
     // Row counts cannot match if a corrupt page was skipped.
     if (pages_damaged_) return;
     add_journal(journal_.check_count(numbers_[Bytes(kMetaStoreFormat)]));
-    for (std::size_t i = 0; i < kKeyspaceCount; ++i) check_count(static_cast<Keyspace>(i));
+    for (const Keyspace keyspace : kKeyspaces) check_count(keyspace);
   }
 
   StoreFileInfo info;
@@ -146,10 +145,8 @@ class RowChecker final : public detail::LmdbVisitor {
     if (table != table_) {
       table_ = table;
       order_ = detail::KeyOrderChecker();
-      const auto found = std::ranges::find(kKeyspaceNames, table);
-      known_ = found != kKeyspaceNames.end();
-      at_ = static_cast<Keyspace>(found - kKeyspaceNames.begin());
-      if (!known_)
+      at_ = keyspace_named(table);
+      if (!at_)
         findings_.add({.severity = Severity::note,
                        .kind = FindingKind::unknown_table,
                        .what = fmt::format("{} has a table {} that this build does not know", path_,
@@ -159,7 +156,7 @@ class RowChecker final : public detail::LmdbVisitor {
                        .keyspace = {},
                        .key = {}});
     }
-    return known_ ? std::optional(at_) : std::nullopt;
+    return at_;
   }
 
   void add_row(FindingKind kind, Boot boot, Keyspace keyspace, BytesView key, std::string what) {
@@ -197,9 +194,8 @@ class RowChecker final : public detail::LmdbVisitor {
   const std::string path_;
   Findings& findings_;
   const std::function<void(const StoredRow&)>& good_row_;
-  Bytes table_;  // current table
-  bool known_ = false;
-  Keyspace at_ = Keyspace::meta;
+  Bytes table_;                 // current table
+  std::optional<Keyspace> at_;  // empty if this build does not know the table
   detail::KeyOrderChecker order_;
   bool pages_damaged_ = false;
   std::map<Bytes, std::uint64_t> numbers_;  // of the file metadata

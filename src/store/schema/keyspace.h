@@ -1,4 +1,4 @@
-// The store's tables. Their names are part of the on-disk format and must not change.
+// The names and numbers of the store's tables. Both are part of the on-disk format and must not change.
 #pragma once
 
 #include <array>
@@ -6,49 +6,84 @@
 #include <boost/describe/enumerators.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
 namespace queen::store {
 
-BOOST_DEFINE_FIXED_ENUM_CLASS(Keyspace, std::uint8_t, meta, queues, groups, partitions, partitions_by_key,
-                              queue_partitions, cursors, leases_by_worker, pending, txns, dedup, dlq,
-                              dlq_by_pos, kv, kv_expiry, timers, timers_due, request_ids, request_expiry,
-                              counters, streams_queries, streams_state, flags, quotas, eph_config, traces,
-                              trace_names, trace_expiry, garbage, partition_files, seg_loc, files, redrives,
-                              redriven, topics, sequences, transactors, staged, producer_expiry, erasures)
+// The numbers in the gaps are reserved.
+enum class Keyspace : std::uint8_t {
+  meta = 0,
+  queues = 1,
+  groups = 2,
+  partitions = 3,
+  cursors = 6,
+  txns = 9,
+  dlq = 11,
+  dlq_by_pos = 12,
+  kv = 13,
+  kv_expiry = 14,
+  timers = 15,
+  timers_due = 16,
+  counters = 19,
+  streams_queries = 20,
+  streams_state = 21,
+  flags = 22,
+  quotas = 23,
+  eph_config = 24,
+  traces = 25,
+  trace_names = 26,
+  trace_expiry = 27,
+  garbage = 28,
+  redrives = 32,
+  redriven = 33,
+  topics = 34,
+  sequences = 35,
+  transactors = 36,
+  staged = 37,
+  producer_expiry = 38,
+  erasures = 39,
+};
+BOOST_DESCRIBE_ENUM(Keyspace, meta, queues, groups, partitions, cursors, txns, dlq, dlq_by_pos, kv, kv_expiry,
+                    timers, timers_due, counters, streams_queries, streams_state, flags, quotas, eph_config,
+                    traces, trace_names, trace_expiry, garbage, redrives, redriven, topics, sequences,
+                    transactors, staged, producer_expiry, erasures)
 
 template <template <class...> class List, class... Enumerator>
-constexpr auto enumerator_names(List<Enumerator...>) {
-  return std::array{std::string_view(Enumerator::name)...};
+constexpr auto keyspace_values(List<Enumerator...>) {
+  return std::array{Enumerator::value...};
 }
-inline constexpr auto kKeyspaceNames = enumerator_names(boost::describe::describe_enumerators<Keyspace>());
-inline constexpr std::size_t kKeyspaceCount = kKeyspaceNames.size();
+inline constexpr auto kKeyspaces = keyspace_values(boost::describe::describe_enumerators<Keyspace>());
+// Includes the reserved numbers, so it is the size of an array by number.
+inline constexpr std::size_t kKeyspaceCount = static_cast<std::size_t>(kKeyspaces.back()) + 1;
+
+template <template <class...> class List, class... Enumerator>
+constexpr auto keyspace_names(List<Enumerator...>) {
+  std::array<std::string_view, kKeyspaceCount> names{};
+  ((names[static_cast<std::size_t>(Enumerator::value)] = Enumerator::name), ...);
+  return names;
+}
+// By number. A reserved number has an empty name.
+inline constexpr auto kKeyspaceNames = keyspace_names(boost::describe::describe_enumerators<Keyspace>());
 
 constexpr std::string_view name_of(Keyspace keyspace) {
   return kKeyspaceNames[static_cast<std::size_t>(keyspace)];
+}
+constexpr std::optional<Keyspace> keyspace_named(std::string_view name) {
+  for (const Keyspace keyspace : kKeyspaces)
+    if (name_of(keyspace) == name) return keyspace;
+  return std::nullopt;
 }
 
 enum class TableKind : std::uint8_t {
   ordered,  // has the same keys and values in memory as in a checkpoint
   typed,    // has keys and values only in a checkpoint; see store/typed/
-  derived,  // an index that is built at boot; only store format 1 has its rows
 };
 constexpr TableKind kind_of(Keyspace keyspace) {
   using enum Keyspace;
-  switch (keyspace) {
-    case partitions:
-    case cursors:
-    case txns:
-    case counters:
-      return TableKind::typed;
-    case partitions_by_key:
-    case queue_partitions:
-    case leases_by_worker:
-    case pending:
-      return TableKind::derived;
-    default:
-      return TableKind::ordered;
-  }
+  const bool typed =
+      keyspace == partitions || keyspace == cursors || keyspace == txns || keyspace == counters;
+  return typed ? TableKind::typed : TableKind::ordered;
 }
 
 inline constexpr std::size_t kKeyBytesMax = 511;

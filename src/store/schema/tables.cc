@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <bitset>
+#include <span>
 
 #include "store/checkpoint/lmdb_checkpoint.h"
 #include "store/integrity.h"
@@ -22,8 +23,8 @@ constexpr bool names_its_owner(const AnyTable& table) {
 }
 static_assert(std::ranges::all_of(kTables, names_its_owner),
               "a key must have the fields of its Owner, and only fields of fixed size before them");
-static_assert(std::ranges::adjacent_find(kTables, std::greater_equal(), &AnyTable::keyspace) == kTables.end(),
-              "kTables must be in the order of Keyspace");
+static_assert(std::ranges::equal(kTables, std::span(kKeyspaces).subspan(1), {}, &AnyTable::keyspace),
+              "kTables must have every Keyspace but `meta`, in order");
 
 Error invalid_row(std::string_view what) {
   return {Errc::corrupt, std::string(what)};
@@ -93,7 +94,8 @@ Status check_row(Keyspace keyspace, BytesView key, BytesView value) {
   if (keyspace == Keyspace::meta) return check_meta(key, value);
   Status status;
   const auto check = [&](const auto& parsed, const auto& row) { status = check_key_value(parsed, row); };
-  return visit_row(keyspace, key, value, check) ? status : Status(invalid_row("the table must be empty"));
+  visit_row(keyspace, key, value, check);
+  return status;
 }
 
 Status RowVersionCheck::operator()(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t) {

@@ -71,9 +71,9 @@ constexpr bool handles_all(const auto& handled, bool (*needs)(const AnyTable&)) 
   });
 }
 
-// Calls `visit(std::optional<Key>, Result<Row>)` with the types of the table. Returns false for `meta`.
-bool visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& visit) {
-  return kTables.any([&](const auto& table) {
+// Calls `visit(std::optional<Key>, Result<Row>)` with the types of the table. Does nothing for `meta`.
+void visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& visit) {
+  kTables.any([&](const auto& table) {
     if (table.keyspace == keyspace) visit(table.parse(key), table.decode(value));
     return table.keyspace == keyspace;
   });

@@ -436,7 +436,7 @@ RC_GTEST_PROP(Checkpoint, RandomHistoryRoundTrips, ()) {
   for (int round = 0; round < rounds; ++round) {
     for (int i = *rc::gen::inRange(0, 40); i > 0; --i) {
       const Bytes key = *keys();
-      const auto keyspace = *rc::gen::element(Keyspace::meta, Keyspace::kv, Keyspace::files);
+      const auto keyspace = *rc::gen::element(Keyspace::meta, Keyspace::kv, Keyspace::erasures);
       if (*rc::gen::inRange(0, 4) != 0)
         store.put(keyspace, key, *values());
       else

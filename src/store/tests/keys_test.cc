@@ -65,7 +65,7 @@ RC_GTEST_PROP(Keys, TraceKeysRoundTrip, ()) {
 TEST(Keys, MetaNamesAreRawAscii) {
   EXPECT_EQ(meta_qlog_tail(LogId{17}), "qlog_tail/17");
   EXPECT_EQ(meta_qlog_files(LogId{~0ULL}), "qlog_files/18446744073709551615");
-  EXPECT_EQ(meta_rows(Keyspace::queue_partitions), "rows/queue_partitions");
+  EXPECT_EQ(meta_rows(Keyspace::timers_due), "rows/timers_due");
   EXPECT_EQ(meta_apply_skipped(EntryIndex{9}), "apply_skipped/9");
   EXPECT_EQ(meta_log_id(kMetaQlogTailPrefix, "qlog_tail/17"), LogId{17});
 }

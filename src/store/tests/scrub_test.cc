@@ -18,7 +18,7 @@ void fill(Store& store) {
   for (std::size_t i = 0; i < kQueueCount; ++i)
     store.put(Keyspace::queues, kQueues.key("tenant", "queue-" + std::to_string(i)), Bytes(60, 'q'));
   store.put(Keyspace::kv, kKv.key("tenant", "ns", "big"), Bytes(9000, 'b'));
-  store.put(Keyspace::files, "last table", "v");
+  store.put(Keyspace::erasures, "last table", "v");
 }
 
 // Runs a full pass and returns the number of rows verified.

@@ -94,7 +94,6 @@ inline Status reload(const Store& from, Store& to, FunctionRef<bool(Keyspace)> k
   Status status;
   for (std::size_t i = 0; i < kKeyspaceCount && status; ++i) {
     const auto keyspace = static_cast<Keyspace>(i);
-    if (kind_of(keyspace) == TableKind::derived) continue;
     from.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       if (keep(keyspace)) status = to.load(keyspace, key, value, row_checksum(keyspace, key, value));
       return status.has_value();

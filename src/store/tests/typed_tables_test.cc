@@ -29,8 +29,7 @@ void run(TypedView& view, const Writes& writes) {
 
 Stored stored_rows(const Store& store) {
   Stored out;
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-    const auto keyspace = static_cast<Keyspace>(i);
+  for (const Keyspace keyspace : kKeyspaces) {
     store.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       const auto added = out.emplace(std::pair(keyspace, Bytes(key)), value).first;
       EXPECT_TRUE(std::next(added) == out.end()) << "out of order: " << describe_key(key);

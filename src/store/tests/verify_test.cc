@@ -111,7 +111,6 @@ TEST(CheckRow, RejectsKeysAndValuesOfOtherTables) {
   EXPECT_FALSE(check_row(Keyspace::queues, "t", QueueRow{}.encode()));
   EXPECT_FALSE(check_row(Keyspace::queues, kQueues.key("t", "q"), KvRow{}.encode()));
   EXPECT_FALSE(check_row(Keyspace::timers_due, kTimersDue.key(1, "t", "q", "k"), "x"));
-  EXPECT_FALSE(check_row(Keyspace::files, "k", ""));
   EXPECT_FALSE(check_row(Keyspace::meta, meta_qlog_files({3}), encode_meta_u32_list({2, 1})));
   EXPECT_TRUE(check_row(Keyspace::meta, meta_qlog_files({3}), encode_meta_u32_list({1, 2})));
 }
