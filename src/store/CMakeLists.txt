@@ -43,6 +43,7 @@ if(BUILD_TESTING)
     tests/rows_test.cc
     tests/scrub_test.cc
     tests/store_test.cc
+    tests/tables_test.cc
     tests/typed_tables_test.cc
     tests/verify_test.cc)
   target_link_libraries(store_tests PRIVATE LMDB::LMDB)

@@ -71,6 +71,17 @@ TEST(CheckState, DetectsARedrivenMessageOrItsCursorAlone) {
   }
 }
 
+TEST(CheckState, DetectsARowWhoseOwnerDoesNotExist) {
+  Node node;
+  use(node);
+  store::kRedriven.put(node.store, {Pid{99}, "g", 0}, "id");
+  store::kRedrives.put(node.store, {store::RedriveState::completed, testing::kTenant, "gone", Uuid{}}, {});
+  const auto found = check(node.store);
+  ASSERT_EQ(found.size(), 2u);
+  EXPECT_TRUE(found[0].what.ends_with("its queue does not exist")) << found[0].what;
+  EXPECT_TRUE(found[1].what.ends_with("its partition does not exist")) << found[1].what;
+}
+
 TEST(CheckState, DetectsACachedQueueOrGroupWithoutItsRow) {
   for (const Keyspace lost : {Keyspace::queues, Keyspace::groups}) {
     Node node;

@@ -260,6 +260,13 @@ TEST_F(JournalTest, RefusesARowThatIsCorruptInMemory) {
   EXPECT_EQ(expect_state(), 1U);
 }
 
+TEST_F(JournalTest, IgnoresTheEmptyTableOfAReservedNumber) {
+  tamper("pending", "k", "v");
+  tamper("pending", "k", std::nullopt);
+  write_scattered();
+  expect_state();
+}
+
 TEST_F(JournalTest, RefusesFormat1) {
   tamper("meta", "journal", std::nullopt);
   tamper("meta", "store_format", with_checksum(Keyspace::meta, "store_format", encode_meta_u64(1)));
