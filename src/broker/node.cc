@@ -135,7 +135,7 @@ class Node final : public Broker, WriteService, AdminService {
   Options options() const override { return {node_.settings.entry_bytes_max, node_.settings.zstd_level}; }
 
   QueuesResponse queues(const std::string& tenant, QueueDetail detail) override {
-    return reads_.queues(tenant, detail);
+    return resources_.queues(tenant, detail);
   }
   Resources& resources() override { return resources_; }
   Groups& groups() override { return groups_; }
@@ -237,7 +237,7 @@ class Node final : public Broker, WriteService, AdminService {
   NodeMetrics metrics_;
   const Submitter& submitter_ = pipeline_.submitter();
   RequestMetrics counts_{metrics_, node_.store, node_.clock};
-  Reads reads_{node_.store, node_.logs, node_.clock, node_.settings.cipher, &history_};
+  Reads reads_{node_.store, node_.logs, node_.settings.cipher, &history_};
   Queries queries_{submitter_, reads_.decryptor(), history_};
   AckFlow acks_{submitter_, reads_};
   PopFlow pops_{submitter_, acks_, reads_, [this] { return pipeline_.log_time_offset_us(); }};

@@ -2,11 +2,6 @@
 
 #include <algorithm>
 
-#include "broker/pipeline/placement.h"
-#include "broker/query/stats/partition_stats.h"
-#include "broker/query/store_scan.h"
-#include "store/schema/tables.h"
-
 namespace queen::broker {
 namespace {
 
@@ -105,62 +100,6 @@ Messages Reads::whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t offs
   const LogId log = logs_.layout().of_partition(LogId{queue_id}, pid);
   auto batch = logs_.read(log, pid, append->base_offset, {append->end, append->count, UINT64_MAX});
   if (batch) append_messages(out, std::move(*batch));
-  return out;
-}
-
-void Reads::count(const std::string& tenant, QueueSummary& summary) {
-  const LogId queue_id = qlog::Layout::queue_id(tenant, summary.name);
-  QueueSegments segments(logs_);
-  MessageStats sum;
-  CursorScan scan(store_, clock_, tenant, summary.name);
-  scan.run([&](const store::View&, Pid pid, const store::Partition& row, const CursorStates& cursors) {
-    sum += message_stats(row, cursors);
-    ++summary.partitions;
-    segments.add(queue_id, pid);
-    return true;
-  });
-  const auto view = store_.read();
-  const store::QueueCounters counters = counters_of(view, tenant, summary.name);
-  sum.dead_letter = counters.dead_letters;
-  summary.retained_bytes = counters.retained_bytes;
-  summary.segments = segments.count();
-  summary.total = sum.total;
-  summary.pending = sum.waiting();
-  summary.processing = sum.processing;
-  summary.dead_letter = sum.dead_letter;
-  summary.completed = sum.completed();
-}
-
-QueuesResponse Reads::queues(const std::string& tenant, QueueDetail detail) {
-  QueuesResponse out;
-  each_queue(store_, tenant, [&](store::QueueKey key, store::QueueRow row) {
-    QueueSummary& summary = out.queues.emplace_back();
-    summary.name = std::move(key.queue);
-    summary.row = std::move(row);
-  });
-  if (detail == QueueDetail::counts) {
-    each_row(store_, store::kKv, store::kKv.prefix(tenant),
-             [&](const store::KvKey& name, const store::KvRow& row) {
-               ++out.kv_rows;
-               out.kv_bytes += name.key.size() + row.value.size();
-             });
-    each_row(store_, store::kTimers, store::kTimers.prefix(tenant),
-             [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
-               ++out.timer_rows;
-               out.timer_bytes += timer.key().timer.size() + timer.value.size();
-             });
-  }
-  std::stable_sort(out.queues.begin(), out.queues.end(), [](const QueueSummary& a, const QueueSummary& b) {
-    return a.row.created_at > b.row.created_at;
-  });
-  for (auto& queue : out.queues) {
-    if (detail == QueueDetail::counts || detail == QueueDetail::stats) {
-      count(tenant, queue);
-    } else if (detail == QueueDetail::partitions) {
-      queue.partitions =
-          static_cast<std::uint64_t>(counters_of(store_.read(), tenant, queue.name).partitions);
-    }
-  }
   return out;
 }
 

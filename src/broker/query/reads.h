@@ -24,14 +24,9 @@ void append_messages(Messages& to, qlog::ReadBatch batch);
 class Reads {
  public:
   // `cipher` must outlive this. It is null on a node without a key.
-  Reads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock,
-        const crypto::PayloadCipher* cipher = nullptr, const History* history = nullptr)
-      : store_(store),
-        logs_(logs),
-        clock_(clock),
-        cold_(logs),
-        decryptor_(cipher, store),
-        history_(history) {}
+  Reads(const store::SharedStore& store, qlog::QueueLogs& logs, const crypto::PayloadCipher* cipher = nullptr,
+        const History* history = nullptr)
+      : store_(store), logs_(logs), cold_(logs), decryptor_(cipher, store), history_(history) {}
 
   const store::SharedStore& store() const { return store_; }
   const ColdLog& cold() const { return cold_; }
@@ -56,14 +51,9 @@ class Reads {
   std::optional<qlog::AppendInfo> locate_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset);
   Messages whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset);
 
-  QueuesResponse queues(const std::string& tenant, QueueDetail detail);
-
  private:
-  void count(const std::string& tenant, QueueSummary& summary);
-
   const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
-  Clock& clock_;
   ColdLog cold_;
   PayloadDecryptor decryptor_;
   const History* history_;

@@ -36,7 +36,7 @@ class PushFlowTest : public testing::NodeContextFixture {
     return result_.value().error();
   }
 
-  Reads reads_{store_, *logs_, clock_};
+  Reads reads_{store_, *logs_};
   machine::Command command_;
   std::optional<RequestResult<PushResponse>> result_;
 };

@@ -32,7 +32,7 @@ class ReadsRange : public testing::NodeContextFixture {
   static constexpr LogId kQueue{7};
   static constexpr Pid kPid{1};
   EntryIndex next_{1};
-  Reads reads_{store_, *logs_, clock_};
+  Reads reads_{store_, *logs_};
 };
 
 TEST_F(ReadsRange, StopsBeforeAMissingOffset) {

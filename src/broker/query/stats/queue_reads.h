@@ -25,6 +25,9 @@ class QueueReads final : public Resources {
         messages_(store, logs, clock, reads),
         summaries_(store, logs, clock) {}
 
+  // See AdminService.
+  QueuesResponse queues(const std::string& tenant, QueueDetail detail);
+
   std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
                                  std::size_t partitions_max) override;
   RequestResult<std::optional<DepthView>> depth(const std::string& tenant, const std::string& queue,
@@ -59,6 +62,7 @@ class QueueReads final : public Resources {
   struct Lagging;
   std::optional<store::QueueRow> row_of(const std::string& tenant, const std::string& queue) const;
   std::vector<NamedQueue> queues_of(const std::string& tenant) const;
+  void count(const std::string& tenant, QueueSummary& summary);
   PartitionView view_of(const store::View& view, Pid pid, const store::Partition& row,
                         const CursorStates& cursors) const;
   RequestResult<std::optional<DepthView>> depth_of_group(const std::string& tenant, const std::string& queue,
