@@ -70,12 +70,12 @@ queen_add_module(broker
   query/browse/message_search.cc
   query/browse/traces.cc
   query/browse/redrive_selection.cc
-  query/cold_log.cc
+  read/cold_log.cc
   query/partition_lookup.cc
   query/dead_letter_payload.cc
   query/payload_decryptor.cc
   query/queries.cc
-  query/reads.cc
+  read/reader.cc
   query/state/erasure_reads.cc
   query/state/kv_reads.cc
   query/state/offset_reads.cc
@@ -128,7 +128,7 @@ if(BUILD_TESTING)
     tests/pop_flow_test.cc
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
-    tests/reads_test.cc
+    tests/reader_test.cc
     tests/recent_messages_test.cc
     tests/request_metrics_test.cc
     tests/stalls_test.cc

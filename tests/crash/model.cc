@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "broker/query/cold_log.h"
+#include "broker/read/cold_log.h"
 #include "qlog/format/record.h"
 #include "store/schema/tables.h"
 #include "store/typed/lookups.h"

@@ -2,7 +2,7 @@
 // results are checked against the model.
 #include <fmt/format.h>
 
-#include "broker/query/cold_log.h"
+#include "broker/read/cold_log.h"
 #include "crash/workload.h"
 
 namespace queen::crash {

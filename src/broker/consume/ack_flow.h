@@ -3,7 +3,7 @@
 #pragma once
 
 #include "broker/pipeline/submitter.h"
-#include "broker/query/reads.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 

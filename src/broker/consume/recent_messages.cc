@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "base/prefetch.h"
-#include "broker/query/reads.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 namespace {

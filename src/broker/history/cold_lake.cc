@@ -1,7 +1,7 @@
 #include "broker/history/cold_lake.h"
 
-#include "broker/query/cold_log.h"
 #include "broker/query/dead_letter_payload.h"
+#include "broker/read/cold_log.h"
 #include "crypto/payload_cipher.h"
 #include "machine/apply/apply.h"
 

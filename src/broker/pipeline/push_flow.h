@@ -2,7 +2,7 @@
 #pragma once
 
 #include "broker/pipeline/submitter.h"
-#include "broker/query/reads.h"
+#include "broker/read/reader.h"
 #include "broker/write_service.h"
 
 namespace queen::broker {

@@ -1,8 +1,8 @@
 #include "broker/pipeline/stepped.h"
 
 #include "broker/history/cold_lake.h"
-#include "broker/query/reads.h"
 #include "broker/query/stats/group_reads.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 namespace {

@@ -1,7 +1,7 @@
 #include "broker/pipeline/submitter.h"
 
 #include "broker/history/cold_lake.h"
-#include "broker/query/cold_log.h"
+#include "broker/read/cold_log.h"
 
 namespace queen::broker {
 namespace {

@@ -7,9 +7,9 @@
 
 #include "broker/consume/pop_waiters.h"
 #include "broker/pipeline/submitter.h"
-#include "broker/query/reads.h"
 #include "broker/query/state/queue_names.h"
 #include "broker/query/state/state_reads.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 

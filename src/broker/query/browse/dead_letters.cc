@@ -8,8 +8,8 @@
 
 #include "broker/query/dead_letter_payload.h"
 #include "broker/query/partition_lookup.h"
-#include "broker/query/reads.h"
 #include "broker/query/store_scan.h"
+#include "broker/read/reader.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {

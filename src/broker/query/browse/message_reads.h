@@ -12,9 +12,9 @@
 #include "base/async/pool.h"
 #include "broker/query/append_index.h"
 #include "broker/query/browse/message_search.h"
-#include "broker/query/reads.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/resources.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 

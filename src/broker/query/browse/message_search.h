@@ -9,8 +9,8 @@
 #include "base/function_ref.h"
 #include "base/time_units.h"
 #include "broker/query/append_index.h"
-#include "broker/query/reads.h"
 #include "broker/query/stats/resources.h"
+#include "broker/read/reader.h"
 #include "json/reader.h"
 #include "machine/model/decimal.h"
 

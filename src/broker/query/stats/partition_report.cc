@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <map>
 
-#include "broker/query/reads.h"
 #include "broker/query/stats/partition_stats.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 namespace {

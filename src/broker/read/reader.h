@@ -8,8 +8,8 @@
 
 #include "broker/broker.h"
 #include "broker/history/history.h"
-#include "broker/query/cold_log.h"
 #include "broker/query/payload_decryptor.h"
+#include "broker/read/cold_log.h"
 #include "store/store.h"
 
 namespace queen::broker {

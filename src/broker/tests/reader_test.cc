@@ -1,5 +1,5 @@
 // Tests that the range that a pop reads has no gaps, so that acknowledging it skips no message.
-#include "broker/query/reads.h"
+#include "broker/read/reader.h"
 
 #include "broker/tests/node_context_fixture.h"
 #include "qlog/format/record.h"

@@ -1,4 +1,4 @@
-#include "broker/query/reads.h"
+#include "broker/read/reader.h"
 
 #include <algorithm>
 

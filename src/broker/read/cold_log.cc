@@ -1,4 +1,4 @@
-#include "broker/query/cold_log.h"
+#include "broker/read/cold_log.h"
 
 #include <algorithm>
 #include <array>
