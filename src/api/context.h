@@ -38,6 +38,8 @@ struct Context {
                                     log};
   Deadlines deadlines{timers};
   std::shared_ptr<ScanQueue> scans = std::make_shared<ScanQueue>(broker.admin());
+  // For reads that wait for a bucket, so that a tenant has one at a time in memory.
+  std::shared_ptr<ScanQueue> lake_scans = std::make_shared<ScanQueue>(broker.admin());
   qlog::CompressorPool compressors{};
   WarningLimiter ignored_warnings{};
   // Each Raft group has a context of its own.

@@ -14,6 +14,10 @@ std::int64_t with_grace(const Context& context, std::int64_t deadline_us) {
   return deadline_us + (context.broker.cluster() != nullptr ? kClusterDeadlineGraceUs : 0);
 }
 
+RequestError too_many_scans() {
+  return {ErrorCode::overloaded, "too many statistics requests of this tenant are waiting"};
+}
+
 // Returns null if the pattern has no such parameter.
 const std::string* path_parameter(const Request& request, std::string_view name) {
   std::string_view rest = request.route.pattern;
@@ -134,16 +138,24 @@ Task<RequestResult<void>> Request::catch_up() {
 }
 
 Task<RequestResult<void>> Request::scan() {
-  if (context->scans->is_full(tenant))
-    co_return RequestError{ErrorCode::overloaded, "too many statistics requests of this tenant are waiting"};
-  struct Turn {
-    void post(UniqueFunction<void()> work) const {
-      of.context->scans->post(of.tenant, of.responder, std::move(work));
-    }
-    Request& of;
-  } turn{*this};
+  if (context->scans->is_full(tenant)) co_return too_many_scans();
+  const broker::Resume turn{
+      [this](UniqueFunction<void()> work) { context->scans->post(tenant, &responder, std::move(work)); }};
   co_await resume_on(turn);
   co_return {};
+}
+
+Task<RequestResult<ScanQueue::EndTurn>> Request::take_turn(ScanQueue& queue) {
+  if (queue.is_full(tenant)) co_return too_many_scans();
+  ScanQueue::EndTurn end_turn;
+  const broker::Resume turn{[&](UniqueFunction<void()> work) {
+    queue.post_turn(tenant, &responder, [&end_turn, rest = std::move(work)](ScanQueue::EndTurn end) mutable {
+      end_turn = std::move(end);
+      rest();
+    });
+  }};
+  co_await resume_on(turn);
+  co_return std::move(end_turn);
 }
 
 Task<RequestResult<void>> Request::activate_key() {

@@ -102,6 +102,8 @@ class Request : public std::enable_shared_from_this<Request> {
   // Continues on an admin thread, in the tenant's turn, which lasts until the handler next waits. There it
   // may block and visit every partition. It may not continue if the client has left. Errors: overloaded.
   Task<RequestResult<void>> scan();
+  // Like scan(), in a turn of `queue` that lasts until the handler calls the result, as it must.
+  Task<RequestResult<ScanQueue::EndTurn>> take_turn(ScanQueue& queue);
   // Makes this node's key usable and continues on a reader thread. Requires a key. A command that got
   // `encryption_required` may then be prepared and submitted once more: the key was not active, or encryption
   // was enabled after the command was prepared.

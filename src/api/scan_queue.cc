@@ -16,40 +16,44 @@ bool ScanQueue::is_full(const std::string& tenant) {
   if (const auto found = lines_.find(tenant); found != lines_.end()) line = found->second.lock();
   if (!line || line->size() < kWaitingMax) return false;
   Line gone;
-  for (Scan& scan : std::exchange(*line, {}))
-    (scan.client->client_gone() ? gone : *line).push_back(std::move(scan));
+  for (Scan& scan : std::exchange(*line, {})) (scan.client_gone() ? gone : *line).push_back(std::move(scan));
   const bool full = line->size() >= kWaitingMax;
   lock.unlock();
   for (const Scan& scan : gone) shed_request(*scan.client);
   return full;
 }
 
-void ScanQueue::post(std::string tenant, http::Responder& client, UniqueFunction<void()> work) {
+void ScanQueue::post(std::string tenant, http::Responder* client, UniqueFunction<void()> work) {
+  post_turn(std::move(tenant), client, [scan = std::move(work)](EndTurn end_turn) mutable {
+    scan();
+    end_turn();
+  });
+}
+
+void ScanQueue::post_turn(std::string tenant, http::Responder* client, UniqueFunction<void(EndTurn)> work) {
   const auto self = shared_from_this();  // `work` may hold the last other reference
   std::unique_lock lock(mutex_);
   std::shared_ptr<Line> line = lines_[tenant].lock();
   const bool idle = !line;
   if (idle) lines_[tenant] = line = std::make_shared<Line>();
-  line->push_back({&client, std::move(work)});
+  line->push_back({client, std::move(work)});
   lock.unlock();
   if (idle) run_next(std::move(tenant), std::move(line));
 }
 
 // Each scan is posted by itself, behind those of the other tenants.
-// NOLINTNEXTLINE(performance-unnecessary-value-param): post_for() reads `tenant`, so it cannot be moved
 void ScanQueue::run_next(std::string tenant, std::shared_ptr<Line> line) {
-  threads_.post_for(tenant, [self = shared_from_this(), tenant, line = std::move(line)] {
+  threads_.post([self = shared_from_this(), tenant = std::move(tenant), line = std::move(line)] {
     std::unique_lock lock(self->mutex_);
     if (line->empty()) return void(self->lines_.erase(tenant));
     Scan scan = std::move(line->front());
     line->pop_front();
     const bool others_wait = !line->empty();
     lock.unlock();
-    if (others_wait && scan.client->client_gone())
-      shed_request(*scan.client);
-    else
-      scan.work();
-    self->run_next(tenant, line);
+    EndTurn end_turn = [self, tenant, line] { self->run_next(tenant, line); };
+    if (!others_wait || !scan.client_gone()) return scan.work(std::move(end_turn));
+    shed_request(*scan.client);
+    end_turn();
   });
 }
 

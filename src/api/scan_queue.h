@@ -27,14 +27,19 @@ class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
   // Sheds the tenant's waiting scans whose client has gone, if there are too many. Returns true if there
   // still are.
   bool is_full(const std::string& tenant);
+  // Starts the tenant's next scan. If it is destroyed without being called, so are the scans that wait.
+  using EndTurn = UniqueFunction<void()>;
   // Runs `work` on an admin thread, or destroys it if the node stops or it is shed: its client has gone by
-  // then, and another scan waits. `client` must live as long as `work`.
-  void post(std::string tenant, http::Responder& client, UniqueFunction<void()> work);
+  // then, and another scan waits. `client` must live as long as `work`; if it is null, `work` is never shed.
+  // With the first, the turn ends when `work` returns.
+  void post(std::string tenant, http::Responder* client, UniqueFunction<void()> work);
+  void post_turn(std::string tenant, http::Responder* client, UniqueFunction<void(EndTurn)> work);
 
  private:
   struct Scan {
     http::Responder* client;
-    UniqueFunction<void()> work;
+    UniqueFunction<void(EndTurn)> work;
+    bool client_gone() const { return client != nullptr && client->client_gone(); }
   };
   // Owned by the work that is posted for the tenant, so that its scans are destroyed if that never runs.
   using Line = std::deque<Scan>;

@@ -331,8 +331,8 @@ void Node::stop() {
   server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();
   backups_->stop();
+  if (lake_executor_) lake_executor_->stop();  // before the brokers, in whose logs its reads continue
   brokers_.stop();
-  if (lake_executor_) lake_executor_->stop();  // after the brokers, whose threads may wait for it
   sink_.reset();
   api_timers_->stop();
   if (kafka_.executor) kafka_.executor->stop();

@@ -62,20 +62,16 @@ queen_add_module(broker
   pipeline/sequencer.cc
   pipeline/stepped.cc
   pipeline/submitter.cc
-  query/append_index.cc
   query/browse/dead_letters.cc
   query/browse/error_signature.cc
-  query/browse/lake_messages.cc
   query/browse/message_reads.cc
   query/browse/message_search.cc
   query/browse/traces.cc
   query/browse/redrive_selection.cc
-  read/cold_log.cc
   query/partition_lookup.cc
   query/dead_letter_payload.cc
   query/payload_decryptor.cc
   query/queries.cc
-  read/reader.cc
   query/state/erasure_reads.cc
   query/state/kv_reads.cc
   query/state/offset_reads.cc
@@ -92,7 +88,11 @@ queen_add_module(broker
   query/stats/summary_cache.cc
   quota/settings.cc
   quota/tenant_footprint.cc
-  quota/tenant_limiter.cc)
+  quota/tenant_limiter.cc
+  read/cold_log.cc
+  read/fetch.cc
+  read/locate.cc
+  read/reader.cc)
 target_link_libraries(queen_broker
   PUBLIC queen_crypto queen_ephemeral queen_machine queen_qlog queen_replica queen_store
   PRIVATE queen_config queen_json simdjson::simdjson)

@@ -56,8 +56,6 @@ class AdminService {
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.
   virtual void post(UniqueFunction<void()> work) = 0;
-  // The same for work that may wait for the tenant's bucket, which then takes none of those threads.
-  virtual void post_for(const std::string& /*tenant*/, UniqueFunction<void()> work) { post(std::move(work)); }
 };
 
 }  // namespace queen::broker

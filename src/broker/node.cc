@@ -102,7 +102,7 @@ class Node final : public Broker, WriteService, AdminService {
     node_.threads.metrics->stop();
     maintenance_.stop();
     node_.threads.retention->stop();
-    lake_admins_.stop();
+    node_.threads.search->stop();
     pipeline_.stop();
     metrics_.finish();
     pipeline_.close();
@@ -111,7 +111,7 @@ class Node final : public Broker, WriteService, AdminService {
   OutcomeTask submit(machine::Command command) override;
   Task<RequestResult<PushResponse>> push(machine::Command command) override {
     auto count = counts_.push(command);
-    auto response = co_await push_in_slices(submitter_, reads_, command);
+    auto response = co_await push_in_slices(submitter_, reader_, command);
     count(response);
     co_return response;
   }
@@ -146,10 +146,6 @@ class Node final : public Broker, WriteService, AdminService {
   Health health() override;
   SnapshotSource* snapshots() override { return &snapshots_; }
   void post(UniqueFunction<void()> work) override { node_.threads.admin_readers->post(std::move(work)); }
-  void post_for(const std::string& tenant, UniqueFunction<void()> work) override {
-    if (history_.serves(tenant)) return lake_admins_.post(std::move(work));
-    post(std::move(work));
-  }
 
  private:
   OutcomeTask ack(machine::Command command) {
@@ -187,7 +183,7 @@ class Node final : public Broker, WriteService, AdminService {
     co_return result;
   }
   OutcomeTask unblock_counted(machine::Command command) {
-    auto result = co_await unblock(submitter_, reads_, command);
+    auto result = co_await unblock(submitter_, command);
     if (failure_of(result) || !std::get<machine::UnblockOutcome>(result->body).dlq_id) co_return result;
     metrics_.of(command.tenant, std::get<machine::UnblockCommand>(command.body).queue)
         .add(Op::dead_letters, 1);
@@ -237,18 +233,17 @@ class Node final : public Broker, WriteService, AdminService {
   NodeMetrics metrics_;
   const Submitter& submitter_ = pipeline_.submitter();
   RequestMetrics counts_{metrics_, node_.store, node_.clock};
-  Reads reads_{node_.store, node_.logs, node_.settings.cipher, &history_};
-  Queries queries_{submitter_, reads_.decryptor(), history_};
-  AckFlow acks_{submitter_, reads_};
-  PopFlow pops_{submitter_, acks_, reads_, [this] { return pipeline_.log_time_offset_us(); }};
+  const Reader reader_{node_.store, node_.logs, node_.settings.cipher, &history_};
+  Queries queries_{submitter_, reader_, history_};
+  AckFlow acks_{submitter_};
+  PopFlow pops_{submitter_, acks_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
   LeaderTasks leader_;
   Maintenance maintenance_;
-  QueueReads resources_{node_.store, node_.logs, node_.clock, reads_};
+  QueueReads resources_{node_.store, node_.logs, node_.clock, reader_, *node_.threads.search};
   GroupReads groups_{node_.store, node_.logs, node_.clock};
-  DeadLetters dead_letters_{node_.store, node_.settings.cipher, &reads_};
+  DeadLetters dead_letters_{node_.store, node_.settings.cipher, &reader_};
   Traces traces_{node_.store};
   SnapshotSource snapshots_{node_, pipeline_};
-  ThreadPool lake_admins_{"queen-admin-l", History::kWaitingThreadsMax};
   std::atomic<bool> stopped_{false}, draining_{false};
 };
 

@@ -27,11 +27,12 @@ struct NodeThreads {
         retention(executors.thread("queen-retain")),
         dedup(executors.thread("queen-dedup")),
         metrics(executors.thread("queen-metrics")),
+        search(executors.thread("queen-search")),
         readers(stages.pool("queen-read", kReaders)),
         admin_readers(executors.pool("queen-admin", kAdminReaders)) {}
 
   std::unique_ptr<Executor> writer, syncer, apply, checkpoint, timers, compaction, log_scrub, retention,
-      dedup, metrics;
+      dedup, metrics, search;
   std::unique_ptr<Pool> readers, admin_readers;
 };
 

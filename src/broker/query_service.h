@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/response_budget.h"
 #include "broker/response.h"
 
 namespace queen::broker {
@@ -22,27 +23,50 @@ struct FetchEntry {
   bool bounds_only = false;              // no message is read
 };
 struct FetchEntryResponse {
-  std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE
+  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, ENCRYPTION_KEY_MISSING, LAKE_UNAVAILABLE or
+  // LAKE_RANGE_LOST. The last two have a `detail`.
+  std::string error;
   Messages messages;
   std::uint64_t high_watermark = 0, log_start = 0;
+  std::uint64_t first_readable = 0;       // no lower offset can be read; the next ones may have expired too
   std::optional<Uuid> partition_id = {};  // empty if the partition does not exist
-  // For History::fetch(). The first two are set if the queue is read beyond retention.
-  std::optional<std::uint64_t> first_readable = {};  // no lower offset can be read
-  bool in_lake = false;  // the offset is out of the log's range, but not below that
-  std::optional<RequestError> lake_error = {};
+  std::string detail = {};
+
+  // An empty payload counts as 1.
+  std::uint64_t payload_bytes() const {
+    std::uint64_t bytes = 0;
+    for (const Message& message : messages.messages)
+      bytes += std::max<std::size_t>(message.payload.size(), 1);
+    return bytes;
+  }
+  // An estimate of its size as JSON.
+  std::uint64_t rendered_bytes() const { return 160 + 100 * messages.messages.size() + messages.bytes(); }
+};
+using FetchResults = std::vector<FetchEntryResponse>;
+
+// Of all entries of a fetch together.
+struct FetchLimits {
+  // Of payloads. Once it is spent, each entry returns only its first message, or none if the limit is strict.
+  std::uint64_t bytes_max = UINT64_MAX;
+  bool strict = false;
+  std::uint64_t response_bytes_max =
+      UINT64_MAX;                    // of rendered_bytes(); once it is spent, entries return nothing
+  bool log_only = false;             // ignores the queue option readBeyondRetention
+  ResponseBudget* budget = nullptr;  // is charged for the messages that wait while the lake is read
 };
 
 struct OffsetEntry {
   std::string queue, partition;
   std::int64_t since_us = 0;
+  bool start_only = false;  // only `log_start` is needed; `since_us` must be 0
 };
 struct OffsetEntryResponse {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION
   // The offset and timestamp of the first message at or after since_us; empty if there is none.
   std::optional<std::uint64_t> offset;
   std::int64_t ts_us = 0;
+  // With readBeyondRetention, `log_start` is 0 unless `since_us` precedes the history.
   std::uint64_t high_watermark = 0, log_start = 0;
-  bool in_lake = false;  // History::offsets() may find an earlier message
 };
 
 struct ChangedEntry {
@@ -74,13 +98,20 @@ class QueryService {
  public:
   virtual ~QueryService() = default;
 
-  // Messages by offset, and offsets by time. Both block on the disk: call them through post(). Errors:
-  // internal (the log cannot be read).
-  virtual RequestResult<std::vector<FetchEntryResponse>> fetch(const std::string& tenant,
-                                                               std::span<const FetchEntry> entries) = 0;
-  virtual RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
-                                                                  std::span<const OffsetEntry> entries) = 0;
-  // Continues both in the lake. It is not null if a result is `in_lake`.
+  // Consecutive, decrypted messages by offset, and offsets by time, from the lake and the log. They read the
+  // disk on the calling thread: call them through post(). If they wait for the lake, they continue there.
+  // The arguments are borrowed until the task ends. Errors: internal (the log cannot be read); for read(),
+  // encryption_key_missing if all entries are of one queue; lake_unavailable or lake_range_lost, for read()
+  // only if every entry has that error.
+  virtual Task<RequestResult<FetchResults>> read(const std::string& tenant,
+                                                 std::span<const FetchEntry> entries,
+                                                 const FetchLimits& limits) = 0;
+  virtual Task<RequestResult<std::vector<OffsetEntryResponse>>> offsets(
+      const std::string& tenant, std::span<const OffsetEntry> entries) = 0;
+  // Like read() without limits, for callers that want only the log, such as the sink. It never waits.
+  virtual RequestResult<FetchResults> fetch(const std::string& tenant,
+                                            std::span<const FetchEntry> entries) = 0;
+  // For attaching and configuring the lake. Null if the node cannot have one.
   virtual History* history() { return nullptr; }
   // Partitions that were written since a given time, a page per entry. Reads memory only.
   virtual ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) = 0;

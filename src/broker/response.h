@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +22,12 @@ namespace queen::broker {
 // not block.
 template <class T>
 using Callback = UniqueFunction<void(RequestResult<T>)>;
+
+// Where a read continues after it has waited for the lake: in work that is passed to `post`, which may block
+// on the disk. Without `post`, a read that needs the lake fails at once with lake_unavailable.
+struct Resume {
+  std::function<void(UniqueFunction<void()> work)> post = {};
+};
 
 // A message read from the log. The views point into Messages::buffers.
 struct Message {

@@ -5,9 +5,9 @@
 namespace queen::broker {
 namespace {
 
-using config::kMiBAsBytes, config::kMsAsUs, config::kSecondsAsUs, config::Reader, config::Setting;
+using config::kMiBAsBytes, config::kMsAsUs, config::kSecondsAsUs, config::Setting;
 
-void read_memory_settings(Reader& in, std::uint64_t memory_bytes, Settings& out) {
+void read_memory_settings(config::Reader& in, std::uint64_t memory_bytes, Settings& out) {
   in.section("Memory");
   MemorySettings& memory = out.memory;
   in.integer(memory.limit_bytes, "QUEEN_MEMORY_LIMIT_MB", {0, 1LL << 30, kMiBAsBytes, memory_bytes},
@@ -41,7 +41,7 @@ void read_memory_settings(Reader& in, std::uint64_t memory_bytes, Settings& out)
              "Memory for the newest messages, which pops then need not read from the log. 0 = off.");
 }
 
-void read_planner_settings(Reader& in, std::size_t groups, Settings& out) {
+void read_planner_settings(config::Reader& in, std::size_t groups, Settings& out) {
   in.section("Planner");
   in.integer(out.pipeline, "QUEEN_RAFT_PIPELINE", {1, 1024, "entries"},
              "Maximum log entries that are planned but not yet applied.");
@@ -67,7 +67,7 @@ void read_planner_settings(Reader& in, std::size_t groups, Settings& out) {
       "Source of log timestamps. With monotonic they keep advancing in real time when the wall clock jumps.");
 }
 
-void read_store_settings(Reader& in, Settings& out) {
+void read_store_settings(config::Reader& in, Settings& out) {
   in.section("Store and disk");
   in.integer(out.durable_every_us, "QUEEN_RAFT_DURABLE_EVERY_MS", {1, 3'600'000, kMsAsUs},
              "Interval between store checkpoints. Bounds log replay after a restart. After a slow checkpoint "
@@ -92,7 +92,7 @@ void read_store_settings(Reader& in, Settings& out) {
              "Interval between checks of disk and memory usage.");
 }
 
-void read_log_settings(Reader& in, Settings& out) {
+void read_log_settings(config::Reader& in, Settings& out) {
   in.section("Queue logs");
   in.integer(out.logs.segment_bytes, "QUEEN_RAFT_SEGMENT_BYTES", {33, 1LL << 40, "bytes"},
              "Size at which a log file is sealed and a new one is started.");
@@ -126,7 +126,7 @@ void read_log_settings(Reader& in, Settings& out) {
              "Rate at which sealed log files are verified in the background. 0 = off.");
 }
 
-void read_retention_settings(Reader& in, Settings& out) {
+void read_retention_settings(config::Reader& in, Settings& out) {
   in.section("Retention");
   in.integer(out.retention.interval_us, "RETENTION_INTERVAL", {1, 86'400'000, kMsAsUs},
              "Minimum interval between the starts of retention scans.");
@@ -154,7 +154,7 @@ void read_retention_settings(Reader& in, Settings& out) {
              "Maximum expired keys removed per step.");
 }
 
-void read_timer_settings(Reader& in, TimerSettings& out) {
+void read_timer_settings(config::Reader& in, TimerSettings& out) {
   in.section("Timers");
   in.integer(out.tick_us, "QUEEN_RAFT_TIMER_TICK_MS", {0, 3'600'000, kMsAsUs},
              "Interval between checks for due timers. 0 = timers never fire.");
@@ -167,7 +167,7 @@ void read_timer_settings(Reader& in, TimerSettings& out) {
              "Failed attempts after which a timer is dead-lettered.");
 }
 
-void read_metrics_settings(Reader& in, MetricsSettings& out) {
+void read_metrics_settings(config::Reader& in, MetricsSettings& out) {
   in.section("Metrics");
   in.integer(out.flush_us, "METRICS_FLUSH_MS", {1000, 3'600'000, kMsAsUs},
              "Interval at which metrics are aggregated and stored.");
@@ -183,7 +183,7 @@ void read_metrics_settings(Reader& in, MetricsSettings& out) {
 
 }  // namespace
 
-Settings read_settings(Reader& in, std::uint64_t memory_bytes, std::size_t groups) {
+Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size_t groups) {
   Settings out;
   // A server has these; a broker that a tool opens does not.
   out.directory = "/var/lib/queen/raft";

@@ -3,7 +3,6 @@
 #include <set>
 
 #include "base/time_units.h"
-#include "broker/history/history.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
 #include "kafka/protocol/record_batch.h"
@@ -35,28 +34,28 @@ class PartitionCheck {
   std::set<std::pair<Uuid, std::int32_t>> named_;
 };
 
-// Never OFFSET_OUT_OF_RANGE, on which a consumer would skip the range. Consumers retry the storage error.
-Failure lake_failure(const Call& call, const RequestError& error) {
+// A range that the lake cannot serve is never OFFSET_OUT_OF_RANGE, on which a consumer would skip it.
+// Consumers retry the storage error.
+Failure read_failure(const Call& call, const RequestError& error) {
+  const bool lost = error.code == ErrorCode::lake_range_lost;
+  if (!lost && error.code != ErrorCode::lake_unavailable) return call.failure(error);
   call.warn(error.error);
-  return Failure{error.code == ErrorCode::lake_range_lost ? Code::corrupt_message
-                                                          : Code::kafka_storage_error};
+  return Failure{lost ? Code::corrupt_message : Code::kafka_storage_error};
 }
 
 // Blocks on the disk, unless the entry asks only for the bounds.
 Task<Reply<broker::FetchEntryResponse>> read_partition(const Call& call, broker::FetchEntry entry) {
   if (entry.queue == machine::kOffsetsTopic) co_return broker::FetchEntryResponse();
-  auto read = call.broker().queries().fetch(call.tenant, {&entry, 1});
-  if (!read) co_return Failure{Code::kafka_storage_error, call.failure(read.error()).message};
+  // The lake counts a message's memory too.
+  const broker::FetchLimits limits{.bytes_max = 2 * entry.bytes_max};
+  auto read = co_await call.broker().queries().read(call.tenant, std::span(&entry, 1), limits);
+  if (!read) {
+    Failure failure = read_failure(call, read.error());
+    if (read.error().code != ErrorCode::lake_range_lost) failure.code = Code::kafka_storage_error;
+    co_return failure;
+  }
   if (read->front().error == "UNKNOWN_TOPIC_OR_PARTITION")
     co_return Failure{Code::unknown_topic_or_partition};
-  if (read->front().in_lake && entry.bounds_only) read->front().error.clear();
-  if (read->front().in_lake && !entry.bounds_only) {
-    // Its limit counts a message's memory too.
-    co_await call.broker().queries().history()->fetch(call.tenant, std::span(&entry, 1), *read,
-                                                      2 * entry.bytes_max);
-    co_await resume_on(call.broker().queries());
-    if (read->front().lake_error) co_return lake_failure(call, *read->front().lake_error);
-  }
   co_return std::move(read->front());
 }
 
@@ -191,7 +190,7 @@ class FetchJob {
     if (!read->error.empty())
       co_return caught_up_.value_or(true) ? Code::offset_out_of_range : Code::not_leader_or_follower;
     result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read->high_watermark);
-    result.log_start_offset = static_cast<std::int64_t>(read->first_readable.value_or(read->log_start));
+    result.log_start_offset = static_cast<std::int64_t>(read->first_readable);
     result.aborted_transactions.emplace();
     append_records(read->messages.messages, room, compression_of(compression), entry, result.records);
     full_ = full_ || (bytes_ > 0 && entry.offset < read->high_watermark);
@@ -276,11 +275,11 @@ Task<Reply<FoundOffset>> find_offset(const Call& call, std::string topic, std::i
   auto read = co_await read_partition(call, entry);
   if (!read) co_return read.error();
   if (timestamp == kLatestOffset) co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};
-  if ((timestamp == kEarliestOffset && !read->first_readable) || timestamp == kEarliestLocalOffset)
-    co_return FoundOffset{static_cast<std::int64_t>(read->log_start)};
-  if (timestamp < kEarliestLocalOffset ||
-      read->first_readable.value_or(read->log_start) == read->high_watermark)
-    co_return FoundOffset();
+  if (timestamp == kEarliestLocalOffset) co_return FoundOffset{static_cast<std::int64_t>(read->log_start)};
+  if (timestamp < kEarliestLocalOffset) co_return FoundOffset();
+  if (read->first_readable == read->high_watermark)
+    co_return FoundOffset{timestamp == kEarliestOffset ? static_cast<std::int64_t>(read->high_watermark)
+                                                       : -1};
   if (timestamp == kNewestRecord) {
     entry.offset = read->high_watermark - 1;
     entry.bounds_only = false;
@@ -291,15 +290,10 @@ Task<Reply<FoundOffset>> find_offset(const Call& call, std::string topic, std::i
                           read->messages.messages.front().ts_us / kMsUs};
   }
   const broker::OffsetEntry since{entry.queue, entry.partition,
-                                  std::min(timestamp, kMessageTimestampMsMax) * kMsUs};
-  auto found = call.broker().queries().offsets(call.tenant, {&since, 1});
-  if (!found) co_return call.failure(found.error());
-  if (found->front().in_lake) {
-    const auto older =
-        co_await call.broker().queries().history()->offsets(call.tenant, std::span(&since, 1), *found);
-    co_await resume_on(call.broker().queries());
-    if (!older) co_return lake_failure(call, older.error());
-  }
+                                  std::clamp<std::int64_t>(timestamp, 0, kMessageTimestampMsMax) * kMsUs,
+                                  timestamp == kEarliestOffset};
+  const auto found = co_await call.broker().queries().offsets(call.tenant, std::span(&since, 1));
+  if (!found) co_return read_failure(call, found.error());
   if (timestamp == kEarliestOffset)
     co_return FoundOffset{static_cast<std::int64_t>(found->front().log_start)};
   if (!found->front().offset) co_return FoundOffset();

@@ -7,6 +7,29 @@
 namespace queen::api::browse_routes {
 namespace {
 
+// Runs `read` in the tenant's turn. It may not wait for the lake there, which would delay the tenant's other
+// scans. If it needs the lake, it starts again in a second queue, where it holds no memory until its turn.
+template <class Page, class Read>
+Task<Reply<Page>> read_in_turn(Request& request, const Read& read) {
+  Context& context = *request.context;
+  broker::Resume resume;
+  auto end_turn = co_await request.take_turn(*context.scans);
+  if (!end_turn) co_return end_turn.error();
+  Reply<Page> reply = co_await read(resume);
+  (*end_turn)();
+  if (reply || reply.error().code != ErrorCode::lake_unavailable) co_return reply;
+
+  end_turn = co_await request.take_turn(*context.lake_scans);
+  if (!end_turn) co_return end_turn.error();
+  resume.post = [&](UniqueFunction<void()> work) {
+    context.scans->post(request.tenant, nullptr, std::move(work));
+  };
+  co_await resume_on(resume);
+  reply = co_await read(resume);
+  (*end_turn)();
+  co_return reply;
+}
+
 std::string_view mode_name(const broker::ModeView& mode) {
   if (mode.groups > 0) return mode.queue_mode ? "hybrid" : "bus";
   return mode.queue_mode ? "queue" : "none";
@@ -94,21 +117,24 @@ struct MessagePage {
 };
 BOOST_DESCRIBE_STRUCT(MessagePage, (), (messages, total, pagination, mode))
 
-Reply<MessagePage> list_messages(Request& request, Query<BrowseQuery> in) {
+Task<Reply<MessagePage>> list_messages(Request& request, Query<BrowseQuery> in) {
   if (in.offset > broker::Resources::kBrowseOffsetMax)
-    return bad_request(fmt::format("offset must be at most {}", broker::Resources::kBrowseOffsetMax));
+    co_return bad_request(fmt::format("offset must be at most {}", broker::Resources::kBrowseOffsetMax));
   const std::int64_t now_us = request.context->clock.wall_us();
   broker::MessageQuery query{in.queue, in.partition, in.namespace_, in.task, in.status};
   query.from_us = in.from ? in.from->us : now_us - kHourUs;
   query.to_us = broker::minute_of(in.to ? in.to->us : now_us) + kMinuteUs;
   query.limit = in.limit;
   query.offset = in.offset;
-  query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
-  const auto page = request.broker().admin().resources().messages(request.tenant, query);
-  if (!page) return page.error();
-  MessagePage out{{}, page->messages.size(), {in.limit, in.offset}, {page->mode}};
-  for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
-  return out;
+  const auto read = [&](const broker::Resume& resume) -> Task<Reply<MessagePage>> {
+    query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
+    const auto page = co_await request.broker().admin().resources().messages(request.tenant, query, resume);
+    if (!page) co_return page.error();
+    MessagePage out{{}, page->messages.size(), {in.limit, in.offset}, {page->mode}};
+    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
+    co_return out;
+  };
+  co_return co_await read_in_turn<MessagePage>(request, read);
 }
 
 constexpr std::size_t kPointerBytesMax = 256;
@@ -152,7 +178,7 @@ struct SearchResults {
 };
 BOOST_DESCRIBE_STRUCT(SearchResults, (), (messages, next, progress, scanned, unreadable))
 
-Reply<SearchResults> search(Request& request, Query<SearchParameters> in) {
+Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) {
   broker::SearchQuery query{.tenant = request.tenant,
                             .queue = request.param("queue"),
                             .partition = in.partition,
@@ -166,22 +192,25 @@ Reply<SearchResults> search(Request& request, Query<SearchParameters> in) {
                             .value = in.value,
                             .cursor = in.cursor ? broker::SearchCursor::parse(*in.cursor) : std::nullopt,
                             .limit = in.limit};
-  if (in.header_value && !in.header) return bad_request("headerValue needs header");
-  if (in.value && !in.pointer) return bad_request("value needs pointer");
+  if (in.header_value && !in.header) co_return bad_request("headerValue needs header");
+  if (in.value && !in.pointer) co_return bad_request("value needs pointer");
   if (!in.id && !in.key && !in.header && !in.pointer)
-    return bad_request("give at least one of id, key, header and pointer");
+    co_return bad_request("give at least one of id, key, header and pointer");
   if (in.pointer && !query.pointer)
-    return bad_request("pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /");
-  if (in.cursor && !query.cursor) return bad_request("cursor must be the next of an earlier response");
-  if (query.from_us > query.to_us) return bad_request("from must not be after to");
-  query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
+    co_return bad_request("pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /");
+  if (in.cursor && !query.cursor) co_return bad_request("cursor must be the next of an earlier response");
+  if (query.from_us > query.to_us) co_return bad_request("from must not be after to");
 
-  const auto page = request.broker().admin().resources().search(query);
-  if (!page) return page.error();
-  SearchResults out{*page};
-  for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
-  if (page->next) out.next = page->next->text();
-  return out;
+  const auto read = [&](const broker::Resume& resume) -> Task<Reply<SearchResults>> {
+    query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
+    const auto page = co_await request.broker().admin().resources().search(query, resume);
+    if (!page) co_return page.error();
+    SearchResults out{*page};
+    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
+    if (page->next) out.next = page->next->text();
+    co_return out;
+  };
+  co_return co_await read_in_turn<SearchResults>(request, read);
 }
 
 struct GroupProgress {
@@ -216,12 +245,17 @@ BOOST_DESCRIBE_STRUCT(MessageDetail, (MessageIds),
                        queue_path, namespace_, task, status, error_message, retry_count, is_encrypted,
                        queue_config, mode, consumer_groups))
 
-Reply<MessageDetail> get_message(Request& request) {
-  const auto found = request.broker().admin().resources().message(
-      request.tenant, request.param("partitionId"), request.param("transactionId"), request.deadline_us());
-  if (!found) return found.error();
-  if (!*found) return not_found("Message not found");
-  return MessageDetail{{(*found)->message}, **found};
+Task<Reply<MessageDetail>> get_message(Request& request) {
+  const auto read = [&](const broker::Resume& resume) -> Task<Reply<MessageDetail>> {
+    const auto found = co_await request.broker().admin().resources().message(
+        request.tenant, request.param("partitionId"), request.param("transactionId"), request.deadline_us(),
+        resume);
+    if (!found) co_return found.error();
+    if (!*found) co_return not_found("Message not found");
+    const MessageDetail out{{(*found)->message}, **found};
+    co_return out;
+  };
+  co_return co_await read_in_turn<MessageDetail>(request, read);
 }
 
 }  // namespace
@@ -230,18 +264,18 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<list_messages>(get, "/api/v1/messages", kRead, scan)
+      route<list_messages>(get, "/api/v1/messages", kRead, bounded)
           .consistent()
           .describe("listMessages", "Browse messages",
                     "Returns the newest first. Payloads beyond 32 MiB per page are left out."),
-      route<search>(get, "/api/v1/resources/queues/:queue/search", kRead, scan)
+      route<search>(get, "/api/v1/resources/queues/:queue/search", kRead, bounded)
           .consistent()
           .describe(
               "searchMessages", "Search a queue",
               "Finds the messages that meet all conditions, by partition and then oldest first. A request "
               "scans for about 50 ms and may find none: repeat it with `cursor` until `next` is null.")
           .responds(404, "No such queue or partition."),
-      route<get_message>(get, "/api/v1/messages/:partitionId/:transactionId", kRead, scan)
+      route<get_message>(get, "/api/v1/messages/:partitionId/:transactionId", kRead, bounded)
           .consistent()
           .describe("getMessage", "Get a message",
                     "Returns the first message with this transaction id, and its state in every group.")

@@ -1,8 +1,6 @@
 // Reads without a lease: records by offset, offsets by time, and the partitions that have changed.
 #include "api/route.h"
-#include "base/hash.h"
 #include "base/time_units.h"
-#include "broker/history/history.h"
 
 namespace queen::api::fetch_routes {
 namespace {
@@ -74,7 +72,7 @@ struct FetchResult {
   Omitted<std::string_view> error;
   std::vector<Record> records;
   std::uint64_t high_watermark, log_start_offset;
-  Omitted<std::string_view> detail{};
+  Omitted<std::string_view> detail;
   static constexpr std::array kFields{
       field("error",
             "UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, ENCRYPTION_KEY_MISSING, LAKE_UNAVAILABLE or "
@@ -91,35 +89,9 @@ BOOST_DESCRIBE_STRUCT(FetchResponse, (), (entries))
 
 struct FetchPlan {
   std::vector<broker::FetchEntry> entries;
-  std::optional<std::uint64_t> bytes_max;  // request total; entries past it return no records
-  std::uint64_t response_bytes_max;        // likewise, but for the size of the response
-  bool local_only = false;
+  broker::FetchLimits limits;
 };
-using Results = std::vector<broker::FetchEntryResponse>;
-
-std::uint64_t payload_bytes(const broker::FetchEntryResponse& result) {
-  std::uint64_t bytes = 0;
-  for (const broker::Message& message : result.messages.messages)
-    bytes += std::max<std::size_t>(message.payload.size(), 1);
-  return bytes;
-}
-
-// An estimate of the size of its FetchResult.
-std::uint64_t rendered_bytes(const broker::FetchEntryResponse& result) {
-  std::uint64_t bytes = 160;
-  for (const broker::Message& message : result.messages.messages)
-    bytes += 100 + message.transaction_id.size() + rendered_payload_bytes(message.payload);
-  return bytes;
-}
-
-// A client that sets maxBytes decides the order. Otherwise the start varies as the offsets advance, so that a
-// partition with a backlog cannot starve those behind it.
-std::size_t first_entry_to_read(const FetchPlan& plan) {
-  if (plan.bytes_max || plan.entries.size() < 2) return 0;
-  std::uint64_t offsets = 0;
-  for (const broker::FetchEntry& entry : plan.entries) offsets += entry.offset;
-  return offsets == 0 ? 0 : xxh3_64(std::to_string(offsets)) % plan.entries.size();
-}
+using Results = broker::FetchResults;
 
 // Empties the entries that the budget does not admit. Returns false if that leaves no records.
 bool withhold_large_records(const ResponseBudget& budget, Results& results) {
@@ -147,55 +119,12 @@ bool is_ahead_of_node(broker::Broker& broker, const std::string& tenant,
   return false;
 }
 
-// Reads all entries. Payloads total about `bytes_max` at most, not counting the first record of each entry.
-RequestResult<Results> read_entries(broker::Broker& broker, const std::string& tenant, const FetchPlan& plan,
-                                    std::uint64_t bytes_max) {
-  // The end offsets are read together, so that a transaction is visible in all partitions or in none.
-  std::vector<broker::FetchEntry> bounds = plan.entries;
-  for (broker::FetchEntry& entry : bounds) entry.bounds_only = true;
-  auto out = broker.queries().fetch(tenant, bounds);
-  if (!out) return out;
-
-  // The entries may request up to 8 GiB, or each a record of any size, so they are read one at a time against
-  // a shared budget. Once it is spent, each returns only its first record, or none if the client set it.
-  std::uint64_t left = std::min(bytes_max, plan.bytes_max.value_or(bytes_max));
-  std::uint64_t response_left = plan.response_bytes_max;
-  const std::size_t first = first_entry_to_read(plan);
-  for (std::size_t n = 0; n < out->size() && response_left > 0 && (left > 0 || !plan.bytes_max); ++n) {
-    const std::size_t i = (first + n) % out->size();
-    broker::FetchEntryResponse& result = (*out)[i];
-    broker::FetchEntry entry = plan.entries[i];
-    const std::uint64_t end = result.high_watermark;
-    if (!result.error.empty() || entry.offset == end) continue;
-    entry.bytes_max = std::clamp<std::uint64_t>(std::min(left, response_left), 1, entry.bytes_max);
-    auto read = broker.queries().fetch(tenant, std::span(&entry, 1));
-    if (!read) {
-      // A fetch of one queue keeps the 503, which sends the client to a node that may have the key.
-      const auto same_queue = [&entry](const broker::FetchEntry& other) {
-        return other.queue == entry.queue;
-      };
-      if (read.error().code != ErrorCode::encryption_key_missing ||
-          std::ranges::all_of(plan.entries, same_queue))
-        return read;
-      result.error = "ENCRYPTION_KEY_MISSING";
-      continue;
-    }
-    result = std::move(read->front());
-    left -= std::min(left, payload_bytes(result));
-    response_left -= std::min(response_left, rendered_bytes(result));
-    if (!result.error.empty()) continue;
-    result.high_watermark = std::min(result.high_watermark, end);
-    std::erase_if(result.messages.messages, [end](const auto& message) { return message.offset >= end; });
-  }
-  return out;
-}
-
 // Returns true if the long poll can end: an entry has an error, or `bytes_min` bytes were read.
 bool is_satisfied(const Results& results, std::uint64_t bytes_min) {
   std::uint64_t bytes = 0;
   for (const broker::FetchEntryResponse& result : results) {
     if (!result.error.empty()) return true;
-    bytes += payload_bytes(result);
+    bytes += result.payload_bytes();
   }
   return bytes >= bytes_min;
 }
@@ -208,12 +137,10 @@ http::Response render_fetch(const FetchPlan& plan, const Results& results) {
     std::vector<Record> records;
     records.reserve(result.messages.messages.size());
     for (const broker::Message& message : result.messages.messages) records.push_back(record_of(message));
-    bytes += rendered_bytes(result);
+    bytes += result.rendered_bytes();
     count += records.size();
-    body.entries.push_back(
-        {entry.queue, entry.partition, unless_empty(result.error), std::move(records), result.high_watermark,
-         plan.local_only ? result.log_start : result.first_readable.value_or(result.log_start)});
-    if (result.lake_error) body.entries.back().detail = result.lake_error->error;
+    body.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), std::move(records),
+                            result.high_watermark, result.first_readable, unless_empty(result.detail)});
   }
   std::string text;
   text.reserve(bytes);  // growing by doubling would take up to three times as much
@@ -222,61 +149,17 @@ http::Response render_fetch(const FetchPlan& plan, const Results& results) {
   return text_response(200, std::move(text), count);
 }
 
-// Appends what the log has to an entry that the lake has served up to there, within its `bytes_max`.
-void continue_in_log(Request& request, broker::FetchEntry entry, broker::FetchEntryResponse& result,
-                     std::uint64_t& left) {
-  std::vector<broker::Message>& messages = result.messages.messages;
-  if (!result.in_lake || messages.empty() || messages.back().offset + 1 < result.log_start) return;
-  entry.offset = messages.back().offset + 1;
-  entry.bytes_max = std::min(left, entry.bytes_max - std::min(entry.bytes_max, payload_bytes(result)));
-  if (entry.bytes_max == 0) return;
-  const auto read = request.broker().queries().fetch(request.tenant, std::span(&entry, 1));
-  if (!read) return;  // the next fetch reports it
-  left -= std::min(left, rendered_bytes(read->front()));
-  for (const broker::Message& message : read->front().messages.messages) {
-    if (message.offset >= result.high_watermark || message.payload.size() > entry.bytes_max) break;
-    entry.bytes_max -= message.payload.size();
-    messages.push_back(message);
-  }
-  std::ranges::copy(read->front().messages.buffers, std::back_inserter(result.messages.buffers));
-}
-
-// Fails only if every entry does, so that a partition does not stop the others.
-Task<RequestResult<void>> add_history(Request& request, const FetchPlan& plan, Results& results,
-                                      std::uint64_t bytes_max) {
-  const auto used = [&results] {
-    std::uint64_t bytes = 0;
-    for (const broker::FetchEntryResponse& result : results) bytes += payload_bytes(result);
-    return bytes;
-  };
-  broker::QueryService& queries = request.broker().queries();
-  const auto charge = request.settings().responses->charge(used());
-  bytes_max = std::min({bytes_max, plan.bytes_max.value_or(bytes_max), plan.response_bytes_max / 2});
-  // Without the client's own limit, a backlog in the log must not starve the lake.
-  const std::uint64_t share =
-      std::max(bytes_max - std::min(bytes_max, used()), plan.bytes_max ? 0 : bytes_max / 4 + 1);
-  co_await queries.history()->fetch(request.tenant, plan.entries, results, share);
-  co_await resume_on(queries);
-  if (std::ranges::all_of(results, [](const auto& one) { return one.lake_error.has_value(); }))
-    co_return *results.front().lake_error;
-  std::uint64_t left = bytes_max - std::min(bytes_max, used());
-  for (std::size_t i = 0; i < results.size(); ++i)
-    continue_in_log(request, plan.entries[i], results[i], left);
-  co_return RequestResult<void>();
-}
-
 // Reads once. Returns nullopt if there are fewer than `bytes_min` bytes of payloads.
-Task<std::optional<http::Response>> try_fetch(Request& request, FetchPlan plan, std::uint64_t bytes_min) {
+Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan& plan,
+                                              std::uint64_t bytes_min) {
   ResponseBudget& budget = *request.settings().responses;
   const std::uint64_t allowance = std::min(request.settings().fetch_bytes_max, budget.allowance());
+  broker::FetchLimits limits = plan.limits;
+  limits.bytes_max = std::min(limits.bytes_max, allowance);
   // Beyond the allowance there is room for metadata, and for the first records of the remaining entries.
-  plan.response_bytes_max = std::min(plan.response_bytes_max, 2 * budget.allowance());
-  auto results = read_entries(request.broker(), request.tenant, plan, allowance);
+  limits.response_bytes_max = std::min(limits.response_bytes_max, 2 * budget.allowance());
+  auto results = co_await request.broker().queries().read(request.tenant, plan.entries, limits);
   if (!results) co_return error_response(results.error());
-  if (!plan.local_only && std::ranges::any_of(*results, &broker::FetchEntryResponse::in_lake)) {
-    const auto added = co_await add_history(request, plan, *results, allowance);
-    if (!added) co_return error_response(added.error());
-  }
   if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) co_return std::nullopt;
   if (!withhold_large_records(budget, *results)) co_return error_response(response_budget_error());
   http::Response response = render_fetch(plan, *results);
@@ -315,14 +198,19 @@ Task<Reply<FetchResponse>> fetch(Request& request, Body<FetchRequest> in) {
   if (in.entries.empty()) co_return FetchResponse{};
   const bool waits = in.max_wait_ms > 0 && in.min_bytes > 0;
   if (auto denial = request.check_policy({.waits = waits})) co_return *denial;
-  FetchPlan plan{{}, in.max_bytes, request.decompressed_limit(128ULL << 20), in.local_only};
+  FetchPlan plan{{},
+                 {.bytes_max = in.max_bytes.value_or(UINT64_MAX),
+                  .strict = in.max_bytes.has_value(),
+                  .response_bytes_max = request.decompressed_limit(128ULL << 20),
+                  .log_only = in.local_only,
+                  .budget = request.settings().responses.get()}};
   for (FetchEntry& entry : std::exchange(in.entries, {}))
     plan.entries.push_back(
         {std::move(entry.queue), std::move(entry.partition.text), entry.offset, entry.max_bytes});
   if (request.broker().cluster() != nullptr &&
       is_ahead_of_node(request.broker(), request.tenant, plan.entries))
     if (const auto caught_up = co_await request.catch_up(); !caught_up) co_return caught_up.error();
-  if (!waits) co_return *co_await try_fetch(request, std::move(plan), 0);
+  if (!waits) co_return *co_await try_fetch(request, plan, 0);
   const std::uint64_t bytes_min = std::min(in.min_bytes, in.max_bytes.value_or(in.min_bytes));
   co_return co_await poll(request, std::move(plan), bytes_min, request.context->deadline_us(in.max_wait_ms));
 }
@@ -368,13 +256,8 @@ Task<Reply<OffsetsResponse>> offsets(Request& request, Body<OffsetsRequest> in) 
   for (const OffsetEntry& one : in.entries)
     entries.push_back({one.queue, one.partition.text, one.since_us()});
   co_await resume_on(request.broker().queries());  // the lookup may read a log index from disk
-  auto results = request.broker().queries().offsets(request.tenant, entries);
+  const auto results = co_await request.broker().queries().offsets(request.tenant, entries);
   if (!results) co_return results.error();
-  if (std::ranges::any_of(*results, &broker::OffsetEntryResponse::in_lake)) {
-    const auto found =
-        co_await request.broker().queries().history()->offsets(request.tenant, entries, *results);
-    if (!found) co_return found.error();
-  }
   OffsetsResponse out;
   for (const broker::OffsetEntryResponse& result : *results) {
     const broker::OffsetEntry& entry = entries[out.entries.size()];

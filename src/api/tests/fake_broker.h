@@ -29,8 +29,8 @@ class FakeResources final : public broker::Resources {
     if (fail_reads) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
     return value;
   }
-  RequestResult<broker::SearchPage> search(const broker::SearchQuery&) override {
-    return result_or_error(broker::SearchPage());
+  Task<RequestResult<broker::SearchPage>> search(const broker::SearchQuery&, const broker::Resume&) override {
+    co_return result_or_error(broker::SearchPage());
   }
   std::optional<broker::QueueView> queue(const std::string&, const std::string& queue, std::size_t) override {
     last_request = queue;
@@ -69,18 +69,27 @@ class FakeResources final : public broker::Resources {
   std::vector<broker::QueueActivity> activity(const std::string&, const broker::QueueFilter&) override {
     return status_view.queues;
   }
-  RequestResult<broker::MessagesView> messages(const std::string&,
-                                               const broker::MessageQuery& query) override {
+  // A query of the queue `lake` waits until the test calls the callback that it adds to `lake_reads`.
+  Task<RequestResult<broker::MessagesView>> messages(const std::string&, const broker::MessageQuery& query,
+                                                     const broker::Resume& resume) override {
     browsed = query;
-    return result_or_error(messages_view);
+    if (query.queue == "lake") {
+      if (!resume.post) co_return RequestError{ErrorCode::lake_unavailable, "must wait"};
+      co_await completion<void>([this](auto done) { lake_reads.push_back(std::move(done)); });
+      co_await resume_on(resume);
+    }
+    co_return result_or_error(messages_view);
   }
-  RequestResult<std::optional<broker::MessageDetail>> message(const std::string&, std::string_view partition,
-                                                              std::string_view transaction_id,
-                                                              std::int64_t) override {
+  Task<RequestResult<std::optional<broker::MessageDetail>>> message(const std::string&,
+                                                                    std::string_view partition,
+                                                                    std::string_view transaction_id,
+                                                                    std::int64_t,
+                                                                    const broker::Resume&) override {
     last_request = std::string(partition) + " " + std::string(transaction_id);
-    return result_or_error(message_view);
+    co_return result_or_error(message_view);
   }
 
+  std::deque<Completer<void>> lake_reads;
   bool fail_reads = false;
   std::string last_request;
   std::optional<broker::QueueView> queue_view;
@@ -203,11 +212,17 @@ class FakeBroker final : public broker::Broker,
     for (std::size_t i = 0; i < entries.size(); ++i) out.push_back(fetch_response);
     return out;
   }
-  RequestResult<std::vector<broker::OffsetEntryResponse>> offsets(
+  Task<RequestResult<broker::FetchResults>> read(const std::string& tenant,
+                                                 std::span<const broker::FetchEntry> entries,
+                                                 const broker::FetchLimits& limits) override {
+    fetch_limits = limits;
+    co_return fetch(tenant, entries);
+  }
+  Task<RequestResult<std::vector<broker::OffsetEntryResponse>>> offsets(
       const std::string&, std::span<const broker::OffsetEntry> entries) override {
     offsets_requests.assign(entries.begin(), entries.end());
-    if (reads_fail) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
-    return offsets_response;
+    if (reads_fail) co_return RequestError{ErrorCode::internal, "damaged"};
+    co_return offsets_response;
   }
   broker::ChangedResponse changed(const std::string&,
                                   std::span<const broker::ChangedEntry> entries) override {
@@ -274,6 +289,7 @@ class FakeBroker final : public broker::Broker,
   std::vector<std::string> released_groups;
   std::vector<std::vector<broker::FetchEntry>> fetched;
   broker::FetchEntryResponse fetch_response;
+  broker::FetchLimits fetch_limits;
   bool reads_fail = false;
   std::vector<broker::OffsetEntry> offsets_requests;
   std::vector<broker::OffsetEntryResponse> offsets_response;
@@ -317,6 +333,7 @@ struct ApiHarness {
     broker.pops.clear();
     broker.barriers.clear();
     broker.held_work.clear();
+    broker.fake_resources.lake_reads.clear();
     for (const auto& sent : replies) sent->responses.clear();
   }
   std::vector<std::shared_ptr<RecordedReply>> replies;

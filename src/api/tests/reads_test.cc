@@ -174,29 +174,21 @@ TEST(FetchRoute, CorruptRecordIs500) {
             R"(500 {"error":"damaged","code":"internal"})");
 }
 
-TEST(FetchReads, ShareOneBudgetWhenEntriesAskForMore) {
+TEST(FetchReads, GetTheLimitsOfTheNodeThePolicyAndTheClient) {
   ApiHarness harness;
-  harness.broker.fetch_response = one_record();
   harness.context->settings.fetch_bytes_max = 30;
-  harness.post("/api/v1/fetch", many_entries(3, R"({"queue":"q","offset":0,"maxBytes":20})"));
-  std::vector<std::uint64_t> limits;
-  for (const auto& entries : harness.broker.fetched)
-    if (!entries.at(0).bounds_only) limits.push_back(entries.at(0).bytes_max);
-  EXPECT_EQ(limits, (std::vector<std::uint64_t>{20, 16, 2}));
-}
-
-TEST(FetchReads, StopAtTheResponseLimitEvenIfEachEntryAsksForOneByte) {
-  ApiHarness harness;
-  harness.broker.fetch_response = one_record();
   struct SmallResponses final : RequestPolicy {
     SmallResponses() { decompressed_bytes_max = 500; }
     std::optional<http::Response> check(const RequestSummary&) const override { return std::nullopt; }
   };
   http::Request request;
   request.principal = std::make_shared<SmallResponses>();
-  harness.call(Method::post, "/api/v1/fetch", many_entries(1000, R"({"queue":"q","offset":0,"maxBytes":1})"),
-               request);
-  EXPECT_EQ(harness.broker.fetched.size(), 1U + 2U);  // the end offsets, then two records
+  const broker::FetchLimits& limits = harness.broker.fetch_limits;
+  harness.call(Method::post, "/api/v1/fetch", R"({"entries":[{"queue":"q","offset":0}]})", request);
+  EXPECT_EQ(std::tuple(limits.bytes_max, limits.strict, limits.response_bytes_max),
+            std::tuple(30U, false, 500U));
+  harness.post("/api/v1/fetch", R"({"entries":[{"queue":"q","offset":0}],"maxBytes":7})");
+  EXPECT_EQ(std::tuple(limits.bytes_max, limits.strict), std::tuple(7U, true));
 }
 
 TEST(OffsetsParse, RejectsInvalidFields) {

@@ -5,6 +5,7 @@
 #include <span>
 
 #include "broker/history/cold_lake.h"
+#include "broker/read/cold_log.h"
 
 namespace queen::broker {
 namespace {
@@ -39,7 +40,8 @@ OutcomeTask AckFlow::ack(machine::Command& command) {
   if (acked != nullptr && !acked->look_back.empty()) {
     co_await resume_on(*node.threads.readers);
     if (node.lake != nullptr) co_await node.lake->look_back(acks_of(command).front(), *acked);
-    ignore(reads_.cold().look_back(acks_of(command).front(), *acked), "the items keep the planner's results");
+    ignore(ColdLog(node.logs).look_back(acks_of(command).front(), *acked),
+           "the items keep the planner's results");
   }
   co_return result;
 }

@@ -3,22 +3,20 @@
 #pragma once
 
 #include "broker/pipeline/submitter.h"
-#include "broker/read/reader.h"
 
 namespace queen::broker {
 
 // Thread-safe.
 class AckFlow {
  public:
-  // The arguments outlive it.
-  AckFlow(const Submitter& submitter, Reads& reads) : submitter_(submitter), reads_(reads) {}
+  // `submitter` outlives it.
+  explicit AckFlow(const Submitter& submitter) : submitter_(submitter) {}
 
   // `command` holds an AckCommand or a TransactionCommand, and is borrowed until the task ends.
   OutcomeTask ack(machine::Command& command);
 
  private:
   const Submitter& submitter_;
-  Reads& reads_;
 };
 
 }  // namespace queen::broker

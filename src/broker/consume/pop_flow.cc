@@ -128,7 +128,7 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
 bool PopFlow::should_queue_up(const PopCall& pop) const {
   const bool has_time = pop.stop_claiming_at - node_.clock.mono_us() > 10 * kWakeStepUs;
   return has_time && !pop.pinned && waiters_.has_parked(pop.name, pop.group) &&
-         ready_partitions(reads_.store(), pop.name, pop.group, soon_us(), 1).count == 0;
+         ready_partitions(reader_.store(), pop.name, pop.group, soon_us(), 1).count == 0;
 }
 
 Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machine::Command& command,
@@ -236,11 +236,11 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
     if (in_lake)
       read = std::move(*old->second);
     else if (!recent.read(claim.pid, claim.deliver_from, last, left, read) && recent.claims() < count)
-      read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from, last, left);
+      read = reader_.range(claim.pid, claim.queue_id, claim.deliver_from, last, left);
     over_budget = (!claim.exhausted && !responses.admits(read.bytes())) || (in_lake && read.messages.empty());
     if (over_budget) read = {};
     if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
-    if (!in_lake) reads_.decryptor().decrypt(pop.name.tenant, read);
+    if (!in_lake) reader_.decryptor().decrypt(pop.name.tenant, read);
     key_error = std::exchange(read.key_error, std::nullopt);
     if (old != from_lake.end() && !in_lake && !key_error) key_error = old->second.error();
     places[i % count] = {all->messages.size(), read.messages.size()};
@@ -359,7 +359,7 @@ std::int64_t PopFlow::soon_us() const {
 // Wakes a pop for each partition that is ready or soon will be; a pop that is too early sets an exact timer.
 // Entries that are not applied yet wake pops themselves.
 void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
-  const ReadyPartitions ready = ready_partitions(reads_.store(), name, group, soon_us(), count_max);
+  const ReadyPartitions ready = ready_partitions(reader_.store(), name, group, soon_us(), count_max);
   waiters_.wake_oldest(name, group, ready.count);
   if (ready.next_us) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
 }

@@ -17,6 +17,7 @@
 #include "broker/consume/pop_waiters.h"
 #include "broker/consume/recent_messages.h"
 #include "broker/history/cold_lake.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 
@@ -45,12 +46,12 @@ class ExpiryStats {
 class PopFlow {
  public:
   // The references outlive it. `log_time_offset_us` returns log time minus wall time.
-  PopFlow(const Submitter& submitter, AckFlow& acks, Reads& reads,
+  PopFlow(const Submitter& submitter, AckFlow& acks, const Reader& reader,
           std::function<std::int64_t()> log_time_offset_us)
       : submitter_(submitter),
         node_(submitter.node()),
         acks_(acks),
-        reads_(reads),
+        reader_(reader),
         log_time_offset_us_(std::move(log_time_offset_us)) {}
   // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
   ~PopFlow() { release_parked(); }
@@ -101,7 +102,7 @@ class PopFlow {
   const Submitter& submitter_;
   const NodeContext& node_;
   AckFlow& acks_;
-  Reads& reads_;
+  const Reader& reader_;
   const std::function<std::int64_t()> log_time_offset_us_;
   PopWaiters waiters_{*node_.threads.timers};
   RecentMessages recent_{node_.settings.recent_bytes_max, *node_.threads.timers};

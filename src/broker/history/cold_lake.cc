@@ -2,6 +2,7 @@
 
 #include "broker/query/dead_letter_payload.h"
 #include "broker/read/cold_log.h"
+#include "broker/read/reader.h"
 #include "crypto/payload_cipher.h"
 #include "machine/apply/apply.h"
 
@@ -221,21 +222,26 @@ RequestResult<Bytes> ColdLake::stored_copy(const PartitionHistory& partition, co
       .encode();
 }
 
-Task<RequestResult<std::optional<machine::UnblockCommand::Message>>> ColdLake::dead_letter(
-    Pid pid, std::int64_t offset) {
-  std::optional<machine::UnblockCommand::Message> out;
-  const auto partition = history_.of(pid);
-  if (!partition || offset >= partition->row.log_start) co_return out;
+Task<RequestResult<machine::UnblockCommand::Message>> ColdLake::dead_letter(Pid pid, std::uint64_t queue_id,
+                                                                            std::int64_t offset) {
   const auto at = static_cast<std::uint64_t>(offset);
-  const auto found = co_await history_.read(partition->only(at, at));
-  if (!found) co_return found.error();
-  if (found->read.messages.empty()) co_return out;
-  const Message& message = found->read.messages.front();
-  auto copy = stored_copy(*partition, message);
-  if (!copy) co_return copy.error();
-  out = machine::UnblockCommand::Message{pid, offset, std::string(message.transaction_id), message.id,
-                                         *std::move(copy)};
-  co_return out;
+  const Messages kept = Reader(node_.store, node_.logs).range(pid, queue_id, at, at, 1);
+  if (const auto partition = history_.of(pid); partition && offset < partition->row.log_start) {
+    const auto found = co_await history_.read(partition->only(at, at));
+    if (!found) co_return found.error();
+    if (!found->read.messages.empty()) {
+      const Message& message = found->read.messages.front();
+      auto copy = stored_copy(*partition, message);
+      if (!copy) co_return copy.error();
+      co_return machine::UnblockCommand::Message{pid, offset, std::string(message.transaction_id), message.id,
+                                                 *std::move(copy)};
+    }
+  }
+  if (kept.messages.empty())
+    co_return RequestError{
+        ErrorCode::conflict,
+        fmt::format("the message at offset {} is removed or damaged; skip it instead", offset)};
+  co_return machine::UnblockCommand::Message{pid, offset, std::string(kept.messages.front().transaction_id)};
 }
 
 Task<ColdLake::Claimed> ColdLake::read_claims(const std::string& group,

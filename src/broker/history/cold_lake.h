@@ -34,9 +34,10 @@ class ColdLake {
   using Claimed = std::map<Pid, RequestResult<Messages>>;
   Task<Claimed> read_claims(const std::string& group, std::span<const machine::PopClaim> claims,
                             std::uint64_t bytes_max);
-  // Returns the message with the copy that its dead letter needs, or nullopt if it is not in the history.
-  Task<RequestResult<std::optional<machine::UnblockCommand::Message>>> dead_letter(Pid pid,
-                                                                                   std::int64_t offset);
+  // Returns the message for its dead letter: from the lake with a copy of its payload, or else from the log.
+  // Starts on the broker's readers. Errors: also conflict (it is in neither).
+  Task<RequestResult<machine::UnblockCommand::Message>> dead_letter(Pid pid, std::uint64_t queue_id,
+                                                                    std::int64_t offset);
 
  private:
   Task<RequestResult<void>> serve_sizes(machine::PopCommand& pop, std::vector<machine::ColdRead>& lookups);

@@ -157,9 +157,8 @@ Task<RequestResult<LakeMessages>> History::read(PartitionHistory partition) cons
 }
 
 Task<RequestResult<LakeOffset>> History::find(PartitionHistory partition, std::int64_t since_us) const {
-  TimeSpan& times = partition.range.times;
-  times.from = std::max(times.from, since_us);
-  if (times.from > partition.newest_us) co_return LakeOffset{partition.range.end, 0};
+  if (!partition.may_have(since_us)) co_return LakeOffset{partition.range.end, 0};
+  partition.range.times.from = std::max(partition.range.times.from, since_us);
   auto source = source_of(partition);
   if (!source) co_return source.error();
   co_return co_await reader_.load()->find(*std::move(source), std::move(partition.range));
@@ -176,50 +175,6 @@ Task<RequestResult<void>> History::visit_newest(const PartitionHistory& any, Tim
   auto source = source_of(any);
   if (!source) co_return source.error();
   co_return co_await reader_.load()->visit_newest(*std::move(source), times, std::move(visit));
-}
-
-Task<void> History::fetch(const std::string& tenant, std::span<const FetchEntry> entries,
-                          std::span<FetchEntryResponse> results, std::uint64_t bytes_max) const {
-  std::vector<PartitionHistory> partitions;
-  std::vector<FetchEntryResponse*> targets;
-  for (std::size_t i = 0; i < entries.size(); ++i) {
-    auto partition = results[i].in_lake ? of(tenant, entries[i].queue, entries[i].partition) : std::nullopt;
-    if (!partition || entries[i].offset >= partition->range.end) continue;
-    partition->range.from = entries[i].offset;
-    partition->range.bytes_max = entries[i].bytes_max;
-    partitions.push_back(*std::move(partition));
-    targets.push_back(&results[i]);
-  }
-  auto found = co_await read(partitions, bytes_max);
-  for (std::size_t i = 0; i < found.size(); ++i) {
-    FetchEntryResponse& result = *targets[i];
-    if (!found[i]) {
-      result.lake_error = found[i].error();
-      result.error =
-          result.lake_error->code == ErrorCode::lake_range_lost ? "LAKE_RANGE_LOST" : "LAKE_UNAVAILABLE";
-    } else if (found[i]->start > partitions[i].range.from) {
-      result.first_readable = found[i]->start;  // it stays out of range
-    } else {
-      result.error.clear();
-      result.messages = std::move(found[i]->read);
-    }
-  }
-}
-
-Task<RequestResult<void>> History::offsets(const std::string& tenant, std::span<const OffsetEntry> entries,
-                                           std::span<OffsetEntryResponse> results) const {
-  for (std::size_t i = 0; i < entries.size(); ++i) {
-    const auto partition =
-        results[i].in_lake ? of(tenant, entries[i].queue, entries[i].partition) : std::nullopt;
-    if (!partition) continue;
-    const auto found = co_await find(*partition, entries[i].since_us);
-    if (!found) co_return found.error();
-    results[i].log_start = entries[i].since_us <= partition->range.times.from ? found->offset : 0;
-    if (found->offset == partition->range.end) continue;
-    results[i].offset = found->offset;
-    results[i].ts_us = found->ts_us;
-  }
-  co_return RequestResult<void>();
 }
 
 }  // namespace queen::broker

@@ -3,10 +3,8 @@
 #pragma once
 
 #include <atomic>
-#include <future>
 
 #include "broker/history/lake_reader.h"
-#include "broker/query_service.h"
 #include "store/typed/rows.h"
 
 namespace queen::store {
@@ -24,6 +22,8 @@ struct PartitionHistory {
   LakeRange range;             // all of them, until the caller narrows it
   std::int64_t newest_us = 0;  // none of them is later
 
+  // Returns false if no message in the range is at or after `since_us`.
+  bool may_have(std::int64_t since_us) const { return std::max(range.times.from, since_us) <= newest_us; }
   // Narrows the range to the offsets `first`..`last`.
   PartitionHistory only(std::uint64_t first, std::uint64_t last) const;
 };
@@ -32,16 +32,10 @@ struct PartitionHistory {
 // thread, which must not block, and have the errors of LakeReader.
 class History {
  public:
-  // Of each pool whose tasks call wait_for_lake(). A tenant uses one at a time.
-  static constexpr std::size_t kWaitingThreadsMax = 16;
-
   explicit History(const store::SharedStore& store) : store_(store) {}
 
   // Until this call, reads fail. `reader` must outlive the broker's threads.
   void attach(LakeReader& reader) { reader_ = &reader; }
-  bool serves(const std::string& tenant) const {
-    return reader_ != nullptr && reader_.load()->serves(tenant);
-  }
   RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const;
   // Fails with lake_not_maintained if the log has messages that `sink` has skipped, which retention would
   // take out of the history unnoticed. It may visit every partition before it first waits.
@@ -65,28 +59,11 @@ class History {
   Task<RequestResult<void>> visit_newest(const PartitionHistory& any, TimeSpan times,
                                          LakeReader::Visit visit) const;
 
-  // Complete the results of QueryService that are `in_lake`. An entry of a fetch ends where the log starts,
-  // and has `lake_error` if it fails. Once the messages have `bytes_max`, the others stay empty.
-  Task<void> fetch(const std::string& tenant, std::span<const FetchEntry> entries,
-                   std::span<FetchEntryResponse> results, std::uint64_t bytes_max) const;
-  Task<RequestResult<void>> offsets(const std::string& tenant, std::span<const OffsetEntry> entries,
-                                    std::span<OffsetEntryResponse> results) const;
-
  private:
   RequestResult<LakeSource> source_of(const PartitionHistory& partition) const;
 
   const store::SharedStore& store_;
   std::atomic<LakeReader*> reader_ = nullptr;
 };
-
-// Blocks until `task` has ended. See AdminService::post_for().
-template <class T>
-RequestResult<T> wait_for_lake(Task<RequestResult<T>> task) {
-  std::promise<RequestResult<T>> promise;
-  auto result = promise.get_future();
-  start(std::move(task),
-        [done = std::move(promise)](RequestResult<T> value) mutable { done.set_value(std::move(value)); });
-  return result.get();
-}
 
 }  // namespace queen::broker

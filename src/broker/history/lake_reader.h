@@ -67,8 +67,6 @@ class LakeReader {
  public:
   virtual ~LakeReader() = default;
 
-  // Returns whether the tenant has a sink. If not, its reads fail at once.
-  virtual bool serves(const std::string& tenant) const = 0;
   // Returns the name of the sink whose table can serve the queue. Errors: lake_not_maintained,
   // lake_unavailable (the sink is starting).
   virtual RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const = 0;

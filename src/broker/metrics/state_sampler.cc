@@ -21,8 +21,8 @@ class QueueLagScan {
   QueueLagScan(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, store::QueueKey name)
       : store_(store),
         name_(std::move(name)),
-        appends_(store, logs),
-        counter_(store, appends_, clock, name_.tenant, name_.queue) {}
+        reader_(store, logs),
+        counter_(store, reader_, clock, name_.tenant, name_.queue) {}
 
   bool step(StateSample& sample) {
     const auto counts = counter_.step();
@@ -48,7 +48,7 @@ class QueueLagScan {
 
   const store::SharedStore& store_;
   const store::QueueKey name_;
-  AppendIndex appends_;
+  const Reader reader_;
   QueueCounter counter_;
 };
 

@@ -60,7 +60,8 @@ bool has_duplicate(const machine::PushBatchOutcome& batch) {
 }
 
 // Reads the log for each duplicate, to report the id of its original.
-RequestResult<PushResponse> push_response(Reads& reads, std::span<const machine::PushBatchOutcome> batches) {
+RequestResult<PushResponse> push_response(const Reader& reader,
+                                          std::span<const machine::PushBatchOutcome> batches) {
   using enum PushItemResponse::Status;
   PushResponse response;
   response.batches.reserve(batches.size());
@@ -72,7 +73,7 @@ RequestResult<PushResponse> push_response(Reads& reads, std::span<const machine:
         items.push_back({item.status == PlannedStatus::queued ? queued : error, std::nullopt, item.offset});
         continue;
       }
-      const auto original = reads.id_of(batch.pid, batch.queue_id, item.offset);
+      const auto original = reader.id_of(batch.pid, batch.queue_id, item.offset);
       // Damage must not look like a message that retention removed.
       if (!original)
         return RequestError{
@@ -86,7 +87,7 @@ RequestResult<PushResponse> push_response(Reads& reads, std::span<const machine:
 
 }  // namespace
 
-Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, Reads& reads,
+Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, const Reader& reader,
                                                  machine::Command& command) {
   auto& push = std::get<machine::PushCommand>(command.body);
   if (auto error = machine::check_width(push, kPushWidthMax))
@@ -94,7 +95,7 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, Rea
   const std::size_t total = push.batches.size();
   decltype(machine::PushOutcome::batches) committed;
   do {
-    machine::Command slice = take_slice(command, committed.size(), submitter, reads.store());
+    machine::Command slice = take_slice(command, committed.size(), submitter, reader.store());
     auto result = co_await submitter.run_once(std::move(slice));
     if (auto failure = failure_of(result)) {
       if (committed.empty()) co_return *std::move(failure);
@@ -110,7 +111,7 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, Rea
       std::ranges::move(outcomes, std::back_inserter(committed));
   } while (committed.size() < total);
   if (std::ranges::any_of(committed, has_duplicate)) co_await resume_on(*submitter.node().threads.readers);
-  co_return push_response(reads, committed);
+  co_return push_response(reader, committed);
 }
 
 }  // namespace queen::broker

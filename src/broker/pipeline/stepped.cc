@@ -2,7 +2,6 @@
 
 #include "broker/history/cold_lake.h"
 #include "broker/query/stats/group_reads.h"
-#include "broker/read/reader.h"
 
 namespace queen::broker {
 namespace {
@@ -66,7 +65,7 @@ OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command com
   co_return machine::Outcome{{}, {}, total};
 }
 
-OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command command) {
+OutcomeTask unblock(const Submitter& submitter, machine::Command command) {
   auto& step = std::get<machine::UnblockCommand>(command.body);
   while (true) {
     auto result = co_await submitter.run_step(command);
@@ -80,22 +79,10 @@ OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command c
       co_return passed.error();
     co_await resume_on(*submitter.node().threads.readers);
     step.offset = head.offset;
-    if (reads.history_of(head.pid)) {
-      auto copy = co_await submitter.node().lake->dead_letter(head.pid, head.offset);
-      if (!copy) co_return copy.error();
-      step.message = *std::move(copy);
-      if (step.message) continue;
-      co_await resume_on(*submitter.node().threads.readers);
-    }
-    const auto offset = static_cast<std::uint64_t>(head.offset);
-    const Messages read =
-        reads.range(head.pid, store::queue_hash(command.tenant, step.queue), offset, offset, 1);
-    if (read.messages.empty())
-      co_return RequestError{
-          ErrorCode::conflict,
-          fmt::format("the message at offset {} is removed or damaged; skip it instead", offset)};
-    step.message = machine::UnblockCommand::Message{head.pid, head.offset,
-                                                    std::string(read.messages.front().transaction_id)};
+    const std::uint64_t queue_id = store::queue_hash(command.tenant, step.queue);
+    auto message = co_await submitter.node().lake->dead_letter(head.pid, queue_id, head.offset);
+    if (!message) co_return message.error();
+    step.message = *std::move(message);
   }
 }
 

@@ -8,8 +8,6 @@
 
 namespace queen::broker {
 
-class Reads;
-
 // Returns whether the command is a machine::SteppedCommand.
 bool has_steps(const machine::Command& command);
 // Submits the steps of such a command, as its own header describes them.
@@ -17,8 +15,8 @@ OutcomeTask run_steps(const Submitter& submitter, machine::Command command);
 
 // Splits the ids of a DeadLetterDeleteCommand, which may be more than fit in one entry.
 OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command command);
-// Reads the head message from the log if it becomes a dead letter.
-OutcomeTask unblock(const Submitter& submitter, Reads& reads, machine::Command command);
+// Reads the head message if it becomes a dead letter.
+OutcomeTask unblock(const Submitter& submitter, machine::Command command);
 
 Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::string tenant,
                                                GroupDeletion deletion);

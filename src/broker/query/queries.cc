@@ -6,116 +6,21 @@
 
 namespace queen::broker {
 
-bool Queries::queue_exists(const store::View& view, const std::string& tenant,
-                           const std::string& queue) const {
-  const store::Queue* found = view.find_queue(tenant, queue);
-  return found != nullptr && found->row;
-}
-
-std::optional<Queries::PartitionBounds> Queries::bounds_of(const store::View& view, const std::string& tenant,
-                                                           const std::string& queue,
-                                                           const std::string& partition) const {
-  const auto pid = store::pid_of(view, tenant, queue, partition);
-  const auto row = pid ? view.partition(*pid) : std::nullopt;
-  if (!row) return std::nullopt;
-  return PartitionBounds{*pid,
-                         view.queue(row->queue)->hash,
-                         static_cast<std::uint64_t>(row->log_start),
-                         static_cast<std::uint64_t>(row->last_offset + 1),
-                         row->uuid,
-                         store::first_readable(view, *row) < row->log_start};
-}
-
-RequestResult<void> Queries::fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
-                                       FetchEntryResponse& response) {
-  if (at) {
-    response.high_watermark = at->end;
-    response.log_start = at->log_start;
-    response.partition_id = at->id;
-    if (at->has_history) response.first_readable = 0;
-    response.in_lake = at->has_history && entry.offset < at->log_start;
-  }
-  if (entry.offset < response.log_start || entry.offset > response.high_watermark) {
-    response.error = "OFFSET_OUT_OF_RANGE";
-    return {};
-  }
-  if (entry.bounds_only || entry.offset == response.high_watermark) return {};
-  const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
-  auto batch = logs_.read(log, at->pid, entry.offset,
-                          {at->end, kFetchRecordsMax, entry.bytes_max, entry.whole_appends});
-  if (!batch) return RequestError{ErrorCode::internal, batch.error().what};
-  append_messages(response.messages, std::move(*batch));
-  return {};
-}
-
-RequestResult<std::vector<FetchEntryResponse>> Queries::fetch(const std::string& tenant,
-                                                              std::span<const FetchEntry> entries) {
-  std::vector<FetchEntryResponse> out(entries.size());
-  std::vector<std::optional<PartitionBounds>> bounds(entries.size());
-  {
-    // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
-    const auto view = store_.read();
-    for (std::size_t i = 0; i < entries.size(); ++i) {
-      if (queue_exists(view, tenant, entries[i].queue)) {
-        bounds[i] = bounds_of(view, tenant, entries[i].queue, entries[i].partition);
-      } else {
-        out[i].error = "UNKNOWN_TOPIC_OR_PARTITION";
-      }
-    }
-  }
-  for (std::size_t i = 0; i < entries.size(); ++i) {
-    if (!out[i].error.empty()) continue;
-    if (auto read = fetch_one(entries[i], bounds[i], out[i]); !read) return tl::unexpected(read.error());
-    decryptor_.decrypt(tenant, out[i].messages);
-    if (out[i].messages.key_error) return tl::unexpected(*out[i].messages.key_error);
-  }
-  return out;
-}
-
-// Uses the log index, which has the timestamps of all retained appends, including evicted ones.
-RequestResult<OffsetEntryResponse> Queries::offset_of(const std::string& tenant, const OffsetEntry& entry) {
-  OffsetEntryResponse out;
-  std::optional<PartitionBounds> at;
-  {
-    const auto view = store_.read();
-    if (!queue_exists(view, tenant, entry.queue)) {
-      out.error = "UNKNOWN_TOPIC_OR_PARTITION";
-      return out;
-    }
-    at = bounds_of(view, tenant, entry.queue, entry.partition);
-  }
-  if (!at) return out;
-  out.high_watermark = at->end;
-  out.log_start = at->log_start;
-  out.in_lake = at->has_history;
-  if (at->log_start >= at->end) return out;
-  const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
-  const auto found = logs_.offset_for_timestamp(log, at->pid, at->log_start, at->end, entry.since_us);
-  if (!found) return RequestError{ErrorCode::internal, found.error().what};
-  if (*found >= at->end) return out;
-  const auto append = logs_.locate(log, at->pid, *found, 1);
-  if (!append) return RequestError{ErrorCode::internal, append.error().what};
-  if (append->empty()) return out;  // removed meanwhile
-  out.offset = *found;
-  out.ts_us = append->front().created_at;
-  return out;
-}
-
-RequestResult<std::vector<OffsetEntryResponse>> Queries::offsets(const std::string& tenant,
-                                                                 std::span<const OffsetEntry> entries) {
+Task<RequestResult<std::vector<OffsetEntryResponse>>> Queries::offsets(const std::string& tenant,
+                                                                       std::span<const OffsetEntry> entries) {
   std::vector<OffsetEntryResponse> out;
   out.reserve(entries.size());
   for (const OffsetEntry& entry : entries) {
-    auto response = offset_of(tenant, entry);
-    if (!response) return tl::unexpected(response.error());
-    out.push_back(std::move(*response));
+    auto response = co_await in_loop(reader_.offset_of(tenant, entry, on_readers_));
+    if (!response) co_return response.error();
+    out.push_back(*std::move(response));
   }
-  return out;
+  co_return out;
 }
 
 ChangedEntryResponse Queries::changed_one(const std::string& tenant, const ChangedEntry& entry) {
   ChangedEntryResponse out;
-  if (!queue_exists(store_.read(), tenant, entry.queue)) {
+  if (!row_of_queue(store_.read(), tenant, entry.queue)) {
     out.error = "UNKNOWN_TOPIC_OR_PARTITION";
     return out;
   }

@@ -16,13 +16,18 @@ namespace queen::broker {
 class Queries final : public QueryService {
  public:
   // The arguments outlive it.
-  Queries(const Submitter& submitter, const PayloadDecryptor& decryptor, History& history)
-      : submitter_(submitter), decryptor_(decryptor), history_(history) {}
+  Queries(const Submitter& submitter, const Reader& reader, History& history)
+      : submitter_(submitter), reader_(reader), history_(history) {}
 
-  RequestResult<std::vector<FetchEntryResponse>> fetch(const std::string& tenant,
-                                                       std::span<const FetchEntry> entries) override;
-  RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
-                                                          std::span<const OffsetEntry> entries) override;
+  Task<RequestResult<FetchResults>> read(const std::string& tenant, std::span<const FetchEntry> entries,
+                                         const FetchLimits& limits) override {
+    return reader_.read(tenant, entries, limits, on_readers_);
+  }
+  Task<RequestResult<std::vector<OffsetEntryResponse>>> offsets(
+      const std::string& tenant, std::span<const OffsetEntry> entries) override;
+  RequestResult<FetchResults> fetch(const std::string& tenant, std::span<const FetchEntry> entries) override {
+    return reader_.fetch(tenant, entries);
+  }
   ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) override;
   History* history() override { return &history_; }
   const StateReads& state() const override { return state_; }
@@ -48,29 +53,15 @@ class Queries final : public QueryService {
     UniqueFunction<void()> wake;
     std::vector<Pid> partitions{};
   };
-  struct PartitionBounds {
-    Pid pid;
-    std::uint64_t queue_id = 0;
-    std::uint64_t log_start = 0, end = 0;  // end exclusive
-    Uuid id;
-    bool has_history = false;
-  };
-  bool queue_exists(const store::View& view, const std::string& tenant, const std::string& queue) const;
-  std::optional<PartitionBounds> bounds_of(const store::View& view, const std::string& tenant,
-                                           const std::string& queue, const std::string& partition) const;
-  // Fills in the bounds and messages of the partition `at`.
-  RequestResult<void> fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
-                                FetchEntryResponse& response);
-  RequestResult<OffsetEntryResponse> offset_of(const std::string& tenant, const OffsetEntry& entry);
   ChangedEntryResponse changed_one(const std::string& tenant, const ChangedEntry& entry);
   WaitId add_wait(Wait wait);
   UniqueFunction<void()> take_wait(WaitId id);
 
   const Submitter& submitter_;
-  const PayloadDecryptor& decryptor_;
+  const Reader& reader_;
   History& history_;
   const store::SharedStore& store_ = submitter_.node().store;
-  qlog::QueueLogs& logs_ = submitter_.node().logs;
+  const Resume on_readers_{[this](UniqueFunction<void()> work) { post(std::move(work)); }};
   QueueNames queue_names_;
   const StateReads state_{store_, &queue_names_};
   std::mutex mutex_;  // guards everything below

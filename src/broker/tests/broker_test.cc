@@ -318,7 +318,7 @@ TEST_F(BrokerTest, FindsOffsetsByTimestamp) {
   const auto at = [&](std::int64_t since, const std::string& queue = "orders",
                       const std::string& partition = "a") {
     OffsetEntry entry{queue, partition, since};
-    return broker_->queries().offsets(std::string(kDefaultTenant), {&entry, 1})->front();
+    return result_of(broker_->queries().offsets(std::string(kDefaultTenant), {&entry, 1}))->front();
   };
   EXPECT_EQ(at(0).offset, 0U);
   EXPECT_EQ(at(0).ts_us, messages[0].ts_us);

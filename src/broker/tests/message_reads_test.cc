@@ -56,7 +56,7 @@ TEST(MessageReads, TimeRangeExcludesItsEnd) {
     node.push("q", "a", {std::to_string(i)});
     node.shift(10);
   }
-  const auto view = node.resources().messages(kTenant, node.everything());
+  const auto view = node.messages(kTenant, node.everything());
   for (const auto& message : view->messages) timestamps.push_back(message.created_at);
   MessageQuery query = node.everything();
   query.from_us = timestamps[3];
@@ -107,7 +107,7 @@ TEST(MessageReads, StatusFollowsTheSlowestNamedGroup) {
   EXPECT_EQ(by(MessageStatus::pending), "5 4 ");
   EXPECT_EQ(by(MessageStatus::processing), "3 ");
   EXPECT_EQ(by(MessageStatus::completed, 1), "2 ");
-  const auto view = node.resources().messages(kTenant, node.everything());
+  const auto view = node.messages(kTenant, node.everything());
   std::string seen;
   for (const auto& message : view->messages)
     seen += fmt::format("{}{}{}/{} ", static_cast<int>(message.status),
@@ -122,11 +122,28 @@ TEST(MessageReads, StatusFollowsTheSlowestNamedGroup) {
   EXPECT_EQ(by(MessageStatus::pending), "5 4 3 ");
 }
 
+TEST(MessageReads, StatusFilterHandlesRunsThatOverlap) {
+  TestBroker node;
+  node.push("q", "a", {"1", "2", "3", "4", "5", "6"});
+  for (const AckStatus status : {AckStatus::completed, AckStatus::dlq, AckStatus::completed, AckStatus::dlq})
+    node.ack("g", node.pop("q", "g", 1), status);
+  node.ack("h", node.pop("q", "h", 1));
+  node.pop("q", "h", 4);
+  std::string pages;
+  for (const auto status : {MessageStatus::pending, MessageStatus::processing, MessageStatus::completed,
+                            MessageStatus::dead_letter}) {
+    MessageQuery query = node.everything();
+    query.status = status;
+    pages += node.browse(query) + "| ";
+  }
+  EXPECT_EQ(pages, "6 | 5 3 | 1 | 4 2 | ");
+}
+
 TEST(MessageReads, PageIncludesPayloadAndPosition) {
   TestBroker node;
   node.push("q", "a", {"1"});
   node.push("q", "a", {"2", "3"});
-  const auto view = node.resources().messages(kTenant, node.everything());
+  const auto view = node.messages(kTenant, node.everything());
   ASSERT_EQ(view->messages.size(), 3U);
   const MessageView& row = view->messages[0];
   EXPECT_EQ(row.payload, R"({"id":"3"})");
@@ -163,7 +180,7 @@ TEST(MessageReads, RowEvictionDoesNotChangeResults) {
     }
     for (const char* id : {"m0", "n39", "m22", "young", "never"}) {
       for (const char* partition : {"1", "2"}) {
-        const auto found = node.resources().message(kTenant, partition, id, node.soon());
+        const auto found = node.message(kTenant, partition, id, node.soon());
         EXPECT_TRUE(found);
         out += *found ? fmt::format("{}@{} ", (*found)->message.payload, (*found)->message.offset) : "- ";
       }
@@ -181,16 +198,16 @@ TEST(MessageReads, DetailFindsAMessageByNumberAndByUuid) {
   node.push("q", "a", {"1", "2"});
   const Uuid id = node.resources().queue(kTenant, "q", 1)->partitions[0].id;
   for (const std::string& name : {std::string("1"), id.str()}) {
-    const auto found = node.resources().message(kTenant, name, "2", node.soon());
+    const auto found = node.message(kTenant, name, "2", node.soon());
     ASSERT_TRUE(found && *found) << name;
     EXPECT_EQ((*found)->message.offset, 1U);
     EXPECT_EQ((*found)->message.payload, R"({"id":"2"})");
-    EXPECT_FALSE(*node.resources().message(kOther, name, "2", node.soon()));
-    EXPECT_FALSE(*node.resources().message(kTenant, name, "3", node.soon()));
+    EXPECT_FALSE(*node.message(kOther, name, "2", node.soon()));
+    EXPECT_FALSE(*node.message(kTenant, name, "3", node.soon()));
   }
   for (const char* name :
        {"2", "", "x", "-1", "99999999999999999999999", "01b7c0de-0001-7aaa-8bbb-000000000001"})
-    EXPECT_FALSE(*node.resources().message(kTenant, name, "2", node.soon())) << name;
+    EXPECT_FALSE(*node.message(kTenant, name, "2", node.soon())) << name;
 }
 
 TEST(MessageReads, DetailReportsGroupsAndFailures) {
@@ -198,20 +215,19 @@ TEST(MessageReads, DetailReportsGroupsAndFailures) {
   node.push("q", "a", {"1", "2"});
   node.configure("q", {{"retryDelay", 0}});
   node.ack("g", node.pop("q", "g", 1), AckStatus::failed);
-  auto found = node.resources().message(kTenant, "1", "1", node.soon());
+  auto found = node.message(kTenant, "1", "1", node.soon());
   EXPECT_EQ((*found)->retry_count, 1U);
   EXPECT_EQ((*found)->error, "because");
   node.ack("g", node.pop("q", "g", 1), AckStatus::dlq);
   node.pop("q", "g", 1);
-  found = node.resources().message(kTenant, "1", "1", node.soon());
+  found = node.message(kTenant, "1", "1", node.soon());
   EXPECT_EQ((*found)->message.status, MessageStatus::dead_letter);
   EXPECT_EQ((*found)->error, "because");
   ASSERT_EQ((*found)->groups.size(), 1U);
   const auto& group = (*found)->groups[0];
   EXPECT_EQ(fmt::format("{} {} {}", group.name, group.committed, group.consumed), "g 0 true");
   EXPECT_TRUE(group.lease_expires_at);
-  EXPECT_EQ((*node.resources().message(kTenant, "1", "2", node.soon()))->message.status,
-            MessageStatus::processing);
+  EXPECT_EQ((*node.message(kTenant, "1", "2", node.soon()))->message.status, MessageStatus::processing);
 }
 
 // A message below log_start is not returned, although its id is still kept for deduplication.
@@ -223,8 +239,8 @@ TEST(MessageReads, OmitsMessagesRemovedByRetention) {
   node.push("q", "a", {"young"});
   node.run_retention(50);
   EXPECT_EQ(node.browse(node.everything()), "young ");
-  EXPECT_FALSE(*node.resources().message(kTenant, "1", "old", node.soon()));
-  EXPECT_TRUE(*node.resources().message(kTenant, "1", "young", node.soon()));
+  EXPECT_FALSE(*node.message(kTenant, "1", "old", node.soon()));
+  EXPECT_TRUE(*node.message(kTenant, "1", "young", node.soon()));
 }
 
 TEST(MessageReads, DetailTimesOutAtDeadline) {
@@ -232,7 +248,7 @@ TEST(MessageReads, DetailTimesOutAtDeadline) {
   node.configure("q", {{"dedupWindowSeconds", 1'000}});
   node.push("q", "a", {"old"});
   node.run_retention(2'000);
-  const auto late = node.resources().message(kTenant, "1", "old", 0);
+  const auto late = node.message(kTenant, "1", "old", 0);
   ASSERT_FALSE(late);
   EXPECT_EQ(late.error().code, ErrorCode::timeout);
 }

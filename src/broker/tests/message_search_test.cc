@@ -18,7 +18,7 @@ SearchQuery short_steps() {
 std::string steps_of(testing::TestBroker& node, SearchQuery query) {
   std::string out;
   do {
-    const SearchPage page = node.resources().search(query).value();
+    const SearchPage page = result_of(node.resources().search(query, {})).value();
     for (const MessageView& message : page.messages) out += message.transaction_id;
     out += '|';
     query.cursor = page.next;
@@ -45,7 +45,7 @@ TEST(MessageSearch, ContinuesWithoutWhatWasPushedAfterItBegan) {
   node.push("q", "a", {"1"});
   node.push("q", "b", {"2"});
   SearchQuery query = short_steps();
-  const SearchPage first = node.resources().search(query).value();
+  const SearchPage first = result_of(node.resources().search(query, {})).value();
   EXPECT_DOUBLE_EQ(first.progress, 0.5);
   node.shift(1);
   node.push("q", "b", {"3"});
@@ -59,7 +59,7 @@ TEST(MessageSearch, ACursorOfAnotherTenantShowsNothingOfIt) {
   node.push("q", "a", {"x"}, testing::kOther);
   SearchQuery query = short_steps();
   query.limit = 1;
-  query.cursor = node.resources().search(query).value().next.value();
+  query.cursor = result_of(node.resources().search(query, {})).value().next.value();
   query.tenant = testing::kOther;
   EXPECT_EQ(steps_of(node, query), "x|");
 }

@@ -50,10 +50,10 @@ class PopFlowTest : public testing::NodeContextFixture {
   const machine::Outcome empty_{{}, {}, machine::PopOutcome{}};
   const QueueName name_{std::string(kDefaultTenant), "orders"};
   PopResponse response_;  // of the last pop that succeeded
-  Reads reads_{store_, *logs_};
+  Reader reader_{store_, *logs_};
   std::deque<machine::Command> commands_;
-  AckFlow acks_{submitter_, reads_};
-  PopFlow flow_{submitter_, acks_, reads_, [] { return 0; }};
+  AckFlow acks_{submitter_};
+  PopFlow flow_{submitter_, acks_, reader_, [] { return 0; }};
 };
 
 TEST_F(PopFlowTest, APopThatIsCancelledDuringItsClaimDoesNotWait) {

@@ -18,7 +18,7 @@ class PushFlowTest : public testing::NodeContextFixture {
       body.batches[i].partition = std::to_string(i);
     }
     command_ = internal_command(std::move(body), clock_, random_);
-    start(push_in_slices(submitter_, reads_, command_),
+    start(push_in_slices(submitter_, reader_, command_),
           [this](RequestResult<PushResponse> result) { result_ = std::move(result); });
   }
   // Commits the only slice in flight, with the partition's number as each offset. Returns its size.
@@ -36,7 +36,7 @@ class PushFlowTest : public testing::NodeContextFixture {
     return result_.value().error();
   }
 
-  Reads reads_{store_, *logs_};
+  Reader reader_{store_, *logs_};
   machine::Command command_;
   std::optional<RequestResult<PushResponse>> result_;
 };

@@ -44,4 +44,12 @@ class ResultWaiter {
   std::optional<T> value_;
 };
 
+// Runs `task`, and blocks until it has ended.
+template <class T>
+T result_of(Task<T> task) {
+  ResultWaiter<T> waiting;
+  start(std::move(task), waiting.callback());
+  return waiting.get();
+}
+
 }  // namespace queen::broker

@@ -145,6 +145,13 @@ class TestBroker {
     return waiting.get();
   }
 
+  RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) {
+    return result_of(resources().messages(tenant, query, {}));
+  }
+  RequestResult<std::optional<MessageDetail>> message(const std::string& tenant, std::string_view partition,
+                                                      std::string_view id, std::int64_t deadline_mono_us) {
+    return result_of(resources().message(tenant, partition, id, deadline_mono_us, {}));
+  }
   // Returns a query that matches all messages.
   MessageQuery everything() {
     MessageQuery out;
@@ -153,14 +160,14 @@ class TestBroker {
   }
   // Returns the page's transaction ids, each followed by a space.
   std::string browse(const MessageQuery& query, const std::string& tenant = kTenant) {
-    const auto view = resources().messages(tenant, query);
+    const auto view = messages(tenant, query);
     EXPECT_TRUE(view) << view.error().error;
     std::string out;
     for (const auto& message : view->messages) out += message.transaction_id + ' ';
     return out;
   }
   std::int64_t timestamp_of(const std::string& id) {
-    const auto view = resources().messages(kTenant, everything());
+    const auto view = messages(kTenant, everything());
     for (const auto& message : view->messages)
       if (message.transaction_id == id) return message.created_at;
     ADD_FAILURE() << id << " is not there";

@@ -99,8 +99,6 @@ class BucketReader final : public broker::LakeReader {
   BucketReader(const SinkManager& sinks, Executor& executor, std::uint64_t cache_bytes)
       : sinks_(sinks), cache_{executor, cache_bytes} {}
 
-  bool serves(const std::string& tenant) const override { return sinks_.lake(tenant) != nullptr; }
-
   RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const override {
     if (sinks_.loading(tenant))
       return RequestError{ErrorCode::lake_unavailable, "the sink is starting; retry"};

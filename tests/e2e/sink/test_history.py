@@ -4,15 +4,18 @@ import json
 import random
 import re
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import requests
 
 from eviction import metric
 from harness import QUEENCTL, ROOT
 from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
 from kafka_support import Kafka, bootstrap_of, kafka_env
-from s3_proxy import ErrorResponse, Proxy
+from s3_proxy import ErrorResponse, Fault, Proxy
 from waiting import wait_until
 
 EXAMPLES = dict(re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / "docs/guides/history.md").read_text(), re.M | re.S))
@@ -129,6 +132,42 @@ def test_an_outage_or_a_lost_file_is_an_error_and_stops_no_other_partition(start
         assert [(message["offset"], message["deliveryAttempt"]) for message in drain(broker, code)] == [(0, 1), (1, 1), (2, 1)]
     finally:
         proxy.stop()
+
+
+class HoldRequest(Fault):
+    """Forwards the request once `released` is set."""
+
+    def __init__(self, method: str, path: str):
+        super().__init__(method, path, 10**6)
+        self.released = threading.Event()
+
+    def apply(self, handler, body_length: int) -> None:
+        self.released.wait()
+        handler.respond(*handler.forward(handler.rfile.read(body_length)))
+
+
+def test_a_slow_bucket_delays_no_read_of_the_log(start, bucket):
+    proxy, hold = Proxy(bucket.server_info["endpoint"]).start(), HoldRequest("GET", ".parquet")
+    broker = start(QUEEN_S3_ENDPOINT=proxy.endpoint)
+    with ThreadPoolExecutor(4) as clients:
+        try:
+            configure(broker)
+            push(broker, ["ada"], range(3))
+            empty_the_log(broker)
+            broker.push([{"queue": "other", "payload": {"n": 7}}])
+            proxy.inject(hold)
+            slow = [clients.submit(requests.get, broker.url(path))
+                    for path in ["/api/v1/messages?queue=orders", f"{QUEUE}/search?pointer=/n"] * 2]
+            wait_until(lambda: hold.hits)
+            for path in ("/api/v1/messages?queue=other", "/api/v1/resources/queues/other/search?pointer=/n"):
+                assert len(requests.get(broker.url(path), timeout=5).json()["messages"]) == 1
+            assert requests.get(broker.url(QUEUE), timeout=5).ok
+            assert not any(request.done() for request in slow)
+            hold.released.set()
+            assert [len(request.result().json()["messages"]) for request in slow] == [3] * 4
+        finally:
+            hold.released.set()
+            proxy.stop()
 
 
 def test_the_option_needs_a_maintained_table(broker):

@@ -1,6 +1,5 @@
 #include "sim/workloads/history_reader.h"
 
-#include "broker/history/history.h"
 #include "sim/workloads/lifecycle.h"
 #include "sim/workloads/traffic.h"
 
@@ -16,14 +15,12 @@ Task<Fetched> fetch_on(SimNode& node, broker::FetchEntry entry, SinkScenarioCoun
   const auto passed = co_await queries.barrier();
   if (!passed) co_return passed.error();
   const std::vector entries{std::move(entry)};
-  auto results = queries.fetch(tenant, entries);
+  const broker::FetchLimits limits{.bytes_max = 1 << 20};
+  auto results = co_await queries.read(tenant, entries, limits);
   if (!results) co_return results.error();
-  if (results->front().in_lake) {
-    co_await queries.history()->fetch(tenant, entries, *results, 1 << 20);
-    if (results->front().lake_error) co_return *results->front().lake_error;
-    if (!results->front().messages.messages.empty()) counts.read_from_lake = 1;
-  }
-  results->front().log_start = results->front().first_readable.value_or(results->front().log_start);
+  const std::vector<broker::Message>& messages = results->front().messages.messages;
+  if (!messages.empty() && messages.front().offset < results->front().log_start) counts.read_from_lake = 1;
+  results->front().log_start = results->front().first_readable;
   co_return std::move(results->front());
 }
 

@@ -69,10 +69,10 @@ bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& 
   const auto has_message = [&] {
     return last.pid == row.pid && !messages.empty() && offset - messages.front().offset < messages.size();
   };
-  if (!has_message() && reads_ != nullptr) {
+  if (!has_message() && reader_ != nullptr) {
     last = {row.pid, {}};  // frees the previous append first
     last.messages =
-        reads_->whole_append(row.pid, qlog::Layout::queue_id(name.tenant, name.queue).value, offset);
+        reader_->whole_append(row.pid, qlog::Layout::queue_id(name.tenant, name.queue).value, offset);
   }
   if (!has_message()) return false;
   const Message& message = messages[offset - messages.front().offset];
@@ -192,8 +192,8 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
   std::uint64_t bytes = 0;
   std::pair<Pid, std::uint64_t> counted_to;
   for (const auto& [pid, offset, queue_id] : pinned) {
-    if (reads_ == nullptr || std::pair(pid, offset) < counted_to) continue;
-    const auto append = reads_->locate_append(pid, queue_id, offset);
+    if (reader_ == nullptr || std::pair(pid, offset) < counted_to) continue;
+    const auto append = reader_->locate_append(pid, queue_id, offset).value_or(std::nullopt);
     if (!append) continue;
     bytes += append->stored_bytes;
     counted_to = {pid, append->end};

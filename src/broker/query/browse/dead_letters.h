@@ -17,7 +17,7 @@
 
 namespace queen::broker {
 
-class Reads;
+class Reader;
 
 struct DeadLetter {
   Uuid id;
@@ -47,11 +47,11 @@ std::string error_signature(std::string_view error);
 // Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
 class DeadLetters {
  public:
-  // The arguments must outlive this. `cipher` is null on a node without a key. Without `reads`, only dead
+  // The arguments must outlive this. `cipher` is null on a node without a key. Without `reader`, only dead
   // letters that hold their payload can be read.
   explicit DeadLetters(const store::SharedStore& store, const crypto::PayloadCipher* cipher = nullptr,
-                       Reads* reads = nullptr)
-      : store_(store), decryptor_(cipher, store), reads_(reads) {}
+                       const Reader* reader = nullptr)
+      : store_(store), decryptor_(cipher, store), reader_(reader) {}
 
   DeadLetterPage page(const std::string& tenant, const DeadLetterFilter& filter,
                       const PageRange& range) const;
@@ -82,7 +82,7 @@ class DeadLetters {
 
   const store::SharedStore& store_;
   PayloadDecryptor decryptor_;
-  Reads* reads_;
+  const Reader* reader_;
 };
 
 }  // namespace queen::broker

@@ -1,8 +1,8 @@
-// A page is selected from the append rows and the log index, and only then filled with payloads and statuses.
+// The messages of a page are selected first, and only then filled with payloads and statuses.
 #include "broker/query/browse/message_reads.h"
 
 #include <algorithm>
-#include <future>
+#include <array>
 
 #include "broker/query/partition_lookup.h"
 #include "broker/query/store_scan.h"
@@ -10,14 +10,9 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::size_t kAppendsPerStep = 32;
-
 bool label_is(const std::optional<std::string>& label, const std::optional<std::string>& wanted) {
   return !wanted || (label && *label == *wanted);
 }
-
-constexpr std::size_t kAppendRowsPerStep = 256;
-constexpr std::size_t kDetailLookupBatch = 64;
 
 void copy_metadata(const Message& message, MessageView& view) {
   view.id = message.id;
@@ -28,25 +23,22 @@ void copy_metadata(const Message& message, MessageView& view) {
   view.null_payload = message.null_payload;
 }
 
-std::optional<std::size_t> find_hash(BytesView hashes, const Hash128& hash) {
-  for (std::size_t at = 0; at + 16 <= hashes.size(); at += 16)
-    if (hashes.substr(at, 16) == hash.view()) return at / 16;
-  return std::nullopt;
-}
-
-bool in_ranges(const OffsetRanges& coalesced, std::int64_t offset) {
-  const auto found = std::partition_point(coalesced.begin(), coalesced.end(),
-                                          [&](OffsetRange range) { return range.last < offset; });
-  return found != coalesced.end() && found->first <= offset;
+// The ranges of both arguments are disjoint and ascending.
+OffsetRanges ranges_without(const OffsetRanges& ranges, const OffsetRanges& removed) {
+  OffsetRanges out;
+  auto next = removed.begin();
+  for (OffsetRange range : ranges) {
+    for (; next != removed.end() && next->first <= range.last; ++next) {
+      if (next->first > range.first) out.push_back({range.first, next->first - 1});
+      range.first = std::max(range.first, next->last + 1);
+      if (next->last > range.last) break;
+    }
+    if (range.first <= range.last) out.push_back(range);
+  }
+  return out;
 }
 
 }  // namespace
-
-bool MessageReads::Location::newer_than(const Location& other) const {
-  if (timestamp != other.timestamp) return timestamp > other.timestamp;
-  if (offset != other.offset) return offset > other.offset;
-  return pid > other.pid;
-}
 
 void MessageReads::Readers::add(std::string group) {
   if (group == machine::kQueueMode)
@@ -76,106 +68,28 @@ void MessageReads::add_registered(const std::string& tenant, const std::string& 
   each_group(store_, tenant, queue, [&](const store::GroupKey& key) { readers.add(key.group); });
 }
 
-Result<bool> MessageReads::collect_range(const Partition& partition, const MessageQuery& query,
-                                         OffsetRange wanted, const MessageStatuses* statuses,
-                                         Newest& newest) {
-  std::int64_t offset = wanted.last;
-  while (offset >= wanted.first) {
-    const auto spans =
-        appends_.down_from(partition.pid, partition.queue_id, offset, wanted.first, kAppendsPerStep);
-    if (!spans) return spans.error();
-    if (spans->empty()) return true;
-    for (const AppendSpan& span : *spans) {
-      if (span.created_at < query.from_us) return false;
-      const std::int64_t last = std::min(span.end, wanted.last);
-      for (std::int64_t at = last; at >= std::max(span.base, wanted.first); --at) {
-        if (statuses != nullptr && statuses->of(at) != query.status) continue;
-        const Location location{span.created_at, at, partition.pid,
-                                static_cast<std::uint32_t>(at - span.base),
-                                query.status.value_or(MessageStatus::pending)};
-        if (!newest.add(location)) return false;
-      }
-    }
-    offset = spans->back().base - 1;
-  }
-  return true;
-}
-
-Result<bool> MessageReads::collect(const Partition& partition, const MessageQuery& query, Newest& newest) {
-  const store::Partition& row = partition.row;
-  OffsetRange wanted{row.log_start, row.last_offset};
-  if (row.last_created_at >= query.to_us) {
-    const auto end = appends_.first_at_or_after(partition.pid, partition.queue_id, row.log_start,
-                                                row.last_offset + 1, query.to_us);
-    if (!end) return end.error();
-    wanted.last = *end - 1;
-  }
-  if (!query.status) return collect_range(partition, query, wanted, nullptr, newest);
-  const MessageStatuses statuses(store_, clock_, partition.pid, wanted.first, wanted.last);
-  const OffsetRanges ranges = statuses.candidates(*query.status);
-  for (auto range = ranges.rbegin(); range != ranges.rend(); ++range) {
-    const OffsetRange part{std::max(range->first, wanted.first), std::min(range->last, wanted.last)};
-    const auto more = collect_range(partition, query, part, &statuses, newest);
-    if (!more || !*more) return more;
-  }
-  return true;
-}
-
-Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery& query,
-                                   const std::string& queue, Newest& newest, std::optional<Pid>& latest) {
-  const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
-  std::vector<Partition> found;
-  std::int64_t latest_us = 0;
-  const auto take = [&](const store::View& view, Pid pid, const store::Partition& row) {
-    const std::int64_t boundary_us = row.oldest_live_at.value_or(row.last_created_at);
-    if (boundary_us > latest_us && store::first_readable(view, row) < row.log_start)
-      std::tie(latest, latest_us) = std::pair(pid, boundary_us);
-    const bool some = row.log_start <= row.last_offset && row.last_created_at >= query.from_us;
-    if (some && row.last_created_at >= newest.oldest_wanted()) found.push_back({pid, queue_id, row});
-    return true;
-  };
-  const auto collect_found = [&]() -> Status {
-    for (const Partition& partition : found)
-      if (const auto read = collect(partition, query, newest); !read) return read.error();
-    found.clear();
-    return {};
-  };
-  if (query.partition) {
-    {
-      const auto view = store_.read();
-      if (const auto pid = store::pid_of(view, tenant, queue, *query.partition))
-        take(view, *pid, *view->partition(*pid));
-    }
-    return collect_found();
-  }
-  PartitionScan scan(store_, tenant, queue);
-  bool more = true;
-  while (more) {
-    more = scan.step(take);
-    if (Status status = collect_found(); !status) return status;
-  }
-  return {};
-}
-
-RequestResult<MessagesView> MessageReads::messages(const std::string& tenant, const MessageQuery& query) {
-  MessagesView out;
+Task<RequestResult<MessagesView>> MessageReads::messages(const std::string& tenant, const MessageQuery& query,
+                                                         const Resume& resume) {
   Readers readers;
-  Newest newest(query.offset + query.limit);
   const Queues queues = queues_of(tenant, query);
-  std::vector<std::optional<Pid>> histories;
-  for (const auto& [name, facts] : queues) {
-    add_registered(tenant, name, readers);
-    if (Status status = collect_queue(tenant, query, name, newest, histories.emplace_back()); !status)
-      return RequestError{ErrorCode::internal, status.error().what};
+  NewestQuery wanted{
+      tenant, {}, query.partition, {query.from_us, query.to_us - 1}, query.offset + query.limit};
+  for (const auto& queue : queues) {
+    add_registered(tenant, queue.first, readers);
+    wanted.queues.push_back(queue.first);
   }
-  // The lakes come last, since the logs usually fill the page.
-  for (const std::optional<Pid>& pid : histories)
-    if (const auto latest = pid ? reads_.history_of(*pid) : std::nullopt)
-      if (const auto added = collect_lake(*latest, query, newest); !added) return added.error();
-  const auto filled = fill_page(tenant, queues, query, newest.page(query.offset), readers, out.messages);
-  if (!filled) return filled.error();
+  if (query.status)
+    wanted.filter = [&](Pid pid, OffsetRange all) {
+      return MessageStatuses(store_, clock_, pid, all.first, all.last).with(*query.status, all);
+    };
+  const auto newest = co_await reader_.newest(wanted, resume);
+  if (!newest) co_return newest.error();
+  const auto locations = std::span(*newest).subspan(std::min<std::size_t>(query.offset, newest->size()));
+  MessagesView out;
+  const auto filled = co_await fill_page(tenant, queues, query, locations, resume, readers, out.messages);
+  if (!filled) co_return filled.error();
   out.mode = readers.mode();
-  return out;
+  co_return out;
 }
 
 std::optional<MessageReads::NamedPartition> MessageReads::partition_of(const std::string& tenant,
@@ -183,12 +97,12 @@ std::optional<MessageReads::NamedPartition> MessageReads::partition_of(const std
   const auto view = store_.read();
   const store::Queue* queue = queue_of_partition(view, pid);
   if (queue == nullptr || queue->tenant != tenant) return std::nullopt;
-  return NamedPartition{
-      {pid, queue->hash, *view->partition(pid)}, tenant, queue->name, std::string(view->partition_name(pid))};
+  return NamedPartition{pid, queue->hash, *view->partition(pid), queue->name,
+                        std::string(view->partition_name(pid))};
 }
 
 MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_ptr<const QueueInfo> queue,
-                                  const Location& location, const MessageStatuses& statuses) const {
+                                  const MessageLocation& location, const MessageStatuses& statuses) const {
   MessageView out;
   out.queue = std::move(queue);
   out.partition = partition.name;
@@ -206,45 +120,37 @@ MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_p
   return out;
 }
 
-// A message that cannot be read is left without an id, and one whose key is missing without a payload.
-RequestResult<void> MessageReads::read_into(const NamedPartition& partition,
-                                            const std::vector<MessageView*>& ascending,
-                                            std::uint64_t& payload_left) {
-  std::size_t next = 0;
-  while (next < ascending.size()) {
-    std::size_t end = next + 1;
-    while (end < ascending.size() && ascending[end]->offset == ascending[end - 1]->offset + 1) ++end;
-    const std::uint64_t first = ascending[next]->offset, last = ascending[end - 1]->offset;
-    const auto history = reads_.history_of(partition.pid);
-    const bool in_lake = history && first < history->range.end;
-    const auto found = in_lake
-                           ? wait_for_lake(reads_.history()->read(history->only(first, last)))
-                           : RequestResult<LakeMessages>(LakeMessages{
-                                 first, reads_.read_batch(partition.pid, partition.queue_id, first, last)});
-    if (!found) return found.error();
-    const Messages& read = found->read;
-    // Skip an unreadable first message.
-    if (read.messages.empty()) ++next;
-    for (const Message& message : read.messages) {
-      while (next < end && ascending[next]->offset < message.offset) ++next;
-      if (next == end) break;
-      MessageView& view = *ascending[next++];
+// A damaged message is left without an id, one whose key is missing without a payload, and one that has been
+// removed since it was selected without a queue.
+Task<RequestResult<void>> MessageReads::read_into(Pid pid, std::span<MessageView* const> ascending,
+                                                  const Resume& resume, std::uint64_t& payload_left) {
+  for (std::size_t next = 0, end = 0; next < ascending.size();) {
+    const std::uint64_t from = ascending[next]->offset;
+    while (end < ascending.size() && ascending[end]->offset == from + (end - next)) ++end;
+    const auto visit = [&](const Message& message, Reader::Payload payload) {
+      MessageView& view = *ascending[next + (message.offset - from)];
       copy_metadata(message, view);
-      auto payload = message.encrypted && !in_lake
-                         ? reads_.decryptor().decrypt(partition.tenant, message.payload)
-                         : Bytes(message.payload);
-      view.payload_available = payload && payload->size() <= payload_left;
-      if (!view.payload_available) continue;
-      payload_left -= payload->size();
-      view.payload = *std::move(payload);
-    }
+      const auto text = payload();
+      view.payload_available = text && text->size() <= payload_left;
+      if (view.payload_available) view.payload = *text;
+      payload_left -= view.payload.size();
+      return true;
+    };
+    const Reader::ScanRange range{from, from + (end - next)};
+    auto scanned = co_await in_loop(reader_.scan(pid, range, resume, visit));
+    if (!scanned && scanned.error().code != ErrorCode::internal) co_return scanned.error();
+    if (!scanned) scanned = Reader::Scanned{from + 1, 1};
+    for (; next < end && ascending[next]->offset < scanned->next; ++next)
+      if (!ascending[next]->id && scanned->unreadable == 0) ascending[next]->queue = nullptr;
   }
-  return {};
+  co_return RequestResult<void>();
 }
 
-RequestResult<void> MessageReads::fill_page(const std::string& tenant, const Queues& queues,
-                                            const MessageQuery& query, const std::vector<Location>& locations,
-                                            Readers& readers, std::vector<MessageView>& page) {
+Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, const Queues& queues,
+                                                  const MessageQuery& query,
+                                                  std::span<const MessageLocation> locations,
+                                                  const Resume& resume, Readers& readers,
+                                                  std::vector<MessageView>& page) {
   page.resize(locations.size());
   std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // newest first
   for (std::size_t i = 0; i < locations.size(); ++i) by_partition[locations[i].pid.value].push_back(i);
@@ -261,24 +167,19 @@ RequestResult<void> MessageReads::fill_page(const std::string& tenant, const Que
     for (auto at = newest_first.rbegin(); at != newest_first.rend(); ++at) {
       page[*at] = view_of(*partition, queue->second, locations[*at], statuses);
       // Report the status that matched the filter, even if it has changed since.
-      if (query.status) page[*at].status = locations[*at].status;
+      if (query.status) page[*at].status = *query.status;
       if (page[*at].status == MessageStatus::processing)
         page[*at].lease_expires_at = statuses.leased_until(locations[*at].offset);
       ascending.push_back(&page[*at]);
     }
-    if (auto read = read_into(*partition, ascending, payload_left); !read) return read;
-    // Drop messages that were deleted meanwhile, but keep corrupt ones.
-    const auto later = partition_of(tenant, partition->pid);
-    for (MessageView* view : ascending) {
-      const bool retained = later && static_cast<std::int64_t>(view->offset) >= later->row.log_start;
-      if (!retained && !view->id) view->queue = nullptr;
-    }
+    const auto read = co_await in_loop(read_into(partition->pid, ascending, resume, payload_left));
+    if (!read) co_return read;
   }
   std::erase_if(page, [](const MessageView& view) { return view.queue == nullptr; });
-  return {};
+  co_return RequestResult<void>();
 }
 
-RequestResult<SearchPage> MessageReads::search(const SearchQuery& query) {
+Task<RequestResult<SearchPage>> MessageReads::search(const SearchQuery& query, const Resume& resume) {
   MessageQuery named;
   named.queue = query.queue;
   const Queues queues = queues_of(query.tenant, named);
@@ -291,7 +192,8 @@ RequestResult<SearchPage> MessageReads::search(const SearchQuery& query) {
       if (partition) statuses.emplace(store_, clock_, pid, offset, partition->row.last_offset);
     }
     if (!partition || queues.empty()) return std::nullopt;
-    const auto append = reads_.locate_append(pid, partition->queue_id, message.offset);
+    const auto append =
+        reader_.locate_append(pid, partition->queue_id, message.offset).value_or(std::nullopt);
     const auto number = static_cast<std::uint32_t>(append ? message.offset - append->base_offset : 0);
     MessageView view =
         view_of(*partition, queues.begin()->second, {message.ts_us, offset, pid, number}, *statuses);
@@ -303,78 +205,13 @@ RequestResult<SearchPage> MessageReads::search(const SearchQuery& query) {
   };
   // Searches can keep a core busy for minutes, so they share one thread that yields to the write path. An
   // admin thread cannot do that: it holds the store lock for longer, and could not raise its priority again.
-  std::packaged_task<RequestResult<SearchPage>()> step([&] {
-    run_in_background();
-    return MessageSearch(reads_, logs_, clock_, query, describe).run();
-  });
-  auto page = step.get_future();
-  const bool may_wait = !queues.empty() && queues.begin()->second->row.read_beyond_retention;
-  (may_wait ? lake_searchers_ : searcher_).post(std::move(step));
-  return page.get();
-}
-
-std::optional<MessageReads::NamedPartition> MessageReads::resolve_partition(const std::string& tenant,
-                                                                            std::string_view text) const {
-  const auto pid = find_partition(store_, tenant, text);
-  return pid ? partition_of(tenant, *pid) : std::nullopt;
-}
-
-std::optional<std::int64_t> MessageReads::offset_in_rows(const Partition& partition,
-                                                         const Hash128& hash) const {
-  // Rows below log_start remain only for deduplication.
-  for (std::int64_t next = partition.row.log_start;;) {
-    const auto view = store_.read();
-    for (std::size_t i = 0; i < kAppendRowsPerStep; ++i) {
-      const auto append = view->next_append(partition.pid, next);
-      if (!append) return std::nullopt;
-      if (const auto number = find_hash(append->hashes, hash))
-        return append->base + static_cast<std::int64_t>(*number);
-      next = append->end + 1;
-    }
-  }
-}
-
-RequestResult<std::optional<std::int64_t>> MessageReads::offset_of(const NamedPartition& partition,
-                                                                   const Hash128& hash,
-                                                                   std::int64_t deadline_mono_us) {
-  if (const auto found = offset_in_rows(partition, hash)) return found;
-  // Rows may have been evicted since the partition was read.
-  const auto now = partition_of(partition.tenant, partition.pid);
-  if (!now) return std::optional<std::int64_t>();
-  const LogId log = logs_.layout().of_partition(LogId{partition.queue_id}, partition.pid);
-  std::int64_t next = now->row.log_start;
-  while (next < now->row.rows_start) {
-    if (clock_.mono_us() >= deadline_mono_us)
-      return RequestError{ErrorCode::timeout, "timed out searching the partition's log"};
-    const auto locations =
-        logs_.locate(log, partition.pid, static_cast<std::uint64_t>(next), kDetailLookupBatch);
-    if (!locations) return RequestError{ErrorCode::internal, locations.error().what};
-    if (locations->empty()) break;
-    for (const qlog::AppendInfo& location : *locations) {
-      const auto read = logs_.hashes_at(log, partition.pid, location.base_offset);
-      if (!read && read.error().code != Errc::corrupt)
-        return RequestError{ErrorCode::internal, read.error().what};
-      // A damaged record hides its own messages only.
-      if (!read || !*read) continue;
-      if (const auto number = find_hash((*read)->hashes, hash))
-        return std::optional(static_cast<std::int64_t>(location.base_offset + *number));
-    }
-    next = static_cast<std::int64_t>(locations->back().end);
-  }
-  return std::optional<std::int64_t>();
-}
-
-RequestResult<std::optional<MessageReads::Location>> MessageReads::locate(const NamedPartition& partition,
-                                                                          std::string_view transaction_id,
-                                                                          std::int64_t deadline_mono_us) {
-  const auto offset = offset_of(partition, xxh3_128(transaction_id), deadline_mono_us);
-  if (!offset) return offset.error();
-  if (!*offset) return locate_in_lake(partition.pid, transaction_id, deadline_mono_us);
-  const auto spans = appends_.down_from(partition.pid, partition.queue_id, **offset, **offset, 1);
-  if (!spans) return RequestError{ErrorCode::internal, spans.error().what};
-  if (spans->empty()) return std::optional<Location>();
-  const auto number = static_cast<std::uint32_t>(**offset - spans->front().base);
-  return std::optional(Location{spans->front().created_at, **offset, partition.pid, number});
+  co_await resume_on(searcher_.executor);
+  run_in_background();
+  Resume here;
+  if (resume.post)
+    here.post = [this](UniqueFunction<void()> work) { searcher_.executor.post(std::move(work)); };
+  MessageSearch step(reader_, searcher_, here, query, describe);
+  co_return co_await step.run();
 }
 
 void MessageReads::add_failures(const std::string& tenant, const NamedPartition& partition,
@@ -406,28 +243,34 @@ void MessageReads::add_failures(const std::string& tenant, const NamedPartition&
   each_row(store_, store::kDlqByPos, store::kDlqByPos.prefix(partition.pid), visit);
 }
 
-RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::string& tenant,
-                                                                  std::string_view partition_text,
-                                                                  std::string_view transaction_id,
-                                                                  std::int64_t deadline_mono_us) {
+Task<RequestResult<std::optional<MessageDetail>>> MessageReads::message(const std::string& tenant,
+                                                                        std::string_view partition_text,
+                                                                        std::string_view transaction_id,
+                                                                        std::int64_t deadline_mono_us,
+                                                                        const Resume& resume) {
   std::optional<MessageDetail> none;
-  const auto partition = resolve_partition(tenant, partition_text);
-  if (!partition) return none;
-  const auto located = locate(*partition, transaction_id, deadline_mono_us);
-  if (!located) return located.error();
-  if (!*located) return none;
-  const Location& location = **located;
+  const auto pid = find_partition(store_, tenant, partition_text);
+  const auto partition = pid ? partition_of(tenant, *pid) : std::nullopt;
+  if (!partition) co_return none;
+  const auto is_late = [&] { return clock_.mono_us() >= deadline_mono_us; };
+  const auto located = co_await reader_.find(*pid, transaction_id, is_late, resume);
+  if (!located) co_return located.error();
+  if (!*located) co_return none;
+  const MessageLocation& location = **located;
   MessageQuery query;
   query.queue = partition->queue;
   const Queues queues = queues_of(tenant, query);
-  if (queues.empty()) return none;
+  if (queues.empty()) co_return none;
   const MessageStatuses statuses(store_, clock_, partition->pid, location.offset, location.offset);
   MessageDetail out;
   out.message = view_of(*partition, queues.begin()->second, location, statuses);
   std::uint64_t payload_left = UINT64_MAX;
-  if (const auto read = read_into(*partition, {&out.message}, payload_left); !read) return read.error();
+  const std::array views{&out.message};
+  const auto read = co_await read_into(*pid, views, resume, payload_left);
+  if (!read) co_return read.error();
+  if (out.message.queue == nullptr) co_return none;
   if (!out.message.id)
-    return RequestError{ErrorCode::internal, "the message cannot be read: its record is damaged"};
+    co_return RequestError{ErrorCode::internal, "the message cannot be read: its record is damaged"};
   Readers readers;
   add_registered(tenant, partition->queue, readers);
   for (const CursorState& cursor : statuses.cursors()) {
@@ -437,7 +280,7 @@ RequestResult<std::optional<MessageDetail>> MessageReads::message(const std::str
   }
   out.mode = readers.mode();
   add_failures(tenant, *partition, statuses, out);
-  return std::optional(std::move(out));
+  co_return std::optional(std::move(out));
 }
 
 MessageStatuses::MessageStatuses(const store::SharedStore& store, Clock& clock, Pid pid, std::int64_t from,
@@ -476,14 +319,14 @@ MessageStatus MessageStatuses::of(std::int64_t offset) const {
                                                                 : MessageStatus::completed;
 }
 
-OffsetRanges MessageStatuses::candidates(MessageStatus status) const {
-  if (status == MessageStatus::dead_letter) return dead_;
-  if (status == MessageStatus::processing) return leased_;
-  if (status == MessageStatus::completed) return {OffsetRange{0, completed_to_}};
-  OffsetRanges pending = redriven_;
-  pending.push_back({completed_to_ + 1, INT64_MAX});
-  coalesce(pending);
-  return pending;
+OffsetRanges MessageStatuses::with(MessageStatus status, OffsetRange all) const {
+  const OffsetRanges live = ranges_without({all}, dead_);
+  if (status == MessageStatus::dead_letter) return ranges_without({all}, live);
+  const OffsetRanges idle = ranges_without(live, leased_);
+  if (status == MessageStatus::processing) return ranges_without(live, idle);
+  OffsetRanges completed =
+      ranges_without(ranges_without(idle, redriven_), {OffsetRange{completed_to_ + 1, all.last}});
+  return status == MessageStatus::completed ? completed : ranges_without(idle, completed);
 }
 
 std::optional<std::int64_t> MessageStatuses::leased_until(std::int64_t offset) const {

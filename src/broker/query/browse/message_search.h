@@ -8,7 +8,6 @@
 
 #include "base/function_ref.h"
 #include "base/time_units.h"
-#include "broker/query/append_index.h"
 #include "broker/query/stats/resources.h"
 #include "broker/read/reader.h"
 #include "json/reader.h"
@@ -50,8 +49,14 @@ struct SearchPage {
   std::uint64_t scanned = 0, unreadable = 0;  // messages of this step; the latter are in damaged records
 };
 
-// One step. It blocks on the disk, holds the store lock for one partition's row at a time, and keeps about
-// kReadBytes of messages in memory, or one larger append.
+// The thread that a node's searches share.
+struct SearchThread {
+  Executor& executor;
+  std::int64_t pause_until_mono_us = 0;  // used only on `executor`
+};
+
+// One step, on the search thread. It blocks on the disk, holds the store lock for one partition's row at a
+// time, and keeps about kReadBytes of messages in memory, or one larger append.
 class MessageSearch {
  public:
   static constexpr std::uint64_t kReadBytes = 256 << 10;
@@ -60,37 +65,35 @@ class MessageSearch {
   using Describe = FunctionRef<std::optional<MessageView>(Pid pid, const Message& message)>;
 
   // The arguments outlive it.
-  MessageSearch(const Reads& reads, qlog::QueueLogs& logs, Clock& clock, const SearchQuery& query,
+  MessageSearch(const Reader& reader, SearchThread& thread, const Resume& resume, const SearchQuery& query,
                 Describe describe);
 
   // Call it once. The cursor always advances. Errors: not_found (the queue or partition),
   // encryption_key_missing, internal (the log cannot be read), those of LakeReader.
-  RequestResult<SearchPage> run();
+  Task<RequestResult<SearchPage>> run();
 
  private:
   struct Scope {
     store::QueueId queue;
-    std::uint64_t queue_hash = 0;
     std::optional<Pid> only;
     std::int64_t bytes = 0;
   };
 
   RequestResult<void> begin();
   std::optional<store::Partition> next_partition();
-  RequestResult<void> search_partition(const store::Partition& row);
-  RequestResult<void> search_history(const store::Partition& row);
-  RequestResult<void> read_next(std::int64_t end);
-  void skip_unreadable(std::int64_t end);
-  RequestResult<void> examine(Message message);
+  Task<RequestResult<void>> search_partition(const store::Partition& row);
+  Task<RequestResult<std::int64_t>> offset_at(const store::Partition& row, std::int64_t time_us) const;
+  Task<RequestResult<void>> read_next(std::int64_t end);
   void add_if_match(const Message& decrypted);
   bool matches_content(BytesView payload) const;
   bool matches_value(const JsonValue& found) const;
-  void pace();
+  Task<void> pace();
   bool is_full() const;
   bool must_stop() const { return is_full() || clock_.mono_us() >= deadline_mono_us_; }
 
-  const Reads& reads_;
-  qlog::QueueLogs& logs_;
+  const Reader& reader_;
+  SearchThread& thread_;
+  const Resume& resume_;
   Clock& clock_;
   const SearchQuery& query_;
   const Describe describe_;

@@ -59,7 +59,7 @@ void GroupReads::add_cursor(const store::View& view, const PartitionRef& partiti
 // Computes the time lags, using the log index for evicted rows. The store lock must not be held.
 void GroupReads::compute_lags(std::uint64_t queue_id, CursorBatch& batch) {
   for (const Cold& cold : batch.cold) {
-    const auto timestamp = appends_.timestamp(cold.pid, queue_id, cold.offset);
+    const auto timestamp = reader_.timestamp(cold.pid, queue_id, cold.offset);
     if (timestamp && *timestamp) batch.cursors[cold.index].oldest_us = **timestamp;
   }
   for (GroupCursor& cursor : batch.used())

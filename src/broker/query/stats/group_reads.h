@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "broker/query/append_index.h"
 #include "broker/query/stats/groups.h"
 #include "broker/query/stats/partition_stats.h"
+#include "broker/read/reader.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -17,7 +17,7 @@ namespace queen::broker {
 class GroupReads final : public Groups {
  public:
   GroupReads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock)
-      : store_(store), clock_(clock), appends_(store, logs) {}
+      : store_(store), clock_(clock), reader_(store, logs) {}
 
   std::vector<GroupOnQueue> all(const std::string& tenant) override;
   std::vector<GroupOnQueue> one(const std::string& tenant, const std::string& group) override;
@@ -63,7 +63,7 @@ class GroupReads final : public Groups {
 
   const store::SharedStore& store_;
   Clock& clock_;
-  AppendIndex appends_;
+  const Reader reader_;
 };
 
 }  // namespace queen::broker

@@ -105,27 +105,27 @@ RequestResult<PartitionReport> report_rows(const store::SharedStore& store, Cloc
 
 }  // namespace
 
-RequestResult<PartitionReport> report_partition(Reads& reads, Clock& clock, const PartitionQuery& query) {
-  auto out = report_rows(reads.store(), clock, query);
+RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clock,
+                                                const PartitionQuery& query) {
+  auto out = report_rows(reader.store(), clock, query);
   if (!out) return out;
-  each_row(reads.store(), store::kDlqByPos, store::kDlqByPos.prefix(out->pid),
+  each_row(reader.store(), store::kDlqByPos, store::kDlqByPos.prefix(out->pid),
            [&](const std::vector<Uuid>& ids) { out->stats.dead_letter += std::ssize(ids); });
   for (GroupReport& group : out->groups) {
     if (!group.head) continue;
     const auto offset = static_cast<std::uint64_t>(group.head->offset);
     const Messages read =
-        reads.read_batch(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset);
-    const auto message = std::ranges::find(read.messages, offset, &Message::offset);
-    if (message == read.messages.end()) {
+        reader.range(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset, 1);
+    if (read.messages.empty()) {
       // Retention may have removed it since the rows were read.
-      const auto row = reads.store().read()->partition(out->pid);
-      const bool kept = row && (group.head->redriven || group.head->offset >= row->log_start);
+      const bool kept = group.head->redriven || reader.retains(out->pid, group.head->offset);
       if (kept && group.state == DeliveryState::ready) group.state = DeliveryState::unreadable;
       continue;
     }
-    group.head->id = message->id;
-    group.head->transaction_id = message->transaction_id;
-    group.head->created_at = message->ts_us;
+    const Message& message = read.messages.front();
+    group.head->id = message.id;
+    group.head->transaction_id = message.transaction_id;
+    group.head->created_at = message.ts_us;
   }
   return out;
 }

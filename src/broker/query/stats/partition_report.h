@@ -9,7 +9,7 @@
 
 namespace queen::broker {
 
-class Reads;
+class Reader;
 
 // The first that applies. A report has `ready` for `no_consumer`, which only all nodes together can tell.
 BOOST_DEFINE_ENUM_CLASS(DeliveryState, paused, caught_up, leased, retry_delay, delayed, unreadable,
@@ -58,6 +58,7 @@ struct PartitionReport {
 };
 
 // See Resources::partition().
-RequestResult<PartitionReport> report_partition(Reads& reads, Clock& clock, const PartitionQuery& query);
+RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clock,
+                                                const PartitionQuery& query);
 
 }  // namespace queen::broker

@@ -50,6 +50,12 @@ void coalesce(OffsetRanges& ranges) {
   ranges.resize(count);
 }
 
+bool in_ranges(const OffsetRanges& ranges, std::int64_t offset) {
+  const auto found = std::partition_point(ranges.begin(), ranges.end(),
+                                          [&](OffsetRange range) { return range.last < offset; });
+  return found != ranges.end() && found->first <= offset;
+}
+
 CursorReader::CursorReader(const store::View& view, const store::Queue& queue) {
   store::kGroups.each(view, store::kGroups.prefix(queue.tenant, queue.name), [&](const store::GroupKey& key) {
     const store::Group& group = *view.find_group(queue.id, key.group);

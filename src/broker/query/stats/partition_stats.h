@@ -23,6 +23,8 @@ struct OffsetRange {
 using OffsetRanges = SmallVector<OffsetRange, 2>;
 // Sorts the ranges, and joins those that overlap or are adjacent.
 void coalesce(OffsetRanges& ranges);
+// `ranges` are disjoint and ascending.
+bool in_ranges(const OffsetRanges& ranges, std::int64_t offset);
 
 // Where a group stands in a partition. Every count and status of messages is derived from these.
 struct CursorState {

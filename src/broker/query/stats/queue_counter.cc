@@ -8,10 +8,10 @@
 
 namespace queen::broker {
 
-QueueCounter::QueueCounter(const store::SharedStore& store, AppendIndex& appends, Clock& clock,
+QueueCounter::QueueCounter(const store::SharedStore& store, const Reader& reader, Clock& clock,
                            std::string tenant, std::string queue)
     : store_(store),
-      appends_(appends),
+      reader_(reader),
       clock_(clock),
       tenant_(std::move(tenant)),
       queue_(std::move(queue)),
@@ -132,13 +132,13 @@ void QueueCounter::keep_oldest(const store::View& view, Backlog& backlog, std::i
 void QueueCounter::resolve(Deferred& deferred) {
   if (deferred.since_us) {
     deferred.first =
-        appends_.first_at_or_after(deferred.pid, queue_id_, deferred.first, deferred.end, *deferred.since_us)
+        reader_.first_in_log(deferred.pid, queue_id_, deferred.first, deferred.end, *deferred.since_us)
             .value_or(deferred.first);
     if (deferred.first == deferred.end) return;
     deferred.backlog->messages += deferred.end - deferred.first;
     ++deferred.backlog->partitions;
   }
-  const auto timestamp = appends_.timestamp(deferred.pid, queue_id_, deferred.first);
+  const auto timestamp = reader_.timestamp(deferred.pid, queue_id_, deferred.first);
   if (!timestamp || !*timestamp) return;
   keep_oldest(store_.read(), *deferred.backlog, **timestamp, deferred.pid);
 }

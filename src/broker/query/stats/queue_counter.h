@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "broker/query/append_index.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/resources.h"
+#include "broker/read/reader.h"
 
 namespace queen::broker {
 
@@ -15,7 +15,7 @@ namespace queen::broker {
 class QueueCounter {
  public:
   // The references must outlive it.
-  QueueCounter(const store::SharedStore& store, AppendIndex& appends, Clock& clock, std::string tenant,
+  QueueCounter(const store::SharedStore& store, const Reader& reader, Clock& clock, std::string tenant,
                std::string queue);
 
   // Counts the next batch of partitions. Returns the result after the last; do not call it again then.
@@ -48,7 +48,7 @@ class QueueCounter {
   void resolve(Deferred& deferred);
 
   const store::SharedStore& store_;
-  AppendIndex& appends_;
+  const Reader& reader_;
   Clock& clock_;
   const std::string tenant_, queue_;
   const std::uint64_t queue_id_;

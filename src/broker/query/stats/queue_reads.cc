@@ -155,7 +155,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   std::sort_heap(heap.begin(), heap.end(), busier);
   for (Busy& busy : heap) {
     if (busy.first_unconsumed <= busy.last_offset) {
-      const auto timestamp = appends_.timestamp(busy.pid, busy.queue_id, busy.first_unconsumed);
+      const auto timestamp = reader_.timestamp(busy.pid, busy.queue_id, busy.first_unconsumed);
       if (!timestamp) return RequestError{ErrorCode::internal, timestamp.error().what};
       busy.view.oldest_unconsumed_at = *timestamp;
     }
@@ -201,7 +201,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
           return true;
         });
     for (const Lagging& one : cold) {
-      const auto timestamp = appends_.timestamp(one.pid, queue_id, one.offset);
+      const auto timestamp = reader_.timestamp(one.pid, queue_id, one.offset);
       if (!timestamp) return timestamp.error();
       if (*timestamp) add_age(**timestamp);
     }
@@ -277,8 +277,8 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
           return true;
         });
     for (const Unread& one : unread) {
-      const auto first = appends_.first_at_or_after(one.pid, queue_id, one.log_start, one.end,
-                                                    store::subscription_start_us(*registration));
+      const auto first = reader_.first_in_log(one.pid, queue_id, one.log_start, one.end,
+                                              store::subscription_start_us(*registration));
       if (!first) return RequestError{ErrorCode::internal, first.error().what};
       out.partitions[one.at].pending = one.end - *first;
     }

@@ -5,24 +5,24 @@
 #include <string>
 #include <vector>
 
-#include "broker/query/append_index.h"
 #include "broker/query/browse/message_reads.h"
 #include "broker/query/stats/partition_report.h"
 #include "broker/query/stats/resources.h"
 #include "broker/query/stats/summary_cache.h"
+#include "broker/read/reader.h"
 #include "store/store.h"
 
 namespace queen::broker {
 
 class QueueReads final : public Resources {
  public:
-  QueueReads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
+  QueueReads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, const Reader& reader,
+             Executor& search_thread)
       : store_(store),
         logs_(logs),
         clock_(clock),
-        reads_(reads),
-        appends_(store, logs),
-        messages_(store, logs, clock, reads),
+        reader_(reader),
+        messages_(reader, clock, search_thread),
         summaries_(store, logs, clock) {}
 
   // See AdminService.
@@ -33,7 +33,7 @@ class QueueReads final : public Resources {
   RequestResult<std::optional<DepthView>> depth(const std::string& tenant, const std::string& queue,
                                                 const std::optional<std::string>& group) override;
   RequestResult<PartitionReport> partition(const PartitionQuery& query) override {
-    return report_partition(reads_, clock_, query);
+    return report_partition(reader_, clock_, query);
   }
   std::optional<SizesView> sizes(const std::string& tenant, const std::string& queue,
                                  std::size_t partitions_max) override;
@@ -47,14 +47,19 @@ class QueueReads final : public Resources {
                                           const std::optional<std::string>& queue) override {
     return summaries_.read(tenant, queue);
   }
-  RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) override {
-    return messages_.messages(tenant, query);
+  Task<RequestResult<MessagesView>> messages(const std::string& tenant, const MessageQuery& query,
+                                             const Resume& resume) override {
+    return messages_.messages(tenant, query, resume);
   }
-  RequestResult<SearchPage> search(const SearchQuery& query) override { return messages_.search(query); }
-  RequestResult<std::optional<MessageDetail>> message(const std::string& tenant, std::string_view partition,
-                                                      std::string_view transaction_id,
-                                                      std::int64_t deadline_mono_us) override {
-    return messages_.message(tenant, partition, transaction_id, deadline_mono_us);
+  Task<RequestResult<SearchPage>> search(const SearchQuery& query, const Resume& resume) override {
+    return messages_.search(query, resume);
+  }
+  Task<RequestResult<std::optional<MessageDetail>>> message(const std::string& tenant,
+                                                            std::string_view partition,
+                                                            std::string_view transaction_id,
+                                                            std::int64_t deadline_mono_us,
+                                                            const Resume& resume) override {
+    return messages_.message(tenant, partition, transaction_id, deadline_mono_us, resume);
   }
 
  private:
@@ -75,8 +80,7 @@ class QueueReads final : public Resources {
   const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
   Clock& clock_;
-  Reads& reads_;
-  AppendIndex appends_;
+  const Reader& reader_;
   MessageReads messages_;
   SummaryCache summaries_;
 };

@@ -281,19 +281,26 @@ class Resources {
   // Returns only the queues of queue_status(), which does not read their dead letters.
   virtual std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter) = 0;
 
+  // The last three may wait for the lake, and then have the errors of LakeReader too. They borrow their
+  // arguments until they end.
+
   // Returns a page of messages. Uses 32 bytes for each of offset + limit messages, plus at most
   // `query.payload_bytes_max` of payloads; a payload that does not fit is not `payload_available`.
-  virtual RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) = 0;
+  virtual Task<RequestResult<MessagesView>> messages(const std::string& tenant, const MessageQuery& query,
+                                                     const Resume& resume) = 0;
   static constexpr std::uint64_t kBrowseOffsetMax = 1'000'000;
 
-  // Runs one step of a search. See browse/message_search.h, also for the errors.
-  virtual RequestResult<SearchPage> search(const SearchQuery& query) = 0;
-  // Returns the first message with `transaction_id`, searching the rows in RAM and then the log. `partition`
-  // is a number or a UUID. Errors: timeout (`deadline_mono_us` passed during the search), internal.
-  virtual RequestResult<std::optional<MessageDetail>> message(const std::string& tenant,
-                                                              std::string_view partition,
-                                                              std::string_view transaction_id,
-                                                              std::int64_t deadline_mono_us) = 0;
+  // Runs one step of a search, and ends on the search thread. See browse/message_search.h, also for the
+  // errors.
+  virtual Task<RequestResult<SearchPage>> search(const SearchQuery& query, const Resume& resume) = 0;
+  // Returns the first message with `transaction_id`, searching the rows in RAM, the log and the lake.
+  // `partition` is a number or a UUID. Errors: timeout (`deadline_mono_us` passed during the search),
+  // internal.
+  virtual Task<RequestResult<std::optional<MessageDetail>>> message(const std::string& tenant,
+                                                                    std::string_view partition,
+                                                                    std::string_view transaction_id,
+                                                                    std::int64_t deadline_mono_us,
+                                                                    const Resume& resume) = 0;
 };
 
 }  // namespace queen::broker

@@ -134,7 +134,7 @@ void SummaryCache::count(Tenant& tenant, std::vector<Queue*> queues) {
     const std::int64_t until_us = start_us + (queue->overdue(start_us) ? kCallUsMax : credit_us);
     if (now_us >= until_us) break;
     if (!queue->pass)
-      queue->pass = std::make_unique<QueueCounter>(store_, appends_, clock_, tenant.name, queue->name);
+      queue->pass = std::make_unique<QueueCounter>(store_, reader_, clock_, tenant.name, queue->name);
     while (queue->pass && now_us < until_us) {
       auto result = queue->pass->step();
       now_us = clock_.mono_us();

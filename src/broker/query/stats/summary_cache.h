@@ -23,7 +23,7 @@ class SummaryCache {
 
   // The references must outlive it.
   SummaryCache(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock)
-      : store_(store), clock_(clock), appends_(store, logs) {}
+      : store_(store), clock_(clock), reader_(store, logs) {}
 
   // As Resources::summaries().
   std::vector<QueueSummaryView> read(const std::string& tenant, const std::optional<std::string>& queue);
@@ -39,7 +39,7 @@ class SummaryCache {
 
   const store::SharedStore& store_;
   Clock& clock_;
-  AppendIndex appends_;
+  const Reader reader_;
   std::mutex mutex_;  // guards tenants_
   // Those that have queues and were read within kAgeUsMax. Shared with the calls in progress.
   std::map<std::string, std::shared_ptr<Tenant>> tenants_;
