@@ -24,7 +24,7 @@ BOOST_DEFINE_ENUM_CLASS(FindingKind, unreadable_record, damaged_record, damaged_
                         torn_tail, truncation_marker, unusable_index, wrong_index, unusable_directory_file,
                         directory_file_coverage, leftover_file, unknown_file, no_checkpoint,
                         damaged_checkpoint, damaged_row, invalid_row, unknown_table, unsupported_version,
-                        message_coverage, consistency, raft_groups, raft, snapshot, restore)
+                        message_coverage, consistency, retained_bytes, raft_groups, raft, snapshot, restore)
 
 inline std::string_view name_of(FindingKind kind) {
   return boost::describe::enum_to_string(kind, "");

@@ -48,6 +48,7 @@ queen_add_module(machine
   plan/consume/redriven.cc
   plan/dedup/dedup_index.cc
   plan/dedup/evicted_id_check.cc
+  plan/partition_start.cc
   plan/planner.cc
   plan/prefetch.cc
   plan/producers.cc
@@ -74,6 +75,7 @@ if(BUILD_TESTING)
     tests/controls_property_test.cc
     tests/controls_test.cc
     tests/partial_delivery_test.cc
+    tests/partition_start_test.cc
     tests/decimal_test.cc
     tests/delete_test.cc
     tests/discovery_test.cc

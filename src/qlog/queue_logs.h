@@ -263,6 +263,9 @@ class QueueLogs {
   // Returns the hashes of the append that contains `offset`, or nullopt if there is none. Reads and verifies
   // the whole record. Errors: corrupt, unavailable.
   virtual Result<std::optional<AppendHashes>> hashes_at(LogId log, Pid pid, std::uint64_t offset) = 0;
+  // Returns the size of an append's frames before compression, or its `stored_bytes` if the record is missing
+  // or damaged. Reads at most 67 bytes of the record, so its checksum is not verified. Errors: unavailable.
+  virtual Result<std::uint32_t> raw_bytes_of(LogId log, Pid pid, const AppendInfo& append) = 0;
 
   // Returns the ascending file ids of every log, without obsolete files.
   virtual std::map<LogId, std::vector<std::uint32_t>> files() const = 0;

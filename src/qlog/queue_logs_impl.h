@@ -50,6 +50,7 @@ class QueueLogsImpl final : public QueueLogs {
   Result<std::uint64_t> offset_for_timestamp(LogId log, Pid pid, std::uint64_t from_offset,
                                              std::uint64_t end_offset, std::int64_t since_us) override;
   Result<std::optional<AppendHashes>> hashes_at(LogId log, Pid pid, std::uint64_t offset) override;
+  Result<std::uint32_t> raw_bytes_of(LogId log, Pid pid, const AppendInfo& append) override;
   std::map<LogId, std::vector<std::uint32_t>> files() const override;
   bool exists(LogId log) const override { return find(log) != nullptr; }
   std::vector<LogFiles> take_changed_files() override;

@@ -253,12 +253,14 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
   if (at.log) {
     const auto appends = appends_from(at, at.log_start, max_count);
     if (!appends) return appends.error();
-    const Walk log = walk(at, *appends, at.log_start, [&](const Append& append) {
+    const Walk log = walk(*appends, at.log_start, [&](const Append& append) {
       return machine::message_due(at.cutoffs, at.completion, append.end, append.created_at);
     });
+    const auto bytes = bytes_of(at, std::span(*appends).first(log.appends));
+    if (!bytes) return bytes.error();
     move.log_start = log.start;
     move.log_timestamp = log.timestamp;
-    move.retained_bytes = log.bytes;
+    move.retained_bytes = *bytes;
     move.oldest_live_at = log.next_timestamp;
     out.more = log.more;
   }
@@ -272,7 +274,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     if (appends && !appends->empty() && due(appends->front()))
       appends = appends_from(at, at.txns_start, max_count);
     if (!appends) return appends.error();
-    const Walk txns = walk(at, *appends, at.txns_start, due);
+    const Walk txns = walk(*appends, at.txns_start, due);
     move.txns_start = txns.start;
     move.txns_timestamp = txns.timestamp;
     out.hashes_at = txns.next_timestamp;
@@ -281,7 +283,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
   if (at.rows) {
     const auto appends = appends_from(at, at.rows_start, max_count);
     if (!appends) return appends.error();
-    const Walk rows = walk(at, *appends, at.rows_start,
+    const Walk rows = walk(*appends, at.rows_start,
                            [&](const Append& append) { return append.created_at < at.cutoffs.rows; });
     move.rows_start = rows.start;
     move.rows_timestamp = rows.timestamp;
@@ -303,12 +305,15 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
     for (const qlog::AppendInfo& location : *locations) {
       if (static_cast<std::int64_t>(location.end) > at.rows_start) break;
       out.push_back({static_cast<std::int64_t>(location.base_offset),
-                     static_cast<std::int64_t>(location.end) - 1, location.created_at, std::nullopt});
+                     static_cast<std::int64_t>(location.end) - 1, location.created_at, location.stored_bytes,
+                     true});
     }
   }
   if (out.size() == max_count) return out;
   const auto view = store_.read();
-  store::each_append(view, at.pid, std::max(from, at.rows_start), [&](const store::AppendView& row) {
+  std::int64_t next = std::max(from, at.rows_start);
+  store::each_append(view, at.pid, next, [&](const store::AppendView& row) {
+    if (row.base > std::exchange(next, row.end + 1)) return false;  // rows were evicted since the visit
     out.push_back({row.base, row.end, row.created_at, row.retained_bytes.value_or(0)});
     return out.size() < max_count;
   });
@@ -316,30 +321,39 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
 }
 
 // Advances over whole appends and stops at the first that is not due.
-RetentionScanner::Walk RetentionScanner::walk(const Candidate& at, const std::vector<Append>& appends,
-                                              std::int64_t from, FunctionRef<bool(const Append&)> due) const {
+RetentionScanner::Walk RetentionScanner::walk(const std::vector<Append>& appends, std::int64_t from,
+                                              FunctionRef<bool(const Append&)> due) const {
   Walk out;
   out.start = from;
-  const std::int64_t messages = std::max<std::int64_t>(at.last_offset + 1 - at.log_start, 1);
-  std::size_t taken = 0;
   for (const Append& append : appends) {
     const bool is_due = due(append);
-    out.more = is_due && taken == settings_.batch_appends;
+    out.more = is_due && out.appends == settings_.batch_appends;
     if (!is_due || out.more) {
       out.next_timestamp = append.created_at;
       break;
     }
-    ++taken;
-    // The size of an evicted append is estimated from the partition's average message size.
-    const std::int64_t count = append.end - append.base + 1;
-    out.bytes += append.raw_bytes
-                     ? *append.raw_bytes
-                     : static_cast<std::uint64_t>(static_cast<double>(at.retained_bytes) *
-                                                  static_cast<double>(count) / static_cast<double>(messages));
+    ++out.appends;
     out.start = append.end + 1;
     out.timestamp = append.created_at;
   }
   return out;
+}
+
+// Returns what the partition is charged for its first `appends`. Each evicted one costs a read of the log,
+// unless they are all that the partition has.
+Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<const Append> appends) const {
+  if (!appends.empty() && appends.back().end == at.last_offset)
+    return static_cast<std::uint64_t>(at.retained_bytes);
+  const LogId log = logs_.layout().of_partition(LogId{at.queue_id}, at.pid);
+  std::uint64_t sum = 0;
+  for (const Append& append : appends) {
+    const qlog::AppendInfo stored{.base_offset = static_cast<std::uint64_t>(append.base),
+                                  .stored_bytes = append.bytes};
+    const auto bytes = append.evicted ? logs_.raw_bytes_of(log, at.pid, stored) : append.bytes;
+    if (!bytes) return bytes.error();
+    sum += *bytes;
+  }
+  return sum;
 }
 
 void RetentionScanner::send() {

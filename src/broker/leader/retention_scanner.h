@@ -90,11 +90,12 @@ class RetentionScanner {
   struct Append {
     std::int64_t base = 0, end = 0;  // end inclusive
     std::int64_t created_at = 0;
-    std::optional<std::uint32_t> raw_bytes;  // known only while the row is in RAM
+    std::uint32_t bytes = 0;  // uncompressed, unless its row is evicted: then as the log stores it
+    bool evicted = false;
   };
   struct Walk {
     std::int64_t start = 0, timestamp = 0;  // the new watermark, and the time of the last append below it
-    std::uint64_t bytes = 0;
+    std::size_t appends = 0;                // how many it has passed
     std::optional<std::int64_t> next_timestamp;
     bool more = false;  // more is due than fits in one step
   };
@@ -122,8 +123,9 @@ class RetentionScanner {
   Result<Proposal> make_proposal(const Candidate& candidate) const;
   Result<std::vector<Append>> appends_from(const Candidate& candidate, std::int64_t from,
                                            std::size_t max_count) const;
-  Walk walk(const Candidate& candidate, const std::vector<Append>& appends, std::int64_t from,
+  Walk walk(const std::vector<Append>& appends, std::int64_t from,
             FunctionRef<bool(const Append&)> due) const;
+  Result<std::uint64_t> bytes_of(const Candidate& candidate, std::span<const Append> appends) const;
   void send();
   void on_sent(bool applied);
 

@@ -61,11 +61,15 @@ Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left
                                      " messages; split it into smaller requests"};
       ColdAppend append{
           static_cast<std::int64_t>(location.end) - 1, location.created_at, location.stored_bytes, {}};
-      auto read = logs_.hashes_at(log, lookup.pid, location.base_offset);
-      if (!read && read.error().code != Errc::corrupt) return read.error();
-      if (read && *read) {
+      if (lookup.bytes_max > 0) {
+        const auto size = logs_.raw_bytes_of(log, lookup.pid, location);
+        if (!size) return size.error();
+        append.raw_bytes = *size;
+      } else if (auto read = logs_.hashes_at(log, lookup.pid, location.base_offset); read && *read) {
         append.raw_bytes = (*read)->raw_bytes;
-        if (lookup.bytes_max == 0) append.hashes = std::move((*read)->hashes);
+        append.hashes = std::move((*read)->hashes);
+      } else if (!read && read.error().code != Errc::corrupt) {
+        return read.error();
       }
       bytes += append.raw_bytes;
       facts.appends.insert_or_assign({lookup.pid, base}, std::move(append));

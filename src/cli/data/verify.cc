@@ -37,7 +37,8 @@ struct CoverageInput {
 };
 
 // Cross-checks the logs and the store: each retained message must be in exactly one record, each append row
-// must match its record, and the message of each dead letter must exist.
+// must match its record, each partition must be charged the size of its records, and the message of each dead
+// letter must exist.
 class Coverage final : public qlog::RecordReader {
  public:
   Coverage(CoverageInput input, Findings& findings);
@@ -51,11 +52,13 @@ class Coverage final : public qlog::RecordReader {
   struct Partition {
     LogId log;
     std::int64_t log_start = 0, rows_start = 0, last_offset = -1;
-    std::int64_t next = 0;  // next expected offset
+    std::int64_t next = 0;                   // next expected offset
+    std::optional<std::uint64_t> bytes = 0;  // of its retained records; unknown after a gap
     bool known = false;
   };
   Partition& partition_of(Pid pid);
-  void gap(Pid pid, const Partition& partition, std::int64_t from, std::int64_t to);
+  void gap(Pid pid, Partition& partition, std::int64_t from, std::int64_t to);
+  void compare_bytes(Pid pid, std::uint64_t bytes);
   void compare_row(const qlog::RecordLocation& place, const qlog::Record& record, const Partition& partition);
   void add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what);
 
@@ -106,7 +109,22 @@ void Coverage::add_finding(FindingKind kind, const qlog::RecordLocation& place, 
   findings_.add(std::move(finding));
 }
 
-void Coverage::gap(Pid pid, const Partition& partition, std::int64_t from, std::int64_t to) {
+// Release 0.1 estimated what a removal frees, so a difference does not show damage.
+void Coverage::compare_bytes(Pid pid, std::uint64_t bytes) {
+  const std::int64_t counted = input_.store.partition(pid)->retained_bytes;
+  if (std::cmp_equal(counted, bytes)) return;
+  findings_.add({.severity = Severity::note,
+                 .kind = FindingKind::retained_bytes,
+                 .what = fmt::format("partition {} counts {} retained bytes, but its records have {}",
+                                     pid.value, counted, bytes),
+                 .path = input_.directory,
+                 .position = std::nullopt,
+                 .keyspace = "partitions",
+                 .key = store::kPartitions.key(pid)});
+}
+
+void Coverage::gap(Pid pid, Partition& partition, std::int64_t from, std::int64_t to) {
+  partition.bytes.reset();
   Finding finding;
   finding.kind = FindingKind::message_coverage;
   finding.path = fmt::format("{}/q{}", input_.directory, partition.log.value);
@@ -138,6 +156,8 @@ void Coverage::message(const qlog::RecordLocation& place, const qlog::Record& re
                 fmt::format("offset {} of partition {} also appears in an earlier record", base, pid.value));
   if (base > partition.next) gap(pid, partition, partition.next, base - 1);
   partition.next = std::max(partition.next, end);
+  // All of an append that DeleteRecords has cut counts, until its last message is removed.
+  if (partition.bytes) *partition.bytes += qlog::raw_payload_bytes(record).value_or(0);
   compare_row(place, record, partition);
 }
 
@@ -158,9 +178,10 @@ void Coverage::compare_row(const qlog::RecordLocation& place, const qlog::Record
 void Coverage::finish() {
   if (!input_.store_known) return;
   for (auto pid = input_.store.next_pid({}); pid; pid = input_.store.next_pid(Pid{pid->value + 1})) {
-    const Partition& partition = partition_of(*pid);
-    if (partition.known && partition.next <= partition.last_offset)
-      gap(*pid, partition, partition.next, partition.last_offset);
+    Partition& partition = partition_of(*pid);
+    if (!partition.known) continue;
+    if (partition.next <= partition.last_offset) gap(*pid, partition, partition.next, partition.last_offset);
+    if (partition.bytes && input_.store_complete) compare_bytes(*pid, *partition.bytes);
   }
   // The retained ones have been reported as gaps.
   for (const auto& [pid, offset] : pinned_) {

@@ -5,12 +5,11 @@
 #include <algorithm>
 
 #include "machine/model/lease_expiry.h"
-#include "machine/model/mirrors.h"
 #include "machine/model/retry_policy.h"
 #include "machine/model/topic.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
-#include "machine/plan/cycle.h"
+#include "machine/plan/partition_start.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -148,22 +147,6 @@ struct Unblocker {
   }
 };
 
-// Refuses to remove messages that a sink has yet to commit.
-std::optional<RequestError> check_mirrored(const Cycle& cycle, const Controlled& what) {
-  const store::Queue& queue = *what.queue;
-  const store::QueueCounters all = cycle.view.counters(queue.id);
-  const auto one = cycle.view.partition(what.pid.value_or(Pid{}));
-  if ((one ? one->retained_bytes : all.retained_bytes) == 0) return std::nullopt;
-  const std::int64_t newest_us = one ? one->last_created_at : all.last_push_us;
-  for (const std::string& sink : sinks_mirroring(cycle.view, queue.tenant, queue.name))
-    if (mirrored_before_us(cycle.view, queue.tenant, queue.name, sink, cycle.now) <= newest_us)
-      return RequestError{ErrorCode::not_mirrored_yet,
-                          fmt::format("sink {} has not committed the newest messages; wait for its next "
-                                      "window, or set force, and the lake will record them as lost",
-                                      sink)};
-  return std::nullopt;
-}
-
 // Transaction ids stay for the rest of the deduplication window. Returns the number of messages.
 std::int64_t empty_partition(Cycle& cycle, const store::Queue& queue, Pid pid) {
   const store::Partition row = cycle.view.partition(pid).value();
@@ -174,11 +157,8 @@ std::int64_t empty_partition(Cycle& cycle, const store::Queue& queue, Pid pid) {
     return true;
   });
   for (CursorSet& move : moves) cycle.emit(std::move(move));
-  const std::int64_t end = row.last_offset + 1;
-  if (row.log_start < end)
-    cycle.emit(Watermark{pid, end, row.txns_start, row.rows_start,
-                         static_cast<std::uint64_t>(row.retained_bytes), std::nullopt, 0, queue.hash});
-  return end - row.log_start;
+  advance_start(cycle, pid, {removal_of_all(row)});
+  return row.last_offset + 1 - row.log_start;
 }
 
 // Returns false if `rows_left` has run out, so that the partition may have more.
@@ -291,8 +271,11 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
     return RequestError{
         ErrorCode::conflict,
         "the offsets of a queue with readBeyondRetention never restart; erase the partition instead"};
-  if (!body.force)
-    if (auto error = check_mirrored(cycle, *found)) return *error;
+  if (const auto sink = body.force ? std::nullopt : sink_behind(cycle, *found->queue, found->pid))
+    return RequestError{ErrorCode::not_mirrored_yet,
+                        fmt::format("sink {} has not committed the newest messages; wait for its next "
+                                    "window, or set force, and the lake will record them as lost",
+                                    *sink)};
   if (found->pid)
     delete_partition(cycle, command, *found, out);
   else

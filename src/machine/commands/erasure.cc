@@ -6,7 +6,7 @@
 #include "machine/model/mirrors.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
-#include "machine/plan/cycle.h"
+#include "machine/plan/partition_start.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -59,7 +59,7 @@ class EraseStep {
     if (earlier && body_.before && earlier->before >= *body_.before)
       return EraseOutcome{out_.cursor, earlier};
     if (auto error = check()) return *error;
-    if (!find_messages()) return out_;
+    if (!find_messages() || !measure_messages()) return out_;
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers) (this->*step.run)();
     // Garbage may be of a deleted partition that had this name.
@@ -111,6 +111,21 @@ class EraseStep {
     if (!first) out_.cold_reads.push_back(cold_read);
     end_ = first.value_or(0);
     return first.has_value();
+  }
+
+  // Returns false if that needs a cold read, or if there are too many for one step, which then removes some.
+  // Only a repeated erasure leaves later messages, and so has to add up the sizes of the others.
+  bool measure_messages() {
+    if (!pid_) return true;
+    ColdRead cold_read;
+    const auto removal = measure_removal(cycle_.view, body_.cold, *pid_, end_, cold_read);
+    if (!removal) {
+      out_.cold_reads.push_back(cold_read);
+      return false;
+    }
+    removal_ = *removal;
+    if (removal_.end < end_) remove_measured({});
+    return removal_.end >= end_;
   }
 
   void emit_all(std::vector<Effect> deletions, std::uint64_t& count) {
@@ -198,28 +213,16 @@ class EraseStep {
     for (CursorSet& move : moves) cycle_.emit(std::move(move));
   }
 
-  // Evicted appends do not show their size, so those that stay are taken to have the average.
-  std::int64_t erased_bytes() const {
-    if (end_ <= partition_.log_start) return 0;
-    std::int64_t bytes = partition_.retained_bytes;
-    const std::int64_t counted_from = std::max(end_, partition_.rows_start);
-    store::each_append(cycle_.view, *pid_, counted_from, [&](const store::AppendView& append) {
-      bytes -= append.retained_bytes.value_or(0);
-      return true;
-    });
-    bytes -= bytes / (counted_from - partition_.log_start) * (counted_from - end_);
-    return std::max<std::int64_t>(bytes, 0);
-  }
-
   // The transaction ids go too, because the log keeps a record as long as its id.
   void delete_messages() {
     move_cursors();
-    removed().messages = static_cast<std::uint64_t>(std::max<std::int64_t>(end_ - partition_.log_start, 0));
-    const std::int64_t rows_start = std::max(end_, partition_.rows_start);
-    const auto next = store::append_at(cycle_.view, *pid_, end_);
-    cycle_.dedup.removed(*pid_, rows_start - partition_.rows_start);
-    cycle_.emit(Watermark{*pid_, end_, end_, rows_start, static_cast<std::uint64_t>(erased_bytes()),
-                          next ? std::optional(next->created_at) : body_.before, 0, queue_->hash});
+    remove_measured({.txns_start = end_});
+  }
+
+  void remove_measured(StartAdvance advance) {
+    advance.messages = removal_;
+    removed().messages += static_cast<std::uint64_t>(removal_.end - partition_.log_start);
+    advance_start(cycle_, *pid_, advance);
   }
 
   void finish(const std::optional<ErasureRow>& earlier) {
@@ -272,6 +275,7 @@ class EraseStep {
   std::optional<Pid> pid_;
   store::Partition partition_;
   std::int64_t end_ = 0;  // the first offset that stays
+  Removal removal_;
   std::size_t rows_left_ = EraseCommand::kStep;
   EraseOutcome out_{body_.cursor};
 };

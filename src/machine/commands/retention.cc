@@ -8,24 +8,12 @@
 #include <unordered_set>
 
 #include "machine/model/retention_policy.h"
-#include "machine/plan/cycle.h"
+#include "machine/plan/partition_start.h"
 #include "store/typed/lookups.h"
 
 namespace queen::machine {
 namespace detail {
 namespace {
-
-// Returns a watermark that changes nothing.
-Watermark current_watermark(Pid pid, const store::Partition& partition, const store::Queue& queue) {
-  Watermark out;
-  out.pid = pid;
-  out.log_start = partition.log_start;
-  out.txns_start = partition.txns_start;
-  out.rows_start = partition.rows_start;
-  out.oldest_live_at = partition.oldest_live_at;
-  out.queue_id = queue.hash;
-  return out;
-}
 
 class RetentionPlanner {
  public:
@@ -47,13 +35,10 @@ class RetentionPlanner {
       return;
     }
     const store::Queue& queue = *cycle_.view.queue(partition->queue);
-    const auto mark = queue.row ? watermark(move, *partition, queue) : std::nullopt;
-    if (!mark) {
+    if (!queue.row || !advance_start(cycle_, move.pid, still_valid(move, *partition, queue))) {
       ++out.dropped;
       return;
     }
-    cycle_.dedup.removed(move.pid, mark->rows_start - partition->rows_start);
-    cycle_.emit(*mark);
     moved_.insert(move.pid.value);
     ++out.moved;
   }
@@ -118,29 +103,21 @@ class RetentionPlanner {
     return move.oldest_live_at;
   }
 
-  std::optional<Watermark> watermark(const RetentionMove& move, const store::Partition& partition,
-                                     const store::Queue& queue) {
+  StartAdvance still_valid(const RetentionMove& move, const store::Partition& partition,
+                           const store::Queue& queue) {
     const Cutoffs cutoffs = cutoffs_for(move, *queue.row);
-    Watermark out = current_watermark(move.pid, partition, queue);
+    StartAdvance out{.dead_letters_max = command_.dead_letters_max};
     if (log_moves(move, partition, queue)) {
       const auto oldest = oldest_live(move);
-      if (oldest || move.log_start > partition.last_offset) {
-        out.log_start = move.log_start;
-        out.retained_bytes = move.retained_bytes;
-        out.oldest_live_at = oldest;
-        out.dead_letters_max = command_.dead_letters_max;
-      }
+      if (oldest || move.log_start > partition.last_offset)
+        out.messages = {move.log_start, move.retained_bytes, oldest};
     }
     if (move.txns_timestamp != 0 && move.txns_timestamp < cutoffs.txns &&
         ends_append(move.pid, partition, move.txns_start, move.txns_timestamp))
-      out.txns_start = std::max(out.txns_start, std::min(move.txns_start, out.log_start));
+      out.txns_start = move.txns_start;
     if (command_.rows_window && move.rows_timestamp != 0 && move.rows_timestamp < cutoffs.rows &&
         ends_append(move.pid, partition, move.rows_start, move.rows_timestamp))
-      out.rows_start = std::max(out.rows_start, move.rows_start);
-    out.rows_start = std::max(out.rows_start, out.txns_start);
-    if (out.log_start == partition.log_start && out.txns_start == partition.txns_start &&
-        out.rows_start == partition.rows_start)
-      return std::nullopt;
+      out.rows_start = move.rows_start;
     return out;
   }
 
@@ -177,7 +154,7 @@ class EvictionPlanner {
     const store::Queue& queue = *cycle_.view.queue(partition->queue);
     if (!queue.row) return true;
     const std::int64_t needed_from = rows_needed_from(*queue.row, cycle_.now);
-    Watermark mark = current_watermark(pid, *partition, queue);
+    std::int64_t rows_start = partition->rows_start;
     bool finished = true;
     store::each_append(cycle_.view, pid, partition->rows_start, [&](const store::AppendView& append) {
       if (append.created_at >= before_) return false;
@@ -186,14 +163,13 @@ class EvictionPlanner {
       finished = held || rows_left_ > 0;
       if (held || !finished) return false;
       --rows_left_;
-      mark.rows_start = append.end + 1;
+      rows_start = append.end + 1;
       return true;
     });
-    if (mark.rows_start == partition->rows_start) return finished;
+    if (rows_start == partition->rows_start) return finished;
     if (!std::exchange(evicted_any_, true) && before_ > evicted_before_us(cycle_.view))
       cycle_.emit(FlagSet{std::string(kEvictedBeforeFlag), store::encode_i64_row(before_)});
-    cycle_.dedup.removed(pid, mark.rows_start - partition->rows_start);
-    cycle_.emit(mark);
+    advance_start(cycle_, pid, {.rows_start = rows_start});
     return finished;
   }
 

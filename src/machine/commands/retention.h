@@ -21,7 +21,7 @@ struct RetentionMove {
   std::int64_t log_start = 0, txns_start = 0, rows_start = 0;  // proposed; on append boundaries
   // created_at of the last append below each watermark; 0 = not proposed.
   std::int64_t log_timestamp = 0, txns_timestamp = 0, rows_timestamp = 0;
-  std::uint64_t retained_bytes = 0;  // raw frame bytes of the appends in [log_start_from, log_start)
+  std::uint64_t retained_bytes = 0;  // uncompressed, of the appends that end in [log_start_from, log_start)
   std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append
   bool remove = false;                         // delete the idle partition instead
   std::optional<SinkProgress> sink_progress =

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "machine/model/mirrors.h"
 #include "machine/model/retention_policy.h"
+#include "machine/plan/partition_start.h"
 #include "machine/plan/producers.h"
 
 namespace queen::machine {
@@ -64,20 +64,6 @@ void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
   if (old == nullptr || *old != row) cycle.emit(QueueUpsert{command.tenant, topic.name, std::move(row)});
 }
 
-// Returns an offset below which every sink has committed the partition's messages.
-std::int64_t mirrored_end(const Cycle& cycle, const store::Queue& queue, Pid pid,
-                          const store::Partition& partition) {
-  std::int64_t end = partition.last_offset + 1;
-  for (const std::string& sink : sinks_mirroring(cycle.view, queue.tenant, queue.name)) {
-    const std::int64_t before_us =
-        mirrored_before_us(cycle.view, queue.tenant, queue.name, sink, cycle.now).value_or(0);
-    if (before_us > partition.last_created_at) continue;
-    const auto found = store::search_timestamp(cycle.view, pid, partition, partition.log_start, before_us);
-    end = std::min(end, found.cold ? partition.log_start : found.offset);
-  }
-  return end;
-}
-
 }  // namespace
 
 KafkaOutcome unknown_topic(std::string_view name) {
@@ -126,15 +112,19 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   const std::int64_t end = row.last_offset + 1, before = body.before == -1 ? end : body.before;
   if (before < 0 || before > end)
     return {KafkaCode::offset_out_of_range, fmt::format("offset {} is outside 0 to {}", before, end)};
-  const std::int64_t start =
-      before <= row.log_start ? before : std::min(before, mirrored_end(cycle, queue, pid, row));
-  if (start <= row.log_start) return {.offset = row.log_start};
-  // As for evicted appends in retention, the size is estimated from the average message.
-  const std::int64_t bytes = row.retained_bytes / (end - row.log_start) * (start - row.log_start);
-  const auto first = store::append_at(cycle.view, pid, start);
-  cycle.emit(Watermark{pid, start, row.txns_start, row.rows_start, static_cast<std::uint64_t>(bytes),
-                       first ? first->created_at : row.oldest_live_at, 0, queue.hash});
-  return {.offset = start};
+  if (before <= row.log_start) return {.offset = row.log_start};
+  const std::int64_t start = std::min(before, mirrored_end(cycle, pid));
+  ColdRead cold_read;
+  const auto removal = measure_removal(cycle.view, body.cold, pid, start, cold_read);
+  const bool more = !removal || removal->end < start;
+  // A follower of an older version cannot read an outcome that asks for more.
+  const bool can_continue = data_version(cycle.view) >= kExactRemovalVersion;
+  if (!removal && can_continue) return {.cold_reads = {cold_read}};
+  if (removal) advance_start(cycle, pid, {*removal});
+  if (more && !can_continue)
+    return {KafkaCode::request_timed_out,
+            "not all records could be deleted yet; repeat the request once every node is upgraded"};
+  return {.offset = removal->end, .more = more};
 }
 
 }  // namespace detail

@@ -36,16 +36,19 @@ BOOST_DESCRIBE_ENUM(KafkaCode, none, offset_out_of_range, unknown_topic_or_parti
                     policy_violation, out_of_order_sequence_number, invalid_producer_epoch, invalid_txn_state,
                     invalid_producer_id_mapping, invalid_transaction_timeout, invalid_record, producer_fenced)
 
-// Unless the code is `none`, nothing was changed.
+// Unless the code is `none`, nothing was changed; with request_timed_out a part may have been.
 struct KafkaOutcome {
   static constexpr std::size_t kOutcomeId = 33;
+  static constexpr std::size_t kOriginalFields = 3;
   KafkaCode code = KafkaCode::none;
   std::string error = {};
-  std::int64_t offset = -1;  // see the command
+  std::int64_t offset = -1;               // see the command
+  bool more = false;                      // the command needs another step
+  std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
 
   bool ok() const { return code == KafkaCode::none; }
 };
-BOOST_DESCRIBE_STRUCT(KafkaOutcome, (), (code, error, offset))
+BOOST_DESCRIBE_STRUCT(KafkaOutcome, (), (code, error, offset, more, cold_reads))
 
 struct TopicCommand {
   static constexpr std::size_t kCommandId = 37;
@@ -66,21 +69,25 @@ struct TopicCommand {
 BOOST_DESCRIBE_ENUM(TopicCommand::Mode, create, alter, replace)
 BOOST_DESCRIBE_STRUCT(TopicCommand, (), (topic, mode, partitions, configs, validate_only))
 
-// Moves the start of a numbered partition, but not past records that a sink has yet to mirror. The outcome's
-// offset is the new start.
+// One step of moving the start of a numbered partition, but not past records that a sink has yet to mirror.
+// The outcome's offset is the new start.
 struct DeleteRecordsCommand {
   static constexpr std::size_t kCommandId = 38;
   using Outcome = KafkaOutcome;
+  static constexpr std::size_t kOriginalFields = 3;
+  static constexpr StopsAt kStopsAt = StopsAt::deadline;
 
   std::string topic;
   std::int32_t partition = 0;
   std::int64_t before = -1;  // an offset; -1 = the end
+  ColdData cold = {};        // results of earlier cold reads
 
-  void check(CommandRules&) const {}
+  void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const { return kCommandBytes; }
   bool grows() const { return false; }
+  bool advance(const Outcome& last) { return last.more; }
 };
-BOOST_DESCRIBE_STRUCT(DeleteRecordsCommand, (), (topic, partition, before))
+BOOST_DESCRIBE_STRUCT(DeleteRecordsCommand, (), (topic, partition, before, cold))
 
 using TopicFamily = Family<TopicCommand, DeleteRecordsCommand>;
 

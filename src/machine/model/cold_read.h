@@ -28,6 +28,9 @@ struct ColdRead {
   std::int64_t since_us = 0;      // start and due
   // For `appends`: stop after this many frame bytes and omit hashes. 0 loads the whole range with hashes.
   std::uint64_t bytes_max = 0;
+  static constexpr std::uint64_t kAllSizes = 1ULL << 62;  // as `bytes_max`: the whole range, without hashes
+
+  bool operator==(const ColdRead&) const = default;
 };
 BOOST_DESCRIBE_ENUM(ColdRead::Kind, start, due, appends)
 BOOST_DESCRIBE_STRUCT(ColdRead, (), (kind, pid, queue_id, from, to, since_us, bytes_max))
@@ -37,6 +40,8 @@ struct ColdStart {
   ColdRead cold_read;
   std::int64_t offset = 0;     // one past the searched range if every message is older
   std::int64_t timestamp = 0;  // created_at of the message at `offset`, if any
+
+  bool operator==(const ColdStart&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(ColdStart, (), (cold_read, offset, timestamp))
 
@@ -45,6 +50,8 @@ struct ColdAppend {
   std::int64_t created_at = 0;
   std::uint64_t raw_bytes = 0;  // uncompressed size of the frames
   Bytes hashes;                 // 16 bytes per message; empty if omitted or the record is corrupt
+
+  bool operator==(const ColdAppend&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(ColdAppend, (), (end, created_at, raw_bytes, hashes))
 
@@ -58,11 +65,13 @@ struct ColdData {
   struct Range {
     Pid pid;
     std::int64_t from = 0, to = 0;  // inclusive
+    bool operator==(const Range&) const = default;
   };
   std::vector<ColdStart> starts;
   std::map<Key, ColdAppend> appends;
   std::vector<Range> covered;  // ranges for which `appends` is complete
 
+  bool operator==(const ColdData&) const = default;
   bool empty() const { return starts.empty() && covered.empty(); }
   bool covers(Pid pid, std::int64_t from, std::int64_t to) const {
     return from > to || std::any_of(covered.begin(), covered.end(), [&](const Range& range) {

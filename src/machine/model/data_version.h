@@ -10,7 +10,9 @@ namespace queen::machine {
 // This build opens directories, snapshots and backups from kDataVersionMin, which is that of release 0.1, to
 // kDataVersion. An entry carries the lowest version that has its effects, so entries of any version occur.
 inline constexpr std::uint32_t kDataVersionMin = 12;
-inline constexpr std::uint32_t kDataVersion = 12;
+inline constexpr std::uint32_t kDataVersion = 13;
+// DeleteRecords takes several steps and reads the sizes of evicted appends.
+inline constexpr std::uint32_t kExactRemovalVersion = 13;
 
 // Ends every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

@@ -133,9 +133,14 @@ ScanResult scan_record(BytesView bytes) {
       xxh3_64(bytes.substr(kCheckedFrom, total - kCheckedFrom)))
     return kTorn;
 
-  ByteReader reader(bytes.substr(kCheckedFrom, total - kCheckedFrom));
-  ScanResult result{.outcome = Scan::record, .record = {}, .bytes = total};
-  Record& record = result.record;
+  const Record record = peek_record(bytes.substr(0, total));
+  const auto kind_byte = static_cast<std::uint8_t>(bytes[kRecordFixedBytes - 1]);
+  return valid_for_kind(kind_byte, record) ? ScanResult{Scan::record, record, total} : kTorn;
+}
+
+Record peek_record(BytesView bytes) {
+  ByteReader reader(bytes.substr(kCheckedFrom));
+  Record record;
   record.seq = reader.le<std::uint64_t>();
   record.pid = reader.le<std::uint64_t>();
   record.base_offset = reader.le<std::uint64_t>();
@@ -145,7 +150,7 @@ ScanResult scan_record(BytesView bytes) {
   record.compressed = (kind_byte & kCompressedBit) != 0;
   record.kind = static_cast<RecordKind>(kind_byte & ~kCompressedBit);
   record.body = reader.rest();
-  return valid_for_kind(kind_byte, record) ? result : kTorn;
+  return record;
 }
 
 }  // namespace queen::qlog

@@ -87,6 +87,9 @@ struct ScanResult {
 };
 // Decodes the record at the start of `bytes`. Safe on untrusted input; never allocates.
 ScanResult scan_record(BytesView bytes);
+// Decodes the fields of the record that `bytes` begins with, and takes the rest as its body. Verifies
+// nothing. `bytes` has at least kRecordFixedBytes.
+Record peek_record(BytesView bytes);
 
 // One message of a record's payload section (docs/formats/qlog.md "Message frame").
 struct MessageFrame {

@@ -221,6 +221,29 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
                                     .raw_bytes = static_cast<std::uint32_t>(*raw_bytes)});
 }
 
+// A zstd frame states its content size in its header (RFC 8878, section 3.1.1.1).
+Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const AppendInfo& append) {
+  constexpr std::uint32_t kZstdHeaderBytesMax = 18;
+  const auto run = log.find({.pid = pid.value, .offset = append.base_offset}, 1);
+  if (!run) return run.error();
+  if (run->records.empty() || run->records.front().base_offset != append.base_offset)
+    return append.stored_bytes;
+  const IndexRecord& at = run->records.front();
+  const auto head = read_bytes(shared, run->file, at.position, kRecordFixedBytes);
+  if (!head) return head.error();
+  const Record record = qlog::peek_record(**head);
+  if (record.pid != at.pid || record.base_offset != at.base_offset)
+    return damaged(run->file, at.position, "the record differs from its index");
+  const std::uint32_t stored = append_info_of(at).stored_bytes;
+  if (!record.compressed) return stored;
+  const auto frame =
+      read_bytes(shared, run->file, at.position + at.length - stored, std::min(stored, kZstdHeaderBytesMax));
+  if (!frame) return frame.error();
+  const auto size = decompressed_size(**frame);
+  if (!size) return size.error();
+  return static_cast<std::uint32_t>(*size);
+}
+
 }  // namespace
 
 Result<std::vector<AppendInfo>> QueueLogsImpl::locate(LogId log, Pid pid, std::uint64_t from_offset,
@@ -261,6 +284,15 @@ Result<std::optional<AppendHashes>> QueueLogsImpl::hashes_at(LogId log, Pid pid,
       retry_on_file_swap(*found, [&] { return hashes_in(*shared_, *found, pid, offset, location); });
   if (hashes || location.records.empty()) return hashes;
   return report_if_corrupt(*shared_, location.file, location.records.front(), std::move(hashes).error());
+}
+
+Result<std::uint32_t> QueueLogsImpl::raw_bytes_of(LogId log, Pid pid, const AppendInfo& append) {
+  const auto found = find(log);
+  if (found == nullptr) return append.stored_bytes;
+  auto bytes = retry_on_file_swap(*found, [&] { return raw_bytes_in(*shared_, *found, pid, append); });
+  // The scrub reports the damage. It must not stop retention, which is what removes the record.
+  if (!bytes && bytes.error().code == Errc::corrupt) return append.stored_bytes;
+  return bytes;
 }
 
 }  // namespace queen::qlog::detail

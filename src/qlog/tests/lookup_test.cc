@@ -104,6 +104,24 @@ TEST(HashesAt, ReturnsHashesOfContainingAppend) {
   }
 }
 
+TEST(RawBytesOf, IsTheUncompressedSizeAndSurvivesDamage) {
+  Node node;
+  node.options.segment_bytes = 33;
+  node.must_open();
+  node.must_write({push(1, 5, 1, 0, {std::string(4000, 'z')})});
+  node.must_write({push(2, 5, 1, 1, {"a", "b"})});
+  const auto appends = node.logs->locate({5}, {1}, 0, 2).value();
+  const auto raw_bytes = [&](const AppendInfo& append) {
+    return node.logs->raw_bytes_of({5}, {1}, append).value();
+  };
+  ASSERT_EQ(appends.size(), 2U);
+  EXPECT_GT(raw_bytes(appends[0]), 10 * appends[0].stored_bytes);
+  for (const AppendInfo& append : appends)
+    EXPECT_EQ(raw_bytes(append), node.logs->hashes_at({5}, {1}, append.base_offset).value()->raw_bytes);
+  node.flip(node.file(5, 1), kFileHeaderBytes + kRecordFixedBytes + 16);  // the magic of the zstd frame
+  EXPECT_EQ(raw_bytes(appends[0]), appends[0].stored_bytes);
+}
+
 // One checksum covers the whole record, so payload damage also invalidates the hashes.
 TEST(HashesAt, IsAnErrorWhenAnyByteOfTheRecordIsDamaged) {
   Node node;

@@ -1,0 +1,114 @@
+#include "machine/plan/partition_start.h"
+
+#include <algorithm>
+
+#include "machine/model/mirrors.h"
+#include "machine/plan/consume/appends.h"
+
+namespace queen::machine::detail {
+namespace {
+
+// The sink has committed every message of the queue that is older than this.
+std::int64_t committed_before_us(const Cycle& cycle, const store::Queue& queue, std::string_view sink) {
+  return mirrored_before_us(cycle.view, queue.tenant, queue.name, sink, cycle.now).value_or(0);
+}
+
+bool retains_since(const store::Partition& partition, std::int64_t since_us) {
+  return partition.log_start <= partition.last_offset && partition.last_created_at >= since_us;
+}
+
+// A queue with more partitions than one command may visit is taken to have such a message.
+bool may_retain_since(const View& view, const store::Queue& queue, std::int64_t since_us) {
+  const store::QueueCounters counters = view.counters(queue.id);
+  if (counters.pushed == 0 || counters.last_push_us < since_us) return false;
+  bool found = std::cmp_greater(counters.partitions, kFanOutMax);
+  store::each_pid(view, queue.id, {}, [&](Pid pid) {
+    found = found || retains_since(view.partition(pid).value(), since_us);
+    return !found;
+  });
+  return found;
+}
+
+}  // namespace
+
+Removal removal_of_all(const store::Partition& partition) {
+  return {partition.last_offset + 1, static_cast<std::uint64_t>(partition.retained_bytes)};
+}
+
+std::optional<Removal> measure_removal(const View& view, const ColdData& known, Pid pid, std::int64_t end,
+                                       ColdRead& cold_read) {
+  const store::Partition partition = view.partition(pid).value();
+  INVARIANT(end <= partition.last_offset + 1, "partition {} ends at {}, before {}", pid.value,
+            partition.last_offset, end);
+  if (end <= partition.log_start) return Removal{partition.log_start};
+  if (end > partition.last_offset) return removal_of_all(partition);
+
+  // The first append that stays is visited too, for its timestamp.
+  Removal out{std::min(end, partition.log_start + kRemovalStepMessages), 0, partition.oldest_live_at};
+  const std::int64_t last_evicted = std::min(out.end, partition.rows_start - 1);
+  if (!known.covers(pid, partition.log_start, last_evicted)) {
+    cold_read = {.kind = ColdRead::Kind::appends,
+                 .pid = pid,
+                 .queue_id = view.queue(partition.queue)->hash,
+                 .from = partition.log_start,
+                 .to = last_evicted,
+                 .bytes_max = ColdRead::kAllSizes};
+    return std::nullopt;
+  }
+  for_each_append(view, known, pid, partition.log_start, out.end, [&out](const store::AppendView& append) {
+    if (append.end < out.end) out.bytes += append.retained_bytes.value_or(0);
+    out.oldest_live_at = append.created_at;
+    return true;
+  });
+  return out;
+}
+
+bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
+  const store::Partition old = cycle.view.partition(pid).value();
+  Watermark mark{.pid = pid,
+                 .log_start = old.log_start,
+                 .oldest_live_at = old.oldest_live_at,
+                 .queue_id = cycle.view.queue(old.queue)->hash};
+  if (const Removal& removal = advance.messages; removal.end > old.log_start) {
+    INVARIANT(removal.end > old.last_offset || removal.oldest_live_at,
+              "partition {} keeps offset {} without a timestamp", pid.value, removal.end);
+    mark.log_start = removal.end;
+    mark.retained_bytes = removal.bytes;
+    mark.oldest_live_at = removal.oldest_live_at;
+    mark.dead_letters_max = advance.dead_letters_max;
+  }
+  mark.txns_start = std::max(old.txns_start, std::min(advance.txns_start, mark.log_start));
+  mark.rows_start = std::max({old.rows_start, advance.rows_start, mark.txns_start});
+  if (mark.log_start == old.log_start && mark.txns_start == old.txns_start &&
+      mark.rows_start == old.rows_start)
+    return false;
+  cycle.dedup.removed(pid, mark.rows_start - old.rows_start);
+  cycle.emit(mark);
+  return true;
+}
+
+std::int64_t mirrored_end(const Cycle& cycle, Pid pid) {
+  const store::Partition partition = cycle.view.partition(pid).value();
+  const store::Queue& queue = *cycle.view.queue(partition.queue);
+  std::int64_t end = partition.last_offset + 1;
+  for (const std::string& sink : sinks_mirroring(cycle.view, queue.tenant, queue.name)) {
+    const std::int64_t before_us = committed_before_us(cycle, queue, sink);
+    if (!retains_since(partition, before_us)) continue;
+    const auto found = store::search_timestamp(cycle.view, pid, partition, partition.log_start, before_us);
+    end = std::min(end, found.cold ? partition.log_start : found.offset);
+  }
+  return end;
+}
+
+std::optional<std::string> sink_behind(const Cycle& cycle, const store::Queue& queue,
+                                       std::optional<Pid> only) {
+  for (const std::string& sink : sinks_mirroring(cycle.view, queue.tenant, queue.name)) {
+    const std::int64_t before_us = committed_before_us(cycle, queue, sink);
+    if (only ? retains_since(cycle.view.partition(*only).value(), before_us)
+             : may_retain_since(cycle.view, queue, before_us))
+      return sink;
+  }
+  return std::nullopt;
+}
+
+}  // namespace queen::machine::detail

@@ -1,0 +1,47 @@
+// Moves the start of a partition, for retention, purges, erasures, Kafka's DeleteRecords and the eviction of
+// append rows. No other code emits a Watermark, so there is one rule for the retained bytes: an append is
+// charged in full until its last message is removed, and is then subtracted once.
+#pragma once
+
+#include "machine/plan/cycle.h"
+
+namespace queen::machine::detail {
+
+// The messages from a partition's log_start up to `end`. It is valid until log_start changes.
+struct Removal {
+  std::int64_t end = 0;                             // the first offset that stays
+  std::uint64_t bytes = 0;                          // of the appends that end in the range, uncompressed
+  std::optional<std::int64_t> oldest_live_at = {};  // of the message at `end`, unless there is none
+};
+
+// The most messages that measure_removal() takes at once, unless they are all that the partition has.
+inline constexpr std::int64_t kRemovalStepMessages = 65'536;
+
+Removal removal_of_all(const store::Partition& partition);
+
+// Measures the messages before `end`, which is at most last_offset + 1. The result may end earlier, and the
+// command then needs another step. Returns nullopt and sets `cold_read` if it needs the sizes of evicted
+// appends that `known` lacks.
+std::optional<Removal> measure_removal(const View& view, const ColdData& known, Pid pid, std::int64_t end,
+                                       ColdRead& cold_read);
+
+// What to remove from the start of a partition. A part that is left out, or is already removed, is ignored.
+struct StartAdvance {
+  Removal messages = {};
+  std::int64_t txns_start = 0;         // forgets transaction ids, but never those of retained messages
+  std::int64_t rows_start = 0;         // evicts append rows; those of forgotten ids always go
+  std::uint32_t dead_letters_max = 0;  // how many dead letters of removed messages to delete
+};
+
+// The partition must exist. Returns false if nothing had to change.
+bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance);
+
+// Returns an offset below which every sink of the queue has committed the partition's messages.
+std::int64_t mirrored_end(const Cycle& cycle, Pid pid);
+
+// Returns a sink that may not have committed all retained messages of the partition `only`, or without one,
+// of the queue.
+std::optional<std::string> sink_behind(const Cycle& cycle, const store::Queue& queue,
+                                       std::optional<Pid> only);
+
+}  // namespace queen::machine::detail

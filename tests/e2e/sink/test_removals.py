@@ -1,0 +1,76 @@
+"""Removals where they meet the lake, each other, and dead letters."""
+
+import json
+import subprocess
+
+import pytest
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient
+
+from harness import QUEENCTL
+from history import HISTORY
+from kafka_support import Kafka, bootstrap_of, kafka_env
+from waiting import wait_until
+
+QUEUE = "/api/v1/resources/queues/orders"
+ONE_BATCH = {"linger.ms": 30_000}  # until the producer is flushed
+
+
+def partition(broker) -> dict:
+    return broker.get(f"{QUEUE}/partitions/0").json()
+
+
+def set_options(broker, **options) -> None:
+    response = broker.post("/api/v1/configure", {"queue": "orders", "options": options})
+    assert response.ok, response.text
+
+
+def delete_records(kafka: Kafka, before: int) -> int:
+    admin = AdminClient(kafka.options)
+    [deleted] = admin.delete_records([TopicPartition("orders", 0, before)]).values()
+    return deleted.result(60).low_watermark
+
+
+def verify(broker) -> list[dict]:
+    assert broker.terminate() == 0
+    return json.loads(subprocess.check_output([QUEENCTL, "data", "verify", broker.directory, "--json"]))["findings"]
+
+
+@pytest.mark.parametrize("rows", ["in memory", "evicted"])
+def test_retained_bytes_are_exact_after_delete_records_and_retention(make_broker, clock, rows):
+    broker = make_broker(**kafka_env(RETENTION_INTERVAL="50", QUEEN_RAFT_TXN_WINDOW_MIN_S="1"), **clock.settings).start()
+    kafka = Kafka(bootstrap_of(broker), broker)
+    kafka.topic(name="orders")
+    set_options(broker, dedupWindowSeconds=0 if rows == "evicted" else 86_400)
+    sizes = [0]
+    for count, size in ((2000, 1), (2, 200_000), (500, 1), (1, 300_000)):
+        kafka.produce("orders", [{"value": b"x" * size}] * count, ONE_BATCH)
+        sizes.append(partition(broker)["retainedBytes"])
+        clock.advance(100)
+    if rows == "evicted":
+        wait_until(lambda: 'queen_dedup_memory_bytes{kind="rows"} 0' in broker.get("/metrics/prometheus").text)
+
+    assert delete_records(kafka, 2001) == 2001
+    assert partition(broker)["retainedBytes"] == sizes[4] - sizes[1]
+    set_options(broker, retentionEnabled=True, retentionSeconds=150)
+    wait_until(lambda: partition(broker)["logStartOffset"] == 2502)
+    assert partition(broker)["retainedBytes"] == sizes[4] - sizes[3]
+    assert verify(broker) == []
+
+
+def test_a_purge_waits_for_the_sink_after_delete_records_and_retention(make_broker, bucket, clock):
+    broker = make_broker(**bucket.settings("orders", **HISTORY), **kafka_env(), **clock.settings).start()
+    kafka = Kafka(bootstrap_of(broker), broker)
+    kafka.topic(name="orders")
+    kafka.produce("orders", [{"value": "1"}] * 100, ONE_BATCH)
+    wait_until(lambda: clock.advance(1) or delete_records(kafka, 99) == 99)
+    broker.terminate()
+    broker.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1")
+    clock.advance(1000)
+    kafka.produce("orders", [{"value": "1"}] * 80, ONE_BATCH)
+    set_options(broker, retentionEnabled=True, retentionSeconds=500)
+    wait_until(lambda: partition(broker)["logStartOffset"] == 100)
+
+    refused = broker.post(f"{QUEUE}/purge", {})
+    assert (refused.status_code, refused.json().get("code")) == (409, "not_mirrored_yet")
+    assert len(kafka.read("orders", 80, offset=100)) == 80
