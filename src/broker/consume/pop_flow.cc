@@ -229,7 +229,7 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
     const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
     const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
     const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
-    // If the lake fails, the log may still have the messages: it keeps those that were redriven from it.
+    // If the lake fails, redriven messages are still in the log, or have copies.
     const auto old = from_lake.find(claim.pid);
     const bool in_lake = old != from_lake.end() && old->second;
     // Only damaged memory fails to decode. With all claims in memory, this thread must not read the log.
@@ -237,6 +237,8 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
       read = std::move(*old->second);
     else if (!recent.read(claim.pid, claim.deliver_from, last, left, read) && recent.claims() < count)
       read = reader_.range(claim.pid, claim.queue_id, claim.deliver_from, last, left);
+    if (!in_lake && claim.cold && read.messages.empty())
+      read = reader_.redriven_copies(claim.pid, pop.group, claim.deliver_from, last, left);
     over_budget = (!claim.exhausted && !responses.admits(read.bytes())) || (in_lake && read.messages.empty());
     if (over_budget) read = {};
     if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;

@@ -264,7 +264,7 @@ Task<ColdLake::Claimed> ColdLake::read_claims(const std::string& group,
       read = RequestError{
           ErrorCode::retry,
           fmt::format(
-              "offset {} of partition {} has expired from the lake; retry, and skip it if it was redriven",
+              "offset {} of partition {} has expired from the lake; retry, and skip it if the error stays",
               range.from, range.partition)};
     else
       read = std::move(results[i]->read);

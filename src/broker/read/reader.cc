@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "broker/query/dead_letter_payload.h"
 #include "broker/query/store_scan.h"
 #include "store/typed/lookups.h"
 
@@ -194,6 +195,22 @@ Messages Reader::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std
     for (; gap != batch->messages.end() && gap->offset == next; ++gap) ++next;
     batch->messages.erase(gap, batch->messages.end());
     append_messages(out, std::move(*batch));
+  }
+  return out;
+}
+
+Messages Reader::redriven_copies(Pid pid, std::string_view group, std::uint64_t first, std::uint64_t last,
+                                 std::uint64_t bytes_max) const {
+  Messages out;
+  for (std::uint64_t offset = first, bytes = 0; offset <= last && bytes < bytes_max; ++offset) {
+    auto found = store::kRedriven.get(store_.read(), {pid, group, static_cast<std::int64_t>(offset)});
+    if (!found || !found->has_copy) break;
+    const auto row = std::make_shared<const store::RedrivenRow>(*std::move(found));
+    const auto [stored, encrypted] = DeadLetterPayload::decode(row->payload);
+    out.messages.push_back({offset, row->failed_at, row->message_id.value_or(Uuid{}), row->transaction_id,
+                            std::nullopt, std::nullopt, false, encrypted, stored});
+    out.buffers.emplace_back(row, &row->payload);
+    bytes += row->payload.size() + row->transaction_id.size();
   }
   return out;
 }

@@ -112,6 +112,10 @@ class Reader {
   // `bytes_max`. The first message may have any size.
   Messages range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last,
                  std::uint64_t bytes_max) const;
+  // Like range(), but returns the copies that a group's redriven messages hold, for when neither log nor lake
+  // has them. A copy has no trace id or producer, and the time of its failure as its timestamp.
+  Messages redriven_copies(Pid pid, std::string_view group, std::uint64_t first, std::uint64_t last,
+                           std::uint64_t bytes_max) const;
   // Returns the id of the message at `offset`, or nullopt if it was removed, or is past retention and
   // unreadable.
   Result<std::optional<Uuid>> id_of(Pid pid, std::uint64_t queue_id, std::uint64_t offset) const;

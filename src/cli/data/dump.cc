@@ -47,6 +47,11 @@ class RowPrinter {
     row.payload = Bytes(stored);
     return object<store::DeadLetterRow>(row).add("encrypted", encrypted);
   }
+  JsonObject object(store::RedrivenRow row) const {
+    if (!row.has_copy) return object(row.transaction_id);
+    row.payload = Bytes(broker::DeadLetterPayload::decode(row.payload).stored);
+    return object<store::RedrivenRow>(row);
+  }
   JsonObject object(store::CounterKey key) const {
     key.id = hex_lower(key.id);
     return object<store::CounterKey>(key);

@@ -75,9 +75,11 @@ Coverage::Coverage(CoverageInput input, Findings& findings) : input_(std::move(i
                      if (const auto head = stored.row<store::DeadLetterHead>(); head.in_log)
                        pinned_.emplace(head.pid, head.offset);
                    });
-  store::kRedriven.each(input_.store, {}, [this](const store::DlqByPosKey& at) {
-    if (input_.store.partition(at.pid)) pinned_.emplace(at.pid, at.offset);
-  });
+  store::kRedriven.each(input_.store, {},
+                        [this](const store::DlqByPosKey& at, const store::RedrivenRow& row) {
+                          if (!row.has_copy && input_.store.partition(at.pid))
+                            pinned_.emplace(at.pid, at.offset);
+                        });
 }
 
 Status Coverage::entry(const qlog::RecordLocation&, const qlog::Record& record) {
@@ -187,7 +189,7 @@ void Coverage::finish() {
   for (const auto& [pid, offset] : pinned_) {
     const Partition& partition = partition_of(pid);
     if (offset >= partition.log_start) continue;
-    // A message that was redriven from the lake is read from there.
+    // Release 0.1 redrove messages from the lake without their copies.
     if (offset >= store::first_readable(input_.store, *input_.store.partition(pid))) continue;
     Finding finding;
     finding.kind = FindingKind::message_coverage;

@@ -10,14 +10,14 @@ Status run(const EffectContext& context, const RedriveSet& effect) {
 
 Status run(const EffectContext& context, const RedrivenInsert& effect) {
   if (!context.view.partition(effect.pid)) return {};
-  context.put(store::kRedriven, {effect.pid, effect.group, effect.offset}, effect.transaction_id);
+  context.put(store::kRedriven, {effect.pid, effect.group, effect.offset}, effect.row);
   return {};
 }
 
 Status run(const EffectContext& context, const RedrivenDelete& effect) {
   const Bytes last = store::kRedriven.key(effect.pid, effect.group, effect.last);
   std::vector<Bytes> keys;
-  const auto take = [&](const store::Stored<store::DlqByPosKey, Bytes>& row) {
+  const auto take = [&](const store::Stored<store::DlqByPosKey, store::RedrivenRow>& row) {
     if (row.encoded_key <= last) keys.emplace_back(row.encoded_key);
     return row.encoded_key < last;
   };

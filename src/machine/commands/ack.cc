@@ -63,13 +63,16 @@ int precedence(AckStatus status) {
 
 // Like cold_ahead(), for a head cursor whose next message only the lake has. Conflated and redriven messages
 // resolve without it, but their dead letters need a copy.
-std::optional<ColdRead> lake_ahead(const AckTarget& target, const store::CursorRow& head, bool live) {
+std::optional<ColdRead> lake_ahead(const View& view, const AckTarget& target, const store::CursorRow& head,
+                                   bool live) {
   const std::int64_t to = live ? *head.batch_end : head.committed + kColdAheadMessages;
   const bool conflated = live && head.lease_conflated;
   const std::int64_t from = conflated ? to : head.committed + 1;
   const auto fails = [&target](std::size_t item) { return target.command.items[item].may_dead_letter(); };
   if (!target.only_in_lake(from) ||
       ((conflated || head.on_redriven()) && std::ranges::none_of(target.items, fails)))
+    return std::nullopt;
+  if (head.on_redriven() && has_redriven_copy(view, target.pid, target.group.name.view(), from))
     return std::nullopt;
   return ColdRead{ColdRead::Kind::appends,
                   target.pid,
@@ -93,7 +96,7 @@ std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& t
   if (target.options().read_beyond_retention) {
     store::CursorRow head = cursor;
     to_head_cursor(head);
-    if (const auto read = lake_ahead(target, head, live)) return read;
+    if (const auto read = lake_ahead(context.cycle.view, target, head, live)) return read;
   }
   const std::int64_t from = cursor.committed + 1;
   if (from >= target.partition.rows_start || cursor.on_redriven()) return std::nullopt;
@@ -150,6 +153,7 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
     effect.row.message_id = message.item->message_id;
     effect.row.payload = *message.item->payload;
   }
+  if (target.cursor.on_redriven()) keep_redriven_copy(context.cycle.view, effect.row);
   const auto& own = message.item->error;
   effect.row.error = own && !own->empty() ? std::string_view(*own) : context.default_error;
   effect.row.retry_count =
@@ -240,8 +244,7 @@ std::string_view check_dead_letters(const AckTarget& target,
   };
   if (target.only_in_lake(messages.front()->offset))
     return std::ranges::any_of(messages, lacks_copy) ? kNoCopy : std::string_view();
-  // Compaction may already have removed a record below txns_start.
-  return messages.front()->offset < target.partition.txns_start ? kUnresolvable : std::string_view();
+  return has_record(target.place(messages.front()->offset)) ? std::string_view() : kUnresolvable;
 }
 
 void ack_target(const AckContext& context, AckTarget& target) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "machine/model/lease_expiry.h"
+#include "machine/model/message_place.h"
 #include "machine/model/retry_policy.h"
 #include "machine/model/topic.h"
 #include "machine/plan/consume/pop.h"
@@ -84,12 +85,17 @@ struct Unblocker {
     if (!cursor && !start_cursor()) return out;
     if (auto error = find_head()) return *error;
     if (body.action == UnblockCommand::Action::dead_letter) {
-      out.needs_message = !body.message || body.message->pid != out.pid || body.message->offset != out.offset;
-      if (out.needs_message) return out;
-      if (!body.message->id && !cursor->on_redriven() && out.offset < partition.txns_start)
-        return RequestError{ErrorCode::conflict,
-                            "the message has left the log; repeat the request, or skip it"};
-      add_dead_letter();
+      store::DeadLetterRow row;
+      row.pid = out.pid;
+      row.group = body.group;
+      row.offset = out.offset;
+      if (!keep_redriven_copy(cycle.view, row)) {
+        out.needs_message =
+            !body.message || body.message->pid != out.pid || body.message->offset != out.offset;
+        if (out.needs_message) return out;
+        if (auto error = take_message(row)) return *error;
+      }
+      add_dead_letter(std::move(row));
     }
     advance_cursor(*cursor, out.offset);
     reset_retry_state(*cursor);
@@ -127,21 +133,23 @@ struct Unblocker {
                     out.offset)};
   }
 
-  void add_dead_letter() {
-    store::DeadLetterRow row;
-    row.pid = out.pid;
-    row.group = body.group;
-    row.offset = out.offset;
+  std::optional<RequestError> take_message(store::DeadLetterRow& row) const {
     row.transaction_id = body.message->transaction_id;
+    row.message_id = body.message->id;
+    row.in_log = !body.message->id;
+    if (!row.in_log) row.payload = body.message->payload;
+    if (!row.in_log || cursor->on_redriven() || has_record(place_of(queue, partition, row.offset)))
+      return std::nullopt;
+    return RequestError{ErrorCode::conflict, "the message has left the log; repeat the request, or skip it"};
+  }
+
+  void add_dead_letter(store::DeadLetterRow row) {
     row.error = body.error.empty() ? "dead-lettered by an operator" : body.error;
     const auto failure = last_failure(*cursor, cycle.now);
     if (body.error.empty() && failure && failure->offset == out.offset && !failure->error.empty())
       row.error += ": " + failure->error;
     row.retry_count = cursor->batch_retry_count + expired_leases(*cursor, out.offset, cycle.now);
     row.failed_at = cycle.now;
-    row.in_log = !body.message->id;
-    row.message_id = body.message->id;
-    if (!row.in_log) row.payload = body.message->payload;
     out.dlq_id = derived_uuid(command.request_id, "dead letter", 0);
     cycle.emit(DlqInsert{*out.dlq_id, queue.tenant, queue.name, std::move(row)});
   }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "machine/model/message_place.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
@@ -14,6 +15,8 @@ using store::RedriveState;
 
 // A step redrives the dead letters of this much time, and may make up for being as late.
 constexpr std::int64_t kRedriveStepUs = 100 * kMsUs;  // each step is a sync that a push may wait for
+// A step ends early once the copies that it has moved have this size.
+constexpr std::size_t kRedriveStepCopyBytes = 1 << 20;
 
 bool is_running(const RedriveOutcome& redrive) {
   return redrive.key.state == RedriveState::running;
@@ -30,12 +33,20 @@ RedriveState state_with(std::uint64_t remaining) {
   return remaining > 0 ? RedriveState::running : RedriveState::completed;
 }
 
-// Returns the number that were redriven.
-std::uint64_t move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive, std::span<const Uuid> ids) {
+store::RedrivenRow redriven_row(const View& view, const store::DeadLetterHead& head, BytesView dead_letter) {
+  if (head.in_log || data_version(view) < kExactRemovalVersion) return {std::string(head.transaction_id)};
+  auto row = store::kDlq.row_of(dead_letter);
+  return {std::move(row.transaction_id), true, row.message_id, std::move(row.payload), row.failed_at};
+}
+
+// Sets `taken` and `redriven` of the outcome.
+RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive,
+                                     std::span<const Uuid> ids) {
   const std::uint64_t queue = store::queue_hash(redrive.tenant, redrive.queue);
   std::map<std::pair<Pid, std::string>, std::uint64_t> added;  // by cursor
-  std::uint64_t moved = 0;
-  for (const Uuid& id : ids) {
+  RedriveStepOutcome out;
+  for (std::size_t copy_bytes = 0; out.taken < ids.size() && copy_bytes < kRedriveStepCopyBytes;) {
+    const Uuid& id = ids[out.taken++];
     const auto found = store::kDlq.find(cycle.view, {redrive.tenant, redrive.queue, id});
     if (!found) continue;
     const auto head = store::kDlq.row_of<store::DeadLetterHead>(*found);
@@ -43,10 +54,12 @@ std::uint64_t move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive, 
     // After a seek, a group can have several dead letters of one message.
     if (!store::kRedriven.contains(cycle.view, {head.pid, head.group, head.offset}))
       ++added[{head.pid, std::string(head.group)}];
-    cycle.emit(RedrivenInsert{head.pid, std::string(head.group), head.offset,
-                              std::string(head.transaction_id), queue});
+    RedrivenInsert insert{head.pid, std::string(head.group), head.offset,
+                          redriven_row(cycle.view, head, *found), queue};
+    copy_bytes += insert.row.payload.size();
+    cycle.emit(std::move(insert));
     cycle.emit(DlqDelete{redrive.tenant, redrive.queue, id});
-    ++moved;
+    ++out.redriven;
   }
   for (const auto& [name, count] : added) {
     store::CursorRow cursor = store::cursor_of(cycle.view, name.first, name.second).value();
@@ -54,7 +67,7 @@ std::uint64_t move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive, 
     cursor.redrive->waiting += count;
     cycle.emit(CursorSet{name.first, name.second, std::move(cursor), 0, queue});
   }
-  return moved;
+  return out;
 }
 
 }  // namespace
@@ -94,17 +107,16 @@ RequestResult<RedriveStepOutcome> plan(Cycle& cycle, const Command& command, con
 
   const std::int64_t rate = std::max<std::int64_t>(row.rate, 1);
   const std::int64_t allowed = std::max<std::int64_t>(rate * kRedriveStepUs / kSecondUs, 1);
-  const auto taken =
-      static_cast<std::uint32_t>(std::min<std::int64_t>(allowed, std::ssize(body.dead_letters)));
-  const std::uint64_t moved =
-      move_dead_letters(cycle, redrive.key, std::span(body.dead_letters).first(taken));
-  row.redriven += moved;
-  row.remaining = body.dead_letters.size() - taken + body.later;
+  const auto count = static_cast<std::size_t>(std::min<std::int64_t>(allowed, std::ssize(body.dead_letters)));
+  RedriveStepOutcome out = move_dead_letters(cycle, redrive.key, std::span(body.dead_letters).first(count));
+  row.redriven += out.redriven;
+  row.remaining = body.dead_letters.size() - out.taken + body.later;
   row.skipped = body.skipped;
   row.next_step_at = std::max(row.next_step_at, cycle.now - kRedriveStepUs) +
-                     static_cast<std::int64_t>(moved) * kSecondUs / rate;
+                     static_cast<std::int64_t>(out.redriven) * kSecondUs / rate;
   save_redrive(cycle, redrive, state_with(row.remaining));
-  return RedriveStepOutcome{taken, std::max<std::int64_t>(row.next_step_at - cycle.now, 0), moved};
+  out.wait_us = std::max<std::int64_t>(row.next_step_at - cycle.now, 0);
+  return out;
 }
 
 RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const RedriveCancelCommand& body) {
@@ -132,9 +144,10 @@ std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_vie
 
 bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter) {
   if (dead_letter.offset < 0 || !store::cursor_of(view, dead_letter.pid, dead_letter.group)) return false;
-  if (dead_letter.in_log) return true;
+  if (dead_letter.in_log || detail::data_version(view) >= kExactRemovalVersion) return true;
+  // Until every node can read a redriven row with a copy, the log must be able to replace the copy.
   const store::Partition partition = view.partition(dead_letter.pid).value();
-  return dead_letter.offset >= std::min(partition.txns_start, store::first_readable(view, partition));
+  return has_record(place_of(*view.queue(partition.queue), partition, dead_letter.offset));
 }
 
 void RedriveStartCommand::check(CommandRules& rules) const {

@@ -11,7 +11,8 @@ namespace queen::machine {
 // kDataVersion. An entry carries the lowest version that has its effects, so entries of any version occur.
 inline constexpr std::uint32_t kDataVersionMin = 12;
 inline constexpr std::uint32_t kDataVersion = 13;
-// DeleteRecords takes several steps and reads the sizes of evicted appends.
+// DeleteRecords takes several steps and reads the sizes of evicted appends, and a redriven message keeps the
+// copy that its dead letter had.
 inline constexpr std::uint32_t kExactRemovalVersion = 13;
 
 // Ends every error about data that is older than kDataVersionMin.

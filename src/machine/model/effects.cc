@@ -25,7 +25,7 @@ BOOST_DESCRIBE_STRUCT(CursorDelete, (), (pid, group))
 BOOST_DESCRIBE_STRUCT(DlqInsert, (), (dlq_id, tenant, queue, row))
 BOOST_DESCRIBE_STRUCT(DlqDelete, (), (tenant, queue, dlq_id))
 BOOST_DESCRIBE_STRUCT(RedriveSet, (), (key, row))
-BOOST_DESCRIBE_STRUCT(RedrivenInsert, (), (pid, group, offset, transaction_id))
+BOOST_DESCRIBE_STRUCT(RedrivenInsert, (), (pid, group, offset, row))
 BOOST_DESCRIBE_STRUCT(RedrivenDelete, (), (pid, group, first, last))
 BOOST_DESCRIBE_STRUCT(Watermark, (),
                       (pid, log_start, txns_start, rows_start, retained_bytes, oldest_live_at,
@@ -104,7 +104,7 @@ struct EffectFormat {
     in.require(decoded.has_value());
     if (decoded) row = std::move(*decoded);
   }
-  // These two rows have no length and no version byte.
+  // These rows have no length and no version byte.
   static void layout(auto& io, wire::Is<store::KvRow> auto& row) { io.fields(row); }
   static void layout(auto& io, wire::Is<store::DeadLetterRow> auto& row) {
     io(row.pid, row.group, row.offset);
@@ -113,6 +113,10 @@ struct EffectFormat {
     else
       io(row.message_id, row.transaction_id, row.payload);
     io(row.error, row.retry_count, row.failed_at);
+  }
+  static void layout(auto& io, wire::Is<store::RedrivenRow> auto& row) {
+    io(row.transaction_id);
+    if (row.has_copy) io(row.message_id, row.payload, row.failed_at);
   }
 };
 using EntryWriter = wire::BinaryWriter<EffectFormat>;
@@ -135,6 +139,7 @@ std::uint16_t version_of(const Effect& effect) {
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) return queue->row.version();
   if (const auto* group = std::get_if<GroupUpsert>(&effect)) return group->row.version();
   if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
+  if (const auto* redriven = std::get_if<RedrivenInsert>(&effect)) return redriven->row.version();
   return std::holds_alternative<Watermark>(effect) ? 2 : 1;
 }
 
@@ -264,6 +269,7 @@ Result<EffectBytes> read_effect_bytes(EntryReader& in, std::uint32_t data_versio
 bool decode_effect(const EffectBytes& bytes, const std::shared_ptr<const void>& owner, Effect& effect) {
   boost::mp11::mp_with_index<kKinds.size()>(bytes.index, [&effect](auto index) { effect.emplace<index>(); });
   if (auto* dead_letter = std::get_if<DlqInsert>(&effect)) dead_letter->row.in_log = bytes.version == 2;
+  if (auto* redriven = std::get_if<RedrivenInsert>(&effect)) redriven->row.has_copy = bytes.version == 2;
   EntryReader in(bytes.body);
   in.share_input(owner);
   std::visit(in, effect);

@@ -122,14 +122,14 @@ struct RedriveSet {
   store::RedriveKey key;
   std::optional<store::RedriveRow> row;
 };
-// Marks a message for another delivery to one group, and keeps it in the log until then. The command counts
+// Marks a message for another delivery to one group, and keeps it until then. The command counts
 // it in the group's cursor. Ignored if the partition does not exist.
 struct RedrivenInsert {
-  static constexpr EffectKind kKind{41, {11}};
+  static constexpr EffectKind kKind{41, {11, kExactRemovalVersion}};
   Pid pid;
   std::string group;
   std::int64_t offset = 0;
-  std::string transaction_id;
+  store::RedrivenRow row;
   std::uint64_t queue_id = 0;  // not encoded
 };
 struct RedrivenDelete {

@@ -74,7 +74,7 @@ TEST(CheckState, DetectsARedrivenMessageOrItsCursorAlone) {
 TEST(CheckState, DetectsARowWhoseOwnerDoesNotExist) {
   Node node;
   use(node);
-  store::kRedriven.put(node.store, {Pid{99}, "g", 0}, "id");
+  store::kRedriven.put(node.store, {Pid{99}, "g", 0}, {"id"});
   store::kRedrives.put(node.store, {store::RedriveState::completed, testing::kTenant, "gone", Uuid{}}, {});
   const auto found = check(node.store);
   ASSERT_EQ(found.size(), 2u);

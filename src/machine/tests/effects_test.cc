@@ -105,10 +105,18 @@ TEST(EntryCodec, EncodesARedriveExactlyAsGolden) {
   cursor.redrive = store::RedriveCursor{1, 2, 3, 4, 5};
   Entry entry;
   entry.effects = {RedriveSet{{store::RedriveState::cancelled, kTenant, "q", numbered_uuid(2)}, row},
-                   RedrivenInsert{Pid{41}, "g", 7, "t-7"}, RedrivenDelete{Pid{41}, "g", 5, 6},
+                   RedrivenInsert{Pid{41}, "g", 7, {"t-7"}}, RedrivenDelete{Pid{41}, "g", 5, 6},
                    CursorSet{Pid{41}, "g", cursor}};
   entry.commands = {{numbered_uuid(1), 0, 4}};
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_11_redrive.hex"));
+}
+
+TEST(EntryCodec, EncodesARedrivenCopyExactlyAsGolden) {
+  Entry entry;
+  entry.effects = {RedrivenInsert{Pid{41}, "g", 7, {"t-7", true, numbered_uuid(5), "42", 9}}};
+  entry.commands = {{numbered_uuid(1), 0, 1}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_13_redriven_copy.hex"));
+  EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));
 }
 
 TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {

@@ -43,6 +43,18 @@ class BeyondRetention : public ::testing::Test, public Node {
     return one<PopOutcome>(body);
   }
 
+  // Dead-letters offset 0 with a copy, and returns whether a redrive takes it.
+  bool redrive_a_copy() {
+    pop_with(from_lake(0));
+    AckCommand ack{.items = {ack_item(kPid, "a", AckStatus::dlq, last_lease)}, .cold = from_lake(0)};
+    EXPECT_TRUE(one<AckOutcome>(ack).items[0].dlq);
+    const Uuid job = numbered_uuid(next_uuid++);
+    one<RedriveOutcome>(RedriveStartCommand{"q", job, {}, 1000, 1, 0});
+    now += 3600 * kSecondUs;  // ends the lease
+    return one<RedriveStepOutcome>(RedriveStepCommand{"q", job, {ack.items[0].dlq_id}}).redriven == 1;
+  }
+  Bytes last_dead_letter() const { return std::get<DlqInsert>(entries.back().effects.front()).row.payload; }
+
   static constexpr Pid kPid{1};
   store::QueueRow options_;
 };
@@ -74,6 +86,31 @@ TEST_F(BeyondRetention, ADeadLetterNeedsACopy) {
   body.items[0].payload = copy;
   EXPECT_TRUE(one<AckOutcome>(body).items[0].dlq);
   EXPECT_EQ(std::get<DlqInsert>(entries.back().effects.front()).row.payload, *copy);
+}
+
+TEST_F(BeyondRetention, ARedrivenMessageKeepsItsCopyForItsNextDeadLetter) {
+  ASSERT_TRUE(redrive_a_copy());
+  EXPECT_EQ(pop().claims.at(0).last, 0U);
+  AckCommand again;
+  again.items = {ack_item(kPid, "a", AckStatus::dlq, last_lease)};
+  again.items[0].payload.reset();
+  EXPECT_TRUE(one<AckOutcome>(again).items[0].dlq);
+  EXPECT_EQ(last_dead_letter(), "payload of a");
+}
+
+TEST_F(BeyondRetention, AnOperatorDeadLettersARedrivenCopyWithoutTheLake) {
+  ASSERT_TRUE(redrive_a_copy());
+  EXPECT_TRUE(one<UnblockOutcome>(
+                  UnblockCommand{"q", "p", std::string(kQueueMode), UnblockCommand::Action::dead_letter})
+                  .changed);
+  EXPECT_EQ(last_dead_letter(), "payload of a");
+}
+
+TEST_F(BeyondRetention, ACopyStaysADeadLetterUntilEveryNodeIsUpgraded) {
+  store.put(store::Keyspace::meta, store::kMetaClusterVersion,
+            store::encode_meta_u64(kExactRemovalVersion - 1));
+  EXPECT_FALSE(redrive_a_copy());
+  EXPECT_EQ(dead_letters(), 1U);
 }
 
 TEST_F(BeyondRetention, NeitherTheHoldNorThePartitionEnds) {

@@ -205,7 +205,7 @@ class StateCheck {
     expect(!row.worker || row.batch_end == row.committed, "it leases both redriven and unread messages");
   }
 
-  void redriven(const store::DlqByPosKey& name, const Bytes&) {
+  void redriven(const store::DlqByPosKey& name, const store::RedrivenRow&) {
     const auto partition = view_.partition(name.pid);
     if (!partition) return;
     if (name.offset > partition->last_offset) return report("its message does not exist");

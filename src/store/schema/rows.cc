@@ -107,6 +107,22 @@ void row_layout(Io& io, Row& row) {
   io(row.error, row.retry_count, row.failed_at);
 }
 
+struct RedrivenView : RedrivenHead {
+  std::optional<Uuid> message_id;
+  BytesView payload;
+  std::int64_t failed_at = 0;
+};
+
+template <class Io, class Row>
+  requires Is<Row, RedrivenRow> || Is<Row, RedrivenView>
+void row_layout(Io& io, Row& row) {
+  std::uint8_t version = row.has_copy ? 2 : 1;
+  io(version, row.transaction_id);
+  io.require(version == 1 || version == 2);
+  if constexpr (!std::is_const_v<Row>) row.has_copy = version == 2;
+  if (row.has_copy) io(row.message_id, row.payload, row.failed_at);
+}
+
 // Partition, append, timer and number rows dominate memory use, so they are compact.
 constexpr std::uint8_t kCompactVersion = 2;
 
@@ -400,6 +416,18 @@ Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
   if (!view) return view.error();
   // NOLINTNEXTLINE(cppcoreguidelines-slicing): the caller asks for the head only
   return DeadLetterHead(*view);
+}
+
+Bytes RedrivenRow::encode() const {
+  return encode_row(*this);
+}
+Result<RedrivenRow> RedrivenRow::decode(BytesView bytes) {
+  return decode_row<RedrivenRow>(bytes, "redriven message");
+}
+Result<RedrivenHead> RedrivenHead::decode(BytesView bytes) {
+  const auto view = decode_row<RedrivenView>(bytes, "redriven message");
+  if (!view) return view.error();
+  return RedrivenHead{view->transaction_id, view->has_copy};
 }
 
 Bytes RedriveRow::encode() const {

@@ -320,6 +320,30 @@ struct DeadLetterHead {
   static Result<DeadLetterHead> decode(BytesView bytes);
 };
 
+// A message that waits for another delivery to one group. The key has its offset.
+struct RedrivenRow {
+  std::string transaction_id;
+  // Version 2. Its dead letter had a copy, which may be the only one. Otherwise the log keeps the message for
+  // this row.
+  bool has_copy = false;
+  std::optional<Uuid> message_id = {};
+  Bytes payload = {};  // as in DeadLetterRow
+  std::int64_t failed_at = 0;
+
+  std::uint8_t version() const { return has_copy ? 2 : 1; }
+  Bytes encode() const;
+  static Result<RedrivenRow> decode(BytesView bytes);
+};
+BOOST_DESCRIBE_STRUCT(RedrivenRow, (), (transaction_id, has_copy, message_id, payload, failed_at))
+
+// The metadata of a RedrivenRow. Borrows from the input of decode(), which does not allocate on success.
+struct RedrivenHead {
+  std::string_view transaction_id;
+  bool has_copy = false;
+
+  static Result<RedrivenHead> decode(BytesView bytes);
+};
+
 // Selects the dead letters that match every part that is set.
 struct RedriveFilter {
   std::optional<std::string> group, partition;
@@ -490,7 +514,7 @@ Bytes encode_i64_row(std::int64_t value);  // counters
 Result<std::int64_t> decode_i64_row(BytesView bytes);
 Bytes encode_uuids_row(const std::vector<Uuid>& ids);  // dlq_by_pos
 Result<std::vector<Uuid>> decode_uuids_row(BytesView bytes);
-Bytes encode_bytes_row(BytesView value);  // kv_expiry, trace_names, trace_expiry (a key); flags; redriven
+Bytes encode_bytes_row(BytesView value);  // kv_expiry, trace_names, trace_expiry (a key); flags
 Result<Bytes> decode_bytes_row(BytesView bytes);
 inline constexpr std::size_t kBytesRowHeadBytes = 5;  // the version and the length precede the bytes
 

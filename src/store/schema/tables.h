@@ -43,7 +43,8 @@ inline constexpr Table<TraceExpiryKey, Bytes> kTraceExpiry{Keyspace::trace_expir
                                                            OnErase::follows};
 inline constexpr Table<PidKey, GarbageRow> kGarbage{Keyspace::garbage, Owner::partition, OnErase::unaffected};
 inline constexpr Table<RedriveKey, RedriveRow> kRedrives{Keyspace::redrives, Owner::queue, OnErase::reported};
-inline constexpr Table<DlqByPosKey, Bytes> kRedriven{Keyspace::redriven, Owner::partition, OnErase::removed};
+inline constexpr Table<DlqByPosKey, RedrivenRow> kRedriven{Keyspace::redriven, Owner::partition,
+                                                           OnErase::removed};
 inline constexpr Table<QueueKey, TopicRow> kTopics{Keyspace::topics, Owner::queue, OnErase::unaffected};
 inline constexpr Table<SequenceKey, SequenceRow> kSequences{Keyspace::sequences, Owner::tenant,
                                                             OnErase::unaffected};

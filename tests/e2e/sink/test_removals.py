@@ -8,7 +8,7 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from harness import QUEENCTL
-from history import HISTORY
+from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from waiting import wait_until
 
@@ -38,7 +38,7 @@ def verify(broker) -> list[dict]:
 
 @pytest.mark.parametrize("rows", ["in memory", "evicted"])
 def test_retained_bytes_are_exact_after_delete_records_and_retention(make_broker, clock, rows):
-    broker = make_broker(**kafka_env(RETENTION_INTERVAL="50", QUEEN_RAFT_TXN_WINDOW_MIN_S="1"), **clock.settings).start()
+    broker = make_broker(**kafka_env(RETENTION_INTERVAL="50", QUEEN_RAFT_TXN_WINDOW_MIN_S="1")).start()
     kafka = Kafka(bootstrap_of(broker), broker)
     kafka.topic(name="orders")
     set_options(broker, dedupWindowSeconds=0 if rows == "evicted" else 86_400)
@@ -59,7 +59,7 @@ def test_retained_bytes_are_exact_after_delete_records_and_retention(make_broker
 
 
 def test_a_purge_waits_for_the_sink_after_delete_records_and_retention(make_broker, bucket, clock):
-    broker = make_broker(**bucket.settings("orders", **HISTORY), **kafka_env(), **clock.settings).start()
+    broker = make_broker(**bucket.settings("orders", **HISTORY), **kafka_env()).start()
     kafka = Kafka(bootstrap_of(broker), broker)
     kafka.topic(name="orders")
     kafka.produce("orders", [{"value": "1"}] * 100, ONE_BATCH)
@@ -74,3 +74,31 @@ def test_a_purge_waits_for_the_sink_after_delete_records_and_retention(make_brok
     refused = broker.post(f"{QUEUE}/purge", {})
     assert (refused.status_code, refused.json().get("code")) == (409, "not_mirrored_yet")
     assert len(kafka.read("orders", 80, offset=100)) == 80
+
+
+def test_a_redrive_delivers_dead_letters_that_are_the_only_copy(make_broker, bucket):
+    broker = make_broker(**bucket.settings("orders", **HISTORY), QUEEN_ENCRYPTION_KEY="7" * 64).start()
+    configure(broker, encryptionEnabled=True)
+    push(broker, ["ada", "bob"], range(7000, 7003), key="k")
+    empty_the_log(broker)
+    # An erasure rewrites every file of the log, without the records whose ids have been forgotten.
+    wait_until(lambda: broker.post(f"{QUEUE}/partitions/bob/erasure", {}).ok and not broker.files_with("qlog", "t7002"), interval=1)
+
+    def fail_all() -> list[dict]:
+        popped = wait_until(lambda: broker.pop("orders", "ada", consumerGroup="g", subscriptionMode="all", batch=3))
+        assert [result["dlq"] for result in broker.ack_all(popped, "g", "dlq")] == [True] * 3
+        return [(message["id"], message["key"], message["data"]) for message in popped["messages"]]
+
+    def redrive() -> None:
+        assert broker.post("/api/v1/redrives", {"queue": "orders"}).json()["total"] == 3
+        wait_until(lambda: not broker.get("/api/v1/dlq", queue="orders").json()["messages"])
+
+    originals = fail_all()
+    assert broker.session.put(broker.url("/api/v1/lake/queues/orders/retention"), json={"retentionSeconds": 1}).ok
+    entries = {"entries": [{"queue": "orders", "partition": "ada", "offset": 0}]}
+    wait_until(lambda: broker.post("/api/v1/fetch", entries).json()["entries"][0]["logStartOffset"] == 3)
+    redrive()
+    assert fail_all() == originals
+    redrive()
+    assert [finding for finding in verify(broker) if finding["severity"] != "note"] == []
+    assert numbers_of(drain(broker.start(), "g")) == {"ada": [7000, 7001, 7002]}

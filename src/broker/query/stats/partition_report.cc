@@ -114,8 +114,8 @@ RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clo
   for (GroupReport& group : out->groups) {
     if (!group.head) continue;
     const auto offset = static_cast<std::uint64_t>(group.head->offset);
-    const Messages read =
-        reader.range(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset, 1);
+    Messages read = reader.range(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset, 1);
+    if (read.messages.empty()) read = reader.redriven_copies(out->pid, group.name, offset, offset, 1);
     if (read.messages.empty()) {
       // Retention may have removed it since the rows were read.
       const bool kept = group.head->redriven || reader.retains(out->pid, group.head->offset);

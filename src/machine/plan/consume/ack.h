@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/small_vector.h"
+#include "machine/model/message_place.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -26,10 +27,8 @@ struct AckTarget {
   store::CursorRow cursor;    // a head cursor (redriven.h)
 
   const store::QueueRow& options() const { return *queue.row; }
-  // Returns whether the log may have lost the record at `offset`, and the lake may have it.
-  bool only_in_lake(std::int64_t offset) const {
-    return offset < partition.txns_start && offset >= store::first_readable(queue, partition);
-  }
+  Place place(std::int64_t offset) const { return place_of(queue, partition, offset); }
+  bool only_in_lake(std::int64_t offset) const { return place(offset) == Place::maybe_in_lake; }
 };
 
 // A value for each item of a target. Among many partitions, most targets have few.

@@ -74,9 +74,9 @@ ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target) {
   const std::int64_t first = target.cursor.committed + 1, last = target.cursor.batch_end.value_or(first);
   return resolve_among(target, [&](const auto& visit) {
     each_redriven(cycle.view, target.pid, target.group.name, first,
-                  [&](std::int64_t offset, std::string_view id) {
-                    cycle.budget->add_searched_ids(1 + id.size() / kHashBytes);
-                    return offset <= last && visit(offset, xxh3_128(id), 0);
+                  [&](std::int64_t offset, const store::RedrivenHead& row) {
+                    cycle.budget->add_searched_ids(1 + row.transaction_id.size() / kHashBytes);
+                    return offset <= last && visit(offset, xxh3_128(row.transaction_id), 0);
                   });
   });
 }

@@ -198,15 +198,18 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   emit_head_cursor(pop.cycle, pop.target.set_cursor(candidate.pid, row));
 }
 
-// A claim is a range, so it ends at the first gap. Redriven messages are not conflated, and have already
-// waited for their delay and window.
+// A claim is a range, so it ends at the first gap. All its messages have copies or none has, so that an ack
+// can tell from the first whether a dead letter needs the lake. Redriven messages are not conflated, and have
+// already waited for their delay and window.
 void claim_redriven(PopContext& pop, Candidate& candidate) {
   candidate.first = candidate.cursor->redrive->head;
   std::uint64_t left = pop.target.conflation ? 1 : std::min(pop.budget.messages, kRedrivenBatchMax);
   std::int64_t last = candidate.first - 1;
+  std::optional<bool> copies;
   each_redriven(pop.cycle.view, candidate.pid, pop.target.pop.group, candidate.first,
-                [&](std::int64_t offset, std::string_view) {
-                  if (offset != last + 1) return false;
+                [&](std::int64_t offset, const store::RedrivenHead& row) {
+                  if (offset != last + 1 || std::exchange(copies, row.has_copy) == !row.has_copy)
+                    return false;
                   last = offset;
                   return --left > 0;
                 });

@@ -26,14 +26,31 @@ void turn_to_unread(store::CursorRow& row) {
 }  // namespace
 
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
-                   FunctionRef<bool(std::int64_t, std::string_view)> visit) {
+                   FunctionRef<bool(std::int64_t, const store::RedrivenHead&)> visit) {
   store::kRedriven.each(view, store::kRedriven.prefix(pid, group), store::kRedriven.key(pid, group, from),
-                        [&](const store::DlqByPosKey& at, const Bytes& id) { return visit(at.offset, id); });
+                        [&](const store::Stored<store::DlqByPosKey, store::RedrivenRow>& stored) {
+                          return visit(stored.key().offset, stored.row<store::RedrivenHead>());
+                        });
+}
+
+bool has_redriven_copy(const View& view, Pid pid, std::string_view group, std::int64_t offset) {
+  const auto row = store::kRedriven.find(view, {pid, group, offset});
+  return row && store::kRedriven.row_of<store::RedrivenHead>(*row).has_copy;
+}
+
+bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter) {
+  auto row = store::kRedriven.get(view, {dead_letter.pid, dead_letter.group, dead_letter.offset});
+  if (!row || !row->has_copy) return false;
+  dead_letter.in_log = false;
+  dead_letter.transaction_id = std::move(row->transaction_id);
+  dead_letter.message_id = row->message_id;
+  dead_letter.payload = std::move(row->payload);
+  return true;
 }
 
 void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row) {
   std::optional<std::int64_t> lowest;
-  each_redriven(view, pid, group, 0, [&](std::int64_t offset, std::string_view) {
+  each_redriven(view, pid, group, 0, [&](std::int64_t offset, const auto&) {
     lowest = offset;
     return false;
   });
@@ -56,7 +73,7 @@ void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   const std::int64_t next = row.committed + 1;
   std::uint64_t passed = 0;
   bool next_is_redriven = false;
-  each_redriven(cycle.view, set.pid, set.group, redrive.head, [&](std::int64_t offset, std::string_view) {
+  each_redriven(cycle.view, set.pid, set.group, redrive.head, [&](std::int64_t offset, const auto&) {
     next_is_redriven = offset == next;
     if (offset < next) ++passed;
     return offset < next;
@@ -79,7 +96,7 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
   constexpr std::int64_t kRowsMax = 10'000;
   if (last - first < kRowsMax) return false;
   std::int64_t rows = 0;
-  const auto count = [&](std::int64_t offset, std::string_view) {
+  const auto count = [&](std::int64_t offset, const store::RedrivenHead&) {
     return offset <= last && ++rows <= kRowsMax;
   };
   store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(pid, group),
@@ -111,7 +128,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
                         store::kDlqByPos.key(set.pid, set.group.view(), first), visit);
   if (before.redrive && !before.on_redriven()) {
     std::uint64_t& waiting = set.row.redrive->waiting;
-    each_redriven(cycle.view, set.pid, set.group, first, [&](std::int64_t offset, std::string_view) {
+    each_redriven(cycle.view, set.pid, set.group, first, [&](std::int64_t offset, const auto&) {
       if (offset <= last && completed(offset)) {
         deletions.emplace_back(RedrivenDelete{set.pid, set.group.str(), offset, offset, queue.hash});
         --waiting;
@@ -129,7 +146,7 @@ std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::
   if (!cursor || !cursor->redrive || limit == 0) return 0;
   std::size_t count = 0;
   std::int64_t last = 0;
-  each_redriven(cycle.view, pid, group, 0, [&](std::int64_t offset, std::string_view) {
+  each_redriven(cycle.view, pid, group, 0, [&](std::int64_t offset, const auto&) {
     last = offset;
     return ++count < limit;
   });

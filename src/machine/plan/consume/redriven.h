@@ -35,7 +35,12 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
 
 // Visits the group's redriven messages from offset `from` on, in order, until `visit` returns false.
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
-                   FunctionRef<bool(std::int64_t offset, std::string_view transaction_id)> visit);
+                   FunctionRef<bool(std::int64_t offset, const store::RedrivenHead& row)> visit);
+
+// Returns whether the group has a redriven message at `offset` that holds its own copy.
+bool has_redriven_copy(const View& view, Pid pid, std::string_view group, std::int64_t offset);
+// Gives a new dead letter the copy that its redriven message holds. Returns false if there is none.
+bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter);
 
 // Deletes up to `limit` of the group's redriven messages, and ends a lease on them. Returns their number.
 std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit);
