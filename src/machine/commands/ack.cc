@@ -154,6 +154,8 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
     effect.row.payload = *message.item->payload;
   }
   if (target.cursor.on_redriven()) keep_redriven_copy(context.cycle.view, effect.row);
+  INVARIANT(!effect.row.in_log || target.cursor.on_redriven() || has_record(target.place(message.offset)),
+            "a dead letter refers to offset {}, which the log may have lost", message.offset);
   const auto& own = message.item->error;
   effect.row.error = own && !own->empty() ? std::string_view(*own) : context.default_error;
   effect.row.retry_count =

@@ -171,6 +171,10 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
   std::uint64_t offset = append.base_offset;
   for (PushItemOutcome& item : out.items)
     if (item.status == ItemStatus::queued) item.offset = offset++;
+  INVARIANT(offset - append.base_offset == kept, "{} of {} messages got an offset",
+            offset - append.base_offset, kept);
+  INVARIANT(append.hashes.size() == kept * kHashBytes, "{} bytes of hashes for {} messages",
+            append.hashes.size(), kept);
   cycle.emit(std::move(append));
 }
 

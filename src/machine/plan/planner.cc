@@ -161,6 +161,26 @@ std::optional<RequestError> check_effect(const Effect& effect, const Status& ran
                                   kind_of(effect), ran ? "malformed" : ran.error().what)};
 }
 
+// Apply advances the id allocators by counting effects. If the planner disagreed, the next entry would stop
+// every node, so it is better to stop this one before anything is logged.
+void assert_complete(const Entry& entry, const LogState& after) {
+  std::uint64_t partitions = 0, kv_puts = 0;
+  for (const Effect& effect : entry.effects) {
+    partitions += std::holds_alternative<PartitionCreate>(effect) ? 1 : 0;
+    kv_puts += std::holds_alternative<KvPut>(effect) ? 1 : 0;
+  }
+  INVARIANT(after.next_pid == entry.pid_base + partitions, "{} pids were allocated for {} partitions",
+            after.next_pid - entry.pid_base, partitions);
+  INVARIANT(after.kv_version_next == entry.kv_version_base + kv_puts,
+            "{} versions were allocated for {} KV puts", after.kv_version_next - entry.kv_version_base,
+            kv_puts);
+  INVARIANT(!entry.commands.empty(), "{} effects belong to no command", entry.effects.size());
+  const EntryCommand& last = entry.commands.back();
+  INVARIANT(last.first_effect + last.effect_count == entry.effects.size(),
+            "the commands cover {} of {} effects", last.first_effect + last.effect_count,
+            entry.effects.size());
+}
+
 std::optional<RecordedOutcome> record_outcome(const Command& command, const Outcome& outcome) {
   if (!command.origin) return std::nullopt;
   RecordedOutcome recorded{command.origin->session, command.origin->sequence, {}};
@@ -275,6 +295,7 @@ struct Planner::State {
 
   // Plans one command atomically and, if it has effects, adds it to the entry.
   Outcome plan_command(Cycle& cycle, const Command& command, EntryLimits& limits) {
+    INVARIANT(!cycle.rejection, "the previous command left the rejection: {}", cycle.rejection->error);
     prefetch_for(command, store, cycle);
     if (const PushCommand* pushed = client_push_of(command))
       if (auto error = check_push(cycle, command, *pushed))
@@ -357,6 +378,7 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
     if (entry.commands.size() > logged.size()) logged.insert(command->request_id);
   }
   if (entry.effects.empty()) return out;
+  assert_complete(entry, log);
   // The log cache keeps the entry and counts only its content, and a pop may claim 1 of 1000 partitions.
   if (entry.effects.capacity() > 2 * entry.effects.size() + 8) entry.effects.shrink_to_fit();
   log.last_now_us = entry.now_us;

@@ -29,6 +29,8 @@ class TentativeCycle {
   // Emits the effects into the parent. Call at most once. The effects are executed again because some rows
   // record an effect's position in the entry.
   void commit() {
+    INVARIANT(parent_.entry.effects.size() == parent_effects_, "the parent had {} effects, and now has {}",
+              parent_effects_, parent_.entry.effects.size());
     if (parent_.reject(std::move(cycle_.rejection))) return;
     for (Effect& effect : entry_.effects) parent_.emit(std::move(effect));
     parent_.log = log_;
@@ -37,6 +39,7 @@ class TentativeCycle {
 
  private:
   Cycle& parent_;
+  const std::size_t parent_effects_ = parent_.entry.effects.size();
   store::Overlay rows_;
   LogState log_;
   PopHints hints_;

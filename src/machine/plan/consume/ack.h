@@ -67,7 +67,8 @@ struct Settlement {
   bool changed = false;
   std::uint32_t failed = 0;  // number of messages acked as `failed`
 };
-// `resolved` must be sorted by offset, without duplicates, and above the committed offset.
+// `resolved` must not be empty, and must be sorted by offset, without duplicates, and above the committed
+// offset.
 Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& resolved, std::int64_t now_us);
 Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& resolved);
 

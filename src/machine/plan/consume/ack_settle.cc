@@ -12,6 +12,14 @@ bool is_nack(const ResolvedAck& resolved) {
   return resolved.status != AckStatus::completed;
 }
 
+void assert_unsettled(const AckTarget& target, const PerItem<ResolvedAck>& resolved) {
+  std::int64_t previous = target.cursor.committed;
+  for (const ResolvedAck& message : resolved) {
+    INVARIANT(message.offset > previous, "offset {} is settled after {}", message.offset, previous);
+    previous = message.offset;
+  }
+}
+
 // Ends the lease. A fully committed batch is recorded so that a retry of this ack succeeds.
 void release(Settlement& out, std::int64_t first) {
   store::CursorRow& row = out.cursor;
@@ -70,6 +78,11 @@ void reset_retry_state(store::CursorRow& row) {
 }
 
 Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& resolved, std::int64_t now_us) {
+  assert_unsettled(target, resolved);
+  INVARIANT(target.cursor.worker && target.cursor.batch_end, "partition {} has no lease", target.pid.value);
+  INVARIANT(resolved.back().offset <= *target.cursor.batch_end,
+            "offset {} is past the lease, which ends at {}", resolved.back().offset,
+            *target.cursor.batch_end);
   Settlement out{target.cursor, {}, false, true, 0};
   const std::int64_t first = target.cursor.committed + 1;
   const BatchSettler settler{target, resolved, retries_left(target.options(), target.cursor) == 0};
@@ -108,6 +121,7 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
 
 // Without a lease, `completed` items advance the cursor. The first nack and all later items are ignored.
 Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& resolved) {
+  assert_unsettled(target, resolved);
   Settlement out{target.cursor, {}, false, false, 0};
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head == resolved.begin()) return out;

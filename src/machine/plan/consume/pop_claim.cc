@@ -70,6 +70,11 @@ void count_attempt(store::CursorRow& row, std::int64_t first) {
 
 void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candidate, std::int64_t last) {
   const PopCommand& command = pop.target.pop;
+  INVARIANT(!lease_live(row, pop.cycle.now), "partition {} is leased twice", candidate.pid.value);
+  INVARIANT(candidate.first > row.committed, "offset {} is leased, but {} is committed", candidate.first,
+            row.committed);
+  INVARIANT(row.retry_at <= pop.cycle.now, "partition {} is leased during its retry delay",
+            candidate.pid.value);
   count_attempt(row, candidate.first);
   row.retry_at.reset();
   row.batch_end = last;

@@ -49,6 +49,7 @@ bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter) {
 }
 
 void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row) {
+  INVARIANT(row.redrive.has_value(), "group {} has nothing redriven in partition {}", group, pid.value);
   std::optional<std::int64_t> lowest;
   each_redriven(view, pid, group, 0, [&](std::int64_t offset, const auto&) {
     lowest = offset;
@@ -71,6 +72,7 @@ void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   if (!row.on_redriven()) return cycle.emit(std::move(set));
   store::RedriveCursor& redrive = *row.redrive;
   const std::int64_t next = row.committed + 1;
+  INVARIANT(next >= redrive.head, "the cursor moved back from redriven offset {} to {}", redrive.head, next);
   std::uint64_t passed = 0;
   bool next_is_redriven = false;
   each_redriven(cycle.view, set.pid, set.group, redrive.head, [&](std::int64_t offset, const auto&) {
