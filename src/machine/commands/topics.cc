@@ -52,6 +52,19 @@ KafkaOutcome set_configs(Topic& topic, const TopicCommand& body) {
   return {};
 }
 
+// Clients create their topics at every start, with whatever configs they prefer. That must not make a queue
+// that was created over HTTP lose messages.
+KafkaOutcome check_keeps_messages(const Topic& topic, std::int32_t queue_retention_seconds) {
+  const bool shortens = topic.retention_seconds > 0 &&
+                        (queue_retention_seconds == 0 || topic.retention_seconds < queue_retention_seconds);
+  const bool compacts = topic.config(kCleanupConfig).value_or("delete") != "delete";
+  if (!shortens && !compacts) return {};
+  return {KafkaCode::topic_already_exists,
+          fmt::format(
+              "Topic '{}' already exists as a queue, and {}; leave that config out, or alter it", topic.name,
+              shortens ? "retention.ms would shorten its retention" : "cleanup.policy would compact it")};
+}
+
 void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
   const store::QueueRow* old = queue_row(cycle.view, command.tenant, topic.name);
   store::QueueRow row = old != nullptr ? *old : implicit_queue(topic.name, topic.id, cycle.now);
@@ -88,9 +101,12 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const TopicCommand& body
   if (creates && topic && topic->declared)
     return {KafkaCode::topic_already_exists, fmt::format("Topic '{}' already exists.", body.topic)};
   if (!creates && !topic) return unknown_topic(body.topic);
+  const auto adopted_retention = creates && topic ? std::optional(topic->retention_seconds) : std::nullopt;
   if (!topic) topic = Topic{{}, body.topic, derived_uuid(command.request_id, "topic", 0)};
   if (KafkaOutcome set = set_partitions(cycle, command.tenant, *topic, body); !set.ok()) return set;
   if (KafkaOutcome set = set_configs(*topic, body); !set.ok()) return set;
+  if (adopted_retention)
+    if (KafkaOutcome keeps = check_keeps_messages(*topic, *adopted_retention); !keeps.ok()) return keeps;
   if (body.validate_only) return {};
   write_queue_of(cycle, command, *topic);
   declare_topic(cycle, command, *topic);

@@ -53,7 +53,8 @@ BOOST_DESCRIBE_STRUCT(KafkaOutcome, (), (code, error, offset, more, cold_reads))
 struct TopicCommand {
   static constexpr std::size_t kCommandId = 37;
   using Outcome = KafkaOutcome;
-  // `create` also accepts a queue that is not declared as a topic yet. `replace` resets the other configs.
+  // `create` also accepts a queue that is not declared as a topic yet, unless the configs would shorten its
+  // retention or turn on compaction. `replace` resets the other configs.
   enum class Mode : std::uint8_t { create, alter, replace };
 
   std::string topic;

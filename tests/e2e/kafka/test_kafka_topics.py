@@ -139,3 +139,18 @@ def test_segment_bytes_seals_the_file_of_its_topic(queen_kafka):
         queen_kafka.produce(topic, [{"value": os.urandom(600_000)}] * 2)
     assert len(wait_until(lambda: list(queen_kafka.queen.directory.rglob("*.qidx")))) == 1
     assert alter(AdminClient(queen_kafka.options), topic, "segment.ms", "100") == "INVALID_CONFIG"
+
+
+def test_creating_a_topic_never_makes_a_queue_lose_messages(queen_kafka):
+    admin, broker = AdminClient(queen_kafka.options), queen_kafka.queen
+    broker.push([{"queue": "jobs", "payload": "unread"}])
+    broker.post("/api/v1/configure", {"queue": "hourly", "options": {"retentionEnabled": True, "retentionSeconds": 3600}}).raise_for_status()
+    for name, config in [("jobs", {"retention.ms": "1000"}), ("jobs", {"retention.ms": "604800000"}), ("hourly", {"retention.ms": "3599000"}),
+                         ("jobs", {"cleanup.policy": "compact"}), ("hourly", {"cleanup.policy": "compact,delete"})]:
+        for validate_only in (True, False):
+            assert result(admin.create_topics([NewTopic(name, 1, config=config)], validate_only=validate_only)) == "TOPIC_ALREADY_EXISTS", (name, config)
+    assert [configs(admin, name)["retention.ms"] for name in ("jobs", "hourly")] == ["-1", "3600000"]
+
+    queen_kafka.topic(name="jobs")
+    queen_kafka.topic(name="hourly", config={"retention.ms": "3600000"})
+    assert configs(admin, "jobs")["retention.ms"] == "-1" and broker.pop("jobs")["messages"][0]["data"] == "unread"
