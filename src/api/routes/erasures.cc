@@ -16,6 +16,7 @@ using LakeState = store::LakeErasureState;
 BOOST_DEFINE_FIXED_ENUM_CLASS(ErasureState, std::uint8_t, running, completed)
 
 struct Erasure {
+  std::vector<std::string> notes;
   std::string queue, partition;
   ErasureState state;
   Instant erased_before;
@@ -25,14 +26,23 @@ struct Erasure {
   std::vector<std::string> waiting_for{};
   std::vector<std::string_view> remains{};
   static constexpr std::array kFields{
+      field("notes", "What may be unexpected about the result, as sentences."),
       field("erased_before", "Messages from this time on are not erased."),
       field("removed", "From the broker. `lake` counts the rows of the table."),
       field("waiting_for", "What has yet to happen, as sentences."),
       field("remains", "Where data of the entity can remain afterwards, as sentences.")};
 };
 BOOST_DESCRIBE_STRUCT(Erasure, (),
-                      (queue, partition, state, erased_before, removed, lake, completed_at, waiting_for,
-                       remains))
+                      (notes, queue, partition, state, erased_before, removed, lake, completed_at,
+                       waiting_for, remains))
+
+std::vector<std::string> notes_of(const store::ErasureRow& row) {
+  std::vector<std::string> out;
+  if (row.removed == store::ErasedCounts() && row.lake.rows == 0)
+    out.push_back(fmt::format("Nothing was removed{}. Check the names of the queue and the partition.",
+                              row.lake.running() ? " so far" : ""));
+  return out;
+}
 
 std::vector<std::string> waits_of(broker::Broker& self, const store::ErasureRow& row) {
   const broker::ErasureReads reads(self.queries().state());
@@ -65,7 +75,8 @@ constexpr std::array kRemainders{
     Remainder{store::Keyspace::partitions, kNameRemains}, Remainder{store::Keyspace::erasures, kNameRemains},
     Remainder{store::Keyspace::redrives, kNameRemains},
     Remainder{store::Keyspace::kv,
-              "KV entries, messages in other queues, and traces that are not linked to the partition."},
+              "KV entries, messages in other queues and partitions, and traces that are not linked to the "
+              "partition."},
     Remainder{store::Keyspace::staged, "Records that an open Kafka transaction has staged, if it commits."}};
 static_assert(store::handles_all(kRemainders,
                                  [](const store::AnyTable& table) {
@@ -89,7 +100,8 @@ std::vector<std::string_view> remains_of(LakeState lake) {
 }
 
 Erasure describe_erasure(Request& request, std::string queue, const store::ErasureRow& row) {
-  Erasure out{std::move(queue), row.partition, ErasureState::running, row.before, row.removed, row.lake};
+  Erasure out{notes_of(row), std::move(queue), row.partition, ErasureState::running,
+              row.before,    row.removed,      row.lake};
   if (row.completed_at != 0) {
     out.state = ErasureState::completed;
     out.completed_at = Instant(row.completed_at);
@@ -99,11 +111,20 @@ Erasure describe_erasure(Request& request, std::string queue, const store::Erasu
   return out;
 }
 
-Task<Reply<Erasure>> erase_partition(Request& request) {
+struct EraseQuery {
+  bool whole_partition = false;
+  static constexpr std::array kFields{
+      field("whole_partition",
+            "Required in a numbered Kafka topic, where it erases the records of all keys in the partition.")};
+};
+BOOST_DESCRIBE_STRUCT(EraseQuery, (), (whole_partition))
+
+Task<Reply<Erasure>> erase_partition(Request& request, Query<EraseQuery> in) {
   auto error = request.check_path_names();
   if (!error) error = check_unread_body(request);
   if (error) co_return *error;
   machine::EraseCommand command{request.param("queue"), request.param("partition")};
+  command.whole_partition = in.whole_partition;
   const auto done = co_await request.submit(std::move(command));
   if (!done) co_return done.error();
   co_return describe_erasure(request, request.param("queue"), *done->row);
@@ -167,7 +188,8 @@ std::vector<Route> routes() {
               "erasePartition", "Erase an entity",
               "Removes its messages, dead letters, timers, traces and stream state. Their bytes then leave "
               "the files of all nodes and a maintained lake, in the background.")
-          .responds(404, "The queue does not exist, and has no timers and no lake."),
+          .responds(404, "The queue does not exist, and has no timers and no lake.")
+          .responds(409, "The queue is a numbered Kafka topic, and `wholePartition` is not set."),
       route<get_erasure>(get, "/api/v1/resources/queues/:queue/partitions/:partition/erasure", kRead, bounded)
           .consistent()
           .describe("getErasure", "Show the last erasure of an entity",

@@ -27,8 +27,10 @@ constexpr Option kWaitForReceipt{"--wait", Type::flag, "Wait until the erasure i
 
 std::string receipt_text(const JsonView& erasure) {
   const auto at = [&](std::string_view path) { return erasure[path].text(); };
-  std::string text = fmt::format("The erasure of {} in {}, up to {}, is {}\n", at("partition"), at("queue"),
-                                 at("erasedBefore"), at("state"));
+  std::string text;
+  for (const JsonView& line : erasure["notes"].elements()) text += line.text() + "\n";
+  text += fmt::format("The erasure of {} in {}, up to {}, is {}\n", at("partition"), at("queue"),
+                      at("erasedBefore"), at("state"));
   text += fmt::format(
       "Removed: {} messages, {} dead letters, {} timers, {} trace events, {} keys of stream state, {} rows "
       "of the lake",
@@ -58,7 +60,13 @@ Group with_erasure(Group group) {
       std::move(group),
       {{.name = "erase",
         .summary = "Erase an entity from every node's files and from the lake",
-        .options = {kQueueArgument, kControlledPartition, kWaitForReceipt, kYesOption},
+        .options = {kQueueArgument,
+                    kControlledPartition,
+                    {"--whole-partition", Type::flag,
+                     "In a numbered Kafka topic, erase the records of all keys in the partition",
+                     "?wholePartition"},
+                    kWaitForReceipt,
+                    kYesOption},
         .examples = {"queenctl partition erase orders cust-7 --yes"},
         .run = shows_erasure({.method = "POST",
                               .path = kErasurePath,

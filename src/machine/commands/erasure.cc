@@ -4,6 +4,7 @@
 
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
+#include "machine/model/topic.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/partition_start.h"
@@ -79,6 +80,15 @@ class EraseStep {
       return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
     // A restored sink starts its queues, and so ends erasures, only after it has repeated all of them.
     if (body_.before) return std::nullopt;
+    const auto topic = find_topic(cycle_.view, command_.tenant, body_.queue);
+    if (topic && topic->declared && !topic->keyed && !body_.whole_partition)
+      return RequestError{
+          ErrorCode::conflict,
+          fmt::format(
+              "{} is a numbered Kafka topic, in which a partition has the records of many keys; a key "
+              "can be erased only from a keyed topic (queen.partitioning=key). To erase all of "
+              "partition {}, set wholePartition=true (queenctl: --whole-partition)",
+              body_.queue, body_.partition)};
     const Bytes running = store::kErasures.prefix(ErasureStage::running, command_.tenant);
     if (store::kErasures.count(cycle_.view, running, EraseCommand::kRunningMax) == EraseCommand::kRunningMax)
       return RequestError{

@@ -15,9 +15,10 @@ BOOST_DESCRIBE_STRUCT(EraseCursor, (), (removed, next_timer))
 // One step of removing a partition's timers, dead letters, traces and stream state; the broker repeats it
 // until the outcome has a row. The step that finds no more also removes the messages and stores that row. The
 // partition need not exist; if it does, it keeps its offsets.
-// Codes: not_found (nothing is known of the queue), overloaded (kRunningMax), retry (`before` is ahead).
+// Codes: not_found (nothing is known of the queue), conflict (see `whole_partition`), overloaded
+// (kRunningMax), retry (`before` is ahead).
 struct EraseCommand {
-  static constexpr std::size_t kCommandId = 41;
+  static constexpr std::size_t kCommandId = 41, kOriginalFields = 5;
   using Outcome = struct EraseOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::end;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::reserve;
@@ -29,13 +30,15 @@ struct EraseCommand {
   std::optional<std::int64_t> before = {};
   EraseCursor cursor = {};
   ColdData cold = {};  // results of earlier cold reads
+  // A new erasure in a numbered Kafka topic needs this, because its partitions are not entities.
+  bool whole_partition = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kStep); }
   bool grows() const { return false; }
   bool advance(const Outcome& last);
 };
-BOOST_DESCRIBE_STRUCT(EraseCommand, (), (queue, partition, before, cursor, cold))
+BOOST_DESCRIBE_STRUCT(EraseCommand, (), (queue, partition, before, cursor, cold, whole_partition))
 
 struct EraseOutcome {
   static constexpr std::size_t kOutcomeId = 36;

@@ -111,6 +111,13 @@ TEST_F(Erasure, ARepetitionKeepsLaterDataAndHappensOnce) {
   EXPECT_EQ(node.pop().claims.at(0).first, 3U);
 }
 
+TEST_F(Erasure, ANumberedTopicRefusesANewOneButNotARepetition) {
+  node.one<KafkaOutcome>(TopicCommand{"q"});
+  EXPECT_EQ(node.run({node.command(EraseCommand{"q", "p"})})[0].code, ErrorCode::conflict);
+  node.now += kSecond;
+  EXPECT_EQ(erase("p", node.now).removed.messages, 3U);
+}
+
 TEST_F(Erasure, CompletesOnlyWithTheFilesAndTheLakeOfTheLastRequest) {
   using enum LakeErasureState;
   KvOp mirror;

@@ -23,6 +23,7 @@ BOOST_DESCRIBE_STRUCT(ErasureKey, (), (stage, tenant, queue, partition_hash))
 
 struct ErasedCounts {
   std::uint64_t messages = 0, dead_letters = 0, timers = 0, traces = 0, stream_state = 0;
+  bool operator==(const ErasedCounts&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(ErasedCounts, (), (messages, dead_letters, timers, traces, stream_state))
 

@@ -1,6 +1,8 @@
 import { path, request } from './http';
 
 export interface Erasure {
+  /** Sentences. */
+  notes: string[];
   queue: string;
   partition: string;
   state: 'running' | 'completed';
@@ -24,5 +26,7 @@ export const getErasures = (signal: AbortSignal, queue: string, partition?: stri
     signal,
   });
 
-export const erasePartition = (queue: string, name: string) =>
-  request<Erasure>('POST', path`api/v1/resources/queues/${queue}/partitions/${name}/erasure`);
+export const erasePartition = (queue: string, name: string, wholePartition: boolean) =>
+  request<Erasure>('POST', path`api/v1/resources/queues/${queue}/partitions/${name}/erasure`, {
+    query: { wholePartition },
+  });

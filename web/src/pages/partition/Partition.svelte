@@ -5,7 +5,6 @@
   import { FAST_MS, poll } from '../../lib/poll.svelte';
   import { href, route } from '../../lib/route.svelte';
   import { session } from '../../lib/session.svelte';
-  import Action from '../../ui/Action.svelte';
   import Alert from '../../ui/Alert.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Loaded from '../../ui/Loaded.svelte';
@@ -31,8 +30,8 @@
     return `Deleted ${deleted}.`;
   }
 
-  async function erase() {
-    await erasePartition(queue, name);
+  async function erase(wholePartition: boolean) {
+    await erasePartition(queue, name, wholePartition);
     return `Erasing ${name}.`;
   }
 </script>
@@ -49,13 +48,20 @@
     {/if}
     <!-- The lake can hold the records of a partition that no longer exists. -->
     {#if session.can.remove}
-      <Action label="Erase" title="Erase {name}?" kind="danger" confirmWith={name} run={erase}>
+      <DeleteMessages
+        label="Erase"
+        title="Erase {name}?"
+        confirmWith={name}
+        run={erase}
+        refusal="conflict"
+        override="Erase the whole partition, with the records of all its keys."
+      >
         <p>
           This removes its messages, dead letters, timers, traces and stream state from the files of every
           node, and from the lake if maintenance is on. It cannot be undone. Later messages are kept, so stop
           its producers first.
         </p>
-      </Action>
+      </DeleteMessages>
     {/if}
   {/snippet}
   {#if erased.error && !detail.error}<Alert>Could not load the status of erasures: {erased.error}</Alert>{/if}

@@ -24,6 +24,7 @@
 
 <Card title="Erasure" note="Of everything before {time(erasure.erasedBefore)}">
   {#snippet actions()}<Badge {...erasureStatus(erasure)} />{/snippet}
+  {#each erasure.notes as note}<p><strong>{note}</strong></p>{/each}
   <Facts
     facts={{
       Removed: [

@@ -1,0 +1,27 @@
+"""Erasure in Kafka topics."""
+
+import json
+
+from backups import queenctl
+from erasures import erase, erasure_path
+
+
+def test_a_numbered_topic_refuses_a_key_and_erases_a_whole_partition_only_on_request(queen_kafka):
+    broker = queen_kafka.queen
+    queen_kafka.produce(queen_kafka.topic(4, name="orders"), [{"key": key, "value": "1", "partition": 3} for key in ("cust-7", "3")])
+    for key in ("cust-7", "3"):
+        refused = broker.post(erasure_path(key), {})
+        assert refused.status_code == 409 and "keyed topic" in refused.text and broker.get(erasure_path(key)).status_code == 404
+    command = ("partition", "erase", "orders", "3", "--yes", "--server", broker.url(""))
+    assert "--whole-partition" in queenctl(*command, status=1)[1] and len(broker.fetch_all("orders", "3")) == 2
+
+    receipt = json.loads(queenctl(*command, "--whole-partition")[0])
+    assert (receipt["removed"]["messages"], receipt["notes"]) == (2, [])
+
+
+def test_a_receipt_that_removed_nothing_says_so_first(queen_kafka):
+    broker = queen_kafka.queen
+    queen_kafka.produce(queen_kafka.topic(name="orders", config={"queen.partitioning": "key"}), [{"key": "cust-7", "value": "1"}])
+    assert "Nothing was removed" in str(next(iter(erase(broker, "cust7").values())))
+    assert queenctl("partition", "erasure", "orders", "cust7", "-o", "table", "--server", broker.url(""))[0].startswith(b"Nothing was removed")
+    assert erase(broker, "cust-7")["notes"] == []
