@@ -6,6 +6,7 @@
 #include <map>
 
 #include "api/route.h"
+#include "base/text.h"
 #include "broker/query/state/erasure_reads.h"
 #include "store/schema/tables.h"
 
@@ -38,9 +39,12 @@ BOOST_DESCRIBE_STRUCT(Erasure, (),
 
 std::vector<std::string> notes_of(const store::ErasureRow& row) {
   std::vector<std::string> out;
-  if (row.removed == store::ErasedCounts() && row.lake.rows == 0)
+  if (row.removed == store::ErasedCounts() && row.lake.rows == 0 && row.staged.value_or(0) == 0)
     out.push_back(fmt::format("Nothing was removed{}. Check the names of the queue and the partition.",
                               row.lake.running() ? " so far" : ""));
+  if (row.staged > 0U)
+    out.push_back(fmt::format("Records removed from open Kafka transactions, which may commit the rest: {}.",
+                              *row.staged));
   return out;
 }
 
@@ -76,16 +80,19 @@ constexpr std::array kRemainders{
     Remainder{store::Keyspace::redrives, kNameRemains},
     Remainder{store::Keyspace::kv,
               "KV entries, messages in other queues and partitions, and traces that are not linked to the "
-              "partition."},
-    Remainder{store::Keyspace::staged, "Records that an open Kafka transaction has staged, if it commits."}};
+              "partition."}};
 static_assert(store::handles_all(kRemainders,
                                  [](const store::AnyTable& table) {
                                    return table.on_erase == store::OnErase::reported;
                                  }),
               "a table with OnErase::reported has no sentence in the receipt");
 
-std::vector<std::string_view> remains_of(LakeState lake) {
+std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
+  const LakeState lake = row.lake.state;
   std::vector<std::string_view> out;
+  if (!row.staged)
+    out.emplace_back(
+        "Records of a Kafka transaction that was open at the time. Erase again once every node is upgraded.");
   if (lake == LakeState::kept)
     out.emplace_back("The lake still has the records, because no sink with maintenance mirrors the queue.");
   if (lake == LakeState::incomplete)
@@ -107,7 +114,7 @@ Erasure describe_erasure(Request& request, std::string queue, const store::Erasu
     out.completed_at = Instant(row.completed_at);
   }
   out.waiting_for = waits_of(request.broker(), row);
-  out.remains = remains_of(row.lake.state);
+  out.remains = remains_of(row);
   return out;
 }
 

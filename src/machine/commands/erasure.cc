@@ -14,8 +14,8 @@ namespace {
 
 using store::ErasureRow, store::ErasureStage, store::LakeErasureState;
 
-// Timers have no index by partition, so a step reads this much of those of the queue.
-constexpr std::size_t kTimerBytesPerStep = 1 << 20;
+// Timers and staged records have no index by partition, so a step reads this much of each.
+constexpr std::size_t kScanBytesPerStep = 1 << 20;
 constexpr std::int64_t kReceiptLifetimeUs = kSecondUs * 86'400 * 365;
 // Each erasure examines this many receipts, so at most about a quarter of them outlive that time.
 constexpr std::size_t kReceiptsExamined = 4;
@@ -34,7 +34,7 @@ constexpr bool needs_erasing_step(const store::AnyTable& table) {
          table.keyspace != Keyspace::txns;
 }
 
-// The messages go last, because a timer or a dead letter that is left can become one.
+// The messages go last, because a timer, a staged record or a dead letter that is left can become one.
 class EraseStep {
  public:
   EraseStep(Cycle& cycle, const Command& command, const EraseCommand& body)
@@ -49,6 +49,7 @@ class EraseStep {
       void (EraseStep::*run)();
     };
     static constexpr std::array kSteps{Step{Keyspace::timers, &EraseStep::delete_timers},
+                                       Step{Keyspace::staged, &EraseStep::delete_staged},
                                        Step{Keyspace::dlq, &EraseStep::delete_dead_letters},
                                        Step{Keyspace::redriven, &EraseStep::delete_redriven},
                                        Step{Keyspace::traces, &EraseStep::delete_traces},
@@ -62,9 +63,10 @@ class EraseStep {
     if (auto error = check()) return *error;
     if (!find_messages() || !measure_messages()) return out_;
     for (const Step& step : kSteps)
-      if (pid_ || step.keyspace == Keyspace::timers) (this->*step.run)();
+      if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
     // Garbage may be of a deleted partition that had this name.
-    if (out_.cursor.next_timer || rows_left_ == 0 || plan(cycle_, command_, GarbageCommand{}).more)
+    if (out_.cursor.next_timer || staged_left() || rows_left_ == 0 ||
+        plan(cycle_, command_, GarbageCommand{}).more)
       return out_;
     if (pid_) delete_messages();
     finish(earlier);
@@ -73,6 +75,7 @@ class EraseStep {
 
  private:
   bool covers(std::int64_t time) const { return !body_.before || time < *body_.before; }
+  bool staged_left() const { return writes_row_2_ && out_.cursor.next_transactor; }
   store::ErasedCounts& removed() { return out_.cursor.removed; }
 
   std::optional<RequestError> check() const {
@@ -151,7 +154,7 @@ class EraseStep {
     std::vector<Effect> deletions;
     std::size_t bytes = 0;
     const auto visit = [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
-      if (bytes >= kTimerBytesPerStep || deletions.size() == rows_left_) {
+      if (bytes >= kScanBytesPerStep || deletions.size() == rows_left_) {
         out_.cursor.next_timer = timer.key().timer;
         return false;
       }
@@ -162,6 +165,45 @@ class EraseStep {
     };
     store::kTimers.each(cycle_.view, store::kTimers.prefix(command_.tenant, body_.queue), from, visit);
     emit_all(std::move(deletions), removed().timers);
+  }
+
+  // The transactions stay open. A commit then has the same result as if it had preceded the erasure.
+  void delete_staged() {
+    if (!staged_left()) return;
+    EraseCursor& cursor = out_.cursor;
+    const Bytes from = store::kTransactors.key(command_.tenant, *cursor.next_transactor);
+    const std::uint64_t first = std::exchange(cursor.next_staged, 0);
+    cursor.next_transactor.reset();
+    std::vector<StagedInsert> rewrites;
+    std::size_t bytes = 0;
+    const auto visit = [&](const store::Stored<store::TransactorKey, store::TransactorRow>& stored) {
+      const auto transactor = stored.row();
+      const std::uint64_t end = covers(transactor.began_at()) ? transactor.staged.rows : 0;
+      std::uint64_t number = stored.encoded_key == from ? first : 0;
+      for (; number < end && bytes < kScanBytesPerStep; ++number)
+        bytes += rewrite_staged({command_.tenant, "", transactor.producer.id, number}, rewrites);
+      bytes += stored.encoded_key.size() + stored.value.size();
+      if (bytes < kScanBytesPerStep) return true;
+      cursor.next_transactor = stored.key().transactional_id;
+      cursor.next_staged = number;
+      return false;
+    };
+    store::kTransactors.each(cycle_.view, store::kTransactors.prefix(command_.tenant), from, visit);
+    for (StagedInsert& rewrite : rewrites) cycle_.emit(std::move(rewrite));
+  }
+
+  // Adds the row without the partition's records to `rewrites`, if it has some. Returns the cost in bytes.
+  std::size_t rewrite_staged(store::StagedKey key, std::vector<StagedInsert>& rewrites) {
+    const auto value = store::kStaged.find(cycle_.view, key);
+    if (!value) return kCommandBytes;  // a row of offsets has this number
+    auto row = store::kStaged.row_of(*value);
+    const auto erased = std::erase_if(row.appends, [&](const store::StagedAppend& append) {
+      const bool matches = row.topic == body_.queue && append.partition == body_.partition;
+      if (matches) out_.cursor.staged += append.hashes.size() / kHashBytes;
+      return matches;
+    });
+    if (erased > 0) rewrites.push_back({std::move(key), std::move(row)});
+    return kCommandBytes + value->size();
   }
 
   void delete_dead_letters() {
@@ -245,16 +287,19 @@ class EraseStep {
     row.end_offset = static_cast<std::uint64_t>(end_);
     row.index = cycle_.index.value;
     row.removed = removed();
+    if (writes_row_2_) row.staged = out_.cursor.staged;
     if (!sinks_mirroring(cycle_.view, command_.tenant, body_.queue).empty())
       row.lake.state = LakeErasureState::pending;
     else if (!sinks_with_lake(cycle_.view, command_.tenant, body_.queue).empty())
       row.lake.state = LakeErasureState::kept;
     const ErasureStage stage = earlier ? earlier->stage() : ErasureStage::running;
     // It replaces one that has no receipt yet, as when a request is retried.
-    if (earlier && stage == ErasureStage::running)
+    if (earlier && stage == ErasureStage::running) {
+      if (row.staged) *row.staged += earlier->staged.value_or(0);
       boost::mp11::mp_for_each<
           boost::describe::describe_members<store::ErasedCounts, boost::describe::mod_public>>(
           [&](auto count) { row.removed.*count.pointer += earlier->removed.*count.pointer; });
+    }
     store_erasure(cycle_, {stage, command_.tenant, body_.queue, erasure_hash(body_.partition)}, row);
     cycle_.emit(FlagSet{std::string(kErasedThroughFlag),
                         store::encode_i64_row(static_cast<std::int64_t>(row.index))});
@@ -282,6 +327,7 @@ class EraseStep {
   const Command& command_;
   const EraseCommand& body_;
   const store::Queue* const queue_;
+  const bool writes_row_2_ = data_version(cycle_.view) >= kErasureRow2Version;
   std::optional<Pid> pid_;
   store::Partition partition_;
   std::int64_t end_ = 0;  // the first offset that stays

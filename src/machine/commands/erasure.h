@@ -7,16 +7,21 @@ namespace queen::machine {
 
 // What one step of an erasure passes to the next.
 struct EraseCursor {
+  static constexpr std::size_t kOriginalFields = 2;
   store::ErasedCounts removed = {};
   std::optional<std::string> next_timer = std::string();  // nullopt once all timers have been examined
+  // The same for transactional ids, and the next staged row of that one. Unused before kErasureRow2Version.
+  std::optional<std::string> next_transactor = std::string();
+  std::uint64_t next_staged = 0;
+  std::uint64_t staged = 0;  // records removed
 };
-BOOST_DESCRIBE_STRUCT(EraseCursor, (), (removed, next_timer))
+BOOST_DESCRIBE_STRUCT(EraseCursor, (), (removed, next_timer, next_transactor, next_staged, staged))
 
-// One step of removing a partition's timers, dead letters, traces and stream state; the broker repeats it
-// until the outcome has a row. The step that finds no more also removes the messages and stores that row. The
-// partition need not exist; if it does, it keeps its offsets.
-// Codes: not_found (nothing is known of the queue), conflict (see `whole_partition`), overloaded
-// (kRunningMax), retry (`before` is ahead).
+// One step of removing a partition's timers, staged Kafka records, dead letters, traces and stream state; the
+// broker repeats it until the outcome has a row. The step that finds no more also removes the messages and
+// stores that row. The partition need not exist; if it does, it keeps its offsets. Codes: not_found (nothing
+// is known of the queue), conflict (see `whole_partition`), overloaded (kRunningMax), retry (`before` is
+// ahead).
 struct EraseCommand {
   static constexpr std::size_t kCommandId = 41, kOriginalFields = 5;
   using Outcome = struct EraseOutcome;

@@ -14,6 +14,8 @@ inline constexpr std::uint32_t kDataVersion = 13;
 // DeleteRecords takes several steps and reads the sizes of evicted appends, and a redriven message keeps the
 // copy that its dead letter had.
 inline constexpr std::uint32_t kExactRemovalVersion = 13;
+// Erasure row 2, and the erasure of staged records and derived messages.
+inline constexpr std::uint32_t kErasureRow2Version = 13;
 
 // Ends every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

@@ -197,7 +197,7 @@ struct TraceDelete {
 };
 // Without a row the erasure is deleted.
 struct ErasureSet {
-  static constexpr EffectKind kKind{44, {12}};
+  static constexpr EffectKind kKind{44, {12, 13}};
   store::ErasureKey key;
   std::optional<store::ErasureRow> row;
 };

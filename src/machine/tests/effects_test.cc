@@ -96,6 +96,10 @@ TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
                    ErasureSet{{row.stage(), kTenant, "q", numbered_uuid(2)}, row}};
   entry.commands = {{numbered_uuid(1), 0, 2}};
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_12_erasure.hex"));
+  store::ErasureRow& version_2 = std::get<ErasureSet>(entry.effects[1]).row.value();
+  version_2.staged = 13;
+  version_2.repeats = 14;
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_13_erasure.hex"));
 }
 
 TEST(EntryCodec, EncodesARedriveExactlyAsGolden) {

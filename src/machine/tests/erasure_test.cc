@@ -118,6 +118,60 @@ TEST_F(Erasure, ANumberedTopicRefusesANewOneButNotARepetition) {
   EXPECT_EQ(erase("p", node.now).removed.messages, 3U);
 }
 
+class StagedErasure : public Erasure {
+ protected:
+  // Opens a transaction whose rows each have a large record for `staged` and a small one for `other`.
+  ProducerCommand stage(const std::string& id, int rows) {
+    node.one<KafkaOutcome>(TopicCommand{"q", TopicCommand::Mode::create, 1, {{"queen.partitioning", "key"}}});
+    ProducerCommand step{ProducerCommand::Step::init, id, {}, 60'000};
+    step.producer = node.one<ProducerOutcome>(step).producer;
+    step.step = ProducerCommand::Step::begin;
+    node.one<ProducerOutcome>(step);
+    for (int i = 0; i < rows; ++i) {
+      ProduceBatch batch{"q", node.store.find_queue(kTenant, "q")->row->uuid, true, 0, step.producer, 2 * i,
+                         true};
+      batch.push.batches = {batch_of("q", "staged", {"s"}), batch_of("q", "other", {"o"})};
+      batch.push.batches[0].frames = Bytes(300'000, 's');
+      batch.push.batches[0].frame_ends = {300'000};
+      batch.push.batches[0].stored.reset();
+      EXPECT_TRUE(node.one<ProduceOutcome>(ProduceCommand{id, {batch}}).batches.at(0).ok());
+    }
+    step.step = ProducerCommand::Step::commit;
+    return step;
+  }
+  std::uint64_t committed(const ProducerCommand& commit) {
+    return node.one<ProducerOutcome>(commit).appended.at(0).messages;
+  }
+};
+
+TEST_F(StagedErasure, RewritesOpenTransactionsInSeveralSteps) {
+  const std::array commits{stage("a", 9), stage("b", 2)};
+  const std::size_t entries = node.entries.size();
+  EXPECT_EQ(erase("staged").staged, 11U);
+  EXPECT_GE(node.entries.size(), entries + 3);
+  EXPECT_EQ(committed(commits[0]), 9U);
+  EXPECT_EQ(committed(commits[1]), 2U);
+  EXPECT_FALSE(store::pid_of(node.store, kTenant, "q", "staged"));
+}
+
+TEST_F(StagedErasure, ARepetitionKeepsTheRecordsOfALaterTransaction) {
+  const auto earlier = stage("a", 1);
+  const std::int64_t before = node.now + kSecond;
+  node.now += 2 * kSecond;
+  const auto later = stage("b", 1);
+  EXPECT_EQ(erase("staged", before).staged, 1U);
+  EXPECT_EQ(committed(earlier), 1U);
+  EXPECT_EQ(committed(later), 2U);
+}
+
+TEST_F(StagedErasure, BeforeTheUpgradeItsRowSaysThatTheyWereNotExamined) {
+  stage("a", 1);
+  node.store.put(Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(kErasureRow2Version - 1));
+  const auto outcome = node.one<EraseOutcome>(EraseCommand{"q", "staged"});
+  EXPECT_EQ(outcome.row.value().version(), 1);
+  EXPECT_EQ(wire::detail::fields_to_write(outcome.cursor), EraseCursor::kOriginalFields);
+}
+
 TEST_F(Erasure, CompletesOnlyWithTheFilesAndTheLakeOfTheLastRequest) {
   using enum LakeErasureState;
   KvOp mirror;

@@ -51,6 +51,8 @@ struct LakeErasure {
 BOOST_DESCRIBE_STRUCT(LakeErasure, (), (state, rows, files))
 
 struct ErasureRow {
+  static constexpr std::size_t kOriginalFields = 9;  // those of version 1
+
   std::string partition;
   std::int64_t before = 0;  // all older messages of this name are erased
   // Of the partition that had the name then: its creation time and first offset that is not erased. They are
@@ -62,16 +64,20 @@ struct ErasureRow {
   bool files_purged = false;  // every member has purged its files through `index`
   LakeErasure lake = {};
   std::int64_t completed_at = 0;  // 0 while it is running
+  // Version 2. The records removed from open Kafka transactions; nullopt if those were not examined.
+  std::optional<std::uint64_t> staged = {};
+  std::int64_t repeats = 0;  // the `before` of the erasure that it repeats after a restore, or 0
 
   ErasureStage stage() const {
     if (!files_purged || lake.running()) return ErasureStage::running;
     return lake.state == LakeErasureState::kept ? ErasureStage::kept : ErasureStage::completed;
   }
+  std::uint8_t version() const { return staged ? 2 : 1; }
   Bytes encode() const;
   static Result<ErasureRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(ErasureRow, (),
                       (partition, before, partition_created_at, end_offset, index, removed, files_purged,
-                       lake, completed_at))
+                       lake, completed_at, staged, repeats))
 
 }  // namespace queen::store

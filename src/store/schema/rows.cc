@@ -73,6 +73,13 @@ void row_layout(auto& io, Is<GroupRow> auto& row) {
   io.require(version == row.version());
 }
 
+void row_layout(auto& io, Is<ErasureRow> auto& row) {
+  std::uint8_t version = row.version();
+  io(version);
+  first_fields(io, row, version == 1 ? ErasureRow::kOriginalFields : SIZE_MAX);
+  io.require(version == row.version());
+}
+
 void row_layout(auto& io, Is<CursorRow> auto& row) {
   constexpr std::size_t kFieldsOfVersion1 = 12;
   std::uint8_t version = row.version();

@@ -50,7 +50,7 @@ inline constexpr Table<SequenceKey, SequenceRow> kSequences{Keyspace::sequences,
                                                             OnErase::unaffected};
 inline constexpr Table<TransactorKey, TransactorRow> kTransactors{Keyspace::transactors, Owner::tenant,
                                                                   OnErase::unaffected};
-inline constexpr Table<StagedKey, StagedRow> kStaged{Keyspace::staged, Owner::row, OnErase::reported};
+inline constexpr Table<StagedKey, StagedRow> kStaged{Keyspace::staged, Owner::row, OnErase::removed};
 inline constexpr Table<ProducerExpiryKey, EmptyRow> kProducerExpiry{Keyspace::producer_expiry, Owner::row,
                                                                     OnErase::follows};
 inline constexpr Table<ErasureKey, ErasureRow> kErasures{Keyspace::erasures, Owner::tenant,

@@ -96,6 +96,8 @@ struct TransactorRow {
   TransactorState state = TransactorState::idle;
   StagedTotals staged = {};
 
+  // Of the open transaction.
+  std::int64_t began_at() const { return expires_at - timeout_ms * 1000LL; }
   Bytes encode() const;
   static Result<TransactorRow> decode(BytesView bytes);
 };
