@@ -45,6 +45,12 @@ std::vector<std::string> notes_of(const store::ErasureRow& row) {
   if (row.staged > 0U)
     out.push_back(fmt::format("Records removed from open Kafka transactions, which may commit the rest: {}.",
                               *row.staged));
+  if (row.repeats != 0 && row.repeats < row.before)
+    out.push_back(fmt::format(
+        "This repeats the erasure of {} after a restore. An erased timer, dead letter or staged record had "
+        "become a message by then. To remove that, all messages of the partition before {} were erased, "
+        "also any that were pushed since the restore.",
+        iso_micros(row.repeats), iso_micros(row.before)));
   return out;
 }
 
@@ -90,6 +96,10 @@ static_assert(store::handles_all(kRemainders,
 std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
   const LakeState lake = row.lake.state;
   std::vector<std::string_view> out;
+  if (row.repeats != 0)
+    out.emplace_back(
+        "What consumers and streams made of the data between the restore and this repetition. If the backup "
+        "predates the sink's first start, also the messages of timers that fired meanwhile; erase again.");
   if (!row.staged)
     out.emplace_back(
         "Records of a Kafka transaction that was open at the time. Erase again once every node is upgraded.");

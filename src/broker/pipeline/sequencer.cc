@@ -41,6 +41,7 @@ Sequencer::Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWa
       hooks_(std::move(hooks)),
       applier_(node, checkpointer, hooks_.apply),
       log_(node.log),
+      started_at_us_(node.clock.wall_us()),
       clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
       planner_(node.writer_store, machine::Planner::kEffectBytesMax, &ids) {}
 
@@ -480,9 +481,9 @@ machine::StepLimits Sequencer::step_limits() const {
           .work_max = settings_.batch_work_max,
           .groups_max = settings_.groups_per_queue_max,
           .free_bytes = memory_.free_bytes(),
-          .tenant_bytes_max = [bytes = settings_.memory.tenant_bytes_max](std::string_view tenant) {
-            return tenant_memory_limit(tenant, bytes);
-          }};
+          .tenant_bytes_max = [bytes = settings_.memory.tenant_bytes_max](
+                                  std::string_view tenant) { return tenant_memory_limit(tenant, bytes); },
+          .node_started_at_us = started_at_us_};
 }
 
 // Handles entries that the log could not write. All earlier entries have been applied by now, so the planner

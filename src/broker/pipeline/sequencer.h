@@ -122,6 +122,7 @@ class Sequencer {
   const Hooks hooks_;
   Applier applier_;
   Logger log_;
+  const std::int64_t started_at_us_;  // wall time
   qlog::CompressorPool compressors_;
   LogClock clock_;                           // apply thread
   machine::Planner planner_;                 // apply thread

@@ -22,8 +22,8 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
                                             const DeadLetterReplayCommand& body) {
   using Verdict = DeadLetterReplayOutcome::Verdict;
   using Status = PushItemOutcome::Status;
-  if (!store::kDlq.contains(cycle.view, {command.tenant, body.queue, body.dlq_id}))
-    return DeadLetterReplayOutcome{Verdict::gone, 0};
+  const auto dead_letter = store::kDlq.get(cycle.view, {command.tenant, body.queue, body.dlq_id});
+  if (!dead_letter) return DeadLetterReplayOutcome{Verdict::gone, 0};
   auto pushed = plan(cycle, command, body.copy);
   if (!pushed) return pushed.error();
   const PushItemOutcome item = pushed->batches.at(0).items.at(0);
@@ -32,6 +32,9 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
         ErrorCode::too_large,
         entry_limit_error("the message", body.copy.batches.at(0).weight(), body.copy.batch_bytes_max)};
   if (item.status == Status::duplicate) return DeadLetterReplayOutcome{Verdict::duplicate, item.offset};
+  const PushBatch& copy = body.copy.batches.at(0);
+  if (store::pid_of(cycle.view, command.tenant, copy.queue, copy.partition) == dead_letter->pid)
+    note_replayed(cycle, command.tenant, body.queue, dead_letter->pid, dead_letter->offset);
   cycle.emit(DlqDelete{command.tenant, body.queue, body.dlq_id});
   return DeadLetterReplayOutcome{Verdict::moved, item.offset};
 }

@@ -4,10 +4,12 @@
 
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
+#include "machine/model/sink_keys.h"
 #include "machine/model/topic.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/partition_start.h"
+#include "wire/json.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -19,6 +21,17 @@ constexpr std::size_t kScanBytesPerStep = 1 << 20;
 constexpr std::int64_t kReceiptLifetimeUs = kSecondUs * 86'400 * 365;
 // Each erasure examines this many receipts, so at most about a quarter of them outlive that time.
 constexpr std::size_t kReceiptsExamined = 4;
+// As for a tombstone, this is how long the bucket may be away.
+constexpr std::int64_t kDerivedLifetimeUs = kSecondUs * 86'400 * 30;
+
+// Ignores a row that was last written before `since`.
+std::optional<DerivedMessages> find_derived(const Cycle& cycle, std::string_view tenant,
+                                            const std::string& key, std::int64_t since = 0) {
+  const auto row = sink_row(cycle.view, tenant, key);
+  if (!row || row->updated < since) return std::nullopt;
+  const auto derived = wire::from_json<DerivedMessages>(row->value, key);
+  return derived ? std::optional(*derived) : std::nullopt;
+}
 
 // `key` has the stage under which the row was stored so far.
 void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
@@ -74,7 +87,19 @@ class EraseStep {
   }
 
  private:
-  bool covers(std::int64_t time) const { return !body_.before || time < *body_.before; }
+  // A log loses only its oldest messages, so a repetition goes on through the last one that is derived from
+  // the erased data.
+  std::optional<std::int64_t> extended_before() const {
+    if (!body_.before || !writes_row_2_) return body_.before;
+    const auto derived = find_derived(cycle_, command_.tenant, derived_key(body_.queue, body_.partition));
+    if (!derived || derived->stored_at >= *body_.before) return body_.before;
+    const std::int64_t newest = std::max(cycle_.now, cycle_.log.max_created_at_us);
+    return std::max(*body_.before, std::min(derived->through, newest) + 1);
+  }
+
+  bool covers(std::int64_t time) const { return !before_ || time < *before_; }
+  // For timers and staged records, which can be erased singly.
+  bool covered_originally(std::int64_t time) const { return !body_.before || time < *body_.before; }
   bool staged_left() const { return writes_row_2_ && out_.cursor.next_transactor; }
   store::ErasedCounts& removed() { return out_.cursor.removed; }
 
@@ -119,8 +144,8 @@ class EraseStep {
     end_ = pid_ ? partition_.last_offset + 1 : 0;
     if (!pid_ || covers(partition_.last_created_at)) return true;
     ColdRead cold_read;
-    const auto first = first_retained_since(cycle_.view, body_.cold, {*pid_, queue_->hash, partition_},
-                                            *body_.before, cold_read);
+    const auto first =
+        first_retained_since(cycle_.view, body_.cold, {*pid_, queue_->hash, partition_}, *before_, cold_read);
     if (!first) out_.cold_reads.push_back(cold_read);
     end_ = first.value_or(0);
     return first.has_value();
@@ -159,7 +184,7 @@ class EraseStep {
         return false;
       }
       bytes += timer.encoded_key.size() + timer.value.size();
-      if (const auto row = timer.row(); row.partition == body_.partition && covers(row.created))
+      if (const auto row = timer.row(); row.partition == body_.partition && covered_originally(row.created))
         deletions.emplace_back(TimerDelete{command_.tenant, body_.queue, timer.key().timer});
       return true;
     };
@@ -178,7 +203,7 @@ class EraseStep {
     std::size_t bytes = 0;
     const auto visit = [&](const store::Stored<store::TransactorKey, store::TransactorRow>& stored) {
       const auto transactor = stored.row();
-      const std::uint64_t end = covers(transactor.began_at()) ? transactor.staged.rows : 0;
+      const std::uint64_t end = covered_originally(transactor.began_at()) ? transactor.staged.rows : 0;
       std::uint64_t number = stored.encoded_key == from ? first : 0;
       for (; number < end && bytes < kScanBytesPerStep; ++number)
         bytes += rewrite_staged({command_.tenant, "", transactor.producer.id, number}, rewrites);
@@ -281,13 +306,16 @@ class EraseStep {
     ErasureRow& row = out_.row.emplace();
     row.partition = body_.partition;
     // The timestamp that a push would get now.
-    row.before = body_.before.value_or(
+    row.before = before_.value_or(
         std::max(cycle_.now, pid_ ? partition_.last_created_at + 1 : cycle_.partition_created_min));
     row.partition_created_at = pid_ ? partition_.created_at : row.before;
     row.end_offset = static_cast<std::uint64_t>(end_);
     row.index = cycle_.index.value;
     row.removed = removed();
-    if (writes_row_2_) row.staged = out_.cursor.staged;
+    if (writes_row_2_) {
+      row.staged = out_.cursor.staged;
+      row.repeats = body_.before.value_or(0);
+    }
     if (!sinks_mirroring(cycle_.view, command_.tenant, body_.queue).empty())
       row.lake.state = LakeErasureState::pending;
     else if (!sinks_with_lake(cycle_.view, command_.tenant, body_.queue).empty())
@@ -328,6 +356,7 @@ class EraseStep {
   const EraseCommand& body_;
   const store::Queue* const queue_;
   const bool writes_row_2_ = data_version(cycle_.view) >= kErasureRow2Version;
+  const std::optional<std::int64_t> before_ = extended_before();
   std::optional<Pid> pid_;
   store::Partition partition_;
   std::int64_t end_ = 0;  // the first offset that stays
@@ -353,6 +382,42 @@ Nothing plan(Cycle& cycle, const Command& command, const ErasureProgressCommand&
   if (advanced) row->lake = body.lake;
   if (purged || advanced) store_erasure(cycle, std::move(key), *std::move(row));
   return {};
+}
+
+void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
+                  std::int64_t stored_at) {
+  if (stored_at >= cycle.node_started_at) return;
+  // A sink creates this row before it reads the bucket, and rewrites it afterwards.
+  const auto synced = sink_row(cycle.view, tenant, kErasureSyncKey);
+  if (!synced || synced->updated > std::max(cycle.node_started_at, synced->created)) return;
+  const auto pid = store::pid_of(cycle.view, tenant, queue, partition);
+  if (!pid || data_version(cycle.view) < kErasureRow2Version ||
+      sinks_with_lake(cycle.view, tenant, queue).empty())
+    return;
+  const store::Partition row = cycle.view.partition(*pid).value();
+  DerivedMessages derived{stored_at, std::max(row.created_at, row.last_created_at)};
+  std::string key = derived_key(queue, partition);
+  if (const auto earlier = find_derived(cycle, tenant, key, synced->updated)) {
+    if (earlier->stored_at <= stored_at && earlier->through == derived.through) return;
+    derived.stored_at = std::min(stored_at, earlier->stored_at);
+  }
+  store::KvRow stored{.value = wire::to_json(derived),
+                      .version = cycle.allocate_kv_version(),
+                      .expires_at = cycle.now + kDerivedLifetimeUs,
+                      .created = cycle.now,
+                      .updated = cycle.now};
+  cycle.emit(KvPut{tenant, std::string(kSinkNamespace), std::move(key), std::move(stored)});
+}
+
+void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue, Pid pid,
+                   std::int64_t offset) {
+  const std::string partition(cycle.view.partition_name(pid));
+  // Without the row of its append, the message is taken to be as old as it can be.
+  const auto append = offset < 0 ? std::nullopt : store::append_at(cycle.view, pid, offset);
+  std::int64_t stored_at = append ? append->created_at : cycle.view.partition(pid).value().created_at;
+  const auto derived = find_derived(cycle, tenant, derived_key(queue, partition));
+  if (derived && stored_at <= derived->through) stored_at = std::min(stored_at, derived->stored_at);
+  note_derived(cycle, tenant, queue, partition, stored_at);
 }
 
 }  // namespace queen::machine::detail

@@ -31,7 +31,7 @@ struct EraseCommand {
   static constexpr std::size_t kRunningMax = 10'000;  // of a tenant
   std::string queue, partition;
   // Repeats the erasure that had this ErasureRow::before, unless it or a later one is known. Later messages
-  // stay.
+  // stay, from the last one that was derived from older data (see DerivedMessages).
   std::optional<std::int64_t> before = {};
   EraseCursor cursor = {};
   ColdData cold = {};  // results of earlier cold reads
@@ -78,6 +78,12 @@ using ErasureFamily = Family<EraseCommand, ErasureProgressCommand>;
 namespace detail {
 RequestResult<EraseOutcome> plan(Cycle&, const Command&, const EraseCommand&);
 Nothing plan(Cycle&, const Command&, const ErasureProgressCommand&);
+// Call it after appending a message that is derived from data stored at `stored_at`; see DerivedMessages.
+void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
+                  std::int64_t stored_at);
+// The same for the copy of a dead letter in its own partition.
+void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue, Pid pid,
+                   std::int64_t offset);
 }  // namespace detail
 
 }  // namespace queen::machine

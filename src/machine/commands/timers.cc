@@ -160,6 +160,7 @@ class TimerFirePlanner {
       return;
     }
     ++(item.status == PushItemOutcome::Status::queued ? out_.fired : out_.duplicates);
+    if (item.status == PushItemOutcome::Status::queued) note_fired(due);
     remove(due);
   }
 
@@ -195,8 +196,13 @@ class TimerFirePlanner {
     dead_letter.failed_at = cycle_.now;
     const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.dead_lettered);
     cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
+    note_fired(due);
     remove(due);
     ++out_.dead_lettered;
+  }
+
+  void note_fired(const Due& due) {
+    note_derived(cycle_, command_.tenant, due.timer->queue, due.row.partition, due.row.created);
   }
 
   void remove(const Due& due) { cycle_.emit(TimerDelete{command_.tenant, due.timer->queue, due.timer->key}); }

@@ -13,6 +13,16 @@ inline constexpr std::string_view kErasureSyncKey = "erasures";
 // A flag with the log time of the restore, as an i64 row, if the backup had such a row.
 inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 
+// A derived message is one that the broker makes from stored data: a timer, a dead letter or a staged record.
+// Any start may be from a disk snapshot, whose data may have been erased since. Until the sink has repeated
+// such erasures, the planner therefore notes in a KV row which messages it derives from data of before the
+// start. Log times, in µs.
+struct DerivedMessages {
+  std::int64_t stored_at = 0;  // of the oldest such data
+  std::int64_t through = 0;    // of the partition's last such message
+};
+BOOST_DESCRIBE_STRUCT(DerivedMessages, (), (stored_at, through))
+
 inline Uuid erasure_hash(std::string_view partition) {
   return {xxh3_128(partition).canonical};
 }

@@ -8,13 +8,10 @@
 #include "machine/model/sink_keys.h"
 
 namespace queen::machine {
-namespace {
 
 std::optional<store::KvRow> sink_row(const store::View& view, std::string_view tenant, std::string_view key) {
   return store::kKv.try_get(view, {tenant, kSinkNamespace, key}).value_or(std::nullopt);
 }
-
-}  // namespace
 
 std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
                                       std::string_view queue) {

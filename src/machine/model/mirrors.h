@@ -13,6 +13,9 @@ namespace queen::machine {
 std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
                                       std::string_view queue);
 
+// Returns a row of the sinks' namespace, which may have expired.
+std::optional<store::KvRow> sink_row(const store::View& view, std::string_view tenant, std::string_view key);
+
 // Returns the row of the sink's commit pointer for the queue, which may have expired.
 std::optional<store::KvRow> commit_pointer(const store::View& view, std::string_view tenant,
                                            std::string_view queue, std::string_view sink);

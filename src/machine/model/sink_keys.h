@@ -43,6 +43,14 @@ inline std::string mirror_prefix(std::string_view queue) {
   return "mirror:" + hex_lower(xxh3_128(queue).view()) + ":";
 }
 
+// The row of a partition's DerivedMessages (machine/model/erasures.h), and the prefix of those of a queue.
+inline std::string derived_prefix(std::string_view queue) {
+  return "derived:" + hex_lower(xxh3_128(queue).view()) + ":";
+}
+inline std::string derived_key(std::string_view queue, std::string_view partition) {
+  return derived_prefix(queue) + hex_lower(xxh3_128(partition).view());
+}
+
 inline std::string tombstone_prefix(std::string_view sink) {
   return "deleted:" + std::string(sink) + ":";
 }

@@ -65,7 +65,8 @@ struct Cycle {
   // Exceeds the timestamps of all mirrored partitions that this entry removed. A sink distinguishes
   // partitions with the same name by time, so a new partition must not be dated earlier.
   std::int64_t partition_created_min = 0;
-  CommandBudget* budget = nullptr;  // of the current command
+  CommandBudget* budget = nullptr;   // of the current command
+  std::int64_t node_started_at = 0;  // see StepLimits
 
   // Runs the effect on the view and adds it to the entry.
   void emit(Effect effect);

@@ -359,6 +359,7 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   entry.kv_version_base = log.kv_version_next;
   Cycle cycle{view,         entry.now_us, index, commands,        log, state_->dedup, state_->hints,
               state_->push, entry,        {},    CycleMode::final};
+  cycle.node_started_at = limits.node_started_at_us;
 
   PlannedCycle out;
   out.outcomes.reserve(commands.size());

@@ -173,6 +173,7 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
                        {append.partition,
                         std::move(append.hashes),
                         {std::move(append.frames), append.compressed, true, append.raw_bytes}});
+      note_derived(cycle_, key_.tenant, staged.topic, append.partition, row_->began_at());
     }
     if (!staged.offsets.empty()) commit_offsets(cycle_, command, store::kStaged.fields_of(key).group, staged);
   }

@@ -20,6 +20,7 @@ class TentativeCycle {
                parent.push, entry_,     {},           CycleMode::tentative} {
     cycle_.partition_created_min = parent.partition_created_min;
     cycle_.budget = parent.budget;
+    cycle_.node_started_at = parent.node_started_at;
   }
   TentativeCycle(const TentativeCycle&) = delete;
   TentativeCycle& operator=(const TentativeCycle&) = delete;

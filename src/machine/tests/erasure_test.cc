@@ -172,6 +172,59 @@ TEST_F(StagedErasure, BeforeTheUpgradeItsRowSaysThatTheyWereNotExamined) {
   EXPECT_EQ(wire::detail::fields_to_write(outcome.cursor), EraseCursor::kOriginalFields);
 }
 
+// The node starts from a snapshot, and lacks an erasure at `before`.
+class RestoredErasure : public StagedErasure {
+ protected:
+  void put_sink_row(std::string_view key) {
+    KvOp put;
+    put.kind = KvKind::put;
+    put.ns = kSinkNamespace;
+    put.key = key;
+    put.value = "1";
+    node.one<KvOutcome>(KvCommand{{put}});
+  }
+  void restore() {
+    put_sink_row(std::string(kMirrorAllPrefix) + "default");
+    put_sink_row(kErasureSyncKey);
+    before = node.now + kSecond;
+    node.limits.node_started_at_us = node.now + 2 * kSecond;
+    node.now += 3 * kSecond;
+  }
+  void replay(const Uuid& id, const std::string& transaction_id) {
+    DeadLetterReplayCommand command{"q", id, {}};
+    command.copy.batches.push_back(batch_of("q", "p", {transaction_id}));
+    EXPECT_EQ(node.one<DeadLetterReplayOutcome>(command).verdict, DeadLetterReplayOutcome::Verdict::moved);
+  }
+
+  std::int64_t before = 0;
+};
+
+TEST_F(RestoredErasure, CoversAReplayedDeadLetterAndWhatPrecedesItButNoLaterTimer) {
+  restore();
+  node.push("p", {"between"});
+  schedule("p", 1);
+  replay(dead_letter, "copy");
+  node.push("p", {"later"});
+  const auto row = erase("p", before);
+  EXPECT_EQ(std::tuple(row.end_offset, row.repeats, row.removed.timers), std::tuple(5U, before, 0U));
+  EXPECT_GT(row.before, before);
+}
+
+TEST_F(RestoredErasure, CoversACommittedTransactionButNotOneThatBeganAfterTheStart) {
+  const auto earlier = stage("a", 1);
+  restore();
+  committed(earlier);
+  committed(stage("b", 1));
+  EXPECT_EQ(erase("staged", before).end_offset, 1U);
+}
+
+TEST_F(RestoredErasure, NothingIsNotedOnceTheSinkHasReadTheBucket) {
+  restore();
+  put_sink_row(kErasureSyncKey);
+  replay(dead_letter, "copy");
+  EXPECT_EQ(node.store.rows(Keyspace::kv), 2U);
+}
+
 TEST_F(Erasure, CompletesOnlyWithTheFilesAndTheLakeOfTheLastRequest) {
   using enum LakeErasureState;
   KvOp mirror;

@@ -17,6 +17,7 @@ constexpr std::uint64_t kDrainCommitMinBytes = 1ULL << 20;
 constexpr std::int64_t kDrainCommitMinLagUs = 10 * kSecondUs;
 constexpr std::int64_t kMemoryPollUs = 100'000;
 constexpr std::int64_t kWatchIntervalUs = kSecondUs;
+constexpr std::int64_t kErasuresWaitUs = 60 * kSecondUs;
 constexpr int kProbeTries = 3;
 constexpr std::int64_t kProbeWaitUs = 200'000;
 
@@ -143,6 +144,15 @@ Task<std::optional<RunStop>> QueueRun::start() {
   }
   auto restored = co_await restore(context_, lease_);
   if (!restored) co_return std::move(restored.error());
+  // The bucket has responded, so the erasures that may cover these messages are about to be repeated. The
+  // wait is limited, because shipping must not depend on LIST.
+  const std::int64_t wait_until_us = context_.now_us() + kErasuresWaitUs;
+  while (erasures != nullptr && context_.now_us() < wait_until_us &&
+         erasures->has_derived_messages(context_.sink.tenant, context_.queue)) {
+    if (lease_.lost()) co_return RunStop{QueueState::fenced, "the lease was lost"};
+    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
+  }
   sequence_.restored(*restored);
   if (restored->maintenance) {
     auto stop = co_await sequence_.commit_maintenance(*restored->maintenance, CommitSequence::Redo::yes);

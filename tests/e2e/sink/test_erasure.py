@@ -296,6 +296,39 @@ def test_an_overdue_timer_of_a_disk_snapshot_does_not_bring_an_erased_entity_bac
     wait_until(lambda: cut_off.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
 
 
+@pytest.mark.long
+def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snapshot_returns(make_broker, bucket, work):
+    settings = bucket.settings("orders", **PLAIN)
+    broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    timers = [{"op": "schedule", "queue": "orders", "partition": name, "timerKey": name, "txn": marker_of(name), "delayMs": 0, "payload": "e30="}
+              for name in ("cust-7", "cust-8")]
+    assert broker.post("/api/v1/timers", {"operations": timers}).ok
+    broker.terminate()
+    shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
+    erase(broker.start(QUEEN_RAFT_TIMER_TICK_MS="0"), "cust-7")
+    wait_erasure(broker, "cust-7")
+    broker.terminate()
+
+    restored.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1")
+    restored.ack_all(wait_until(lambda: restored.pop("orders", "cust-7"), interval=0.2, explain=restored.log_tail), status="dlq")
+    push(restored, "cust-7", "later")
+    restored.terminate()
+    proxy = Proxy(settings["QUEEN_S3_ENDPOINT"]).start()
+    try:
+        proxy.inject(DelayRequest("HEAD", "/erasures/", 1, seconds=2))  # time for the sink to ship the message
+        receipt = wait_erasure(restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), "cust-7")
+        popped = restored.pop("orders", "cust-7", consumerGroup="new", subscriptionMode="all", batch=10)
+        assert [message["transactionId"] for message in popped["messages"]] == ["later"]
+        assert (receipt["removed"]["messages"], receipt["removed"]["deadLetters"]) == (1, 1) and "after a restore" in receipt["notes"][0]
+        assert wait_rows(restored, 3)["recordsLost"] == 0
+        assert rows(restored, "partition", "offset") == [("cust-7", 1), ("cust-8", 0), ("p", 0)]
+        assert files_of(restored, "cust-7") == objects_of(bucket, "cust-7", work) == []
+    finally:
+        proxy.stop()
+
+
 @pytest.mark.full
 def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)

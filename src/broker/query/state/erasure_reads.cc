@@ -52,6 +52,18 @@ bool ErasureReads::may_lack_erasures(std::string_view tenant, std::string_view q
   return broker::may_lack_erasures(store_.read(), tenant, queue);
 }
 
+bool ErasureReads::has_derived_messages(std::string_view tenant, std::string_view queue) const {
+  const auto synced = machine::sink_row(store_.read(), tenant, machine::kErasureSyncKey);
+  if (!synced) return false;
+  bool found = false;
+  const Bytes prefix = store::kKv.prefix(tenant, machine::kSinkNamespace) + machine::derived_prefix(queue);
+  each_row(store_, store::kKv, prefix, [&](const store::KvRow& row) {
+    found = row.updated > synced->updated;
+    return !found;
+  });
+  return found;
+}
+
 std::uint64_t ErasureReads::index_in(std::string_view flag) const {
   const auto value = StateReads(store_).flag(flag);
   return value ? static_cast<std::uint64_t>(store::decode_i64_row(*value).value_or(0)) : 0;

@@ -31,6 +31,8 @@ class ErasureReads {
   bool has_other_lake(std::string_view tenant, std::string_view queue, const std::string& sink) const;
   // As the function of this name above.
   bool may_lack_erasures(std::string_view tenant, std::string_view queue) const;
+  // Returns whether the queue has machine::DerivedMessages from after the sink last repeated the erasures.
+  bool has_derived_messages(std::string_view tenant, std::string_view queue) const;
   // Returns the entry index in machine::kErasedThroughFlag or a purged_through_flag(); 0 if it is not set.
   std::uint64_t index_in(std::string_view flag) const;
   // Returns the members that have not reported a purge through entry `index`.
