@@ -95,6 +95,7 @@ Result<Identity> read_claims(const boost::json::object& claims, const ClaimRules
   identity.tenant = *std::move(tenant);
   identity.roles = read_roles(claims, rules);
   identity.push_only = !identity.roles.allow(Access::read_write);
+  identity.admin = identity.roles.admin;
   identity.lifetime = *lifetime;
   return identity;
 }

@@ -1,7 +1,12 @@
-// The routes under /api/v1/lake/queues: windows, typed columns and lost records (docs/reference/lake.md).
+// The routes under /api/v1/lake/queues: windows, typed columns, lost records and the signatures of erasures
+// (docs/reference/lake.md).
+#include "auth/bearer.h"
+#include "broker/query/state/kv_reads.h"
 #include "broker/query/state/state_reads.h"
 #include "catalog/lake.h"
 #include "lake/columns.h"
+#include "machine/model/erasures.h"
+#include "sink/format/erasure_record.h"
 #include "sink/format/manifest.h"
 #include "sink/runtime/calls.h"
 
@@ -308,6 +313,39 @@ Task<Reply<LakeContinuation>> request_continuation(Request& request) {
   co_return LakeContinuation{to_valid_utf8(queue)};
 }
 
+struct SignatureQuery {
+  std::string bucket, key, partition, signature;
+  std::int64_t before = 0;
+  static constexpr std::array kFields{
+      field("key", "Of the erasure's record. The other parameters are its bucket and its fields.")};
+};
+BOOST_DESCRIBE_STRUCT(SignatureQuery, (), (bucket, key, partition, signature, before))
+BOOST_DEFINE_FIXED_ENUM_CLASS(SignatureVerdict, std::uint8_t, genuine, forged, unknown)
+struct SignatureCheck {
+  SignatureVerdict verdict;
+  static constexpr std::array kFields{field(
+      "verdict", "Unknown for the lake of another broker, and for a record that is older than the secret.")};
+};
+BOOST_DESCRIBE_STRUCT(SignatureCheck, (), (verdict))
+
+// It works without a running sink, because a restore from the lake does.
+Reply<SignatureCheck> check_signature(Request& request, api::Query<SignatureQuery> in) {
+  const broker::KvListQuery query{.ns = std::string(sink::kKvNamespace),
+                                  .prefix = std::string(machine::kErasureSyncKey),
+                                  .after = "",
+                                  .limit = 1};
+  const auto page = broker::KvReads(request.broker().queries().state()).list(request.tenant, query, 0);
+  if (page.rows.empty()) return SignatureCheck{SignatureVerdict::unknown};
+  const auto known = wire::from_json<sink::ErasureSyncDocument>(page.rows[0].row.value, "the row");
+  if (!known) return SignatureCheck{SignatureVerdict::unknown};
+  const sink::ErasureRecord record{request.param("queue"), in.partition, in.before};
+  if (auth::secrets_equal(in.signature, sink::erasure_signature(record, known->secret)))
+    return SignatureCheck{SignatureVerdict::genuine};
+  const bool is_own = known->bucket == in.bucket && in.key.starts_with(known->folder) &&
+                      known->signed_from > 0 && in.before >= known->signed_from;
+  return SignatureCheck{is_own ? SignatureVerdict::forged : SignatureVerdict::unknown};
+}
+
 }  // namespace
 
 // The routes are consistent, so that no node shows an older commit than another did.
@@ -339,6 +377,10 @@ std::vector<api::Route> queue_routes() {
               "continueLake", "Continue a lake after restoring an older backup",
               "If the bucket is ahead, the queue's owner goes on after its last window, within seconds.")
           .responds(404, kNoSink),
+      route<check_signature>(get, "/api/v1/lake/queues/:queue/signature", api::kRead, bounded)
+          .consistent()
+          .describe("checkErasureSignature", "Check the signature of an erasure's record in a bucket",
+                    "The secret never leaves the broker, so `queenctl lake restore` asks here."),
       route<acknowledge_loss>(del, "/api/v1/lake/queues/:queue/loss", api::kAdminister, bounded)
           .consistent()
           .describe("acknowledgeLakeLoss", "Acknowledge the records that never reached the lake",

@@ -46,6 +46,7 @@ struct Principal {
   std::string subject;     // recorded as the producer of pushed messages; may be empty
   std::string tenant;      // if not empty, the request acts on this tenant whatever its headers say
   bool push_only = false;  // may add messages but not remove them, so a batch of timers must not cancel
+  bool admin = false;      // of its tenant, so it may use the broker's own KV namespaces
 };
 
 struct Request {

@@ -3,8 +3,11 @@
 
 #include <set>
 
+#include "broker/locks/lock_protocol.h"
 #include "broker/query/state/kv_reads.h"
+#include "broker/query/state/offset_reads.h"
 #include "machine/model/decimal.h"
+#include "machine/model/erasures.h"
 #include "machine/model/sink_keys.h"
 #include "store/schema/tables.h"
 
@@ -46,6 +49,28 @@ bool is_write(KvKind kind) {
 
 bool adds_row(KvKind kind) {
   return kind == KvKind::put || kind == KvKind::put_if_absent || kind == KvKind::incr;
+}
+
+// Decides who may use the namespaces in which the broker keeps its own state. Those of the proxy need no
+// rule, because no request reaches its tenant.
+Rejection check_namespace(const Request& request, std::string_view ns, KvKind kind) {
+  const auto forbidden = [](std::string detail) {
+    return OperationError{ErrorCode::kv_forbidden, "kv_reserved_namespace", std::move(detail)};
+  };
+  if (ns == machine::kSinkNamespace && is_write(kind) && kind != KvKind::check &&
+      request.route.permission.scope != Scope::node)
+    return forbidden("ns queen-s3 holds the state of the S3 sink; only POST /api/v1/system/kv may change it");
+  const bool is_lock_guard = ns == broker::kLocksNamespace && kind == KvKind::check;
+  const bool is_own =
+      ns == machine::kSinkNamespace || ns == broker::kLocksNamespace || ns == broker::kGroupConfigNamespace;
+  if (!is_own || is_lock_guard || !request.http.principal || request.http.principal->admin)
+    return std::nullopt;
+  return forbidden(fmt::format("ns {} holds state of the broker and needs the role admin", ns));
+}
+
+// Every value in a response comes from here. The row with the secret that signs erasures shows as null.
+JsonValue shown_value(std::string_view ns, std::string_view key, std::string_view value) {
+  return ns == machine::kSinkNamespace && key == machine::kErasureSyncKey ? JsonValue{} : wire::raw(value);
 }
 
 machine::KvOp to_machine(KvOperation& in) {
@@ -176,11 +201,7 @@ class KvReader {
 
   Rejection check_names(const machine::KvOp& op) const {
     if (!is_namespace(op.ns)) return invalid("kv_bad_namespace", kBadNamespace);
-    const bool modifies = is_write(op.kind) && op.kind != KvKind::check;
-    if (modifies && op.ns == machine::kSinkNamespace && request_.route.permission.scope != Scope::node)
-      return OperationError{
-          ErrorCode::kv_forbidden, "kv_reserved_namespace",
-          "ns queen-s3 holds the state of the S3 sink; only POST /api/v1/system/kv may change it"};
+    if (auto rejection = check_namespace(request_, op.ns, op.kind)) return rejection;
     if (op.kind == KvKind::get_prefix)
       return op.prefix.empty() ? Rejection(invalid("kv_prefix_required", kNoPrefix)) : std::nullopt;
     for (const std::string& key : op.kind == KvKind::get_many ? std::span(op.keys) : std::span(&op.key, 1)) {
@@ -220,17 +241,18 @@ struct KvPreconditionFailed {
 BOOST_DESCRIBE_STRUCT(KvPreconditionFailed, (), (ok, reason, failure))
 
 // Leaves out the details if they exceed 4,096 characters.
-KvPreconditionFailed precondition_failed(const machine::KvOutcome& outcome) {
+KvPreconditionFailed precondition_failed(const machine::KvCommand& command,
+                                         const machine::KvOutcome& outcome) {
   constexpr std::ptrdiff_t kCharsMax = 4096, kBraces = 2;
-  const KvFailure failure = failure_of(outcome);
+  const KvFailure failure = failure_of(command, outcome);
   const auto starts_character = [](char c) { return (c & 0xC0) != 0x80; };
   if (std::ranges::count_if(wire::to_json(failure), starts_character) - kBraces > kCharsMax) return {};
   return {.failure = failure};
 }
 
-KvRow read_row(std::string_view key, const machine::KvFound& found, bool with_value) {
+KvRow read_row(std::string_view ns, std::string_view key, const machine::KvFound& found, bool with_value) {
   KvRow row{.key = key, .version = found.version, .updated_at = found.updated_at};
-  if (with_value) row.value = wire::raw(found.value);
+  if (with_value) row.value = shown_value(ns, key, found.value);
   row.expires_at.emplace(found.expires_at);
   return row;
 }
@@ -254,7 +276,7 @@ Task<http::Response> run(Request& request, Operations<KvOperation> operations,
   for (machine::KvOp& op : command.ops) std::string().swap(op.value);  // the results do not need it
   auto outcome = co_await submitted;
   if (!outcome) co_return std::move(outcome).error();
-  if (outcome->failed_index) co_return json_response(200, precondition_failed(*outcome));
+  if (outcome->failed_index) co_return json_response(200, precondition_failed(command, *outcome));
   KvResults out;
   for (std::size_t i = 0; i < command.ops.size(); ++i)
     out.results.push_back({{i}, result_of(command.ops[i], outcome->ops[i])});
@@ -315,7 +337,8 @@ Task<Reply<KvNamespaces>> namespaces(Request& request) {
   if (!ready) co_return ready.error();
   KvNamespaces out;
   for (auto& found : broker::KvReads(request.broker().queries().state()).namespaces(request.tenant))
-    out.namespaces.push_back({std::move(found.name), found.keys});
+    if (!check_namespace(request, found.name, KvKind::get))
+      out.namespaces.push_back({std::move(found.name), found.keys});
   co_return out;
 }
 
@@ -356,7 +379,7 @@ Rejection read_list_query(const Request& request, broker::KvListQuery& out) {
   if (const auto error = read_body(request.http.body, in)) return invalid(*error);
   if (!is_namespace(in.namespace_.text)) return invalid("kv_bad_namespace", kBadListedNamespace);
   out = {in.namespace_.text, in.prefix.text, in.after.text, in.limit, in.include_expired, !in.keys_only};
-  return std::nullopt;
+  return check_namespace(request, out.ns, KvKind::get_prefix);
 }
 
 Task<Reply<KvList>> list(Request& request) {
@@ -374,7 +397,7 @@ Task<Reply<KvList>> list(Request& request) {
   KvList out{.truncated = page.truncated, .bytes = page.bytes};
   for (const auto& [key, row, expired] : page.rows) {
     out.rows.push_back({key, {}, row.version, row.expires_at, row.updated});
-    if (query.values) out.rows.back().value = wire::raw(row.value);
+    if (query.values) out.rows.back().value = shown_value(query.ns, key, row.value);
     if (query.include_expired) out.rows.back().expired = expired;
   }
   if (page.truncated) out.next_after = page.rows.back().key;
@@ -453,15 +476,16 @@ KvOpResult result_of(const machine::KvOp& op, const machine::KvOpOutcome& outcom
   if (is_write(op.kind)) {
     out.applied = outcome.applied;
     if (!outcome.applied) out.reason = outcome.reason;
-    out.row = KvRow{op.key, row ? wire::raw(row->value) : JsonValue{}, row ? row->version : 0};
+    out.row =
+        KvRow{op.key, row ? shown_value(op.ns, op.key, row->value) : JsonValue{}, row ? row->version : 0};
     if (op.kind == KvKind::check && outcome.applied) out.row->value.reset();
   } else if (op.kind == KvKind::get) {
     out.found = row.has_value();
-    out.row = row ? read_row(op.key, *row, true) : KvRow{op.key};
+    out.row = row ? read_row(op.ns, op.key, *row, true) : KvRow{op.key};
   } else {
     out.rows.emplace();
     for (const machine::KvFound& found : outcome.rows)
-      out.rows->push_back(read_row(found.key, found, !op.keys_only));
+      out.rows->push_back(read_row(op.ns, found.key, found, !op.keys_only));
     out.truncated = outcome.truncated;
     if (op.kind == KvKind::get_many) out.missing.emplace(outcome.missing);
     if (op.kind == KvKind::get_prefix) out.next_after.emplace(outcome.next_after);
@@ -469,10 +493,14 @@ KvOpResult result_of(const machine::KvOp& op, const machine::KvOpOutcome& outcom
   return out;
 }
 
-KvFailure failure_of(const machine::KvOutcome& outcome) {
+KvFailure failure_of(const machine::KvCommand& command, const machine::KvOutcome& outcome) {
+  // The outcome may come from another node, so its index is checked.
+  const std::string_view ns = *outcome.failed_index < command.ops.size()
+                                  ? std::string_view(command.ops[*outcome.failed_index].ns)
+                                  : machine::kSinkNamespace;
   const auto& row = outcome.failed_row;
   return {*outcome.failed_index, outcome.failed_reason, row ? row->version : 0,
-          row ? wire::raw(row->value) : JsonValue{}};
+          row ? shown_value(ns, row->key, row->value) : JsonValue{}};
 }
 
 std::vector<Route> routes() {

@@ -175,6 +175,6 @@ struct KvFailure {
 };
 BOOST_DESCRIBE_STRUCT(KvFailure, (), (failed_index, kv_reason, version, value))
 // Requires `outcome.failed_index`, and borrows the outcome.
-KvFailure failure_of(const machine::KvOutcome& outcome);
+KvFailure failure_of(const machine::KvCommand& command, const machine::KvOutcome& outcome);
 
 }  // namespace queen::api::kv_routes

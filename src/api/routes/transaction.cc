@@ -412,7 +412,7 @@ TransactionRolledBack rolled_back(const Transaction& transaction,
   TransactionRolledBack out = rolled_back(transaction.id, outcome.reason, outcome.error);
   if (!outcome.kv.failed_index) return out;
   out.ok = false;
-  out.kv_failure = kv_routes::failure_of(outcome.kv);
+  out.kv_failure = kv_routes::failure_of(transaction.command.kv, outcome.kv);
   out.kv_failure->failed_index += transaction.parts.size();
   return out;
 }

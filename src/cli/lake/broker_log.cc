@@ -117,8 +117,7 @@ class HttpBrokerLog final : public BrokerLog {
       : client_(std::move(endpoint)), queue_(std::move(queue)) {}
 
   Result<std::optional<sink::Committed>> committed(const std::string& sink) override {
-    // Unlike POST /api/v1/kv, this route needs only read access. A key is the first of those it is a prefix
-    // of.
+    // A key is the first of those that it is a prefix of.
     const std::string key = sink::committed_key(sink, queue_);
     auto response =
         post("/api/v1/resources/kv/list",

@@ -46,6 +46,7 @@ TenantRequest::TenantRequest(const Services& services, const auth::RouteAccess& 
       caller_(std::move(caller)),
       entry_(services.limiter.entry_of(account())) {
   tenant = broker_tenant_of(services.context.settings, account());
+  admin = caller_.may(auth::Scope::queue_admin);
   decompressed_bytes_max = services.context.settings.gateway.body_bytes_max;
   list_elements_max = static_cast<std::size_t>(
       account().limits.max_batch_items.value_or(services.context.settings.gateway.batch_items_max));

@@ -30,10 +30,10 @@ class ErasureSync {
     co_return recorded && !replay_due_;
   }
 
-  bool maintains(const std::string& queue) const {
-    return sink_.unit.maintenance &&
-           (sink_.unit.all_queues || std::ranges::count(sink_.unit.queues, queue) > 0);
+  bool mirrors(const std::string& queue) const {
+    return sink_.unit.all_queues || std::ranges::count(sink_.unit.queues, queue) > 0;
   }
+  bool maintains(const std::string& queue) const { return sink_.unit.maintenance && mirrors(queue); }
 
  private:
   using State = store::LakeErasureState;
@@ -158,6 +158,9 @@ class ErasureSync {
     if (record->before >= document_.signed_from &&
         record->signature != erasure_signature(*record, document_.secret))
       co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
+    // No sink has an empty name, so this asks for the lake of any.
+    if (!mirrors(record->queue) && !sink_.calls.erasures()->has_other_lake(sink_.tenant, record->queue, ""))
+      co_return ignored(key, "no sink has mirrored its queue; if it is genuine, erase the partition again");
     machine::EraseCommand command{record->queue, record->partition, record->before};
     const auto erased = co_await sink_.calls.erase(std::move(command));
     if (!erased && erased.error().retriable) co_return failed(format_error(key, erased.error()));

@@ -14,12 +14,12 @@
 #include "cli/lake/windows.h"
 #include "iceberg/file_names.h"
 #include "json/writer.h"
-#include "machine/model/erasures.h"
-#include "machine/model/sink_keys.h"
-#include "wire/json.h"
 
 namespace queen::cli {
 namespace {
+
+// A longer signature is wrong, and could make the request that checks it too large.
+constexpr std::size_t kSignatureBytesMax = 64;
 
 Status check_object_list(const sink::Manifest& manifest) {
   std::set<std::string_view> keys;
@@ -71,32 +71,24 @@ class LakeRestore {
 
   bool resumes() const { return target_.cursor() && !options_.restart; }
 
-  // Returns an empty document if the target has none, or does not show it to this client.
-  Result<sink::ErasureSyncDocument> read_erasure_secret() const {
-    const auto row = client_.send(
-        {.path = fmt::format("/api/v1/kv/{}/{}", machine::kSinkNamespace, machine::kErasureSyncKey)});
-    if (!row || row->status == 429 || row->status >= 500)
-      return Error{Errc::unavailable,
-                   "the broker did not return the secret that checks erasures; run this command again"};
-    return wire::from_json<sink::ErasureSyncDocument>(JsonView(row->body)["value"].json(), "the row")
-        .value_or(sink::ErasureSyncDocument());
-  }
-
   // Only the broker that writes the lake, or one restored from its backup, can tell a forged record.
   Status load_erasures() {
-    std::optional<sink::ErasureSyncDocument> known;
     auto erasures =
         windows_.erasures([&](const std::string& key, const sink::ErasureRecord& record) -> Status {
           if (options_.trust_erasures) return {};
-          if (!known) {
-            auto read = read_erasure_secret();
-            if (!read) return read.error();
-            known = *std::move(read);
-          }
-          if (!known->secret.empty() && record.signature == sink::erasure_signature(record, known->secret))
-            return {};
-          if (known->bucket == options_.bucket_name && key.starts_with(known->folder) &&
-              known->signed_from > 0 && record.before >= known->signed_from)
+          const auto reply = client_.send(
+              {.path = fmt::format(
+                   "/api/v1/lake/queues/{}/signature?bucket={}&key={}&partition={}&before={}&signature={}",
+                   percent_encode_name(record.queue), percent_encode_name(options_.bucket_name),
+                   percent_encode_name(key), percent_encode_name(record.partition), record.before,
+                   percent_encode_name(record.signature)),
+               .retry = Retry::idempotent});
+          if (!reply || reply->status == 429 || reply->status >= 500)
+            return Error{Errc::unavailable,
+                         "the broker did not check the signature of an erasure; run this command again"};
+          const std::string verdict = reply->ok() ? JsonView(reply->body)["verdict"].text() : "";
+          if (verdict == "genuine") return {};
+          if (verdict == "forged" || record.signature.size() > kSignatureBytesMax)
             return Error{Errc::corrupt,
                          fmt::format("{} erases partition {}, but the broker that writes this lake did not "
                                      "sign it; delete that object, or apply it with --trust-erasures",

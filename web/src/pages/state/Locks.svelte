@@ -18,7 +18,7 @@
     FAST_MS,
   );
 
-  // A permit is the key `<lock>#<slot>`. A client can also write that key, with any value.
+  // A permit is the key `<lock>#<slot>`. An admin can also write that key, with any value.
   function permitOf({ key, value, updatedAt }: Key) {
     const [name, slot] = key.split('#');
     const { owner, since } = JSON.parse(value) ?? {};

@@ -1,5 +1,7 @@
 <script lang="ts">
   import { href, route } from '../../lib/route.svelte';
+  import { session } from '../../lib/session.svelte';
+  import Empty from '../../ui/Empty.svelte';
   import Page from '../../ui/Page.svelte';
   import Tabs from '../../ui/Tabs.svelte';
   import Keys from './Keys.svelte';
@@ -15,5 +17,9 @@
     current={tab}
     link={(next) => href('state', { tab: next })}
   />
-  {#if tab === 'locks'}<Locks />{:else if tab === 'timers'}<Timers />{:else}<Keys />{/if}
+  {#if tab === 'locks' && !session.can.remove}
+    <Empty title="Listing locks needs the role admin">
+      Clients read one lock with <code>POST /api/v1/locks</code>.
+    </Empty>
+  {:else if tab === 'locks'}<Locks />{:else if tab === 'timers'}<Timers />{:else}<Keys />{/if}
 </Page>
