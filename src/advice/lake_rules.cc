@@ -40,6 +40,16 @@ void advise_on_loss(const MirrorFacts& queue, std::string_view sink, AdviceList&
            queenctl("s3 ack-loss", {queue.name})});
 }
 
+void advise_on_skipped(const MirrorFacts& queue, AdviceList& out) {
+  if (queue.records_skipped == 0) return;
+  out.add({Rule::lake_skipped, Severity::warning, Subject{queue.name},
+           fmt::format("The sink skipped {} of {}", counted(queue.records_skipped, "record"), queue.name),
+           "They are older than the point at which it began the queue. QUEEN_S3_START=new copies new queues "
+           "from their first record. To copy these while the log has them, start a new lake with "
+           "QUEEN_S3_START=earliest; otherwise acknowledge them.",
+           queenctl("s3 ack-loss", {queue.name})});
+}
+
 }  // namespace
 
 void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
@@ -56,6 +66,7 @@ void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
   for (const MirrorFacts& queue : lake.queues) {
     advise_on_mirror(queue, out);
     advise_on_loss(queue, lake.sink, out);
+    advise_on_skipped(queue, out);
   }
 }
 

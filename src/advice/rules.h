@@ -16,8 +16,8 @@ namespace queen::advice {
 BOOST_DEFINE_ENUM_CLASS(Severity, failure, warning)
 BOOST_DEFINE_ENUM_CLASS(Rule, no_leader, node_unreachable, node_fault, node_disk, node_damaged, node_behind,
                         node_warning, even_voters, mixed_versions, lake_unavailable, lake_loss, lake_behind,
-                        lake_error, unreadable_message, crashing_message, held_lease, failing_message, paused,
-                        no_consumer, slow_consumers, dead_letters)
+                        lake_error, lake_skipped, unreadable_message, crashing_message, held_lease,
+                        failing_message, paused, no_consumer, slow_consumers, dead_letters)
 
 struct Subject {
   std::optional<std::string> queue{}, group{}, partition{};
@@ -87,14 +87,14 @@ struct MirrorFacts {
   bool healthy = true, loss_unknown = false;
   std::optional<std::uint64_t> owner_node;
   double lag_seconds = 0;
-  std::uint64_t records_lost = 0;
+  std::uint64_t records_lost = 0, records_skipped = 0;
   WindowFacts last_window;
   SinkErrorFacts last_error;
   std::optional<std::string> table_error;
 };
 BOOST_DESCRIBE_STRUCT(MirrorFacts, (),
-                      (name, healthy, loss_unknown, owner_node, lag_seconds, records_lost, last_window,
-                       last_error, table_error))
+                      (name, healthy, loss_unknown, owner_node, lag_seconds, records_lost, records_skipped,
+                       last_window, last_error, table_error))
 struct LakeFacts {
   std::string sink;
   std::optional<std::string> error;

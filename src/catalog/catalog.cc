@@ -122,9 +122,9 @@ std::vector<std::string> Lake::committed_queues() const {
   return names;
 }
 
-std::map<std::string, std::uint64_t> Lake::unacknowledged_losses() const {
+std::map<std::string, std::uint64_t> Lake::unacknowledged_losses(sink::Loss kind) const {
   broker::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
-                            .prefix = sink::loss_count_prefix(settings().sink),
+                            .prefix = sink::loss_count_prefix(settings().sink, kind),
                             .after = ""};
   sink::LossCounts counts;
   for (bool more = true; more;) {

@@ -52,7 +52,7 @@ class Lake {
   // name is so long that the pointer's key holds only its hash.
   std::vector<std::string> committed_queues() const;
   // See sink::LossCounts::unacknowledged().
-  std::map<std::string, std::uint64_t> unacknowledged_losses() const;
+  std::map<std::string, std::uint64_t> unacknowledged_losses(sink::Loss kind) const;
 
  private:
   Lake(const Request& request, std::shared_ptr<sink::TenantLake> lake)

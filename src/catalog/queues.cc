@@ -252,11 +252,12 @@ Task<Reply<LakeColumns>> put_columns(Request& request) {
   co_return columns_reply(queue, {*next, outcome->ops[0].row->version}, pointer);
 }
 
-// Returns the queue's lost records that are not acknowledged, and adds the write that acknowledges them.
-std::uint64_t acknowledge_count(const Lake& lake, const std::string& queue, std::vector<machine::KvOp>& ops) {
+// Returns the queue's unacknowledged records of this kind, and adds the write that acknowledges them.
+std::uint64_t acknowledge_count(const Lake& lake, const std::string& queue, sink::Loss kind,
+                                std::vector<machine::KvOp>& ops) {
   const std::string& sink_name = lake.settings().sink;
-  const std::string total_key = sink::loss_total_key(sink_name, queue);
-  const std::string acknowledged_key = sink::loss_acknowledged_key(sink_name, queue);
+  const std::string total_key = sink::loss_total_key(sink_name, queue, kind);
+  const std::string acknowledged_key = sink::loss_acknowledged_key(sink_name, queue, kind);
   const auto total = lake.find(total_key);
   if (!total) return 0;
   sink::LossCounts counts;
@@ -269,10 +270,10 @@ std::uint64_t acknowledge_count(const Lake& lake, const std::string& queue, std:
 
 struct AcknowledgedLoss {
   std::string queue;
-  std::uint64_t records_lost;
+  std::uint64_t records_lost, records_skipped;
   bool loss_unknown = false;
 };
-BOOST_DESCRIBE_STRUCT(AcknowledgedLoss, (), (queue, records_lost, loss_unknown))
+BOOST_DESCRIBE_STRUCT(AcknowledgedLoss, (), (queue, records_lost, records_skipped, loss_unknown))
 
 // Acknowledges only what it has read, so a loss that the sink finds meanwhile stays.
 Task<Reply<AcknowledgedLoss>> acknowledge_loss(Request& request) {
@@ -280,7 +281,9 @@ Task<Reply<AcknowledgedLoss>> acknowledge_loss(Request& request) {
   if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
   machine::KvCommand command;
-  AcknowledgedLoss out{to_valid_utf8(queue), acknowledge_count(*lake, queue, command.ops)};
+  AcknowledgedLoss out{to_valid_utf8(queue),
+                       acknowledge_count(*lake, queue, sink::Loss::removed, command.ops),
+                       acknowledge_count(*lake, queue, sink::Loss::skipped, command.ops)};
   const std::string unknown_key = sink::unknown_loss_key(lake->settings().sink, queue);
   const auto unknown = lake->find(unknown_key);
   if (unknown) command.ops.push_back(sink::kv_delete(unknown_key, unknown->version));

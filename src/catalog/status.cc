@@ -64,6 +64,7 @@ using Reports = std::map<NodeId, std::optional<NodeReport>>;  // nullopt: the no
 struct QueueStatus {
   NodeId node{};
   QueueReport report{.state = "claiming"};
+  std::uint64_t records_skipped = 0;
 };
 
 double seconds_of(std::int64_t us) {
@@ -97,7 +98,10 @@ std::map<std::string, QueueStatus> combine_queues(const Reports& reports,
 // once.
 void set_losses(std::map<std::string, QueueStatus>& queues, const Lake& lake) {
   for (auto& [name, status] : queues) status.report.records_lost = 0;
-  for (const auto& [name, records] : lake.unacknowledged_losses()) queues[name].report.records_lost = records;
+  for (const auto& [name, records] : lake.unacknowledged_losses(sink::Loss::removed))
+    queues[name].report.records_lost = records;
+  for (const auto& [name, records] : lake.unacknowledged_losses(sink::Loss::skipped))
+    queues[name].records_skipped = records;
 }
 
 // Returns the report of a node that cannot reach the bucket, or else of the node that used it last.
@@ -144,7 +148,7 @@ struct LakeQueue {
   std::optional<std::uint64_t> owner_node{};
   std::optional<double> lag_seconds{};
   std::optional<LastWindow> last_window{};
-  std::uint64_t records_lost = 0;
+  std::uint64_t records_lost = 0, records_skipped = 0;
   bool loss_unknown = false;
   std::uint64_t misfits = 0;
   std::optional<std::string> table_error{};
@@ -156,9 +160,9 @@ struct LakeQueue {
   Omitted<std::vector<AbandonedRecords>> abandoned{};
 };
 BOOST_DESCRIBE_STRUCT(LakeQueue, (),
-                      (name, state, healthy, owner_node, lag_seconds, last_window, records_lost, loss_unknown,
-                       misfits, table_error, location, last_error, contents, maintenance, retention_seconds,
-                       abandoned))
+                      (name, state, healthy, owner_node, lag_seconds, last_window, records_lost,
+                       records_skipped, loss_unknown, misfits, table_error, location, last_error, contents,
+                       maintenance, retention_seconds, abandoned))
 
 LakeQueue describe_queue(const Request& request, const Lake& lake, const std::string& name,
                          const QueueStatus& status) {
@@ -170,6 +174,7 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   if (const auto pointer = lake.pointer(name).value_or(std::nullopt))
     out.last_window = {pointer->committed.k, pointer->committed.t_end};
   out.records_lost = report.records_lost;
+  out.records_skipped = status.records_skipped;
   out.loss_unknown = report.loss_unknown;
   out.misfits = report.misfits;
   out.table_error = unless_empty(report.table_error);

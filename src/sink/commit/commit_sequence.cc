@@ -231,6 +231,14 @@ Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
   co_return std::nullopt;
 }
 
+Task<std::optional<RunStop>> CommitSequence::write_skipped(std::uint64_t records) {
+  const std::string key = loss_total_key(context_.sink.unit.sink, context_.queue, Loss::skipped);
+  const LossCount count{context_.queue, records};
+  auto version = co_await fenced_put("kv skipped count", key, encode(count), std::nullopt);
+  if (!version) co_return std::move(version.error());
+  co_return std::nullopt;
+}
+
 Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ranges) {
   const OffsetRange& first = ranges.front();
   const UnknownLoss loss{context_.queue, ranges.size(), first.partition, first.from, first.to};

@@ -41,6 +41,7 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
              baseline_key(context.sink.unit.sink, context.queue),
              loss_total_key(context.sink.unit.sink, context.queue),
              loss_acknowledged_key(context.sink.unit.sink, context.queue),
+             loss_total_key(context.sink.unit.sink, context.queue, Loss::skipped),
              mirror_key(context.sink.unit.sink, context.queue),
              continue_key(context.sink.unit.sink, context.queue),
              mirror_all_key(context.sink.unit.sink)};
@@ -120,6 +121,8 @@ void load_loss_count(const QueueContext& context, const Rows& rows, Restored& ou
   const std::string& sink = context.sink.unit.sink;
   out.lost.queue = context.queue;
   for (const machine::KvFound& row : rows) {
+    if (row.key == loss_total_key(sink, context.queue, Loss::skipped))
+      out.skipped = parse_loss_count(row.value).value_or(LossCount()).records;
     if (!row.key.starts_with(loss_count_prefix(sink))) continue;
     context.sink.board.add_loss_count(row.key, row.value);
     const LossCount count = parse_loss_count(row.value).value_or(LossCount());

@@ -20,6 +20,7 @@ struct Restored {
   std::int64_t mirrored_since = INT64_MAX;
   std::optional<Baseline> baseline;
   LossCount lost;
+  std::uint64_t skipped = 0;                     // the stored count of Loss::skipped
   std::optional<MaintenanceIntent> maintenance;  // of the window after the committed one
 };
 

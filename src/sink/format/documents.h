@@ -185,8 +185,8 @@ std::string encode(const UnknownLoss& loss);
 // Errors: corrupt.
 Result<UnknownLoss> parse_unknown_loss(std::string_view json);
 
-// How many records of a queue the sink has ever found lost. Only the queue's owner writes the total. An
-// acknowledgement is a copy of it under another key, so neither can overwrite the other.
+// How many records of a queue the sink has ever found lost, or skipped. Only the queue's owner writes the
+// total. An acknowledgement is a copy of it under another key, so neither can overwrite the other.
 struct LossCount {
   std::string queue;
   std::uint64_t records = 0;

@@ -233,14 +233,14 @@ std::string unknown_loss_prefix(std::string_view sink) {
 std::string unknown_loss_key(std::string_view sink, std::string_view queue) {
   return machine::sink_key(unknown_loss_prefix(sink), queue, "");
 }
-std::string loss_count_prefix(std::string_view sink) {
-  return fmt::format("lost:{}:", sink);
+std::string loss_count_prefix(std::string_view sink, Loss kind) {
+  return fmt::format("{}:{}:", kind == Loss::removed ? "lost" : "skipped", sink);
 }
-std::string loss_total_key(std::string_view sink, std::string_view queue) {
-  return machine::sink_key(loss_count_prefix(sink), queue, ":total");
+std::string loss_total_key(std::string_view sink, std::string_view queue, Loss kind) {
+  return machine::sink_key(loss_count_prefix(sink, kind), queue, ":total");
 }
-std::string loss_acknowledged_key(std::string_view sink, std::string_view queue) {
-  return machine::sink_key(loss_count_prefix(sink), queue, ":acknowledged");
+std::string loss_acknowledged_key(std::string_view sink, std::string_view queue, Loss kind) {
+  return machine::sink_key(loss_count_prefix(sink, kind), queue, ":acknowledged");
 }
 // `node=` and not `node:`: `=` is always escaped in a queue name, so no queue's documents can begin like
 // this.

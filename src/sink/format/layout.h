@@ -102,10 +102,12 @@ std::string first_start_key(std::string_view sink);
 std::string clock_key(std::string_view sink);
 std::string unknown_loss_prefix(std::string_view sink);
 std::string unknown_loss_key(std::string_view sink, std::string_view queue);
+// Records that the lake lacks: they left the log too early, or are older than the starting point of `latest`.
+enum class Loss : bool { removed, skipped };
 // Both keys start with the prefix.
-std::string loss_count_prefix(std::string_view sink);
-std::string loss_total_key(std::string_view sink, std::string_view queue);
-std::string loss_acknowledged_key(std::string_view sink, std::string_view queue);
+std::string loss_count_prefix(std::string_view sink, Loss kind = Loss::removed);
+std::string loss_total_key(std::string_view sink, std::string_view queue, Loss kind = Loss::removed);
+std::string loss_acknowledged_key(std::string_view sink, std::string_view queue, Loss kind = Loss::removed);
 std::string unreachable_key(std::string_view sink);
 std::string reachable_key(std::string_view sink);
 std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`

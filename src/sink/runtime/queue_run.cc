@@ -159,6 +159,14 @@ Task<std::optional<RunStop>> QueueRun::start() {
     if (stop) co_return stop;
     restored->point.committed = sequence_.pointer();
   }
+  skipped_stored_ = restored->skipped;
+  recounts_skipped_ = restored->point.start.has_value();
+  // A change to `earliest` before the first window mirrors the skipped records after all.
+  if (skipped_stored_ > 0 && restored->start == StartFrom::earliest && !restored->point.committed &&
+      !restored->point.intent) {
+    auto stop = co_await sequence_.write_skipped(0);
+    if (stop) co_return stop;
+  }
   loss_check_.restored(*restored);
   baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
   const std::uint64_t committed_k = restored->point.committed ? restored->point.committed->k : 0;
@@ -239,6 +247,11 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
   }
   const std::uint64_t skipped = context_.skipped_before + engine_->records_skipped();
   if (skipped <= context_.row.records_skipped) co_return std::nullopt;
+  const std::uint64_t total = recounts_skipped_ ? std::max(skipped_stored_, skipped)
+                                                : skipped_stored_ + skipped - context_.row.records_skipped;
+  auto unwritten = co_await sequence_.write_skipped(total);
+  if (unwritten) co_return unwritten;
+  skipped_stored_ = total;
   context_.row.records_skipped = skipped;
   context_.log.warn("records_skipped", {{"records", context_.row.records_skipped},
                                         {"reason", "older than the starting point; see QUEEN_S3_START"}});

@@ -73,6 +73,8 @@ class QueueRun {
     std::string after;                              // key of the last tombstone passed to the engine
     std::multimap<std::int64_t, std::string> keys;  // not yet deleted, by newest timestamp
   } tombstones_;
+  std::uint64_t skipped_stored_ = 0;
+  bool recounts_skipped_ = false;  // an earlier run chose the starting point, and may have counted them
   bool baseline_due_ = false;
   bool acted_ = false;                         // the last step had something to do
   std::optional<std::int64_t> fetch_wait_us_;  // backoff after a failed fetch in this step

@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 
 import shop
 from iceberg_readers import ICEBERG
+from kafka_support import Kafka, bootstrap_of, kafka_env
 from waiting import wait_until
 
 pytestmark = [pytest.mark.xdist_group("dashboard"), pytest.mark.long]
@@ -70,3 +71,28 @@ def test_a_table_is_configured_repaired_and_dropped(visit, node, bucket):
     assert node.session.delete(node.url("/api/v1/resources/queues/orders")).ok
     tab.act("Drop table", "Dropping", **NAME)
     wait_until(lambda: node.get("/iceberg/v1/namespaces/queen/tables/orders").status_code == 404, interval=0.2)
+
+
+@pytest.mark.full
+def test_skipped_records_are_shown_until_they_are_acknowledged(visit, make_broker, bucket):
+    node = make_broker(**bucket.settings("orders", QUEEN_S3_START="latest"))
+    shop.push_orders(node.start(QUEEN_S3_EMBEDDED="false"), "orders", 12, partitions=3)
+    node.terminate()
+    tab = visit(node.start().url("/")).open("lake", queue="orders")
+    expect(tab.main).to_contain_text(re.compile(r"The lake lacks 12 records.*QUEEN_S3_START=new", re.S))
+    tab.act("Acknowledge loss", "Acknowledged the loss of orders")
+    expect(tab.main).not_to_contain_text("The lake lacks")
+
+
+@pytest.mark.full
+def test_a_partition_of_a_numbered_topic_is_erased_only_after_a_second_confirmation(visit, make_broker):
+    node = make_broker(**kafka_env()).start()
+    kafka = Kafka(bootstrap_of(node))
+    kafka.produce(kafka.topic(name="orders"), [{"key": "customer-1", "value": "1"}])
+    tab = visit(node.url("/")).open("partition", queue="orders", partition="0")
+    tab.expected_fault = "status of 409"
+    tab.button("Erase").click()
+    tab.fill(Type_the_name_to_confirm="0").page.get_by_role("dialog").get_by_role("button", name="Erase").click()
+    tab.page.get_by_label("Erase the whole partition").check()
+    tab.confirm("Erase", "Erasing 0")
+    expect(tab.card("Erasure")).to_contain_text("1 message")

@@ -27,6 +27,7 @@ export interface LakeQueue {
   lagSeconds: number | null;
   lastWindow: { k: number; end: string } | null;
   recordsLost: number;
+  recordsSkipped: number;
   lossUnknown: boolean;
   tableError: string | null;
   location: string;

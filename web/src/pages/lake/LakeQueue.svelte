@@ -1,8 +1,9 @@
 <script lang="ts">
   import { acknowledgeLoss, type Lake, type LakeQueue } from '../../api/lake';
-  import { bytes, count, duration, time, UNKNOWN } from '../../lib/format';
+  import { bytes, count, duration, plural, time, UNKNOWN } from '../../lib/format';
   import { session } from '../../lib/session.svelte';
   import Action from '../../ui/Action.svelte';
+  import Alert from '../../ui/Alert.svelte';
   import Card from '../../ui/Card.svelte';
   import Code from '../../ui/Code.svelte';
   import Facts from '../../ui/Facts.svelte';
@@ -26,7 +27,14 @@
   }
 </script>
 
-{#if hasLoss && session.can.remove}
+{#if queue.recordsSkipped > 0}
+  <Alert tone="warn">
+    The lake lacks {plural(queue.recordsSkipped, 'record')} from before the sink began this queue.
+    <code>QUEEN_S3_START=new</code> copies new queues from their first record. To copy these while the log has
+    them, start a new lake with <code>earliest</code>.
+  </Alert>
+{/if}
+{#if (hasLoss || queue.recordsSkipped > 0) && session.can.remove}
   <div class="row">
     <Action label="Acknowledge loss" title="Acknowledge the loss of {name}?" run={acknowledge}>
       <p>This clears the warning. The records remain missing from the lake.</p>

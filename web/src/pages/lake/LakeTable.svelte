@@ -26,6 +26,7 @@
     { title: 'Windows', numeric: true, sortBy: (queue) => queue.lastWindow?.k },
     ...(hasTables ? TABLE_COLUMNS : []),
     { title: 'Lost', numeric: true, sortBy: (queue) => queue.recordsLost },
+    { title: 'Skipped', numeric: true, sortBy: (queue) => queue.recordsSkipped },
     { title: 'Error' },
   ]);
 </script>
@@ -51,6 +52,7 @@
       <td class="numeric">{bytes(queue.contents?.bytes)}</td>
     {/if}
     <td class={['numeric', queue.recordsLost > 0 && 'bad toned']}>{count(queue.recordsLost)}</td>
+    <td class={['numeric', queue.recordsSkipped > 0 && 'warn toned']}>{count(queue.recordsSkipped)}</td>
     <td title={currentError(queue)}>{currentError(queue) ?? UNKNOWN}</td>
   {/snippet}
   {#snippet empty()}<Empty title="No queues">
