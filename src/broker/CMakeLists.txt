@@ -21,29 +21,28 @@ queen_add_module(broker
   dedup/id_index.cc
   dedup/id_reader.cc
   dedup/id_run.cc
-  dedup/row_evictor.cc
   dedup/run_chain.cc
   history/cold_lake.cc
   history/history.cc
   history/replay_order.cc
-  leader/leader_tasks.cc
-  leader/redrive_runner.cc
-  leader/retention_scanner.cc
-  leader/retention_schedule.cc
-  leader/timer_firing.cc
+  jobs/compactor.cc
+  jobs/eraser.cc
+  jobs/leader_tasks.cc
+  jobs/log_scrub.cc
+  jobs/maintenance.cc
+  jobs/redrive_runner.cc
+  jobs/release_tracker.cc
+  jobs/retention_scanner.cc
+  jobs/retention_schedule.cc
+  jobs/row_evictor.cc
+  jobs/state_sampler.cc
+  jobs/store_scrub.cc
+  jobs/timer_firing.cc
   locks/lock_protocol.cc
-  maintenance/checkpointer.cc
-  maintenance/compactor.cc
-  maintenance/eraser.cc
-  maintenance/log_scrub.cc
-  maintenance/maintenance.cc
-  maintenance/release_tracker.cc
-  maintenance/store_scrub.cc
   metrics/history_files.cc
   metrics/metrics.cc
   metrics/node_metrics.cc
   metrics/request_metrics.cc
-  metrics/state_sampler.cc
   metrics/state_sample.cc
   metrics/time_buckets.cc
   node.cc
@@ -51,6 +50,7 @@ queen_add_module(broker
   tenant_groups.cc
   pipeline/admission.cc
   pipeline/applier.cc
+  pipeline/checkpointer.cc
   pipeline/command_queue.cc
   pipeline/disk_watermark.cc
   pipeline/growth.cc

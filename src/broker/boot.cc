@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "broker/backup/restore.h"
-#include "broker/maintenance/store_scrub.h"
+#include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/disk_watermark.h"
 #include "broker/pipeline/placement.h"
 #include "disk/paths.h"

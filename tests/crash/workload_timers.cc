@@ -1,7 +1,7 @@
 // Workload steps that schedule, reschedule, cancel and fire timers, two at a time.
 #include <fmt/format.h>
 
-#include "broker/leader/timer_firing.h"
+#include "broker/jobs/timer_firing.h"
 #include "crash/workload.h"
 
 namespace queen::crash {

@@ -7,7 +7,7 @@
 #include <array>
 #include <map>
 
-#include "broker/leader/timer_firing.h"
+#include "broker/jobs/timer_firing.h"
 #include "crash/mini_node.h"
 #include "crash/model.h"
 #include "store/schema/keys.h"

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "base/time_units.h"
-#include "broker/leader/timer_firing.h"
+#include "broker/jobs/timer_firing.h"
 #include "broker/query/payload_decryptor.h"
 #include "broker/query/state/timer_reads.h"
 #include "qlog/format/record.h"

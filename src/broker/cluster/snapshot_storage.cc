@@ -8,7 +8,7 @@
 #include <array>
 
 #include "broker/boot.h"
-#include "broker/maintenance/store_scrub.h"
+#include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/placement.h"
 #include "qlog/recovery/link_logs.h"
 #include "qlog/recovery/truncation_marker.h"

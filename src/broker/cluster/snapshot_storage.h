@@ -4,8 +4,8 @@
 
 #include <memory>
 
-#include "broker/maintenance/checkpointer.h"
 #include "broker/node_context.h"
+#include "broker/pipeline/checkpointer.h"
 #include "replica/raft/snapshot/snapshots.h"
 
 namespace queen::broker {

@@ -16,9 +16,9 @@
 #include "base/async/executor.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "broker/jobs/state_sampler.h"
 #include "broker/metrics/history_files.h"
 #include "broker/metrics/metrics.h"
-#include "broker/metrics/state_sampler.h"
 #include "disk/disk.h"
 #include "store/store.h"
 

@@ -9,8 +9,8 @@
 #include <optional>
 
 #include "broker/health.h"
-#include "broker/maintenance/checkpointer.h"
 #include "broker/node_context.h"
+#include "broker/pipeline/checkpointer.h"
 #include "machine/apply/apply.h"
 #include "replica/log_entry.h"
 

@@ -1,7 +1,7 @@
 #include "broker/pipeline/pipeline.h"
 
-#include "broker/dedup/row_evictor.h"
-#include "broker/maintenance/store_scrub.h"
+#include "broker/jobs/row_evictor.h"
+#include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/growth.h"
 
 namespace queen::broker {

@@ -1,5 +1,5 @@
 // Tests checkpoints with manually driven executors.
-#include "broker/maintenance/checkpointer.h"
+#include "broker/pipeline/checkpointer.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,6 +1,6 @@
 // Tests compaction together with the store and checkpoints. The tests write log entries and store rows
 // directly.
-#include "broker/maintenance/compactor.h"
+#include "broker/jobs/compactor.h"
 
 #include <gtest/gtest.h>
 

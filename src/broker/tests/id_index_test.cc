@@ -3,7 +3,7 @@
 
 #include <gmock/gmock.h>
 
-#include "broker/dedup/row_evictor.h"
+#include "broker/jobs/row_evictor.h"
 #include "broker/tests/node_context_fixture.h"
 #include "machine/model/retention_policy.h"
 #include "machine/tests/harness.h"

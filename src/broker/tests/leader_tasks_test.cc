@@ -1,4 +1,4 @@
-#include "broker/leader/leader_tasks.h"
+#include "broker/jobs/leader_tasks.h"
 
 #include "broker/tests/node_context_fixture.h"
 

@@ -1,5 +1,5 @@
 // Tests the pacing of the log scrub.
-#include "broker/maintenance/log_scrub.h"
+#include "broker/jobs/log_scrub.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Tests the retention scanner with the real planner, in virtual time on an in-memory store.
-#include "broker/leader/retention_scanner.h"
+#include "broker/jobs/retention_scanner.h"
 
 #include <gtest/gtest.h>
 

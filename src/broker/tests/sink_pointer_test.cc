@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "broker/leader/retention_scanner.h"
+#include "broker/jobs/retention_scanner.h"
 #include "machine/model/sink_keys.h"
 #include "store/schema/tables.h"
 #include "store/store.h"

@@ -8,8 +8,8 @@
 
 #include <filesystem>
 
-#include "broker/leader/leader_tasks.h"
-#include "broker/maintenance/maintenance.h"
+#include "broker/jobs/leader_tasks.h"
+#include "broker/jobs/maintenance.h"
 #include "store/schema/tables.h"
 #include "support/manual_executor.h"
 

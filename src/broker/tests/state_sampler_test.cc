@@ -1,5 +1,5 @@
 // Tests the series limit, and the pace of the sampler in virtual time.
-#include "broker/metrics/state_sampler.h"
+#include "broker/jobs/state_sampler.h"
 
 #include <gtest/gtest.h>
 

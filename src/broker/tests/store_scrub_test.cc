@@ -1,5 +1,5 @@
 // Tests the store scrub's pacing, statistics and handling of corruption.
-#include "broker/maintenance/store_scrub.h"
+#include "broker/jobs/store_scrub.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,11 +1,11 @@
 // Tests the selection, firing and listing of timers, in virtual time on an in-memory store.
-#include "broker/leader/timer_firing.h"
+#include "broker/jobs/timer_firing.h"
 
 #include <gmock/gmock.h>
 
 #include <deque>
 
-#include "broker/leader/timer_firing.h"
+#include "broker/jobs/timer_firing.h"
 #include "broker/query/state/timer_reads.h"
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "broker/leader/leader_tasks.h"
+#include "broker/jobs/leader_tasks.h"
 #include "broker/query/store_scan.h"
 #include "broker/tests/result_waiter.h"
 #include "machine/model/effects.h"

@@ -1,5 +1,5 @@
 // Redrives: jobs that return dead letters to the consumer groups that failed them. The leader selects the
-// dead letters (broker/leader/redrive_runner.h), and plan/consume/redriven.h delivers them.
+// dead letters (broker/jobs/redrive_runner.h), and plan/consume/redriven.h delivers them.
 #pragma once
 
 #include "machine/commands/command.h"

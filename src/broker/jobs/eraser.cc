@@ -1,4 +1,4 @@
-#include "broker/maintenance/eraser.h"
+#include "broker/jobs/eraser.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "broker/metrics/state_sampler.h"
+#include "broker/jobs/state_sampler.h"
 
 #include <algorithm>
 #include <optional>

@@ -1,4 +1,4 @@
-#include "broker/maintenance/checkpointer.h"
+#include "broker/pipeline/checkpointer.h"
 
 #include <algorithm>
 

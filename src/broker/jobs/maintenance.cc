@@ -1,4 +1,4 @@
-#include "broker/maintenance/maintenance.h"
+#include "broker/jobs/maintenance.h"
 
 namespace queen::broker {
 

@@ -1,4 +1,4 @@
-#include "broker/leader/timer_firing.h"
+#include "broker/jobs/timer_firing.h"
 
 #include <algorithm>
 #include <map>

@@ -1,4 +1,4 @@
-#include "broker/maintenance/compactor.h"
+#include "broker/jobs/compactor.h"
 
 #include <algorithm>
 

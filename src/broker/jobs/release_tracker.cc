@@ -1,4 +1,4 @@
-#include "broker/maintenance/release_tracker.h"
+#include "broker/jobs/release_tracker.h"
 
 #include <utility>
 

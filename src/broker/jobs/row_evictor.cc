@@ -1,4 +1,4 @@
-#include "broker/dedup/row_evictor.h"
+#include "broker/jobs/row_evictor.h"
 
 #include <algorithm>
 #include <utility>

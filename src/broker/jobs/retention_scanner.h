@@ -20,7 +20,7 @@
 #include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/broker.h"
-#include "broker/leader/retention_schedule.h"
+#include "broker/jobs/retention_schedule.h"
 #include "broker/settings.h"
 #include "machine/model/commands.h"
 #include "machine/model/retention_policy.h"

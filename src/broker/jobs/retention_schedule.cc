@@ -1,4 +1,4 @@
-#include "broker/leader/retention_schedule.h"
+#include "broker/jobs/retention_schedule.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "broker/maintenance/log_scrub.h"
+#include "broker/jobs/log_scrub.h"
 
 #include <algorithm>
 

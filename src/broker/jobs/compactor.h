@@ -7,8 +7,8 @@
 
 #include "base/async/executor.h"
 #include "base/log.h"
-#include "broker/maintenance/checkpointer.h"
-#include "broker/maintenance/release_tracker.h"
+#include "broker/jobs/release_tracker.h"
+#include "broker/pipeline/checkpointer.h"
 #include "qlog/compaction/compaction.h"
 #include "store/store.h"
 

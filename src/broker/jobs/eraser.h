@@ -2,7 +2,7 @@
 // in each erasure when all members have done so. See docs/internals/erasure.md.
 #pragma once
 
-#include "broker/maintenance/compactor.h"
+#include "broker/jobs/compactor.h"
 #include "broker/pipeline/pipeline.h"
 #include "broker/query/state/erasure_reads.h"
 

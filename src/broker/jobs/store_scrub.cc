@@ -1,4 +1,4 @@
-#include "broker/maintenance/store_scrub.h"
+#include "broker/jobs/store_scrub.h"
 
 #include <algorithm>
 

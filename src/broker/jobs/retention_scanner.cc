@@ -1,4 +1,4 @@
-#include "broker/leader/retention_scanner.h"
+#include "broker/jobs/retention_scanner.h"
 
 #include <fmt/format.h>
 

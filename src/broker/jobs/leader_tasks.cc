@@ -1,12 +1,12 @@
-#include "broker/leader/leader_tasks.h"
+#include "broker/jobs/leader_tasks.h"
 
 #include <algorithm>
 #include <atomic>
 
 #include "broker/encryption_keys.h"
-#include "broker/leader/redrive_runner.h"
-#include "broker/leader/retention_scanner.h"
-#include "broker/leader/timer_firing.h"
+#include "broker/jobs/redrive_runner.h"
+#include "broker/jobs/retention_scanner.h"
+#include "broker/jobs/timer_firing.h"
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
 #include "store/schema/tables.h"

@@ -1,4 +1,4 @@
-#include "broker/leader/redrive_runner.h"
+#include "broker/jobs/redrive_runner.h"
 
 #include <algorithm>
 

@@ -2,11 +2,11 @@
 // watermark checks.
 #pragma once
 
-#include "broker/dedup/row_evictor.h"
-#include "broker/maintenance/compactor.h"
-#include "broker/maintenance/eraser.h"
-#include "broker/maintenance/log_scrub.h"
-#include "broker/maintenance/store_scrub.h"
+#include "broker/jobs/compactor.h"
+#include "broker/jobs/eraser.h"
+#include "broker/jobs/log_scrub.h"
+#include "broker/jobs/row_evictor.h"
+#include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/pipeline.h"
 
 namespace queen::broker {
