@@ -5,11 +5,11 @@
 #include <atomic>
 #include <map>
 
+#include "base/async/semaphore.h"
 #include "base/lru_cache.h"
 #include "lake/row_group.h"
 #include "sink/format/inventory.h"
 #include "sink/history/decoded_rows.h"
-#include "sink/runtime/async.h"
 #include "sink/tenant_lake.h"
 
 namespace queen::sink {

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "base/async/semaphore.h"
 #include "base/log.h"
 #include "sink/format/documents.h"
-#include "sink/runtime/async.h"
 #include "sink/runtime/calls.h"
 
 namespace queen::sink {

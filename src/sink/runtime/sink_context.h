@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/async/semaphore.h"
 #include "base/log.h"
 #include "sink/compaction/pacer.h"
 #include "sink/config/settings.h"
@@ -16,7 +17,6 @@
 #include "sink/monitoring/status.h"
 #include "sink/ownership/lease.h"
 #include "sink/ownership/placement.h"
-#include "sink/runtime/async.h"
 #include "sink/runtime/backoff.h"
 #include "sink/runtime/calls.h"
 #include "sink/runtime/memory_budget.h"

@@ -1,4 +1,4 @@
-// Synchronisation primitives for coroutines on a single executor.
+// A semaphore and a task group, for coroutines that all run on one executor.
 #pragma once
 
 #include <deque>
@@ -8,7 +8,7 @@
 #include "base/async/executor.h"
 #include "base/async/task.h"
 
-namespace queen::sink {
+namespace queen {
 
 // A FIFO counting semaphore. With a count of 1 it is a mutex.
 class AsyncSemaphore {
@@ -96,4 +96,4 @@ class TaskGroup {
   std::exception_ptr failure_;
 };
 
-}  // namespace queen::sink
+}  // namespace queen
