@@ -14,15 +14,44 @@ constexpr int kListRetriesMax = 6;  // for a bucket so slow that every HEAD seem
 
 template <class T, class Request>
 Task<tl::expected<T, RunStop>> read_with_retries(QueueContext& context, Lease& lease, std::string what,
-                                                 Request request) {
-  Backoff backoff;
-  while (!lease.lost()) {
+                                                 Request request, Interruptible at_once = Interruptible::no) {
+  using Read = tl::expected<T, RunStop>;
+  const auto attempt = [&]() -> Attempt<Read> {
+    if (const auto stop = interrupted(context, lease);
+        stop && (lease.lost() || at_once == Interruptible::yes))
+      co_return tl::unexpected(*stop);
     s3::Outcome<T> outcome = co_await request();
-    if (outcome.ok()) co_return std::move(*outcome.value);
-    auto stop = co_await wait_to_retry(context, lease, backoff, what, *outcome.error);
-    if (stop) co_return tl::unexpected(std::move(*stop));
-  }
-  co_return tl::unexpected(lost_lease());
+    if (outcome.ok()) co_return Read(std::move(*outcome.value));
+    if (auto stop = read_failed(context, lease, what, *outcome.error)) co_return tl::unexpected(*stop);
+    co_return TryAgain{outcome.error->retry_after_us};
+  };
+  co_return co_await context.interrupt.retry<Read>(context.sink.random, attempt, kStoreWaitUs);
+}
+
+Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string prefix, std::string after) {
+  const std::string any_key = manifest_key(context.path, 1);
+  std::int64_t failing_since_us = context.now_us();
+  int retries = 0;
+  const auto attempt = [&]() -> Attempt<ListedPage> {
+    if (lease.lost()) co_return tl::unexpected(lost_lease());
+    auto page = co_await context.sink.store.list(prefix, after, kKeysPerPage);
+    if (page.ok()) co_return ListedPage(std::move(page.value));
+    if (lease.lost()) co_return tl::unexpected(lost_lease());
+    const std::string message = format_error("list", *page.error);
+    context.record_error("list_failed", message);
+    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
+    // An outage of the whole bucket is no reason to do without the listing. A HEAD that was retried shows
+    // one.
+    const std::int64_t sent_us = context.now_us();
+    auto head = co_await head_object(context, lease, any_key);
+    if (!head) co_return tl::unexpected(std::move(head.error()));
+    if (context.now_us() - sent_us >= kStoreWaitUs) failing_since_us = context.now_us();
+    if (context.now_us() - failing_since_us < kListFailingUs && retries++ < kListRetriesMax)
+      co_return TryAgain{page.error->retry_after_us};
+    context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", message}});
+    co_return ListedPage();
+  };
+  co_return co_await context.interrupt.retry<ListedPage>(context.sink.random, attempt, kStoreWaitUs);
 }
 
 }  // namespace
@@ -31,71 +60,71 @@ RunStop cannot_read(std::string_view key, std::string_view why) {
   return {QueueState::failed, fmt::format("cannot read {}: {}", key, why)};
 }
 
-Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
-                                           std::string what, s3::S3Error error) {
-  if (lease.lost()) co_return lost_lease();
+std::optional<RunStop> interrupted(const QueueContext& context, const Lease& lease) {
+  if (lease.lost()) return lost_lease();
+  return context.interrupt.any() ? std::optional(RunStop{QueueState::drained, ""}) : std::nullopt;
+}
+
+std::optional<RunStop> read_failed(QueueContext& context, Lease& lease, std::string_view what,
+                                   const s3::S3Error& error) {
+  if (lease.lost()) return lost_lease();
   std::string message = format_error(what, error);
   const bool too_large = error.failure == s3::Failure::body && !error.retriable;
   if (too_large && context.sink.unit.untrusted_endpoint) message += kSizeLimitRemedy;
   context.record_error("get_failed", message);
-  if (context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
-  if (!error.retriable && error.failure != s3::Failure::cancelled)
-    co_return RunStop{QueueState::failed, message};
-  const std::int64_t wait = backoff.next_us(context.sink.random, error.retry_after_us);
-  co_await context.interrupt.pause(std::max(kSecondUs, wait));
-  co_return std::nullopt;
+  if (auto stop = interrupted(context, lease)) return stop;
+  if (error.retriable || error.failure == s3::Failure::cancelled) return std::nullopt;
+  return RunStop{QueueState::failed, message};
 }
 
-Task<tl::expected<std::optional<s3::Listing>, RunStop>> list_page(QueueContext& context, Lease& lease,
-                                                                  std::string prefix, std::string after) {
-  const std::string any_key = manifest_key(context.path, 1);
-  std::int64_t failing_since_us = context.now_us();
-  Backoff backoff;
-  while (!lease.lost()) {
-    auto page = co_await context.sink.store.list(prefix, after, kKeysPerPage);
-    if (page.ok()) co_return std::move(page.value);
-    if (lease.lost()) break;
-    const std::string message = format_error("list", *page.error);
-    context.record_error("list_failed", message);
-    if (context.interrupt.any()) co_return tl::unexpected(RunStop{QueueState::drained, ""});
-    // An outage of the whole bucket is no reason to do without the listing. A HEAD that was retried shows
-    // one.
-    const std::int64_t sent_us = context.now_us();
-    auto head = co_await head_object(context, lease, any_key);
-    if (!head) co_return tl::unexpected(std::move(head.error()));
-    if (context.now_us() - sent_us >= kStoreWaitUs) failing_since_us = context.now_us();
-    if (context.now_us() - failing_since_us >= kListFailingUs || backoff.attempts() == kListRetriesMax) {
-      context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", message}});
-      co_return std::optional<s3::Listing>();
-    }
-    const std::int64_t wait = backoff.next_us(context.sink.random, page.error->retry_after_us);
-    co_await context.interrupt.pause(std::max(kStoreWaitUs, wait));
+std::optional<RunStop> call_failed(QueueContext& context, const char* event, std::string_view what,
+                                   const CallError& error) {
+  const std::string message = format_error(what, error);
+  context.record_error(event, message);
+  return error.retriable ? std::nullopt : std::optional(RunStop{QueueState::failed, message});
+}
+
+Task<tl::expected<Listed, RunStop>> each_page(std::function<Task<ListedPage>(std::string after)> fetch,
+                                              std::string after, KeysVisitor visit) {
+  while (true) {
+    const ListedPage page = co_await fetch(after);
+    if (!page) co_return tl::unexpected(page.error());
+    if (!*page) co_return Listed::unavailable;
+    const std::vector<std::string>& keys = (*page)->keys;
+    if ((*page)->stuck || ((*page)->truncated && (keys.empty() || keys.back() <= after)))
+      co_return Listed::stuck;
+    if (!keys.empty()) after = keys.back();
+    const bool more = co_await visit(keys, after);
+    if (!more || !(*page)->truncated) co_return Listed::done;
   }
-  co_return tl::unexpected(lost_lease());
+}
+
+Task<tl::expected<Listed, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
+                                              std::string after, KeysVisitor visit) {
+  const auto fetch = [&context, &lease, prefix](std::string from) {
+    return list_page(context, lease, prefix, std::move(from));
+  };
+  return each_page(fetch, std::move(after), std::move(visit));
 }
 
 Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
                                                                                Lease& lease,
                                                                                std::string prefix) {
   using Keys = std::optional<std::vector<std::string>>;
-  std::vector<std::string> keys;
-  std::uint64_t key_bytes = 0;
-  std::string after;
-  while (true) {
-    auto page = co_await list_page(context, lease, prefix, after);
-    if (!page) co_return tl::unexpected(std::move(page.error()));
-    if (!*page) co_return Keys();
-    const s3::Listing& listing = **page;
-    for (const std::string& key : listing.keys) key_bytes += key.size();
-    if (key_bytes > download_bytes_max(context.sink.unit, context.sink.node))
-      co_return tl::unexpected(cannot_read(prefix, "the listing exceeds a quarter of QUEEN_S3_MEMORY_MB"));
-    keys.insert(keys.end(), listing.keys.begin(), listing.keys.end());
-    if (!listing.truncated && !listing.stuck) co_return Keys(std::move(keys));
-    if (listing.stuck || listing.keys.empty() || keys.back() <= after) break;
-    after = keys.back();
-  }
-  context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", "the listing does not advance"}});
-  co_return Keys();
+  const std::uint64_t bytes_max = download_bytes_max(context.sink.unit, context.sink.node);
+  std::vector<std::string> all;
+  std::uint64_t bytes = 0;
+  const KeysVisitor add = [&](const auto& keys, std::string&) -> Task<bool> {
+    for (const std::string& key : keys) bytes += all.emplace_back(key).size();
+    co_return bytes <= bytes_max;
+  };
+  const auto listed = co_await each_page(context, lease, prefix, "", add);
+  if (!listed) co_return tl::unexpected(listed.error());
+  if (bytes > bytes_max)
+    co_return tl::unexpected(cannot_read(prefix, "the listing exceeds a quarter of QUEEN_S3_MEMORY_MB"));
+  if (*listed == Listed::stuck)
+    context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", "the listing does not advance"}});
+  co_return *listed == Listed::done ? Keys(std::move(all)) : Keys();
 }
 
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,
@@ -106,9 +135,10 @@ Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& conte
 }
 
 Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(QueueContext& context, Lease& lease,
-                                                                      const std::string& key) {
+                                                                      const std::string& key,
+                                                                      Interruptible at_once) {
   const auto request = [&context, key] { return context.sink.store.head(key); };
-  return read_with_retries<std::optional<std::uint64_t>>(context, lease, "head " + key, request);
+  return read_with_retries<std::optional<std::uint64_t>>(context, lease, "head " + key, request, at_once);
 }
 
 Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context, Lease& lease,
@@ -119,32 +149,31 @@ Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context,
 
 Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
                                         std::shared_ptr<const Bytes> body, std::string content_type) {
-  Backoff backoff;
-  while (true) {
-    if (lease.lost()) co_return lost_lease();
-    if (context.mirroring != nullptr && context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
-    // The next owner waits only for requests that began while the lease was valid.
-    if (lease.overdue()) {
+  using Stop = std::optional<RunStop>;
+  const auto attempt = [&]() -> Attempt<Stop> {
+    while (true) {
+      if (lease.lost()) co_return lost_lease();
+      if (context.mirroring != nullptr && context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+      // The next owner waits only for requests that began while the lease was valid.
+      if (!lease.overdue()) break;
       const auto refreshed = co_await lease.refresh();
       if (!refreshed) co_await context.interrupt.pause(kStoreWaitUs, kStoreWaitUs);
-      continue;
     }
     s3::PutOptions options;
     options.content_type = content_type;
     if (context.sink.node.crash_at == CrashPoint::mid_upload)
       options.between_parts = [crash = context.sink.crash] { crash(CrashPoint::mid_upload); };
     auto put = co_await context.sink.store.put(key, body, std::move(options));
-    if (put.ok()) co_return std::nullopt;
+    if (put.ok()) co_return Stop();
     if (lease.lost()) co_return lost_lease();
     const s3::S3Error error = *put.error;
     const std::string message = format_error("put " + key, error);
     context.record_error("put_failed", message);
     if (!error.retriable && error.failure != s3::Failure::cancelled)
       co_return RunStop{QueueState::failed, message};
-    const std::int64_t wait =
-        std::max(kStoreWaitUs, backoff.next_us(context.sink.random, error.retry_after_us));
-    co_await context.interrupt.pause(wait, kStoreWaitUs);
-  }
+    co_return TryAgain{error.retry_after_us};
+  };
+  co_return co_await context.interrupt.retry<Stop>(context.sink.random, attempt, kStoreWaitUs, kStoreWaitUs);
 }
 
 }  // namespace queen::sink

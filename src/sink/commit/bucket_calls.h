@@ -22,26 +22,42 @@ inline RunStop lost_lease() {
 }
 RunStop cannot_read(std::string_view key, std::string_view why);
 
-// Reports a failed read and backs off, or returns why it must not be retried.
-Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
-                                           std::string what, s3::S3Error error);
+// For work that has written nothing yet, and so can end at once.
+std::optional<RunStop> interrupted(const QueueContext& context, const Lease& lease);
 
-// Shipping must not depend on LIST. These two log a warning and return nullopt if it has failed for 15 s
-// while the bucket answers other requests.
+// Reports a failed read, and returns why it must not be retried.
+std::optional<RunStop> read_failed(QueueContext& context, Lease& lease, std::string_view what,
+                                   const s3::S3Error& error);
+// The same for a call to the broker; `event` is for the log.
+std::optional<RunStop> call_failed(QueueContext& context, const char* event, std::string_view what,
+                                   const CallError& error);
 
-// One page of the keys that start with `prefix` and follow `after`.
-Task<tl::expected<std::optional<s3::Listing>, RunStop>> list_page(QueueContext& context, Lease& lease,
-                                                                  std::string prefix, std::string after);
-// All keys that start with `prefix`. Also nullopt if the listing does not advance.
+// A page of keys; nullopt if it could not be listed.
+using ListedPage = tl::expected<std::optional<s3::Listing>, RunStop>;
+enum class Listed : std::uint8_t { done, unavailable, stuck };  // stuck: a page did not advance
+// Returns whether to go on. The next page follows `after`, which is the last key unless it is changed.
+using KeysVisitor = std::function<Task<bool>(const std::vector<std::string>& keys, std::string& after)>;
+// Visits the pages that `fetch` returns, beginning with the keys that follow `after`.
+Task<tl::expected<Listed, RunStop>> each_page(std::function<Task<ListedPage>(std::string after)> fetch,
+                                              std::string after, KeysVisitor visit);
+
+// Shipping must not depend on LIST. These two log a warning and give up if it has failed for 15 s while the
+// bucket answers other requests.
+
+// Visits the keys that start with `prefix` and follow `after`.
+Task<tl::expected<Listed, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
+                                              std::string after, KeysVisitor visit);
+// All keys that start with `prefix`. Nullopt if the listing is unavailable or stuck.
 Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
                                                                                Lease& lease,
                                                                                std::string prefix);
 
+enum class Interruptible : bool { no, yes };  // yes: after an interrupt, not even one request is sent
 // The object, or its size in bytes; nullopt if the key is absent.
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,
                                                              const std::string& key, std::uint64_t bytes_max);
-Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(QueueContext& context, Lease& lease,
-                                                                      const std::string& key);
+Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(
+    QueueContext& context, Lease& lease, const std::string& key, Interruptible at_once = Interruptible::no);
 Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context, Lease& lease,
                                                           const std::string& key);
 

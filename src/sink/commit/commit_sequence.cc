@@ -132,22 +132,22 @@ void set_columns_warning(QueueContext& context, std::string warning) {
 Task<tl::expected<lake::Columns, RunStop>> choose_columns(QueueContext& context, Lease& lease,
                                                           lake::Columns current) {
   const std::string key = columns_key(context.queue);
-  Backoff backoff;
-  while (!lease.lost()) {
+  using Chosen = tl::expected<lake::Columns, RunStop>;
+  const auto attempt = [&]() -> Attempt<Chosen> {
+    if (lease.lost()) co_return tl::unexpected(lost_lease());
     std::vector<machine::KvOp> ops{kv_get(key)};
     const auto response = co_await context.sink.calls.kv(std::move(ops));
     if (response) {
       auto wanted = accept_columns(response->ops.at(0), current);
       set_columns_warning(
           context, wanted ? "" : fmt::format("the KV row {} is ignored: {}", key, wanted.error().what));
-      co_return std::move(wanted).value_or(std::move(current));
+      co_return Chosen(std::move(wanted).value_or(std::move(current)));
     }
-    const std::string message = format_error("kv columns", response.error());
-    context.record_error("kv_failed", message);
-    if (!response.error().retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
-    co_await context.interrupt.pause(backoff.next_us(context.sink.random, response.error().retry_after_us));
-  }
-  co_return tl::unexpected(lost_lease());
+    if (auto stop = call_failed(context, "kv_failed", "kv columns", response.error()))
+      co_return tl::unexpected(*stop);
+    co_return TryAgain{response.error().retry_after_us};
+  };
+  co_return co_await context.interrupt.retry<Chosen>(context.sink.random, attempt);
 }
 
 constexpr int kCheckpointAttempts = 3;
@@ -199,8 +199,8 @@ Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char
                                                                       std::string value,
                                                                       std::optional<std::uint64_t> expect,
                                                                       std::optional<machine::KvOp> also) {
-  Backoff backoff;
-  while (true) {
+  using Version = tl::expected<std::uint64_t, RunStop>;
+  const auto attempt = [&]() -> Attempt<Version> {
     if (lease_.lost()) co_return tl::unexpected(lost_lease());
     std::vector<machine::KvOp> ops{expect ? kv_put_required(key, value, std::nullopt, *expect)
                                           : kv_put(key, value, std::nullopt)};
@@ -211,17 +211,17 @@ Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char
       context_.sink.shared.metrics.count_precondition_lost(context_.sink.tenant);
     if (written) {
       const bool readable = !written->empty() && (*written)[0].applied && (*written)[0].row;
-      if (readable) co_return (*written)[0].row->version;
+      if (readable) co_return Version((*written)[0].row->version);
       co_return tl::unexpected(RunStop{QueueState::fenced, fmt::format("{}: {} was not written", what, key)});
     }
     const CallError error = written.error();
-    const std::string message = format_error(what, error);
-    if (error.cls == CallClass::precondition) co_return tl::unexpected(RunStop{QueueState::fenced, message});
+    if (error.cls == CallClass::precondition)
+      co_return tl::unexpected(RunStop{QueueState::fenced, format_error(what, error)});
     if (lease_.lost()) co_return tl::unexpected(lost_lease());
-    context_.record_error("kv_failed", message);
-    if (!error.retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
-    co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, error.retry_after_us));
-  }
+    if (auto stop = call_failed(context_, "kv_failed", what, error)) co_return tl::unexpected(*stop);
+    co_return TryAgain{error.retry_after_us};
+  };
+  co_return co_await context_.interrupt.retry<Version>(context_.sink.random, attempt);
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {

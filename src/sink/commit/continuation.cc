@@ -88,20 +88,17 @@ class Continuation {
   Task<std::optional<RunStop>> find_last_window() {
     const std::string first = manifest_key(context_.path, pointer_.k);
     const std::string folder = first.substr(0, first.rfind('/') + 1);
-    for (std::string after = first;;) {
-      const auto page = co_await list_page(context_, lease_, folder, after);
-      if (!page) co_return page.error();
-      const std::optional<s3::Listing>& listing = *page;
-      if (!listing || listing->stuck ||
-          (listing->truncated && (listing->keys.empty() || listing->keys.back() <= after)))
-        co_return cannot_read(folder, "the bucket cannot be listed");
-      for (const std::string& key : listing->keys)
+    const KeysVisitor visit = [this](const auto& keys, std::string&) -> Task<bool> {
+      for (const std::string& key : keys)
         if (const std::uint64_t k = bounds_in_key(key).k;
             k < INT64_MAX && key == manifest_key(context_.path, k))
           pointer_.k = std::max(pointer_.k, k);
-      if (!listing->truncated) co_return std::nullopt;
-      after = listing->keys.back();
-    }
+      co_return true;
+    };
+    const auto listed = co_await each_page(context_, lease_, folder, first, visit);
+    if (!listed) co_return listed.error();
+    if (*listed != Listed::done) co_return cannot_read(folder, "the bucket cannot be listed");
+    co_return std::nullopt;
   }
 
   // A manifest is written last, so its window is whole even if it was never committed.

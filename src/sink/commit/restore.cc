@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "sink/commit/bucket_calls.h"
 #include "sink/commit/continuation.h"
 #include "sink/commit/stored_window.h"
 #include "sink/commit/tombstones.h"
@@ -22,13 +23,6 @@ constexpr int kListPage = 1000;
 constexpr int kListRetries = 3, kListRetriesAfterExpiry = 8, kRefusalRetriesMax = 4;
 
 using Rows = std::vector<machine::KvFound>;
-
-// Nothing has been written yet, so an interrupt ends the run immediately.
-std::optional<RunStop> interrupted(const QueueContext& context, const Lease& lease) {
-  if (lease.lost()) return RunStop{QueueState::fenced, "the lease was lost"};
-  if (context.interrupt.any()) return RunStop{QueueState::drained, ""};
-  return std::nullopt;
-}
 
 Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& lease) {
   machine::KvOp op;
@@ -45,18 +39,17 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
              mirror_key(context.sink.unit.sink, context.queue),
              continue_key(context.sink.unit.sink, context.queue),
              mirror_all_key(context.sink.unit.sink)};
-  Backoff backoff;
-  while (true) {
-    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
+  using Read = tl::expected<Rows, RunStop>;
+  const auto attempt = [&]() -> Attempt<Read> {
+    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
     std::vector<machine::KvOp> ops{op};
     auto response = co_await context.sink.calls.kv(std::move(ops));
-    if (response && !response->ops.empty()) co_return std::move(response->ops[0].rows);
+    if (response && !response->ops.empty()) co_return Read(std::move(response->ops[0].rows));
     const CallError error = response ? make_call_error(CallClass::body, 0, "no result") : response.error();
-    const std::string message = format_error("kv restore", error);
-    context.record_error("kv_failed", message);
-    if (!error.retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
-    co_await context.interrupt.pause(backoff.next_us(context.sink.random, error.retry_after_us));
-  }
+    if (auto stop = call_failed(context, "kv_failed", "kv restore", error)) co_return tl::unexpected(*stop);
+    co_return TryAgain{error.retry_after_us};
+  };
+  co_return co_await context.interrupt.retry<Read>(context.sink.random, attempt);
 }
 
 // Parses the intent and the commit pointer into `out`. Fails if the commit pointer is corrupt.
@@ -156,19 +149,19 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
   ChangedRequest request;
   request.limit = 1;
   request.with_queue_created_at = true;
-  Backoff backoff;
-  while (true) {
+  const auto attempt = [&]() -> Attempt<std::optional<RunStop>> {
     if (auto stop = interrupted(context, lease)) co_return stop;
     const auto page = co_await context.sink.calls.changed(context.queue, request);
     if (page) {
       // A queue that does not exist yet can only be created after the first start.
       const bool old = page->queue_created_at && first_start && *page->queue_created_at < *first_start;
       out.start = old ? StartFrom::latest : StartFrom::earliest;
-      co_return std::nullopt;
+      co_return std::optional<RunStop>();
     }
     context.record_error("discovery_failed", format_error("discovery", page.error()));
-    co_await context.interrupt.pause(backoff.next_us(context.sink.random, page.error().retry_after_us));
-  }
+    co_return TryAgain{page.error().retry_after_us};
+  };
+  co_return co_await context.interrupt.retry<std::optional<RunStop>>(context.sink.random, attempt);
 }
 
 void resolve_redo_path(QueueContext& context, const RestorePoint& point) {
@@ -197,17 +190,10 @@ Task<tl::expected<std::string, RunStop>> find_later_marker(QueueContext& context
 // of the data directory, or from another one. Continuing would overwrite or duplicate its records.
 Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease& lease, std::uint64_t k,
                                                     std::int64_t t_end) {
-  Backoff backoff;
   std::string key = manifest_key(context.path, k);
-  if (auto stop = interrupted(context, lease)) co_return stop;
-  auto manifest = co_await context.sink.store.head(key);
-  while (!manifest.ok()) {
-    auto stop = co_await wait_to_retry(context, lease, backoff, "head " + key, *manifest.error);
-    if (!stop) stop = interrupted(context, lease);
-    if (stop) co_return stop;
-    manifest = co_await context.sink.store.head(key);
-  }
-  if (!*manifest.value) {
+  const auto exists = co_await head_object(context, lease, key, Interruptible::yes);
+  if (!exists) co_return exists.error();
+  if (!*exists) {
     auto object = co_await find_later_object(context, lease, k, t_end);
     if (!object) co_return std::move(object.error());
     if (object->empty()) co_return std::nullopt;
@@ -250,29 +236,27 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
                                                      CheckpointRetries retries) {
   // Shipping must not depend on LIST.
   retries.retries_left = retries.expired ? kListRetriesAfterExpiry : kListRetries;
-  std::optional<std::uint64_t> newest;
-  std::string after;
-  while (true) {
-    if (interrupted(context, lease)) co_return std::nullopt;
-    auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after, kListPage);
-    if (!page.ok()) {
+  const std::function fetch = [&](std::string after) -> Task<ListedPage> {
+    while (!interrupted(context, lease)) {
+      auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after, kListPage);
+      if (page.ok()) co_return std::move(page.value);
       const bool again = co_await retries.wait(context, lease, *page.error);
       if (again) continue;
       warn_checkpoint(context, format_error("list", *page.error));
-      co_return std::nullopt;
+      break;
     }
-    if (page.value->stuck) co_return std::nullopt;  // the S3 client has logged a warning
-    for (const std::string& key : page.value->keys) {
-      const auto k = parse_checkpoint_key(context.path, key);
-      if (k && *k <= k_max) newest = std::max(newest.value_or(0), *k);
-    }
-    if (!page.value->truncated) co_return newest;
-    if (page.value->keys.empty() || page.value->keys.back() <= after) {
-      warn_checkpoint(context, "a page of the listing does not advance");
-      co_return std::nullopt;
-    }
-    after = page.value->keys.back();
-  }
+    co_return ListedPage();
+  };
+  std::optional<std::uint64_t> newest;
+  const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
+    for (const std::string& key : keys)
+      if (const auto k = parse_checkpoint_key(context.path, key); k && *k <= k_max)
+        newest = std::max(newest, k);
+    co_return true;
+  };
+  const auto listed = co_await each_page(fetch, "", visit);
+  if (listed == Listed::stuck) warn_checkpoint(context, "a page of the listing does not advance");
+  co_return listed == Listed::done ? newest : std::nullopt;
 }
 
 // A run keeps the position of a partition that does not exist, so all queues of a sink share one limit.
@@ -385,20 +369,24 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
     return fmt::format("{}/w-{:010}", key.substr(0, key.rfind('/')), k);
   };
   const std::string prefix = queue_prefixes(context.path).front();
-  std::string after = first_beside(window_prefix(context.path, Align::hour, {k, t_end, t_end}));
-  while (true) {
-    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
-    const auto page = co_await list_page(context, lease, prefix, after);
-    if (!page) co_return tl::unexpected(page.error());
-    if (!*page) co_return co_await find_later_marker(context, lease, k);
-    const std::vector<std::string>& keys = (*page)->keys;
-    for (const std::string& key : keys)
-      if (window_of_key(key) >= k) co_return key;
-    if (std::ranges::count(keys, maintained_key(context.path)) > 0)
-      co_return co_await find_later_marker(context, lease, k);
-    if (!(*page)->truncated || keys.empty() || keys.back() <= after) co_return std::string();
-    after = window_of_key(keys.back()) ? std::max(keys.back(), first_beside(keys.back())) : keys.back();
-  }
+  const std::string first = first_beside(window_prefix(context.path, Align::hour, {k, t_end, t_end}));
+  std::string later;
+  bool maintained = false;
+  std::optional<RunStop> stop = interrupted(context, lease);
+  if (stop) co_return tl::unexpected(*stop);
+  const KeysVisitor visit = [&](const auto& keys, std::string& after) -> Task<bool> {
+    const auto found =
+        std::ranges::find_if(keys, [k](const std::string& key) { return window_of_key(key) >= k; });
+    if (found != keys.end()) later = *found;
+    maintained = later.empty() && std::ranges::count(keys, maintained_key(context.path)) > 0;
+    if (window_of_key(after)) after = std::max(after, first_beside(after));
+    if (later.empty() && !maintained) stop = interrupted(context, lease);
+    co_return later.empty() && !maintained && !stop;
+  };
+  const auto listed = co_await each_page(context, lease, prefix, first, visit);
+  if (!listed || stop) co_return tl::unexpected(stop ? *stop : listed.error());
+  if (maintained || *listed == Listed::unavailable) co_return co_await find_later_marker(context, lease, k);
+  co_return later;
 }
 
 RunStop bucket_ahead(const LakePath& path, const std::string& key) {

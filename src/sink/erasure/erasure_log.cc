@@ -8,6 +8,7 @@
 #include "broker/query/state/erasure_reads.h"
 #include "machine/model/erasures.h"
 #include "s3/digests.h"
+#include "sink/commit/bucket_calls.h"
 #include "sink/format/erasure_record.h"
 #include "store/schema/tables.h"
 #include "wire/json.h"
@@ -121,27 +122,30 @@ class ErasureSync {
   }
 
   Task<bool> replay_folder(const std::string& folder) {
-    std::string& after = after_[folder];
-    for (bool more = true; more;) {
-      if (interrupt_.stopping()) co_return false;
+    std::string& replayed = after_[folder];
+    bool ok = true;
+    const std::function fetch = [&](std::string after) -> Task<ListedPage> {
+      ok = !interrupt_.stopping();
+      if (!ok) co_return ListedPage();
       after = std::max(after, folder + erasures_from(document_.known_before));
-      const auto page = co_await sink_.store.list(folder, after, int{kBatch});
-      if (!page.ok() && page.error->status == 403 && folder != folder_) {
+      auto page = co_await sink_.store.list(folder, after, int{kBatch});
+      if (page.ok()) co_return std::move(page.value);
+      if (page.error->status == 403 && folder != folder_)
         sink_.log.warn("listing_skipped", {{"prefix", folder}, {"error", format_error("list", *page.error)}});
-        break;
-      }
-      if (!page.ok()) co_return failed(format_error("list " + folder, *page.error));
-      const std::vector<std::string>& keys = page.value->keys;
-      more = page.value->truncated;
-      if (page.value->stuck || (more && (keys.empty() || keys.back() <= after)))
-        co_return failed("the listing of " + folder + " does not advance");
+      else
+        ok = failed(format_error("list " + folder, *page.error));
+      co_return ListedPage();
+    };
+    const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
       for (const std::string& key : keys) {
-        const bool done = co_await replay_one(key);
-        if (!done) co_return false;
-        after = key;
+        ok = co_await replay_one(key);
+        if (!ok) break;
+        replayed = key;
       }
-    }
-    co_return true;
+      co_return ok;
+    };
+    const auto listed = co_await each_page(fetch, replayed, visit);
+    co_return listed == Listed::stuck ? failed("the listing of " + folder + " does not advance") : ok;
   }
 
   // Whoever can write to the bucket must not be able to erase the broker's messages.

@@ -134,7 +134,7 @@ class Indexer {
   Task<JobResult<Result<Bytes>>> download(const std::string& key, s3::ByteRange range) {
     constexpr int kRangeNotSatisfiable = 416;
     using Got = JobResult<Result<Bytes>>;
-    for (Backoff backoff;;) {
+    const auto attempt = [&]() -> Attempt<Got> {
       if (auto stop = draft_.stopped()) co_return tl::unexpected(std::move(*stop));
       auto got = co_await sink_.store.get_range(key, range);
       if (got.ok() && *got.value) co_return Got(tl::in_place, std::move(**got.value));
@@ -142,9 +142,11 @@ class Indexer {
       const s3::S3Error& error = *got.error;
       if (!error.retriable && (error.failure == s3::Failure::body || error.status == kRangeNotSatisfiable))
         co_return Got(tl::in_place, Error{Errc::corrupt, error.message});
-      auto stop = co_await wait_to_retry(draft_.context, draft_.lease, backoff, "get " + key, error);
-      if (stop) co_return tl::unexpected(std::move(*stop));
-    }
+      if (auto stop = read_failed(draft_.context, draft_.lease, "get " + key, error))
+        co_return tl::unexpected(*stop);
+      co_return TryAgain{error.retry_after_us};
+    };
+    co_return co_await draft_.context.interrupt.retry<Got>(sink_.random, attempt, kSecondUs);
   }
 
   Task<JobResult<Extents>> load(IndexSegment segment) {

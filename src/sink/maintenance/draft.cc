@@ -8,6 +8,7 @@
 
 #include "base/hash.h"
 #include "s3/digests.h"
+#include "sink/commit/bucket_calls.h"
 #include "sink/commit/stored_window.h"
 #include "sink/format/live_files.h"
 
@@ -62,8 +63,7 @@ std::uint64_t fingerprint_of(const LiveFile& file) {
 }
 
 std::optional<RunStop> Draft::stopped() const {
-  if (lease.lost()) return lost_lease();
-  return context.interrupt.any() ? std::optional(RunStop{QueueState::drained, ""}) : std::nullopt;
+  return interrupted(context, lease);
 }
 
 Task<JobResult<void>> Draft::open() {

@@ -155,17 +155,18 @@ class InventoryRebuild {
   Task<void> salvage_losses_in(std::string folder, Result<T> (*parse)(std::string_view, std::string_view)) {
     // Windows after the draft's are added by the next pass.
     const std::string& last = draft_.pointer.manifest;
-    for (std::string after; !stop_;) {
-      const auto page = co_await list_page(context_, draft_.lease, folder, after);
-      if (!proceed(page) || !*page || (*page)->keys.empty() || (*page)->keys.back() <= after) co_return;
-      for (const std::string& key : (*page)->keys) {
+    if (stop_) co_return;
+    const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
+      if (!proceed(JobResult<void>())) co_return false;
+      for (const std::string& key : keys) {
         if (!key.ends_with(".json") || (last.starts_with(folder) && key > last)) continue;
         const auto part = co_await salvage(key, parse);
         if (part) add_losses(part->lost);
       }
-      if (!(*page)->truncated) co_return;
-      after = (*page)->keys.back();
-    }
+      co_return !stop_;
+    };
+    const auto listed = co_await each_page(context_, draft_.lease, folder, "", visit);
+    if (listed != Listed::done) proceed(listed);
   }
 
   void note_prefix(const std::string& key) {

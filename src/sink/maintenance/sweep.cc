@@ -99,24 +99,20 @@ class Sweep {
   }
 
   Task<void> clear(const std::string& folder) {
-    for (std::string after; !stop_;) {
-      const auto page = co_await list_page(context_, lease_, folder, after);
-      if (!proceed(page)) co_return;
-      const std::optional<s3::Listing>& listing = *page;
-      if (!listing || listing->stuck ||
-          (listing->truncated && (listing->keys.empty() || listing->keys.back() <= after))) {
-        stop_ = cannot_read(folder, "the bucket cannot be listed, so nothing is deleted");
-        co_return;
-      }
-      for (const std::string& key : listing->keys)
+    if (stop_) co_return;
+    const KeysVisitor visit = [this](const auto& keys, std::string&) -> Task<bool> {
+      if (!proceed(JobResult<void>())) co_return false;
+      for (const std::string& key : keys)
         if (std::string selected = select(key); !selected.empty()) pending_.push_back(std::move(selected));
       TaskGroup workers(context_.sink.executor);
       for (std::size_t i = std::min(kDeletesInFlightMax, pending_.size()); i > 0; --i)
         workers.start(remove_pending());
       co_await workers.join();
-      if (!listing->truncated) co_return;
-      after = listing->keys.back();
-    }
+      co_return !stop_;
+    };
+    const auto listed = co_await each_page(context_, lease_, folder, "", visit);
+    if (listed != Listed::done && proceed(listed))
+      stop_ = cannot_read(folder, "the bucket cannot be listed, so nothing is deleted");
   }
 
   Task<void> remove_pending() {

@@ -1,4 +1,4 @@
-// Retry backoff, interruptible sleeps and log rate limiting.
+// Jitter, interruptible sleeps and log rate limiting.
 #pragma once
 
 #include <cstdint>
@@ -7,14 +7,10 @@
 #include <string>
 #include <string_view>
 
-#include "base/async/task.h"
-#include "base/ids.h"
-#include "base/time_units.h"
+#include "base/async/retry.h"
 
 namespace queen::sink {
 
-// Uniform in [low, high).
-double uniform(Random& random, double low, double high);
 // 0..200 ms, in µs.
 std::int64_t claim_jitter_us(Random& random);
 
@@ -25,16 +21,6 @@ inline constexpr std::int64_t kRestoreJitterUs = 500'000;
 inline constexpr std::int64_t kBoundaryJitterUs = 5 * kSecondUs;
 // Returns a uniform random delay in [0, max_us).
 std::int64_t random_delay_us(Random& random, std::int64_t max_us);
-
-// Exponential backoff: min(1 s × 2^(n-1), 60 s) × 0.75..1.25, or exactly `retry_after_us` if given.
-class Backoff {
- public:
-  std::int64_t next_us(Random& random, std::optional<std::int64_t> retry_after_us);
-  int attempts() const { return attempts_; }
-
- private:
-  int attempts_ = 0;
-};
 
 // Wakes a sleeping task when its sink stops or its queue is handed off. Used on a single executor.
 class Interrupt {
@@ -47,8 +33,16 @@ class Interrupt {
   bool stopping() const { return stopping_; }
   bool any() const { return stopping_ || handing_off_; }
 
+  static constexpr std::int64_t kInterruptedUs = 250'000;
   // Sleeps for `us` or until interrupted. If already interrupted, sleeps for at most `interrupted_us`.
-  Task<void> pause(std::int64_t us, std::int64_t interrupted_us = 250'000);
+  Task<void> pause(std::int64_t us, std::int64_t interrupted_us = kInterruptedUs);
+  // queen::retry() with pauses of at least `wait_us_min`, which an interrupt shortens as in pause().
+  template <class T, class Try>
+  Task<T> retry(Random& random, Try attempt, std::int64_t wait_us_min = 0,
+                std::int64_t interrupted_us = kInterruptedUs) {
+    const auto wait = [=, this](std::int64_t us) { return pause(std::max(wait_us_min, us), interrupted_us); };
+    return queen::retry<T>(random, std::move(attempt), wait);
+  }
 
  private:
   Executor& executor_;

@@ -164,10 +164,10 @@ Task<std::optional<machine::KvOutcome>> SinkUnit::write_until_done(std::vector<m
 // Returns true once the bucket responds, or false if stopped first. It uses a listing, which distinguishes a
 // missing bucket from an empty one and needs the same permission as recovery.
 Task<bool> SinkUnit::probe_bucket() {
-  Backoff backoff;
   bool failed = false;
   co_await interrupt_.pause(random_delay_us(sink_.random, kStartJitterUs));
-  while (!interrupt_.stopping()) {
+  const auto attempt = [&]() -> Attempt<bool> {
+    if (interrupt_.stopping()) co_return false;
     probing_ = true;
     auto page = co_await sink_.store.list(sink_.unit.prefix + "/", "", 1);
     bool reachable = page.ok();
@@ -191,10 +191,9 @@ Task<bool> SinkUnit::probe_bucket() {
     sink_.board.set_bucket({.reachable = false, .error = message, .checked_at_us = at});
     if (const auto suppressed = sink_.limit.allow("bucket", sink_.executor.clock().mono_us(), kProbeLogUs))
       sink_.log.error("bucket_unreachable", {{"error", message}, {"suppressed", *suppressed}});
-    const std::int64_t wait = backoff.next_us(sink_.random, page.error->retry_after_us);
-    co_await interrupt_.pause(std::max(kSecondUs, wait));
-  }
-  co_return false;
+    co_return TryAgain{page.error->retry_after_us};
+  };
+  co_return co_await interrupt_.retry<bool>(sink_.random, attempt, kSecondUs);
 }
 
 Task<void> SinkUnit::watch_queues() {
