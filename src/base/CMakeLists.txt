@@ -14,6 +14,8 @@ queen_add_module(base
   trust_store.cc
   async/executor.cc
   async/frame_pool.cc
+  async/job.cc
+  async/pacer.cc
   async/pool.cc
   async/shared_threads.cc)
 target_link_libraries(queen_base
@@ -25,6 +27,7 @@ if(BUILD_TESTING)
     tests/base_test.cc
     tests/core_scrub_test.cc
     tests/crash_points_test.cc
+    tests/job_test.cc
     tests/metrics_page_test.cc
     tests/response_budget_test.cc
     tests/shared_bytes_test.cc
