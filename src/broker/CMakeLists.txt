@@ -27,9 +27,8 @@ queen_add_module(broker
   history/replay_order.cc
   jobs/compactor.cc
   jobs/eraser.cc
-  jobs/leader_tasks.cc
+  jobs/jobs.cc
   jobs/log_scrub.cc
-  jobs/maintenance.cc
   jobs/redrive_runner.cc
   jobs/release_tracker.cc
   jobs/retention_scanner.cc
@@ -37,6 +36,7 @@ queen_add_module(broker
   jobs/row_evictor.cc
   jobs/state_sampler.cc
   jobs/store_scrub.cc
+  jobs/sweeps.cc
   jobs/timer_firing.cc
   locks/lock_protocol.cc
   metrics/history_files.cc
@@ -115,7 +115,6 @@ if(BUILD_TESTING)
     tests/id_index_test.cc
     tests/id_run_test.cc
     tests/kv_reads_test.cc
-    tests/leader_tasks_test.cc
     tests/log_clock_test.cc
     tests/log_scrub_test.cc
     tests/memory_watermark_test.cc

@@ -52,6 +52,9 @@ class AdminService {
 
   virtual const Metrics& metrics() const = 0;
   virtual Health health() = 0;
+  // For the background work of other modules, and the lane for those of its jobs that scan the store.
+  virtual Jobs& jobs() = 0;
+  virtual Executor& scan_lane() = 0;
   virtual SnapshotSource* snapshots() { return nullptr; }  // for backups; null if it has no data directory
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/async/job.h"
 #include "machine/model/effects.h"
 #include "qlog/verify/scrub.h"
 #include "replica/cluster.h"
@@ -54,7 +55,8 @@ struct Health {
   struct SkippedEntry {
     std::uint64_t index = 0, term = 0;
   };
-  std::vector<SkippedEntry> skipped;       // ascending
+  std::vector<SkippedEntry> skipped;  // ascending
+  std::vector<JobStatus> jobs;
   std::vector<qlog::DamagedFile> damaged;  // log files with corrupt records
 };
 

@@ -11,8 +11,7 @@
 #include "broker/consume/pop_flow.h"
 #include "broker/encryption_keys.h"
 #include "broker/history/cold_lake.h"
-#include "broker/jobs/leader_tasks.h"
-#include "broker/jobs/maintenance.h"
+#include "broker/jobs/jobs.h"
 #include "broker/metrics/request_metrics.h"
 #include "broker/pipeline/push_flow.h"
 #include "broker/pipeline/stepped.h"
@@ -58,25 +57,20 @@ class Node final : public Broker, WriteService, AdminService {
                              pops_.on_appended(records);
                              queries_.wake_partitions(records);
                            }},
-                          [this](bool leading) { on_leadership(leading); }}),
-        metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
-                  [this] { return gauges(); }, [this] { return pops_.parked(); },
-                  [this] { return pipeline_.watermark().closed(); },
-                  [this] { return make_state_scans(node_.store, node_.logs, node_.clock); },
-                  [this] { return pipeline_.sequencer().replicator().role() == replica::Role::leader; }},
+                          [this](bool leading) { jobs_.runner().set_leading(leading); }}),
+        metrics_({node_.store, disk, clock, *node_.threads.metrics, [this] { return gauges(); },
+                  [this] { return pops_.parked(); }, [this] { return pipeline_.watermark().closed(); },
+                  [this] { return jobs_.sample(); }},
                  node_.settings.directory, node_.settings.metrics, log),
-        leader_(node_, {[this](machine::Command command) { return submit_counted(std::move(command)); },
-                        [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
-                        [this] { return pipeline_.sequencer().clock_lead_us(); }}),
-        maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }) {}
+        jobs_(node_, pipeline_,
+              [this](machine::Command command) { return submit_counted(std::move(command)); }) {}
   // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
   ~Node() override { stop(); }
 
   void start(Executors& executors, Executors& stages) {
     pipeline_.start(owned_.storage, executors, stages);
-    maintenance_.start();
-    if (cluster() == nullptr) leader_.start();
-    metrics_.start();
+    if (cluster() == nullptr) jobs_.runner().set_leading(true);
+    jobs_.start(&metrics_);
   }
 
   WriteService& writes() override { return *this; }
@@ -96,12 +90,9 @@ class Node final : public Broker, WriteService, AdminService {
     if (stopped_.exchange(true)) return;
     pops_.release_parked();
     pipeline_.sequencer().replicator().wait_for_draining_peers();
-    leader_.stop();
+    jobs_.runner().stop();  // first, so that none fails for lack of admission
     pipeline_.close_admission();
-    node_.threads.timers->stop();
-    node_.threads.metrics->stop();
-    maintenance_.stop();
-    node_.threads.retention->stop();
+    jobs_.stop();
     node_.threads.search->stop();
     pipeline_.stop();
     metrics_.finish();
@@ -144,6 +135,8 @@ class Node final : public Broker, WriteService, AdminService {
   const Traces& traces() const override { return traces_; }
   const Metrics& metrics() const override { return metrics_; }
   Health health() override;
+  Jobs& jobs() override { return jobs_.runner(); }
+  Executor& scan_lane() override { return *node_.threads.retention; }
   SnapshotSource* snapshots() override { return &snapshots_; }
   void post(UniqueFunction<void()> work) override { node_.threads.admin_readers->post(std::move(work)); }
 
@@ -203,25 +196,19 @@ class Node final : public Broker, WriteService, AdminService {
     return out;
   }
 
-  void on_leadership(bool leading) {
-    if (leading && !stopped_) return leader_.start();
-    leader_.stop();
-  }
-
   void before_apply(const machine::Entry& entry) {
     counts_.entry(entry);
-    maintenance_.releases().before_apply(entry);
+    jobs_.before_apply(entry);
   }
 
   void on_applied(const machine::Applied& applied) {
-    maintenance_.releases().after_apply();
+    jobs_.after_apply(applied);
     for (const auto& [tenant, queue] : applied.queues) {
       const QueueName name{tenant, queue};
       pops_.wake(name);
       queries_.wake(name);
     }
     for (const auto& [tenant, queue, at] : applied.later) pops_.wake_at({tenant, queue}, at);
-    if (applied.timer_due) leader_.on_timer_scheduled(*applied.timer_due);
   }
 
   NodeResources owned_;
@@ -237,8 +224,7 @@ class Node final : public Broker, WriteService, AdminService {
   Queries queries_{submitter_, reader_, history_};
   AckFlow acks_{submitter_};
   PopFlow pops_{submitter_, acks_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
-  LeaderTasks leader_;
-  Maintenance maintenance_;
+  NodeJobs jobs_;
   QueueReads resources_{node_.store, node_.logs, node_.clock, reader_, *node_.threads.search};
   GroupReads groups_{node_.store, node_.logs, node_.clock};
   DeadLetters dead_letters_{node_.store, node_.settings.cipher, &reader_};
@@ -275,9 +261,6 @@ Health Node::health() {
   out.claims = pops_.claims();
   out.recent_message_bytes = pops_.recent_bytes();
   out.expired_leases = pops_.expired_leases();
-  out.retention_holds = leader_.retention_holds();
-  out.retention_rounds = leader_.retention_rounds();
-  out.erasures_running = maintenance_.erasures_running();
   out.damaged = node_.logs.damaged_files();
   out.apply_failure = sequencer.applier().failure();
   out.skipped = sequencer.applier().skipped();
@@ -308,8 +291,7 @@ void Node::add_warnings(Health& out) {
                            logs.maps_limit));
   if (auto missing = EncryptionKeys(node_.settings.cipher, StateReads(node_.store)).missing())
     out.warnings.emplace_back("encryption_key", std::move(missing->error));
-  if (auto hold = leader_.retention_warning()) out.warnings.emplace_back("retention_hold", std::move(*hold));
-  if (auto held = leader_.timers_warning()) out.warnings.emplace_back("timers_held", std::move(*held));
+  jobs_.describe(out);
   if (out.clock_lead_us > kClockLeadWarnUs)
     out.warnings.emplace_back(
         "clock_lead",

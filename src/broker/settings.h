@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/async/executor.h"
+#include "base/async/pacer.h"
 #include "base/crash_points.h"
 #include "base/response_budget.h"
 #include "broker/metrics/metrics.h"
@@ -114,6 +115,7 @@ struct Settings {
   std::function<Status(const machine::Entry&)> apply_fault;
   replica::Factory make_replicator = replica::local_replicator();  // unless `raft` is set
   Executors* executors = nullptr;                       // outlives the broker; null = threads of its own
+  Pacer* pacer = nullptr;                               // outlives the broker; null = one of its own
   CrashPoints* crash_points = nullptr;                  // outlives the broker; null = none
   store::CheckpointFactory* checkpoint_home = nullptr;  // outlives the broker; null = the LMDB file
 };

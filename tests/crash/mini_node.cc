@@ -51,11 +51,13 @@ Status MiniNode::open() {
     checkpointer_->applied(EntryIndex{tail}, {log}, 0);
   checkpointer_->applied(opened_->last, {}, 0);  // the tails above are ordered by log, not by index
   compaction_ = std::make_unique<broker::Compactor>(
-      logs(), store(), *checkpointer_, *compaction_executor_, settings_.compaction,
+      logs(), store(), *checkpointer_, clock_, settings_.compaction,
       broker::CompactionFailure{[this] { return cause_.empty(); },
                                 [this](const Error& error) { fail(error); }},
       log_);
-  compaction_->start();
+  jobs_.emplace(*compaction_executor_);
+  for (const auto job : {&broker::Compactor::seal, &broker::Compactor::reclaim})
+    jobs_->start(Pace::reclaim, job, compaction_.get());
   planner_ = std::make_unique<machine::Planner>(store());
   log_clock_.emplace(clock_, broker::LogClock::Follow::monotonic);
   log_clock_->raise(machine::safe_time_us(store()));

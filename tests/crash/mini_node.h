@@ -19,7 +19,7 @@
 #include "machine/plan/planner.h"
 #include "qlog/format/compressor_pool.h"
 #include "replica/replicator.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 
 namespace queen::crash {
 
@@ -88,6 +88,7 @@ class MiniNode {
   std::optional<ManualExecutor> apply_executor_, writer_executor_, compaction_executor_;
   std::unique_ptr<broker::Checkpointer> checkpointer_;
   std::unique_ptr<broker::Compactor> compaction_;
+  std::optional<ManualJobs> jobs_;
   std::unique_ptr<machine::Planner> planner_;
   std::optional<broker::LogClock> log_clock_;
   std::uint64_t next_ = 1, applied_ = 0;

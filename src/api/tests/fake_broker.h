@@ -17,7 +17,7 @@
 #include "broker/query/stats/groups.h"
 #include "broker/query/stats/partition_report.h"
 #include "http/detail/responder_impl.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 
 namespace queen::api {
 
@@ -262,10 +262,16 @@ class FakeBroker final : public broker::Broker,
   }
   const broker::Metrics& metrics() const override { return fake_metrics; }
   broker::Health health() override { return {}; }
+  Jobs& jobs() override { return runner.jobs; }
+  Executor& scan_lane() override { return *lane; }
   Options options() const override { return {entry_bytes, 1}; }
   void stop() override {}
 
   broker::ClusterService* cluster_service = nullptr;
+  ManualClock job_clock;
+  ManualExecutor own_lane{job_clock};
+  ManualJobs runner{own_lane};
+  Executor* lane = &own_lane;
   bool holds_work = false;
   std::deque<UniqueFunction<void()>> held_work;
   FakeResources fake_resources;

@@ -34,32 +34,18 @@ qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout
   return limits;
 }
 
-qlog::CompactionSettings with_clock(qlog::CompactionSettings settings, Executor& executor) {
-  settings.clock = &executor.clock();
-  return settings;
-}
-
 }  // namespace
 
 Compactor::Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer,
-                     Executor& executor, qlog::CompactionSettings settings, CompactionFailure failure,
-                     Logger log)
+                     Clock& clock, qlog::CompactionSettings settings, CompactionFailure failure, Logger log)
     : logs_(logs),
       store_(store),
       checkpointer_(checkpointer),
-      executor_(executor),
+      clock_(clock),
       failure_(std::move(failure)),
-      log_(std::move(log)),
-      compaction_(logs.make_compaction(*this, with_clock(settings, executor))) {}
-
-void Compactor::start() {
-  executor_.post_after(kIdlePassUs, [this] { tick_idle(); });
-  executor_.post_after(kReclaimPassUs, [this] { tick_reclaim(); });
-}
-
-// After a node failure the files are left unchanged for diagnosis.
-bool Compactor::should_continue() {
-  return !stopping_.load(std::memory_order_relaxed) && failure_.node_is_healthy();
+      log_(std::move(log)) {
+  settings.clock = &clock;
+  compaction_ = logs.make_compaction(*this, settings);
 }
 
 std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(const store::View& view,
@@ -110,31 +96,39 @@ std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(s
   return partitions;
 }
 
-void Compactor::tick_idle() {
-  if (!should_continue()) return;
-  const auto report =
-      compaction_->idle_pass(log_time_us(store_, executor_.clock()), seal_limits(store_, logs_.layout()));
-  if (!report) return failure_.stop_node(report.error());
-  if (report->sealed + report->removed > 0)
-    log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});
-  executor_.post_after(kIdlePassUs, [this] { tick_idle(); });
+void Compactor::stop_node(Job& job, const Error& cause) {
+  job.fail(cause.what);
+  failure_.stop_node(cause);
 }
 
-void Compactor::tick_reclaim() {
-  if (!should_continue()) return;
-  if (before_pass_) before_pass_();
-  const auto report = compaction_->reclaim_pass();
-  if (!purged_) {
-    const auto done = compaction_->purge_pass(log_time_us(store_, executor_.clock()));
-    if (!done) return failure_.stop_node(done.error());
-    purged_ = *done;
+Task<void> Compactor::seal(Job& job) {
+  while (true) {
+    co_await job.rest(kIdlePassUs);
+    if (!should_continue()) co_return;
+    const auto report =
+        compaction_->idle_pass(log_time_us(store_, clock_), seal_limits(store_, logs_.layout()));
+    if (!report) co_return stop_node(job, report.error());
+    if (report->sealed + report->removed > 0)
+      log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});
   }
-  if (report.unlinked + report.rewritten > 0)
-    log_.info("reclaimed", {{"unlinked", report.unlinked},
-                            {"rewritten", report.rewritten},
-                            {"examined", report.examined},
-                            {"bytes", report.freed_bytes}});
-  executor_.post_after(kReclaimPassUs, [this] { tick_reclaim(); });
+}
+
+Task<void> Compactor::reclaim(Job& job) {
+  while (true) {
+    co_await job.rest(kReclaimPassUs);
+    if (!should_continue()) co_return;
+    const auto report = compaction_->reclaim_pass();
+    if (!purged_) {
+      const auto done = compaction_->purge_pass(log_time_us(store_, clock_));
+      if (!done) co_return stop_node(job, done.error());
+      purged_ = *done;
+    }
+    if (report.unlinked + report.rewritten > 0)
+      log_.info("reclaimed", {{"unlinked", report.unlinked},
+                              {"rewritten", report.rewritten},
+                              {"examined", report.examined},
+                              {"bytes", report.freed_bytes}});
+  }
 }
 
 }  // namespace queen::broker

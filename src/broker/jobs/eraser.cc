@@ -31,56 +31,57 @@ Status sync_removals(disk::Disk& disk, const std::string& directory) {
 
 }  // namespace
 
-void Eraser::poll() {
+// Returns the index of the last erasure, having loaded `purged_`, or 0 if there is nothing to do.
+std::uint64_t Eraser::erased_index() {
   const std::uint64_t erased = reads_.index_in(machine::kErasedThroughFlag);
-  if (erased == 0) return;
-  std::uint64_t count = 0;
-  each_row(node_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
-           [&count] { ++count; });
-  running_ = count;
+  if (erased == 0 || !compactor_.should_continue()) return 0;
   // An unreadable marker only causes another purge.
   if (!purged_)
     purged_ = store::decode_meta_u64(disk::read_file(node_.disk, marker_path(), sizeof erased).value_or(""))
                   .value_or(0);
   if (*purged_ > erased) purged_ = 0;
-  if (*purged_ < erased && node_.clock.mono_us() >= next_purge_us_ && !std::exchange(purging_, true))
-    start(purge(erased));
-  if (!std::exchange(reporting_, true)) start(report());
+  return erased;
 }
 
-Task<void> Eraser::purge(std::uint64_t index) {
-  const std::int64_t began_us = node_.clock.mono_us();
-  const bool rested = began_us - next_purge_us_ > kPurgeRestMaxUs;
-  rest_us_ = rested ? kSecondUs : std::clamp(2 * rest_us_, kSecondUs, kPurgeRestMaxUs);
-  Logger log = node_.log.with_field({"index", index});
-  log.info("file_purge_started");
-  const Status done = co_await purge_files(index);
-  if (done) {
-    purged_ = index;
-    log.info("file_purge_completed", {{"ms", (node_.clock.mono_us() - began_us) / 1000}});
-  } else {
-    log.error("file_purge_failed", {{"reason", done.error().what}, {"retry_ms", rest_us_ / 1000}});
+Task<void> Eraser::purge(Job& job) {
+  for (std::int64_t rest_us = 0, next_us = 0;;) {
+    co_await job.rest(std::max(kSecondUs, next_us - node_.clock.mono_us()));
+    const std::uint64_t index = erased_index();
+    if (index <= purged_.value_or(0)) continue;
+    const std::int64_t began_us = node_.clock.mono_us();
+    const bool rested = began_us - next_us > kPurgeRestMaxUs;
+    rest_us = rested ? kSecondUs : std::clamp(2 * rest_us, kSecondUs, kPurgeRestMaxUs);
+    Logger log = node_.log.with_field({"index", index});
+    log.info("file_purge_started");
+    const Status done = co_await purge_files(job, index);
+    if (done) {
+      purged_ = index;
+      log.info("file_purge_completed", {{"ms", (node_.clock.mono_us() - began_us) / 1000}});
+    } else {
+      log.error("file_purge_failed", {{"reason", done.error().what}, {"retry_ms", rest_us / 1000}});
+      job.fail(done.error().what);
+    }
+    next_us = node_.clock.mono_us() + rest_us;
   }
-  next_purge_us_ = node_.clock.mono_us() + rest_us_;
-  purging_ = false;
 }
 
-Task<Status> Eraser::purge_files(std::uint64_t index) {
+Task<Status> Eraser::purge_files(Job& job, std::uint64_t index) {
   compactor_.begin_purge(EntryIndex{index});
   std::set<std::pair<LogId, std::uint32_t>> reported;
   while (!compactor_.purged() || pipeline_.checkpointer().durable().value < index) {
-    for (const qlog::DamagedFile& file : node_.logs.damaged_files())
-      if (reported.emplace(file.log, file.file_id).second)
-        Logger(node_.log).error("file_purge_blocked", {{"log", file.log.value},
-                                                       {"file", file.file_id},
-                                                       {"reason",
-                                                        "a damaged file cannot be rewritten until it is "
-                                                        "repaired, or its damaged messages are deleted"}});
-    co_await sleep_for(thread(), kPurgePollUs);
+    for (const qlog::DamagedFile& file : node_.logs.damaged_files()) {
+      if (!reported.emplace(file.log, file.file_id).second) continue;
+      const char* why =
+          "a damaged file cannot be rewritten until it is repaired, or its damaged messages are deleted";
+      Logger(node_.log).error("file_purge_blocked",
+                              {{"log", file.log.value}, {"file", file.file_id}, {"reason", why}});
+      job.fail(why);
+    }
+    co_await job.rest(kPurgePollUs);
   }
-  Status done = co_await return_to(thread(), rewrite_store());
+  Status done = co_await job.wait(rewrite_store());
   if (done) done = replica::clear_tree(node_.disk, node_.settings.directory + "/cut");
-  if (done) done = co_await wait_for_snapshots();
+  if (done) done = co_await wait_for_snapshots(job);
   if (done) done = sync_removals(node_.disk, node_.settings.directory);
   if (done) done = node_.disk.make_dirs(node_.settings.directory + "/store");
   co_return done ? disk::replace_file(node_.disk, marker_path(), store::encode_meta_u64(index)) : done;
@@ -97,33 +98,39 @@ Task<Status> Eraser::rewrite_store() {
 }
 
 // A snapshot or backup that is in progress has links to the old files.
-Task<Status> Eraser::wait_for_snapshots() {
+Task<Status> Eraser::wait_for_snapshots(Job& job) {
   const std::string directory = replica::snapshots_directory(node_.settings.directory);
   const auto snapshots = node_.disk.list(directory);
   if (!snapshots) co_return snapshots.error().code == Errc::not_found ? Status() : Status(snapshots.error());
   for (const disk::DirEntry& snapshot : *snapshots)
-    while (node_.disk.exists(directory + "/" + snapshot.name).value_or(true))
-      co_await sleep_for(thread(), kPurgePollUs);
+    while (node_.disk.exists(directory + "/" + snapshot.name).value_or(true)) co_await job.rest(kPurgePollUs);
   co_return Status();
 }
 
 // After a snapshot or a restore, the node's report is withdrawn until it has purged the files that it got.
-Task<void> Eraser::report() {
-  replica::Replicator& replicator = pipeline_.sequencer().replicator();
-  const std::string flag =
-      purged_through_flag(replicator.cluster() ? replicator.cluster()->status().self.value : 0);
-  std::vector<machine::Command> commands;
-  if (reads_.index_in(flag) != *purged_) {
-    machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(*purged_))};
-    commands.push_back(internal_command(std::move(set), node_.clock, node_.random));
-  } else if (replicator.role() == replica::Role::leader) {
-    commands = progress_of_erasures();
+Task<void> Eraser::report(Job& job) {
+  while (true) {
+    co_await job.rest(kSecondUs);
+    if (erased_index() == 0) continue;
+    std::uint64_t count = 0;
+    each_row(node_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
+             [&count] { ++count; });
+    running_ = count;
+    replica::Replicator& replicator = pipeline_.sequencer().replicator();
+    const std::string flag =
+        purged_through_flag(replicator.cluster() ? replicator.cluster()->status().self.value : 0);
+    std::vector<machine::Command> commands;
+    if (reads_.index_in(flag) != *purged_) {
+      machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(*purged_))};
+      commands.push_back(internal_command(std::move(set), node_.clock, node_.random));
+    } else if (replicator.role() == replica::Role::leader) {
+      commands = progress_of_erasures();
+    }
+    for (machine::Command& command : commands) {
+      const auto result = co_await submit_for(job, pipeline_.submitter().run_step(std::move(command)));
+      if (!result) break;  // the next poll tries again
+    }
   }
-  for (machine::Command& command : commands) {
-    const auto result = co_await return_to(thread(), pipeline_.submitter().run_step(std::move(command)));
-    if (!result) break;  // the next poll tries again
-  }
-  reporting_ = false;
 }
 
 std::vector<machine::Command> Eraser::progress_of_erasures() const {

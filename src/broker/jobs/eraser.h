@@ -8,26 +8,25 @@
 
 namespace queen::broker {
 
-// Everything runs on the compaction thread, which must be stopped before this is destroyed.
+// Its jobs run on the lane of the compactor.
 class Eraser {
  public:
   // The references outlive it.
   Eraser(const NodeContext& node, Pipeline& pipeline, Compactor& compactor)
       : node_(node), pipeline_(pipeline), compactor_(compactor), reads_(StateReads(node.store)) {}
 
-  // Starts the work that is due. Call it about once a second. It costs one lookup until something is erased.
-  void poll();
+  // The two jobs. Each costs one lookup a second until something is erased.
+  Task<void> purge(Job& job);
+  Task<void> report(Job& job);
   // The erasures that were not completed at the last poll. Thread-safe.
   std::uint64_t running() const { return running_; }
 
  private:
-  Task<void> purge(std::uint64_t index);
-  Task<Status> purge_files(std::uint64_t index);
+  std::uint64_t erased_index();
+  Task<Status> purge_files(Job& job, std::uint64_t index);
   Task<Status> rewrite_store();
-  Task<Status> wait_for_snapshots();
-  Task<void> report();
+  Task<Status> wait_for_snapshots(Job& job);
   std::vector<machine::Command> progress_of_erasures() const;
-  Executor& thread() const { return *node_.threads.compaction; }
   // It is among the files that a snapshot replaces, and in no snapshot or backup.
   std::string marker_path() const { return node_.settings.directory + "/store/PURGED"; }
 
@@ -37,8 +36,6 @@ class Eraser {
   const ErasureReads reads_;
   std::optional<std::uint64_t> purged_;  // the entry index in the marker, once that has been read
   std::atomic<std::uint64_t> running_{0};
-  bool purging_ = false, reporting_ = false;
-  std::int64_t rest_us_ = 0, next_purge_us_ = 0;  // monotonic
 };
 
 }  // namespace queen::broker

@@ -1,49 +1,34 @@
-#include "broker/jobs/log_scrub.h"
-
-#include <algorithm>
-
-#include "base/time_units.h"
+// Rereads the log files, so that damage is found before a client meets it.
+#include "broker/jobs/jobs.h"
 
 namespace queen::broker {
-namespace {
 
-// Short steps avoid bursts of I/O that would delay clients.
-constexpr std::int64_t kStepUs = 100'000;
-// Prevents a small directory from being reread continuously.
-constexpr std::int64_t kBetweenRoundsUs = 600 * kSecondUs;
-
-}  // namespace
-
-LogScrub::LogScrub(qlog::QueueLogs& logs, Executor& executor, std::uint64_t bytes_per_second, Logger log)
-    : executor_(executor),
-      bytes_per_second_(bytes_per_second),
-      log_(std::move(log)),
-      scrub_(logs.make_scrub()) {}
-
-void LogScrub::start() {
-  if (bytes_per_second_ == 0) return;
-  round_began_us_ = executor_.clock().mono_us();
-  executor_.post_after(kStepUs, [this] { tick(); });
-}
-
-void LogScrub::tick() {
-  if (stopping_.load(std::memory_order_relaxed)) return;
-  const std::int64_t began = executor_.clock().mono_us();
-  const auto wanted = static_cast<std::uint64_t>(kStepUs) * bytes_per_second_ / kSecondUs;
-  const qlog::ScrubStep step = scrub_->step(std::max<std::uint64_t>(wanted, 1));
-  round_bytes_ += step.bytes;
-  round_files_ += step.files;
-  if (step.round_done) {
-    log_.info("log_scrub_round", {{"files", round_files_},
-                                  {"bytes", round_bytes_},
-                                  {"seconds", (began - round_began_us_) / kSecondUs}});
-    round_bytes_ = round_files_ = 0;
-    round_began_us_ = began + kBetweenRoundsUs;
-    return executor_.post_at(round_began_us_, [this] { tick(); });
+Task<void> scrub_logs(qlog::QueueLogs& logs, std::uint64_t bytes_per_second, Logger log, Job& job) {
+  // Prevents a small directory from being reread continuously.
+  constexpr std::int64_t kBetweenRoundsUs = 10 * kMinuteUs;
+  // Short steps avoid bursts of I/O that would delay clients.
+  const auto step_bytes = std::clamp<std::uint64_t>(bytes_per_second / 10, 1, 1 << 20);
+  if (bytes_per_second == 0) co_return;
+  const auto scrub = logs.make_scrub();
+  for (std::int64_t rest_us = 100 * kMsUs;; rest_us = kBetweenRoundsUs) {
+    const std::int64_t began_us = job.clock().mono_us() + rest_us;
+    std::uint64_t bytes = 0, files = 0;
+    for (std::int64_t next_us = began_us;;) {
+      co_await job.rest_until(next_us);
+      next_us = job.clock().mono_us();
+      const std::size_t damaged = logs.damaged_files().size();
+      const qlog::ScrubStep step = scrub->step(step_bytes);
+      if (logs.damaged_files().size() > damaged) job.fail("a log file is damaged; /health lists it");
+      bytes += step.bytes;
+      files += step.files;
+      if (step.round_done) break;
+      // Records are read whole, so a step may exceed its budget; wait longer to keep the rate.
+      next_us += static_cast<std::int64_t>(std::max(step.bytes, step_bytes) * kSecondUs / bytes_per_second);
+    }
+    log.info(
+        "log_scrub_round",
+        {{"files", files}, {"bytes", bytes}, {"seconds", (job.clock().mono_us() - began_us) / kSecondUs}});
   }
-  // Records are read whole, so a step may exceed its budget; wait longer to keep the rate.
-  const auto wait_us = static_cast<std::int64_t>(step.bytes * kSecondUs / bytes_per_second_);
-  executor_.post_at(began + std::max(kStepUs, wait_us), [this] { tick(); });
 }
 
 }  // namespace queen::broker

@@ -16,62 +16,61 @@ constexpr std::int64_t kScanRestFactor = 4;
 
 }  // namespace
 
-Task<void> RedriveRunner::run() {
-  Clock& clock = executor_.clock();
+Task<void> RedriveRunner::run(Job& job) {
+  Clock& clock = job.clock();
+  redrives_.clear();
   for (std::int64_t wait_us = kRedrivePollUs;;) {
-    co_await sleep_for(executor_, wait_us);
-    refresh_jobs();
+    co_await job.rest(wait_us);
+    refresh(clock);
     std::int64_t next_us = clock.mono_us() + kRedrivePollUs;
-    for (auto& entry : jobs_) {
-      Job& job = entry.second;
-      if (job.due_mono_us <= clock.mono_us()) {
-        auto command = next_step(entry.first, job);
+    for (auto& entry : redrives_) {
+      Redrive& redrive = entry.second;
+      if (redrive.due_mono_us <= clock.mono_us()) {
+        auto command = next_step(clock, entry.first, redrive);
         if (!command) continue;
-        co_await sleep_for(executor_, kRedrivePauseUs);
-        const auto result = co_await return_to(executor_, submit_(*std::move(command)));
+        co_await job.rest(kRedrivePauseUs);
+        const auto result = co_await submit_for(job, submit_(*std::move(command)));
         const auto* step = result ? std::get_if<machine::RedriveStepOutcome>(&result->body) : nullptr;
-        if (step != nullptr) job.taken += step->taken;
-        job.due_mono_us = clock.mono_us() + (step != nullptr ? step->wait_us : kRedrivePollUs);
+        if (step != nullptr) redrive.taken += step->taken;
+        redrive.due_mono_us = clock.mono_us() + (step != nullptr ? step->wait_us : kRedrivePollUs);
       }
-      next_us = std::min(next_us, job.due_mono_us);
+      next_us = std::min(next_us, redrive.due_mono_us);
     }
     wait_us = std::max<std::int64_t>(next_us - clock.mono_us(), 1);
   }
 }
 
-void RedriveRunner::refresh_jobs() {
-  std::erase_if(next_scan_mono_us_,
-                [this](const auto& one) { return one.second <= executor_.clock().mono_us(); });
-  std::map<Bytes, Job> known = std::exchange(jobs_, {});
+void RedriveRunner::refresh(Clock& clock) {
+  std::erase_if(next_scan_mono_us_, [&](const auto& one) { return one.second <= clock.mono_us(); });
+  std::map<Bytes, Redrive> known = std::exchange(redrives_, {});
   each_row(store_, store::kRedrives, store::kRedrives.prefix(store::RedriveState::running),
            [&](const store::RedriveKey& name) {
              const Bytes key = store::kRedrives.key(name);
-             jobs_.emplace(key, std::move(known[key]));
+             redrives_.emplace(key, std::move(known[key]));
            });
 }
 
 // Returns nullopt if the redrive has ended, or must wait for a scan.
-std::optional<machine::Command> RedriveRunner::next_step(const Bytes& key, Job& job) {
+std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Bytes& key, Redrive& redrive) {
   store::RedriveKey name = store::kRedrives.fields_of(key);
-  RedriveSelection& selection = job.selection;
-  if (job.taken == selection.oldest.size()) {
+  RedriveSelection& selection = redrive.selection;
+  if (redrive.taken == selection.oldest.size()) {
     if (next_scan_mono_us_.contains(name.tenant)) return std::nullopt;
-    const std::int64_t began_us = executor_.clock().mono_us();
+    const std::int64_t began_us = clock.mono_us();
     auto row = store::kRedrives.get(store_.read(), name);
     if (!row) return std::nullopt;
     row->filter.to_us = std::min(row->filter.to_us.value_or(store::kNever), row->created_at);
     selection = select_for_redrive(store_, name.tenant, name.queue, row->filter,
                                    std::min(row->rate * kSelectionSeconds, kSelectionMax));
-    job.taken = 0;
-    const std::int64_t now_us = executor_.clock().mono_us();
+    redrive.taken = 0;
+    const std::int64_t now_us = clock.mono_us();
     next_scan_mono_us_[name.tenant] = now_us + kScanRestFactor * (now_us - began_us);
   }
-  const auto left = std::span(selection.oldest).subspan(job.taken);
+  const auto left = std::span(selection.oldest).subspan(redrive.taken);
   const auto ids = left.first(std::min(left.size(), machine::RedriveStepCommand::kStep));
   machine::RedriveStepCommand step{std::move(name.queue), name.id, std::vector<Uuid>(ids.begin(), ids.end()),
                                    selection.later + left.size() - ids.size(), selection.skipped};
-  return machine::Command{std::move(name.tenant), make_uuid_v7(executor_.clock().wall_us(), random_),
-                          std::move(step)};
+  return machine::Command{std::move(name.tenant), make_uuid_v7(clock.wall_us(), random_), std::move(step)};
 }
 
 }  // namespace queen::broker

@@ -49,46 +49,58 @@ struct RetentionScanner::Held {
   Candidate candidate;
 };
 
-RetentionScanner::RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Executor& executor,
-                                   RetentionSettings settings, Submit submit, std::function<bool()> stopped,
-                                   std::function<std::int64_t()> clock_lead_us, Logger log)
+RetentionScanner::RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock,
+                                   Random& random, RetentionSettings settings, Submit submit,
+                                   std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us,
+                                   Logger log)
     : store_(store),
       logs_(logs),
-      executor_(executor),
+      clock_(clock),
+      random_(random),
       settings_(settings),
       submit_(std::move(submit)),
       stopped_(std::move(stopped)),
       clock_lead_us_(std::move(clock_lead_us)),
       log_(std::move(log)) {}
 
-void RetentionScanner::start() {
-  executor_.post_after(settings_.interval_us, [this] { begin_round(); });
-}
-
-void RetentionScanner::begin_round() {
-  round_began_ = executor_.clock().mono_us();
-  schedule_.begin_round(log_time_us());
-  if (proposed_.empty() && backlog_.empty()) ++settled_rounds_;
-  step();
-}
-
-void RetentionScanner::step() {
-  if (stopped_()) return;
-  if (proposals_.size() + kPartitionsPerStep > kProposalsMax) {
-    executor_.post_after(kCatchUpUs, [this] { step(); });
-    return;
-  }
-  const std::vector<Pid> due = schedule_.next_due(log_time_us(), kPartitionsPerStep);
-  for (const Held& held : visit(due)) count_held(held);
-  if (due.size() == kPartitionsPerStep)
-    return executor_.post_after(std::ssize(due) * kSecondUs / settings_.partitions_per_s, [this] { step(); });
+Task<void> RetentionScanner::run(Job& job) {
+  schedule_.emplace(store_, settings_);
+  proposals_.clear();
+  backlog_.clear();
+  // The second call discards the totals of an earlier term.
   holds_.end_round();
-  const std::int64_t next = std::max(round_began_ + settings_.interval_us, executor_.clock().mono_us());
-  executor_.post_at(next, [this] { begin_round(); });
+  holds_.end_round();
+  bool in_round = false;
+  std::int64_t round_at_us = clock_.mono_us() + settings_.interval_us;
+  for (std::int64_t scan_at_us = round_at_us, catch_up_at_us = INT64_MAX;;) {
+    co_await job.rest_until(std::min(scan_at_us, catch_up_at_us));
+    if (stopped_()) co_return;
+    if (catch_up_at_us < scan_at_us) {
+      const auto some = std::span(backlog_).first(std::min(backlog_.size(), kPartitionsPerStep));
+      visit(job, some);
+      backlog_.erase(backlog_.begin(), backlog_.begin() + std::ssize(some));
+      catch_up_at_us = INT64_MAX;
+    } else {
+      if (!std::exchange(in_round, true)) {
+        round_at_us = clock_.mono_us() + settings_.interval_us;
+        schedule_->begin_round(log_time_us());
+        if (backlog_.empty()) ++settled_rounds_;
+      }
+      const std::vector<Pid> due = schedule_->next_due(log_time_us(), kPartitionsPerStep);
+      for (const Held& held : visit(job, due)) count_held(held);
+      in_round = due.size() == kPartitionsPerStep;
+      if (!in_round) holds_.end_round();
+      const std::int64_t now_us = clock_.mono_us();
+      scan_at_us = in_round ? now_us + std::ssize(due) * kSecondUs / settings_.partitions_per_s
+                            : std::max(round_at_us, now_us);
+    }
+    while (!proposals_.empty()) co_await send(job);
+    if (!backlog_.empty()) catch_up_at_us = std::min(catch_up_at_us, clock_.mono_us() + kCatchUpUs);
+  }
 }
 
 // Releases the store lock between batches. No snapshot is needed, because the planner checks each proposal.
-std::vector<RetentionScanner::Held> RetentionScanner::visit(std::span<const Pid> pids) {
+std::vector<RetentionScanner::Held> RetentionScanner::visit(Job& job, std::span<const Pid> pids) {
   std::vector<Candidate> candidates;
   std::vector<Held> held;
   PolicyCache cache;
@@ -96,36 +108,19 @@ std::vector<RetentionScanner::Held> RetentionScanner::visit(std::span<const Pid>
   for (std::size_t at = 0; at < pids.size(); at += kPartitionsPerLock) {
     const auto view = store_.read();
     for (const Pid pid : pids.subspan(at, std::min(kPartitionsPerLock, pids.size() - at))) {
-      if (proposed_.contains(pid.value)) continue;
       ++visits_;
       const auto partition = view->partition(pid);
       const Policy* policy = partition ? policy_of(view, partition->queue, cache) : nullptr;
       if (auto found = policy ? examine(view, pid, *partition, *policy) : std::nullopt)
         candidates.push_back(std::move(*found));
       else
-        schedule_.postpone(view, pid, now_us);
+        schedule_->postpone(view, pid, now_us);
       if (auto kept = policy ? examine_hold(view, pid, *partition, *policy) : std::nullopt)
         held.push_back(std::move(*kept));
     }
   }
-  propose(candidates);
+  propose(job, candidates);
   return held;
-}
-
-// Revisits the partitions that had more expired data than one step removes.
-void RetentionScanner::catch_up() {
-  catch_up_scheduled_ = false;
-  if (stopped_()) return;
-  if (proposals_.size() + kPartitionsPerStep > kProposalsMax) return schedule_catch_up();
-  const std::size_t count = std::min(backlog_.size(), kPartitionsPerStep);
-  visit(std::span(backlog_).first(count));
-  backlog_.erase(backlog_.begin(), backlog_.begin() + static_cast<std::ptrdiff_t>(count));
-  schedule_catch_up();
-}
-
-void RetentionScanner::schedule_catch_up() {
-  if (backlog_.empty() || std::exchange(catch_up_scheduled_, true)) return;
-  executor_.post_after(kCatchUpUs, [this] { catch_up(); });
 }
 
 // Returns null if the queue has no options.
@@ -222,23 +217,22 @@ void RetentionScanner::count_held(const Held& held) {
              static_cast<std::uint64_t>(share * static_cast<double>(at.retained_bytes)));
 }
 
-void RetentionScanner::propose(const std::vector<Candidate>& candidates) {
+void RetentionScanner::propose(Job& job, const std::vector<Candidate>& candidates) {
   for (const Candidate& candidate : candidates) {
     auto proposal = make_proposal(candidate);
     if (!proposal) {
       log_.warn("retention_lookup_failed",
                 {{"partition", candidate.pid.value}, {"reason", proposal.error().what}});
+      job.fail(proposal.error().what);
       continue;
     }
     const machine::RetentionMove& move = proposal->move;
     if (!move.remove && move.log_timestamp == 0 && move.txns_timestamp == 0 && move.rows_timestamp == 0) {
-      schedule_.postpone(store_.read(), candidate.pid, log_time_us(), proposal->hashes_at);
+      schedule_->postpone(store_.read(), candidate.pid, log_time_us(), proposal->hashes_at);
       continue;
     }
-    proposed_.insert(candidate.pid.value);
     proposals_.push_back(std::move(*proposal));
   }
-  send();
 }
 
 Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candidate& at) const {
@@ -356,31 +350,23 @@ Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<
   return sum;
 }
 
-void RetentionScanner::send() {
-  if (!sending_.empty() || proposals_.empty()) return;
+// A rejected command is not retried; the next round finds the same data again.
+Task<void> RetentionScanner::send(Job& job) {
+  std::vector<Pid> unfinished;
   machine::RetentionCommand command;
   command.txn_window_min_us = settings_.txn_window_min_us;
   command.cleanup_us = settings_.cleanup_us;
   command.rows_window = settings_.rows_window;
   while (!proposals_.empty() && command.moves.size() < machine::RetentionCommand::kMovesMax) {
-    sending_.emplace_back(proposals_.front().move.pid, proposals_.front().more);
+    if (proposals_.front().more) unfinished.push_back(proposals_.front().move.pid);
     command.moves.push_back(std::move(proposals_.front().move));
     proposals_.pop_front();
   }
-  submit_(std::move(command),
-          [this](bool applied) { executor_.post([this, applied] { on_sent(applied); }); });
-}
-
-// A rejected command is not retried; the next round finds the same data again.
-void RetentionScanner::on_sent(bool applied) {
-  for (const auto& [pid, more] : sending_) {
-    proposed_.erase(pid.value);
-    if (applied && more && backlog_.size() < kProposalsMax) backlog_.push_back(pid);
-  }
-  sending_.clear();
-  if (!applied && stopped_()) return;
-  schedule_catch_up();
-  send();
+  const auto result =
+      co_await submit_for(job, submit_(internal_command(std::move(command), clock_, random_)));
+  if (failure_of(result)) co_return;
+  for (const Pid pid : unfinished)
+    if (backlog_.size() < kBacklogMax) backlog_.push_back(pid);
 }
 
 void RetentionHolds::add(const std::string& tenant, const std::string& queue, const std::string& sink,

@@ -13,14 +13,13 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
-#include <unordered_set>
 #include <utility>
 #include <vector>
 
-#include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/broker.h"
 #include "broker/jobs/retention_schedule.h"
+#include "broker/pipeline/submit.h"
 #include "broker/settings.h"
 #include "machine/model/commands.h"
 #include "machine/model/retention_policy.h"
@@ -58,18 +57,15 @@ class RetentionHolds {
   ByQueue published_;
 };
 
-// Runs on one executor, which must be stopped before this is destroyed. Steps read the log index from disk
-// (without the store lock), so the executor should not be shared with latency-sensitive work.
+// Steps read the log index from disk, without the store lock.
 class RetentionScanner {
  public:
   static constexpr std::size_t kPartitionsPerStep = 2'048;
-  static constexpr std::size_t kProposalsMax = 8'192;
+  static constexpr std::size_t kBacklogMax = 8'192;
   static constexpr std::int64_t kCatchUpUs = 40'000;
 
-  // Submits a command. `done` runs once, on any thread, with true if the command was applied.
-  using Submit = std::function<void(machine::RetentionCommand command, UniqueFunction<void(bool)> done)>;
   // The scan ends once `stopped` returns true. `clock_lead_us` returns log time minus wall time.
-  RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Executor& executor,
+  RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, Random& random,
                    RetentionSettings settings, Submit submit, std::function<bool()> stopped,
                    std::function<std::int64_t()> clock_lead_us, Logger log);
 
@@ -77,10 +73,10 @@ class RetentionScanner {
   const RetentionHolds& holds() const { return holds_; }
 
   // The first round begins one interval from now.
-  void start();
+  Task<void> run(Job& job);
   // Counts the rounds that started with no backlog from the previous round. Thread-safe.
   std::uint64_t settled_rounds() const { return settled_rounds_.load(std::memory_order_relaxed); }
-  // Counts the visits of partitions. Call it on the executor.
+  // Counts the visits of partitions. Call it on the lane.
   std::uint64_t visits() const { return visits_; }
 
  private:
@@ -107,31 +103,27 @@ class RetentionScanner {
   using PolicyCache = std::unordered_map<store::QueueId, Policy>;
 
   // Messages are stamped with log time, which stays ahead of a wall clock that was set back.
-  std::int64_t log_time_us() const { return executor_.clock().wall_us() + clock_lead_us_(); }
-  void begin_round();
-  void step();
-  std::vector<Held> visit(std::span<const Pid> pids);
-  void catch_up();
-  void schedule_catch_up();
+  std::int64_t log_time_us() const { return clock_.wall_us() + clock_lead_us_(); }
+  std::vector<Held> visit(Job& job, std::span<const Pid> pids);
   const Policy* policy_of(const store::View& view, store::QueueId id, PolicyCache& cache) const;
   std::optional<Candidate> examine(const store::View& view, Pid pid, const store::Partition& partition,
                                    const Policy& policy) const;
   std::optional<Held> examine_hold(const store::View& view, Pid pid, const store::Partition& partition,
                                    const Policy& policy) const;
   void count_held(const Held& held);
-  void propose(const std::vector<Candidate>& candidates);
+  void propose(Job& job, const std::vector<Candidate>& candidates);
   Result<Proposal> make_proposal(const Candidate& candidate) const;
   Result<std::vector<Append>> appends_from(const Candidate& candidate, std::int64_t from,
                                            std::size_t max_count) const;
   Walk walk(const std::vector<Append>& appends, std::int64_t from,
             FunctionRef<bool(const Append&)> due) const;
   Result<std::uint64_t> bytes_of(const Candidate& candidate, std::span<const Append> appends) const;
-  void send();
-  void on_sent(bool applied);
+  Task<void> send(Job& job);
 
   const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
-  Executor& executor_;
+  Clock& clock_;
+  Random& random_;
   const RetentionSettings settings_;
   const Submit submit_;
   const std::function<bool()> stopped_;
@@ -140,14 +132,10 @@ class RetentionScanner {
 
   RetentionHolds holds_;
   std::atomic<std::uint64_t> settled_rounds_{0};
-  RetentionSchedule schedule_{store_, settings_};
+  std::optional<RetentionSchedule> schedule_;
   std::uint64_t visits_ = 0;
-  std::int64_t round_began_ = 0;
   std::deque<Proposal> proposals_;
-  std::unordered_set<std::uint64_t> proposed_;  // pids of proposals_ and sending_
-  std::vector<std::pair<Pid, bool>> sending_;   // with Proposal::more
-  std::vector<Pid> backlog_;
-  bool catch_up_scheduled_ = false;
+  std::vector<Pid> backlog_;  // partitions that had more expired data than one step removes
 };
 
 }  // namespace queen::broker

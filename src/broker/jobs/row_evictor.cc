@@ -23,28 +23,23 @@ std::uint64_t append_row_bytes(const store::SharedStore& store) {
   return store.read()->typed_size(store::Keyspace::txns).bytes;
 }
 
-void RowEvictor::start() {
-  check_later(0);
-}
-
-void RowEvictor::check_later(std::int64_t delay_us) {
-  node_.threads.dedup->post_after(delay_us, [this] { check(); });
-}
-
-void RowEvictor::check() {
-  // The space that is left is for acks and deletions, and no push needs the index now.
-  if (host_.storage_full()) return check_later(kIndexRetryUs);
-  // New rows would cause another attempt to evict the held ones, but under pressure none are added.
-  if (host_.memory_pressure() && node_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
-  advance_marks();
-  const auto over_budget = update_index();
-  if (!over_budget) {
-    if (over_budget.error().code != Errc::busy)
+Task<void> RowEvictor::run(Job& job) {
+  for (std::int64_t rest_us = 0;;) {
+    co_await job.rest(std::exchange(rest_us, kIndexRetryUs));
+    // The space that is left is for acks and deletions, and no push needs the index now.
+    if (host_.storage_full()) continue;
+    // New rows would cause another attempt to evict the held ones, but under pressure none are added.
+    if (host_.memory_pressure() && node_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
+    advance_marks();
+    const auto over_budget = update_index();
+    if (!over_budget && over_budget.error().code != Errc::busy) {
       Logger(node_.log).warn("dedup_indexing_failed", {{"reason", over_budget.error().what}});
-    return check_later(kIndexRetryUs);
+      job.fail(over_budget.error().what);
+    }
+    bool done = over_budget.has_value();
+    if (done && *over_budget && host_.leading()) done = co_await evict(job);
+    if (done) rest_us = node_.settings.dedup.check_us;
   }
-  if (!*over_budget || !host_.leading()) return check_later(node_.settings.dedup.check_us);
-  queen::start(evict({older_half_us_, 0, 0}));
 }
 
 // Only checkpointed appends are indexed, so that a restart never finds runs from beyond its applied state.
@@ -89,27 +84,25 @@ std::uint64_t RowEvictor::counted_bytes() {
 }
 
 // Small steps keep the latency of other commands low. Large ones are for when those do not keep up with
-// pushes, but each can take tens of megabytes.
-Task<void> RowEvictor::evict(machine::EvictRowsCommand step) {
-  for (bool held = false;;) {
+// pushes, but each can take tens of megabytes. Returns false if a step failed.
+Task<bool> RowEvictor::evict(Job& job) {
+  bool held = false;
+  for (machine::EvictRowsCommand step{older_half_us_, 0, 0};;) {
     const bool behind = !host_.memory_pressure() && counted_bytes() > budget() + budget() / 8;
     step.rows_max = behind ? machine::EvictRowsCommand::kRowsMax : kEvictedRowsPerStep;
-    const auto result = co_await host_.submit(internal_command(step, node_.clock, node_.random));
-    co_await resume_on(*node_.threads.dedup);
+    const auto result =
+        co_await submit_for(job, host_.submit(internal_command(step, node_.clock, node_.random)));
     const auto* out = result ? std::get_if<machine::EvictRowsOutcome>(&result->body) : nullptr;
-    if (out == nullptr || !host_.leading()) co_return check_later(kIndexRetryUs);
+    if (out == nullptr || !host_.leading()) co_return false;
     held |= out->held;
-    if (!out->resume_from) co_return end_eviction(held);
+    if (!out->resume_from) break;
     step = {step.before_us, 0, *out->resume_from};
   }
-}
-
-void RowEvictor::end_eviction(bool held) {
   const std::uint64_t bytes = append_row_bytes(node_.store);
   held_bytes_ = held ? bytes - std::min(bytes, budget() / 2) : 0;
   held_at_us_ = node_.clock.mono_us();
   older_half_us_ = 0;
-  check_later(node_.settings.dedup.check_us);
+  co_return true;
 }
 
 }  // namespace queen::broker

@@ -12,7 +12,6 @@ namespace queen::broker {
 // Returns the memory that the append rows are charged with. Takes the store's read lock.
 std::uint64_t append_row_bytes(const store::SharedStore& store);
 
-// Runs on the node's `dedup` thread, which must be stopped before this is destroyed.
 class RowEvictor {
  public:
   // All are thread-safe.
@@ -26,7 +25,7 @@ class RowEvictor {
   RowEvictor(const NodeContext& node, IdIndex& index, Host host)
       : node_(node), index_(index), host_(std::move(host)) {}
 
-  void start();
+  Task<void> run(Job& job);
 
  private:
   // A point of the applied state: every append created before `time_us` is in the entries up to `index`.
@@ -35,14 +34,11 @@ class RowEvictor {
     std::int64_t time_us = 0;
   };
 
-  void check();
   Result<bool> update_index();
   void advance_marks();
   std::uint64_t budget() const;
   std::uint64_t counted_bytes();
-  Task<void> evict(machine::EvictRowsCommand step);
-  void end_eviction(bool held);
-  void check_later(std::int64_t delay_us);
+  Task<bool> evict(Job& job);
 
   const NodeContext node_;
   IdIndex& index_;

@@ -150,12 +150,7 @@ class DueTimerScan final : public StateScan {
 
 }  // namespace
 
-void StateSampler::start() {
-  parts_.executor.post_after(interval_us_, [this] { run_slice(); });
-}
-
 std::shared_ptr<const StateSample> StateSampler::latest() const {
-  if (!parts_.leading()) return nullptr;
   const std::lock_guard lock(mutex_);
   return latest_;
 }
@@ -165,31 +160,24 @@ void StateSampler::publish(std::shared_ptr<const StateSample> sample) {
   latest_.swap(sample);
 }
 
-void StateSampler::run_slice() {
-  if (!parts_.leading()) {
-    scans_.clear();
-    publish(nullptr);
-    return start();
+Task<void> StateSampler::run(Job& job) {
+  Clock& clock = job.clock();
+  publish(nullptr);
+  while (true) {
+    co_await job.rest(interval_us_);
+    auto sample = std::make_shared<StateSample>(series_max_);
+    std::int64_t slice_began_us = sample->started_mono_us = clock.mono_us();
+    const auto scans = make_scans_();
+    for (const auto& scan : scans) {
+      while (scan->step(*sample)) {
+        if (clock.mono_us() - slice_began_us < kMsUs) continue;
+        co_await job.rest(0);
+        slice_began_us = clock.mono_us();
+      }
+    }
+    sample->ended_wall_us = clock.wall_us();
+    publish(std::move(sample));
   }
-  Clock& clock = parts_.executor.clock();
-  const std::int64_t started_us = clock.mono_us();
-  if (scans_.empty()) {
-    scans_ = parts_.make_scans();
-    sample_ = std::make_shared<StateSample>(series_max_);
-    sample_->started_mono_us = started_us;
-  }
-  std::int64_t worked_us = 0;
-  while (!scans_.empty() && worked_us < kSliceUs) {
-    if (!scans_.front()->step(*sample_)) scans_.erase(scans_.begin());
-    worked_us = clock.mono_us() - started_us;
-  }
-  std::int64_t pause_us = std::min(worked_us * kPausePerWork, kPauseUsMax);
-  if (scans_.empty()) {
-    sample_->ended_wall_us = clock.wall_us();
-    publish(std::move(sample_));
-    pause_us = std::max(pause_us, interval_us_);
-  }
-  parts_.executor.post_after(pause_us, [this] { run_slice(); });
 }
 
 std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::SharedStore& store,

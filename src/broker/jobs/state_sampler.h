@@ -6,8 +6,7 @@
 #include <mutex>
 #include <vector>
 
-#include "base/async/executor.h"
-#include "base/clock.h"
+#include "base/async/job.h"
 #include "broker/metrics/state_sample.h"
 #include "qlog/queue_logs.h"
 #include "store/store.h"
@@ -26,41 +25,25 @@ class StateScan {
 std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::SharedStore& store,
                                                          qlog::QueueLogs& logs, Clock& clock);
 
-// Works in short slices and pauses between them, so that it uses about 2% of one core at most, whatever the
-// size of the store. A large store makes a pass longer instead.
-//
-// latest() is thread-safe. The executor must be stopped before this is destroyed.
+// Works in short slices, so a large store makes a pass longer instead of using more of a core. Only the
+// leader samples, so that a cluster reports each value once.
 class StateSampler {
  public:
-  static constexpr std::int64_t kSliceUs = 1'000;
-  static constexpr std::int64_t kPausePerWork = 49;
-  // A slice that took very long was waiting for the disk or for a core, not working.
-  static constexpr std::int64_t kPauseUsMax = 5'000'000;
-
-  struct Parts {
-    Executor& executor;
-    std::function<std::vector<std::unique_ptr<StateScan>>()> make_scans;
-    std::function<bool()> leading;  // only the leader samples, so a cluster reports each value once
-  };
+  using MakeScans = std::function<std::vector<std::unique_ptr<StateScan>>()>;
   // `interval_us` is the time between the end of a pass and the start of the next.
-  StateSampler(Parts parts, std::int64_t interval_us, std::size_t series_max)
-      : parts_(std::move(parts)), interval_us_(interval_us), series_max_(series_max) {}
+  StateSampler(MakeScans make_scans, std::int64_t interval_us, std::size_t series_max)
+      : make_scans_(std::move(make_scans)), interval_us_(interval_us), series_max_(series_max) {}
 
-  void start();
-  // Returns null on a follower, and on a new leader until its first pass has ended.
+  Task<void> run(Job& job);
+  // Returns null until the first pass of the last run() has ended. Thread-safe.
   std::shared_ptr<const StateSample> latest() const;
 
  private:
-  void run_slice();
   void publish(std::shared_ptr<const StateSample> sample);
 
-  const Parts parts_;
+  const MakeScans make_scans_;
   const std::int64_t interval_us_;
   const std::size_t series_max_;
-  // The pass in progress. Used only on the executor.
-  std::shared_ptr<StateSample> sample_;
-  std::vector<std::unique_ptr<StateScan>> scans_;  // those that have not ended
-
   mutable std::mutex mutex_;                   // guards latest_
   std::shared_ptr<const StateSample> latest_;  // shared with the scrapes in progress
 };

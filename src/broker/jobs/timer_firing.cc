@@ -20,21 +20,8 @@ TimerFiring::TimerFiring(Submit submit, Dependencies deps, TimerSettings setting
       settings_(settings),
       entry_bytes_max_(entry_bytes_max) {}
 
-void TimerFiring::start() {
-  if (enabled()) deps_.timers.post([this] { tick(); });
-}
-
 void TimerFiring::scheduled(std::int64_t due_us) {
-  if (!enabled() || due_us > now_us() || woken_.exchange(true)) return;
-  deps_.timers.post([this] {
-    woken_ = false;
-    queen::start(fire_due());
-  });
-}
-
-void TimerFiring::tick() {
-  queen::start(fire_due());
-  deps_.timers.post_after(settings_.tick_us, [this] { tick(); });
+  if (Job* job = job_; job != nullptr && due_us <= now_us()) job->wake();
 }
 
 std::optional<std::string> TimerFiring::warning() const {
@@ -44,11 +31,17 @@ std::optional<std::string> TimerFiring::warning() const {
          "them anyway";
 }
 
-Task<void> TimerFiring::fire_due() {
-  while (!in_flight_ && deps_.clock.mono_us() >= retry_at_ && deps_.state.on(kTimersFireSwitch)) {
-    // Any start may be from a disk snapshot. The wait is short, so that timers do not depend on the bucket.
-    constexpr std::int64_t kErasuresWaitUs = 5'000'000;
-    const bool starting = deps_.clock.mono_us() < began_us_ + kErasuresWaitUs;
+Task<void> TimerFiring::run(Job& job) {
+  if (settings_.tick_us == 0) co_return;
+  job_ = &job;
+  holding_ = false;
+  // Any start may be from a disk snapshot. The wait is short, so that timers do not depend on the bucket.
+  const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
+  // A step without progress read timers that have since been rescheduled; wait for the next tick.
+  for (bool progressed = true;;) {
+    if (!std::exchange(progressed, false)) co_await job.rest(settings_.tick_us);
+    if (deps_.clock.mono_us() < retry_at_ || !deps_.state.on(kTimersFireSwitch)) continue;
+    const bool starting = deps_.clock.mono_us() < erasures_until_us;
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
                                starting ? deps_.node_started_at_us : 0);
     if (due.tenants.empty()) {
@@ -56,31 +49,27 @@ Task<void> TimerFiring::fire_due() {
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
       if (!starting && !holding_.exchange(due.held > 0) && due.held > 0)
         deps_.log.warn("timers_held", {{"reason", *warning()}});
-      co_return;
+      continue;
     }
     std::vector<OutcomeTask> step;
     step.reserve(due.tenants.size());
     for (auto& [tenant, fire] : due.tenants)
       step.push_back(
           submit_({std::move(tenant), make_uuid_v7(deps_.clock.wall_us(), deps_.random), std::move(fire)}));
-    in_flight_ = true;
-    const auto responses = co_await return_to(deps_.timers, when_all(std::move(step)));
-    in_flight_ = false;
-    bool progressed = false;
-    for (const auto& response : responses) progressed |= record(response);
-    // A step without progress read timers that have since been rescheduled; wait for the next tick.
-    if (!progressed) co_return;
+    const auto responses = co_await job.wait(when_all(std::move(step)));
+    for (const auto& response : responses) progressed |= record(job, response);
   }
 }
 
 // Returns true if a timer was removed or rescheduled. The failure of a whole command is caused by the node,
 // so it does not count against the timers' attempts. The planner handles the failures of individual timers.
-bool TimerFiring::record(const RequestResult<machine::Outcome>& response) {
+bool TimerFiring::record(Job& job, const RequestResult<machine::Outcome>& response) {
   const auto* outcome = response ? std::get_if<machine::TimerFireOutcome>(&response->body) : nullptr;
   if (outcome == nullptr) {
     const ErrorCode code = response ? response->code : response.error().code;
     if (std::exchange(last_error_, code) != code)
       deps_.log.warn("timer_firing_delayed", {{"code", name_of(code)}});
+    job.fail("a command failed: " + std::string(name_of(code)));
     retry_at_ = deps_.clock.mono_us() + settings_.transient_backoff_us;
     return false;
   }

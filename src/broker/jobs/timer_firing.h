@@ -8,8 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "base/async/executor.h"
-#include "base/clock.h"
 #include "broker/broker.h"
 #include "broker/pipeline/submit.h"
 #include "broker/query/state/state_reads.h"
@@ -39,13 +37,11 @@ std::string timer_message(const store::TimerRow& row);
 std::string raw_message(BytesView payload);
 
 // Only one step is in flight, so no timer is submitted twice and the timers of a partition stay in order.
-// start() and scheduled() are thread-safe. Everything else runs on `timers`, which must be stopped before
-// this is destroyed. All references must outlive it.
+// All references must outlive it.
 class TimerFiring {
  public:
   struct Dependencies {
     const StateReads& state;
-    Executor& timers;
     Clock& clock;
     Random& random;
     std::function<std::int64_t()> lead_us;  // log time minus wall time
@@ -53,27 +49,22 @@ class TimerFiring {
     std::int64_t node_started_at_us = 0;  // wall time
   };
   TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max);
-  void start();
-  // Reports that a timer due at `due_us` (log time) has been applied.
+  Task<void> run(Job& job);
+  // Reports that a timer due at `due_us` (log time) has been applied. Thread-safe.
   void scheduled(std::int64_t due_us);
   // Says why due timers are held, if any are. Thread-safe.
   std::optional<std::string> warning() const;
 
  private:
-  bool enabled() const { return settings_.tick_us > 0; }
   std::int64_t now_us() const { return deps_.clock.wall_us() + deps_.lead_us(); }
-  void tick();
-  Task<void> fire_due();
-  bool record(const RequestResult<machine::Outcome>& response);
+  bool record(Job& job, const RequestResult<machine::Outcome>& response);
 
   Submit submit_;
   Dependencies deps_;
   const TimerSettings settings_;
   const std::uint64_t entry_bytes_max_;
-  const std::int64_t began_us_ = deps_.clock.mono_us();
-  std::atomic<bool> woken_{false}, holding_{false};
-  // Accessed only on the `timers` executor.
-  bool in_flight_ = false;
+  std::atomic<Job*> job_{nullptr};
+  std::atomic<bool> holding_{false};
   std::int64_t retry_at_ = 0;
   ErrorCode last_error_ = ErrorCode::none;  // the error code last logged; cleared on success
 };

@@ -3,11 +3,12 @@
 // 1. Counter: append it to Op, increase kOps, and count it in request_metrics.cc.
 // 2. Gauge: add a field to NodeGauges and set it in Pipeline::gauges() or Node::gauges(). To keep its
 // history, also append it to Gauge, increase kGauges, and add it to NodeMetrics::sample_gauges().
-// 3. A value that needs a scan of the store: add it to StateSample and collect it in state_sampler.cc.
+// 3. A value that needs a scan of the store: add it to StateSample and collect it in jobs/state_sampler.cc.
 // 4. Export it in ops/prometheus.cc, and describe it in docs/operations/monitoring.md.
 // 5. If Op or Gauge changed, update docs/formats/metrics.md and tests/golden/metrics/file.hex.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <memory>
@@ -172,6 +173,8 @@ struct MetricsSettings {
   std::uint64_t queue_rows_max = 500'000;
   std::size_t series_max = 1000;    // QUEEN_METRICS_SERIES_MAX
   ProcessProbe* process = nullptr;  // outlives the broker; null: its gauges are 0
+
+  std::int64_t sample_us() const { return std::min<std::int64_t>(5'000'000, flush_us); }  // between samples
 };
 
 // Thread-safe. Row queries return, in no particular order, the periods whose starting minute is in the range,

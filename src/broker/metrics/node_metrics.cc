@@ -11,7 +11,6 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kGaugePollUs = 5'000'000;
 constexpr std::int64_t kLoopUs = 100'000;
 
 HistoryFiles::Limits limits_of(const MetricsSettings& settings) {
@@ -35,26 +34,27 @@ NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, Metrics
     : parts_(std::move(parts)),
       settings_(settings),
       started_mono_us_(parts_.clock.mono_us()),
-      sampler_({parts_.files, parts_.make_scans, parts_.leading}, std::min(kGaugePollUs, settings.flush_us),
-               settings.series_max),
       files_(parts_.disk, data_directory + "/metrics", limits_of(settings), log),
       period_from_us_(parts_.clock.wall_us()),
       used_(process()),
       used_mono_us_(started_mono_us_) {}
 
-void NodeMetrics::start() {
-  if (settings_.flush_us == 0) return;
-  parts_.files.post([this] {
+Task<void> NodeMetrics::write_history(Job& job) {
+  {
     const std::unique_lock lock(flush_mutex_);
     files_.open();
     written_until_us_ = std::max(written_until_us_, files_.newest_us());
     files_.prune(parts_.clock.wall_us());
-  });
-  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_sample(); });
-  parts_.files.post_after(next_flush_in_us(), [this] { tick_flush(); });
-  sampler_.start();
-  const std::int64_t due = parts_.clock.mono_us() + kLoopUs;
-  parts_.timers.post_at(due, [this, due] { tick_loop(due); });
+  }
+  for (std::int64_t flush_at_us = parts_.clock.mono_us() + next_flush_in_us();;) {
+    co_await job.rest(std::min(settings_.sample_us(), flush_at_us - parts_.clock.mono_us()));
+    sample_gauges();
+    if (parts_.clock.mono_us() < flush_at_us) continue;
+    if (!flush()) job.fail("the history could not be written; the log says why");
+    // If the timer fired slightly early, do not start a tiny extra period.
+    const std::int64_t in_us = next_flush_in_us();
+    flush_at_us = parts_.clock.mono_us() + in_us + (in_us < settings_.flush_us / 10 ? settings_.flush_us : 0);
+  }
 }
 
 void NodeMetrics::finish() {
@@ -64,6 +64,7 @@ void NodeMetrics::finish() {
     if (finished_) return;
     finished_ = true;
   }
+  sample_gauges();
   flush();
 }
 
@@ -105,31 +106,19 @@ LagSum NodeMetrics::loop_lag() const {
   return out;
 }
 
-void NodeMetrics::tick_sample() {
-  sample_gauges();
-  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_sample(); });
-}
-
-void NodeMetrics::tick_loop(std::int64_t due_us) {
-  const std::int64_t now = parts_.clock.mono_us();
-  const auto late = static_cast<std::uint64_t>(std::max<std::int64_t>(0, now - due_us));
-  loop_.add(LagSum{1, late, late});
-  const std::int64_t next = now + kLoopUs;
-  parts_.timers.post_at(next, [this, next] { tick_loop(next); });
+Task<void> NodeMetrics::measure_lag(Job& job) {
+  while (true) {
+    const std::int64_t due_us = parts_.clock.mono_us() + kLoopUs;
+    co_await job.rest(kLoopUs);
+    const auto late = static_cast<std::uint64_t>(std::max<std::int64_t>(0, parts_.clock.mono_us() - due_us));
+    loop_.add(LagSum{1, late, late});
+  }
 }
 
 // Aligns flushes to multiples of the period on the wall clock.
 std::int64_t NodeMetrics::next_flush_in_us() const {
   const std::int64_t passed = parts_.clock.wall_us() % settings_.flush_us;
   return settings_.flush_us - std::max<std::int64_t>(passed, 0);
-}
-
-void NodeMetrics::tick_flush() {
-  flush();
-  // If the timer fired slightly early, do not start a tiny extra period.
-  std::int64_t in = next_flush_in_us();
-  if (in < settings_.flush_us / 10) in += settings_.flush_us;
-  parts_.files.post_after(in, [this] { tick_flush(); });
 }
 
 void NodeMetrics::sample_gauges() {
@@ -186,8 +175,8 @@ std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows)
   return rows;
 }
 
-void NodeMetrics::flush() {
-  sample_gauges();
+// Returns whether the row of the node was written.
+bool NodeMetrics::flush() {
   const std::unique_lock lock(flush_mutex_);
   const std::int64_t now = parts_.clock.wall_us();
   NodeRow node{period_from_us_, now, {}, {}, {}};
@@ -220,6 +209,7 @@ void NodeMetrics::flush() {
   // Snap to the period boundary if the timer fired close to it.
   const std::int64_t near = (now + settings_.flush_us / 10) / settings_.flush_us * settings_.flush_us;
   period_from_us_ = std::abs(now - near) < settings_.flush_us / 10 ? near : now;
+  return written_until_us_ == now;
 }
 
 NodeRow NodeMetrics::running_row() const {

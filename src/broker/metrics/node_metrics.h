@@ -13,12 +13,12 @@
 #include <unordered_map>
 #include <vector>
 
-#include "base/async/executor.h"
+#include "base/async/job.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "broker/jobs/state_sampler.h"
 #include "broker/metrics/history_files.h"
 #include "broker/metrics/metrics.h"
+#include "broker/metrics/state_sample.h"
 #include "disk/disk.h"
 #include "store/store.h"
 
@@ -103,18 +103,18 @@ class NodeMetrics final : public Metrics {
     const store::SharedStore& store;
     disk::Disk& disk;
     Clock& clock;
-    Executor& files;   // samples the gauges and writes the rows
-    Executor& timers;  // its lateness is reported as loop lag
+    Executor& files;  // the lane of write_history()
     std::function<NodeGauges()> gauges;
     std::function<std::vector<ParkedPops>()> parked;
     std::function<bool()> storage_full;  // if true, queue rows are not written
-    std::function<std::vector<std::unique_ptr<StateScan>>()> make_scans;  // see StateSampler
-    std::function<bool()> leading;
+    std::function<std::shared_ptr<const StateSample>()> state;
   };
   NodeMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings, const Logger& log);
 
-  void start();
-  // Writes the current period's rows. Call it after both executors have stopped. Idempotent.
+  // The two jobs. One samples the gauges and writes the rows; the other reports how late its lane is.
+  Task<void> write_history(Job& job);
+  Task<void> measure_lag(Job& job);
+  // Writes the current period's rows. Call it after both jobs have stopped. Idempotent.
   void finish();
 
   CounterHandle of(std::string_view tenant, std::string_view queue);
@@ -134,14 +134,11 @@ class NodeMetrics final : public Metrics {
   std::vector<QueueOpsRow> queue_rows(const std::string& tenant, std::int64_t from_us,
                                       std::int64_t to_us) const override;
   std::vector<LagPoint> lag_history(const LagQuery& query) const override;
-  std::shared_ptr<const StateSample> state() const override { return sampler_.latest(); }
+  std::shared_ptr<const StateSample> state() const override { return parts_.state(); }
 
  private:
-  void tick_sample();
-  void tick_flush();
-  void tick_loop(std::int64_t due_us);
   void sample_gauges();
-  void flush();
+  bool flush();
   std::int64_t next_flush_in_us() const;
   // Requires flush_mutex_, shared or exclusive.
   NodeRow running_row() const;
@@ -155,7 +152,6 @@ class NodeMetrics final : public Metrics {
   const std::int64_t started_mono_us_;
   OpCounters node_, loop_;  // current period; loop_ uses only the lag
   QueueCounterTable queues_;
-  StateSampler sampler_;
 
   mutable std::shared_mutex flush_mutex_;  // guards what follows, down to finished_
   HistoryFiles files_;

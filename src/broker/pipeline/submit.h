@@ -4,7 +4,7 @@
 #include <functional>
 #include <utility>
 
-#include "base/clock.h"
+#include "base/async/job.h"
 #include "broker/response.h"
 #include "machine/model/commands.h"
 
@@ -20,6 +20,14 @@ inline std::optional<RequestError> failure_of(const RequestResult<machine::Outco
   if (!result) return result.error();
   if (!result->ok()) return RequestError{result->code, result->error};
   return std::nullopt;
+}
+
+// Job::wait() for a command. Of a failure it records only the code, because the text may name a queue.
+inline OutcomeTask submit_for(Job& job, OutcomeTask command) {
+  auto result = co_await job.wait(std::move(command));
+  if (const auto failure = failure_of(result))
+    job.fail("a command failed: " + std::string(name_of(failure->code)));
+  co_return result;
 }
 
 // A command that the node issues itself. It has no deadline.

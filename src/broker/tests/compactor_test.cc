@@ -7,7 +7,7 @@
 #include "broker/pipeline/placement.h"
 #include "machine/model/effects.h"
 #include "store/schema/tables.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 #include "support/memory_checkpoint.h"
 #include "support/ram_disk.h"
 
@@ -74,8 +74,10 @@ class CompactorTest : public ::testing::Test {
     const CompactionFailure failure{[this] { return healthy_; }, [this](const Error&) { healthy_ = false; },
                                     [this] { return disk_is_full_; }};
     compaction_ =
-        std::make_unique<Compactor>(*logs_, *store_, *checkpointer_, *executor_, settings_, failure, log_);
-    compaction_->start();
+        std::make_unique<Compactor>(*logs_, *store_, *checkpointer_, clock_, settings_, failure, log_);
+    jobs_.emplace(*executor_);
+    for (const auto job : {&Compactor::seal, &Compactor::reclaim})
+      jobs_->start(Pace::reclaim, job, compaction_.get());
   }
 
   qlog::DurableState durable_state() const {
@@ -171,6 +173,7 @@ class CompactorTest : public ::testing::Test {
   std::unique_ptr<qlog::QueueLogs> logs_;
   std::unique_ptr<Checkpointer> checkpointer_;
   std::unique_ptr<Compactor> compaction_;
+  std::optional<ManualJobs> jobs_;
 };
 
 TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {

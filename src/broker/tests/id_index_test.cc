@@ -7,6 +7,7 @@
 #include "broker/tests/node_context_fixture.h"
 #include "machine/model/retention_policy.h"
 #include "machine/tests/harness.h"
+#include "support/manual_jobs.h"
 
 namespace queen::broker::id_index_test {
 namespace {
@@ -197,7 +198,9 @@ TEST_F(EvictedIds, AreFoundInMorePartitionsAndAppendsThanOneLockCovers) {
 
 class Evictor : public EvictedIds {
  protected:
-  Evictor() { evictor_.start(); }
+  Evictor() {
+    jobs_.jobs.add("evictor", Runs::on_every_node, jobs_.lane, Pace::none, &RowEvictor::run, &evictor_);
+  }
   // Lets the evictor run for a few checks, and executes its commands.
   void settle() {
     for (int i = 0; i < 10; ++i) {
@@ -208,6 +211,7 @@ class Evictor : public EvictedIds {
   }
 
   bool leading_ = true, checkpoints_ = true, pressure_ = false;
+  ManualJobs jobs_{static_cast<ManualExecutor&>(*threads_.dedup)};
   RowEvictor evictor_{node_,
                       *index_,
                       {submit_, [this] { return leading_; },

@@ -1,9 +1,8 @@
 // Tests the pacing of the log scrub.
-#include "broker/jobs/log_scrub.h"
-
 #include <gtest/gtest.h>
 
-#include "support/manual_executor.h"
+#include "broker/jobs/jobs.h"
+#include "support/manual_jobs.h"
 #include "support/ram_disk.h"
 
 namespace queen::broker::log_scrub_test {
@@ -21,6 +20,7 @@ struct Logs {
   qlog::InlineRunner runner;
   ManualClock clock;
   ManualExecutor executor{clock};
+  ManualJobs scrubs{executor};
   NoLog sink;
   std::unique_ptr<qlog::QueueLogs> logs;
   std::uint64_t sealed_bytes = 0;
@@ -48,13 +48,15 @@ struct Logs {
       EXPECT_TRUE(logs->sync(*written));
     }
   }
+  void scrub(std::uint64_t bytes_per_second) {
+    scrubs.start(Pace::normal, scrub_logs, std::ref(*logs), bytes_per_second, Logger(sink, "test"));
+  }
   std::uint64_t scrubbed() const { return logs->stats().scrubbed_bytes; }
 };
 
 TEST(LogScrubPace, ReadsAtConfiguredRate) {
   Logs logs(40);
-  LogScrub scrub(*logs.logs, logs.executor, 100'000, Logger(logs.sink, "test"));
-  scrub.start();
+  logs.scrub(100'000);
   for (std::int64_t second = 1; second <= 3; ++second) {
     logs.executor.run_for(1'000'000);
     EXPECT_GE(logs.scrubbed(), static_cast<std::uint64_t>(second) * 100'000 - 20'100);
@@ -64,8 +66,7 @@ TEST(LogScrubPace, ReadsAtConfiguredRate) {
 
 TEST(LogScrubPace, PausesTenMinutesBetweenRounds) {
   Logs logs(3);
-  LogScrub scrub(*logs.logs, logs.executor, 1 << 20, Logger(logs.sink, "test"));
-  scrub.start();
+  logs.scrub(1 << 20);
   logs.executor.run_for(60'000'000);
   EXPECT_EQ(logs.logs->stats().scrub_rounds, 1u);
   logs.executor.run_for(600'000'000);
@@ -74,14 +75,12 @@ TEST(LogScrubPace, PausesTenMinutesBetweenRounds) {
 
 TEST(LogScrubPace, IsOffAtZeroAndEndsWhenStopped) {
   Logs logs(40);
-  LogScrub off(*logs.logs, logs.executor, 0, Logger(logs.sink, "test"));
-  off.start();
+  logs.scrub(0);
   logs.executor.run_for(10'000'000);
   EXPECT_EQ(logs.scrubbed(), 0u);
-  LogScrub scrub(*logs.logs, logs.executor, 100'000, Logger(logs.sink, "test"));
-  scrub.start();
+  logs.scrub(100'000);
   logs.executor.run_for(1'000'000);
-  scrub.stop();
+  logs.scrubs.jobs.stop();
   const auto before = logs.scrubbed();
   EXPECT_GT(before, 0u);
   logs.executor.run_for(10'000'000);

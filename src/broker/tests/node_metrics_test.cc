@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "store/schema/tables.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 #include "support/ram_disk.h"
 
 namespace queen::broker::node_metrics_test {
@@ -33,11 +33,14 @@ class NodeMetricsTest : public ::testing::Test {
     store_.put(store::Keyspace::queues, store::kQueues.key(kTenant, name), row.encode());
   }
   void reopen() {
-    metrics_.emplace(NodeMetrics::Parts{store_, disk_, clock_, files_, timers_, [this] { return gauges_; },
+    files_.stop();
+    timers_.stop();
+    metrics_.emplace(NodeMetrics::Parts{store_, disk_, clock_, files_, [this] { return gauges_; },
                                         [this] { return parked_; }, [this] { return gauges_.storage_full; },
-                                        nullptr, [] { return false; }},
+                                        [] { return std::shared_ptr<const StateSample>(); }},
                      "/data", settings_, Logger(null_log(), "rsm"));
-    metrics_->start();
+    history_.emplace(files_).start(Pace::none, &NodeMetrics::write_history, &*metrics_);
+    lag_.emplace(timers_).start(Pace::none, &NodeMetrics::measure_lag, &*metrics_);
   }
   std::uint64_t pushed(std::int64_t from, std::int64_t to) {
     std::uint64_t out = 0;
@@ -50,6 +53,7 @@ class NodeMetricsTest : public ::testing::Test {
   disk::RamDisk disk_;
   ManualClock clock_{1'700'000'040'000'000};  // a whole minute
   ManualExecutor files_{clock_}, timers_{clock_};
+  std::optional<ManualJobs> history_, lag_;
   FakeProcess process_;
   NodeGauges gauges_;
   std::vector<ParkedPops> parked_;

@@ -5,10 +5,11 @@
 
 #include "base/text.h"
 #include "broker/settings.h"
+#include "broker/tests/result_waiter.h"
 #include "machine/apply/apply.h"
 #include "machine/plan/planner.h"
 #include "store/schema/tables.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 #include "support/ram_disk.h"
 
 namespace queen::broker::retention_scanner_test {
@@ -34,18 +35,20 @@ class RetentionScan : public ::testing::Test {
   }
   void begin() {
     scanner_.emplace(
-        store_, *logs_, executor_, settings_,
-        [this](machine::RetentionCommand command, UniqueFunction<void(bool)> done) {
+        store_, *logs_, clock_, random_, settings_,
+        submit_to([this](machine::Command submitted, Callback<machine::Outcome> done) {
+          auto command = std::get<machine::RetentionCommand>(submitted.body);
           commands_.push_back(command);
           if (defer_responses_) {
             held_.emplace_back(std::move(command), std::move(done));
             return;
           }
-          if (accept_) run(std::move(command));
-          done(accept_);
-        },
+          if (!accept_) return done(RequestError{ErrorCode::retry, "not now"});
+          run(std::move(command));
+          done(machine::Outcome{});
+        }),
         [this] { return stopped_; }, [this] { return clock_lead_us_; }, Logger(null_log(), "rsm"));
-    scanner_->start();
+    jobs_.start(Pace::reclaim, &RetentionScanner::run, &*scanner_);
   }
 
   void run(auto body) {
@@ -102,12 +105,14 @@ class RetentionScan : public ::testing::Test {
   std::unique_ptr<qlog::QueueLogs> logs_;
   ManualClock clock_;
   ManualExecutor executor_{clock_};
+  ManualJobs jobs_{executor_};
+  SeededRandom random_{1};
   store::Store store_;
   machine::Planner planner_{store_};
   RetentionSettings settings_;
   std::optional<RetentionScanner> scanner_;
   std::vector<machine::RetentionCommand> commands_;
-  std::vector<std::pair<machine::RetentionCommand, UniqueFunction<void(bool)>>> held_;
+  std::vector<std::pair<machine::RetentionCommand, Callback<machine::Outcome>>> held_;
   bool stopped_ = false, accept_ = true, defer_responses_ = false;
   std::int64_t clock_lead_us_ = 0;
   std::uint64_t index_ = 1;
@@ -233,20 +238,19 @@ TEST_F(RetentionScan, Scans2048PartitionsPerStepAtConfiguredRate) {
   for (const auto& command : commands_) EXPECT_LE(command.moves.size(), 1'024U);
 }
 
-// The scan pauses while the proposal queue is full.
-TEST_F(RetentionScan, HoldsAtMost8192Proposals) {
+TEST_F(RetentionScan, HoldsTheProposalsOfOneStepAtMost) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}});
   push_numbered(12'000);
   defer_responses_ = true;
   begin();
   executor_.run_for(30 * kSecond);
   ASSERT_EQ(held_.size(), 1U);
+  EXPECT_EQ(scanner_->visits(), RetentionScanner::kPartitionsPerStep);
   defer_responses_ = false;
   auto [command, done] = std::move(held_.front());
   run(std::move(command));
-  done(true);
+  done(machine::Outcome{});
   executor_.run_ready();
-  EXPECT_LE(moves(), RetentionScanner::kProposalsMax + 1'024);
   executor_.run_for(30 * kSecond);
   EXPECT_EQ(moves(), 12'000U);
 }

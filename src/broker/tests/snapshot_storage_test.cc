@@ -8,8 +8,7 @@
 
 #include <filesystem>
 
-#include "broker/jobs/leader_tasks.h"
-#include "broker/jobs/maintenance.h"
+#include "broker/jobs/jobs.h"
 #include "store/schema/tables.h"
 #include "support/manual_executor.h"
 
@@ -124,8 +123,8 @@ class SnapshotStorageTest : public ::testing::Test {
  protected:
   SnapshotStorageTest() {
     pipeline_.start(opened_, executors_, executors_);
-    maintenance_.start();
-    leader_.start();
+    jobs_.runner().set_leading(true);
+    jobs_.start(nullptr);
     configure("short", 4);
     configure("long", 3600);
     configure("idle", 2);
@@ -133,7 +132,7 @@ class SnapshotStorageTest : public ::testing::Test {
     run_load(20);
   }
   ~SnapshotStorageTest() override {
-    leader_.stop();
+    jobs_.runner().stop();
     pipeline_.close_admission();
     pipeline_.stop();
   }
@@ -249,18 +248,16 @@ class SnapshotStorageTest : public ::testing::Test {
   std::map<std::string, std::uint64_t> pushed_;
   Pipeline pipeline_{node_,
                      {[](std::span<const Pending>) { return false; },
-                      {[this](const machine::Entry& entry) { maintenance_.releases().before_apply(entry); },
-                       [this](const machine::Applied&) {
-                         maintenance_.releases().after_apply();
+                      {[this](const machine::Entry& entry) { jobs_.before_apply(entry); },
+                       [this](const machine::Applied& applied) {
+                         jobs_.after_apply(applied);
                          digests_[machine::applied_index(node_.writer_store)] = node_.writer_store.digest();
                        },
                        [](std::span<const qlog::MessageToWrite>) {}},
                       nullptr}};
-  LeaderTasks leader_{
-      node_,
-      {[this](machine::Command command) { return pipeline_.submitter().run_step(std::move(command)); },
-       [] { return false; }, [] { return 0; }}};
-  Maintenance maintenance_{node_, pipeline_, [] { return std::optional<std::string>(); }};
+  NodeJobs jobs_{node_, pipeline_, [this](machine::Command command) {
+                   return pipeline_.submitter().run_step(std::move(command));
+                 }};
   std::unique_ptr<replica::SnapshotStorage> storage_ = make_snapshot_storage(node_, pipeline_.checkpointer());
 };
 

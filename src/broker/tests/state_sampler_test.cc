@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 
 namespace queen::broker::state_sampler_test {
 namespace {
@@ -52,7 +52,7 @@ class StateSamplerTest : public ::testing::Test {
     }
     StateSamplerTest& test;
   };
-  StateSamplerTest() { sampler_.start(); }
+  StateSamplerTest() { runner_.start(Pace::statistics, &StateSampler::run, &sampler_); }
 
   std::vector<std::unique_ptr<StateScan>> make_scans() {
     std::vector<std::unique_ptr<StateScan>> scans;
@@ -64,9 +64,8 @@ class StateSamplerTest : public ::testing::Test {
   ManualExecutor executor_{clock_};
   std::uint64_t partitions_ = 3;
   std::int64_t worked_us_ = 0;
-  bool leading_ = true;
-  StateSampler sampler_{
-      {executor_, [this] { return make_scans(); }, [this] { return leading_; }}, kIntervalUs, 10};
+  ManualJobs runner_{executor_};
+  StateSampler sampler_{[this] { return make_scans(); }, kIntervalUs, 10};
 };
 
 TEST_F(StateSamplerTest, UsesTwoPercentOfTheTimeAndPublishesOnlyWholePasses) {
@@ -84,15 +83,15 @@ TEST_F(StateSamplerTest, WaitsForTheIntervalBetweenPasses) {
   EXPECT_EQ(worked_us_, 3 * 3 * kStepUs);
 }
 
-TEST_F(StateSamplerTest, AFollowerNeitherScansNorKeepsItsSample) {
+TEST_F(StateSamplerTest, AFollowerDoesNotScanAndANewTermBeginsWithoutASample) {
   executor_.run_for(kIntervalUs + kIntervalUs / 2);
   ASSERT_NE(sampler_.latest(), nullptr);
-  leading_ = false;
+  runner_.jobs.set_leading(false);
   worked_us_ = 0;
-  EXPECT_EQ(sampler_.latest(), nullptr);
   executor_.run_for(2 * kIntervalUs);
   EXPECT_EQ(worked_us_, 0);
-  leading_ = true;
+  runner_.jobs.set_leading(true);
+  executor_.run_ready();
   EXPECT_EQ(sampler_.latest(), nullptr);
   executor_.run_for(kIntervalUs);
   EXPECT_NE(sampler_.latest(), nullptr);

@@ -5,9 +5,10 @@
 #include <gtest/gtest.h>
 
 #include "base/time_units.h"
+#include "broker/tests/node_context_fixture.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/schema/keys.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 #include "support/memory_checkpoint.h"
 
 namespace queen::broker::store_scrub_test {
@@ -26,77 +27,73 @@ class FixedRandom final : public Random {
   std::uint64_t value_;
 };
 
+// The rows and the whole seconds of each pass, as they are logged.
+struct Passes final : LogSink {
+  bool enabled(LogLevel, std::string_view) const override { return true; }
+  void write(LogLevel, std::string_view, std::string_view event, std::span<const LogField> fields) override {
+    if (event == "store_scrubbed") logged.push_back(fields[1].text + " in " + fields[2].text);
+  }
+  std::vector<std::string> logged;
+};
+
 Logger quiet() {
   return {null_log(), "rsm"};
 }
 
-class StoreScrubTest : public ::testing::Test {
+class StoreScrubTest : public testing::NodeContextFixture {
  protected:
   void SetUp() override {
     for (std::size_t i = 0; i < kRows; ++i) store_.put(Keyspace::kv, "k" + std::to_string(i), "v");
-    ASSERT_TRUE(file_->write(store_.take_delta()));
+    ASSERT_TRUE(checkpoint_->write(store_.take_delta()));
   }
-  StoreScrub& scrub(StoreScrub::Limits limits) {
-    return scrub_.emplace(
-        store_, *file_, executor_, limits, [this](const Error& damage) { damage_.push_back(damage.what); },
-        quiet());
+  void scrub(std::int64_t every_us, std::uint64_t rows_per_s, std::int64_t delay_us = 0) {
+    const auto damaged = [this](const Error& damage) { damage_.push_back(damage.what); };
+    settings_.scrub_every_us = every_us;
+    settings_.scrub_rows_per_s = rows_per_s;
+    delay_ = FixedRandom(static_cast<std::uint64_t>(delay_us));
+    runner_.start(Pace::normal, &StoreScrub::run, StoreScrub{scrubbed_, damaged});
   }
-  ManualClock clock_;
-  ManualExecutor executor_{clock_};
-  store::Store store_;
-  std::unique_ptr<store::CheckpointFile> file_ = store::make_memory_checkpoint();
   std::vector<std::string> damage_;
-  std::optional<StoreScrub> scrub_;
+  FixedRandom delay_{0};
+  Passes passes_;
+  NodeContext scrubbed_{settings_, store_, *checkpoint_,          *logs_, threads_, disk_,
+                        clock_,    delay_, Logger(passes_, "rsm")};
+  ManualJobs runner_{timers()};
 };
 
 // A pass verifies 10,000 rows (file and RAM) at 2,000 a second.
 TEST_F(StoreScrubTest, CoversTheStoreOncePerPeriodAtItsRate) {
-  FixedRandom random(0);
-  const StoreScrub& scrubbing = scrub({60 * kSecondUs, 2'000});
-  scrub_->start(random);
-  executor_.run_for(2 * kSecondUs);
-  const auto half = scrubbing.stats();
-  EXPECT_GT(half.rows, 3'500U);
-  EXPECT_LE(half.rows, 4'400U);
-  EXPECT_EQ(half.passes, 0U);
-  EXPECT_EQ(half.last_pass_at_us, 0);
-  executor_.run_for(20 * kSecondUs);
-  const auto once = scrubbing.stats();
-  EXPECT_EQ(once.passes, 1U);
-  EXPECT_EQ(once.rows, 2 * kRows);
-  EXPECT_GT(once.last_pass_took_us, 4 * kSecondUs);
-  EXPECT_LE(once.last_pass_took_us, 5 * kSecondUs);
-  EXPECT_NE(once.last_pass_at_us, 0);
-  executor_.run_for(58 * kSecondUs);
-  EXPECT_EQ(scrubbing.stats().passes, 2U);
+  scrub(60 * kSecondUs, 2'000);
+  timers().run_for(4 * kSecondUs);
+  EXPECT_THAT(passes_.logged, ::testing::IsEmpty());
+  timers().run_for(kSecondUs);
+  EXPECT_THAT(passes_.logged, ::testing::ElementsAre(::testing::StartsWith("10000 in ")));
+  timers().run_for(59 * kSecondUs);
+  EXPECT_EQ(passes_.logged.size(), 1U);
+  timers().run_for(kSecondUs);
+  EXPECT_EQ(passes_.logged.size(), 2U);
   EXPECT_THAT(damage_, ::testing::IsEmpty());
 }
 
 TEST_F(StoreScrubTest, StartsAfterRandomDelay) {
-  FixedRandom random(40 * kSecondUs);
-  scrub({60 * kSecondUs, 1'000'000});
-  scrub_->start(random);
-  executor_.run_for(39 * kSecondUs);
-  EXPECT_EQ(scrub_->stats().rows, 0U);
-  executor_.run_for(2 * kSecondUs);
-  EXPECT_EQ(scrub_->stats().passes, 1U);
+  scrub(60 * kSecondUs, 1'000'000, 40 * kSecondUs);
+  timers().run_for(39 * kSecondUs);
+  EXPECT_EQ(runner_.jobs.status()[0].last_run_at, 0);
+  timers().run_for(2 * kSecondUs);
+  EXPECT_EQ(passes_.logged.size(), 1U);
 }
 
 TEST_F(StoreScrubTest, IsOffWithoutAPeriod) {
-  FixedRandom random(0);
-  scrub({0, 2'000});
-  scrub_->start(random);
-  EXPECT_TRUE(executor_.idle());
+  scrub(0, 2'000);
+  EXPECT_TRUE(timers().idle());
 }
 
 TEST_F(StoreScrubTest, ReportsCorruptRowAndStops) {
   ASSERT_TRUE(store_.load(Keyspace::timers, "k", "wrong", 1));
-  FixedRandom random(0);
-  scrub({60 * kSecondUs, 1'000'000});
-  scrub_->start(random);
-  executor_.run_for(60 * kSecondUs);
+  scrub(60 * kSecondUs, 1'000'000);
+  timers().run_for(60 * kSecondUs);
   EXPECT_THAT(damage_, ::testing::ElementsAre(::testing::HasSubstr("store keyspace timers, key 6b (\"k\")")));
-  EXPECT_TRUE(executor_.idle());
+  EXPECT_TRUE(timers().idle());
 }
 
 TEST_F(StoreScrubTest, ADamagedStoreEndsTheProcess) {
@@ -104,9 +101,9 @@ TEST_F(StoreScrubTest, ADamagedStoreEndsTheProcess) {
 }
 
 TEST_F(StoreScrubTest, WholeStoreIsVerifiedAtOnce) {
-  EXPECT_TRUE(verify_store(store_, *file_, clock_, quiet()));
+  EXPECT_TRUE(verify_store(store_, *checkpoint_, clock_, quiet()));
   ASSERT_TRUE(store_.load(Keyspace::timers, "k", "wrong", 1));
-  const Status damaged = verify_store(store_, *file_, clock_, quiet());
+  const Status damaged = verify_store(store_, *checkpoint_, clock_, quiet());
   ASSERT_FALSE(damaged);
   EXPECT_EQ(damaged.error().code, Errc::corrupt);
 }

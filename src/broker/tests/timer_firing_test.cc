@@ -11,7 +11,7 @@
 #include "broker/tests/result_waiter.h"
 #include "machine/plan/planner.h"
 #include "qlog/format/record.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 
 namespace queen::broker::timer_firing_test {
 namespace {
@@ -172,11 +172,10 @@ class TimerFiringTest : public ::testing::Test {
                     commands_.push_back(std::move(command));
                     dones_.push_back(std::move(done));
                   }),
-                  TimerFiring::Dependencies{state_, timers_, clock_, random_, [this] { return lead_; },
+                  TimerFiring::Dependencies{state_, clock_, random_, [this] { return lead_; },
                                             Logger(null_log(), "rsm")},
                   settings_, 96ULL << 20);
-    fire_->start();
-    timers_.run_ready();
+    runner_.start(Pace::none, &TimerFiring::run, &*fire_);
   }
   std::int64_t now() { return clock_.wall_us(); }
   // Completes the oldest command and deletes its timers.
@@ -199,6 +198,7 @@ class TimerFiringTest : public ::testing::Test {
 
   ManualClock clock_;
   ManualExecutor timers_{clock_};
+  ManualJobs runner_{timers_};
   SeededRandom random_{1};
   store::Store store_;
   StateReads state_{store_};
@@ -278,6 +278,7 @@ TEST_F(TimerFiringTest, RetriesFailedStepAfterBackoff) {
   timers_.run_for(60'000);
   ASSERT_EQ(steps_.size(), 2U);
   EXPECT_THAT(steps_.back(), ElementsAre("k"));
+  EXPECT_EQ(runner_.jobs.status()[0].last_error, "a command failed: storage_full");
   complete_step();
 }
 

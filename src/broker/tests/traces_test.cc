@@ -3,12 +3,13 @@
 
 #include <gtest/gtest.h>
 
-#include "broker/jobs/leader_tasks.h"
+#include "broker/jobs/jobs.h"
 #include "broker/query/store_scan.h"
+#include "broker/tests/node_context_fixture.h"
 #include "broker/tests/result_waiter.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 
 namespace queen::broker::traces_test {
 namespace {
@@ -123,28 +124,23 @@ TEST_F(TracesTest, IncludeQueuePartitionAndTransactionId) {
   EXPECT_EQ(traces_.partition(kOtherTenant, "7"), std::nullopt);
 }
 
-TEST(TraceSweepTest, RepeatsWhileMoreTracesAreExpired) {
-  ManualClock clock;
-  ManualExecutor timers(clock);
-  SeededRandom random(1);
+using TraceSweepTest = testing::NodeContextFixture;
+
+TEST_F(TraceSweepTest, RepeatsWhileMoreTracesAreExpired) {
   std::vector<std::int64_t> at;
   int more = 2;
   const Submit submit = submit_to([&](machine::Command command, Callback<machine::Outcome> done) {
-    if (!std::holds_alternative<machine::TraceExpireCommand>(command.body)) return;
     const auto& step = std::get<machine::TraceExpireCommand>(command.body);
     EXPECT_EQ(step.retention_us, 5);
     EXPECT_EQ(step.limit, 3U);
-    at.push_back(clock.mono_us());
+    at.push_back(clock_.mono_us());
     if (at.size() == 4) return done(tl::unexpected(RequestError{ErrorCode::retry, "no"}));
     done(machine::Outcome{{}, {}, machine::TraceExpireOutcome{more-- > 0}});
   });
-  const store::Store store;
-  Settings settings;
-  settings.traces = {5, 3};
-  Sweeps sweep(submit, store, settings, timers, random);
-  const std::int64_t start = clock.mono_us();
-  sweep.start();
-  timers.run_for(3'100'000);
+  ManualJobs runner(timers());
+  const std::int64_t start = clock_.mono_us();
+  runner.start(Pace::reclaim, &Sweep::run, Sweep{node_, submit, machine::TraceExpireCommand{5, 3}});
+  timers().run_for(3'100'000);
   ASSERT_EQ(at.size(), 5U);
   EXPECT_EQ(at[0] - start, 1'000'000);
   EXPECT_LT(at[2] - at[0], 100'000);

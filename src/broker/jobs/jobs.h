@@ -1,0 +1,68 @@
+// The background work of a node. jobs.cc lists the jobs; base/async/job.h says how they run.
+#pragma once
+
+#include "broker/jobs/compactor.h"
+#include "broker/jobs/eraser.h"
+#include "broker/jobs/retention_scanner.h"
+#include "broker/jobs/row_evictor.h"
+#include "broker/jobs/state_sampler.h"
+#include "broker/jobs/timer_firing.h"
+#include "broker/metrics/node_metrics.h"
+
+namespace queen::broker {
+
+// Verifies the log files, at up to `bytes_per_second`; 0 turns it off.
+Task<void> scrub_logs(qlog::QueueLogs& logs, std::uint64_t bytes_per_second, Logger log, Job& job);
+
+// Submits `command` once per interval, and again after a short pause while it has more to delete.
+struct Sweep {
+  const NodeContext& node;
+  Submit submit;
+  decltype(machine::Command::body) command;
+  std::int64_t interval_us = kSecondUs;
+
+  Task<void> run(Job& job) const;
+};
+
+// Thread-safe, except where noted.
+class NodeJobs {
+ public:
+  // The references outlive it. `submit` takes the commands of the leader's jobs.
+  NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit);
+
+  // Call it once, after Pipeline::start(). Without `metrics`, no history or sample is made.
+  void start(NodeMetrics* metrics);
+  // Stops all jobs, and then their threads, apart from that of checkpoints. A copy in progress is abandoned.
+  // Blocks. It must precede the last checkpoint, which lists the log files.
+  void stop();
+
+  // Call both for each entry, on the apply thread.
+  void before_apply(const machine::Entry& entry);
+  void after_apply(const machine::Applied& applied);
+
+  Jobs& runner() { return jobs_; }
+  // Adds what the jobs have found, with its warnings.
+  void describe(Health& out) const;
+  // Returns null on a follower, and on a new leader until its first scan has ended.
+  std::shared_ptr<const StateSample> sample() const { return jobs_.leading() ? sampler_.latest() : nullptr; }
+
+ private:
+  std::optional<std::string> hold_warning() const;
+  Task<void> record_key(Job& job);
+
+  const NodeContext& node_;
+  Pipeline& pipeline_;
+  const Submit submit_;
+  const StateReads state_{node_.store};
+  Pacer own_pacer_{node_.clock};  // unless the settings have one
+  Jobs jobs_;
+  ReleaseTracker releases_{node_.writer_store, node_.logs.layout()};
+  Compactor compactor_;
+  Eraser eraser_{node_, pipeline_, compactor_};
+  RowEvictor evictor_;
+  RetentionScanner retention_;
+  TimerFiring timers_;
+  StateSampler sampler_;
+};
+
+}  // namespace queen::broker
