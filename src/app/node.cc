@@ -70,6 +70,7 @@ Node::Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log)
       disk_(disk::make_posix_disk(settings_.sync_delay_us)) {}
 
 Node::~Node() {
+  if (heap_executor_) heap_executor_->stop();
   security_.stop();
   if (proxy_) proxy_->stop();
   if (proxy_server_) proxy_server_->stop();
@@ -121,6 +122,7 @@ Status Node::open_brokers(std::function<void()> request_stop) {
     };
   }
   settings_.broker.metrics.process = &process_;
+  settings_.broker.pacer = &pacer_;
   return brokers_.open(*disk_, clock_, random_, [this](double share) { progress_ = share; });
 }
 
@@ -143,6 +145,7 @@ void Node::start_sink() {
   Logger log(log_sink_, "queen-s3");
   sink_executor_ = std::make_unique<ThreadExecutor>("queen-s3", clock_);
   sink::SinkParts parts;
+  parts.pacer = &pacer_;
   for (int i = 0; i < node.threads; ++i) {
     builders_.push_back(std::make_unique<ThreadExecutor>(fmt::format("queen-s3-b{}", i), clock_));
     builders_.back()->post([] { run_in_background(); });
@@ -197,16 +200,18 @@ void Node::start_backups() {
 }
 
 // Runs on a dedicated thread because a trim takes time proportional to the heap size.
-void Node::watch_heap() {
+Task<void> Node::watch_heap(Job& job) {
   constexpr std::int64_t kNearLimitIntervalUs = 3'000'000;
   // Near the limit the heap cannot grow enough to cause a trim, and writes resume only after one.
   const broker::MemorySettings& memory = settings_.broker.memory;
-  const bool near_limit =
-      memory.limit_bytes != 0 && 100.0 * static_cast<double>(resident_anonymous_bytes()) >=
-                                     memory.low_pct * static_cast<double>(memory.limit_bytes);
-  if (!heap_.tick() && near_limit) trim_heap();
-  heap_executor_->post_after(near_limit ? kNearLimitIntervalUs : HeapTrimmer::kIntervalUs,
-                             [this] { watch_heap(); });
+  while (true) {
+    const bool near_limit =
+        memory.limit_bytes != 0 && 100.0 * static_cast<double>(resident_anonymous_bytes()) >=
+                                       memory.low_pct * static_cast<double>(memory.limit_bytes);
+    if (!heap_.tick() && near_limit) trim_heap();
+    const std::int64_t rest_us = near_limit ? kNearLimitIntervalUs : HeapTrimmer::kIntervalUs;
+    co_await job.rest(rest_us);
+  }
 }
 
 // Where tenants have API keys, there is no anonymous access.
@@ -259,7 +264,8 @@ void Node::serve_kafka(const api::RaftGroups& groups) {
 
 void Node::serve() {
   heap_executor_ = std::make_unique<ThreadExecutor>("queen-heap", clock_);
-  heap_executor_->post([this] { watch_heap(); });
+  brokers_.all().front()->admin().jobs().add("heap-trim", Runs::on_every_node, *heap_executor_, Pace::none,
+                                             &Node::watch_heap, this);
   api_timers_ = std::make_unique<ThreadExecutor>("queen-calls", clock_);
   parsers_ = std::make_unique<ThreadPool>("queen-parse", settings_.http.threads + 1);
   auto routes = std::make_shared<auth::RouteTable>();

@@ -49,13 +49,14 @@ class Node {
   void resign();
   void hand_over_ephemeral(std::int64_t grace_us);
   void drain_http(std::int64_t grace_us);
-  void watch_heap();
+  Task<void> watch_heap(Job& job);
 
   NodeSettings settings_;
   Clock& clock_;
   Random& random_;
   LogSink& log_sink_;
   Logger boot_, shutdown_;
+  Pacer pacer_{clock_};  // of all Raft groups and sinks
   std::atomic<double> progress_{0};
   std::atomic<bool> snapshot_staged_{false};
   DescriptorMonitor descriptors_;

@@ -13,7 +13,6 @@ queen_add_module(sink
   commit/tombstones.cc
   compaction/file_scan.cc
   compaction/merge.cc
-  compaction/pacer.cc
   compaction/rewrite.cc
   compaction/selection.cc
   config/settings.cc
@@ -84,7 +83,6 @@ if(BUILD_TESTING)
     tests/lease_test.cc
     tests/metrics_test.cc
     tests/object_builder_test.cc
-    tests/pacer_test.cc
     tests/record_list_test.cc
     tests/seek_test.cc
     tests/settings_test.cc

@@ -297,7 +297,7 @@ class Manager final : public SinkManager {
       : settings_(std::move(settings)),
         executor_(executor),
         log_(std::move(log)),
-        shared_(executor, settings_.node),
+        shared_(executor, settings_.node, parts.pacer),
         parts_(supervisor_parts(settings_, parts, shared_, executor, random, log_, std::move(version))),
         units_(executor) {
     if (settings_.environment) {

@@ -7,7 +7,6 @@
 
 #include "sink/commit/bucket_calls.h"
 #include "sink/compaction/merge.h"
-#include "sink/compaction/pacer.h"
 #include "sink/compaction/selection.h"
 #include "sink/runtime/on_builder.h"
 
@@ -16,6 +15,8 @@ namespace {
 
 constexpr std::size_t kRewriteOpensMax = 8;  // concurrent requests
 constexpr std::uint64_t kRewriteGroupBytes = 16 * kMiB;
+// Of records. Long steps cost less, because they seldom change threads. A short one delays a request less.
+constexpr std::uint64_t kLongStepBytes = 4 << 20, kShortStepBytes = 128 << 10;
 constexpr std::int64_t kRewritePauseUs = 100'000;
 constexpr std::int64_t kDownloadBytesPerCpuUs = 100;  // a cautious estimate, with TLS and page faults
 // A queue that has been silent for this many windows is compacted as if its hour were over.
@@ -78,7 +79,10 @@ class Rewrite {
   std::uint64_t dropped() const { return dropped_.count; }
 
  private:
-  bool paced() const { return !drops_; }
+  // An erasure is not paced.
+  std::int64_t charge(std::int64_t us) {
+    return sink_.shared.pacer.charge(drops_ ? Pace::none : Pace::merge, us);
+  }
   bool unchanged() const { return drops_ && dropped_.count == 0; }
   std::uint64_t input_memory_bytes() const { return sink_.node.memory_bytes / 8; }
   std::uint64_t output_memory_bytes() const {
@@ -106,29 +110,25 @@ class Rewrite {
   template <class Step>
   Task<std::invoke_result_t<Step>> run_step(Step step) {
     Clock& clock = sink_.executor.clock();
-    Pacer::Step times{.posted_at_us = clock.mono_us()};
+    std::int64_t used_us = 0;
     auto result = co_await on_builder(sink_, [&] {
-      const std::int64_t used_us = clock.thread_cpu_us();
+      const std::int64_t before_us = clock.thread_cpu_us();
       auto done = step();
-      times.cpu_us = clock.thread_cpu_us() - used_us;
-      times.ended_at_us = clock.mono_us();
+      used_us = clock.thread_cpu_us() - before_us;
       return done;
     });
-    if (paced()) sink_.shared.compaction.record(times);
+    next_step_at_us_ = clock.mono_us() + charge(used_us);
     co_return result;
   }
 
   // A builder runs its work in order, so a window waits for one step at most. When windows queue up for
   // slots, the steps also become rare; they do not stop, because an erasure must end.
   Task<Failure> yield() {
-    std::int64_t pause_us = 0;
-    if (paced()) {
-      step_bytes_ = sink_.shared.compaction.step_bytes();
-      pause_us = sink_.shared.compaction.next_step_at_us() - draft_.context.now_us();
-    }
+    std::int64_t pause_us = next_step_at_us_ - draft_.context.now_us();
     if (pause_us <= 0 && !(sink_.shared.windows.available() && sink_.windows.available()))
       pause_us = kRewritePauseUs;
     if (pause_us > 0) co_await draft_.context.interrupt.pause(pause_us);
+    step_bytes_ = !drops_ && sink_.shared.pacer.clients_write() ? kShortStepBytes : kLongStepBytes;
     if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
     co_return std::nullopt;
   }
@@ -146,10 +146,9 @@ class Rewrite {
     }
     if (!*got.value)
       co_return damaged(input, "the object is missing; restore it, or run `queenctl lake repair`");
-    // A download runs on other threads, so the pacer does not see its cost.
-    if (step_bytes_ == Pacer::kShortStepBytes)
-      co_await draft_.context.interrupt.pause(Pacer::kSlowdown * std::ssize(**got.value) /
-                                              kDownloadBytesPerCpuUs);
+    // A download runs on other threads, so its cost is estimated.
+    if (const std::int64_t us = charge(std::ssize(**got.value) / kDownloadBytesPerCpuUs); us > 0)
+      co_await draft_.context.interrupt.pause(us);
     const Status status =
         co_await run_step([&] { return scan.supply(std::make_shared<const Bytes>(std::move(**got.value))); });
     if (!status) co_return damaged(input, status.error().what);
@@ -285,7 +284,8 @@ class Rewrite {
   std::deque<FileScan> scans_;  // of `inputs_`
   std::vector<LiveFile> outputs_;
   RecordDigest written_, dropped_;
-  std::uint64_t step_bytes_ = Pacer::kLongStepBytes;
+  std::uint64_t step_bytes_ = kLongStepBytes;
+  std::int64_t next_step_at_us_ = 0;  // monotonic
 };
 
 CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool closed) {

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "base/async/pacer.h"
 #include "base/async/semaphore.h"
 #include "base/log.h"
-#include "sink/compaction/pacer.h"
 #include "sink/config/settings.h"
 #include "sink/monitoring/metrics.h"
 #include "sink/monitoring/status.h"
@@ -31,12 +31,15 @@ inline constexpr std::int64_t kLogIntervalUs = 5 * kSecondUs;
 
 // Shared by all sinks of a node.
 struct SinkNode {
-  SinkNode(Executor& executor, const NodeSettings& settings)
+  SinkNode(Executor& executor, const NodeSettings& settings, Pacer* of_node = nullptr)
       : memory(settings.memory_bytes),
+        own_pacer(executor.clock()),
+        pacer(of_node != nullptr ? *of_node : own_pacer),
         windows(executor, kNodeWindowSlots),
         reads(executor, settings.fetch_concurrency) {}
   MemoryBudget memory;
-  Pacer compaction;
+  Pacer own_pacer;
+  Pacer& pacer;
   ClaimOrder claims;
   AsyncSemaphore windows;
   AsyncSemaphore reads;  // limits in-flight fetches, which are not charged to `memory`

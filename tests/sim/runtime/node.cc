@@ -78,6 +78,7 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
       fmt::format("node-{}@sim", raft ? raft->self.value : static_cast<std::uint64_t>(number) + 1);
   sink::SinkParts parts;
   parts.builders.push_back(instance.builder.get());
+  parts.pacer = &broker_->admin().jobs().pacer();
   const auto feed = [this](UniqueFunction<void()> fetch) { broker_->queries().post(std::move(fetch)); };
   parts.broker = [this, feed](const std::string& tenant) {
     return make_faulty_broker_port(env_.scheduler, sink_port_, *calls_,
