@@ -54,6 +54,26 @@ Task<void> leave_ephemeral(std::weak_ptr<Context> weak) {
   if (const SharedContext context = weak.lock()) co_await context->ephemeral.leave();
 }
 
+// Holds the context only between its waits.
+Task<void> refresh_usage(std::weak_ptr<Context> weak, broker::Broker& node, Job& job) {
+  while (!weak.expired()) {
+    bool due = false;
+    if (const auto context = weak.lock())
+      due = !context->limits_loaded || context->limiter.has_usage_limits();
+    // A node that is behind, as after a restart, would count too little and accept writes beyond the quota.
+    if (due && node.cluster() != nullptr) {
+      const auto passed = co_await job.wait(node.queries().barrier());
+      due = passed.has_value();
+      if (!due) job.fail("a read barrier failed: " + std::string(name_of(passed.error().code)));
+    }
+    if (const auto context = weak.lock(); context && due) {
+      context->set_limits_loaded();
+      context->limiter.count_due();
+    }
+    co_await job.rest(broker::TenantLimiter::kTickUs);
+  }
+}
+
 ApiHandle handle_of(const WeakContexts& contexts) {
   ApiHandle handle;
   for (const auto& context : contexts) handle.ephemeral.push_back(&context.lock()->ephemeral.engine());
@@ -71,6 +91,12 @@ ApiHandle handle_of(const WeakContexts& contexts) {
 
 }  // namespace
 
+void add_usage_job(const SharedContext& context) {
+  broker::AdminService& admin = context->broker.admin();
+  admin.jobs().add("quota-usage", Runs::on_every_node, admin.scan_lane(), Pace::normal, refresh_usage,
+                   std::weak_ptr(context), std::ref(context->broker));
+}
+
 ApiHandle add_routes(auth::RouteTable& routes, std::vector<Route> table, const RaftGroups& groups,
                      Clock& clock, Random& random, Executor& timers, Pool& parsers,
                      const ApiSettings& settings, const Logger& log) {
@@ -81,6 +107,7 @@ ApiHandle add_routes(auth::RouteTable& routes, std::vector<Route> table, const R
   const WeakContexts weak(contexts.begin(), contexts.end());
   for (std::size_t group = 0; group < contexts.size(); ++group) {
     if (contexts.size() > 1) contexts[group]->group = {group, weak, groups.group_of};
+    add_usage_job(contexts[group]);
     for (const Route& declared : table)
       if (declared.prepare != nullptr) declared.prepare(contexts[group]);
   }

@@ -75,6 +75,9 @@ struct Context {
 };
 using SharedContext = std::shared_ptr<Context>;  // held by the routes and by every request in flight
 
+// Adds the job that counts the usage of the tenants that have a quota. It ends with the context.
+void add_usage_job(const SharedContext& context);
+
 inline std::size_t group_count(const Context& context) {
   return std::max<std::size_t>(context.group.all.size(), 1);
 }

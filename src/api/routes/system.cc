@@ -218,27 +218,6 @@ Task<Reply<QuotaStored>> set_quota(Request& request, Body<QuotaChange> in) {
   co_return QuotaStored{true, command.tenant, in};
 }
 
-// Refreshes the tenants' usage counts now and every TenantLimiter::kTickUs, until the context is destroyed.
-// It holds the context only between its waits.
-Task<void> refresh_usage(std::weak_ptr<Context> weak, broker::Broker& node, Executor& timers) {
-  while (!weak.expired()) {
-    co_await resume_on(node.admin());
-    bool due = false;
-    if (const auto context = weak.lock())
-      due = !context->limits_loaded || context->limiter.has_usage_limits();
-    // A node that is behind, as after a restart, would count too little and accept writes beyond the quota.
-    if (due && node.cluster() != nullptr) {
-      due = (co_await node.queries().barrier()).has_value();
-      if (!weak.expired()) co_await resume_on(node.admin());
-    }
-    if (const auto context = weak.lock(); context && due) {
-      context->set_limits_loaded();
-      context->limiter.count_due();
-    }
-    if (!weak.expired()) co_await sleep_for(timers, broker::TenantLimiter::kTickUs);
-  }
-}
-
 Route quota_route(std::string_view pattern, std::string_view id) {
   return route<set_quota>(Method::post, pattern, kAdministerNode, Cost::bounded)
       .errors(operator_error)
@@ -347,9 +326,7 @@ std::vector<Route> routes() {
           .describe("setEncryptionKeyState", "Record an encryption key as retired or lost",
                     "Nodes need not hold it any more. Payloads of a lost key are delivered encrypted.")
           .example(R"({"keyId":"3fa85f64","state":"retired"})", {}),
-      quota_route("/api/v1/system/quota", "setQuota").on_start([](const SharedContext& context) {
-        start(refresh_usage(context, context->broker, context->timers));
-      }),
+      quota_route("/api/v1/system/quota", "setQuota"),
       quota_route("/api/v1/system/quotas", "setQuotas"),
       quota_route("/api/v1/resources/quota", "setResourceQuota"),
       route<purge_tenant>(del, "/api/v1/resources/tenant", kAdministerNode, bounded)

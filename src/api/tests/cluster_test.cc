@@ -73,8 +73,9 @@ TEST_F(ClusterRoutes, MembershipAddsTheAgeOfTheViewToTheLeadersNumbers) {
 
 TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
   auto& barriers = harness.broker.barriers;
-  for (const Route& declared : api_routes())
-    if (declared.prepare != nullptr) declared.prepare(harness.context);
+  harness.broker.lane = &harness.timers;
+  add_usage_job(harness.context);
+  harness.timers.run_ready();
   EXPECT_TRUE(barriers.empty()) << "no tenant has a limit";
   {
     store::QuotaRow row;
@@ -90,6 +91,7 @@ TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
   EXPECT_EQ(harness.context->limiter.snapshot().quota_tenants, 0U);
   ASSERT_EQ(barriers.size(), 2U);
   barriers[1]({});
+  harness.timers.run_ready();
   EXPECT_EQ(harness.context->limiter.snapshot().quota_tenants, 1U);
 }
 

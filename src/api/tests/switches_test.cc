@@ -143,8 +143,9 @@ TEST(KvOccupancy, IsReleasedWhenValidationFails) {
 TEST(UsageRefresh, EndsWithItsContext) {
   ApiHarness harness;
   store_quota(harness, {.max_rows = 5});
-  for (const Route& declared : api_routes())
-    if (declared.prepare != nullptr) declared.prepare(harness.context);
+  harness.broker.lane = &harness.timers;
+  add_usage_job(harness.context);
+  harness.timers.run_ready();
   harness.timers.run_for(3'500'000);
   EXPECT_EQ(harness.context->limiter.snapshot().quota_tenants, 1U);
   EXPECT_EQ(harness.context->limiter.snapshot().quota_age_us, 3'500'000);
