@@ -133,6 +133,22 @@ void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker
   }
 }
 
+// The label is not `job`, which Prometheus sets itself. The text of an error is only in the status.
+void write_jobs(MetricsPage& out, const std::vector<JobStatus>& jobs) {
+  const auto write = [&](std::string_view name, Type type, std::string_view help, auto value, double unit) {
+    out.family(name, type, help);
+    for (const JobStatus& job : jobs)
+      out.sample({{"name", job.name}}, static_cast<double>(job.*value) / unit);
+  };
+  write("queen_job_active", Type::Gauge, "1 while the job runs on this node.", &JobStatus::active, 1);
+  write("queen_job_cpu_seconds_total", Type::Counter, "CPU time of the job.", &JobStatus::cpu_us, 1e6);
+  write("queen_job_errors_total", Type::Counter, "Errors of the job.", &JobStatus::errors, 1);
+  write("queen_job_last_run_timestamp_seconds", Type::Gauge, "Time of its last step, or 0.",
+        &JobStatus::last_run_at, 1e6);
+  write("queen_job_last_error_timestamp_seconds", Type::Gauge, "Time of its last error, or 0.",
+        &JobStatus::last_error_at, 1e6);
+}
+
 void write_warnings(MetricsPage& out, const Warnings& warnings) {
   std::set<std::string> codes;
   for (const auto& [code, text] : warnings) codes.insert(code);
@@ -218,6 +234,7 @@ void write_group(MetricsPage& out, broker::Broker& broker, const broker::Health&
   write_log(log, now, health);
   write_memory(log, now);
   write_storage(log, now, health);
+  write_jobs(log, health.jobs);
   if (health.cluster) {
     write_consensus(log, *health.cluster, health.apply_lag_us);
     write_members(log, *health.cluster);

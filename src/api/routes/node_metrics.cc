@@ -131,6 +131,24 @@ struct StatusErrors {
   std::uint64_t db_errors, ack_failed, dlq_messages;
 };
 BOOST_DESCRIBE_STRUCT(StatusErrors, (), (db_errors, ack_failed, dlq_messages))
+struct StatusJob {
+  std::string name;
+  std::size_t group;
+  bool leader_only, active;
+  std::optional<InstantMs> last_run_at;
+  std::int64_t cpu_ms;
+  std::uint64_t errors;
+  std::optional<std::string> last_error;
+  std::optional<InstantMs> last_error_at;
+  static constexpr std::array kFields{
+      field("group", "The Raft group."),
+      field("active", "False if it waits for leadership, is turned off or has finished."),
+      field("last_run_at", "Of its last step."),
+      field("last_error", "It stays after the job has recovered.")};
+};
+BOOST_DESCRIBE_STRUCT(StatusJob, (),
+                      (name, group, leader_only, active, last_run_at, cpu_ms, errors, last_error,
+                       last_error_at))
 struct NodeStatus : History {
   const StatsByBucket& buckets;
   const broker::MessageStats& totals;
@@ -145,12 +163,15 @@ struct NodeStatus : History {
   StatusErrors errors{ops[Op::errors], ops[Op::ack_failed], ops[Op::dead_letters]};
   std::int64_t stats_age = -1;
   std::string_view engine = "raft";
-  static constexpr std::array kFields{field("queues", "Those that have messages."),
-                                      field("stats_age", "Seconds since the history was written, or -1.")};
+  std::vector<StatusJob> jobs{};
+  static constexpr std::array kFields{
+      field("queues", "Those that have messages."),
+      field("jobs", "The background jobs of this node, with totals since it started."),
+      field("stats_age", "Seconds since the history was written, or -1.")};
 };
 BOOST_DESCRIBE_STRUCT(NodeStatus, (History),
                       (point_count, throughput, queues, messages, leases, dead_letter_queue, workers, errors,
-                       stats_age, engine))
+                       stats_age, engine, jobs))
 
 // Buckets the queue rows, and copies the node's gauges, event loop lag and error count into those buckets.
 StatsByBucket queue_buckets(const std::vector<broker::QueueOpsRow>& rows, const StatsByBucket& of_node) {
@@ -193,6 +214,15 @@ Reply<NodeStatus> status(Request& request, Query<StatusQuery> in) {
   if (recent) out.workers.push_back({*recent, request.settings().node_name});
   if (const auto written_us = admin.metrics().written_until_us())
     out.stats_age = std::max<std::int64_t>(0, now_us - *written_us) / kSecondUs;
+  for (std::size_t group = 0; group < group_count(*request.context); ++group) {
+    const auto& all = request.context->group.all;
+    const SharedContext context = all.empty() ? request.context : SharedContext(all[group]);
+    for (const JobStatus& job : context->broker.admin().jobs().status())
+      out.jobs.push_back({job.name, group, job.leader_only, job.active,
+                          only_if<InstantMs>(job.last_run_at != 0, job.last_run_at), job.cpu_us / kMsUs,
+                          job.errors, only_if(job.errors > 0, job.last_error),
+                          only_if<InstantMs>(job.errors > 0, job.last_error_at)});
+  }
   return out;
 }
 
@@ -399,7 +429,8 @@ std::vector<Route> routes() {
   return {
       route<status>(get, "/api/v1/status", kInspectNode, scan)
           .describe("status", "Get throughput and queue status",
-                    "Returns this node's throughput per bucket, newest first, and current queue statistics."),
+                    "Returns this node's throughput per bucket, newest first, current queue statistics and "
+                    "its background jobs."),
       route<system_metrics>(get, "/api/v1/analytics/system-metrics", kInspectNode, scan)
           .describe("systemMetrics", "Get node gauges", "Returns its CPU, memory and log usage per bucket."),
       route<worker_metrics>(get, "/api/v1/analytics/worker-metrics", kInspectNode, scan)

@@ -205,7 +205,20 @@ TEST(StatusRoute, HasTheDocumentedShape) {
   harness.broker.fake_metrics.written_until = kNow - 7'900'000;
   EXPECT_EQ(
       response_of(harness.get("/api/v1/status")),
-      R"(200 {"timeRange":{"from":"2023-11-14T21:13:20.000Z","to":"2023-11-14T22:13:20.000Z"},"bucketMinutes":1,"pointCount":1,"throughput":[{"timestamp":"2023-11-14T22:13:00Z","ingested":120,"processed":4,"popMessages":0,"ingestedPerSecond":2,"processedPerSecond":0.07,"popPerSecond":0,"avgLagMs":0,"maxLagMs":0,"avgEventLoopLagMs":2,"maxEventLoopLagMs":4,"minFreeSlots":null,"dbErrors":5,"ackFailed":1,"dlqCount":0,"queenCpuUserPct":1.5,"queenCpuSysPct":0.5,"queenRssMb":3,"dbPoolActive":null,"dbPoolIdle":null,"dbPoolSize":null}],"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"orders","namespace":"acme","task":null,"partitions":2,"totalConsumed":6}],"messages":{"total":10,"pending":4,"processing":3,"completed":5,"failed":0,"deadLetter":1,"requests":{"push":2,"pop":0,"ack":2},"batchEfficiency":{"push":60,"pop":0,"ack":2}},"leases":{"active":2,"partitionsWithLeases":1,"totalBatchSize":3,"totalAcked":0},"deadLetterQueue":{"totalMessages":1,"currentMessages":1,"affectedPartitions":1,"topErrors":[{"error":"boom","count":3},{"error":"unknown","count":1}]},"workers":[{"hostname":"node-a","workerId":0,"avgEventLoopLagMs":2,"maxEventLoopLagMs":4,"freeSlots":null,"dbConnections":null,"jobQueueSize":null,"messagesProcessed":124}],"errors":{"dbErrors":5,"ackFailed":1,"dlqMessages":0},"statsAge":7,"engine":"raft"})");
+      R"(200 {"timeRange":{"from":"2023-11-14T21:13:20.000Z","to":"2023-11-14T22:13:20.000Z"},"bucketMinutes":1,"pointCount":1,"throughput":[{"timestamp":"2023-11-14T22:13:00Z","ingested":120,"processed":4,"popMessages":0,"ingestedPerSecond":2,"processedPerSecond":0.07,"popPerSecond":0,"avgLagMs":0,"maxLagMs":0,"avgEventLoopLagMs":2,"maxEventLoopLagMs":4,"minFreeSlots":null,"dbErrors":5,"ackFailed":1,"dlqCount":0,"queenCpuUserPct":1.5,"queenCpuSysPct":0.5,"queenRssMb":3,"dbPoolActive":null,"dbPoolIdle":null,"dbPoolSize":null}],"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"orders","namespace":"acme","task":null,"partitions":2,"totalConsumed":6}],"messages":{"total":10,"pending":4,"processing":3,"completed":5,"failed":0,"deadLetter":1,"requests":{"push":2,"pop":0,"ack":2},"batchEfficiency":{"push":60,"pop":0,"ack":2}},"leases":{"active":2,"partitionsWithLeases":1,"totalBatchSize":3,"totalAcked":0},"deadLetterQueue":{"totalMessages":1,"currentMessages":1,"affectedPartitions":1,"topErrors":[{"error":"boom","count":3},{"error":"unknown","count":1}]},"workers":[{"hostname":"node-a","workerId":0,"avgEventLoopLagMs":2,"maxEventLoopLagMs":4,"freeSlots":null,"dbConnections":null,"jobQueueSize":null,"messagesProcessed":124}],"errors":{"dbErrors":5,"ackFailed":1,"dlqMessages":0},"statsAge":7,"engine":"raft","jobs":[]})");
+}
+
+TEST(StatusRoute, ListsEachJobWithItsLastRunAndError) {
+  ApiHarness harness;
+  harness.broker.runner.start(Pace::none, [&](Job& job) -> Task<void> {
+    co_await job.rest(0);
+    harness.broker.job_clock.advance(2'000);
+    job.fail("no space");
+  });
+  EXPECT_TRUE(has(
+      response_of(harness.get("/api/v1/status")),
+      R"("jobs":[{"name":"test","group":0,"leaderOnly":true,"active":false,"lastRunAt":"2023-11-14T22:13:20.000Z",)"
+      R"("cpuMs":2,"errors":1,"lastError":"no space","lastErrorAt":"2023-11-14T22:13:20.002Z"}])"));
 }
 
 TEST(StatusRoute, ShowsTheNewestBucketFirstAndNoAgeBeforeTheFirstRow) {

@@ -60,7 +60,7 @@ def test_every_page_shows_its_data_is_accessible_and_fits_a_phone(tab, node):
              ("queues", {"queue": "orders", "tab": "partitions"}, "customer-7"), ("queues", {"queue": "orders", "tab": "messages"}, '"EUR"'),
              ("queues", {"queue": "orders", "tab": "options"}, "leaseTime"), ("groups", {}, "billing"), ("dead-letters", {}, "payments"),
              ("dead-letters", {"queue": "payments"}, "card declined for order <n>"), ("lake", {}, re.compile(r"orders\s+Copying.* Node \d")),
-             ("lake", {"queue": "orders"}, 'SELECT * FROM lake.queen."orders"'), ("cluster", {}, "3 of 3"), ("state", {}, '"total":42.00'),
+             ("lake", {"queue": "orders"}, 'SELECT * FROM lake.queen."orders"'), ("cluster", {}, re.compile(r"3 of 3.*log-scrub", re.S)), ("state", {}, '"total":42.00'),
              ("state", {"tab": "locks"}, "worker-3"), ("state", {"tab": "timers", "queue": "orders"}, "remind-customer-2"),
              ("partition", {"queue": "orders", "partition": "customer-7"}, "Up to date"),
              ("groups", {"queue": "payments", "group": "billing"}, "Active consumers"),

@@ -431,6 +431,18 @@ def test_prometheus_text_parses_and_declares_each_family_once(broker):
             "queen_raft_storage_full", "queen_raft_log_storage", "queen_consume_cold_claims_total"} <= reported
 
 
+def test_jobs_of_every_raft_group_are_listed(make_broker):
+    broker = make_broker(QUEEN_RAFT_GROUPS="2", RETENTION_INTERVAL="50", QUEEN_QLOG_SCRUB_MB_PER_S="0").start()
+    jobs = lambda: {(job["group"], job["name"]): job for job in broker.get("/api/v1/status").json()["jobs"]}
+    wait_until(lambda: all(jobs()[group, name]["lastRunAt"] for group in (0, 1) for name in ("retention", "quota-usage")))
+    listed, found = jobs(), samples(broker)
+    assert listed[1, "retention"]["active"] and listed[1, "retention"]["leaderOnly"] and not listed[1, "log-scrub"]["active"]
+    assert [job for job in listed.values() if job["lastError"]] == []
+    assert found['queen_job_active{group="1",name="log-scrub"}'] == 0
+    assert abs(found['queen_job_last_run_timestamp_seconds{group="1",name="retention"}'] - time.time()) < 60
+    assert found['queen_job_cpu_seconds_total{group="1",name="retention"}'] > 0
+
+
 def test_prometheus_counts_the_process(make_broker):
     broker = make_broker(METRICS_FLUSH_MS="1000").start()
     generate_traffic(broker, 'a "quoted" \\ name')

@@ -11,7 +11,8 @@ WITH_RANGE = ["/api/v1/status"] + [f"{ANALYTICS}/{name}" for name in (
 PAST = "from=2001-01-01T00:00:00.123456Z&to=2001-01-01T00:02:00Z"
 
 
-def without_lag(text: str) -> str:
+def without_timing(text: str) -> str:
+    text = re.sub(r'"lastRunAt":("[^"]*"|null),"cpuMs":\d+', '"lastRunAt":#,"cpuMs":#', text)
     return re.sub(r'LagMs":\[[^]]*', lambda series: re.sub(r"[\d.]+", "#", series[0]), text)
 
 
@@ -37,8 +38,8 @@ def test_history(make_api):
 
     for route in WITH_RANGE:
         for query in (day, f"{day}&queue=orders", f"{PAST}&queue=", "from=yesterday", "to=17"):
-            api.get(f"{route}?{query}", edit=without_lag)
-    api.get(f"/api/v1/status?{PAST}&namespace=&task=none")
+            api.get(f"{route}?{query}", edit=without_timing)
+    api.get(f"/api/v1/status?{PAST}&namespace=&task=none", edit=without_timing)
     for target in (f"system-metrics?{day}&hostname=other", f"system-metrics?{day}&workerId=0", f"worker-metrics?{day}&workerId=1",
                    f"worker-metrics?{PAST}&workerId=&hostname=", "worker-metrics?workerId=one", f"workload?{PAST}&groupBy=queue&task=ship",
                    f"workload?{PAST}&groupBy=&namespace=", "workload?groupBy=x", "workload?from=1980-01-01T00:00:00Z",

@@ -33,3 +33,19 @@ export interface Cluster {
 }
 
 export const getCluster = (signal: AbortSignal) => request<Cluster>('GET', 'api/v1/raft/members', { signal });
+
+export interface Job {
+  name: string;
+  group: number;
+  leaderOnly: boolean;
+  active: boolean;
+  lastRunAt: string | null;
+  cpuMs: number;
+  errors: number;
+  lastError: string | null;
+  lastErrorAt: string | null;
+}
+
+/** Of the node that responds. The filter spares it the statistics of all queues. */
+export const getJobs = async (signal: AbortSignal) =>
+  (await request<{ jobs?: Job[] }>('GET', 'api/v1/status', { query: { queue: '-' }, signal })).jobs ?? [];

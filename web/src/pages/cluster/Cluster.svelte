@@ -1,8 +1,8 @@
 <script lang="ts">
   import type { Advice } from '../../api/advice';
-  import { getCluster } from '../../api/cluster';
+  import { getCluster, getJobs } from '../../api/cluster';
   import { count } from '../../lib/format';
-  import { FAST_MS, poll, type Polled } from '../../lib/poll.svelte';
+  import { FAST_MS, poll, SLOW_MS, type Polled } from '../../lib/poll.svelte';
   import { session } from '../../lib/session.svelte';
   import Card from '../../ui/Card.svelte';
   import Empty from '../../ui/Empty.svelte';
@@ -10,11 +10,13 @@
   import Page from '../../ui/Page.svelte';
   import Problems from '../../ui/Problems.svelte';
   import Stats from '../../ui/Stats.svelte';
+  import JobTable from './JobTable.svelte';
   import NodeTable from './NodeTable.svelte';
 
   let { nodeAdvice }: { nodeAdvice: Polled<Advice | null> } = $props();
 
   const cluster = poll(async (signal) => (session.can.readNodes ? getCluster(signal) : null), FAST_MS);
+  const jobs = poll(async (signal) => (session.can.readNodes ? getJobs(signal) : []), SLOW_MS);
 </script>
 
 <Page title="Cluster" subtitle="The nodes are shared by all tenants.">
@@ -53,6 +55,11 @@
         />
         <Card title="Nodes" note="The mark on a disk is where pushes are rejected." flush>
           <NodeTable nodes={members} />
+        </Card>
+        <Card title="Background jobs" note="Of this node, since it started." flush>
+          <Loaded from={jobs}>
+            {#snippet children(listed)}<JobTable jobs={listed} />{/snippet}
+          </Loaded>
         </Card>
       {:else}
         <Empty title="Only operators can see the nodes">Your credential is limited to one tenant.</Empty>
