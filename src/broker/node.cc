@@ -225,7 +225,8 @@ class Node final : public Broker, WriteService, AdminService {
   AckFlow acks_{submitter_};
   PopFlow pops_{submitter_, acks_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
   NodeJobs jobs_;
-  QueueReads resources_{node_.store, node_.logs, node_.clock, reader_, *node_.threads.search};
+  QueueReads resources_{
+      node_.store, node_.logs, node_.clock, reader_, {*node_.threads.search, jobs_.runner().pacer()}};
   GroupReads groups_{node_.store, node_.logs, node_.clock};
   DeadLetters dead_letters_{node_.store, node_.settings.cipher, &reader_};
   Traces traces_{node_.store};

@@ -45,7 +45,7 @@ class MessageStatuses {
 class MessageReads {
  public:
   // The arguments outlive it.
-  MessageReads(const Reader& reader, Clock& clock, Executor& search_thread)
+  MessageReads(const Reader& reader, Clock& clock, SearchThread search_thread)
       : reader_(reader), clock_(clock), searcher_{search_thread} {}
 
   Task<RequestResult<MessagesView>> messages(const std::string& tenant, const MessageQuery& query,

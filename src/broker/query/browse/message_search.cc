@@ -9,7 +9,6 @@
 #include "base/message_content.h"
 #include "broker/query/stats/partition_stats.h"
 #include "json/pointer.h"
-#include "machine/apply/apply.h"
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
@@ -74,7 +73,6 @@ RequestResult<void> MessageSearch::begin() {
   const store::QueueCounters counters = view->counters(queue->id);
   scope_ = {queue->id, std::nullopt, counters.retained_bytes};
   at_.until_us = std::max(lease_now_us(view, clock_), counters.last_push_us) + 1;
-  first_applied_ = machine::applied_index(view);
   if (query_.cursor) at_ = *query_.cursor;
   if (!query_.partition) return {};
   scope_.only = view->find_partition(queue->id, *query_.partition);
@@ -173,18 +171,11 @@ bool MessageSearch::matches_value(const JsonValue& found) const {
   return number && machine::Decimal::compare(*number, *number_) == 0;
 }
 
-// Searches use a third of a core together once the node has written during the step. A low priority is not
-// enough: a write passes through several threads, and each wakes sooner on an idle core.
 Task<void> MessageSearch::pace() {
-  constexpr std::int64_t kTurnUs = 250, kPauseMaxUs = 5 * kMsUs;
-  const std::int64_t now_us = clock_.mono_us(), worked_us = now_us - turn_mono_us_;
+  constexpr std::int64_t kTurnUs = 250;
+  const std::int64_t worked_us = clock_.mono_us() - turn_mono_us_;
   if (worked_us < kTurnUs) co_return;
-  if (machine::applied_index(reader_.store().read()) != first_applied_) {
-    std::int64_t& until_us = thread_.pause_until_mono_us;
-    const std::int64_t counted_us = std::min(worked_us, kPauseMaxUs / 2);
-    until_us = std::max(until_us, now_us - counted_us) + 3 * counted_us;
-    co_await sleep_for(thread_.executor, until_us - now_us);
-  }
+  co_await sleep_for(thread_.executor, thread_.pacer.charge(Pace::search, worked_us));
   turn_mono_us_ = clock_.mono_us();
 }
 

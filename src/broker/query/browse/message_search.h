@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/async/pacer.h"
 #include "base/function_ref.h"
 #include "base/time_units.h"
 #include "broker/query/stats/resources.h"
@@ -52,7 +53,7 @@ struct SearchPage {
 // The thread that a node's searches share.
 struct SearchThread {
   Executor& executor;
-  std::int64_t pause_until_mono_us = 0;  // used only on `executor`
+  Pacer& pacer;
 };
 
 // One step, on the search thread. It blocks on the disk, holds the store lock for one partition's row at a
@@ -100,7 +101,6 @@ class MessageSearch {
   const std::int64_t deadline_mono_us_;
   const std::optional<Uuid> message_id_;
   const std::optional<machine::Decimal> number_;
-  EntryIndex first_applied_;
   std::int64_t turn_mono_us_ = clock_.mono_us();  // the end of the last pace()
   Scope scope_;
   SearchCursor at_;

@@ -17,7 +17,7 @@ namespace queen::broker {
 class QueueReads final : public Resources {
  public:
   QueueReads(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, const Reader& reader,
-             Executor& search_thread)
+             SearchThread search_thread)
       : store_(store),
         logs_(logs),
         clock_(clock),
