@@ -1,9 +1,10 @@
 #include "api/deadlines.h"
 
 #include <map>
-#include <mutex>
 #include <set>
 #include <vector>
+
+#include "base/mutex.h"
 
 namespace queen::api {
 
@@ -11,17 +12,17 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
   explicit State(Executor& on) : executor(on) {}
 
   Executor& executor;
-  std::mutex mutex;  // guards everything below
+  Mutex mutex;
   using Calls = std::map<Key, UniqueFunction<void()>>;
-  Calls calls;
+  Calls calls GUARDED_BY(mutex);
   // Nearly every request adds a call and cancels it, so the nodes are used again.
   static constexpr std::size_t kSpareNodesMax = 1024;
-  std::vector<Calls::node_type> spare_nodes;
-  std::uint64_t serial = 0;
-  std::set<std::int64_t> armed;  // times of the pending executor timers, which cannot be cancelled
+  std::vector<Calls::node_type> spare_nodes GUARDED_BY(mutex);
+  std::uint64_t serial GUARDED_BY(mutex) = 0;
+  std::set<std::int64_t> armed
+      GUARDED_BY(mutex);  // times of the pending executor timers, which cannot be cancelled
 
-  // These two require the mutex.
-  void insert(Key key, UniqueFunction<void()>&& call) {
+  void insert(Key key, UniqueFunction<void()>&& call) REQUIRES(mutex) {
     if (spare_nodes.empty()) {
       calls.emplace_hint(calls.end(), key, std::move(call));
       return;
@@ -32,7 +33,7 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
     spare_nodes.pop_back();
   }
 
-  void arm(std::int64_t at) {
+  void arm(std::int64_t at) REQUIRES(mutex) {
     if (!armed.empty() && *armed.begin() <= at) return;
     armed.insert(at);
     executor.post_at(at, [weak = weak_from_this(), at] {
@@ -43,7 +44,7 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
   void fire(std::int64_t at) {
     std::vector<UniqueFunction<void()>> expired;
     {
-      const std::lock_guard lock(mutex);
+      const MutexLock lock(mutex);
       armed.erase(at);
       const std::int64_t now = executor.clock().mono_us();
       while (!calls.empty() && calls.begin()->first.first <= now)
@@ -57,7 +58,7 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
 Deadlines::Deadlines(Executor& executor) : state_(std::make_shared<State>(executor)) {}
 
 Deadlines::Timer Deadlines::add(std::int64_t mono_us, UniqueFunction<void()> on_expiry) {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   const Key key{mono_us, ++state_->serial};
   state_->insert(key, std::move(on_expiry));
   state_->arm(mono_us);
@@ -66,7 +67,7 @@ Deadlines::Timer Deadlines::add(std::int64_t mono_us, UniqueFunction<void()> on_
 
 void Deadlines::Cancel::operator()(State* state) const {
   UniqueFunction<void()> dropped;  // destroyed after unlocking: it may own other timers
-  const std::lock_guard lock(state->mutex);
+  const MutexLock lock(state->mutex);
   auto node = state->calls.extract(key);
   if (!node) return;
   dropped = std::move(node.mapped());
@@ -74,7 +75,7 @@ void Deadlines::Cancel::operator()(State* state) const {
 }
 
 std::size_t Deadlines::waiting() const {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   return state_->calls.size();
 }
 

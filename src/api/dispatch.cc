@@ -1,10 +1,10 @@
 // What happens to a request between the HTTP server and its handler.
 #include <map>
-#include <mutex>
 
 #include "api/route.h"
 #include "api/routes/messages.h"
 #include "base/async/pool.h"
+#include "base/mutex.h"
 #include "broker/proxy_tenant.h"
 
 namespace queen::api {
@@ -20,14 +20,14 @@ class LargeRequests : public std::enable_shared_from_this<LargeRequests> {
 
   void post(std::uint64_t bytes, UniqueFunction<void()> handler) {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       waiting_.emplace(clock_.mono_us() + static_cast<std::int64_t>(bytes / kBytesPerUs), std::move(handler));
     }
     pool_.post([self = shared_from_this()] { self->take_next()(); });
   }
 
   bool has_waiting() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return !waiting_.empty();
   }
 
@@ -35,14 +35,14 @@ class LargeRequests : public std::enable_shared_from_this<LargeRequests> {
   static constexpr std::uint64_t kBytesPerUs = 4;  // 64 MiB can be overtaken for 17 s
 
   UniqueFunction<void()> take_next() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return std::move(waiting_.extract(waiting_.begin()).mapped());
   }
 
   Pool& pool_;
   Clock& clock_;
-  std::mutex mutex_;  // guards waiting_
-  std::multimap<std::int64_t, UniqueFunction<void()>> waiting_;
+  Mutex mutex_;
+  std::multimap<std::int64_t, UniqueFunction<void()>> waiting_ GUARDED_BY(mutex_);
 };
 
 // Counts a response against the budget until the client has it, or replaces it with an error.

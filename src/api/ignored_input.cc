@@ -73,7 +73,7 @@ std::string IgnoredInput::joined() const {
 
 bool WarningLimiter::admit(const std::string& warning, std::int64_t now_us) {
   constexpr std::size_t kPerHourMax = 64;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (now_us >= reset_at_us_) {
     admitted_.clear();
     reset_at_us_ = now_us + kHourUs;

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <span>
@@ -14,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/mutex.h"
 #include "http/server.h"
 #include "wire/json.h"
 
@@ -67,9 +67,9 @@ class WarningLimiter {
   bool admit(const std::string& warning, std::int64_t now_us);
 
  private:
-  std::mutex mutex_;  // guards the next two
-  std::set<std::string> admitted_;
-  std::int64_t reset_at_us_ = 0;
+  Mutex mutex_;
+  std::set<std::string> admitted_ GUARDED_BY(mutex_);
+  std::int64_t reset_at_us_ GUARDED_BY(mutex_) = 0;
 };
 
 // The query parameters and body fields that a route declares.

@@ -12,7 +12,7 @@ void shed_request(http::Responder& client) {
 
 bool ScanQueue::is_full(const std::string& tenant) {
   std::shared_ptr<Line> line;  // destroyed after unlocking, because that may end requests
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (const auto found = lines_.find(tenant); found != lines_.end()) line = found->second.lock();
   if (!line || line->size() < kWaitingMax) return false;
   Line gone;
@@ -32,7 +32,7 @@ void ScanQueue::post(std::string tenant, http::Responder* client, UniqueFunction
 
 void ScanQueue::post_turn(std::string tenant, http::Responder* client, UniqueFunction<void(EndTurn)> work) {
   const auto self = shared_from_this();  // `work` may hold the last other reference
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   std::shared_ptr<Line> line = lines_[tenant].lock();
   const bool idle = !line;
   if (idle) lines_[tenant] = line = std::make_shared<Line>();
@@ -44,7 +44,7 @@ void ScanQueue::post_turn(std::string tenant, http::Responder* client, UniqueFun
 // Each scan is posted by itself, behind those of the other tenants.
 void ScanQueue::run_next(std::string tenant, std::shared_ptr<Line> line) {
   threads_.post([self = shared_from_this(), tenant = std::move(tenant), line = std::move(line)] {
-    std::unique_lock lock(self->mutex_);
+    MutexLock lock(self->mutex_);
     if (line->empty()) return void(self->lines_.erase(tenant));
     Scan scan = std::move(line->front());
     line->pop_front();

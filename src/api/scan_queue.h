@@ -5,9 +5,9 @@
 #include <deque>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "base/mutex.h"
 #include "broker/admin_service.h"
 #include "http/server.h"
 
@@ -47,8 +47,8 @@ class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
   void run_next(std::string tenant, std::shared_ptr<Line> line);
 
   broker::AdminService& threads_;
-  std::mutex mutex_;  // guards lines_ and their contents
-  std::map<std::string, std::weak_ptr<Line>> lines_;
+  Mutex mutex_;
+  std::map<std::string, std::weak_ptr<Line>> lines_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::api

@@ -3,12 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <condition_variable>
-#include <mutex>
 
 #include "advice/routes.h"
 #include "app/node.h"
 #include "base/async/pool.h"
+#include "base/mutex.h"
 #include "broker/encryption_keys.h"
 #include "broker/history/history.h"
 #include "broker/settings.h"
@@ -27,20 +26,20 @@ namespace {
 class Event {
  public:
   void set() {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     set_ = true;
     changed_.notify_all();
   }
   bool wait_for_us(std::int64_t us) {
-    std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, std::chrono::microseconds(std::max<std::int64_t>(us, 0)),
-                             [this] { return set_; });
+    MutexLock lock(mutex_);
+    while (!set_ && us > 0) us = changed_.wait_for(mutex_, us);
+    return set_;
   }
 
  private:
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  bool set_ = false;
+  Mutex mutex_;
+  ConditionVariable changed_;
+  bool set_ GUARDED_BY(mutex_) = false;
 };
 
 constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the maximum request deadline

@@ -52,7 +52,7 @@ DescriptorLimit raise_descriptor_limit() {
 }
 
 std::optional<std::string> DescriptorMonitor::warning() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const std::int64_t now = clock_.mono_us();
   if (!counted_at_ || now >= *counted_at_ + kCountEveryUs) {
     open_ = count_open();

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <string>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "broker/metrics/metrics.h"
 
 namespace queen::app {
@@ -27,9 +27,9 @@ class DescriptorMonitor {
  private:
   Clock& clock_;
   const std::uint64_t limit_;
-  std::mutex mutex_;  // guards what follows
-  std::optional<std::int64_t> counted_at_;
-  std::uint64_t open_ = 0;
+  Mutex mutex_;
+  std::optional<std::int64_t> counted_at_ GUARDED_BY(mutex_);
+  std::uint64_t open_ GUARDED_BY(mutex_) = 0;
 };
 
 // Returns the lowest limit in bytes of the process's cgroup and its ancestors, or `machine_bytes` if that is

@@ -1,8 +1,8 @@
 #include "auth/audit.h"
 
 #include <algorithm>
-#include <mutex>
 
+#include "base/mutex.h"
 #include "base/text.h"
 #include "base/time_units.h"
 
@@ -51,7 +51,7 @@ class AuditLog::Limit {
 
   // Returns the number of lines suppressed since the last one, or nullopt to suppress this one too.
   std::optional<std::uint64_t> admit() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const std::int64_t now_us = clock_.mono_us();
     const std::int64_t refilled_at_us = std::max(refilled_at_us_, now_us) + kSecondUs;
     if (refilled_at_us - now_us > kAnonymousBurst * kSecondUs) {
@@ -64,9 +64,9 @@ class AuditLog::Limit {
 
  private:
   Clock& clock_;
-  std::mutex mutex_;             // guards the next two
-  std::int64_t refilled_at_us_;  // when the whole burst is available again
-  std::uint64_t suppressed_ = 0;
+  Mutex mutex_;
+  std::int64_t refilled_at_us_ GUARDED_BY(mutex_);  // when the whole burst is available again
+  std::uint64_t suppressed_ GUARDED_BY(mutex_) = 0;
 };
 
 AuditLog::AuditLog(const Logger& log, Clock& clock)

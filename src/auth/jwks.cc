@@ -14,12 +14,12 @@ Jwks::Jwks(std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh
 }
 
 std::shared_ptr<const KeySet> Jwks::current() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return keys_;
 }
 
 void Jwks::refresh(UniqueFunction<void()> done) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (stopped_ || executor_->clock().mono_us() < next_on_demand_us_ || waiters_.size() >= kWaitersMax) {
     lock.unlock();
     return done();
@@ -34,7 +34,7 @@ void Jwks::refresh(UniqueFunction<void()> done) {
 
 void Jwks::stop() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (stopped_.exchange(true)) return;
   }
   executor_->stop();
@@ -64,7 +64,7 @@ Status Jwks::install(const std::string& document) {
   const std::size_t count = keys->size();
   auto next = std::make_shared<const KeySet>(KeySet{current()->version + 1, *std::move(keys)});
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     keys_ = std::move(next);
   }
   if (count > 0) {
@@ -76,7 +76,7 @@ Status Jwks::install(const std::string& document) {
 }
 
 void Jwks::release_waiters() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   next_on_demand_us_ = executor_->clock().mono_us() + kOnDemandIntervalUs;
   auto waiters = std::exchange(waiters_, {});
   lock.unlock();

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -13,6 +12,7 @@
 #include "auth/keys.h"
 #include "base/async/executor.h"
 #include "base/log.h"
+#include "base/mutex.h"
 
 namespace queen::auth {
 
@@ -56,10 +56,11 @@ class Jwks {
   const std::int64_t refresh_us_;
   Logger log_;
   std::optional<std::string> document_;  // the source of `keys_`; used only on the executor
-  mutable std::mutex mutex_;             // guards everything below
-  std::shared_ptr<const KeySet> keys_ = std::make_shared<const KeySet>();
-  std::vector<UniqueFunction<void()>> waiters_;  // not empty while a fetch on demand is queued or running
-  std::int64_t next_on_demand_us_ = INT64_MIN;
+  mutable Mutex mutex_;
+  std::shared_ptr<const KeySet> keys_ GUARDED_BY(mutex_) = std::make_shared<const KeySet>();
+  std::vector<UniqueFunction<void()>> waiters_
+      GUARDED_BY(mutex_);  // not empty while a fetch on demand is queued or running
+  std::int64_t next_on_demand_us_ GUARDED_BY(mutex_) = INT64_MIN;
   std::atomic<bool> stopped_{false};  // a fetch reads it without the mutex
 };
 

@@ -52,7 +52,7 @@ Status check_signature(const DecodedToken& token, const TokenSettings& settings,
 }  // namespace
 
 std::shared_ptr<const Identity> TokenCache::find(const Digest& token, std::uint64_t keys_version) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (auto used_again = old_.extract(token)) add_to_young(token, std::move(used_again.mapped()));
   const auto found = young_.find(token);
   if (found == young_.end() || found->second.keys_version != keys_version) return nullptr;
@@ -61,7 +61,7 @@ std::shared_ptr<const Identity> TokenCache::find(const Digest& token, std::uint6
 
 void TokenCache::add(const Digest& token, std::uint64_t keys_version,
                      std::shared_ptr<const Identity> identity) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   old_.erase(token);
   add_to_young(token, {keys_version, std::move(identity)});
 }

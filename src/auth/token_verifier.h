@@ -3,7 +3,6 @@
 
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string_view>
 #include <vector>
 
@@ -12,6 +11,7 @@
 #include "auth/jwks.h"
 #include "auth/keys.h"
 #include "base/clock.h"
+#include "base/mutex.h"
 
 namespace queen::auth {
 
@@ -38,11 +38,11 @@ class TokenCache {
     std::uint64_t keys_version = 0;
     std::shared_ptr<const Identity> identity;  // shared with the requests in flight
   };
-  void add_to_young(const Digest& token, Entry entry);
+  void add_to_young(const Digest& token, Entry entry) REQUIRES(mutex_);
 
   const std::size_t generation_size_;
-  std::mutex mutex_;  // guards both generations
-  std::map<Digest, Entry> young_, old_;
+  Mutex mutex_;
+  std::map<Digest, Entry> young_ GUARDED_BY(mutex_), old_ GUARDED_BY(mutex_);
 };
 
 // Thread-safe.

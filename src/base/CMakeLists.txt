@@ -8,6 +8,7 @@ queen_add_module(base
   log.cc
   message_content.cc
   metrics_page.cc
+  mutex.cc
   shared_bytes.cc
   table_hash.cc
   text.cc

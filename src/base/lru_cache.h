@@ -4,9 +4,10 @@
 #include <cstdint>
 #include <list>
 #include <memory>
-#include <mutex>
 #include <unordered_map>
 #include <vector>
+
+#include "base/mutex.h"
 
 namespace queen {
 
@@ -18,7 +19,7 @@ class LruCache {
   explicit LruCache(std::uint64_t cost_max) : cost_max_(cost_max) {}
 
   std::shared_ptr<Value> find(const Key& key) {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     const auto found = by_key_.find(key);
     if (found == by_key_.end()) return nullptr;
     order_.splice(order_.begin(), order_, found->second);
@@ -28,7 +29,7 @@ class LruCache {
   // Returns the existing value if `key` is already cached, and `value` otherwise.
   std::shared_ptr<Value> insert(const Key& key, std::shared_ptr<Value> value, std::uint64_t cost) {
     std::list<Item> dropped;  // destroyed after the lock is released: a destructor may block
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     if (const auto found = by_key_.find(key); found != by_key_.end()) return found->second->value;
     if (cost > cost_max_) return value;
     order_.push_front({key, value, cost});
@@ -40,27 +41,27 @@ class LruCache {
 
   void erase(const Key& key) {
     std::list<Item> dropped;
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     if (const auto found = by_key_.find(key); found != by_key_.end()) drop(found->second, dropped);
   }
 
   // Returns a snapshot of the cached values.
   std::vector<std::shared_ptr<Value>> values() const {
     std::vector<std::shared_ptr<Value>> out;
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     out.reserve(order_.size());
     for (const Item& item : order_) out.push_back(item.value);
     return out;
   }
 
   std::uint64_t cost() const {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     return cost_;
   }
 
   void clear() {
     std::list<Item> dropped;
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     by_key_.clear();
     cost_ = 0;
     dropped.swap(order_);
@@ -72,16 +73,16 @@ class LruCache {
     std::shared_ptr<Value> value;
     std::uint64_t cost;
   };
-  void drop(typename std::list<Item>::iterator item, std::list<Item>& dropped) {
+  void drop(typename std::list<Item>::iterator item, std::list<Item>& dropped) REQUIRES(mutex_) {
     cost_ -= item->cost;
     by_key_.erase(item->key);
     dropped.splice(dropped.end(), order_, item);
   }
 
-  mutable std::mutex mutex_;  // guards everything below
-  std::list<Item> order_;
-  std::unordered_map<Key, typename std::list<Item>::iterator, Hash> by_key_;
-  std::uint64_t cost_ = 0;
+  mutable Mutex mutex_;
+  std::list<Item> order_ GUARDED_BY(mutex_);
+  std::unordered_map<Key, typename std::list<Item>::iterator, Hash> by_key_ GUARDED_BY(mutex_);
+  std::uint64_t cost_ GUARDED_BY(mutex_) = 0;
   const std::uint64_t cost_max_;
 };
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/mutex.h"
 #include "sink/format/json_limit.h"
 
 namespace queen::catalog {
@@ -24,16 +25,21 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
 
   void start(const Read& read) {
     std::vector<std::size_t> missing;
+    std::vector<Object> objects;
     for (const std::string& key : read.keys) {
       auto cached = reader_->cache_.find(scope_ + key);
-      if (!cached) missing.push_back(objects_.size());
-      objects_.emplace_back(std::move(cached));
+      if (!cached) missing.push_back(objects.size());
+      objects.emplace_back(std::move(cached));
     }
-    if (missing.empty()) return done_(std::move(objects_));
+    if (missing.empty()) return take_done()(std::move(objects));
     if (!reader_->begin_read(tenant_))
-      return done_(
+      return take_done()(
           Error{Errc::busy, fmt::format("{} requests are waiting for the bucket; retry", kTenantReadsMax)});
-    waiting_ = missing.size();
+    {
+      const MutexLock lock(mutex_);
+      objects_ = std::move(objects);
+      waiting_ = missing.size();
+    }
     set_deadline(read);
     const std::uint64_t bytes_max =
         std::min(sink::TenantLake::kObjectBytesMax, memory_bytes_max_ / sink::kJsonCopies);
@@ -74,21 +80,24 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
     if (got.error && got.error->failure == s3::Failure::cancelled) fail("it did not respond in time");
     if (got.error && got.error->failure != s3::Failure::body) fail(got.error->message);
     Object object = object_of(key, std::move(got));
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     objects_[index] = std::move(object);
     if (--waiting_ > 0) return;
     Done done = std::exchange(done_, nullptr);
+    std::vector<Object> objects = std::move(objects_);
     lock.unlock();
     timer_.reset();
     reader_->end_read(tenant_);
-    if (done) done(std::move(objects_));
+    if (done) done(std::move(objects));
   }
 
   void fail(const std::string& why) {
-    std::unique_lock lock(mutex_);
-    Done done = std::exchange(done_, nullptr);
-    lock.unlock();
-    if (done) done(Error{Errc::unavailable, "the bucket cannot be read: " + why});
+    if (Done done = take_done()) done(Error{Errc::unavailable, "the bucket cannot be read: " + why});
+  }
+
+  Done take_done() {
+    const MutexLock lock(mutex_);
+    return std::exchange(done_, nullptr);
   }
 
   const std::shared_ptr<ObjectReader> reader_;
@@ -97,11 +106,11 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
   const decltype(Read::convert) convert_;
   const std::uint64_t memory_bytes_max_;
   api::Deadlines& deadlines_;
-  std::mutex mutex_;  // guards everything below once the first request has started
-  Done done_;         // null after it has been called
-  std::vector<Object> objects_;
-  std::size_t waiting_ = 0;
-  api::Deadlines::Timer timer_;
+  Mutex mutex_;
+  Done done_ GUARDED_BY(mutex_);  // null after it has been called
+  std::vector<Object> objects_ GUARDED_BY(mutex_);
+  std::size_t waiting_ GUARDED_BY(mutex_) = 0;
+  api::Deadlines::Timer timer_;  // set before the first request, and reset after the last response
 };
 
 void ObjectReader::read(const Read& read, api::Deadlines& deadlines, Done done) {
@@ -109,7 +118,7 @@ void ObjectReader::read(const Read& read, api::Deadlines& deadlines, Done done) 
 }
 
 bool ObjectReader::begin_read(const std::string& tenant) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   int& reads = reads_[tenant];
   if (reads == kTenantReadsMax) return false;
   ++reads;
@@ -117,7 +126,7 @@ bool ObjectReader::begin_read(const std::string& tenant) {
 }
 
 void ObjectReader::end_read(const std::string& tenant) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (--reads_.at(tenant) == 0) reads_.erase(tenant);
 }
 

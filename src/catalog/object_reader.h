@@ -4,12 +4,12 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
 #include "api/deadlines.h"
 #include "base/lru_cache.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "sink/tenant_lake.h"
 
@@ -46,8 +46,8 @@ class ObjectReader : public std::enable_shared_from_this<ObjectReader> {
   void end_read(const std::string& tenant);
 
   LruCache<std::string, const std::string> cache_{kCacheBytesMax};
-  std::mutex mutex_;                  // guards reads_
-  std::map<std::string, int> reads_;  // by tenant, while it has reads in progress
+  Mutex mutex_;
+  std::map<std::string, int> reads_ GUARDED_BY(mutex_);  // by tenant, while it has reads in progress
 };
 
 }  // namespace queen::catalog

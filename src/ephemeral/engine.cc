@@ -41,7 +41,8 @@ detail::AckAction action_of(Status status) {
   }
 }
 
-void set_declaration(Engine::State& state, detail::Queue& queue, const Declaration& declaration) {
+void set_declaration(Engine::State& state, detail::Queue& queue, const Declaration& declaration)
+    REQUIRES(state.mutex) {
   queue.declared = true;
   queue.options = effective(declaration, state.settings);
   const std::int64_t now = state.now();
@@ -69,9 +70,9 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
     largest = std::max(largest, size);
     ready.push_back(std::make_shared<const std::string>(std::move(payload)));
   }
-  EngineLock guard(*state_);
   State& state = *state_;
-  auto found = state.find_or_create(guard.lock(), name, max);
+  const EngineLock guard(state);
+  auto found = state.find_or_create(name, max);
   if (!found) return tl::unexpected(found.error());
   State::Queue& queue = **found;
   const std::int64_t now = state.now();
@@ -110,9 +111,9 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
 }
 
 Engine::PopId Engine::pop(PopRequest request, const TenantQuota& max, PopDone done) {
-  EngineLock guard(*state_);
   State& state = *state_;
-  auto found = state.find_or_create(guard.lock(), request.name, max);
+  const EngineLock guard(state);
+  auto found = state.find_or_create(request.name, max);
   if (found && state.memory_bytes >= state.settings.node_bytes_max &&
       !(*found)->groups.contains(request.group))
     found = tl::unexpected(CapacityError::node_full);
@@ -171,8 +172,8 @@ bool Engine::cancel_pop(PopId id) {
 std::vector<AckOutcome> Engine::ack(const QueueName& name, std::string_view group,
                                     std::span<const Ack> acks) {
   std::vector<AckOutcome> out(acks.size(), AckOutcome::stale);
-  EngineLock guard(*state_);
   State& state = *state_;
+  const EngineLock guard(state);
   State::Queue* queue = state.find(name);
   if (queue == nullptr) return out;
   const std::int64_t now = state.now();
@@ -212,8 +213,8 @@ bool Engine::may_declare(const QueueName& name, const TenantQuota& max) const {
 tl::expected<void, CapacityError> Engine::declare(const QueueName& name, const Declaration& declaration,
                                                   const TenantQuota& max) {
   if (!may_declare(name, max)) return tl::unexpected(CapacityError::tenant_full);
-  EngineLock guard(*state_);
   State& state = *state_;
+  const EngineLock guard(state);
   ++state.declarations;
   State::Queue* queue = state.find(name);
   if (queue == nullptr) queue = &state.create(name, declaration);
@@ -222,13 +223,13 @@ tl::expected<void, CapacityError> Engine::declare(const QueueName& name, const D
 }
 
 void Engine::reload_declaration(const QueueName& name) {
-  EngineLock guard(*state_);
   State& state = *state_;
+  const EngineLock guard(state);
   while (state.find(name) != nullptr) {
     const std::uint64_t seen = state.declarations;
-    guard.lock().unlock();
+    state.mutex.unlock();
     const auto declared = state.lookup(name);
-    guard.lock().lock();
+    state.mutex.lock();
     State::Queue* queue = state.find(name);
     if (seen != state.declarations || queue == nullptr) continue;
     if (declared.has_value() == queue->declared && effective(declared, state.settings) == queue->options)
@@ -239,8 +240,8 @@ void Engine::reload_declaration(const QueueName& name) {
 }
 
 std::uint64_t Engine::reset(const QueueName& name) {
-  EngineLock guard(*state_);
   State& state = *state_;
+  const EngineLock guard(state);
   State::Queue* queue = state.find(name);
   if (queue == nullptr) return 0;
   const std::uint64_t dropped = queue->length;
@@ -264,8 +265,8 @@ bool Engine::remove(const QueueName& name) {
 
 std::vector<QueueView> Engine::queues(std::string_view tenant) {
   std::vector<QueueView> out;
-  EngineLock guard(*state_);
   State& state = *state_;
+  const EngineLock guard(state);
   const std::int64_t now = state.now();
   for (auto at = state.queues.lower_bound(tenant); at != state.queues.end(); ++at) {
     State::Queue& queue = *at->second;
@@ -283,8 +284,8 @@ std::vector<QueueView> Engine::queues(std::string_view tenant) {
 }
 
 std::optional<DepthView> Engine::depth(const QueueName& name, std::string_view group) {
-  EngineLock guard(*state_);
   State& state = *state_;
+  const EngineLock guard(state);
   State::Queue* queue = state.find(name);
   if (queue == nullptr) return std::nullopt;
   state.expire_overdue(*queue, state.now());
@@ -317,7 +318,7 @@ void Engine::each_size(const SizeVisit& visit) const {
   constexpr std::size_t kQueuesPerLock = 256;
   std::string from;
   for (;;) {
-    const std::scoped_lock lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     auto at = state_->queues.lower_bound(from);
     for (std::size_t seen = 0; seen < kQueuesPerLock && at != state_->queues.end(); ++seen, ++at)
       visit(at->second->name, at->second->length, at->second->bytes);
@@ -327,23 +328,23 @@ void Engine::each_size(const SizeVisit& visit) const {
 }
 
 std::int64_t Engine::bytes() const {
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   return state_->memory_bytes;
 }
 
 Drops Engine::drops() const {
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   return state_->drops;
 }
 
 std::size_t Engine::parked() const {
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   return state_->parked_pops.size();
 }
 
 void Engine::release_parked() {
-  EngineLock guard(*state_);
   State& state = *state_;
+  const EngineLock guard(state);
   state.released = true;
   while (!state.parked_pops.empty()) {
     const State::WaiterRef ref = state.parked_pops.begin()->second;

@@ -56,7 +56,7 @@ void Responder::post(UniqueFunction<void()> work) {
 void Responder::on_disconnect(UniqueFunction<void()> callback) {
   if (sent()) return;
   {
-    const std::lock_guard lock(impl_->mutex);
+    const MutexLock lock(impl_->mutex);
     impl_->disconnect_callback = std::move(callback);
     impl_->body_charge.reset();
   }
@@ -66,7 +66,7 @@ void Responder::on_disconnect(UniqueFunction<void()> callback) {
 
 bool Responder::reserve_body(std::uint64_t bytes) {
   if (bytes <= detail::kInitialBodyBytesMax || !impl_->worker) return true;
-  const std::lock_guard lock(impl_->mutex);
+  const MutexLock lock(impl_->mutex);
   if (!impl_->body_charge)
     impl_->body_charge = std::make_unique<detail::BodyCharge>(impl_->worker->shared().body_budget);
   return impl_->body_charge->try_grow(bytes);

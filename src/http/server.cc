@@ -173,7 +173,7 @@ void BeastServer::close_acceptor() {
 
 void BeastServer::set_routes(std::shared_ptr<const Routes> routes) {
   {
-    const std::lock_guard lock(shared_->routes_mutex);
+    const MutexLock lock(shared_->routes_mutex);
     shared_->routes = std::move(routes);
   }
   shared_->routes_generation.fetch_add(1, std::memory_order_release);
@@ -182,7 +182,7 @@ void BeastServer::set_routes(std::shared_ptr<const Routes> routes) {
 void BeastServer::drain(std::int64_t grace_us, UniqueFunction<void()> drained) {
   if (stopped_) return drained();
   {
-    const std::lock_guard lock(shared_->drain_mutex);
+    const MutexLock lock(shared_->drain_mutex);
     shared_->drained = std::move(drained);
   }
   const std::int64_t deadline_us = shared_->clock.mono_us() + grace_us;

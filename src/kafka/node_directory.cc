@@ -29,7 +29,7 @@ NodeDirectory::~NodeDirectory() {
 Task<std::optional<NodeAddress>> NodeDirectory::address_of(const replica::Member& member, bool is_self) {
   constexpr std::int64_t kCallUs = 500 * kMsUs, kKnownUs = kSecondUs;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (const Known& known = known_[member.id.value]; context_.clock.mono_us() < known.until_us)
       co_return known.address;
   }
@@ -45,7 +45,7 @@ Task<std::optional<NodeAddress>> NodeDirectory::address_of(const replica::Member
   }
   if (const auto http = config::parse_address(member.http_address); http && address && address->host.empty())
     address->host = http->host;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   known_[member.id.value] = {address, context_.clock.mono_us() + (address ? kKnownUs : kKnownUs / 10)};
   co_return address;
 }

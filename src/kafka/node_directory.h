@@ -3,8 +3,8 @@
 #pragma once
 
 #include <map>
-#include <mutex>
 
+#include "base/mutex.h"
 #include "kafka/call.h"
 
 namespace queen::replica {
@@ -40,8 +40,8 @@ class NodeDirectory {
 
   Context& context_;
   const NodeAddress own_;  // the host may be empty
-  std::mutex mutex_;       // guards known_
-  std::map<std::uint64_t, Known> known_;
+  Mutex mutex_;
+  std::map<std::uint64_t, Known> known_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::kafka

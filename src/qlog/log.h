@@ -3,13 +3,12 @@
 
 #include <algorithm>
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <vector>
 
+#include "base/mutex.h"
 #include "disk/disk.h"
 #include "qlog/index/active_index.h"
 #include "qlog/index/directory_file.h"
@@ -21,36 +20,36 @@
 
 namespace queen::qlog::detail {
 
-// The exclusive lock that protects changes to a log's files. It is held across I/O.
-// Satisfies Lockable; any thread may unlock it. The writer locks every log of a group, possibly thousands, in
-// no fixed order. That cannot deadlock because all other threads use try_lock(). This is not a std::mutex
-// because ThreadSanitizer would report the lock order and supports only 64 held mutexes.
-class LogLock {
+// The exclusive lock that protects changes to a log's files. It is held across I/O, and any thread may unlock
+// it. The writer locks every log of a group, possibly thousands, in no fixed order. That cannot deadlock
+// because all other threads use try_lock(). This is not a Mutex because ThreadSanitizer would report the lock
+// order and supports only 64 held mutexes.
+class THREAD_SAFETY(capability("mutex")) LogLock {
  public:
-  void lock() {
-    std::unique_lock guard(mutex_);
-    freed_.wait(guard, [this] { return !taken_; });
+  void lock() THREAD_SAFETY(acquire_capability()) {
+    MutexLock guard(mutex_);
+    while (taken_) freed_.wait(mutex_);
     taken_ = true;
   }
 
-  bool try_lock() {
-    const std::lock_guard guard(mutex_);
+  bool try_lock() THREAD_SAFETY(try_acquire_capability(true)) {
+    const MutexLock guard(mutex_);
     if (taken_) return false;
     taken_ = true;
     return true;
   }
 
-  void unlock() {
+  void unlock() THREAD_SAFETY(release_capability()) {
     // Notify under the mutex, because the woken thread may destroy this object.
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     taken_ = false;
     freed_.notify_one();
   }
 
  private:
-  std::mutex mutex_;  // guards taken_; never held across I/O
-  std::condition_variable freed_;
-  bool taken_ = false;
+  Mutex mutex_;  // never held across I/O
+  ConditionVariable freed_;
+  bool taken_ GUARDED_BY(mutex_) = false;
 };
 
 inline bool lists_file(const std::vector<std::uint32_t>& ids, std::uint32_t id) {
@@ -101,9 +100,9 @@ struct SharedState {
 
   std::atomic<std::uint32_t> generations_{0};
   std::atomic<bool> waits_{true};  // whether to wait for descriptors
-  std::mutex pin_mutex_;           // guards pin_key_ and pin_
-  FileKey pin_key_;
-  std::shared_ptr<disk::File> pin_;
+  Mutex pin_mutex_;
+  FileKey pin_key_ GUARDED_BY(pin_mutex_);
+  std::shared_ptr<disk::File> pin_ GUARDED_BY(pin_mutex_);
 };
 
 struct SealedFile {
@@ -161,9 +160,9 @@ struct ActiveFile {
   bool unsynced = false;
 };
 
-// Writer methods and changes to the set of files require log_lock(). Compaction only try-locks it and never
-// holds it during a copy. Syncer methods must not run concurrently with each other; reader methods are
-// thread-safe. mutex_ is taken after log_lock() and is never held across I/O.
+// Compaction only try-locks log_lock() and never holds it during a copy. Syncer methods must not run
+// concurrently with each other; reader methods are thread-safe. mutex_ is taken after log_lock() and is never
+// held across I/O.
 class Log {
  public:
   Log(SharedState& shared, LogId id, LogState state);
@@ -172,36 +171,36 @@ class Log {
   ~Log();
 
   LogId id() const { return id_; }
-  LogLock& log_lock() { return log_lock_; }
+  LogLock& log_lock() THREAD_SAFETY(lock_returned(log_lock_)) { return log_lock_; }
 
   // --- Writer ---
   // Durably creates the directory and the first file. Errors: full, busy, unavailable.
-  Status create(std::uint64_t first_seq, std::int64_t now_us);
-  bool must_roll() const;
+  Status create(std::uint64_t first_seq, std::int64_t now_us) REQUIRES(log_lock_);
+  bool must_roll() const REQUIRES(log_lock_);
   // Seals the active file and starts the next. Its entries must be synced in every log they touch. Errors:
   // full or busy (the active file remains usable), unavailable.
-  Status roll(std::uint64_t first_seq, std::int64_t now_us);
+  Status roll(std::uint64_t first_seq, std::int64_t now_us) REQUIRES(log_lock_);
   // Creates the next file once the active one is half full. If that fails, roll() creates it.
-  void precreate();
+  void precreate() REQUIRES(log_lock_);
   // Whether the manifest or the checkpoint is known to list the active file, as one must before write().
-  bool is_tracked() const { return tracked_id_ == active_.id; }
-  void set_tracked(bool tracked) { tracked_id_ = tracked ? active_.id : 0; }
+  bool is_tracked() const REQUIRES(log_lock_) { return tracked_id_ == active().id; }
+  void set_tracked(bool tracked) REQUIRES(log_lock_) { tracked_id_ = tracked ? active().id : 0; }
   // Opens the active file for write(). Errors: busy, unavailable.
-  Status open_to_write();
+  Status open_to_write() REQUIRES(log_lock_);
   // Appends `bytes` and preallocates zeros if needed. Readers do not see the write before publish().
-  Status write(BytesView bytes);
+  Status write(BytesView bytes) REQUIRES(log_lock_);
   // Syncs the last write ahead of publish() and releases the file handle.
-  Status sync_written();
+  Status sync_written() REQUIRES(log_lock_);
   // Makes the last write visible.
-  void publish(const Written& written);
+  void publish(const Written& written) REQUIRES(log_lock_);
   // Durably undoes an unpublished write.
-  Status roll_back();
+  Status roll_back() REQUIRES(log_lock_);
   // Truncates the preallocated zeros. All writes must be synced.
-  Status trim();
+  Status trim() REQUIRES(log_lock_);
   // Durably removes the records from seq `first` on, oldest file first. Keeps every file, even if it becomes
   // empty. All writes must be synced. Errors: full or out of descriptors (call it again), corrupt,
   // unavailable.
-  Status truncate(std::uint64_t first);
+  Status truncate(std::uint64_t first) REQUIRES(log_lock_);
 
   // --- Syncer ---
   bool has_unsynced() const { return unsynced_.load(std::memory_order_acquire); }
@@ -240,7 +239,7 @@ class Log {
   void request_roll(std::uint32_t file_id) { roll_requested_ = file_id; }
   std::shared_ptr<const SealedFiles> sealed_files() const;
   FileKey key_of(const SealedFile& file) const { return {id_, file.id, file.generation}; }
-  FileKey active_key() const { return first_key(active_.id); }  // requires log_lock()
+  FileKey active_key() const REQUIRES(log_lock_) { return first_key(active().id); }
   Result<std::shared_ptr<const SealedIndex>> load_index(const SealedFile& file);
   std::shared_ptr<const SealedDirectories> directories() const;
   // Replaces the directories in `old` with `built`, which may be null.
@@ -249,32 +248,35 @@ class Log {
   std::vector<std::uint32_t> obsolete_files() const;
   void mark_obsolete(std::uint32_t file_id);
   void unmark_obsolete(std::uint32_t file_id);
-  // Hides the files from readers. Requires log_lock().
-  void hide_files(const std::vector<std::uint32_t>& file_ids);
-  // Replaces the sealed file with the same id and caches its encoded `index`. Requires log_lock().
-  void replace(const SealedFile& file, Bytes index);
+  // Hides the files from readers.
+  void hide_files(const std::vector<std::uint32_t>& file_ids) REQUIRES(log_lock_);
+  // Replaces the sealed file with the same id and caches its encoded `index`.
+  void replace(const SealedFile& file, Bytes index) REQUIRES(log_lock_);
   // Marks the log for removal once a checkpoint that omits it is durable. The next write cancels the removal.
-  // Requires log_lock().
-  void plan_removal() { removal_planned_ = true; }
+  void plan_removal() REQUIRES(log_lock_) { removal_planned_ = true; }
   bool removal_planned() const { return removal_planned_.load(std::memory_order_acquire); }
-  // Returns false if no removal was planned. Requires log_lock().
-  bool cancel_removal() { return removal_planned_.exchange(false); }
-  // Records that the directory was renamed away, so a waiting writer must recreate it. Requires log_lock().
-  void mark_removed() { removed_ = true; }
-  bool removed() const { return removed_; }
+  // Returns false if no removal was planned.
+  bool cancel_removal() REQUIRES(log_lock_) { return removal_planned_.exchange(false); }
+  // Records that the directory was renamed away, so a waiting writer must recreate it.
+  void mark_removed() REQUIRES(log_lock_) { removed_ = true; }
+  bool removed() const REQUIRES(log_lock_) { return removed_; }
 
  private:
   Result<std::shared_ptr<disk::File>> make_file(const FileHeader& header);
-  Status take_next_file(const FileHeader& header);
-  Status write_seal();
-  void preallocate();
-  std::uint64_t zeros_due() const;
-  SealedFile active_extent() const;  // requires mutex_ or log_lock()
+  Status take_next_file(const FileHeader& header) REQUIRES(log_lock_);
+  Status write_seal() REQUIRES(log_lock_);
+  void preallocate() REQUIRES(log_lock_);
+  std::uint64_t zeros_due() const REQUIRES(log_lock_);
+  // Changing active_ takes both locks, so either is enough to read it.
+  const LogState::Active& active() const REQUIRES(log_lock_) THREAD_SAFETY(no_thread_safety_analysis) {
+    return active_;
+  }
+  SealedFile extent_of(const LogState::Active& file) const;
   Result<std::uint64_t> position_before(const SealedFile& file, disk::File& opened, std::uint64_t seq);
-  Status remove_outdated_files(std::uint32_t from_file_id);
-  Status truncate_file(const SealedFile& file, std::uint64_t first);
-  void shorten_sealed(const SealedFile& shorter);
-  void shorten_active(const SealedFile& shorter);
+  Status remove_outdated_files(std::uint32_t from_file_id) REQUIRES(log_lock_);
+  Status truncate_file(const SealedFile& file, std::uint64_t first) REQUIRES(log_lock_);
+  void shorten_sealed(const SealedFile& shorter) REQUIRES(log_lock_);
+  void shorten_active(const SealedFile& shorter) REQUIRES(log_lock_);
 
   // Returns the key of a file that has not been rewritten.
   FileKey first_key(std::uint32_t file_id) const { return {id_, file_id, first_generation_}; }
@@ -285,13 +287,12 @@ class Log {
   const LogId id_;
   const std::uint32_t first_generation_;
 
-  LogLock log_lock_;  // guards the next five members
-
-  std::shared_ptr<disk::File> writing_;
-  std::uint64_t written_bytes_ = 0;       // size of the unpublished write
-  std::optional<std::uint32_t> next_id_;  // the precreated next file
-  std::uint32_t tracked_id_ = 0;
-  bool removed_ = false;
+  LogLock log_lock_;
+  std::shared_ptr<disk::File> writing_ GUARDED_BY(log_lock_);
+  std::uint64_t written_bytes_ GUARDED_BY(log_lock_) = 0;       // size of the unpublished write
+  std::optional<std::uint32_t> next_id_ GUARDED_BY(log_lock_);  // the precreated next file
+  std::uint32_t tracked_id_ GUARDED_BY(log_lock_) = 0;
+  bool removed_ GUARDED_BY(log_lock_) = false;
 
   std::atomic<bool> removal_planned_{false};
   std::atomic<std::uint32_t> roll_requested_{0};
@@ -299,17 +300,17 @@ class Log {
   std::atomic<std::uint64_t> disk_bytes_{0};  // size of the active file, including preallocated zeros
   std::atomic<std::uint64_t> swaps_{0};
 
-  mutable std::mutex mutex_;  // guards the members below; changing active_ also requires log_lock_
-  std::shared_ptr<const SealedFiles> sealed_;
-  std::shared_ptr<const SealedDirectories> directories_;
-  std::vector<std::uint32_t> obsolete_;
-  LogState::Active active_;
+  mutable Mutex mutex_;
+  std::shared_ptr<const SealedFiles> sealed_ GUARDED_BY(mutex_);
+  std::shared_ptr<const SealedDirectories> directories_ GUARDED_BY(mutex_);
+  std::vector<std::uint32_t> obsolete_ GUARDED_BY(mutex_);
+  LogState::Active active_ GUARDED_BY(mutex_);
   struct Sync {
     std::shared_ptr<disk::File> file;  // null if there is nothing to sync
     std::uint64_t bytes = 0;           // written since the last sync
     std::uint64_t average_bytes = 0;   // moving average per sync
     std::uint64_t count = 0;
-  } sync_;
+  } sync_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::qlog::detail

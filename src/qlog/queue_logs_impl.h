@@ -5,9 +5,10 @@
 #include <memory>
 #include <mutex>
 #include <set>
-#include <shared_mutex>
 #include <unordered_map>
 
+#include "base/invariant.h"
+#include "base/mutex.h"
 #include "qlog/compaction/compaction.h"
 #include "qlog/log.h"
 #include "qlog/queue_logs.h"
@@ -36,9 +37,9 @@ class QueueLogsImpl final : public QueueLogs {
   // `recovered.logs` use `shared`.
   QueueLogsImpl(std::unique_ptr<SharedState> shared, ParallelRunner& runner, Recovered recovered);
 
-  const RecoveryReport& recovery() const override { return recovered_.report; }
+  const RecoveryReport& recovery() const override { return report_; }
   Status replay(const std::function<Status(const RecoveredEntry&)>& apply) override;
-  const Layout& layout() const override { return recovered_.layout; }
+  const Layout& layout() const override { return layout_; }
   Result<WrittenGroup> write_group(std::span<const EntryToWrite> group) override;
   Status sync(const WrittenGroup& group) override;
   Status truncate(EntryIndex first) override;
@@ -77,9 +78,11 @@ class QueueLogsImpl final : public QueueLogs {
   std::uint64_t synced_index() const { return synced_index_.load(std::memory_order_acquire); }
   bool poisoned() const { return poisoned_; }
   Error poison(Error cause);
-  void remove(const Log& log);  // removes it from the map; requires its LogLock
-  // No file is truncated while the result is held.
-  std::shared_lock<std::shared_mutex> block_truncation() { return std::shared_lock(truncation_mutex_); }
+  void remove(Log& log) REQUIRES(log.log_lock());  // from the map
+  // No file is truncated while a SharedLock holds this.
+  SharedMutex& truncation_mutex() THREAD_SAFETY(lock_returned(truncation_mutex_)) {
+    return truncation_mutex_;
+  }
 
  private:
   // The part of a group that goes to one log. The buffers are reused by the next group.
@@ -90,6 +93,12 @@ class QueueLogsImpl final : public QueueLogs {
     std::vector<IndexRecord> index;  // positions from the start of `bytes`
     std::uint64_t last_seq = 0;
     Status written;
+
+    // The compiler cannot follow a number of locks that varies, so this one is checked when the program runs.
+    Log& locked() const THREAD_SAFETY(assert_capability(locked().log_lock())) {
+      INVARIANT(log_lock.owns_lock(), "log {} is written without its lock", log->id().value);
+      return *log;
+    }
   };
 
   // Finds or creates the log and locks it.
@@ -115,15 +124,19 @@ class QueueLogsImpl final : public QueueLogs {
   std::unique_ptr<SharedState> shared_;
   ParallelRunner& runner_;
   Manifest manifest_{*shared_};
-  // Its logs are guarded by logs_mutex_, and `replay` by truncation_mutex_. The rest does not change.
-  Recovered recovered_;
-  mutable std::shared_mutex logs_mutex_;
+  const RecoveryReport report_;
+  const Layout layout_;
+  const std::uint64_t durable_index_;  // when the logs were opened
+  const AppendsOf appends_of_;
+
+  mutable SharedMutex logs_mutex_;
+  std::unordered_map<LogId, std::shared_ptr<Log>> logs_ GUARDED_BY(logs_mutex_);
 
   std::atomic<std::uint64_t> last_index_;    // last entry written; updated only by the writer
   std::atomic<std::uint64_t> synced_index_;  // everything up to it is synced in all of its logs
 
-  mutable std::mutex changed_mutex_;  // guards changed_files_
-  std::set<LogId> changed_files_;
+  mutable Mutex changed_mutex_;
+  std::set<LogId> changed_files_ GUARDED_BY(changed_mutex_);
 
   // Used only by the writer thread.
   std::vector<LogBatch> batches_;
@@ -131,10 +144,11 @@ class QueueLogsImpl final : public QueueLogs {
   std::vector<LogId> group_logs_;  // ascending; the log of each used batch
   std::optional<EntryIndex> unfinished_truncation_;
 
-  std::shared_mutex truncation_mutex_;
+  SharedMutex truncation_mutex_;
+  std::vector<ReplayEntry> replay_ GUARDED_BY(truncation_mutex_);
   EntryBookmarks bookmarks_;
 
-  std::mutex sync_mutex_;  // serialises syncs: the kernel reports a write error to only one caller
+  Mutex sync_mutex_;  // serialises syncs: the kernel reports a write error to only one caller
   std::atomic<bool> poisoned_{false};
   std::atomic<std::uint64_t> syncs_{0}, sync_us_{0};
 };

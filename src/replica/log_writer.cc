@@ -17,32 +17,32 @@ LogWriter::LogWriter(Parts parts, GroupLimits limits, Events events)
     : parts_(std::move(parts)), limits_(limits), events_(std::move(events)), written_(parts_.last) {}
 
 void LogWriter::append(EntryPtr entry) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   waiting_.push_back(std::move(entry));
   wake_writer();
 }
 
 void LogWriter::discard() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   waiting_.clear();
 }
 
 bool LogWriter::failed() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return failed_;
 }
 
 void LogWriter::stop() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (std::exchange(stopped_, true)) return;
   }
   parts_.writer.run_until([this] {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return failed_ || (waiting_.empty() && !writing_);
   });
   parts_.syncer.run_until([this] {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return failed_ || (to_sync_.empty() && !syncing_);
   });
   parts_.log.info("log_totals", {{"groups", totals_.groups},
@@ -51,7 +51,7 @@ void LogWriter::stop() {
                                  {"syncs", totals_.syncs}});
 }
 
-// Requires mutex_. Takes consecutive entries up to the group limits, and at least one.
+// Takes consecutive entries up to the group limits, and at least one.
 std::vector<EntryPtr> LogWriter::take_group() {
   std::vector<EntryPtr> group;
   std::uint64_t bytes = 0;
@@ -67,7 +67,7 @@ std::vector<EntryPtr> LogWriter::take_group() {
   return group;
 }
 
-// Requires mutex_. While the sync queue is full, entries accumulate into the next group.
+// While the sync queue is full, entries accumulate into the next group.
 void LogWriter::wake_writer(Schedule schedule) {
   if (writing_ || to_sync_.size() == kWrittenMax || waiting_.empty() || failed_) return;
   const bool truncates = waiting_.front()->index <= written_;
@@ -85,18 +85,20 @@ void LogWriter::wake_syncer() {
 // Runs on the writer thread, with `writing_` set.
 void LogWriter::write_group() {
   std::vector<EntryPtr> entries;
+  EntryIndex last;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (failed_) return;
     entries = take_group();
+    last = written_;
   }
-  auto written = write(entries);
+  auto written = write(entries, last);
   if (!written) {
     const Error& error = written.error();
     if (error.code == Errc::full || error.code == Errc::busy) return retry_later(std::move(entries), error);
     return fail("raft log write failed: " + error.what);
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   writing_ = false;
   written_ = entries.back()->index;
   to_sync_.push_back({std::move(entries), std::move(*written)});
@@ -104,12 +106,12 @@ void LogWriter::write_group() {
   wake_writer();
 }
 
-// Reads `written_` without the lock, because only this thread changes it.
-Result<qlog::WrittenGroup> LogWriter::write(const std::vector<EntryPtr>& entries) {
-  if (const EntryIndex first = entries.front()->index; first <= written_) {
+// `last` is the last entry in the logs.
+Result<qlog::WrittenGroup> LogWriter::write(const std::vector<EntryPtr>& entries, EntryIndex last) {
+  if (const EntryIndex first = entries.front()->index; first <= last) {
     if (auto truncated = parts_.logs.truncate(first); !truncated) return std::move(truncated).error();
-    parts_.log.info("log_truncated", {{"from", first.value}, {"to", written_.value}});
-    const std::lock_guard lock(mutex_);
+    parts_.log.info("log_truncated", {{"from", first.value}, {"to", last.value}});
+    const MutexLock lock(mutex_);
     written_ = EntryIndex{first.value - 1};
   }
   SmallVector<qlog::EntryToWrite, 8> group;
@@ -121,12 +123,12 @@ Result<qlog::WrittenGroup> LogWriter::write(const std::vector<EntryPtr>& entries
 void LogWriter::retry_later(std::vector<EntryPtr> entries, const Error& cause) {
   const EntryIndex first = entries.front()->index;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     waiting_.insert(waiting_.begin(), std::make_move_iterator(entries.begin()),
                     std::make_move_iterator(entries.end()));
   }
   events_.on_blocked(first, cause);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   writing_ = !waiting_.empty();
   if (writing_) parts_.writer.post_after(kBlockedWaitUs, [this] { write_group(); });
 }
@@ -135,7 +137,7 @@ void LogWriter::retry_later(std::vector<EntryPtr> entries, const Error& cause) {
 void LogWriter::sync_group() {
   Group group;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (failed_) return;
     group = std::move(to_sync_.front());
     to_sync_.pop_front();
@@ -150,7 +152,7 @@ void LogWriter::make_durable(Group group) {
   ++totals_.groups;
   totals_.syncs += group.written.logs.size();
   report(std::move(group.entries));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   syncing_ = false;
   wake_syncer();
   wake_writer();
@@ -165,7 +167,7 @@ void LogWriter::report(std::vector<EntryPtr> entries) {
 
 void LogWriter::fail(std::string why) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (std::exchange(failed_, true)) return;
   }
   // Wake stop(), which may be waiting on either thread.

@@ -4,11 +4,11 @@
 
 #include <deque>
 #include <functional>
-#include <mutex>
 #include <vector>
 
 #include "base/async/executor.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "replica/log_entry.h"
 
 namespace queen::replica {
@@ -54,12 +54,12 @@ class LogWriter {
     std::vector<EntryPtr> entries;
     qlog::WrittenGroup written;
   };
-  std::vector<EntryPtr> take_group();
+  std::vector<EntryPtr> take_group() REQUIRES(mutex_);
   using Schedule = void (Executor::*)(Executor::Work);
-  void wake_writer(Schedule schedule = &Executor::defer);
-  void wake_syncer();
+  void wake_writer(Schedule schedule = &Executor::defer) REQUIRES(mutex_);
+  void wake_syncer() REQUIRES(mutex_);
   void write_group();
-  Result<qlog::WrittenGroup> write(const std::vector<EntryPtr>& entries);
+  Result<qlog::WrittenGroup> write(const std::vector<EntryPtr>& entries, EntryIndex last);
   void retry_later(std::vector<EntryPtr> entries, const Error& cause);
   void sync_group();
   void make_durable(Group group);
@@ -69,12 +69,13 @@ class LogWriter {
   Parts parts_;
   const GroupLimits limits_;
   const Events events_;
-  mutable std::mutex mutex_;  // guards everything down to syncing_
-  std::deque<EntryPtr> waiting_;
-  std::deque<Group> to_sync_;  // written
-  EntryIndex written_;
-  bool failed_ = false, stopped_ = false;
-  bool writing_ = false, syncing_ = false;  // a step of that thread is running or scheduled
+  mutable Mutex mutex_;
+  std::deque<EntryPtr> waiting_ GUARDED_BY(mutex_);
+  std::deque<Group> to_sync_ GUARDED_BY(mutex_);  // written
+  EntryIndex written_ GUARDED_BY(mutex_);
+  bool failed_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
+  bool writing_ GUARDED_BY(mutex_) = false, syncing_ GUARDED_BY(mutex_) =
+                                                false;  // a step of that thread is running or scheduled
   struct Totals {
     std::uint64_t groups = 0, entries = 0, messages = 0, syncs = 0;
   } totals_;  // syncer thread

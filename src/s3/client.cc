@@ -2,12 +2,12 @@
 #include <algorithm>
 #include <list>
 #include <memory>
-#include <mutex>
 #include <stop_token>
 #include <utility>
 #include <vector>
 
 #include "base/core_scrub.h"
+#include "base/mutex.h"
 #include "s3/detail/call.h"
 #include "s3/object_store.h"
 #include "s3/request_limiter.h"
@@ -69,7 +69,7 @@ class Client final : public ObjectStore {
                                  [&](const auto& prefix) { return job.subject.starts_with(prefix); });
     };
     std::list<Job> not_started;
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     for (Job& job : running_)
       if (matches(job)) job.stop.request_stop();
     for (auto next = waiting_.begin(); next != waiting_.end();)
@@ -91,7 +91,7 @@ class Client final : public ObjectStore {
   };
 
   void set_open(bool open) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     open_ = open;
   }
 
@@ -104,7 +104,7 @@ class Client final : public ObjectStore {
               done(result ? Outcome<T>{std::move(*result), std::nullopt}
                           : Outcome<T>{std::nullopt, std::move(result).error()});
             }};
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     if (!open_) {
       lock.unlock();
       return job.reject();
@@ -114,7 +114,7 @@ class Client final : public ObjectStore {
   }
 
   void run_next() {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     if (waiting_.empty()) return;  // it was cancelled
     const auto job = waiting_.begin();
     running_.splice(running_.end(), waiting_, job);
@@ -132,13 +132,13 @@ class Client final : public ObjectStore {
     if (!connection) connection = std::make_unique<Connection>(context_, *sdk_);
     Call call(context_, *connection, std::move(stop));
     CallResult<T> result = work(call);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (idle_.size() < kIdleConnectionsMax) idle_.push_back(std::move(connection));
     return result;
   }
 
   std::unique_ptr<Connection> take_idle_connection() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (idle_.empty()) return nullptr;
     std::unique_ptr<Connection> connection = std::move(idle_.back());
     idle_.pop_back();
@@ -147,11 +147,11 @@ class Client final : public ObjectStore {
 
   const std::shared_ptr<Sdk> sdk_ = Sdk::get();
   CallContext context_;
-  std::mutex mutex_;  // guards the next four
-  bool open_ = true;
-  std::list<Job> waiting_;
-  std::list<Job> running_;
-  std::vector<std::unique_ptr<Connection>> idle_;
+  Mutex mutex_;
+  bool open_ GUARDED_BY(mutex_) = true;
+  std::list<Job> waiting_ GUARDED_BY(mutex_);
+  std::list<Job> running_ GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Connection>> idle_ GUARDED_BY(mutex_);
   const std::shared_ptr<RequestLimiter> limiter_;
   RequestLimiter::Queue queue_;  // declared last, because its destructor waits for the running calls
 };

@@ -24,13 +24,13 @@ void set_up_request_thread() {
 }  // namespace
 
 RequestLimiter::Queue::~Queue() {
-  std::unique_lock lock(limiter_.mutex_);
+  MutexLock lock(limiter_.mutex_);
   limiter_.waiting_.remove(this);
-  limiter_.finished_.wait(lock, [this] { return running_ == 0; });
+  while (running_ != 0) limiter_.finished_.wait(limiter_.mutex_);
 }
 
 void RequestLimiter::Queue::post() {
-  const std::lock_guard lock(limiter_.mutex_);
+  const MutexLock lock(limiter_.mutex_);
   if (waiting_++ == 0) limiter_.waiting_.push_back(this);
   if (limiter_.threads_.size() == limiter_.threads_max_) return;
   Queue* const admitted = limiter_.admit();
@@ -40,13 +40,13 @@ void RequestLimiter::Queue::post() {
 }
 
 RequestLimiter::~RequestLimiter() {
-  std::unique_lock lock(mutex_);
-  finished_.wait(lock, [this] { return threads_.empty(); });
+  MutexLock lock(mutex_);
+  while (!threads_.empty()) finished_.wait(mutex_);
   if (exited_.joinable()) exited_.join();
 }
 
 RequestLimiter::Queue* RequestLimiter::admit() {
-  const auto next = std::ranges::find_if(waiting_, [this](const Queue* queue) {
+  const auto next = std::ranges::find_if(waiting_, [this](const Queue* queue) REQUIRES(mutex_) {
     return queue->running_ == 0 || (free_slots_ > 0 && queue->running_ < queue->running_max_);
   });
   if (next == waiting_.end()) return nullptr;
@@ -59,7 +59,7 @@ RequestLimiter::Queue* RequestLimiter::admit() {
 
 void RequestLimiter::work(Threads::iterator self, Queue* queue) {
   set_up_request_thread();
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   for (; queue != nullptr; queue = admit()) {
     lock.unlock();
     queue->run_one_();

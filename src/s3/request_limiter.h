@@ -1,12 +1,12 @@
 // Runs the blocking S3 calls of all clients of a node, on threads that exist only while there is work.
 #pragma once
 
-#include <condition_variable>
 #include <cstddef>
 #include <functional>
 #include <list>
-#include <mutex>
 #include <thread>
+
+#include "base/mutex.h"
 
 namespace queen::s3 {
 
@@ -45,17 +45,18 @@ class RequestLimiter {
  private:
   using Threads = std::list<std::thread>;
 
-  // Counts the next call that may start as running and returns its queue, or null. Requires mutex_.
-  Queue* admit();
+  // Counts the next call that may start as running and returns its queue, or null.
+  Queue* admit() REQUIRES(mutex_);
   void work(Threads::iterator self, Queue* queue);
 
   const std::size_t threads_max_;
-  std::mutex mutex_;  // guards everything below
-  std::condition_variable finished_;
-  int free_slots_;
-  std::list<Queue*> waiting_;  // the queues with waiting calls, least recently served first
-  Threads threads_;
-  std::thread exited_;  // joined by the next thread that exits
+  Mutex mutex_;
+  ConditionVariable finished_;
+  int free_slots_ GUARDED_BY(mutex_);
+  std::list<Queue*> waiting_
+      GUARDED_BY(mutex_);  // the queues with waiting calls, least recently served first
+  Threads threads_ GUARDED_BY(mutex_);
+  std::thread exited_ GUARDED_BY(mutex_);  // joined by the next thread that exits
 };
 
 }  // namespace queen::s3

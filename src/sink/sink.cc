@@ -10,12 +10,12 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "base/core_scrub.h"
+#include "base/mutex.h"
 #include "base/text.h"
 #include "crypto/payload_cipher.h"
 #include "sink/config/tenant_document.h"
@@ -70,6 +70,9 @@ class TenantSinks {
   std::unique_ptr<SinkSupervisor> make_unit(const DesiredSink& desired) const;
   Result<UnitSettings> settings_of(const StoredSink& sink) const;
   void set_error(std::string error);
+  // Only the executor changes the slots, so it needs the mutex just to add or remove one, or to replace its
+  // unit.
+  std::map<std::string, Slot>& own_slots() THREAD_SAFETY(no_thread_safety_analysis) { return slots_; }
 
   const SupervisorParts& parts_;
   ControlPlanePort& rows_;
@@ -79,9 +82,9 @@ class TenantSinks {
   Interrupt interrupt_;
   TaskGroup supervisors_;
   std::atomic<bool> loaded_ = false;  // definitions that are not provisional have been applied
-  mutable std::mutex mutex_;          // guards error_, the keys of slots_ and each slot's unit pointer
-  std::string error_;
-  std::map<std::string, Slot> slots_;  // by tenant; changed on the executor only
+  mutable Mutex mutex_;
+  std::string error_ GUARDED_BY(mutex_);
+  std::map<std::string, Slot> slots_ GUARDED_BY(mutex_);  // by tenant
 };
 
 constexpr std::int64_t kReconcileIntervalUs = 2 * kSecondUs;  // a change must take effect within 5 s
@@ -105,30 +108,30 @@ TenantSinks::TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows,
 
 void TenantSinks::stop() {
   interrupt_.stop();
-  for (auto& [tenant, slot] : slots_) {
+  for (auto& [tenant, slot] : own_slots()) {
     if (slot.unit) slot.unit->stop();
   }
 }
 
 std::string TenantSinks::error() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return error_;
 }
 
 void TenantSinks::set_error(std::string error) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   error_ = std::move(error);
 }
 
 bool TenantSinks::loading(const std::string& tenant) const {
   if (!loaded_) return true;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto slot = slots_.find(tenant);
   return slot != slots_.end() && !slot->second.unit;
 }
 
 void TenantSinks::visit(const std::function<void(const SinkSupervisor&)>& visitor) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [tenant, slot] : slots_) {
     if (slot.unit) visitor(*slot.unit);
   }
@@ -200,7 +203,7 @@ void TenantSinks::add_row(const SinkRow& row, DesiredSinks& desired) {
 }
 
 void TenantSinks::apply(DesiredSinks desired) {
-  for (auto& [tenant, slot] : slots_) {
+  for (auto& [tenant, slot] : own_slots()) {
     const auto found = desired.find(tenant);
     const bool same = found != desired.end() && found->second.sink.updated_at_us == slot.built_from_us;
     if (found == desired.end()) {
@@ -213,7 +216,7 @@ void TenantSinks::apply(DesiredSinks desired) {
   }
   for (auto& [tenant, fresh] : desired) {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       slots_[tenant].desired = std::move(fresh);
     }
     supervisors_.start(supervise(tenant));
@@ -222,12 +225,12 @@ void TenantSinks::apply(DesiredSinks desired) {
 
 // Runs successive configurations of a tenant's sink until it is removed.
 Task<void> TenantSinks::supervise(std::string tenant) {
-  Slot& slot = slots_.at(tenant);
+  Slot& slot = own_slots().at(tenant);
   while (slot.desired && !interrupt_.stopping()) {
     slot.built_from_us = slot.desired->sink.updated_at_us;
     auto next = make_unit(*slot.desired);
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       std::swap(slot.unit, next);
     }
     next.reset();
@@ -236,7 +239,7 @@ Task<void> TenantSinks::supervise(std::string tenant) {
   if (interrupt_.stopping()) co_return;  // it stays in the status as stopped
   std::unique_ptr<SinkSupervisor> last;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     last = std::move(slot.unit);
     slots_.erase(tenant);
   }
@@ -412,11 +415,11 @@ class Manager final : public SinkManager {
   }
 
   std::string phase() const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return phase_;
   }
   void set_phase(const char* phase) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     phase_ = phase;
   }
 
@@ -430,8 +433,8 @@ class Manager final : public SinkManager {
   std::unique_ptr<TenantSinks> tenants_;
   bool running_ = false;            // on the executor
   UniqueFunction<void()> drained_;  // on the executor
-  mutable std::mutex mutex_;        // guards phase_
-  std::string phase_ = "starting";
+  mutable Mutex mutex_;
+  std::string phase_ GUARDED_BY(mutex_) = "starting";
 };
 
 }  // namespace

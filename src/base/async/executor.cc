@@ -2,36 +2,8 @@
 
 #include <pthread.h>
 
-#include <algorithm>
-#include <ctime>
-
 namespace queen {
-namespace {
-
-// Built against glibc before 2.30, std::condition_variable measures every timeout on the wall clock. A step
-// back would then stop all timers, Raft's heartbeats among them, for as long as the step.
-void use_monotonic_clock(std::condition_variable& condition) {
-  pthread_condattr_t attributes;
-  pthread_condattr_init(&attributes);
-  pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-  pthread_cond_destroy(condition.native_handle());
-  pthread_cond_init(condition.native_handle(), &attributes);
-  pthread_condattr_destroy(&attributes);
-}
-
-void wait_monotonic(std::condition_variable& condition, std::unique_lock<std::mutex>& lock, std::int64_t us) {
-  timespec until{};
-  clock_gettime(CLOCK_MONOTONIC, &until);
-  const std::int64_t from_second_us = until.tv_nsec / 1000 + std::max<std::int64_t>(us, 0);
-  until.tv_sec += from_second_us / 1'000'000;
-  until.tv_nsec = from_second_us % 1'000'000 * 1000;
-  pthread_cond_timedwait(condition.native_handle(), lock.mutex()->native_handle(), &until);
-}
-
-}  // namespace
-
 ThreadExecutor::ThreadExecutor(std::string name, Clock& clock) : clock_(clock) {
-  use_monotonic_clock(wake_);
   thread_ = std::thread([this, name = std::move(name)] { run(name); });
 }
 
@@ -41,7 +13,7 @@ ThreadExecutor::~ThreadExecutor() {
 
 void ThreadExecutor::stop() {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     stopping_ = true;
   }
   wake_.notify_all();
@@ -50,20 +22,20 @@ void ThreadExecutor::stop() {
 
 // Notifies while holding the mutex: once the work has run, the owner may destroy this executor.
 void ThreadExecutor::post(Work work) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (stopping_) return;
   if (ready_.empty()) wake_.notify_one();
   ready_.push_back(std::move(work));
 }
 
 void ThreadExecutor::post_at(std::int64_t mono_us, Work work) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (stopping_) return;
   const auto timer = timers_.emplace(mono_us, std::move(work));
   if (timer == timers_.begin()) wake_.notify_one();  // otherwise the thread wakes earlier anyway
 }
 
-// Appends due timers to the ready queue and returns whether it has work. Requires the lock.
+// Appends due timers to the ready queue and returns whether it has work.
 bool ThreadExecutor::enqueue_due_timers() {
   const std::int64_t now = clock_.mono_us();
   while (!timers_.empty() && timers_.begin()->first <= now) {
@@ -75,13 +47,13 @@ bool ThreadExecutor::enqueue_due_timers() {
 
 void ThreadExecutor::run(const std::string& name) {
   pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!stopping_) {
     if (!enqueue_due_timers()) {
       if (timers_.empty()) {
-        wake_.wait(lock);
+        wake_.wait(mutex_);
       } else {
-        wait_monotonic(wake_, lock, timers_.begin()->first - clock_.mono_us() + 1);
+        wake_.wait_for(mutex_, timers_.begin()->first - clock_.mono_us() + 1);
       }
       continue;
     }
@@ -102,7 +74,7 @@ void ThreadExecutor::run(const std::string& name) {
 
 // `done` is called without mutex_ because it may take locks that callers of post() hold.
 void ThreadExecutor::run_until(const std::function<bool()>& done) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   ++waiters_;
   while (true) {
     const std::uint64_t seen = tasks_run_;
@@ -110,7 +82,7 @@ void ThreadExecutor::run_until(const std::function<bool()>& done) {
     const bool finished = done();
     lock.lock();
     if (finished) break;
-    task_finished_.wait(lock, [&] { return tasks_run_ != seen; });
+    while (tasks_run_ == seen) task_finished_.wait(mutex_);
   }
   --waiters_;
 }

@@ -1,18 +1,17 @@
 // Serial executors. Components post tasks instead of starting threads or sleeping, so they can be simulated.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 
 #include "base/async/pool.h"
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/unique_function.h"
 
 namespace queen {
@@ -59,17 +58,17 @@ class ThreadExecutor final : public Executor {
 
  private:
   void run(const std::string& name);
-  bool enqueue_due_timers();
+  bool enqueue_due_timers() REQUIRES(mutex_);
 
   Clock& clock_;
-  std::mutex mutex_;  // guards everything below
-  std::condition_variable wake_;
-  std::deque<Work> ready_;
-  std::multimap<std::int64_t, Work> timers_;
-  std::uint64_t tasks_run_ = 0;
-  std::size_t waiters_ = 0;  // threads blocked in run_until()
-  std::condition_variable task_finished_;
-  bool stopping_ = false;
+  Mutex mutex_;
+  ConditionVariable wake_;
+  std::deque<Work> ready_ GUARDED_BY(mutex_);
+  std::multimap<std::int64_t, Work> timers_ GUARDED_BY(mutex_);
+  std::uint64_t tasks_run_ GUARDED_BY(mutex_) = 0;
+  std::size_t waiters_ GUARDED_BY(mutex_) = 0;  // threads blocked in run_until()
+  ConditionVariable task_finished_;
+  bool stopping_ GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

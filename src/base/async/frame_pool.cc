@@ -4,9 +4,10 @@
 
 #include <array>
 #include <atomic>
-#include <mutex>
 #include <new>
 #include <utility>
+
+#include "base/mutex.h"
 
 namespace queen {
 namespace {
@@ -37,14 +38,14 @@ class SharedBatches {
  public:
   // Returns null if there is none.
   FreeFrame* take() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (first_ == nullptr) return nullptr;
     --count_;
     return std::exchange(first_, first_->next_batch);
   }
   // Returns false if there is no room.
   bool put(FreeFrame* batch, std::size_t frame_bytes) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if ((count_ + 1) * kBatchFrames * frame_bytes > kSharedBytesMax) return false;
     ++count_;
     batch->next_batch = std::exchange(first_, batch);
@@ -52,9 +53,9 @@ class SharedBatches {
   }
 
  private:
-  std::mutex mutex_;  // guards everything below
-  FreeFrame* first_ = nullptr;
-  std::size_t count_ = 0;
+  Mutex mutex_;
+  FreeFrame* first_ GUARDED_BY(mutex_) = nullptr;
+  std::size_t count_ GUARDED_BY(mutex_) = 0;
 };
 
 constinit std::array<SharedBatches, kSizeClasses> shared_batches;

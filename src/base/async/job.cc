@@ -6,7 +6,7 @@ Executor::Work Job::step(std::uint64_t run, Executor::Work work) {
   return [this, run, work = std::move(work)]() mutable {
     if (run != run_) return;
     if (std::exchange(stepping_, run) == run) {
-      const std::lock_guard lock(owner_.mutex_);
+      const MutexLock lock(owner_.mutex_);
       status_.last_run_at = clock().wall_us();
     }
     counted_cpu_us_ = clock().thread_cpu_us();
@@ -19,7 +19,7 @@ void Job::count_cpu() {
   const std::int64_t used_us = clock().thread_cpu_us() - counted_cpu_us_;
   counted_cpu_us_ += used_us;
   unpaced_us_ += used_us;
-  const std::lock_guard lock(owner_.mutex_);
+  const MutexLock lock(owner_.mutex_);
   status_.cpu_us += used_us;
 }
 
@@ -44,27 +44,27 @@ void Job::wake() {
 }
 
 void Job::fail(std::string what) {
-  const std::lock_guard lock(owner_.mutex_);
+  const MutexLock lock(owner_.mutex_);
   ++status_.errors;
   status_.last_error_at = clock().wall_us();
   status_.last_error = std::move(what);
 }
 
 void Jobs::insert(JobStatus status, Executor& lane, Pace pace, Job::Body body) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Job& job = jobs_.emplace_back(*this, std::move(status), lane, pace, std::move(body));
   set_active(job, !stopped_ && (leading_ || !job.status_.leader_only));
 }
 
 void Jobs::set_leading(bool leading) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (stopped_ || leading_.exchange(leading) == leading) return;
   for (Job& job : jobs_)
     if (job.status_.leader_only) set_active(job, leading);
 }
 
 void Jobs::stop() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   stopped_ = true;
   leading_ = false;
   for (Job& job : jobs_) set_active(job, false);
@@ -75,14 +75,14 @@ void Jobs::set_active(Job& job, bool active) {
   job.status_.active = active;
   if (!active) return;
   const auto ended = [this, &job, run] {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (run == job.run_) job.status_.active = false;
   };
   job.lane_.post(job.step(run, [&job, ended] { start(job.body_(job), ended); }));
 }
 
 std::vector<JobStatus> Jobs::status() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<JobStatus> all;
   all.reserve(jobs_.size());
   for (const Job& job : jobs_) all.push_back(job.status_);

@@ -10,6 +10,7 @@
 
 #include "base/async/pacer.h"
 #include "base/async/task.h"
+#include "base/mutex.h"
 
 namespace queen {
 
@@ -107,8 +108,8 @@ class Jobs {
 
   Pacer& pacer_;
   const std::function<bool()> short_of_space_;
-  mutable std::mutex mutex_;  // guards the rest; the flags may be read without it
-  std::deque<Job> jobs_;
+  mutable Mutex mutex_;  // also held to change the two flags
+  std::deque<Job> jobs_ GUARDED_BY(mutex_);
   std::atomic<bool> leading_{false}, stopped_{false};
 };
 

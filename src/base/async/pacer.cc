@@ -23,7 +23,7 @@ std::int64_t Pacer::charge(Pace pace, std::int64_t used_us) {
     until_us = std::min(std::max(until_us, now_us - used_us) + of.parts * used_us, now_us + of.pause_us_max);
     return until_us - now_us;
   };
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const std::int64_t own_us = use(kind_until_us_.at(static_cast<std::size_t>(pace)), share);
   return std::min(std::max(own_us, writing ? use(all_until_us_, kAll) : 0), share.pause_us_max);
 }

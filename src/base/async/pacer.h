@@ -4,9 +4,9 @@
 
 #include <array>
 #include <atomic>
-#include <mutex>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/time_units.h"
 
 namespace queen {
@@ -39,9 +39,10 @@ class Pacer {
  private:
   Clock& clock_;
   std::atomic<std::int64_t> quiet_at_us_{INT64_MIN};
-  std::mutex mutex_;  // guards the monotonic times until which the shares are used up
-  std::array<std::int64_t, static_cast<std::size_t>(Pace::statistics) + 1> kind_until_us_{};
-  std::int64_t all_until_us_ = 0;
+  Mutex mutex_;
+  std::array<std::int64_t, static_cast<std::size_t>(Pace::statistics) + 1> kind_until_us_
+      GUARDED_BY(mutex_){};
+  std::int64_t all_until_us_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace queen

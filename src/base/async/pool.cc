@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <latch>
 #include <memory>
+#include <utility>
 
 namespace queen {
 
@@ -38,7 +39,7 @@ ThreadPool::~ThreadPool() {
 
 // Notifies while holding the mutex: once the work has run, the owner may destroy this pool.
 void ThreadPool::post(UniqueFunction<void()> work) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (stopping_) {
     lock.unlock();
     return work();
@@ -51,22 +52,20 @@ void ThreadPool::post(UniqueFunction<void()> work) {
 }
 
 void ThreadPool::stop() {
-  {
-    std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
+  MutexLock lock(mutex_);
+  stopping_ = true;
+  std::vector<std::thread> threads = std::exchange(threads_, {});
+  lock.unlock();
   wake_.notify_all();
-  for (auto& thread : threads_) {
-    if (thread.joinable()) thread.join();
-  }
+  for (auto& thread : threads) thread.join();
 }
 
 void ThreadPool::run(std::size_t number) {
   pthread_setname_np(pthread_self(), fmt::format("{}-{}", name_, number).substr(0, 15).c_str());
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (true) {
     ++idle_;
-    wake_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
+    while (!stopping_ && queue_.empty()) wake_.wait(mutex_);
     --idle_;
     if (queue_.empty()) return;
     auto work = std::move(queue_.front());

@@ -1,13 +1,12 @@
 // Thread pools for blocking work such as fsync and log reads.
 #pragma once
 
-#include <condition_variable>
 #include <deque>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/unique_function.h"
 
 namespace queen {
@@ -51,12 +50,12 @@ class ThreadPool final : public Pool {
 
   const std::string name_;
   const std::size_t threads_max_;
-  std::mutex mutex_;  // guards everything below
-  std::condition_variable wake_;
-  std::deque<UniqueFunction<void()>> queue_;
-  std::vector<std::thread> threads_;
-  std::size_t idle_ = 0;
-  bool stopping_ = false;
+  Mutex mutex_;
+  ConditionVariable wake_;
+  std::deque<UniqueFunction<void()>> queue_ GUARDED_BY(mutex_);
+  std::vector<std::thread> threads_ GUARDED_BY(mutex_);
+  std::size_t idle_ GUARDED_BY(mutex_) = 0;
+  bool stopping_ GUARDED_BY(mutex_) = false;
 };
 
 // Scheduling priority for background threads.

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/async/wake_batch.h"
+#include "base/mutex.h"
 
 namespace queen {
 
@@ -50,7 +51,7 @@ class SharedThreads::Scheduler {
   ~Scheduler() {
     timers_.stop();
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       stopping_ = true;
     }
     for (Worker& worker : workers_) worker.wake->release();
@@ -61,7 +62,7 @@ class SharedThreads::Scheduler {
 
   // The lane lives as long as the scheduler.
   Lane& add_lane(std::size_t running_max) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (std::size_t i = 0; i < running_max; ++i) {
       const std::string name = fmt::format("{}-{}", name_, workers_.size());
       Worker& worker = workers_.emplace_back();
@@ -75,35 +76,38 @@ class SharedThreads::Scheduler {
 
   // Returns false, leaving `work` unchanged, if the lane has been stopped.
   bool add(Lane& lane, Executor::Work& work, Start start) {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     if (lane.stopped) return false;
     lane.waiting.push_back(std::move(work));
     if (!give_turn(lane)) return true;
     if (start == Start::after_caller && current_worker && current_worker->scheduler == this &&
-        !current_worker->deferred)
+        !current_worker->deferred) {
       current_worker->deferred = &lane;
-    else
-      offer(lane, lock);
+      return true;
+    }
+    const Worker* idle = offer(lane);
+    lock.unlock();
+    wake(idle);
     return true;
   }
 
   void stop(Lane& lane, Waiting waiting) {
     std::deque<Executor::Work> discarded;  // destroyed outside the lock: their captures may post
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     lane.stopped = true;
     if (waiting == Waiting::discard) discarded.swap(lane.waiting);
-    wait(lock, [&] { return lane.running == 0 && lane.waiting.empty(); });
+    while (lane.running != 0 || !lane.waiting.empty()) wait_for_a_task();
   }
 
   // `done` is called without the mutex because it may take locks that callers of add() hold.
   void run_until(const Lane& lane, const std::function<bool()>& done) {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     while (true) {
       const std::uint64_t seen = lane.finished;
       lock.unlock();
       if (done()) return;
       lock.lock();
-      wait(lock, [&] { return lane.finished != seen; });
+      while (lane.finished == seen) wait_for_a_task();
     }
   }
 
@@ -116,35 +120,39 @@ class SharedThreads::Scheduler {
     std::thread thread;
   };
 
-  static bool give_turn(Lane& lane) {
+  bool give_turn(Lane& lane) REQUIRES(mutex_) {
     if (lane.turns >= lane.waiting.size() || lane.turns + lane.running >= lane.running_max) return false;
     ++lane.turns;
     return true;
   }
 
-  // Releases the lock. Wakes the thread that ran last, whose caches are the warmest.
-  void offer(Lane& lane, std::unique_lock<std::mutex>& lock) {
+  // Returns the thread to wake once the lock is released, if one is idle: the one that ran last, whose caches
+  // are the warmest.
+  const Worker* offer(Lane& lane) REQUIRES(mutex_) {
     offered_.push_back(&lane);
-    if (idle_.empty()) return lock.unlock();
-    Worker& worker = *idle_.back();
+    if (idle_.empty()) return nullptr;
+    const Worker* worker = idle_.back();
     idle_.pop_back();
-    lock.unlock();
-    WakeBatch::add([wake = worker.wake] { wake->release(); });
+    return worker;
   }
 
-  void wait(std::unique_lock<std::mutex>& lock, const std::function<bool()>& done) {
+  static void wake(const Worker* worker) {
+    if (worker != nullptr) WakeBatch::add([semaphore = worker->wake] { semaphore->release(); });
+  }
+
+  void wait_for_a_task() REQUIRES(mutex_) {
     ++waiters_;
-    task_finished_.wait(lock, done);
+    task_finished_.wait(mutex_);
     --waiters_;
   }
 
   // Returns null when the scheduler stops.
-  Lane* take_offered(Worker& worker, std::unique_lock<std::mutex>& lock) {
+  Lane* take_offered(Worker& worker) REQUIRES(mutex_) {
     while (offered_.empty() && !stopping_) {
       idle_.push_back(&worker);
-      lock.unlock();
+      mutex_.unlock();
       worker.wake->acquire();
-      lock.lock();
+      mutex_.lock();
     }
     if (stopping_) return nullptr;
     Lane* lane = offered_.front();
@@ -152,16 +160,16 @@ class SharedThreads::Scheduler {
     return lane;
   }
 
-  void run_turn(Lane& lane, std::unique_lock<std::mutex>& lock) {
+  void run_turn(Lane& lane) REQUIRES(mutex_) {
     --lane.turns;
     if (lane.waiting.empty()) return;  // discarded by stop()
     Executor::Work work = std::move(lane.waiting.front());
     lane.waiting.pop_front();
     ++lane.running;
-    lock.unlock();
+    mutex_.unlock();
     work();
     work = nullptr;  // destroyed outside the lock: its captures may post
-    lock.lock();
+    mutex_.lock();
     --lane.running;
     ++lane.finished;
     if (waiters_ != 0) task_finished_.notify_all();
@@ -171,14 +179,16 @@ class SharedThreads::Scheduler {
   void run(Worker& worker, const std::string& name) {
     pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
     current_worker = &worker;
-    std::unique_lock lock(mutex_);
-    for (Lane* lane = nullptr; lane != nullptr || (lane = take_offered(worker, lock)) != nullptr;) {
-      run_turn(*lane, lock);
+    MutexLock lock(mutex_);
+    for (Lane* lane = nullptr; lane != nullptr || (lane = take_offered(worker)) != nullptr;) {
+      run_turn(*lane);
       Lane* const deferred = std::exchange(worker.deferred, nullptr);
       if (!give_turn(*lane)) {
         lane = deferred;
       } else if (deferred != nullptr) {
-        offer(*deferred, lock);
+        const Worker* idle = offer(*deferred);
+        lock.unlock();
+        wake(idle);
         lock.lock();
       }
     }
@@ -187,14 +197,14 @@ class SharedThreads::Scheduler {
   static inline thread_local Worker* current_worker = nullptr;
 
   const std::string name_;
-  std::mutex mutex_;  // guards the lanes, the workers and everything down to stopping_
-  std::list<Lane> lanes_;
-  std::list<Worker> workers_;
-  std::vector<Worker*> idle_;
-  std::deque<Lane*> offered_;  // turns that any thread may take
-  std::size_t waiters_ = 0;    // threads in wait()
-  bool stopping_ = false;
-  std::condition_variable task_finished_;
+  Mutex mutex_;
+  std::list<Lane> lanes_ GUARDED_BY(mutex_);
+  std::list<Worker> workers_ GUARDED_BY(mutex_);
+  std::vector<Worker*> idle_ GUARDED_BY(mutex_);
+  std::deque<Lane*> offered_ GUARDED_BY(mutex_);  // turns that any thread may take
+  std::size_t waiters_ GUARDED_BY(mutex_) = 0;    // threads in wait_for_a_task()
+  bool stopping_ GUARDED_BY(mutex_) = false;
+  ConditionVariable task_finished_;
   ThreadExecutor timers_;
 };
 

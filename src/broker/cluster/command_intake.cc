@@ -4,7 +4,7 @@
 
 namespace queen::broker {
 
-// Requires mutex_. Returns null unless this node leads in `term`.
+// Returns null unless this node leads in `term`.
 CommandIntake::Session* CommandIntake::session_of(std::uint64_t session, std::uint64_t term) {
   const auto leader = sequencer_.cluster()->leader();
   if (leader.id != node_.settings.raft->self || leader.term != term) return nullptr;
@@ -13,7 +13,7 @@ CommandIntake::Session* CommandIntake::session_of(std::uint64_t session, std::ui
 }
 
 bool CommandIntake::accept(const ForwardedCommand& message) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Session* session = session_of(message.origin.session, message.origin.term);
   if (session == nullptr) return false;
   session->oldest = std::max(session->oldest, message.oldest);
@@ -54,7 +54,7 @@ void CommandIntake::respond(NodeId to, const machine::Origin& origin,
     message = encode_broker_message(ForwardError{origin.session, origin.sequence, result.error()});
   }
   sequencer_.cluster()->send(to, message);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Session* session = session_of(origin.session, origin.term);
   if (session != nullptr && origin.sequence >= session->oldest)
     session->attempts[origin.sequence] = Attempt::no_effect;
@@ -63,7 +63,7 @@ void CommandIntake::respond(NodeId to, const machine::Origin& origin,
 void CommandIntake::on_query(NodeId from, const ForwardQuery& query) {
   std::vector<std::uint64_t> without_effect;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     Session* session = session_of(query.session, query.term);
     if (session == nullptr) return;
     for (const std::uint64_t sequence : query.sequences)

@@ -3,8 +3,8 @@
 
 #include <functional>
 #include <map>
-#include <mutex>
 
+#include "base/mutex.h"
 #include "broker/cluster/broker_message.h"
 #include "broker/pipeline/sequencer.h"
 
@@ -31,16 +31,16 @@ class CommandIntake {
     std::uint64_t oldest = 0;
     std::map<std::uint64_t, Attempt> attempts;  // by sequence, from `oldest` on
   };
-  Session* session_of(std::uint64_t session, std::uint64_t term);
+  Session* session_of(std::uint64_t session, std::uint64_t term) REQUIRES(mutex_);
   bool accept(const ForwardedCommand& message);
   void respond(NodeId to, const machine::Origin& origin, const RequestResult<machine::Outcome>& result);
 
   const NodeContext node_;
   Sequencer& sequencer_;
   const std::function<void(Pending)> admit_;
-  std::mutex mutex_;  // guards everything below
-  std::uint64_t term_ = 0;
-  std::map<std::uint64_t, Session> sessions_;  // of that term
+  Mutex mutex_;
+  std::uint64_t term_ GUARDED_BY(mutex_) = 0;
+  std::map<std::uint64_t, Session> sessions_ GUARDED_BY(mutex_);  // of that term
 };
 
 }  // namespace queen::broker

@@ -28,7 +28,7 @@ void CommandRouter::submit(Pending pending) {
   call->done = std::move(pending.done);
   call->permit = std::move(pending.permit);
   call->deadline_us = deadline_us != 0 ? deadline_us : node_.clock.mono_us() + kInternalDeadlineUs;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const std::size_t waiting = calls_.size();
   if (stopped_ || (deadline_us != 0 && waiting >= 2 * node_.settings.command_queue_depth)) {
     RequestError error{ErrorCode::overloaded,
@@ -49,7 +49,7 @@ void CommandRouter::attempt(Sequence previous) {
   const auto leader = sequencer_.cluster()->leader();
   const bool here = leader.id == node_.settings.raft->self;
   if (leader.id.value == 0 || (here && !leading_)) return;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto found = calls_.find(previous);
   if (found == calls_.end() || found->second->state != Call::State::waiting) return;
   const CallPtr call = found->second;
@@ -74,7 +74,6 @@ void CommandRouter::attempt(Sequence previous) {
   forward(header, *call, leader.id);
 }
 
-// Requires mutex_.
 bool CommandRouter::superseded(const Call& call) const {
   return call.state == Call::State::forwarded && call.leader.term < applied_.term;
 }
@@ -94,7 +93,7 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
   Bytes message = encode_broker_message(header);
   machine::encode_command(message, *call.command);
   const bool sent = sequencer_.cluster()->send(leader, message);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!calls_.contains(header.origin.sequence) || call.state != Call::State::sending) return;
   call.state = sent ? Call::State::forwarded : Call::State::waiting;
   call.next_query_us = node_.clock.mono_us() + kQueryAfterUs;
@@ -104,7 +103,7 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
 void CommandRouter::on_failed_attempt(Sequence sequence, const RequestError& error) {
   if (error.code != ErrorCode::not_leader && error.code != ErrorCode::retry)
     return finish(sequence, tl::unexpected(error));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = calls_.find(sequence);
   if (found != calls_.end() && found->second->state != Call::State::decided)
     found->second->state = Call::State::waiting;
@@ -120,7 +119,7 @@ Status CommandRouter::on_outcome(const ForwardOutcome& message) {
   if (message.session != session_) return {};
   leader_clock_offset_us_.store(message.log_time_us - node_.clock.wall_us(), std::memory_order_relaxed);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto found = calls_.find(message.sequence);
     if (found == calls_.end()) return {};
     found->second->state = Call::State::decided;
@@ -146,7 +145,7 @@ void CommandRouter::on_applied(const replica::LogEntry& entry, const machine::En
     }
   }
   std::vector<std::pair<Sequence, machine::Outcome>> ready;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const bool new_term = entry.term != applied_.term;
   applied_ = {entry.index, entry.term};
   for (; !decided_.empty() && decided_.begin()->first <= entry.index; decided_.erase(decided_.begin()))
@@ -158,7 +157,7 @@ void CommandRouter::on_applied(const replica::LogEntry& entry, const machine::En
 }
 
 void CommandRouter::finish(Sequence sequence, RequestResult<machine::Outcome> result) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto removed = calls_.extract(sequence);
   lock.unlock();
   if (removed.empty()) return;
@@ -179,7 +178,7 @@ void CommandRouter::on_leader() {
 void CommandRouter::retry_waiting() {
   std::vector<Sequence> waiting;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const auto& [sequence, call] : calls_) {
       if (superseded(*call)) call->state = Call::State::waiting;
       if (call->state == Call::State::waiting) waiting.push_back(sequence);
@@ -193,7 +192,6 @@ std::optional<std::int64_t> CommandRouter::leader_clock_offset_us() const {
   return leader_clock_offset_us_.load(std::memory_order_relaxed);
 }
 
-// Requires mutex_.
 void CommandRouter::schedule_tick() {
   if (std::exchange(tick_scheduled_, true)) return;
   node_.threads.apply->post_after(kRouterTickUs, [this] { tick(); });
@@ -203,7 +201,7 @@ void CommandRouter::tick() {
   fail_calls(reason_to_give_up());
   retry_waiting();
   query_leader();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   tick_scheduled_ = false;
   if (!calls_.empty()) schedule_tick();
 }
@@ -220,7 +218,7 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
     return RequestError{ErrorCode::no_leader, status.problem_text};
   if (status.role == replica::Role::stopped)
     return RequestError{ErrorCode::no_leader, "this node is restarting"};
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (node_.clock.mono_us() < give_up_us_) return std::nullopt;
   return RequestError{ErrorCode::no_leader, "this node is stopping and knows no leader"};
 }
@@ -229,7 +227,7 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
 void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
   const std::int64_t now = node_.clock.mono_us();
   std::vector<std::pair<CallPtr, RequestError>> failed;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   std::erase_if(calls_, [&](const auto& item) {
     const CallPtr& call = item.second;
     if (!all && now < call->deadline_us) return false;
@@ -253,7 +251,7 @@ void CommandRouter::query_leader() {
   const std::int64_t now = node_.clock.mono_us();
   ForwardQuery query{session_, leader.term, {}};
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const auto& [sequence, call] : calls_) {
       if (call->state != Call::State::forwarded || call->leader.term != leader.term ||
           now < call->next_query_us)
@@ -267,7 +265,7 @@ void CommandRouter::query_leader() {
 }
 
 void CommandRouter::drain() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   give_up_us_ = std::min(give_up_us_, node_.clock.mono_us() + kDrainWithoutLeaderUs);
 }
 
@@ -275,7 +273,7 @@ void CommandRouter::drain() {
 void CommandRouter::stop() {
   const std::int64_t until = node_.clock.mono_us() + kRouterStopUs;
   node_.threads.apply->run_until([this, until] {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stopped_ = stopped_ || calls_.empty() || node_.clock.mono_us() >= until;
     return stopped_;
   });

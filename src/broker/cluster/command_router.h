@@ -9,9 +9,9 @@
 #include <atomic>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 
+#include "base/mutex.h"
 #include "broker/cluster/broker_message.h"
 #include "broker/pipeline/sequencer.h"
 
@@ -72,9 +72,9 @@ class CommandRouter {
   void on_failed_attempt(Sequence sequence, const RequestError& error);
   void finish(Sequence sequence, RequestResult<machine::Outcome> result);
   void retry_waiting();
-  bool superseded(const Call& call) const;
+  bool superseded(const Call& call) const REQUIRES(mutex_);
 
-  void schedule_tick();
+  void schedule_tick() REQUIRES(mutex_);
   void tick();
   std::optional<RequestError> reason_to_give_up() const;
   void query_leader();
@@ -86,16 +86,17 @@ class CommandRouter {
   std::atomic<std::int64_t> leader_clock_offset_us_{0};
   std::atomic<bool> leading_{false};
 
-  mutable std::mutex mutex_;           // guards everything below
-  std::map<Sequence, CallPtr> calls_;  // by the sequence of the current attempt
-  std::multimap<EntryIndex, Sequence> decided_;
-  Sequence last_sequence_ = 0;
+  mutable Mutex mutex_;
+  std::map<Sequence, CallPtr> calls_ GUARDED_BY(mutex_);  // by the sequence of the current attempt
+  std::multimap<EntryIndex, Sequence> decided_ GUARDED_BY(mutex_);
+  Sequence last_sequence_ GUARDED_BY(mutex_) = 0;
   struct {
     EntryIndex index;
     std::uint64_t term = 0;
-  } applied_;
-  std::int64_t give_up_us_ = INT64_MAX;  // from then on, no call waits while there is no leader
-  bool tick_scheduled_ = false, stopped_ = false;
+  } applied_ GUARDED_BY(mutex_);
+  std::int64_t give_up_us_ GUARDED_BY(mutex_) =
+      INT64_MAX;  // from then on, no call waits while there is no leader
+  bool tick_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace queen::broker

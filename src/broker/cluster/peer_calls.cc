@@ -15,7 +15,7 @@ constexpr std::size_t kCongestedBytes = 16 << 20;
 }  // namespace
 
 void PeerCalls::call(NodeId to, CallRequest request, std::int64_t deadline_mono_us, Callback<Bytes> done) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (stopped_ || calls_.size() == kPeerCallsMax) {
     lock.unlock();
     return done(tl::unexpected(
@@ -31,12 +31,12 @@ void PeerCalls::call(NodeId to, CallRequest request, std::int64_t deadline_mono_
 }
 
 void PeerCalls::serve(PeerService service, ClusterService::Handler handler) {
-  const std::unique_lock lock(handlers_mutex_);
+  const MutexLock lock(handlers_mutex_);
   handlers_[service] = std::move(handler);
 }
 
 void PeerCalls::on_request(NodeId from, const CallRequest& request) {
-  const std::shared_lock lock(handlers_mutex_);
+  const SharedLock lock(handlers_mutex_);
   const auto found = handlers_.find(request.service);
   if (found == handlers_.end() || !found->second || is_congested(from)) {
     respond(from, {request.id, false, {}});
@@ -47,14 +47,14 @@ void PeerCalls::on_request(NodeId from, const CallRequest& request) {
 }
 
 bool PeerCalls::is_congested(NodeId to) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto backlog = backlogs_.find(to);
   return backlog != backlogs_.end() && backlog->second.bytes >= kCongestedBytes;
 }
 
 void PeerCalls::respond(NodeId to, const CallResponse& response) {
   Bytes message = encode_broker_message(response);
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (!backlogs_.contains(to)) {  // new responses must not starve earlier ones
     lock.unlock();
     if (send_(to, message)) return;
@@ -71,7 +71,7 @@ void PeerCalls::respond(NodeId to, const CallResponse& response) {
 // Only this function removes backlogs and responses, so its references stay valid while it sends unlocked.
 void PeerCalls::resend() {
   const std::int64_t now_us = timers_.clock().mono_us();
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   for (auto& [to, backlog] : backlogs_) {
     while (!backlog.responses.empty()) {
       const Backlog::Response& oldest = backlog.responses.front();
@@ -95,7 +95,7 @@ void PeerCalls::on_response(const CallResponse& response) {
 }
 
 void PeerCalls::finish(std::uint64_t id, RequestResult<Bytes> result) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   auto call = calls_.extract(id);
   lock.unlock();
   if (!call.empty()) call.mapped().done(std::move(result));
@@ -103,7 +103,7 @@ void PeerCalls::finish(std::uint64_t id, RequestResult<Bytes> result) {
 
 void PeerCalls::expire() {
   fail_before(timers_.clock().mono_us());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   expiry_scheduled_ = !calls_.empty();
   if (expiry_scheduled_) timers_.post_after(kPeerCallExpiryUs, [this] { expire(); });
 }
@@ -111,7 +111,7 @@ void PeerCalls::expire() {
 void PeerCalls::fail_before(std::int64_t deadline_us) {
   std::vector<std::uint64_t> late;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const auto& [id, call] : calls_)
       if (call.deadline_us <= deadline_us) late.push_back(id);
   }
@@ -121,7 +121,7 @@ void PeerCalls::fail_before(std::int64_t deadline_us) {
 
 void PeerCalls::stop() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stopped_ = true;
   }
   fail_before(INT64_MAX);

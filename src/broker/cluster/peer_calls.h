@@ -5,10 +5,9 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
-#include <shared_mutex>
 
 #include "base/async/executor.h"
+#include "base/mutex.h"
 #include "broker/cluster/broker_message.h"
 
 namespace queen::broker {
@@ -52,13 +51,15 @@ class PeerCalls {
 
   Executor& timers_;
   const Send send_;
-  std::shared_mutex handlers_mutex_;  // guards handlers_; held while one runs
-  std::map<PeerService, ClusterService::Handler> handlers_;
-  std::mutex mutex_;  // guards everything below
-  std::map<std::uint64_t, Waiting> calls_;
-  std::uint64_t last_id_;  // starts at random, so that a response from before a restart matches nothing
-  std::map<NodeId, Backlog> backlogs_;  // none is empty
-  bool expiry_scheduled_ = false, resend_scheduled_ = false, stopped_ = false;
+  SharedMutex handlers_mutex_;  // held while one runs
+  std::map<PeerService, ClusterService::Handler> handlers_ GUARDED_BY(handlers_mutex_);
+  Mutex mutex_;
+  std::map<std::uint64_t, Waiting> calls_ GUARDED_BY(mutex_);
+  std::uint64_t last_id_
+      GUARDED_BY(mutex_);  // starts at random, so that a response from before a restart matches nothing
+  std::map<NodeId, Backlog> backlogs_ GUARDED_BY(mutex_);  // none is empty
+  bool expiry_scheduled_ GUARDED_BY(mutex_) = false,
+                         resend_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace queen::broker

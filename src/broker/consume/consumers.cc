@@ -55,7 +55,7 @@ Consumers::Entry* Consumers::enter(std::string_view tenant, std::string_view que
   std::uint64_t hash = 0;
   for (const std::string_view name : {queue, group, std::string_view(who.name), who.address, who.subject})
     hash = 31 * hash + (name.empty() ? 0 : table_hash(name));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto known = tenants_.find(tenant); known != tenants_.end()) {
     if (const auto found = known->second.find(hash); found != known->second.end()) {
       ++found->second.consumer.waiting_pops;
@@ -77,7 +77,7 @@ Consumers::Entry* Consumers::enter(std::string_view tenant, std::string_view que
 void Consumers::leave(Entry* entry, const store::LeaseId& lease, std::uint64_t messages) {
   if (entry == nullptr) return;
   const std::int64_t now_us = clock_.mono_us();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   --entry->consumer.waiting_pops;
   entry->consumer.delivered += messages;
   entry->last_pop_mono_us = now_us;
@@ -137,7 +137,7 @@ std::uint64_t Consumers::leased_partitions(std::string_view queue, const store::
 
 ConsumerList Consumers::list(const ConsumerQuery& query) {
   std::vector<Entry> selected;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   drop_idle_consumers();
   ConsumerList out{!is_full(query.tenant)};
   const auto known = tenants_.find(query.tenant);

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "base/table_hash.h"
 #include "base/time_units.h"
 #include "broker/write_service.h"
@@ -113,17 +113,16 @@ class Consumers {
                const ConsumerView& who);
   void leave(Entry* entry, const store::LeaseId& lease, std::uint64_t messages);
   std::uint64_t leased_partitions(std::string_view queue, const store::LeaseId& lease) const;
-  // These require mutex_.
-  bool is_full(std::string_view tenant) const;
-  void drop_ended_leases(Entry& entry) const;
-  void drop_idle_consumers();
+  bool is_full(std::string_view tenant) const REQUIRES(mutex_);
+  void drop_ended_leases(Entry& entry) const REQUIRES(mutex_);
+  void drop_idle_consumers() REQUIRES(mutex_);
 
   const store::SharedStore& store_;
   Clock& clock_;
-  mutable std::mutex mutex_;  // guards everything below
-  std::unordered_map<std::string, Entries, TableHash, std::equal_to<>> tenants_;
-  std::size_t count_ = 0;
-  std::int64_t next_sweep_mono_us_ = 0;
+  mutable Mutex mutex_;
+  std::unordered_map<std::string, Entries, TableHash, std::equal_to<>> tenants_ GUARDED_BY(mutex_);
+  std::size_t count_ GUARDED_BY(mutex_) = 0;
+  std::int64_t next_sweep_mono_us_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace queen::broker

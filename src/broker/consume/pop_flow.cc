@@ -407,7 +407,7 @@ void ExpiryStats::record(const std::string& tenant, const std::string& queue, co
                          const machine::PopClaim& claim) {
   constexpr std::size_t kGroupsMax = 65'536;  // further groups are not counted
   const std::tuple key{tenant, queue, group};
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (counts_.size() >= kGroupsMax && !counts_.contains(key)) return;
   Counts& counts = counts_[key];
   ++counts.all;
@@ -426,7 +426,7 @@ void ExpiryStats::record(const std::string& tenant, const std::string& queue, co
 
 std::vector<Health::ExpiredLeases> ExpiryStats::list() const {
   std::vector<Health::ExpiredLeases> out;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [key, counts] : counts_) {
     const auto& [tenant, queue, group] = key;
     out.push_back({tenant, queue, group, counts.all, counts.repeated});

@@ -4,7 +4,6 @@
 #include <atomic>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <span>
 #include <string>
 #include <tuple>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "base/log.h"
+#include "base/mutex.h"
 #include "broker/broker.h"
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/pop_waiters.h"
@@ -38,8 +38,9 @@ class ExpiryStats {
   };
 
   Logger log_;
-  mutable std::mutex mutex_;                                                    // guards counts_
-  std::map<std::tuple<std::string, std::string, std::string>, Counts> counts_;  // by tenant, queue and group
+  mutable Mutex mutex_;
+  std::map<std::tuple<std::string, std::string, std::string>, Counts> counts_
+      GUARDED_BY(mutex_);  // by tenant, queue and group
 };
 
 // Thread-safe.

@@ -5,32 +5,33 @@
 namespace queen::broker {
 
 void PopWaiters::enter(const QueueName& name) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   ++pops_;
   ++queues_[name].pops;
 }
 
 void PopWaiters::leave(const QueueName& name) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   --pops_;
   const auto found = queues_.find(name);
   if (--found->second.pops == 0) queues_.erase(found);
 }
 
 std::uint64_t PopWaiters::wakes(const QueueName& name) const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto found = queues_.find(name);
   return found == queues_.end() ? 0 : found->second.wakes;
 }
 
 Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::int64_t until_mono_us) {
   const std::stop_callback on_cancel(pop.client.cancelled, [this, &pop] {
-    std::unique_lock lock(mutex_);
-    const std::uint64_t ticket = pop.ticket;
-    wake(std::move(lock), {ticket}, PopWake::interrupted);
+    MutexLock lock(mutex_);
+    Resumer resume = wake({pop.ticket}, PopWake::interrupted);
+    lock.unlock();
+    resume();
   });
   co_return co_await completion<PopWake>([&](Completer<PopWake> resume) {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     if (released_ || pop.client.cancelled.stop_requested()) return resume(PopWake::refused);
     Queue& queue = queues_[pop.name];
     if (queue.wakes != wakes_before) return resume(PopWake::retry);
@@ -44,7 +45,7 @@ Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::in
   });
 }
 
-// Requires the mutex. Timers cannot be cancelled, so one for each pop would wake a thread for each in vain.
+// Timers cannot be cancelled, so one for each pop would wake a thread for each in vain.
 void PopWaiters::set_timer() {
   if (timeouts_.empty()) return;
   const std::int64_t at = timeouts_.begin()->first;
@@ -55,16 +56,18 @@ void PopWaiters::set_timer() {
 
 void PopWaiters::on_timer(std::int64_t mono_us) {
   const std::int64_t now_us = std::max(mono_us, timers_.clock().mono_us());
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   timers_set_.erase(mono_us);
   Woken due;
   for (auto at = timeouts_.begin(); at != timeouts_.end() && at->first <= now_us; at = timeouts_.erase(at))
     due.push_back(at->second);
   set_timer();
-  wake(std::move(lock), due, PopWake::timer);
+  Resumer resume = wake(due, PopWake::timer);
+  lock.unlock();
+  resume();
 }
 
-// Requires the mutex. The result is empty if the pop has been woken already.
+// The result is empty if the pop has been woken already.
 Completer<PopWake> PopWaiters::unpark(std::uint64_t ticket) {
   const auto parked = parked_.extract(ticket);
   if (parked.empty()) return {};
@@ -77,17 +80,16 @@ Completer<PopWake> PopWaiters::unpark(std::uint64_t ticket) {
   return std::move(pop.resume);
 }
 
-void PopWaiters::wake(std::unique_lock<std::mutex> lock, const Woken& tickets, PopWake why) {
-  SmallVector<Completer<PopWake>, 8> woken;
+PopWaiters::Resumer PopWaiters::wake(const Woken& tickets, PopWake why) {
+  Resumer woken{{}, why};
   for (const std::uint64_t ticket : tickets)
-    if (auto resume = unpark(ticket)) woken.push_back(std::move(resume));
-  lock.unlock();
-  for (auto& resume : woken) resume(why);
+    if (auto resume = unpark(ticket)) woken.pops.push_back(std::move(resume));
+  return woken;
 }
 
 SmallVector<std::string, 2> PopWaiters::count_wake(const QueueName& name) {
   SmallVector<std::string, 2> groups;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
   if (queue == queues_.end()) return groups;
   ++queue->second.wakes;
@@ -96,39 +98,43 @@ SmallVector<std::string, 2> PopWaiters::count_wake(const QueueName& name) {
 }
 
 void PopWaiters::wake_pinned(const QueueName& name) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
   if (queue == queues_.end()) return;
-  wake(std::move(lock), {queue->second.pinned.begin(), queue->second.pinned.end()}, PopWake::retry);
+  Resumer resume = wake({queue->second.pinned.begin(), queue->second.pinned.end()}, PopWake::retry);
+  lock.unlock();
+  resume();
 }
 
 bool PopWaiters::wake_oldest(const QueueName& name, const std::string& group, std::size_t count) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
   if (queue == queues_.end() || count == 0) return false;
   const auto found = queue->second.groups.find(group);
   if (found == queue->second.groups.end()) return false;
   Woken oldest(std::min(count, found->second.size()));
   std::copy_n(found->second.begin(), oldest.size(), oldest.begin());
-  wake(std::move(lock), oldest, PopWake::retry);
+  Resumer resume = wake(oldest, PopWake::retry);
+  lock.unlock();
+  resume();
   return true;
 }
 
 bool PopWaiters::has_parked(const QueueName& name) const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
   return queue != queues_.end() && (!queue->second.groups.empty() || !queue->second.pinned.empty());
 }
 
 bool PopWaiters::has_parked(const QueueName& name, const std::string& group) const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
   return queue != queues_.end() && queue->second.groups.contains(group);
 }
 
 std::vector<ParkedPops> PopWaiters::parked() const {
   std::vector<ParkedPops> out;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   for (const auto& [name, queue] : queues_) {
     std::size_t count = queue.pinned.size();
     for (const auto& [group, pops] : queue.groups) count += pops.size();
@@ -138,29 +144,31 @@ std::vector<ParkedPops> PopWaiters::parked() const {
 }
 
 std::size_t PopWaiters::waiting() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return pops_;
 }
 
 bool PopWaiters::arm_wake(const QueueName& name, std::int64_t mono_us) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
   return queue != queues_.end() && queue->second.armed.insert(mono_us).second;
 }
 
 void PopWaiters::disarm_wake(const QueueName& name, std::int64_t mono_us) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
   if (queue != queues_.end()) queue->second.armed.erase(mono_us);
 }
 
 void PopWaiters::release_all() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   released_ = true;
   Woken tickets;
   tickets.reserve(parked_.size());
   for (const auto& [ticket, pop] : parked_) tickets.push_back(ticket);
-  wake(std::move(lock), tickets, PopWake::interrupted);
+  Resumer resume = wake(tickets, PopWake::interrupted);
+  lock.unlock();
+  resume();
 }
 
 }  // namespace queen::broker

@@ -3,11 +3,11 @@
 
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/small_vector.h"
 #include "broker/broker.h"
 
@@ -78,21 +78,29 @@ class PopWaiters {
     std::set<std::int64_t> armed;
   };
   using Woken = SmallVector<std::uint64_t, 8>;  // tickets
+  struct Resumer {
+    SmallVector<Completer<PopWake>, 8> pops;
+    PopWake why;
+    void operator()() {
+      for (auto& resume : pops) resume(why);
+    }
+  };
 
-  void set_timer();
+  void set_timer() REQUIRES(mutex_);
   void on_timer(std::int64_t mono_us);
-  Completer<PopWake> unpark(std::uint64_t ticket);
-  void wake(std::unique_lock<std::mutex> lock, const Woken& tickets, PopWake why);
+  Completer<PopWake> unpark(std::uint64_t ticket) REQUIRES(mutex_);
+  // Unparks the pops. Call the result once the mutex is released: it resumes them.
+  [[nodiscard]] Resumer wake(const Woken& tickets, PopWake why) REQUIRES(mutex_);
 
   Executor& timers_;
-  mutable std::mutex mutex_;                                   // guards everything below
-  std::map<QueueName, Queue> queues_;                          // only queues with a registered pop
-  std::map<std::uint64_t, PopCall*> parked_;                   // by ticket
-  std::set<std::pair<std::int64_t, std::uint64_t>> timeouts_;  // `parked_until` and ticket
-  std::set<std::int64_t> timers_set_;                          // when the pending timers fire
-  std::uint64_t last_ticket_ = 0;
-  std::size_t pops_ = 0;
-  bool released_ = false;
+  mutable Mutex mutex_;
+  std::map<QueueName, Queue> queues_ GUARDED_BY(mutex_);         // only queues with a registered pop
+  std::map<std::uint64_t, PopCall*> parked_ GUARDED_BY(mutex_);  // by ticket
+  std::set<std::pair<std::int64_t, std::uint64_t>> timeouts_ GUARDED_BY(mutex_);  // `parked_until` and ticket
+  std::set<std::int64_t> timers_set_ GUARDED_BY(mutex_);  // when the pending timers fire
+  std::uint64_t last_ticket_ GUARDED_BY(mutex_) = 0;
+  std::size_t pops_ GUARDED_BY(mutex_) = 0;
+  bool released_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace queen::broker

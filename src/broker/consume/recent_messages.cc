@@ -24,12 +24,6 @@ std::uint64_t recent_hash(Pid pid, std::uint64_t offset) {
   return mixed ^ mixed >> 32 ^ offset % 2;
 }
 
-void each_indexed_offset(const auto& append, const auto& visit) {
-  const std::uint64_t end = append.base_offset + append.count;
-  for (std::uint64_t at = append.base_offset; at < end; at += kRecentKeyStride - at % kRecentKeyStride)
-    visit(at);
-}
-
 }  // namespace
 
 std::size_t expected_messages(std::span<const machine::PopClaim> claims) {
@@ -44,7 +38,7 @@ RecentMessages::RecentMessages(std::uint64_t bytes_max, Executor& timers)
 
 void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
   const std::int64_t now_us = timers_.clock().mono_us();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   index_.resize(bytes_max_ / kRecentIndexShare / sizeof(Set));
   if (index_.empty()) return;
   for (const qlog::MessageToWrite& record : records)
@@ -77,12 +71,14 @@ void RecentMessages::insert(const Append& append, BytesView stored, std::int64_t
       (first_block_ + blocks_.size() - 1) * kRecentBlockBytesMax + block.records.size();
   block.records.append(reinterpret_cast<const char*>(&append), sizeof append).append(stored);
   block.written_mono_us = now_us;
-  each_indexed_offset(append, [&](std::uint64_t offset) {
+  const std::uint64_t end = append.base_offset + append.count;
+  for (std::uint64_t offset = append.base_offset; offset < end;
+       offset += kRecentKeyStride - offset % kRecentKeyStride) {
     const std::uint64_t hash = recent_hash(append.pid, offset);
     auto& keys = index_[set_of(hash)].keys;
     std::shift_right(keys.begin(), keys.end(), 1);
     keys.front() = position << kRecentTagBits | static_cast<std::uint8_t>(hash);
-  });
+  }
 }
 
 RecentMessages::Block RecentMessages::take_oldest() {
@@ -97,7 +93,7 @@ void RecentMessages::schedule_expiry() {
   if (index_.empty() || std::exchange(expiry_scheduled_, true)) return;
   timers_.post_after(kKeepUs, [this] {
     const std::int64_t before_us = timers_.clock().mono_us() - kKeepUs;
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     while (!blocks_.empty() && blocks_.front().written_mono_us <= before_us) take_oldest();
     if (blocks_.empty()) index_ = std::vector<Set>();
     expiry_scheduled_ = false;
@@ -110,7 +106,7 @@ std::uint64_t RecentMessages::used_bytes() const {
 }
 
 std::uint64_t RecentMessages::bytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return used_bytes();
 }
 
@@ -137,19 +133,17 @@ void RecentMessages::each_candidate(Pid pid, std::uint64_t offset, const auto& v
 
 void RecentMessages::prefetch(std::span<const machine::PopClaim> claims) const {
   constexpr std::size_t kMessagesPerClaim = 8, kBytesPerRecord = 384;
-  const auto each_message = [claims](const auto& visit) {
-    for (const machine::PopClaim& claim : claims)
-      for (std::uint64_t at = claim.deliver_from;
-           at <= claim.last && at < claim.deliver_from + kMessagesPerClaim; ++at)
-        visit(claim.pid, at);
+  const auto end_of = [](const machine::PopClaim& claim) {
+    return std::min(claim.last + 1, claim.deliver_from + kMessagesPerClaim);
   };
-  each_message(
-      [this](Pid pid, std::uint64_t at) { prefetch_bytes(&index_[set_of(recent_hash(pid, at))], 1); });
-  each_message([&](Pid pid, std::uint64_t at) {
-    each_candidate(pid, at, [&](BytesView record) {
-      prefetch_bytes(record.data(), std::min(record.size(), kBytesPerRecord));
-    });
-  });
+  for (const machine::PopClaim& claim : claims)
+    for (std::uint64_t at = claim.deliver_from; at < end_of(claim); ++at)
+      prefetch_bytes(&index_[set_of(recent_hash(claim.pid, at))], 1);
+  for (const machine::PopClaim& claim : claims)
+    for (std::uint64_t at = claim.deliver_from; at < end_of(claim); ++at)
+      each_candidate(claim.pid, at, [&](BytesView record) {
+        prefetch_bytes(record.data(), std::min(record.size(), kBytesPerRecord));
+      });
 }
 
 std::optional<RecentMessages::Copy::Part> RecentMessages::find(Pid pid, std::uint64_t offset) const {
@@ -185,7 +179,7 @@ RecentMessages::Copy RecentMessages::copy(std::span<const machine::PopClaim> cla
   Copy out;
   out.parts_.reserve(expected_messages(claims));
   std::size_t bytes = 0;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (blocks_.empty()) return out;
   prefetch(claims);
   for (const machine::PopClaim& claim : claims) {

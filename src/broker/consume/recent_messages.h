@@ -6,10 +6,10 @@
 
 #include <array>
 #include <deque>
-#include <mutex>
 #include <span>
 
 #include "base/async/executor.h"
+#include "base/mutex.h"
 #include "broker/response.h"
 #include "machine/commands/pop.h"
 #include "qlog/queue_logs.h"
@@ -79,27 +79,27 @@ class RecentMessages {
     std::int64_t written_mono_us = 0;
   };
 
-  // These require the mutex.
   static Copy::Part part_at(const char* record);
-  std::size_t set_of(std::uint64_t hash) const;
-  void each_candidate(Pid pid, std::uint64_t offset, const auto& visit) const;
-  void prefetch(std::span<const machine::PopClaim> claims) const;
-  std::optional<Copy::Part> find(Pid pid, std::uint64_t offset) const;
+  std::size_t set_of(std::uint64_t hash) const REQUIRES(mutex_);
+  void each_candidate(Pid pid, std::uint64_t offset, const auto& visit) const REQUIRES(mutex_);
+  void prefetch(std::span<const machine::PopClaim> claims) const REQUIRES(mutex_);
+  std::optional<Copy::Part> find(Pid pid, std::uint64_t offset) const REQUIRES(mutex_);
   std::optional<std::size_t> find_claim(const machine::PopClaim& claim, std::size_t bytes_max,
-                                        std::vector<Copy::Part>& parts) const;
-  void insert(const Append& append, BytesView stored, std::int64_t now_us);
-  Block take_oldest();
-  std::uint64_t used_bytes() const;
-  void schedule_expiry();
+                                        std::vector<Copy::Part>& parts) const REQUIRES(mutex_);
+  void insert(const Append& append, BytesView stored, std::int64_t now_us) REQUIRES(mutex_);
+  Block take_oldest() REQUIRES(mutex_);
+  std::uint64_t used_bytes() const REQUIRES(mutex_);
+  void schedule_expiry() REQUIRES(mutex_);
 
   const std::uint64_t bytes_max_;
   const std::size_t block_bytes_;
   Executor& timers_;
-  mutable std::mutex mutex_;       // guards everything below
-  std::deque<Block> blocks_;       // oldest first
-  std::uint64_t first_block_ = 1;  // the number of the oldest; a position is a block's number and an offset
-  std::vector<Set> index_;         // empty while there are no blocks
-  bool expiry_scheduled_ = false;
+  mutable Mutex mutex_;
+  std::deque<Block> blocks_ GUARDED_BY(mutex_);  // oldest first
+  std::uint64_t first_block_ GUARDED_BY(mutex_) =
+      1;  // the number of the oldest; a position is a block's number and an offset
+  std::vector<Set> index_ GUARDED_BY(mutex_);  // empty while there are no blocks
+  bool expiry_scheduled_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace queen::broker

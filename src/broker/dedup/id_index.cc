@@ -72,7 +72,7 @@ void IdIndex::open() {
 }
 
 void IdIndex::publish_runs() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   runs_ = chain_.runs();
   until_us_ = chain_.until_us();
 }
@@ -82,7 +82,7 @@ Status IdIndex::extend(std::int64_t until) {
   if (Status status = chain_.extend(until); !status) return status;
   Status status = checked(add_to_filter(*chain_.runs().back()));
   if (!status) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     filters_ = {};
     filter_bytes_.reset();
   }
@@ -97,7 +97,7 @@ Status IdIndex::add_to_filter(const IdRun& run) {
   while (cursor.valid()) {
     for (keys.clear(); cursor.valid() && keys.size() < kKeysPerLock; cursor.advance())
       keys.push_back(cursor.entry().key);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const std::uint64_t key : keys) filters_[key >> kShardShift].add(key);
   }
   return cursor.status();
@@ -126,16 +126,16 @@ Status IdIndex::fit_filter() {
 
 // Each shard, old or new, has all of its keys, so an error leaves the filter correct.
 Status IdIndex::rebuild_filter(std::uint64_t bytes) {
-  for (std::uint64_t shard = 0; shard < filters_.size(); ++shard) {
+  for (std::uint64_t shard = 0; shard < std::tuple_size_v<Filters>; ++shard) {
     if (cancelled_) return Error{Errc::busy, "this node is stopping"};
-    IdFilter filter(bytes / filters_.size());
+    IdFilter filter(bytes / std::tuple_size_v<Filters>);
     for (const auto& run : chain_.runs()) {
       RunCursor cursor(*run, shard << kShardShift);
       for (; cursor.valid() && cursor.entry().key >> kShardShift == shard; cursor.advance())
         filter.add(cursor.entry().key);
       if (!cursor.status()) return cursor.status();
     }
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::swap(filters_[shard], filter);
   }
   filter_bytes_ = bytes;
@@ -151,7 +151,7 @@ Status IdIndex::checked(Status status) {
 }
 
 std::int64_t IdIndex::until_us() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return until_us_;
 }
 
@@ -161,7 +161,7 @@ void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
   const std::size_t total = hashes.size() / kHashBytes;
   for (std::size_t first = 0; first < total; first += keys.size()) {
     const std::size_t count = std::min(keys.size(), total - first);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (std::size_t i = 0; i < count; ++i)
       keys[i] = id_key(chain_.seed(), pid, hashes.substr((first + i) * kHashBytes, kHashBytes));
     // In a loop of their own, the TLB misses of the prefetches overlap.
@@ -174,7 +174,7 @@ void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
 
 Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers) {
   const std::int64_t evicted_before = machine::evicted_before_us(node_.store.read());
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const IdRuns runs = runs_;
   const std::int64_t until = until_us_;
   lock.unlock();
@@ -203,7 +203,7 @@ Error IdIndex::lookup_error(const Error& cause) {
 }
 
 IdIndex::Stats IdIndex::stats() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Stats out{entries_of(runs_), 0, lookups_};
   for (const IdFilter& filter : filters_) out.filter_bytes += filter.bytes();
   return out;

@@ -5,9 +5,9 @@
 
 #include <array>
 #include <atomic>
-#include <mutex>
 #include <span>
 
+#include "base/mutex.h"
 #include "broker/dedup/id_run.h"
 #include "broker/dedup/run_chain.h"
 #include "machine/model/evicted_ids.h"
@@ -66,10 +66,10 @@ class IdIndex final : public machine::EvictedIdFilter {
   std::uint64_t filter_keys_ = 0;              // added since the filter was built, including expired ones
   std::optional<std::uint64_t> filter_bytes_;  // as requested when it was built
 
-  mutable std::mutex mutex_;  // guards the next three; never held across I/O
-  IdRuns runs_;               // the filters have all of their keys
-  std::int64_t until_us_ = 0;
-  Filters filters_;
+  mutable Mutex mutex_;             // never held across I/O
+  IdRuns runs_ GUARDED_BY(mutex_);  // the filters have all of their keys
+  std::int64_t until_us_ GUARDED_BY(mutex_) = 0;
+  Filters filters_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

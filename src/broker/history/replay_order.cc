@@ -34,7 +34,7 @@ std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::View& view
 
 std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::GroupId id,
                                                        const machine::PopOutcome& asked) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<machine::ColdRead> out;
   std::int64_t left = asked.batch;
   for (std::size_t n = replay.unread.size(); n > 0 && left > 0 && out.size() < asked.partitions_max; --n) {
@@ -70,7 +70,7 @@ Task<std::optional<LakePosition>> ReplayOrder::position_of(machine::ColdRead loo
                          lookup.from == 0 ? "" : partition->range.partition};
 }
 
-// Requires mutex_. Keeps some of the earlier runs, whose partitions are leased.
+// Keeps some of the earlier runs, whose partitions are leased.
 std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::GroupId id,
                                                       const LakeStep& step) {
   constexpr std::size_t kKeptRunsMax = 1024;
@@ -100,7 +100,7 @@ std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::Gro
 Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const PartitionHistory& any,
                                 machine::ColdRead start) {
   const auto locked = [this](const auto& work) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return work();
   };
   const auto before = locked([&] { return replay.position; });
@@ -109,8 +109,10 @@ Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const Partiti
   if (!from) co_return;
   auto scanned = co_await history_.scan(any, *from);
   const LakeStep step = std::move(scanned).value_or(LakeStep());  // the pop's own read reports an error
-  const auto behind =
-      locked([&] { return replay.position == before ? install(replay, id, step) : std::nullopt; });
+  const auto behind = locked([&] {
+    mutex_.assume_held();
+    return replay.position == before ? install(replay, id, step) : std::nullopt;
+  });
   if (!behind) co_return;
   const auto earlier = co_await position_of(*behind);
   if (earlier && earlier->ts_us < from->ts_us) locked([&] { replay = Replay{earlier, {}, {}}; });
@@ -142,7 +144,7 @@ Task<std::vector<machine::ColdRead>> ReplayOrder::choose(const std::string& grou
 void ReplayOrder::narrow(const std::string& group, PartitionHistory& partition) {
   const auto replay = replays_.find(key_of(group, partition));
   if (!replay) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = replay->runs.find(partition.pid);
   LakeRange& range = partition.range;
   if (found == replay->runs.end()) return;
@@ -156,7 +158,7 @@ void ReplayOrder::narrow(const std::string& group, PartitionHistory& partition) 
 }
 
 void ReplayOrder::leave_out(const std::string& group, const PartitionHistory& partition) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto replay = replays_.find(key_of(group, partition))) replay->runs.erase(partition.pid);
 }
 

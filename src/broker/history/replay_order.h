@@ -4,9 +4,9 @@
 #pragma once
 
 #include <deque>
-#include <mutex>
 
 #include "base/lru_cache.h"
+#include "base/mutex.h"
 #include "broker/history/history.h"
 #include "machine/commands/pop.h"
 
@@ -46,11 +46,12 @@ class ReplayOrder {
   Task<std::optional<LakePosition>> position_of(machine::ColdRead lookup);
   Task<void> advance(Replay& replay, store::GroupId id, const PartitionHistory& any, machine::ColdRead start);
   // Returns the lookup of a partition that has earlier messages to read, if most do.
-  std::optional<machine::ColdRead> install(Replay& replay, store::GroupId id, const LakeStep& step);
+  std::optional<machine::ColdRead> install(Replay& replay, store::GroupId id, const LakeStep& step)
+      REQUIRES(mutex_);
 
   const store::SharedStore& store_;
   const History& history_;
-  std::mutex mutex_;  // guards the replays; taken before the store's lock
+  Mutex mutex_;  // for the contents of every Replay; taken before the store's lock
   LruCache<std::string, Replay> replays_{64};
 };
 

@@ -47,13 +47,13 @@ void ReleaseTracker::add(Pid pid, std::uint64_t end) {
 void ReleaseTracker::after_apply() {
   if (applying_ && applying_->empty()) return;
   const Releases releases = std::exchange(applying_, Releases(std::in_place));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!releases) return applied_.reset();
   for (const Release& release : *releases) add_release(applied_, release);
 }
 
 ReleaseTracker::Releases ReleaseTracker::take() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::exchange(applied_, Releases(std::in_place));
 }
 

@@ -3,10 +3,10 @@
 #pragma once
 
 #include <cstddef>
-#include <mutex>
 #include <optional>
 #include <vector>
 
+#include "base/mutex.h"
 #include "machine/model/effects.h"
 #include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
@@ -36,8 +36,8 @@ class ReleaseTracker {
   const store::Store& store_;
   const qlog::Layout layout_;
   Releases applying_{std::in_place};
-  std::mutex mutex_;  // guards applied_
-  Releases applied_{std::in_place};
+  Mutex mutex_;
+  Releases applied_ GUARDED_BY(mutex_){std::in_place};
 };
 
 }  // namespace queen::broker

@@ -372,7 +372,7 @@ Task<void> RetentionScanner::send(Job& job) {
 void RetentionHolds::add(const std::string& tenant, const std::string& queue, const std::string& sink,
                          std::uint64_t bytes) {
   if (bytes == 0) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   RetentionHold& hold = counting_[{tenant, queue}];
   hold.tenant = tenant;
   hold.queue = queue;
@@ -381,13 +381,13 @@ void RetentionHolds::add(const std::string& tenant, const std::string& queue, co
 }
 
 void RetentionHolds::end_round() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   published_.swap(counting_);
   counting_.clear();
 }
 
 std::vector<RetentionHold> RetentionHolds::list() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<RetentionHold> out;
   for (const auto& [name, hold] : published_) out.push_back(hold);
   return out;

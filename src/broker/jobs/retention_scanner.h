@@ -7,7 +7,6 @@
 #include <deque>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -17,6 +16,7 @@
 #include <vector>
 
 #include "base/log.h"
+#include "base/mutex.h"
 #include "broker/broker.h"
 #include "broker/jobs/retention_schedule.h"
 #include "broker/pipeline/submit.h"
@@ -52,9 +52,9 @@ class RetentionHolds {
 
  private:
   using ByQueue = std::map<std::pair<std::string, std::string>, RetentionHold>;
-  mutable std::mutex mutex_;  // guards everything below
-  ByQueue counting_;          // bounded by the queues that have a hold
-  ByQueue published_;
+  mutable Mutex mutex_;
+  ByQueue counting_ GUARDED_BY(mutex_);  // bounded by the queues that have a hold
+  ByQueue published_ GUARDED_BY(mutex_);
 };
 
 // Steps read the log index from disk, without the store lock.

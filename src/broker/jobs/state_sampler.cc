@@ -151,12 +151,12 @@ class DueTimerScan final : public StateScan {
 }  // namespace
 
 std::shared_ptr<const StateSample> StateSampler::latest() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return latest_;
 }
 
 void StateSampler::publish(std::shared_ptr<const StateSample> sample) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   latest_.swap(sample);
 }
 

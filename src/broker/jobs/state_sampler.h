@@ -3,10 +3,10 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "base/async/job.h"
+#include "base/mutex.h"
 #include "broker/metrics/state_sample.h"
 #include "qlog/queue_logs.h"
 #include "store/store.h"
@@ -44,8 +44,8 @@ class StateSampler {
   const MakeScans make_scans_;
   const std::int64_t interval_us_;
   const std::size_t series_max_;
-  mutable std::mutex mutex_;                   // guards latest_
-  std::shared_ptr<const StateSample> latest_;  // shared with the scrapes in progress
+  mutable Mutex mutex_;
+  std::shared_ptr<const StateSample> latest_ GUARDED_BY(mutex_);  // shared with the scrapes in progress
 };
 
 }  // namespace queen::broker

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstdlib>
 #include <map>
-#include <mutex>
 
 #include "base/table_hash.h"
 #include "broker/query/store_scan.h"
@@ -41,7 +40,7 @@ NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, Metrics
 
 Task<void> NodeMetrics::write_history(Job& job) {
   {
-    const std::unique_lock lock(flush_mutex_);
+    const MutexLock lock(flush_mutex_);
     files_.open();
     written_until_us_ = std::max(written_until_us_, files_.newest_us());
     files_.prune(parts_.clock.wall_us());
@@ -60,7 +59,7 @@ Task<void> NodeMetrics::write_history(Job& job) {
 void NodeMetrics::finish() {
   if (settings_.flush_us == 0) return;
   {
-    const std::unique_lock lock(flush_mutex_);
+    const MutexLock lock(flush_mutex_);
     if (finished_) return;
     finished_ = true;
   }
@@ -74,10 +73,10 @@ CounterHandle NodeMetrics::of(std::string_view tenant, std::string_view queue) {
 
 void NodeMetrics::erase_tenant(std::string tenant) {
   parts_.files.post([this, tenant = std::move(tenant)] {
-    const std::unique_lock lock(flush_mutex_);
+    const MutexLock lock(flush_mutex_);
     queues_.erase_tenant(tenant);
     files_.erase_tenant(tenant);
-    const std::lock_guard last(last_mutex_);
+    const MutexLock last(last_mutex_);
     std::erase_if(last_rows_, [&](const QueueOpsRow& row) { return row.tenant == tenant; });
   });
 }
@@ -93,14 +92,14 @@ ProcessUsage NodeMetrics::process() const {
 }
 
 OpCounts NodeMetrics::totals() const {
-  const std::lock_guard lock(last_mutex_);
+  const MutexLock lock(last_mutex_);
   OpCounts out = node_before_;
   out += node_.read();
   return out;
 }
 
 LagSum NodeMetrics::loop_lag() const {
-  const std::lock_guard lock(last_mutex_);
+  const MutexLock lock(last_mutex_);
   LagSum out = loop_before_;
   out += loop_.read().lag;
   return out;
@@ -125,7 +124,7 @@ void NodeMetrics::sample_gauges() {
   const NodeGauges now = parts_.gauges();
   const ProcessUsage use = process();
   const std::int64_t mono = parts_.clock.mono_us();
-  const std::lock_guard lock(last_mutex_);
+  const MutexLock lock(last_mutex_);
   const std::int64_t passed = mono - used_mono_us_;
   samples_.add_sample({cpu_share(use.cpu_user_us - used_.cpu_user_us, passed),
                        cpu_share(use.cpu_system_us - used_.cpu_system_us, passed), use.rss_bytes,
@@ -177,14 +176,14 @@ std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows)
 
 // Returns whether the row of the node was written.
 bool NodeMetrics::flush() {
-  const std::unique_lock lock(flush_mutex_);
+  const MutexLock lock(flush_mutex_);
   const std::int64_t now = parts_.clock.wall_us();
   NodeRow node{period_from_us_, now, {}, {}, {}};
   auto queues = with_parked(queues_.take());
   // Drop the rows of queues that do not exist.
   std::erase_if(queues, [&](const QueueOpsRow& row) { return !created_at(row.tenant, row.queue); });
   {
-    const std::lock_guard last(last_mutex_);
+    const MutexLock last(last_mutex_);
     node.ops = node_.take();
     node.loop = loop_.take().lag;
     node.gauges = std::exchange(samples_, {});
@@ -213,24 +212,24 @@ bool NodeMetrics::flush() {
 }
 
 NodeRow NodeMetrics::running_row() const {
-  const std::lock_guard last(last_mutex_);
+  const MutexLock last(last_mutex_);
   return {period_from_us_, parts_.clock.wall_us(), node_.read(), loop_.read().lag, samples_};
 }
 
 std::vector<QueueOpsRow> NodeMetrics::last_rows() const {
-  const std::lock_guard lock(last_mutex_);
+  const MutexLock lock(last_mutex_);
   return last_rows_;
 }
 
 std::optional<std::int64_t> NodeMetrics::written_until_us() const {
-  const std::shared_lock lock(flush_mutex_);
+  const SharedLock lock(flush_mutex_);
   if (written_until_us_ == 0) return std::nullopt;
   return written_until_us_;
 }
 
 std::vector<NodeRow> NodeMetrics::node_rows(std::int64_t from_us, std::int64_t to_us) const {
   std::vector<NodeRow> out;
-  const std::shared_lock lock(flush_mutex_);
+  const SharedLock lock(flush_mutex_);
   const auto add = [&](const NodeRow& row) {
     if (within(row.from_us, from_us, to_us)) out.push_back(row);
   };
@@ -242,7 +241,7 @@ std::vector<NodeRow> NodeMetrics::node_rows(std::int64_t from_us, std::int64_t t
 std::vector<QueueOpsRow> NodeMetrics::queue_rows(const std::string& tenant, std::int64_t from_us,
                                                  std::int64_t to_us) const {
   std::vector<QueueOpsRow> out;
-  const std::shared_lock lock(flush_mutex_);
+  const SharedLock lock(flush_mutex_);
   const auto add = [&](QueueOpsRow row) {
     if (row.tenant == tenant && within(row.from_us, from_us, to_us)) out.push_back(std::move(row));
   };
@@ -260,7 +259,7 @@ std::vector<LagPoint> NodeMetrics::lag_history(const LagQuery& query) const {
     if (row.group != query.group || row.queue != query.queue || row.tenant != query.tenant) return;
     if (row.lag.at_us >= from_us && row.lag.at_us <= query.to_us) out.push_back(row.lag);
   };
-  const std::shared_lock lock(flush_mutex_);
+  const SharedLock lock(flush_mutex_);
   files_.read(HistoryFiles::Kind::group, from_us, query.to_us, {nullptr, nullptr, add});
   std::ranges::for_each(sampled_lag(), add);
   return out;
@@ -300,11 +299,11 @@ OpCountersPtr QueueCounterTable::of(std::string_view tenant, std::string_view qu
   const NameView name{tenant, queue};
   Shard& shard = shards_[Hash{}(name) % kShards];
   {
-    const std::shared_lock lock(shard.mutex);
+    const SharedLock lock(shard.mutex);
     const auto found = shard.counters.find(name);
     if (found != shard.counters.end()) return found->second;
   }
-  const std::unique_lock lock(shard.mutex);
+  const MutexLock lock(shard.mutex);
   const auto found = shard.counters.find(name);
   if (found != shard.counters.end()) return found->second;
   if (shard.counters.size() >= kQueuesMax / kShards) return nullptr;
@@ -316,7 +315,7 @@ OpCountersPtr QueueCounterTable::of(std::string_view tenant, std::string_view qu
 std::vector<QueueOpsRow> QueueCounterTable::take() {
   std::vector<QueueOpsRow> out;
   for (Shard& shard : shards_) {
-    const std::unique_lock lock(shard.mutex);
+    const MutexLock lock(shard.mutex);
     for (auto at = shard.counters.begin(); at != shard.counters.end();) {
       // No new reference can be taken under the lock, so erasing unreferenced counters loses nothing.
       const bool in_use = at->second.use_count() > 1;
@@ -332,7 +331,7 @@ std::vector<QueueOpsRow> QueueCounterTable::take() {
 std::vector<QueueOpsRow> QueueCounterTable::read() const {
   std::vector<QueueOpsRow> out;
   for (const Shard& shard : shards_) {
-    const std::shared_lock lock(shard.mutex);
+    const SharedLock lock(shard.mutex);
     for (const auto& [name, counters] : shard.counters) {
       OpCounts ops = counters->read();
       if (!ops.empty()) out.push_back({0, name.tenant, name.queue, ops, 0});
@@ -343,7 +342,7 @@ std::vector<QueueOpsRow> QueueCounterTable::read() const {
 
 void QueueCounterTable::erase_tenant(std::string_view tenant) {
   for (Shard& shard : shards_) {
-    const std::unique_lock lock(shard.mutex);
+    const MutexLock lock(shard.mutex);
     std::erase_if(shard.counters, [&](const auto& one) { return one.first.tenant == tenant; });
   }
 }

@@ -6,8 +6,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
-#include <shared_mutex>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -16,6 +14,7 @@
 #include "base/async/job.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "broker/metrics/history_files.h"
 #include "broker/metrics/metrics.h"
 #include "broker/metrics/state_sample.h"
@@ -74,8 +73,8 @@ class QueueCounterTable {
     }
   };
   struct Shard {
-    mutable std::shared_mutex mutex;  // guards the map; the counters are atomic
-    std::unordered_map<Name, OpCountersPtr, Hash, Equal> counters;
+    mutable SharedMutex mutex;  // the counters are atomic
+    std::unordered_map<Name, OpCountersPtr, Hash, Equal> counters GUARDED_BY(mutex);
   };
   static constexpr std::size_t kShards = 16;
   std::array<Shard, kShards> shards_;
@@ -140,9 +139,8 @@ class NodeMetrics final : public Metrics {
   void sample_gauges();
   bool flush();
   std::int64_t next_flush_in_us() const;
-  // Requires flush_mutex_, shared or exclusive.
-  NodeRow running_row() const;
-  std::vector<QueueOpsRow> with_parked(std::vector<QueueOpsRow> rows) const;
+  NodeRow running_row() const REQUIRES_SHARED(flush_mutex_);
+  std::vector<QueueOpsRow> with_parked(std::vector<QueueOpsRow> rows) const REQUIRES_SHARED(flush_mutex_);
   std::vector<GroupLagRow> sampled_lag() const;
   // Returns nullopt if there is no such queue.
   std::optional<std::int64_t> created_at(std::string_view tenant, std::string_view queue) const;
@@ -153,19 +151,19 @@ class NodeMetrics final : public Metrics {
   OpCounters node_, loop_;  // current period; loop_ uses only the lag
   QueueCounterTable queues_;
 
-  mutable std::shared_mutex flush_mutex_;  // guards what follows, down to finished_
-  HistoryFiles files_;
-  std::int64_t period_from_us_ = 0;
-  std::int64_t written_until_us_ = 0;  // 0: no row was written yet
-  bool finished_ = false;
+  mutable SharedMutex flush_mutex_;
+  HistoryFiles files_ GUARDED_BY(flush_mutex_);
+  std::int64_t period_from_us_ GUARDED_BY(flush_mutex_) = 0;
+  std::int64_t written_until_us_ GUARDED_BY(flush_mutex_) = 0;  // 0: no row was written yet
+  bool finished_ GUARDED_BY(flush_mutex_) = false;
 
-  mutable std::mutex last_mutex_;  // guards what follows
-  GaugeSamples samples_;           // current period
-  OpCounts node_before_;           // total of completed periods
-  LagSum loop_before_;
-  ProcessUsage used_;  // at the previous sample
-  std::int64_t used_mono_us_ = 0;
-  std::vector<QueueOpsRow> last_rows_;
+  mutable Mutex last_mutex_;
+  GaugeSamples samples_ GUARDED_BY(last_mutex_);  // current period
+  OpCounts node_before_ GUARDED_BY(last_mutex_);  // total of completed periods
+  LagSum loop_before_ GUARDED_BY(last_mutex_);
+  ProcessUsage used_ GUARDED_BY(last_mutex_);  // at the previous sample
+  std::int64_t used_mono_us_ GUARDED_BY(last_mutex_) = 0;
+  std::vector<QueueOpsRow> last_rows_ GUARDED_BY(last_mutex_);
 };
 
 }  // namespace queen::broker

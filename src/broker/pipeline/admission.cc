@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <deque>
-#include <mutex>
 #include <vector>
+
+#include "base/mutex.h"
 
 namespace queen::broker {
 namespace {
@@ -23,10 +24,10 @@ struct Admission::State : std::enable_shared_from_this<State> {
     Decided decided;
   };
 
-  bool fits(std::uint64_t bytes) const {
+  bool fits(std::uint64_t bytes) const REQUIRES(mutex) {
     return held == 0 || (bytes <= limits.bytes_max && held <= limits.bytes_max - bytes);
   }
-  bool must_wait(std::uint64_t bytes) const { return !waiting.empty() || !fits(bytes); }
+  bool must_wait(std::uint64_t bytes) const REQUIRES(mutex) { return !waiting.empty() || !fits(bytes); }
   // Adds ±25% jitter, so that clients that arrived together do not retry together.
   std::int64_t hold_us() {
     const std::int64_t quarter = limits.hold_us / 4;
@@ -35,24 +36,24 @@ struct Admission::State : std::enable_shared_from_this<State> {
            static_cast<std::int64_t>(random.next() % static_cast<std::uint64_t>(2 * quarter));
   }
   void release(std::uint64_t bytes);
-  void arm();
+  void arm() REQUIRES(mutex);
   void expire_waiters();
 
   const Limits limits;
   Executor& timers;
   Random& random;
   Logger log;
-  mutable std::mutex mutex;  // guards everything below
-  std::uint64_t held = 0;
-  std::deque<Waiting> waiting;
-  bool armed = false, closed = false;
-  std::uint64_t waited = 0, rejected = 0;
+  mutable Mutex mutex;
+  std::uint64_t held GUARDED_BY(mutex) = 0;
+  std::deque<Waiting> waiting GUARDED_BY(mutex);
+  bool armed GUARDED_BY(mutex) = false, closed GUARDED_BY(mutex) = false;
+  std::uint64_t waited GUARDED_BY(mutex) = 0, rejected GUARDED_BY(mutex) = 0;
 };
 
 void Admission::State::release(std::uint64_t bytes) {
   std::vector<Waiting> admitted;
   {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     held -= bytes;
     while (!waiting.empty() && fits(waiting.front().bytes)) {
       held += waiting.front().bytes;
@@ -63,7 +64,6 @@ void Admission::State::release(std::uint64_t bytes) {
   for (auto& next : admitted) next.decided(Permit(shared_from_this(), next.bytes));
 }
 
-// Requires the mutex.
 void Admission::State::arm() {
   if (armed) return;
   armed = true;
@@ -76,7 +76,7 @@ void Admission::State::expire_waiters() {
   std::vector<Decided> expired;
   std::uint64_t before = 0;
   {
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     armed = false;
     const std::int64_t now = timers.clock().mono_us();
     std::deque<Waiting> left;
@@ -122,7 +122,7 @@ void Admission::enter(std::uint64_t bytes, Decided decided) {
   if (state_->limits.bytes_max == 0) return decided(Permit());
   bool closed = false;
   {
-    const std::lock_guard lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     closed = state_->closed;
     if (!closed && state_->must_wait(bytes)) {
       ++state_->waited;
@@ -138,7 +138,7 @@ void Admission::enter(std::uint64_t bytes, Decided decided) {
 
 std::optional<Admission::Permit> Admission::try_enter(std::uint64_t bytes) {
   if (state_->limits.bytes_max == 0) return Permit();
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   if (state_->closed || state_->must_wait(bytes)) return std::nullopt;
   state_->held += bytes;
   return Permit(state_, bytes);
@@ -147,7 +147,7 @@ std::optional<Admission::Permit> Admission::try_enter(std::uint64_t bytes) {
 void Admission::close() {
   std::deque<State::Waiting> waiting;
   {
-    const std::lock_guard lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     state_->closed = true;
     waiting.swap(state_->waiting);
   }
@@ -155,7 +155,7 @@ void Admission::close() {
 }
 
 Admission::Stats Admission::stats() const {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   return {state_->held, state_->waiting.size(), state_->waited, state_->rejected};
 }
 

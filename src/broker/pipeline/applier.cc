@@ -34,7 +34,7 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
                            deterministic ? "deterministic" : "node", error.what});
   }
   if (machine::is_skip_marker(*decoded)) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     skipped_.push_back({entry.index.value, entry.term});
   } else if (!entry.messages.empty()) {
     hooks_.appended(entry.messages);
@@ -65,12 +65,12 @@ std::int64_t Applier::stall_us() const {
 }
 
 std::optional<Health::ApplyFailure> Applier::failure() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return failure_;
 }
 
 std::vector<Health::SkippedEntry> Applier::skipped() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return skipped_;
 }
 
@@ -82,7 +82,7 @@ Error Applier::record_failure(Health::ApplyFailure failure) {
         {{"QUEEN_RAFT_APPLY_SKIP", fmt::format("{}{}:{}", group, failure.index, failure.digest)},
          {"reason", "set this on every node if every node fails on the same entry"}});
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   failure_ = failure;
   return {Errc::corrupt, fmt::format("apply failed at index {} term {} digest {}: {}", failure.index,
                                      failure.term, failure.digest, failure.error)};

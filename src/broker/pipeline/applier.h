@@ -5,9 +5,9 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 
+#include "base/mutex.h"
 #include "broker/health.h"
 #include "broker/node_context.h"
 #include "broker/pipeline/checkpointer.h"
@@ -56,9 +56,9 @@ class Applier {
   const Hooks hooks_;
   std::atomic<std::int64_t> stalled_since_us_{kNotStalled};
   bool long_stall_logged_ = false;
-  mutable std::mutex mutex_;  // guards the next two
-  std::optional<Health::ApplyFailure> failure_;
-  std::vector<Health::SkippedEntry> skipped_;
+  mutable Mutex mutex_;
+  std::optional<Health::ApplyFailure> failure_ GUARDED_BY(mutex_);
+  std::vector<Health::SkippedEntry> skipped_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

@@ -44,12 +44,12 @@ bool DiskWatermark::volume_full() {
 }
 
 std::string DiskWatermark::error_text(std::string_view what) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::string(what) + (usage_hint_.empty() ? "" : "; " + usage_hint_);
 }
 
 void DiskWatermark::set_usage_hint(std::string hint) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   usage_hint_ = std::move(hint);
 }
 
@@ -67,7 +67,7 @@ DiskReserve::DiskReserve(disk::Disk& disk, const std::string& directory, std::ui
 }
 
 bool DiskReserve::release() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!held_) return false;
   // A journalling file system reuses the blocks only after the directory is synced.
   auto done = disk_.remove_file(path_);
@@ -82,7 +82,7 @@ bool DiskReserve::release() {
 }
 
 void DiskReserve::restore(const disk::VolumeUse& usage) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (bytes_ == 0 || held_ || usage.free_bytes < 2 * bytes_) return;
   if (auto made = make(); !made) {
     ignore(disk_.remove_file(path_), "the next check retries");
@@ -102,7 +102,7 @@ Status DiskReserve::make() {
 }
 
 std::uint64_t DiskReserve::free_for_growth(const disk::VolumeUse& usage) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (held_ || usage.total_bytes < 2 * bytes_) return usage.free_bytes;
   return usage.free_bytes > bytes_ ? usage.free_bytes - bytes_ : 0;
 }

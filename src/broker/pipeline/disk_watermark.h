@@ -4,11 +4,11 @@
 
 #include <atomic>
 #include <cstdint>
-#include <mutex>
 #include <string>
 #include <string_view>
 
 #include "base/log.h"
+#include "base/mutex.h"
 #include "disk/disk.h"
 
 namespace queen::broker {
@@ -35,8 +35,8 @@ class DiskReserve {
   const std::string directory_, path_;
   const std::uint64_t bytes_;
   Logger log_;
-  mutable std::mutex mutex_;  // guards held_
-  bool held_ = false;
+  mutable Mutex mutex_;
+  bool held_ GUARDED_BY(mutex_) = false;
 };
 
 class DiskWatermark {
@@ -75,8 +75,8 @@ class DiskWatermark {
   std::atomic<bool> closed_{false};
   std::atomic<double> used_pct_{0};
   std::atomic<std::uint64_t> free_bytes_{0};
-  mutable std::mutex mutex_;  // guards usage_hint_
-  std::string usage_hint_;
+  mutable Mutex mutex_;
+  std::string usage_hint_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

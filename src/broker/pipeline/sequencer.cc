@@ -53,7 +53,10 @@ void Sequencer::start(EntryIndex next, const replica::Factory& make_replicator) 
   applied_ = machine::applied_index(store_).value;
   clock_.raise(machine::safe_time_us(store_));
   replicator_ = make_replicator({logs_, next, *threads_.writer, *threads_.syncer, replicator_events(), log_});
-  if (cluster() == nullptr) epoch_ = replica::Epoch{};
+  if (cluster() == nullptr) {
+    const MutexLock lock(mutex_);
+    epoch_ = replica::Epoch{};
+  }
   checkpointer_.on_ended([this] {
     checkpoint_if_due();
     apply_committed();
@@ -68,7 +71,7 @@ replica::Events Sequencer::replicator_events() {
     threads_.apply->defer([this, entries = std::move(entries)] { on_committed(entries); });
   };
   events.on_lost = [this](EntryIndex first, const Error& cause) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     lost_cause_ = cause.code;
     if (!lost_from_ || first < *lost_from_) lost_from_ = first;
     wake_planner();
@@ -85,7 +88,7 @@ replica::Events Sequencer::replicator_events() {
 void Sequencer::on_epoch(std::optional<replica::Epoch> epoch) {
   std::vector<Pending> queued;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     epoch_ = epoch;
     queued = queue_.take_all();
   }
@@ -96,7 +99,7 @@ void Sequencer::on_epoch(std::optional<replica::Epoch> epoch) {
 void Sequencer::submit(Pending pending) {
   std::optional<RequestError> error;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     error = check_accepting(pending.command);
     if (!error) {
       const bool over_depth = queue_.size() >= settings_.command_queue_depth;
@@ -111,7 +114,6 @@ void Sequencer::submit(Pending pending) {
   reject(std::move(pending), std::move(*error));
 }
 
-// Requires the mutex.
 std::optional<RequestError> Sequencer::check_accepting(const machine::Command& command) const {
   if (!cause_.empty()) return RequestError{ErrorCode::retry, "this node is not accepting writes: " + cause_};
   if (stopping_) return RequestError{ErrorCode::retry, "this node is stopping"};
@@ -133,7 +135,7 @@ std::optional<RequestError> Sequencer::check_accepting(const machine::Command& c
   return std::nullopt;
 }
 
-// Requires mutex_. Ensures that commands beyond the queue depth time out even if the planner is stalled.
+// Ensures that commands beyond the queue depth time out even if the planner is stalled.
 void Sequencer::schedule_deadline_sweep() {
   if (sweep_scheduled_) return;
   sweep_scheduled_ = true;
@@ -144,7 +146,7 @@ void Sequencer::sweep_deadlines() {
   const std::int64_t now = threads_.apply->clock().mono_us();
   std::vector<Pending> late;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     sweep_scheduled_ = false;
     late = queue_.take_late(now);
     if (queue_.size() > settings_.command_queue_depth) schedule_deadline_sweep();
@@ -155,32 +157,32 @@ void Sequencer::sweep_deadlines() {
 void Sequencer::stop() {
   if (!replicator_ || std::exchange(stop_called_, true)) return;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     stopping_ = true;
   }
   // Entries in flight must not wait forever for file descriptors.
   replicator_->stop_waiting();
   // Wait until every accepted command has completed.
   threads_.apply->run_until([this] {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     return !planning_ && (!cause_.empty() || cluster() != nullptr || (queue_.empty() && in_flight_.empty()));
   });
   replicator_->stop();
 }
 
 std::size_t Sequencer::in_flight() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return in_flight_.size();
 }
 
 std::string Sequencer::stopped_cause() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return cause_;
 }
 
 void Sequencer::poison(const Error& cause) {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (!cause_.empty()) return;
     cause_ = cause.what;
   }
@@ -197,7 +199,7 @@ void Sequencer::fail_all(const RequestError& error) {
   std::deque<InFlight> in_flight;
   std::vector<Pending> queue;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     in_flight.swap(in_flight_);
     queue = queue_.take_all();
   }
@@ -231,9 +233,9 @@ void Sequencer::fail(std::vector<Waiter> waiters, const RequestError& error) {
   for (auto& waiter : waiters) waiter.done(tl::unexpected(error));
 }
 
-// Requires the mutex. A single node cannot sync an entry before the running sync ends. Planning a few
-// commands meanwhile would gain less time than it costs to wake a thread, so they are left to the thread that
-// syncs. In a cluster they would wait for a round trip.
+// A single node cannot sync an entry before the running sync ends. Planning a few commands meanwhile would
+// gain less time than it costs to wake a thread, so they are left to the thread that syncs. In a cluster they
+// would wait for a round trip.
 bool Sequencer::has_batch_to_plan() const {
   if (applier_.stalled() || queue_.empty() || in_flight_.size() >= settings_.pipeline) return false;
   return in_flight_.empty() || settings_.raft ||
@@ -241,7 +243,6 @@ bool Sequencer::has_batch_to_plan() const {
          queue_.bytes() >= std::min(settings_.pipelined_bytes_min, settings_.batch_bytes_max);
 }
 
-// Requires the mutex.
 void Sequencer::wake_planner() {
   if (planning_ || !cause_.empty() || !epoch_) return;
   const bool ready = lost_from_ ? applied_.load() + 1 >= lost_from_->value : has_batch_to_plan();
@@ -255,14 +256,14 @@ void Sequencer::run_planner() {
   replica::Epoch epoch;
   bool lost = false;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     // After a loss, wait until all entries before the lost ones have been applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) take_batch();
     epoch = epoch_.value_or(epoch);
   }
   if (hooks_.planning(batch_)) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     queue_.requeue(batch_);
     batch_.clear();
     take_batch();
@@ -274,12 +275,11 @@ void Sequencer::run_planner() {
     plan(epoch);
   }
   clear_for_reuse(batch_);  // not under the lock: releasing a permit may submit another command
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   planning_ = false;
   wake_planner();
 }
 
-// Requires the mutex.
 void Sequencer::take_batch() {
   auto skipped = queue_.take_batch(batch_, settings_.batch_commands_max, settings_.batch_bytes_max,
                                    threads_.apply->clock().mono_us());
@@ -297,7 +297,7 @@ void Sequencer::enter_epoch(const replica::Epoch& epoch) {
 // Charges the work of the planned commands to their tenants, and moves the others back to the queue.
 void Sequencer::end_step(std::span<const std::uint64_t> work) {
   const auto unplanned = batch_.begin() + std::ssize(work);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (std::size_t i = 0; i < work.size(); ++i) queue_.charge(batch_[i], work[i]);
   queue_.requeue({unplanned, batch_.end()});
   batch_.erase(unplanned, batch_.end());
@@ -362,7 +362,7 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   const EntryIndex index = replicator_->next_index();
   {
     // Register first: the entry may commit before propose() returns.
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     in_flight_.push_back({index, epoch.term, std::move(waiters)});
   }
   const auto proposed = replicator_->propose(std::move(proposal), epoch);
@@ -373,7 +373,7 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   }
   std::vector<Waiter> rejected;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (in_flight_.empty() || in_flight_.back().index != index) return;  // poison() failed them
     rejected = std::move(in_flight_.back().waiters);
     in_flight_.pop_back();
@@ -382,7 +382,7 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   if (cluster() == nullptr) return fail(std::move(rejected), {ErrorCode::retry, proposed.error().what});
   {
     // The overlay now has an entry that the log lacks, so nothing more may be planned in this epoch.
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     epoch_.reset();
   }
   fail(std::move(rejected), not_leader_error());
@@ -392,7 +392,7 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
 void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term) {
   bool stopped = false;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     stopped = !cause_.empty();
     if (!stopped && !in_flight_.empty()) {
       auto& last = in_flight_.back().waiters;
@@ -436,7 +436,7 @@ bool Sequencer::apply_one(const replica::LogEntry& entry) {
   std::vector<Waiter> waiters;
   std::vector<InFlight> overwritten;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     applied_.store(entry.index.value, std::memory_order_release);
     // No entry of an earlier term can follow this one.
     if (!in_flight_.empty() && in_flight_.front().term < entry.term) {
@@ -458,7 +458,7 @@ bool Sequencer::apply_one(const replica::LogEntry& entry) {
 void Sequencer::checkpoint_if_due() {
   if (!stopped_cause().empty()) return;
   applier_.checkpoint_if_due();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   wake_planner();
 }
 
@@ -472,7 +472,7 @@ void Sequencer::tick_checkpoint() {
 // A leader stalls by planning nothing. A follower can only stop applying, and Raft then stops reading entries
 // for it.
 bool Sequencer::apply_is_stalled() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return applier_.stalled() && !epoch_;
 }
 
@@ -492,7 +492,7 @@ void Sequencer::discard_lost_entries() {
   std::vector<InFlight> lost;
   Errc why = Errc::full;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (!cause_.empty()) return;
     why = lost_cause_;
     while (!in_flight_.empty() && in_flight_.back().index.value >= lost_from_->value) {
@@ -517,7 +517,7 @@ void Sequencer::discard_lost_entries() {
 }
 
 RequestError Sequencer::write_loss_error() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (lost_cause_ == Errc::busy)
     return {ErrorCode::retry, "this node is stopping and ran out of file descriptors"};
   return {ErrorCode::storage_full, watermark_.error_text("the log volume is full")};
@@ -537,7 +537,7 @@ void Sequencer::retry_or_fail(std::vector<Waiter> lost) {
     }
   }
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     queue_.requeue(retried);
   }
   fail(std::move(rejected), write_loss_error());
@@ -547,7 +547,7 @@ void Sequencer::retry_or_fail(std::vector<Waiter> lost) {
 void Sequencer::reject_growing_commands() {
   std::vector<Pending> rejected;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     rejected = queue_.take_growing();
   }
   for (auto& pending : rejected)

@@ -6,11 +6,11 @@
 #include <deque>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "base/mutex.h"
 #include "broker/broker.h"
 #include "broker/dedup/id_index.h"
 #include "broker/node_context.h"
@@ -81,10 +81,10 @@ class Sequencer {
     std::vector<Waiter> waiters;
   };
 
-  bool has_batch_to_plan() const;
-  void wake_planner();
+  bool has_batch_to_plan() const REQUIRES(mutex_);
+  void wake_planner() REQUIRES(mutex_);
   void run_planner();
-  void take_batch();
+  void take_batch() REQUIRES(mutex_);
   void enter_epoch(const replica::Epoch& epoch);
   void plan(const replica::Epoch& epoch);
   void look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups);
@@ -94,8 +94,8 @@ class Sequencer {
   void retry_or_fail(std::vector<Waiter> lost);
   RequestError write_loss_error() const;
   void reject_growing_commands();
-  std::optional<RequestError> check_accepting(const machine::Command& command) const;
-  void schedule_deadline_sweep();
+  std::optional<RequestError> check_accepting(const machine::Command& command) const REQUIRES(mutex_);
+  void schedule_deadline_sweep() REQUIRES(mutex_);
   void sweep_deadlines();
   replica::Events replicator_events();
   void on_epoch(std::optional<replica::Epoch> epoch);
@@ -131,16 +131,16 @@ class Sequencer {
   std::deque<replica::EntryPtr> committed_;  // apply thread; not applied yet, because of a stall
   std::unique_ptr<replica::Replicator> replicator_;
 
-  mutable std::mutex mutex_;  // guards everything down to cause_
-  std::optional<replica::Epoch> epoch_;
-  CommandQueue queue_;
-  std::deque<InFlight> in_flight_;
-  std::optional<EntryIndex> lost_from_;
-  Errc lost_cause_ = Errc::full;
-  bool stopping_ = false;
-  bool planning_ = false;  // a planner step is running or scheduled
-  bool sweep_scheduled_ = false;
-  std::string cause_;
+  mutable Mutex mutex_;
+  std::optional<replica::Epoch> epoch_ GUARDED_BY(mutex_);
+  CommandQueue queue_ GUARDED_BY(mutex_);
+  std::deque<InFlight> in_flight_ GUARDED_BY(mutex_);
+  std::optional<EntryIndex> lost_from_ GUARDED_BY(mutex_);
+  Errc lost_cause_ GUARDED_BY(mutex_) = Errc::full;
+  bool stopping_ GUARDED_BY(mutex_) = false;
+  bool planning_ GUARDED_BY(mutex_) = false;  // a planner step is running or scheduled
+  bool sweep_scheduled_ GUARDED_BY(mutex_) = false;
+  std::string cause_ GUARDED_BY(mutex_);
 
   std::atomic<std::uint64_t> applied_{0};
   bool stop_called_ = false;  // the owner's thread

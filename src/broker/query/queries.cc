@@ -76,7 +76,7 @@ Queries::WaitId Queries::on_partition_append(const std::string& tenant, std::spa
 }
 
 Queries::WaitId Queries::add_wait(Wait wait) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const WaitId id = ++last_wait_;
   for (const auto& queue : wait.queues) waits_by_queue_[{wait.tenant, queue}].insert(id);
   for (const Pid pid : wait.partitions) waits_by_partition_.emplace(pid, id);
@@ -86,7 +86,7 @@ Queries::WaitId Queries::add_wait(Wait wait) {
 
 // Returns null if the wait has ended.
 UniqueFunction<void()> Queries::take_wait(WaitId id) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = waits_.extract(id);
   if (found.empty()) return nullptr;
   Wait& wait = found.mapped();
@@ -101,7 +101,7 @@ UniqueFunction<void()> Queries::take_wait(WaitId id) {
 }
 
 void Queries::wake(const QueueName& name) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto ids = waits_by_queue_.extract(name);
   lock.unlock();
   if (ids.empty()) return;
@@ -110,7 +110,7 @@ void Queries::wake(const QueueName& name) {
 }
 
 void Queries::wake_partitions(std::span<const qlog::MessageToWrite> records) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (waits_by_partition_.empty()) return;
   std::vector<WaitId> ids;
   for (const qlog::MessageToWrite& record : records)
@@ -123,7 +123,7 @@ void Queries::wake_partitions(std::span<const qlog::MessageToWrite> records) {
 }
 
 void Queries::wake_all() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   auto waits = std::exchange(waits_, {});
   waits_by_queue_.clear();
   waits_by_partition_.clear();

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <map>
-#include <mutex>
 #include <set>
 
+#include "base/mutex.h"
 #include "broker/consume/pop_waiters.h"
 #include "broker/pipeline/submitter.h"
 #include "broker/query/state/queue_names.h"
@@ -64,11 +64,11 @@ class Queries final : public QueryService {
   const Resume on_readers_{[this](UniqueFunction<void()> work) { post(std::move(work)); }};
   QueueNames queue_names_;
   const StateReads state_{store_, &queue_names_};
-  std::mutex mutex_;  // guards everything below
-  WaitId last_wait_ = 0;
-  std::map<WaitId, Wait> waits_;
-  std::map<QueueName, std::set<WaitId>> waits_by_queue_;
-  std::set<std::pair<Pid, WaitId>> waits_by_partition_;
+  Mutex mutex_;
+  WaitId last_wait_ GUARDED_BY(mutex_) = 0;
+  std::map<WaitId, Wait> waits_ GUARDED_BY(mutex_);
+  std::map<QueueName, std::set<WaitId>> waits_by_queue_ GUARDED_BY(mutex_);
+  std::set<std::pair<Pid, WaitId>> waits_by_partition_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <mutex>
 #include <unordered_map>
 
+#include "base/mutex.h"
 #include "broker/query/store_scan.h"
 #include "broker/quota/tenant_limiter.h"
 #include "broker/quota/token_bucket.h"
@@ -58,12 +58,13 @@ Denied unavailable(std::string_view feature, std::string detail) {
 }  // namespace
 
 struct TenantLimiter::State {
-  std::mutex mutex;  // guards everything below; the store is not read under it
-  std::unordered_map<std::string, Tenant> tenants;
-  std::uint64_t epoch = 1;  // incremented by invalidate_cache()
-  bool kv = true, timers_schedule = true, timers_fire = true, ephemeral = true;
-  std::int64_t switches_read_at = 0;
-  std::uint64_t switches_epoch = 0;
+  Mutex mutex;  // the store is not read under it
+  std::unordered_map<std::string, Tenant> tenants GUARDED_BY(mutex);
+  std::uint64_t epoch GUARDED_BY(mutex) = 1;  // incremented by invalidate_cache()
+  bool kv GUARDED_BY(mutex) = true, timers_schedule GUARDED_BY(mutex) = true,
+          timers_fire GUARDED_BY(mutex) = true, ephemeral GUARDED_BY(mutex) = true;
+  std::int64_t switches_read_at GUARDED_BY(mutex) = 0;
+  std::uint64_t switches_epoch GUARDED_BY(mutex) = 0;
 };
 
 TenantLimiter::Sources TenantLimiter::sources_of(const StateReads& state) {
@@ -81,7 +82,7 @@ TenantLimiter::~TenantLimiter() = default;
 void TenantLimiter::Charge::settle(bool spent) {
   const auto state = std::exchange(state_, nullptr);
   if (!state) return;
-  const std::scoped_lock lock(state->mutex);
+  const MutexLock lock(state->mutex);
   Tenant& tenant = state->tenants.at(tenant_);
   tenant.rows.settle(taken_.rows, spent);
   tenant.bytes.settle(taken_.bytes, spent);
@@ -91,7 +92,7 @@ void TenantLimiter::Charge::settle(bool spent) {
 void TenantLimiter::refresh_switches() {
   std::uint64_t epoch = 0;
   {
-    const std::scoped_lock lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     const bool known = state_->switches_epoch == state_->epoch;
     if (known && clock_.mono_us() - state_->switches_read_at < kCacheTtlUs) return;
     epoch = state_->epoch;
@@ -100,7 +101,7 @@ void TenantLimiter::refresh_switches() {
   const bool schedule = sources_.on(kTimersScheduleSwitch);
   const bool fire = sources_.on(kTimersFireSwitch);
   const bool ephemeral = sources_.on(kEphemeralSwitch);
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   state_->kv = kv;
   state_->timers_schedule = schedule;
   state_->timers_fire = fire;
@@ -111,7 +112,7 @@ void TenantLimiter::refresh_switches() {
 
 std::optional<Denied> TenantLimiter::check_switch(bool State::* on, std::string_view feature) {
   refresh_switches();
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   if (state_.get()->*on) return std::nullopt;
   return Denied{Denied::unavailable, std::string(feature) + "_disabled",
                 "an operator has paused this feature", 1};
@@ -123,7 +124,7 @@ std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, stor
   Quotas quotas;
   bool known = false;
   {
-    const std::scoped_lock lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     const auto at = state_->tenants.find(tenant);
     if (at != state_->tenants.end()) {
       quotas = at->second.quotas;
@@ -142,7 +143,7 @@ std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, stor
   // A disabled row denies access even if no grant is required.
   if (tenant != kDefaultTenant && !(row ? row->enabled : !needed))
     return Denied{Denied::forbidden, "feature_gated", "this tenant has no grant for this feature", 0};
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   auto at = state_->tenants.find(tenant);
   if (at == state_->tenants.end()) {
     if (state_->tenants.size() >= settings_.tenants_max)
@@ -157,7 +158,7 @@ std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, stor
 std::optional<Denied> TenantLimiter::check_kv_rate(const std::string& tenant, bool writes,
                                                    std::string_view feature) {
   if (auto denied = check_grant(tenant, store::QuotaKind::kv, feature)) return denied;
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   Tenant& entry = state_->tenants.at(tenant);
   const store::QuotaRow none;
   const store::QuotaRow& row = entry.quotas.kv ? *entry.quotas.kv : none;
@@ -175,7 +176,7 @@ std::optional<Denied> TenantLimiter::check_kv_rate(const std::string& tenant, bo
 
 TenantLimiter::ChargeResult TenantLimiter::charge(const std::string& tenant, const UsageDelta& adds,
                                                   std::string_view feature) {
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   Tenant& entry = state_->tenants.at(tenant);
   if (entry.quotas.kv && has_usage_limit(*entry.quotas.kv)) {
     const store::QuotaRow& row = *entry.quotas.kv;
@@ -230,7 +231,7 @@ TenantLimiter::ChargeResult TenantLimiter::charge_timers(const std::string& tena
                                                          std::int64_t delay_us_max) {
   std::int64_t horizon_s = 0;
   {
-    const std::scoped_lock lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     const auto& row = state_->tenants.at(tenant).quotas.kv;
     horizon_s = row ? row->max_timer_horizon_s : 0;
   }
@@ -267,7 +268,7 @@ std::optional<Denied> TenantLimiter::ephemeral(const std::string& tenant, std::i
   if (auto denied = check_switch(&State::ephemeral, "ephemeral")) return denied;
   if (auto denied = check_grant(tenant, store::QuotaKind::ephemeral, "ephemeral")) return denied;
   if (messages == 0) return std::nullopt;
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   Tenant& entry = state_->tenants.at(tenant);
   const auto rate = rate_of(entry.quotas.ephemeral ? entry.quotas.ephemeral->max_msgs_per_s : 0,
                             settings_.ephemeral_messages);
@@ -280,7 +281,7 @@ std::optional<Denied> TenantLimiter::ephemeral(const std::string& tenant, std::i
 
 std::optional<store::QuotaRow> TenantLimiter::quota(store::QuotaKind kind, const std::string& tenant) {
   {
-    const std::scoped_lock lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     const auto at = state_->tenants.find(tenant);
     if (kind != store::QuotaKind::streams && at != state_->tenants.end()) {
       const Quotas& quotas = at->second.quotas;
@@ -295,7 +296,7 @@ TenantLimiter::Snapshot TenantLimiter::snapshot() {
   refresh_switches();
   Snapshot out;
   const std::int64_t now = clock_.mono_us();
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   out.kv = state_->kv;
   out.timers_schedule = state_->timers_schedule;
   out.timers_fire = state_->timers_fire;
@@ -310,13 +311,13 @@ TenantLimiter::Snapshot TenantLimiter::snapshot() {
 }
 
 void TenantLimiter::invalidate_cache() {
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   ++state_->epoch;
 }
 
 void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, bool at_once) {
   {
-    const std::scoped_lock lock(state_->mutex);
+    const MutexLock lock(state_->mutex);
     const std::int64_t now = clock_.mono_us();
     auto at = state_->tenants.find(name);
     if (at == state_->tenants.end()) {
@@ -332,7 +333,7 @@ void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, b
   const auto what = row.max_timers == 0 ? UsageKind::kv : of_kv ? UsageKind::both : UsageKind::timers;
   const std::int64_t began = clock_.mono_us();
   const TenantUsage use = sources_.use(name, what);
-  const std::scoped_lock lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   Tenant& tenant = state_->tenants.at(name);
   const std::int64_t release = settings_.kv_quota_release_percent;
   tenant.quotas.kv = row;  // used below; does not extend the cache's lifetime

@@ -137,8 +137,8 @@ Engine::State::Queue* Engine::State::find(const QueueName& name) {
   return at == queues.end() ? nullptr : at->second.get();
 }
 
-tl::expected<Engine::State::Queue*, CapacityError> Engine::State::find_or_create(
-    std::unique_lock<std::mutex>& lock, const QueueName& name, const TenantQuota& max) {
+tl::expected<Engine::State::Queue*, CapacityError> Engine::State::find_or_create(const QueueName& name,
+                                                                                 const TenantQuota& max) {
   while (true) {
     if (Queue* known = find(name)) return known;
     if (memory_bytes >= settings.node_bytes_max) return tl::unexpected(CapacityError::node_full);
@@ -146,9 +146,9 @@ tl::expected<Engine::State::Queue*, CapacityError> Engine::State::find_or_create
     if (tenant != tenants.end() && !tenant->second.may_add_queue(max))
       return tl::unexpected(CapacityError::tenant_full);
     const std::uint64_t seen = declarations;
-    lock.unlock();
+    mutex.unlock();
     const auto declared = lookup(name);
-    lock.lock();
+    mutex.lock();
     if (seen == declarations && find(name) == nullptr) return &create(name, declared);
   }
 }
@@ -353,7 +353,7 @@ void Engine::State::arm() {
     if (!state) return;
     Ready callbacks;
     {
-      const std::scoped_lock lock(state->mutex);
+      const MutexLock lock(state->mutex);
       if (state->armed_at == at) state->armed_at.reset();
       state->run_due();
       callbacks = std::exchange(state->ready, {});
@@ -391,7 +391,7 @@ PartitionData::Group group_data(const std::string& name, const detail::Cursor& c
   return out;
 }
 
-PartitionData take_ring(Engine::State& state, detail::Queue& queue, Ring& ring) {
+PartitionData take_ring(Engine::State& state, detail::Queue& queue, Ring& ring) REQUIRES(state.mutex) {
   PartitionData out{queue.name, ring.name(), {}, {}};
   for (const auto& [group, cursor] : ring.cursors())
     out.groups.push_back(group_data(group, cursor, ring.head()));
@@ -405,7 +405,8 @@ PartitionData take_ring(Engine::State& state, detail::Queue& queue, Ring& ring) 
 }
 
 // The ring is new, so positions are sequence numbers.
-Ring& install_ring(Engine::State& state, detail::Queue& queue, const PartitionData& data) {
+Ring& install_ring(Engine::State& state, detail::Queue& queue, const PartitionData& data)
+    REQUIRES(state.mutex) {
   Ring& ring = state.ring_of(queue, data.partition);
   const std::int64_t now_us = state.now();
   for (const auto& message : data.messages)
@@ -440,9 +441,9 @@ std::vector<PartitionData> Engine::extract(const PartitionFilter& selected, std:
 }
 
 void Engine::adopt(PartitionData data) {
-  detail::EngineLock guard(*state_);
   State& state = *state_;
-  const auto found = state.find_or_create(guard.lock(), data.name, {});
+  const detail::EngineLock guard(state);
+  const auto found = state.find_or_create(data.name, {});
   if (!found || state.memory_bytes >= state.settings.node_bytes_max) {
     if (found) (*found)->drops.bounds += data.messages.size();
     state.drops.bounds += data.messages.size();

@@ -1,5 +1,5 @@
-// The engine's internal state. Member functions require `mutex`. Completion callbacks are queued in `ready`
-// and run after the mutex is released.
+// The engine's internal state. Completion callbacks are queued in `ready` and run after the mutex is
+// released.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,6 @@
 #include <list>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 #include <string_view>
@@ -16,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "ephemeral/engine.h"
 
 namespace queen::ephemeral {
@@ -214,18 +214,18 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   Random& random;
   const Lookup lookup;
 
-  std::mutex mutex;                                                   // guards everything below
-  std::map<std::string, std::unique_ptr<Queue>, std::less<>> queues;  // by tenant and name
-  std::map<std::string, Tenant, std::less<>> tenants;
-  std::unordered_map<std::uint64_t, WaiterRef> parked_pops;  // parked pops, by ticket
-  std::set<std::pair<std::int64_t, Queue*>> due;
-  std::optional<std::int64_t> armed_at;
-  std::int64_t memory_bytes = 0;
-  std::uint64_t order = 0, tickets = 0;
-  std::uint64_t declarations = 0;  // incremented on each change, to detect a stale lookup
-  Drops drops;
-  bool released = false;
-  Ready ready;
+  Mutex mutex;
+  std::map<std::string, std::unique_ptr<Queue>, std::less<>> queues GUARDED_BY(mutex);  // by tenant and name
+  std::map<std::string, Tenant, std::less<>> tenants GUARDED_BY(mutex);
+  std::unordered_map<std::uint64_t, WaiterRef> parked_pops GUARDED_BY(mutex);  // parked pops, by ticket
+  std::set<std::pair<std::int64_t, Queue*>> due GUARDED_BY(mutex);
+  std::optional<std::int64_t> armed_at GUARDED_BY(mutex);
+  std::int64_t memory_bytes GUARDED_BY(mutex) = 0;
+  std::uint64_t order GUARDED_BY(mutex) = 0, tickets GUARDED_BY(mutex) = 0;
+  std::uint64_t declarations GUARDED_BY(mutex) = 0;  // incremented on each change, to detect a stale lookup
+  Drops drops GUARDED_BY(mutex);
+  bool released GUARDED_BY(mutex) = false;
+  Ready ready GUARDED_BY(mutex);
 
   std::int64_t now() { return executor.clock().mono_us(); }
   static std::string key_of(std::string_view tenant, std::string_view queue) {
@@ -233,69 +233,72 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   }
 
   // Defined in state.cc: queues, memory accounting and deadlines.
-  Queue* find(const QueueName& name);
-  // Releases `lock` temporarily to look up the declaration.
-  tl::expected<Queue*, CapacityError> find_or_create(std::unique_lock<std::mutex>& lock,
-                                                     const QueueName& name, const TenantQuota& max);
-  Queue& create(const QueueName& name, const std::optional<Declaration>& declared);
-  void erase(Queue& queue);
-  void account(Queue& queue, std::int64_t bytes);
-  Ring& ring_of(Queue& queue, std::string_view partition);
-  void erase_empty_ring(Queue& queue, Ring& ring);
+  Queue* find(const QueueName& name) REQUIRES(mutex);
+  // Releases the mutex temporarily to look up the declaration.
+  tl::expected<Queue*, CapacityError> find_or_create(const QueueName& name, const TenantQuota& max)
+      REQUIRES(mutex);
+  Queue& create(const QueueName& name, const std::optional<Declaration>& declared) REQUIRES(mutex);
+  void erase(Queue& queue) REQUIRES(mutex);
+  void account(Queue& queue, std::int64_t bytes) REQUIRES(mutex);
+  Ring& ring_of(Queue& queue, std::string_view partition) REQUIRES(mutex);
+  void erase_empty_ring(Queue& queue, Ring& ring) REQUIRES(mutex);
   // Returns true if register_group() would add the group or a cursor.
   static bool adds_cursors(Queue& queue, const PopRequest& request);
   // Records the pop's group and creates its cursors in the requested partitions.
-  void register_group(Queue& queue, const PopRequest& request);
-  detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group);
-  void append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us);
-  void drop(Queue& queue, Ring& ring, bool skip);
-  void free_settled(Queue& queue, Ring& ring);
-  void count_retry_drop(Queue& queue);
+  void register_group(Queue& queue, const PopRequest& request) REQUIRES(mutex);
+  detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group) REQUIRES(mutex);
+  void append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us) REQUIRES(mutex);
+  void drop(Queue& queue, Ring& ring, bool skip) REQUIRES(mutex);
+  void free_settled(Queue& queue, Ring& ring) REQUIRES(mutex);
+  void count_retry_drop(Queue& queue) REQUIRES(mutex);
   // Drops messages past their TTL and expires overdue leases.
-  void expire_overdue(Queue& queue, std::int64_t now_us);
+  void expire_overdue(Queue& queue, std::int64_t now_us) REQUIRES(mutex);
   // Recomputes the queue's next deadline. Must be called after every change to the queue.
-  void reschedule(Queue& queue);
-  void run_due();
+  void reschedule(Queue& queue) REQUIRES(mutex);
+  void run_due() REQUIRES(mutex);
 
   // Defined in waiting.cc: delivery and parked pops.
   // Returns the cumulative message_bytes() of the pop's batch, one per message.
-  std::vector<std::uint64_t> measure(Queue& queue, const PopRequest& request, Ring* only);
-  Batch take(Queue& queue, const PopRequest& request, std::int64_t now_us, Ring* only);
-  std::uint64_t available(Queue& queue, const PopRequest& request, Ring* only);
-  void park(Queue& queue, PopRequest request, PopDone done, std::uint64_t ticket);
+  std::vector<std::uint64_t> measure(Queue& queue, const PopRequest& request, Ring* only) REQUIRES(mutex);
+  Batch take(Queue& queue, const PopRequest& request, std::int64_t now_us, Ring* only) REQUIRES(mutex);
+  std::uint64_t available(Queue& queue, const PopRequest& request, Ring* only) REQUIRES(mutex);
+  void park(Queue& queue, PopRequest request, PopDone done, std::uint64_t ticket) REQUIRES(mutex);
   // Serves pops that wait for `changed`, or for any partition when it is null.
-  void serve(Queue& queue, Ring* changed, std::int64_t now_us);
-  void serve_group(Queue& queue, detail::GroupWaiters& group, Ring* changed, std::int64_t now_us);
+  void serve(Queue& queue, Ring* changed, std::int64_t now_us) REQUIRES(mutex);
+  void serve_group(Queue& queue, detail::GroupWaiters& group, Ring* changed, std::int64_t now_us)
+      REQUIRES(mutex);
   // Serves the waiters that were passed over for a pop that has now come back with a reservation.
-  void resume_group(Queue& queue, std::string_view group, std::int64_t now_us);
-  bool try_serve(Queue& queue, detail::Waiter& waiter, Ring* changed, std::int64_t now_us);
-  void complete(const WaiterRef& ref, Batch batch);
-  void unpark(const WaiterRef& ref);
-  void prune(Queue& queue);
-  void wake(Queue& queue, std::int64_t now_us);
+  void resume_group(Queue& queue, std::string_view group, std::int64_t now_us) REQUIRES(mutex);
+  bool try_serve(Queue& queue, detail::Waiter& waiter, Ring* changed, std::int64_t now_us) REQUIRES(mutex);
+  void complete(const WaiterRef& ref, Batch batch) REQUIRES(mutex);
+  void unpark(const WaiterRef& ref) REQUIRES(mutex);
+  void prune(Queue& queue) REQUIRES(mutex);
+  void wake(Queue& queue, std::int64_t now_us) REQUIRES(mutex);
 
  private:
-  void arm();
-  bool is_idle(const Queue& queue, std::int64_t now_us) const;
-  void drop_idle_rings(Queue& queue, std::int64_t now_us);
+  void arm() REQUIRES(mutex);
+  bool is_idle(const Queue& queue, std::int64_t now_us) const REQUIRES(mutex);
+  void drop_idle_rings(Queue& queue, std::int64_t now_us) REQUIRES(mutex);
 };
 
 namespace detail {
 
 // Locks the engine. On destruction, unlocks it and then runs the callbacks queued in the meantime.
-class EngineLock {
+class THREAD_SAFETY(scoped_lockable) EngineLock {
  public:
-  explicit EngineLock(Engine::State& state) : state_(state), lock_(state.mutex) {}
-  ~EngineLock() {
+  explicit EngineLock(Engine::State& state) THREAD_SAFETY(acquire_capability(state.mutex)) : state_(state) {
+    state.mutex.lock();
+  }
+  EngineLock(const EngineLock&) = delete;
+  EngineLock& operator=(const EngineLock&) = delete;
+  ~EngineLock() THREAD_SAFETY(release_capability()) {
     auto callbacks = std::exchange(state_.ready, {});
-    lock_.unlock();
+    state_.mutex.unlock();
     for (auto& one : callbacks) one();
   }
-  std::unique_lock<std::mutex>& lock() { return lock_; }
 
  private:
   Engine::State& state_;
-  std::unique_lock<std::mutex> lock_;
 };
 
 }  // namespace detail

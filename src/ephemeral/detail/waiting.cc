@@ -47,6 +47,7 @@ bool extend_wait(detail::Queue& queue, Waiter& waiter, std::int64_t now_us) {
 std::uint64_t Engine::State::available(Queue& queue, const PopRequest& request, Ring* only) {
   std::uint64_t out = 0;
   each_ring(queue, request, only, [&](Ring& ring) {
+    mutex.assume_held();
     out += ring.available(cursor_of(queue, ring, request.group));
     return out < request.batch;
   });
@@ -58,6 +59,7 @@ std::vector<std::uint64_t> Engine::State::measure(Queue& queue, const PopRequest
   std::uint64_t bytes = 0;
   const auto has_room = [&] { return totals.size() < request.batch && bytes <= Batch::kBytesMax; };
   each_ring(queue, request, only, [&](Ring& ring) {
+    mutex.assume_held();
     ring.peek(cursor_of(queue, ring, request.group), [&](std::string_view payload) {
       bytes += message_bytes(ring.name(), payload);
       if (totals.empty() || bytes <= Batch::kBytesMax) totals.push_back(bytes);
@@ -77,6 +79,7 @@ Batch Engine::State::take(Queue& queue, const PopRequest& request, std::int64_t 
   std::vector<Message> out;
   const std::int64_t until = request.commit ? 0 : now_us + queue.options.lease_seconds * 1'000'000;
   each_ring(queue, request, only, [&](Ring& ring) {
+    mutex.assume_held();
     std::vector<Delivered> delivered;
     ring.take(cursor_of(queue, ring, request.group), count - out.size(), until, delivered);
     for (Delivered& one : delivered)
@@ -152,7 +155,7 @@ bool Engine::State::try_serve(Queue& queue, Waiter& waiter, Ring* changed, std::
 
 void Engine::State::serve_group(Queue& queue, GroupWaiters& group, Ring* changed, std::int64_t now_us) {
   // Serve the pinned and unpinned lists together, oldest waiter first.
-  const auto serve_pinned = [&](Waiters* pinned) {
+  const auto serve_pinned = [&](Waiters* pinned) REQUIRES(mutex) {
     while (true) {
       Waiter* first = group.everywhere.empty() ? nullptr : &group.everywhere.front();
       Waiter* second = pinned == nullptr || pinned->empty() ? nullptr : &pinned->front();

@@ -3,7 +3,7 @@
 namespace queen::http::detail {
 
 std::shared_ptr<BodyBudget> BodyBudget::of_account(std::string_view name) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto found = accounts_.find(name); found != accounts_.end()) return found->second;
   std::erase_if(accounts_, [](const auto& account) { return account.second.use_count() == 1; });
   return accounts_.emplace(name, std::make_shared<BodyBudget>(bytes_max_ / 4)).first->second;
@@ -11,7 +11,7 @@ std::shared_ptr<BodyBudget> BodyBudget::of_account(std::string_view name) {
 
 BodyCharge::~BodyCharge() {
   set_waiting(false);
-  const std::lock_guard lock(budget_->mutex_);
+  const MutexLock lock(budget_->mutex_);
   budget_->used_ -= bytes_;
   if (budget_->overdraft_ == this) budget_->overdraft_ = nullptr;
 }
@@ -19,7 +19,7 @@ BodyCharge::~BodyCharge() {
 bool BodyCharge::try_grow(std::uint64_t bytes, std::uint64_t length) {
   constexpr std::uint64_t kOrdinaryBytesMax = 4U << 20;
   if (bytes <= bytes_) return true;
-  const std::lock_guard lock(budget_->mutex_);
+  const MutexLock lock(budget_->mutex_);
   if (budget_->overdraft_ == this) return true;
   const std::uint64_t reserved = std::max(bytes, length) > kOrdinaryBytesMax ? budget_->bytes_max_ / 4 : 0;
   const bool fits = budget_->used_ + (bytes - bytes_) + reserved <= budget_->bytes_max_;

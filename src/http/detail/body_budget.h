@@ -6,10 +6,10 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
+#include "base/mutex.h"
 #include "base/time_units.h"
 
 namespace queen::http::detail {
@@ -30,10 +30,10 @@ class BodyBudget {
   friend class BodyCharge;
   const std::uint64_t bytes_max_;
   std::atomic<int> waiting_ = 0;
-  std::mutex mutex_;        // guards the rest
-  std::uint64_t used_ = 0;  // at most bytes_max_: the overdraft is not counted
+  Mutex mutex_;
+  std::uint64_t used_ GUARDED_BY(mutex_) = 0;  // at most bytes_max_: the overdraft is not counted
   const BodyCharge* overdraft_ = nullptr;
-  std::map<std::string, std::shared_ptr<BodyBudget>, std::less<>> accounts_;
+  std::map<std::string, std::shared_ptr<BodyBudget>, std::less<>> accounts_ GUARDED_BY(mutex_);
 };
 
 // One body's share of the budget, released on destruction. One thread at a time.

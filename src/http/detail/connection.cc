@@ -103,7 +103,7 @@ void Connection::on_input_closed(Received::Input how) {
 bool Connection::notify_disconnect(Responder::Impl& impl) {
   UniqueFunction<void()> call;
   {
-    const std::lock_guard lock(impl.mutex);
+    const MutexLock lock(impl.mutex);
     call = std::move(impl.disconnect_callback);
     impl.disconnect_callback = nullptr;
   }
@@ -324,7 +324,10 @@ void Connection::dispatch() {
   impl->worker = worker_.shared_from_this();
   impl->routes = std::move(route_.table);
   if (route_.filter) impl->filters.push_back(std::exchange(route_.filter, nullptr));
-  impl->body_charge = std::move(charge);
+  if (charge) {
+    const MutexLock lock(impl->mutex);
+    impl->body_charge = std::move(charge);
+  }
   impl->connection = this;
   impl->dispatching = true;
   responder_ = impl;

@@ -3,10 +3,10 @@
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <thread>
 
+#include "base/mutex.h"
 #include "base/small_vector.h"
 #include "http/detail/body_budget.h"
 #include "http/server.h"
@@ -40,9 +40,9 @@ struct Responder::Impl {
   std::optional<Response> inline_response;
 
   std::atomic<bool> sent = false, disconnected = false;
-  std::mutex mutex;  // guards the next two
-  UniqueFunction<void()> disconnect_callback;
-  std::unique_ptr<detail::BodyCharge> body_charge;  // null for a small body
+  Mutex mutex;
+  UniqueFunction<void()> disconnect_callback GUARDED_BY(mutex);
+  std::unique_ptr<detail::BodyCharge> body_charge GUARDED_BY(mutex);  // null for a small body
 };
 
 }  // namespace queen::http

@@ -70,13 +70,16 @@ Result<std::unique_ptr<TlsCertificate>> TlsCertificate::load(TlsFiles files, Log
   loaded->loaded_hash_ = hash_contents(loaded->files_);
   auto context = load_context(loaded->files_);
   if (!context) return std::move(context).error();
-  loaded->context_ = std::move(*context);
+  {
+    const MutexLock lock(loaded->mutex_);
+    loaded->context_ = std::move(*context);
+  }
   loaded->watcher_ = std::jthread([self = loaded.get()](const std::stop_token& stop) { self->watch(stop); });
   return loaded;
 }
 
 std::shared_ptr<SSL_CTX> TlsCertificate::context() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return context_;
 }
 
@@ -100,7 +103,7 @@ void TlsCertificate::reload_if_changed() {
     return;
   }
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     context_.swap(*loaded);
   }
   loaded_hash_ = hash;

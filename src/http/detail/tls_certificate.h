@@ -4,10 +4,10 @@
 #include <openssl/types.h>
 
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <thread>
 
+#include "base/mutex.h"
 #include "http/server.h"
 
 namespace queen::http::detail {
@@ -30,8 +30,8 @@ class TlsCertificate {
 
   const TlsFiles files_;
   Logger log_;
-  mutable std::mutex mutex_;  // guards context_
-  std::shared_ptr<SSL_CTX> context_;
+  mutable Mutex mutex_;
+  std::shared_ptr<SSL_CTX> context_ GUARDED_BY(mutex_);
   // Hashes of the files' contents. Only the watcher uses them once it runs.
   std::size_t loaded_hash_ = 0;
   std::optional<std::size_t> rejected_hash_;

@@ -67,7 +67,7 @@ void Shared::maybe_drained(Force force) {
   if (!draining.load() || (force == Force::no && connections.load() > 0)) return;
   UniqueFunction<void()> call;
   {
-    const std::lock_guard lock(drain_mutex);
+    const MutexLock lock(drain_mutex);
     call = std::move(drained);
     drained = nullptr;
   }
@@ -95,7 +95,7 @@ void Worker::start(int number) {
 }
 
 std::span<const epoll_event> Worker::wait() {
-  std::unique_lock lock(mailbox_.mutex);
+  MutexLock lock(mailbox_.mutex);
   const bool idle = mailbox_.must_wake = mailbox_.messages.empty() && runnable_.empty() && unsent_.empty();
   lock.unlock();
   const auto events = poller_.wait(idle);
@@ -187,7 +187,7 @@ void Worker::post_disconnect(std::shared_ptr<Responder::Impl> impl) {
 // Responses posted together, as after a group commit, share one wake-up. Messages posted after close_all()
 // are dropped, because they would form a reference cycle with the worker.
 void Worker::post(Message&& message) {
-  std::unique_lock lock(mailbox_.mutex);
+  MutexLock lock(mailbox_.mutex);
   if (mailbox_.closed) {
     lock.unlock();
     return message.abandon();
@@ -201,7 +201,7 @@ void Worker::post(Message&& message) {
 
 void Worker::drain_mailbox() {
   {
-    const std::lock_guard lock(mailbox_.mutex);
+    const MutexLock lock(mailbox_.mutex);
     delivering_.swap(mailbox_.messages);
   }
   for (Message& message : delivering_) message.deliver();
@@ -251,7 +251,7 @@ void Worker::post_close() {
 void Worker::close_all() {
   std::vector<Message> unread;
   {
-    const std::lock_guard lock(mailbox_.mutex);
+    const MutexLock lock(mailbox_.mutex);
     mailbox_.closed = true;
     unread.swap(mailbox_.messages);
   }
@@ -270,7 +270,7 @@ void Worker::join() {
 const std::shared_ptr<const Routes>& Worker::routes() {
   const std::uint64_t generation = shared_->routes_generation.load(std::memory_order_acquire);
   if (generation != routes_.generation) {
-    const std::lock_guard lock(shared_->routes_mutex);
+    const MutexLock lock(shared_->routes_mutex);
     routes_.table = shared_->routes;
     routes_.generation = generation;
   }

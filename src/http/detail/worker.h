@@ -9,13 +9,13 @@
 #include <atomic>
 #include <list>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
 #include <vector>
 
+#include "base/mutex.h"
 #include "http/detail/poller.h"
 #include "http/detail/responder_impl.h"
 #include "http/detail/spare_buffers.h"
@@ -70,15 +70,15 @@ struct Shared {
 
   // Bumped after each change of `routes`, so that a request costs one load and no lock.
   std::atomic<std::uint64_t> routes_generation = 0;
-  std::mutex routes_mutex;  // guards routes
-  std::shared_ptr<const Routes> routes;
+  Mutex routes_mutex;
+  std::shared_ptr<const Routes> routes GUARDED_BY(routes_mutex);
 
   std::atomic<std::size_t> connections = 0;
   std::atomic<std::uint64_t> write_timeouts = 0;
 
   std::atomic<bool> draining = false;
-  std::mutex drain_mutex;  // guards drained
-  UniqueFunction<void()> drained;
+  Mutex drain_mutex;
+  UniqueFunction<void()> drained GUARDED_BY(drain_mutex);
 
   // Runs `drained`, once, if draining and no connection is left (or `force`).
   enum class Force : bool { no, yes };
@@ -153,10 +153,10 @@ class Worker : public std::enable_shared_from_this<Worker> {
   std::atomic<std::thread::id> thread_id_;
 
   struct Mailbox {
-    std::mutex mutex;  // guards the rest
-    std::vector<Message> messages;
-    bool closed = false;
-    bool must_wake = false;  // the worker is asleep, and nobody is waking it
+    Mutex mutex;
+    std::vector<Message> messages GUARDED_BY(mutex);
+    bool closed GUARDED_BY(mutex) = false;
+    bool must_wake GUARDED_BY(mutex) = false;  // the worker is asleep, and nobody is waking it
   } mailbox_;
 
   // Only the worker's thread uses the remaining members.

@@ -34,13 +34,13 @@ void ChannelWorker::post_wake(NodeId to) {
 }
 
 bool ChannelWorker::try_write(NodeId to) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = writable_.find(to);
   return found != writable_.end() && found->second->try_flush();
 }
 
 void ChannelWorker::remove_writable(NodeId to) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   writable_.erase(to);
 }
 
@@ -79,7 +79,7 @@ void ChannelWorker::on_dialed(NodeId to, std::uint64_t attempt, DialResult resul
        .on_failure = [this, to](const Failure& failure) { on_outgoing_failure(to, failure); },
        .next_messages = [this, to] { return shared_.peers.take(to, channel_, kWriteBytes); }});
   if (!outgoing_.contains(to)) return;  // it has failed already
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   writable_[to] = connection;
 }
 

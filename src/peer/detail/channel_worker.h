@@ -4,9 +4,9 @@
 
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "base/mutex.h"
 #include "peer/detail/dialer.h"
 #include "peer/detail/listener.h"
 #include "peer/detail/peer_table.h"
@@ -60,9 +60,9 @@ class ChannelWorker {
   const Channel channel_;
   const WorkerContext shared_;
   IoThread thread_;
-  std::mutex mutex_;  // guards writable_
-  std::map<NodeId, std::shared_ptr<Connection>>
-      writable_;  // the outgoing connections that try_write() may use
+  Mutex mutex_;
+  std::map<NodeId, std::shared_ptr<Connection>> writable_
+      GUARDED_BY(mutex_);  // the outgoing connections that try_write() may use
   // Only the worker's thread uses the remaining members.
   std::map<NodeId, Outgoing> outgoing_;
   std::map<NodeId, std::shared_ptr<Connection>> incoming_;

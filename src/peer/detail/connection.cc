@@ -30,7 +30,7 @@ void FailureLog::write(NodeId node, const std::string& address, const Failure& f
 }
 
 bool FailureLog::is_due(Key key) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const std::int64_t now_us = clock_.mono_us();
   std::erase_if(logged_at_us_, [now_us](const auto& entry) { return now_us - entry.second >= kPeriodUs; });
   return logged_at_us_.size() < kEntriesMax && logged_at_us_.try_emplace(std::move(key), now_us).second;

@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "peer/detail/frame.h"
 #include "peer/detail/frame_stream.h"
 #include "peer/detail/io_thread.h"
@@ -51,8 +52,8 @@ class FailureLog {
 
   Logger log_;
   Clock& clock_;
-  std::mutex mutex_;  // guards logged_at_us_
-  std::map<Key, std::int64_t> logged_at_us_;
+  Mutex mutex_;
+  std::map<Key, std::int64_t> logged_at_us_ GUARDED_BY(mutex_);
 };
 
 // The time allowed to resolve a name, connect and authenticate.

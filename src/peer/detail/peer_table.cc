@@ -16,7 +16,7 @@ std::size_t queued_bytes_of(const Bytes& message) {
 }  // namespace
 
 std::optional<NodeId> PeerTable::set_address(NodeId node, std::string address, Source source) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (node == self_) {
     own_address_ = std::move(address);
     return std::nullopt;
@@ -41,13 +41,13 @@ std::optional<NodeId> PeerTable::set_address(NodeId node, std::string address, S
 }
 
 std::string PeerTable::own_address() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return own_address_;
 }
 
 PeerTable::Pushed PeerTable::push(NodeId to, Channel channel, Bytes message) {
   if (message.size() > std::numeric_limits<std::uint32_t>::max()) return Pushed::dropped;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto entry = peers_.find(to);
   if (closed_ || entry == peers_.end()) return Pushed::dropped;
   entry->second.last_use = ++uses_;
@@ -61,7 +61,7 @@ PeerTable::Pushed PeerTable::push(NodeId to, Channel channel, Bytes message) {
 }
 
 std::optional<std::string> PeerTable::address_to_dial(NodeId to, Channel channel) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Outbox* outbox = find(to, channel);
   if (outbox == nullptr) return std::nullopt;
   if (!outbox->messages.empty()) return peers_.at(to).address;
@@ -71,7 +71,7 @@ std::optional<std::string> PeerTable::address_to_dial(NodeId to, Channel channel
 
 std::vector<Bytes> PeerTable::take(NodeId to, Channel channel, std::size_t bytes) {
   std::vector<Bytes> taken;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Outbox* outbox = find(to, channel);
   if (outbox == nullptr) return taken;
   if (outbox->messages.empty()) deactivate(*outbox);
@@ -85,13 +85,13 @@ std::vector<Bytes> PeerTable::take(NodeId to, Channel channel, std::size_t bytes
 }
 
 void PeerTable::connected(NodeId to, Channel channel) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (Outbox* outbox = find(to, channel)) outbox->connected_at_us = clock_.mono_us();
 }
 
 void PeerTable::failed(NodeId to, Channel channel) {
   std::deque<Bytes> dropped;  // freed after the lock is released
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Outbox* outbox = find(to, channel);
   if (outbox == nullptr) return;
   dropped.swap(outbox->messages);
@@ -106,18 +106,19 @@ void PeerTable::failed(NodeId to, Channel channel) {
 }
 
 void PeerTable::reset_backoff(NodeId node) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto entry = peers_.find(node); entry != peers_.end()) reset_backoff(entry->second);
 }
 
 void PeerTable::close(std::chrono::milliseconds timeout) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   closed_ = true;
-  deactivated_.wait_for(lock, timeout, [this] {
-    return std::ranges::none_of(peers_, [](const auto& entry) {
-      return std::ranges::any_of(entry.second.outboxes, &Outbox::active);
-    });
-  });
+  const auto is_active = [](const auto& entry) {
+    return std::ranges::any_of(entry.second.outboxes, &Outbox::active);
+  };
+  std::int64_t left_us = std::chrono::microseconds(timeout).count();
+  while (left_us > 0 && std::ranges::any_of(peers_, is_active))
+    left_us = deactivated_.wait_for(mutex_, left_us);
 }
 
 PeerTable::Outbox* PeerTable::find(NodeId node, Channel channel) {

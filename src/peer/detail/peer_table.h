@@ -4,15 +4,14 @@
 
 #include <array>
 #include <chrono>
-#include <condition_variable>
 #include <deque>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "peer/transport.h"
 
 namespace queen::peer::detail {
@@ -65,19 +64,19 @@ class PeerTable {
     std::uint64_t last_use = 0;
     std::array<Outbox, kChannels> outboxes;
   };
-  Outbox* find(NodeId node, Channel channel);
-  void deactivate(Outbox& outbox);
+  Outbox* find(NodeId node, Channel channel) REQUIRES(mutex_);
+  void deactivate(Outbox& outbox) REQUIRES(mutex_);
   static void reset_backoff(Peer& peer);
 
   const NodeId self_;
   const std::uint64_t queue_bytes_max_;
   Clock& clock_;
-  mutable std::mutex mutex_;  // guards the remaining members
-  std::condition_variable deactivated_;
-  std::string own_address_;
-  std::map<NodeId, Peer> peers_;
-  std::uint64_t uses_ = 0;
-  bool closed_ = false;
+  mutable Mutex mutex_;
+  ConditionVariable deactivated_;
+  std::string own_address_ GUARDED_BY(mutex_);
+  std::map<NodeId, Peer> peers_ GUARDED_BY(mutex_);
+  std::uint64_t uses_ GUARDED_BY(mutex_) = 0;
+  bool closed_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace queen::peer::detail

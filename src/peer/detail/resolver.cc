@@ -26,7 +26,7 @@ Resolver::Resolver(asio::io_context& context) {
 }
 
 Resolver::~Resolver() {
-  const std::lock_guard lock(mailbox_->mutex);
+  const MutexLock lock(mailbox_->mutex);
   mailbox_->context = nullptr;
 }
 
@@ -50,7 +50,7 @@ void Resolver::start_lookup(const std::string& address, const config::Address& p
     std::thread([this, mailbox = mailbox_, address, parsed] {
       ::pthread_setname_np(::pthread_self(), "queen-peer-dns");
       const Result<Endpoints> result = resolve_now(parsed);
-      const std::lock_guard lock(mailbox->mutex);
+      const MutexLock lock(mailbox->mutex);
       if (mailbox->context != nullptr)
         asio::post(*mailbox->context, [this, address, result] { finish(address, result); });
     }).detach();

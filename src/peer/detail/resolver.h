@@ -7,10 +7,10 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
 #include "config/address.h"
 #include "peer/detail/io_thread.h"
@@ -39,8 +39,8 @@ class Resolver {
  private:
   // Shared with the lookup threads, which may outlive the resolver.
   struct Mailbox {
-    std::mutex mutex;                     // guards context
-    asio::io_context* context = nullptr;  // null once the resolver is destroyed
+    Mutex mutex;
+    asio::io_context* context GUARDED_BY(mutex) = nullptr;  // null once the resolver is destroyed
   };
   void start_lookup(const std::string& address, const config::Address& parsed);
   void finish(const std::string& address, const Result<Endpoints>& result);

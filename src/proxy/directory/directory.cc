@@ -4,10 +4,10 @@
 #include <boost/multi_index/ordered_index.hpp>
 #include <boost/multi_index_container.hpp>
 #include <functional>
-#include <mutex>
 #include <set>
-#include <shared_mutex>
 #include <utility>
+
+#include "base/mutex.h"
 
 namespace queen::proxy {
 namespace {
@@ -127,68 +127,78 @@ class LockedDirectory final : public Directory {
  public:
   void apply(DirectoryDelta delta) override {
     if (!delta.replaces_all) {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       return tables_.apply(std::move(delta));
     }
     DirectoryTables fresh;  // built and destroyed outside the lock
     fresh.apply(std::move(delta));
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::swap(tables_, fresh);
   }
 
   std::uint64_t revision() const override {
-    const std::shared_lock lock(mutex_);
+    const SharedLock lock(mutex_);
     return tables_.revision;
   }
 
-  Ref<Plan> plan(std::string_view code) const override { return one<0>(tables_.plans, code); }
-  Ref<Tenant> tenant(std::string_view id) const override { return one<0>(tables_.tenants, id); }
-  Ref<Tenant> tenant_by_slug(std::string_view slug) const override { return one<1>(tables_.tenants, slug); }
-  Ref<Account> account(std::string_view id) const override { return one<0>(tables_.accounts, id); }
-  Ref<Account> account_by_slug(std::string_view slug) const override {
-    return one<1>(tables_.accounts, slug);
+  Ref<Plan> plan(std::string_view code) const override { return one<0>(&DirectoryTables::plans, code); }
+  Ref<Tenant> tenant(std::string_view id) const override { return one<0>(&DirectoryTables::tenants, id); }
+  Ref<Tenant> tenant_by_slug(std::string_view slug) const override {
+    return one<1>(&DirectoryTables::tenants, slug);
   }
-  Ref<User> user(std::string_view id) const override { return one<0>(tables_.users, id); }
-  Ref<User> user_by_email(std::string_view email) const override { return one<1>(tables_.users, email); }
-  Ref<ApiKey> key(std::string_view id) const override { return one<0>(tables_.keys, id); }
-  Ref<ApiKey> key_by_hash(std::string_view hash) const override { return one<1>(tables_.keys, hash); }
+  Ref<Account> account(std::string_view id) const override { return one<0>(&DirectoryTables::accounts, id); }
+  Ref<Account> account_by_slug(std::string_view slug) const override {
+    return one<1>(&DirectoryTables::accounts, slug);
+  }
+  Ref<User> user(std::string_view id) const override { return one<0>(&DirectoryTables::users, id); }
+  Ref<User> user_by_email(std::string_view email) const override {
+    return one<1>(&DirectoryTables::users, email);
+  }
+  Ref<ApiKey> key(std::string_view id) const override { return one<0>(&DirectoryTables::keys, id); }
+  Ref<ApiKey> key_by_hash(std::string_view hash) const override {
+    return one<1>(&DirectoryTables::keys, hash);
+  }
 
   std::optional<Role> role(std::string_view cluster_id, std::string_view user_id) const override {
-    const std::shared_lock lock(mutex_);
+    const SharedLock lock(mutex_);
     const auto found = tables_.find_member(cluster_id, user_id);
     return found == tables_.members.end() ? std::nullopt : std::optional((*found)->role);
   }
 
   std::vector<Ref<Account>> accounts() const override {
-    const std::shared_lock lock(mutex_);
+    const SharedLock lock(mutex_);
     return {tables_.accounts.get<1>().begin(), tables_.accounts.get<1>().end()};
   }
   std::vector<Ref<Account>> accounts_of(std::string_view id) const override {
-    return all<2>(tables_.accounts, id);
+    return all<2>(&DirectoryTables::accounts, id);
   }
-  std::vector<Ref<User>> users_of(std::string_view id) const override { return all<2>(tables_.users, id); }
-  std::vector<Ref<ApiKey>> keys_of(std::string_view id) const override { return all<2>(tables_.keys, id); }
+  std::vector<Ref<User>> users_of(std::string_view id) const override {
+    return all<2>(&DirectoryTables::users, id);
+  }
+  std::vector<Ref<ApiKey>> keys_of(std::string_view id) const override {
+    return all<2>(&DirectoryTables::keys, id);
+  }
   std::vector<Ref<Member>> members_of(std::string_view id) const override {
-    return all<1>(tables_.members, id);
+    return all<1>(&DirectoryTables::members, id);
   }
   std::vector<Ref<Member>> memberships_of(std::string_view id) const override {
-    return all<0>(tables_.members, id);
+    return all<0>(&DirectoryTables::members, id);
   }
 
  private:
   template <int Index, class Table>
-  typename Table::value_type one(const Table& table, std::string_view key) const {
-    const std::shared_lock lock(mutex_);
-    return find_row<Index>(table, key);
+  typename Table::value_type one(Table DirectoryTables::* table, std::string_view key) const {
+    const SharedLock lock(mutex_);
+    return find_row<Index>(tables_.*table, key);
   }
   template <int Index, class Table>
-  std::vector<typename Table::value_type> all(const Table& table, std::string_view key) const {
-    const std::shared_lock lock(mutex_);
-    return find_rows<Index>(table, key);
+  std::vector<typename Table::value_type> all(Table DirectoryTables::* table, std::string_view key) const {
+    const SharedLock lock(mutex_);
+    return find_rows<Index>(tables_.*table, key);
   }
 
-  mutable std::shared_mutex mutex_;  // guards tables_
-  DirectoryTables tables_;
+  mutable SharedMutex mutex_;
+  DirectoryTables tables_ GUARDED_BY(mutex_);
 };
 
 }  // namespace

@@ -91,7 +91,7 @@ std::optional<Violation> check_sizes(const api::RequestSummary& request, const L
 }
 
 std::optional<Violation> ClusterLimiter::take_request(const Limits& limits, std::int64_t now_us) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto wait_s = take_tokens(requests_, now_us, 1, limits.max_req_per_sec, limits.req_burst);
   if (!wait_s) return std::nullopt;
   return Violation{LimitKind::request_rate, *limits.max_req_per_sec, "retry later", *wait_s};
@@ -99,7 +99,7 @@ std::optional<Violation> ClusterLimiter::take_request(const Limits& limits, std:
 
 std::optional<Violation> ClusterLimiter::admit(const api::RequestSummary& request, const Limits& limits,
                                                std::int64_t now_us) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const bool has_new_names = !names_.missing(request.destinations, limits).empty();
   std::optional<Violation> violation =
       has_new_names ? names_.check(request.destinations, limits) : std::nullopt;
@@ -118,24 +118,24 @@ std::optional<Violation> ClusterLimiter::admit(const api::RequestSummary& reques
 void ClusterLimiter::charge_delivered(std::int64_t messages, const Limits& limits, std::int64_t now_us) {
   if (messages == 0 || !limits.max_msgs_per_sec) return;
   const std::int64_t per_second = *limits.max_msgs_per_sec;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   messages_.charge(now_us, messages, per_second, burst_of(per_second, limits.msgs_burst));
 }
 
 void ClusterLimiter::queue_deleted(const std::string& queue) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   names_.release(queue);
 }
 
 bool ClusterLimiter::is_measured(const Limits& limits) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return measured_detail_ && *measured_detail_ >= name_detail_for(limits);
 }
 
 void ClusterLimiter::measure(const Limits& limits, std::int64_t now_us,
                              const std::function<broker::TenantFootprint()>& scan) {
-  const std::lock_guard measuring(measure_mutex_);
-  std::unique_lock lock(mutex_);
+  const MutexLock measuring(measure_mutex_);
+  MutexLock lock(mutex_);
   const std::int64_t admitted_before = admitted_bytes_;
   lock.unlock();
   broker::TenantFootprint footprint = scan();
@@ -149,14 +149,14 @@ void ClusterLimiter::measure(const Limits& limits, std::int64_t now_us,
 }
 
 std::optional<std::int64_t> ClusterLimiter::retained_bytes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return measured_detail_ ? std::optional(measured_bytes_ + admitted_bytes_) : std::nullopt;
 }
 
 bool ClusterLimiter::is_over_storage(const Limits& limits) const {
   const Limit max = limits.max_retained_bytes;
   if (!max) return false;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return measured_bytes_ + admitted_bytes_ > *max || stays_over_storage(*max);
 }
 

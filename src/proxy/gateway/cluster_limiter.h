@@ -4,10 +4,10 @@
 #include <atomic>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 
 #include "api/request_policy.h"
+#include "base/mutex.h"
 #include "base/time_units.h"
 #include "broker/quota/tenant_footprint.h"
 #include "broker/quota/token_bucket.h"
@@ -132,17 +132,17 @@ class ClusterLimiter {
   bool is_over_storage(const Limits& limits) const;
 
  private:
-  bool stays_over_storage(std::int64_t bytes_max) const;
+  bool stays_over_storage(std::int64_t bytes_max) const REQUIRES(mutex_);
 
   const Mode mode_;
   std::atomic<std::int64_t> parked_pops_{0};
-  std::mutex measure_mutex_;  // serializes measure(); locked before mutex_
-  mutable std::mutex mutex_;  // guards what follows
-  broker::TokenBucket requests_, messages_;
-  NameRegistry names_;
-  std::optional<broker::NameDetail> measured_detail_;
-  std::int64_t measured_bytes_ = 0, admitted_bytes_ = 0;
-  bool measured_over_storage_ = false;
+  Mutex measure_mutex_;  // serializes measure(); locked before mutex_
+  mutable Mutex mutex_;
+  broker::TokenBucket requests_ GUARDED_BY(mutex_), messages_ GUARDED_BY(mutex_);
+  NameRegistry names_ GUARDED_BY(mutex_);
+  std::optional<broker::NameDetail> measured_detail_ GUARDED_BY(mutex_);
+  std::int64_t measured_bytes_ GUARDED_BY(mutex_) = 0, admitted_bytes_ GUARDED_BY(mutex_) = 0;
+  bool measured_over_storage_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace queen::proxy

@@ -12,7 +12,7 @@ NodeLimiter::NodeLimiter(Context& context, const Meter& meter)
 
 std::shared_ptr<NodeLimiter::Entry> NodeLimiter::entry_of(const Account& account) const {
   using Mode = ClusterLimiter::Mode;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::shared_ptr<Entry>& entry = entries_[account.cluster->id];
   if (!entry)
     entry = std::make_shared<Entry>(context_.settings.gateway.enforce ? Mode::enforce : Mode::shadow);
@@ -90,7 +90,7 @@ Task<void> NodeLimiter::run(Signal& stop) {
 
 void NodeLimiter::refresh() {
   constexpr std::int64_t kIdleUsMax = 10 * kMinuteUs;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   std::erase_if(entries_, [this](const auto& named) {
     const auto& entry = named.second;
     return entry.use_count() == 1 &&

@@ -4,10 +4,10 @@
 #include <array>
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <unordered_map>
 
 #include "base/metrics_page.h"
+#include "base/mutex.h"
 #include "proxy/context.h"
 #include "proxy/gateway/cluster_limiter.h"
 #include "proxy/usage/meter.h"
@@ -66,8 +66,9 @@ class NodeLimiter {
   Logger log_;
   std::atomic<std::int64_t> parked_pops_{0};
   std::array<std::atomic<std::uint64_t>, kLimitRules.size()> violations_{};
-  mutable std::mutex mutex_;                                                 // guards entries_
-  mutable std::unordered_map<std::string, std::shared_ptr<Entry>> entries_;  // by cluster id
+  mutable Mutex mutex_;
+  mutable std::unordered_map<std::string, std::shared_ptr<Entry>> entries_
+      GUARDED_BY(mutex_);  // by cluster id
 };
 
 }  // namespace queen::proxy

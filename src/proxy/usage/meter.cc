@@ -75,7 +75,6 @@ std::unique_ptr<UsageStore> make_usage_store(Context& context) {
   return std::make_unique<KvUsageStore>(context);
 }
 
-// The caller holds mutex_.
 Meter::ClusterUsage& Meter::usage_of(std::string_view cluster_id) const {
   const auto found = clusters_.find(cluster_id);
   return found != clusters_.end() ? found->second : clusters_[std::string(cluster_id)];
@@ -86,7 +85,7 @@ std::string Meter::key_of(std::string_view cluster_id, RowId id) const {
 }
 
 void Meter::record(std::string_view cluster_id, std::string_view key_id, Operation op, Counts counts) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // A row that has been freed must not start again at zero, so time does not go back here.
   const std::int64_t now_us = latest_us_ = std::max(latest_us_, clock_.wall_us());
   auto& rows = usage_of(cluster_id).rows;
@@ -116,7 +115,7 @@ void Meter::record(std::string_view cluster_id, std::string_view key_id, Operati
 
 std::int64_t Meter::messages_this_month(std::string_view cluster_id) const {
   const RowId month{Period::month, start_of(Period::month, clock_.wall_us())};
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   auto others = usage_of(cluster_id).others;
   if (!others || others->first != month.second) {
     lock.unlock();
@@ -146,7 +145,7 @@ std::map<std::string, UsageRow> Meter::stored_rows(const std::string& prefix, st
 std::map<std::string, UsageRow> Meter::rows_since(std::string_view cluster_id, RowId first) const {
   auto rows =
       stored_rows(usage_prefix(cluster_id, first.first), usage_prefix(cluster_id, first.first, first.second));
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [id, own] : usage_of(cluster_id).rows)
     if (id.first == first.first && id.second >= first.second) rows[key_of(cluster_id, id)] = own.row;
   return rows;
@@ -199,7 +198,7 @@ Task<Status> Meter::remove(std::string cluster_id) {
 
 std::vector<Meter::Change> Meter::changes() const {
   std::vector<Change> out;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [cluster_id, usage] : clusters_) {
     for (const auto& [id, own] : usage.rows) {
       if (own.version == own.stored_version) continue;
@@ -220,14 +219,14 @@ std::vector<machine::KvOp> Meter::unstored() const {
 
 std::size_t Meter::unstored_rows() const {
   std::size_t count = 0;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [cluster_id, usage] : clusters_)
     for (const auto& [id, own] : usage.rows) count += own.version != own.stored_version ? 1 : 0;
   return count;
 }
 
 void Meter::mark_stored(std::span<const Change> stored) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Change& change : stored) {
     auto& rows = usage_of(cluster_of_usage_key(change.put.key)).rows;
     if (const auto own = rows.find(change.id); own != rows.end()) own->second.stored_version = change.version;
@@ -244,14 +243,14 @@ void Meter::drop_removed_keys(OwnRow& own) const {
 }
 
 void Meter::free_unused_rows() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   latest_us_ = std::max(latest_us_, clock_.wall_us());
   minute_rows_ = 0;
   for (auto& [cluster_id, usage] : clusters_) {
     usage.others.reset();
     if (store_.is_deleted(cluster_id)) usage.rows.clear();
     for (auto& [id, own] : usage.rows) drop_removed_keys(own);
-    std::erase_if(usage.rows, [this](const auto& entry) {
+    std::erase_if(usage.rows, [this](const auto& entry) REQUIRES(mutex_) {
       const auto& [id, own] = entry;
       return own.version == own.stored_version && id.second < start_of(id.first, latest_us_);
     });

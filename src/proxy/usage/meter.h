@@ -2,8 +2,7 @@
 // never write the same key.
 #pragma once
 
-#include <mutex>
-
+#include "base/mutex.h"
 #include "disk/disk.h"
 #include "proxy/context.h"
 #include "proxy/usage/usage_rows.h"
@@ -93,7 +92,7 @@ class Meter {
     std::uint64_t version;
   };
 
-  ClusterUsage& usage_of(std::string_view cluster_id) const;
+  ClusterUsage& usage_of(std::string_view cluster_id) const REQUIRES(mutex_);
   std::string key_of(std::string_view cluster_id, RowId id) const;
   std::vector<Change> changes() const;
   void mark_stored(std::span<const Change> stored);
@@ -106,10 +105,10 @@ class Meter {
   Clock& clock_;
   const std::string writer_;
   const std::int64_t keep_days_;
-  mutable std::mutex mutex_;  // guards what follows
-  mutable std::map<std::string, ClusterUsage, std::less<>> clusters_;
-  std::size_t minute_rows_ = 0;
-  std::int64_t latest_us_ = 0;  // the latest reading of the wall clock
+  mutable Mutex mutex_;
+  mutable std::map<std::string, ClusterUsage, std::less<>> clusters_ GUARDED_BY(mutex_);
+  std::size_t minute_rows_ GUARDED_BY(mutex_) = 0;
+  std::int64_t latest_us_ GUARDED_BY(mutex_) = 0;  // the latest reading of the wall clock
 };
 
 }  // namespace queen::proxy

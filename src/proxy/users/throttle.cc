@@ -79,10 +79,11 @@ void LoginThrottle::release(Table& table, const std::string& key, Outcome outcom
 }
 
 std::optional<std::int64_t> RequestThrottle::take(const std::string& key, std::int64_t tokens) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const std::int64_t now_us = clock_.mono_us();
   if (now_us - swept_us_ > kMinuteUs) {  // an unused bucket is full by then
-    std::erase_if(entries_, [this](const auto& entry) { return entry.second.used_us < swept_us_; });
+    std::erase_if(entries_,
+                  [since_us = swept_us_](const auto& entry) { return entry.second.used_us < since_us; });
     swept_us_ = now_us;
   }
   Entry& entry = entries_[key];

@@ -3,11 +3,11 @@
 
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "broker/quota/token_bucket.h"
 #include "proxy/users/settings.h"
 
@@ -71,9 +71,9 @@ class RequestThrottle {
   };
 
   Clock& clock_;
-  std::mutex mutex_;  // guards what follows
-  std::map<std::string, Entry> entries_;
-  std::int64_t swept_us_ = 0;
+  Mutex mutex_;
+  std::map<std::string, Entry> entries_ GUARDED_BY(mutex_);
+  std::int64_t swept_us_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace queen::proxy

@@ -39,7 +39,7 @@ class IdlePass {
   Status finish_removals(IdleReport& report);
   // Returns false if the removal must be retried. An error means that the logs are poisoned.
   Result<bool> finish_removal(const Removal& removal, IdleReport& report);
-  Status rename_to_dead(const Log& log);
+  Status rename_to_dead(Log& log) REQUIRES(log.log_lock());
   Status write_removal_marker();
   void sweep(LogId log);
 
@@ -115,8 +115,9 @@ Result<IdleReport> IdlePass::run(std::int64_t now_us, const SealLimits& limits) 
 }
 
 Result<bool> IdlePass::seal(Log& log, std::int64_t now_us) {
-  const std::unique_lock log_lock(log.log_lock(), std::try_to_lock);
-  if (!log_lock || log.removed()) return false;
+  if (!log.log_lock().try_lock()) return false;
+  const MutexLock log_lock(log.log_lock(), std::adopt_lock);
+  if (log.removed()) return false;
   const ActiveFile file = log.active_file();  // re-read under the lock
   if (!sealable(file)) return false;
   auto done = log.roll(std::max(logs_.next_index(), file.highest_seq + 1), now_us);
@@ -131,8 +132,9 @@ Result<bool> IdlePass::seal(Log& log, std::int64_t now_us) {
 }
 
 bool IdlePass::plan_removal(Log& log) {
-  const std::unique_lock log_lock(log.log_lock(), std::try_to_lock);
-  if (!log_lock || log.removed() || !removable(log)) return false;
+  if (!log.log_lock().try_lock()) return false;
+  const MutexLock log_lock(log.log_lock(), std::adopt_lock);
+  if (log.removed() || !removable(log)) return false;
   log.plan_removal();
   log.set_tracked(false);
   logs_.mark_changed(log.id());
@@ -160,8 +162,8 @@ Result<bool> IdlePass::finish_removal(const Removal& removal, IdleReport& report
   const auto log = logs_.find(removal.log);
   if (!log) return true;
   {
-    const std::unique_lock log_lock(log->log_lock(), std::try_to_lock);
-    if (!log_lock) return false;
+    if (!log->log_lock().try_lock()) return false;
+    const MutexLock log_lock(log->log_lock(), std::adopt_lock);
     // A write has cancelled the removal.
     if (!log->removal_planned()) return true;
     if (auto done = rename_to_dead(*log); !done) {
@@ -184,7 +186,7 @@ Result<bool> IdlePass::finish_removal(const Removal& removal, IdleReport& report
 
 // The rename is synced before a waiting writer can recreate the log, so that a crash cannot restore the old
 // directory in place of the new one.
-Status IdlePass::rename_to_dead(const Log& log) {
+Status IdlePass::rename_to_dead(Log& log) {
   SharedState& shared = logs_.shared();
   const std::string& root = shared.options.directory;
   const std::string dead = dead_directory(root, log.id());

@@ -7,7 +7,7 @@
 namespace queen::qlog::detail {
 
 std::vector<std::uint32_t> Log::listed_files() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   std::vector<std::uint32_t> ids;
   for (const auto& file : *sealed_)
     if (!lists_file(obsolete_, file.id)) ids.push_back(file.id);
@@ -16,7 +16,7 @@ std::vector<std::uint32_t> Log::listed_files() const {
 }
 
 ActiveFile Log::active_file() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   return {.id = active_.id,
           .bytes = active_.length,
           .empty = active_.empty(),
@@ -27,29 +27,29 @@ ActiveFile Log::active_file() const {
 }
 
 std::shared_ptr<const SealedFiles> Log::sealed_files() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   return sealed_;
 }
 
 std::vector<std::uint32_t> Log::obsolete_files() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   return obsolete_;
 }
 
 void Log::mark_obsolete(std::uint32_t file_id) {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   if (!lists_file(obsolete_, file_id)) obsolete_.push_back(file_id);
 }
 
 void Log::unmark_obsolete(std::uint32_t file_id) {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   std::erase(obsolete_, file_id);
 }
 
 void Log::hide_files(const std::vector<std::uint32_t>& file_ids) {
   auto sealed = std::make_shared<SealedFiles>(*sealed_files());
   std::erase_if(*sealed, [&](const SealedFile& file) { return lists_file(file_ids, file.id); });
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   sealed_ = std::move(sealed);
   swaps_.fetch_add(1, std::memory_order_release);
 }
@@ -60,13 +60,13 @@ void Log::replace(const SealedFile& file, Bytes index) {
   INVARIANT(old != sealed->end(), "log {} has no file {} to replace", id_.value, file.id);
   *old = file;
   shared_.indexes.put_in_memory(key_of(file), file.bytes, std::move(index));
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   sealed_ = std::move(sealed);
   swaps_.fetch_add(1, std::memory_order_release);
 }
 
 std::shared_ptr<const SealedDirectories> Log::directories() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   return directories_;
 }
 
@@ -78,7 +78,7 @@ void Log::replace_directories(const SealedDirectories& old, std::shared_ptr<cons
   std::ranges::sort(*all, {}, [](const auto& directory) { return directory->first(); });
   shared_.indexes.count_maps(static_cast<std::int64_t>(all->size()) - before);
   std::shared_ptr<const SealedDirectories> fresh = std::move(all);
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   std::swap(directories_, fresh);  // the old ones are unmapped after the lock is released
 }
 

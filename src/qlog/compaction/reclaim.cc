@@ -225,8 +225,8 @@ Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file
 }
 
 bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite) {
-  const std::unique_lock log_lock(log.log_lock(), std::try_to_lock);
-  if (!log_lock) return false;
+  if (!log.log_lock().try_lock()) return false;
+  const MutexLock log_lock(log.log_lock(), std::adopt_lock);
   shared.pin(log.key_of(rewrite.fresh), rewrite.file);
   log.replace(rewrite.fresh, rewrite.index);
   return true;
@@ -292,8 +292,8 @@ void Reclaimer::hide_obsolete() {
     return logs_.shared().log.warn("unlink_failed", {{"error", done.error().what}});
   for (const auto& [id, files] : due) {
     if (const auto log = logs_.find(id)) {
-      const std::unique_lock log_lock(log->log_lock(), std::try_to_lock);
-      if (!log_lock) continue;
+      if (!log->log_lock().try_lock()) continue;
+      const MutexLock log_lock(log->log_lock(), std::adopt_lock);
       log->hide_files(files);
     }
     for (auto& obsolete : obsolete_)

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "base/mutex.h"
 #include "qlog/format/record.h"
 
 namespace queen::qlog {
@@ -30,18 +30,18 @@ class CompressorPool {
 
  private:
   void put_back(std::unique_ptr<PayloadCompressor> compressor) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     free_.push_back(std::move(compressor));
   }
   std::unique_ptr<PayloadCompressor> take() {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (free_.empty()) return std::make_unique<PayloadCompressor>();
     auto out = std::move(free_.back());
     free_.pop_back();
     return out;
   }
-  std::mutex mutex_;
-  std::vector<std::unique_ptr<PayloadCompressor>> free_;
+  Mutex mutex_;
+  std::vector<std::unique_ptr<PayloadCompressor>> free_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::qlog

@@ -12,7 +12,7 @@ namespace queen::qlog::detail {
 // Records are stored in arrival order in chunks that never move. A hash table points to the newest record of
 // each partition, and each record links to its predecessor. A second, skew-binary jump pointer reaches any
 // record of the partition in O(log n) steps. The links are made by the next find(), which consumers that keep
-// up never call. Not thread-safe, even if const; guarded by Log::mutex_.
+// up never call. Not thread-safe, even if const.
 class ActiveIndex {
  public:
   // Node numbers are 32 bits wide. A file rolls when it reaches this many records.

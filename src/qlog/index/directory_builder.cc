@@ -215,7 +215,7 @@ void DirectoryBuilder::drop_stale(Log& log) {
     if (2 * static_cast<std::size_t>(existing) < directory->files().size()) stale.push_back(directory);
   }
   if (stale.empty()) return;
-  const auto no_truncation = logs_.block_truncation();
+  const SharedLock no_truncation(logs_.truncation_mutex());
   replace(log, stale, nullptr);
 }
 
@@ -246,7 +246,7 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
 // Rows from before a truncation must never get the final name, because their offsets are reused.
 Status DirectoryBuilder::publish(Log& log, const Plan& plan, const DirectoryHeader& header) {
   SharedState& shared = logs_.shared();
-  const auto no_truncation = logs_.block_truncation();
+  const SharedLock no_truncation(logs_.truncation_mutex());
   if (log.swaps() != plan.swaps) return Error{Errc::conflict, "the log was truncated during the build"};
   const std::uint32_t first = header.files.front(), last = header.files.back();
   const std::string path = directory_path(shared.options.directory, log.id(), first, last);

@@ -34,8 +34,8 @@ class DirectoryBuilder {
   Status build(Log& log, const Plan& plan);
   Status publish(Log& log, const Plan& plan, const DirectoryHeader& header);
   Status write(const std::string& temporary, DirectoryHeader& header, MergedRows& rows);
-  // Requires QueueLogsImpl::block_truncation().
-  void replace(Log& log, const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built);
+  void replace(Log& log, const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built)
+      REQUIRES_SHARED(logs_.truncation_mutex());
 
   QueueLogsImpl& logs_;
   std::function<bool()> should_continue_;

@@ -140,7 +140,7 @@ IndexCache::Loaded IndexCache::get(const FileKey& key, const std::string& path, 
 
 IndexCache::Loaded IndexCache::rebuild(const FileKey& key, const std::string& path, std::uint64_t file_bytes,
                                        const OpenRecords& records) {
-  const std::lock_guard guard(rebuild_mutex_);
+  const MutexLock guard(rebuild_mutex_);
   if (auto made = find(key)) return made;
   auto opened = records();
   if (!opened) return std::move(opened).error();

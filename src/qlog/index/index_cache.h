@@ -4,10 +4,10 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 
 #include "base/log.h"
+#include "base/mutex.h"
 #include "disk/disk.h"
 #include "disk/mapped_reads.h"
 #include "qlog/index/index_file.h"
@@ -147,7 +147,7 @@ class IndexCache {
   std::atomic<std::int64_t> other_maps_{0};
   std::atomic<bool> warned_{false};
   std::atomic<std::uint64_t> rebuilt_{0};
-  std::mutex rebuild_mutex_;  // concurrent rebuilds could share a temporary file name
+  Mutex rebuild_mutex_;  // concurrent rebuilds could share a temporary file name
 };
 
 }  // namespace queen::qlog::detail

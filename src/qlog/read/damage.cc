@@ -12,7 +12,7 @@ constexpr std::size_t kTrackedFilesMax = 1024;
 
 bool DamageReports::should_log(const FileKey& key) {
   const std::int64_t now = clock_ == nullptr ? 0 : clock_->mono_us();
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   const auto found = last_logged_us_.find(key);
   if (found != last_logged_us_.end() && now - found->second < kDamageLogIntervalUs) return false;
   if (last_logged_us_.size() >= kTrackedFilesMax) last_logged_us_.clear();
@@ -21,19 +21,19 @@ bool DamageReports::should_log(const FileKey& key) {
 }
 
 void DamageReports::note(const FileKey& file, std::uint64_t position, std::string_view what) {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   const auto known = std::ranges::find(files_, file, &Damaged::file);
   if (known == files_.end() && files_.size() < kTrackedFilesMax)
     files_.push_back({file, position, std::string(what)});
 }
 
 void DamageReports::clear(const FileKey& file) {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   std::erase_if(files_, [&](const Damaged& damaged) { return damaged.file == file; });
 }
 
 std::vector<DamageReports::Damaged> DamageReports::files() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   return files_;
 }
 

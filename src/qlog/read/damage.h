@@ -2,7 +2,6 @@
 #pragma once
 
 #include <atomic>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -10,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "base/result.h"
 #include "qlog/read/lru_cache.h"
 
@@ -48,10 +48,10 @@ class DamageReports {
   Logger& log_;
   Clock* clock_;
   std::atomic<std::uint64_t> records_{0}, gaps_{0};
-  mutable std::mutex mutex_;  // guards everything below
-  std::vector<Damaged> files_;
-  std::unordered_map<FileKey, std::int64_t, FileKeyHash>
-      last_logged_us_;  // monotonic time of the last log line
+  mutable Mutex mutex_;
+  std::vector<Damaged> files_ GUARDED_BY(mutex_);
+  std::unordered_map<FileKey, std::int64_t, FileKeyHash> last_logged_us_
+      GUARDED_BY(mutex_);  // monotonic time of the last log line
 };
 
 }  // namespace queen::qlog::detail

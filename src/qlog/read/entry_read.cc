@@ -174,7 +174,7 @@ Result<std::vector<StoredEntry>> QueueLogsImpl::read_entries(EntryIndex first, E
                                                              std::uint64_t bytes_max) {
   std::vector<StoredEntry> entries;
   if (last < first) return entries;
-  const auto no_truncation = block_truncation();
+  const SharedLock no_truncation(truncation_mutex_);
   const std::uint64_t end = next_index();
   if (first.value == 0 || first.value >= end)
     return Error{Errc::not_found,
@@ -186,7 +186,7 @@ Result<std::vector<StoredEntry>> QueueLogsImpl::read_entries(EntryIndex first, E
     EntryAssembler assembler(index);
     const auto read = merged.read(index, assembler);
     if (!read) return read.error();
-    auto entry = std::move(assembler).finish(recovered_.appends_of);
+    auto entry = std::move(assembler).finish(appends_of_);
     if (!entry) return std::move(entry).error();
     entries.push_back(std::move(*entry));
     bytes += *read;

@@ -3,10 +3,10 @@
 
 #include <algorithm>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <vector>
 
+#include "base/mutex.h"
 #include "qlog/log.h"
 
 namespace queen::qlog::detail {
@@ -58,7 +58,7 @@ class EntryBookmarks {
 
   // Removes and returns the positions for reading from entry `next`. Returns none if they are unknown.
   Positions take(std::uint64_t next) {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     const auto found = std::ranges::find(bookmarks_, next, &Bookmark::next);
     if (found == bookmarks_.end()) return {};
     Positions positions = std::move(found->positions);
@@ -67,13 +67,13 @@ class EntryBookmarks {
   }
 
   void put(std::uint64_t next, Positions positions) {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     if (bookmarks_.size() == kBookmarksMax) bookmarks_.erase(bookmarks_.begin());
     bookmarks_.push_back({next, std::move(positions)});
   }
 
   void clear() {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     bookmarks_.clear();
   }
 
@@ -85,8 +85,8 @@ class EntryBookmarks {
     Positions positions;
   };
 
-  std::mutex mutex_;                 // guards bookmarks_
-  std::vector<Bookmark> bookmarks_;  // oldest first
+  Mutex mutex_;
+  std::vector<Bookmark> bookmarks_ GUARDED_BY(mutex_);  // oldest first
 };
 
 }  // namespace queen::qlog::detail

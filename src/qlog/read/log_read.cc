@@ -14,7 +14,7 @@ class Log::Search {
  public:
   Search(Log& log, const IndexQuery& query, std::size_t records_max)
       : log_(log), query_(query), records_max_(records_max) {
-    const std::lock_guard guard(log.mutex_);
+    const MutexLock guard(log.mutex_);
     auto result = log.active_.index.find(query, records_max);
     nearest_ = {log.first_key(log.active_.id), std::move(result.records), nullptr, 0};
     conclusive_ = result.conclusive;
@@ -107,28 +107,28 @@ Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& fil
 }
 
 std::vector<SealedFile> Log::files() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   std::vector<SealedFile> files = *sealed_;
-  if (active_.id != 0) files.push_back(active_extent());
+  if (active_.id != 0) files.push_back(extent_of(active_));
   return files;
 }
 
 std::optional<std::pair<SealedFile, bool>> Log::file(std::uint32_t file_id) const {
-  const std::lock_guard guard(mutex_);
-  if (file_id == active_.id) return std::pair(active_extent(), false);
+  const MutexLock guard(mutex_);
+  if (file_id == active_.id) return std::pair(extent_of(active_), false);
   const auto found = std::ranges::find(*sealed_, file_id, &SealedFile::id);
   if (found == sealed_->end()) return std::nullopt;
   return std::pair(*found, true);
 }
 
 bool Log::has(const FileKey& file) const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   if (file == first_key(active_.id)) return true;
   return std::ranges::any_of(*sealed_, [&](const SealedFile& sealed) { return key_of(sealed) == file; });
 }
 
 std::uint64_t Log::bytes_on_disk() const {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   std::uint64_t bytes = disk_bytes_;
   for (const auto& file : *sealed_) bytes += file.bytes;
   return bytes;
@@ -153,11 +153,11 @@ Result<SeqPoints> points_by_scan(disk::File& file, std::uint64_t bytes) {
 
 }  // namespace
 
-SealedFile Log::active_extent() const {
-  return {.id = active_.id,
-          .bytes = active_.length,
-          .first_seq = active_.first_seq,
-          .highest_seq = active_.highest_seq,
+SealedFile Log::extent_of(const LogState::Active& file) const {
+  return {.id = file.id,
+          .bytes = file.length,
+          .first_seq = file.first_seq,
+          .highest_seq = file.highest_seq,
           .generation = first_generation_};
 }
 
@@ -166,17 +166,17 @@ std::optional<SealedFile> Log::file_from(std::uint64_t seq, std::uint32_t file_i
   const auto passed = [&](const SealedFile& file) {
     return file.highest_seq < seq || file.id < file_id || (file.id == file_id && file.bytes <= position);
   };
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   const auto sealed = std::ranges::partition_point(*sealed_, passed);
   if (sealed != sealed_->end()) return *sealed;
-  if (passed(active_extent())) return std::nullopt;
-  return active_extent();
+  if (passed(extent_of(active_))) return std::nullopt;
+  return extent_of(active_);
 }
 
 Result<std::uint64_t> Log::position_before(const SealedFile& file, disk::File& opened, std::uint64_t seq) {
   if (file.bytes < SeqPoints::kStrideBytes) return std::uint64_t{kFileHeaderBytes};
   {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     if (file.id == active_.id) return active_.points.position_before(seq);
   }
   if (const auto cached = shared_.points.find(key_of(file))) return cached->position_before(seq);

@@ -176,8 +176,8 @@ Result<RecoveredEntry> read_entry_record(SharedState& shared, const ReplayEntry&
 }
 
 Status QueueLogsImpl::replay(const std::function<Status(const RecoveredEntry&)>& apply) {
-  const auto no_truncation = block_truncation();
-  for (const auto& at : recovered_.replay) {
+  const SharedLock no_truncation(truncation_mutex_);
+  for (const auto& at : replay_) {
     const auto entry = read_entry_record(*shared_, at);
     if (!entry) return entry.error();
     if (auto done = apply(*entry); !done) return done;

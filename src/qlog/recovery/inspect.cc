@@ -407,7 +407,7 @@ class Inspection {
 
 void Progress::log_if_due(const char* event) {
   if (clock_ == nullptr) return;
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   const std::int64_t now = clock_->mono_us();
   if (now - last_us_ < kProgressEveryUs) return;
   last_us_ = now;

@@ -3,12 +3,12 @@
 
 #include <atomic>
 #include <limits>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "qlog/index/index_file.h"
 #include "qlog/index/seq_points.h"
 #include "qlog/queue_logs.h"
@@ -97,9 +97,9 @@ class Progress {
 
   Clock* clock_;  // nullptr disables logging
   std::atomic<std::uint64_t> bytes_{0}, logs_{0}, entries_{0};
-  std::mutex mutex_;  // guards what follows
-  std::int64_t last_us_ = 0;
-  Logger log_;
+  Mutex mutex_;
+  std::int64_t last_us_ GUARDED_BY(mutex_) = 0;
+  Logger log_ GUARDED_BY(mutex_);
 };
 
 inline constexpr std::uint64_t kNoTruncation = std::numeric_limits<std::uint64_t>::max();

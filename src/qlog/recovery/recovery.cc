@@ -221,6 +221,7 @@ class Recovery {
       const auto row = durable_.files.find(ids[i]);
       if (row == durable_.files.end() || row->second != log->listed_files())
         recovered_.changed_files.insert(ids[i]);
+      const MutexLock log_lock(log->log_lock());
       log->set_tracked(row != durable_.files.end() && lists_file(row->second, log->active_file().id));
       recovered_.logs.emplace(ids[i], std::move(log));
     }

@@ -65,10 +65,15 @@ Error too_long(EntryIndex index, const char* what, std::size_t bytes) {
 QueueLogsImpl::QueueLogsImpl(std::unique_ptr<SharedState> shared, ParallelRunner& runner, Recovered recovered)
     : shared_(std::move(shared)),
       runner_(runner),
-      recovered_(std::move(recovered)),
-      last_index_(recovered_.report.last_index),
-      synced_index_(recovered_.report.last_index),
-      changed_files_(std::move(recovered_.changed_files)) {}
+      report_(std::move(recovered.report)),
+      layout_(recovered.layout),
+      durable_index_(recovered.durable_index),
+      appends_of_(std::move(recovered.appends_of)),
+      logs_(std::move(recovered.logs)),
+      last_index_(report_.last_index),
+      synced_index_(report_.last_index),
+      changed_files_(std::move(recovered.changed_files)),
+      replay_(std::move(recovered.replay)) {}
 
 Error QueueLogsImpl::poison(Error cause) {
   if (poisoned_.exchange(true)) return cause;
@@ -82,16 +87,16 @@ Status QueueLogsImpl::check_not_poisoned() const {
 }
 
 std::shared_ptr<Log> QueueLogsImpl::find(LogId log) const {
-  const std::shared_lock guard(logs_mutex_);
-  const auto found = recovered_.logs.find(log);
-  return found == recovered_.logs.end() ? nullptr : found->second;
+  const SharedLock guard(logs_mutex_);
+  const auto found = logs_.find(log);
+  return found == logs_.end() ? nullptr : found->second;
 }
 
 std::vector<std::shared_ptr<Log>> QueueLogsImpl::all_logs() const {
-  const std::shared_lock guard(logs_mutex_);
+  const SharedLock guard(logs_mutex_);
   std::vector<std::shared_ptr<Log>> all;
-  all.reserve(recovered_.logs.size());
-  for (const auto& [id, log] : recovered_.logs) all.push_back(log);
+  all.reserve(logs_.size());
+  for (const auto& [id, log] : logs_) all.push_back(log);
   return all;
 }
 
@@ -99,8 +104,8 @@ Status QueueLogsImpl::lock_log(LogBatch& batch, LogId id, const EntryToWrite& fi
   batch.log = find(id);
   if (batch.log) {
     batch.log_lock = std::unique_lock(batch.log->log_lock());
-    if (!batch.log->removed()) {
-      if (batch.log->cancel_removal()) mark_changed(id);
+    if (!batch.locked().removed()) {
+      if (batch.locked().cancel_removal()) mark_changed(id);
       return {};
     }
     // The log was removed while this thread waited for the lock, so recreate it.
@@ -108,10 +113,10 @@ Status QueueLogsImpl::lock_log(LogBatch& batch, LogId id, const EntryToWrite& fi
   }
   batch.log = std::make_shared<Log>(*shared_, id, LogState{});
   batch.log_lock = std::unique_lock(batch.log->log_lock());
-  if (auto done = batch.log->create(first.index.value, first.now_us); !done) return done;
+  if (auto done = batch.locked().create(first.index.value, first.now_us); !done) return done;
   {
-    const std::unique_lock guard(logs_mutex_);
-    recovered_.logs.insert_or_assign(id, batch.log);
+    const MutexLock guard(logs_mutex_);
+    logs_.insert_or_assign(id, batch.log);
   }
   mark_changed(id);
   return {};
@@ -163,24 +168,24 @@ Status QueueLogsImpl::add_to_manifest() {
   const auto batches = std::span(batches_).first(batches_used_);
   std::vector<FileKey> files;
   for (const LogBatch& batch : batches)
-    if (!batch.log->is_tracked()) files.push_back(batch.log->active_key());
+    if (!batch.locked().is_tracked()) files.push_back(batch.locked().active_key());
   if (files.empty()) return {};
   if (auto done = manifest_.add(files); !done) return done;
-  for (const LogBatch& batch : batches) batch.log->set_tracked(true);
+  for (const LogBatch& batch : batches) batch.locked().set_tracked(true);
   return {};
 }
 
 Status QueueLogsImpl::roll_full_logs(const EntryToWrite& first) {
   bool synced = false;
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
-    if (!batch.log->must_roll()) continue;
+    if (!batch.locked().must_roll()) continue;
     // Recovery must never truncate a sealed file, so first sync all earlier groups in all logs. The writer
     // does not wait for the syncer, which may run on this same thread.
     if (!synced) {
       if (auto done = sync_logs(all_logs()); !done) return done;
     }
     synced = true;
-    if (auto done = batch.log->roll(first.index.value, first.now_us); !done) return done;
+    if (auto done = batch.locked().roll(first.index.value, first.now_us); !done) return done;
     mark_changed(batch.log->id());
   }
   return {};
@@ -254,8 +259,8 @@ Status QueueLogsImpl::write_batches() {
 }
 
 Status QueueLogsImpl::sync_early(std::span<LogBatch> batches) {
-  const std::lock_guard guard(sync_mutex_);
-  run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.log->sync_written(); });
+  const MutexLock guard(sync_mutex_);
+  run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.locked().sync_written(); });
   for (LogBatch& batch : batches)
     if (!batch.written) return batch.written;
   return {};
@@ -264,8 +269,8 @@ Status QueueLogsImpl::sync_early(std::span<LogBatch> batches) {
 Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
   // Open all files first, so that running out of descriptors does not leave the slice half written.
   for (LogBatch& batch : batches)
-    if (auto done = batch.log->open_to_write(); !done) return done;
-  run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.log->write(batch.bytes); });
+    if (auto done = batch.locked().open_to_write(); !done) return done;
+  run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.locked().write(batch.bytes); });
   // A fatal error takes precedence over a full volume.
   Status worst;
   for (LogBatch& batch : batches)
@@ -276,9 +281,9 @@ Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
 // Rolls back every log of the group after running out of space or descriptors.
 Error QueueLogsImpl::undo(Error cause) {
   // Rolling back syncs the file, which must not consume an error meant for a concurrent sync.
-  const std::lock_guard guard(sync_mutex_);
+  const MutexLock guard(sync_mutex_);
   for (LogBatch& batch : std::span(batches_).first(batches_used_))
-    if (auto done = batch.log->roll_back(); !done) return poison(std::move(done).error());
+    if (auto done = batch.locked().roll_back(); !done) return poison(std::move(done).error());
   return cause;
 }
 
@@ -313,17 +318,18 @@ Result<WrittenGroup> QueueLogsImpl::lock_and_write(std::span<const EntryToWrite>
   reach_point(shared_->options.crash_points, CrashPoint::log_appended);
   WrittenGroup written{.logs = group_logs_};
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
-    batch.log->publish({.index = batch.index, .last_seq = batch.last_seq, .now_us = group.front().now_us});
+    batch.locked().publish(
+        {.index = batch.index, .last_seq = batch.last_seq, .now_us = group.front().now_us});
     written.bytes += batch.bytes.size();
   }
   last_index_ = group.back().index.value;
   written.last_index = group.back().index.value;
-  for (LogBatch& batch : std::span(batches_).first(batches_used_)) batch.log->precreate();
+  for (LogBatch& batch : std::span(batches_).first(batches_used_)) batch.locked().precreate();
   return written;
 }
 
 Status QueueLogsImpl::sync_logs(std::span<const std::shared_ptr<Log>> logs) {
-  const std::lock_guard guard(sync_mutex_);
+  const MutexLock guard(sync_mutex_);
   if (auto done = check_not_poisoned(); !done) return done;
   struct Sync {
     Log* log;
@@ -361,37 +367,37 @@ Result<ReadBatch> QueueLogsImpl::read(LogId log, Pid pid, std::uint64_t from_off
 }
 
 std::map<LogId, std::vector<std::uint32_t>> QueueLogsImpl::files() const {
-  const std::shared_lock guard(logs_mutex_);
+  const SharedLock guard(logs_mutex_);
   std::map<LogId, std::vector<std::uint32_t>> all;
-  for (const auto& [id, log] : recovered_.logs) all.emplace(id, log->listed_files());
+  for (const auto& [id, log] : logs_) all.emplace(id, log->listed_files());
   return all;
 }
 
 std::vector<LogId> QueueLogsImpl::log_ids() const {
   std::vector<LogId> ids;
   {
-    const std::shared_lock guard(logs_mutex_);
-    ids.reserve(recovered_.logs.size());
-    for (const auto& [id, log] : recovered_.logs) ids.push_back(id);
+    const SharedLock guard(logs_mutex_);
+    ids.reserve(logs_.size());
+    for (const auto& [id, log] : logs_) ids.push_back(id);
   }
   std::ranges::sort(ids);
   return ids;
 }
 
 void QueueLogsImpl::mark_changed(LogId log) {
-  const std::lock_guard guard(changed_mutex_);
+  const MutexLock guard(changed_mutex_);
   changed_files_.insert(log);
 }
 
 bool QueueLogsImpl::files_changed() const {
-  const std::lock_guard guard(changed_mutex_);
+  const MutexLock guard(changed_mutex_);
   return !changed_files_.empty();
 }
 
 std::vector<LogFiles> QueueLogsImpl::take_changed_files() {
   std::set<LogId> changed;
   {
-    const std::lock_guard guard(changed_mutex_);
+    const MutexLock guard(changed_mutex_);
     changed.swap(changed_files_);
   }
   std::vector<LogFiles> files;
@@ -404,27 +410,29 @@ std::vector<LogFiles> QueueLogsImpl::take_changed_files() {
   return files;
 }
 
-void QueueLogsImpl::remove(const Log& log) {
+void QueueLogsImpl::remove(Log& log) {
   std::shared_ptr<Log> held_until_unlocked;
-  const std::unique_lock guard(logs_mutex_);
-  const auto found = recovered_.logs.find(log.id());
-  if (found == recovered_.logs.end() || found->second.get() != &log) return;
+  const MutexLock guard(logs_mutex_);
+  const auto found = logs_.find(log.id());
+  if (found == logs_.end() || found->second.get() != &log) return;
   held_until_unlocked = std::move(found->second);
-  recovered_.logs.erase(found);
+  logs_.erase(found);
 }
 
 std::uint64_t QueueLogsImpl::bytes_on_disk() const {
-  const std::shared_lock guard(logs_mutex_);
+  const SharedLock guard(logs_mutex_);
   std::uint64_t bytes = 0;
-  for (const auto& [id, log] : recovered_.logs) bytes += log->bytes_on_disk();
+  for (const auto& [id, log] : logs_) bytes += log->bytes_on_disk();
   return bytes;
 }
 
 Status QueueLogsImpl::close() {
   const auto all = all_logs();
   if (auto done = sync_logs(all); !done) return done;
-  for (const auto& log : all)
+  for (const auto& log : all) {
+    const MutexLock log_lock(log->log_lock());
     if (auto done = log->trim(); !done) return done;
+  }
   poisoned_ = true;
   return {};
 }

@@ -11,13 +11,13 @@
 namespace queen::qlog::detail {
 
 Status Log::truncate(std::uint64_t first) {
-  if (active_.highest_seq < first) return {};
+  if (active().highest_seq < first) return {};
   const auto sealed = sealed_files();
   const auto from = std::ranges::lower_bound(*sealed, first, {}, &SealedFile::highest_seq);
-  if (auto done = remove_outdated_files(from == sealed->end() ? active_.id : from->id); !done) return done;
+  if (auto done = remove_outdated_files(from == sealed->end() ? active().id : from->id); !done) return done;
   for (auto file = from; file != sealed->end(); ++file)
     if (auto done = truncate_file(*file, first); !done) return done;
-  return truncate_file(active_extent(), first);
+  return truncate_file(extent_of(active()), first);
 }
 
 // The index of a sealed file need not be removed: it records the file's length, which only shrinks. The
@@ -27,7 +27,7 @@ Status Log::remove_outdated_files(std::uint32_t from_file_id) {
   SealedDirectories outdated = *directories();
   std::erase_if(outdated, [&](const auto& directory) { return directory->last() < from_file_id; });
   replace_directories(outdated, nullptr);
-  if (auto done = remove_if_exists(shared_.disk, index_path(root, id_, active_.id)); !done) return done;
+  if (auto done = remove_if_exists(shared_.disk, index_path(root, id_, active().id)); !done) return done;
   return remove_directory_files(shared_.disk, root, id_, from_file_id);
 }
 
@@ -37,22 +37,23 @@ Status Log::truncate_file(const SealedFile& file, std::uint64_t first) {
   if (!end) return end.error();
   const auto opened = shared_.open_file(key_of(file));
   if (!opened) return opened.error();
-  const bool active = file.id == active_.id;
+  const bool is_active = file.id == active().id;
   const FoundFile found{
-      .id = file.id, .first_seq = file.first_seq, .bytes = active ? disk_bytes_.load() : file.bytes};
+      .id = file.id, .first_seq = file.first_seq, .bytes = is_active ? disk_bytes_.load() : file.bytes};
   SealedFile shorter{
       .id = file.id,
       .bytes = *end,
       .first_seq = std::min(file.first_seq, first),
       .highest_seq = first - 1,
-      .generation = active || *end == file.bytes ? file.generation : shared_.next_generation()};
-  if (active) {
+      .generation = is_active || *end == file.bytes ? file.generation : shared_.next_generation()};
+  if (is_active) {
     shorten_active(shorter);
   } else {
     shorten_sealed(shorter);
   }
   // A failure is never retried: the log already appears truncated, and a failed sync may have lost data.
-  if (auto done = cut_file(**opened, found, active ? FileRole::active : FileRole::sealed, *end, first); !done)
+  if (auto done = cut_file(**opened, found, is_active ? FileRole::active : FileRole::sealed, *end, first);
+      !done)
     return Error{Errc::unavailable, done.error().what, done.error().sys_errno};
   if (shorter.generation == file.generation) return {};
   shared_.drop(key_of(file));
@@ -63,14 +64,14 @@ Status Log::truncate_file(const SealedFile& file, std::uint64_t first) {
 void Log::shorten_sealed(const SealedFile& shorter) {
   auto sealed = std::make_shared<SealedFiles>(*sealed_files());
   *std::ranges::find(*sealed, shorter.id, &SealedFile::id) = shorter;
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   sealed_ = std::move(sealed);
   swaps_.fetch_add(1, std::memory_order_release);
 }
 
 void Log::shorten_active(const SealedFile& shorter) {
-  ActiveIndex index = active_.index.before(shorter.bytes);
-  const std::lock_guard guard(mutex_);
+  ActiveIndex index = active().index.before(shorter.bytes);
+  const MutexLock guard(mutex_);
   std::swap(active_.index, index);  // the old index is destroyed after the lock is released
   active_.points.truncate(shorter.bytes);
   active_.length = shorter.bytes;
@@ -84,9 +85,9 @@ void Log::shorten_active(const SealedFile& shorter) {
 
 Status QueueLogsImpl::truncate(EntryIndex first) {
   if (auto done = check_not_poisoned(); !done) return done;
-  if (first.value <= recovered_.durable_index)
+  if (first.value <= durable_index_)
     return Error{Errc::invalid, fmt::format("entry {} cannot be removed: the checkpoint includes entry {}",
-                                            first.value, recovered_.durable_index)};
+                                            first.value, durable_index_)};
   if (!unfinished_truncation_ && first.value > last_index_) return {};
   if (auto done = sync_logs(all_logs()); !done) return done;
   unfinished_truncation_ = std::min(first, unfinished_truncation_.value_or(first));
@@ -104,16 +105,16 @@ Status QueueLogsImpl::truncate(EntryIndex first) {
 Status QueueLogsImpl::truncate_logs(EntryIndex first) {
   const std::string& root = shared_->options.directory;
   if (auto done = request_truncation(shared_->disk, root, first); !done) return done;
-  const std::unique_lock truncating(truncation_mutex_);
+  const MutexLock truncating(truncation_mutex_);
   // Lowered before any log is visited, so that a file sealed by age from now on gets a valid first seq.
   last_index_ = first.value - 1;
   synced_index_ = first.value - 1;
   bookmarks_.clear();
-  std::erase_if(recovered_.replay, [&](const ReplayEntry& entry) { return entry.index >= first.value; });
+  std::erase_if(replay_, [&](const ReplayEntry& entry) { return entry.index >= first.value; });
   for (const LogId id : log_ids()) {
     const auto log = find(id);
     if (!log) continue;
-    const std::lock_guard log_lock(log->log_lock());
+    const MutexLock log_lock(log->log_lock());
     if (log->removed()) continue;
     if (auto done = log->truncate(first.value); !done) return done;
   }

@@ -44,13 +44,13 @@ SharedState::SharedState(disk::Disk& disk_in, Options options_in, Logger log_in,
       damage(log, options.clock) {}
 
 void SharedState::pin(const FileKey& key, std::shared_ptr<disk::File> file) {
-  const std::lock_guard guard(pin_mutex_);
+  const MutexLock guard(pin_mutex_);
   pin_key_ = key;
   std::swap(pin_, file);  // the old one is closed after the lock is released
 }
 
 std::shared_ptr<disk::File> SharedState::pinned(const FileKey& key) {
-  const std::lock_guard guard(pin_mutex_);
+  const MutexLock guard(pin_mutex_);
   return pin_ && pin_key_ == key ? pin_ : nullptr;
 }
 
@@ -141,7 +141,7 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
   if (!file) return std::move(file).error();
   if (auto done = shared_.sync_dir(root); !done) return done;
   shared_.files.insert(first_key(1), std::move(*file), 1);
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   active_ = {.id = 1,
              .length = kFileHeaderBytes,
              .first_seq = first_seq,
@@ -155,23 +155,24 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
 }
 
 bool Log::must_roll() const {
-  if (roll_requested_ == active_.id && !active_.empty()) return true;
-  return active_.length >= shared_.options.segment_bytes || active_.index.size() >= ActiveIndex::kRecordsMax;
+  if (roll_requested_ == active().id && !active().empty()) return true;
+  return active().length >= shared_.options.segment_bytes ||
+         active().index.size() >= ActiveIndex::kRecordsMax;
 }
 
 Status Log::open_to_write() {
-  auto file = shared_.open_file(first_key(active_.id));
+  auto file = shared_.open_file(first_key(active().id));
   if (!file) return std::move(file).error();
   writing_ = std::move(*file);
   return {};
 }
 
 Status Log::trim() {
-  if (disk_bytes_ == active_.length) return {};
+  if (disk_bytes_ == active().length) return {};
   if (auto done = open_to_write(); !done) return done;
-  if (auto done = writing_->truncate(active_.length); !done) return done;
+  if (auto done = writing_->truncate(active().length); !done) return done;
   if (auto done = writing_->sync(); !done) return done;
-  disk_bytes_ = active_.length;
+  disk_bytes_ = active().length;
   return {};
 }
 
@@ -193,7 +194,8 @@ Status Log::take_next_file(const FileHeader& header) {
 // The records are already synced, so the length is true as soon as it reaches the disk.
 Status Log::write_seal() {
   if (auto done = open_to_write(); !done) return done;
-  const Bytes header = encode_file_header({active_.id, active_.first_seq, active_.length, active_.version});
+  const Bytes header =
+      encode_file_header({active().id, active().first_seq, active().length, active().version});
   if (auto done = writing_->pwrite(0, header); !done) return done;
   return writing_->sync();
 }
@@ -203,27 +205,28 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
   if (auto done = trim(); !done) return done;
   if (auto done = write_seal(); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::seg_rolled);
-  shared_.indexes.put(first_key(active_.id), index_path(shared_.options.directory, id_, active_.id),
-                      active_.length, active_.index.encode(active_.id, active_.length));
+  shared_.indexes.put(first_key(active().id), index_path(shared_.options.directory, id_, active().id),
+                      active().length, active().index.encode(active().id, active().length));
   reach_point(shared_.options.crash_points, CrashPoint::seg_qidx_written);
-  const std::uint32_t next = active_.id + 1;
+  const std::uint32_t next = active().id + 1;
   if (auto done = take_next_file({next, first_seq}); !done) return done;
 
   shared_.files.insert(first_key(next), std::move(writing_), 1);
   writing_.reset();
-  auto sealed = std::make_shared<SealedFiles>(*sealed_);
-  sealed->push_back(active_extent());
-  if (active_.length >= SeqPoints::kStrideBytes) shared_.keep_points(first_key(active_.id), active_.points);
+  auto sealed = std::make_shared<SealedFiles>(*sealed_files());
+  sealed->push_back(extent_of(active()));
+  if (active().length >= SeqPoints::kStrideBytes)
+    shared_.keep_points(first_key(active().id), active().points);
   next_id_.reset();
   LogState::Active outgoing{.id = next,
                             .length = kFileHeaderBytes,
                             .first_seq = first_seq,
-                            .highest_seq = std::max(active_.highest_seq, first_seq - 1),
+                            .highest_seq = std::max(active().highest_seq, first_seq - 1),
                             .opened_us = now_us,
                             .oldest_us = 0,
                             .index = {},
                             .points = {}};
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
   sealed_ = std::move(sealed);
   disk_bytes_ = kFileHeaderBytes;
@@ -231,18 +234,18 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
 }
 
 void Log::precreate() {
-  if (!shared_.options.precreate || next_id_ || active_.length < shared_.options.segment_bytes / 2) return;
-  auto made = make_file({active_.id + 1, kUnusedFirstSeq});
+  if (!shared_.options.precreate || next_id_ || active().length < shared_.options.segment_bytes / 2) return;
+  auto made = make_file({active().id + 1, kUnusedFirstSeq});
   if (!made) return;
-  next_id_ = active_.id + 1;
+  next_id_ = active().id + 1;
   shared_.files.insert(first_key(*next_id_), std::move(*made), 1);
 }
 
 Status Log::write(BytesView bytes) {
   written_bytes_ = bytes.size();
-  if (auto done = writing_->pwrite(active_.length, bytes); !done) return done;
+  if (auto done = writing_->pwrite(active().length, bytes); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::qlog_record_written);
-  disk_bytes_ = std::max<std::uint64_t>(disk_bytes_, active_.length + bytes.size());
+  disk_bytes_ = std::max<std::uint64_t>(disk_bytes_, active().length + bytes.size());
   preallocate();
   return {};
 }
@@ -252,7 +255,7 @@ std::uint64_t Log::zeros_due() const {
   if (options.prealloc_bytes == 0) return 0;
   std::uint64_t syncs = 0, average = 0;
   {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     syncs = sync_.count;
     average = sync_.average_bytes;
   }
@@ -262,7 +265,7 @@ std::uint64_t Log::zeros_due() const {
       options.prealloc_min_syncs == 0
           ? options.prealloc_bytes
           : std::clamp<std::uint64_t>(options.prealloc_min_syncs * average, least, options.prealloc_bytes);
-  const std::uint64_t end = active_.length + written_bytes_;
+  const std::uint64_t end = active().length + written_bytes_;
   // Refill below a quarter of the run. A threshold based on the chunk size would make every group extend a
   // short run, and preallocation exists to avoid those changes of file length.
   if (disk_bytes_ - end >= run / 4) return 0;
@@ -285,7 +288,7 @@ void Log::preallocate() {
 }
 
 void Log::publish(const Written& written) {
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   for (IndexRecord record : written.index) {
     record.position += active_.length;
     active_.oldest_us =
@@ -321,9 +324,9 @@ Status Log::roll_back() {
   }
   written_bytes_ = 0;
   if (auto done = open_to_write(); !done) return done;
-  if (auto done = writing_->truncate(active_.length); !done) return done;
+  if (auto done = writing_->truncate(active().length); !done) return done;
   if (auto done = writing_->sync(); !done) return done;
-  disk_bytes_ = active_.length;
+  disk_bytes_ = active().length;
   writing_.reset();
   return {};
 }
@@ -332,7 +335,7 @@ Status Log::sync() {
   std::shared_ptr<disk::File> file;
   std::uint64_t bytes = 0;
   {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     file = std::move(sync_.file);
     sync_.file.reset();
     bytes = std::exchange(sync_.bytes, 0);
@@ -341,7 +344,7 @@ Status Log::sync() {
   if (!file) return {};
   if (auto done = file->sync(); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::qlog_record_fsynced);
-  const std::lock_guard guard(mutex_);
+  const MutexLock guard(mutex_);
   sync_.average_bytes = sync_.count == 0 ? bytes : (3 * sync_.average_bytes + bytes) / 4;
   ++sync_.count;
   return {};

@@ -1,9 +1,9 @@
 #include "replica/local/local_replicator.h"
 
 #include <atomic>
-#include <mutex>
 
 #include "base/invariant.h"
+#include "base/mutex.h"
 
 namespace queen::replica {
 namespace {
@@ -28,7 +28,7 @@ class LocalReplicator final : public Replicator {
   ~LocalReplicator() override { stop(); }
 
   Result<EntryIndex> propose(std::shared_ptr<LogEntry> entry, Epoch) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (stopping_ || writer_.failed()) return Error{Errc::unavailable, "the node is not accepting writes"};
     if (lost_from_) return Error{Errc::full, "earlier entries were lost to a full disk"};
     const EntryIndex index{next_++};
@@ -38,13 +38,13 @@ class LocalReplicator final : public Replicator {
   }
 
   EntryIndex next_index() const override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return EntryIndex{next_};
   }
 
   // Indexes are reused only after the planner has discarded the lost entries.
   void accept_loss() override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (lost_from_) next_ = lost_from_->value;
     lost_from_.reset();
   }
@@ -55,13 +55,13 @@ class LocalReplicator final : public Replicator {
 
   void stop_waiting() override {
     logs_.stop_waiting();
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     limit_retries_ = true;
   }
 
   void stop() override {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       stopping_ = true;
     }
     writer_.stop();
@@ -72,7 +72,7 @@ class LocalReplicator final : public Replicator {
     if (cause.code == Errc::busy && may_retry(cause)) return;
     {
       // All later entries depend on the unwritten ones.
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       lost_from_ = first;
       writer_.discard();
     }
@@ -86,7 +86,7 @@ class LocalReplicator final : public Replicator {
   // Running out of file descriptors is transient, but must not block a shutdown.
   bool may_retry(const Error& cause) {
     if (busy_waits_++ % kLossesPerLine == 0) log_.warn("log_write_retrying", {{"reason", cause.what}});
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return !stopping_ && !(limit_retries_ && busy_tries_at_stop_++ >= kBusyTriesAtStop);
   }
 
@@ -102,11 +102,11 @@ class LocalReplicator final : public Replicator {
   qlog::QueueLogs& logs_;
   const Events events_;
   Logger log_;
-  mutable std::mutex mutex_;  // guards everything down to busy_tries_at_stop_; taken before the writer's
-  std::uint64_t next_;
-  std::optional<EntryIndex> lost_from_;
-  bool stopping_ = false, limit_retries_ = false;
-  int busy_tries_at_stop_ = 0;
+  mutable Mutex mutex_;  // taken before the writer's
+  std::uint64_t next_ GUARDED_BY(mutex_);
+  std::optional<EntryIndex> lost_from_ GUARDED_BY(mutex_);
+  bool stopping_ GUARDED_BY(mutex_) = false, limit_retries_ GUARDED_BY(mutex_) = false;
+  int busy_tries_at_stop_ GUARDED_BY(mutex_) = 0;
   std::uint64_t losses_ = 0, busy_waits_ = 0;  // writer thread
   std::atomic<std::uint64_t> committed_;
   LogWriter writer_;

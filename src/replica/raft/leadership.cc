@@ -24,7 +24,7 @@ NodeId preferred_voter(const Membership& membership, std::size_t group) {
 }  // namespace
 
 Result<Leadership::Enqueued> Leadership::enqueue(std::shared_ptr<LogEntry> entry, Epoch epoch) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!epoch_ || epoch_->number != epoch.number) return not_leading();
   entry->index = next_;
   entry->term = epoch.term;
@@ -34,14 +34,14 @@ Result<Leadership::Enqueued> Leadership::enqueue(std::shared_ptr<LogEntry> entry
 }
 
 EntryIndex Leadership::next_index() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return next_;
 }
 
 void Leadership::submit() {
   std::vector<EntryPtr> entries;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     entries.swap(queue_);
   }
   proposals_ += entries.size();
@@ -61,25 +61,26 @@ bool Leadership::update(EntryIndex applied) {
     elected_us_ = context_.now_us();
     transfer_ = {};
   }
-  if (epoch_ || !status.leads || status.transferring || applied != status.last) return elected;
+  if (proposing() || !status.leads || status.transferring || applied != status.last) return elected;
+  const Epoch epoch{++epochs_, term_};
   {
-    const std::lock_guard lock(mutex_);
-    epoch_ = Epoch{++epochs_, term_};
+    const MutexLock lock(mutex_);
+    epoch_ = epoch;
     next_ = EntryIndex{status.last.value + 1};
   }
-  on_epoch_(epoch_);
+  on_epoch_(epoch);
   return elected;
 }
 
 EntryIndex Leadership::end_epoch() {
-  if (!epoch_) return next_;
+  if (!proposing()) return next_index();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     epoch_.reset();
   }
   submit();
   on_epoch_(std::nullopt);
-  return next_;
+  return next_index();
 }
 
 void Leadership::step_down() {

@@ -3,10 +3,10 @@
 
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <vector>
 
+#include "base/mutex.h"
 #include "replica/cluster.h"
 #include "replica/raft/context.h"
 #include "replica/raft/peers/peer_tracker.h"
@@ -37,7 +37,10 @@ class Leadership {
   bool update(EntryIndex applied);
   // Ends the epoch and returns the index of the next entry. A new epoch begins once that one is applied.
   EntryIndex end_epoch();
-  bool proposing() const { return epoch_.has_value(); }
+  bool proposing() const {
+    const MutexLock lock(mutex_);
+    return epoch_.has_value();
+  }
   std::int64_t led_for_us() const { return context_.now_us() - elected_us_; }
   std::uint64_t proposals() const { return proposals_; }
 
@@ -66,10 +69,10 @@ class Leadership {
   const PeerTracker& peers_;
   const std::function<void(std::optional<Epoch>)> on_epoch_;
 
-  mutable std::mutex mutex_;  // guards the next three; only the Raft thread changes epoch_
-  std::optional<Epoch> epoch_;
-  EntryIndex next_;
-  std::vector<EntryPtr> queue_;
+  mutable Mutex mutex_;  // only the Raft thread changes epoch_
+  std::optional<Epoch> epoch_ GUARDED_BY(mutex_);
+  EntryIndex next_ GUARDED_BY(mutex_);
+  std::vector<EntryPtr> queue_ GUARDED_BY(mutex_);
 
   std::uint64_t term_ = 0;  // in which this node leads; 0 = it does not
   std::uint64_t epochs_ = 0, proposals_ = 0;

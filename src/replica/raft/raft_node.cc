@@ -445,7 +445,7 @@ void RaftNode::publish_leader() {
   const NodeId leader =
       halted_ || discovery_.newest_membership().find(context_.self()) == nullptr ? NodeId{} : peers_.leader();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     status_.last = status.last;
     status_.committed = status.commit;
     if (status_.leader == leader && status_.term == status.term) return;
@@ -463,7 +463,7 @@ void RaftNode::publish_status() {
   auto view = peers_.view();
   auto [found, problem_text] = problem();
   const auto clock_offset_us = peers_.majority_clock_offset_us();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   clock_offset_us_ = clock_offset_us;
   status_.self = context_.self();
   published_us_ = context_.now_us();
@@ -489,7 +489,7 @@ void RaftNode::publish_status() {
 
 // The Raft thread waits for the disk when it saves a term or a vote. What it published before is then false.
 ClusterStatus RaftNode::status() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const std::int64_t age_us = context_.now_us() - published_us_;
   if (status_.role == Role::stopped || age_us <= kStalledDiskUs) return status_;
   ClusterStatus stale = status_;
@@ -503,12 +503,12 @@ ClusterStatus RaftNode::status() const {
 }
 
 Cluster::Leader RaftNode::leader() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {status_.leader, status_.term};
 }
 
 std::int64_t RaftNode::clock_limit_us() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return clock_offset_us_ ? context_.now_us() + *clock_offset_us_ + context_.settings.clock_skew_max_us
                           : INT64_MAX;
 }

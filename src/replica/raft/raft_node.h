@@ -3,8 +3,8 @@
 #pragma once
 
 #include <functional>
-#include <mutex>
 
+#include "base/mutex.h"
 #include "replica/raft/fitness.h"
 #include "replica/raft/leadership.h"
 #include "replica/raft/log/raft_log.h"
@@ -128,10 +128,10 @@ class RaftNode final : private ConsensusHost {
   };
   std::optional<Resignation> resignation_;
 
-  mutable std::mutex mutex_;  // guards everything below
-  ClusterStatus status_;
-  std::int64_t published_us_ = 0;
-  std::optional<std::int64_t> clock_offset_us_;
+  mutable Mutex mutex_;
+  ClusterStatus status_ GUARDED_BY(mutex_);
+  std::int64_t published_us_ GUARDED_BY(mutex_) = 0;
+  std::optional<std::int64_t> clock_offset_us_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::replica

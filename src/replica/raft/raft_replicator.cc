@@ -3,6 +3,7 @@
 
 #include <atomic>
 
+#include "base/mutex.h"
 #include "replica/raft/raft_node.h"
 #include "replica/raft/repair/log_repair.h"
 
@@ -71,7 +72,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   void stop_waiting() override { host_.logs.stop_waiting(); }
   void stop() override {
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       if (std::exchange(stopped_, true)) return;
     }
     thread_->post([this] {
@@ -131,7 +132,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   // Runs `work(done)` on the Raft thread. Once that is stopping, returns false and leaves `done` unchanged.
   template <class Done, class Work>
   bool post_call(Done& done, Work work) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (stopped_) return false;
     thread_->post([work = std::move(work), done = std::move(done)]() mutable { work(std::move(done)); });
     return true;
@@ -170,8 +171,8 @@ class RaftReplicator final : public Replicator, private Cluster {
   const std::unique_ptr<Snapshots> snapshots_;
   LogRepair repair_;
   mutable RaftNode node_;
-  std::mutex mutex_;  // guards stopped_
-  bool stopped_ = false;
+  Mutex mutex_;
+  bool stopped_ GUARDED_BY(mutex_) = false;
   std::atomic<bool> halted_{false}, peers_drained_{false};
 };
 

@@ -8,9 +8,9 @@
 
 #include <chrono>
 #include <condition_variable>
-#include <mutex>
 #include <utility>
 
+#include "base/mutex.h"
 #include "base/trust_store.h"
 
 namespace queen::s3 {
@@ -154,7 +154,7 @@ struct ClientCredentials::State {
   void look_up() {
     if (!chain) chain = sdk->credential_chain(region);
     Aws::Auth::AWSCredentials credentials = chain->GetAWSCredentials();
-    const std::lock_guard lock(mutex);
+    const MutexLock lock(mutex);
     found = std::move(credentials);
     if (!found.IsEmpty()) next_lookup = std::chrono::steady_clock::now() + kLookupInterval;
     running = false;
@@ -165,25 +165,25 @@ struct ClientCredentials::State {
   const bool uses_chain;
   const std::string region;
   Sdk::Credentials chain;  // used by the running lookup
-  std::mutex mutex;        // guards the rest
+  Mutex mutex;
   std::condition_variable_any finished;
-  bool running = false;
-  std::chrono::steady_clock::time_point next_lookup, wait_end;
-  Aws::Auth::AWSCredentials found;
+  bool running GUARDED_BY(mutex) = false;
+  std::chrono::steady_clock::time_point next_lookup GUARDED_BY(mutex), wait_end GUARDED_BY(mutex);
+  Aws::Auth::AWSCredentials found GUARDED_BY(mutex);
 };
 
 ClientCredentials::ClientCredentials(const ClientSettings& settings)
     : state_(std::make_shared<State>(settings)) {}
 
 ClientCredentials::~ClientCredentials() {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   if (state_->running) lookup_.detach();
   if (lookup_.joinable()) lookup_.join();
 }
 
 void ClientCredentials::refresh(const std::stop_token& stop) {
   if (!state_->uses_chain || stop.stop_requested()) return;
-  std::unique_lock lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   if (std::chrono::steady_clock::now() < state_->next_lookup) return;
   if (!state_->running) {
     if (lookup_.joinable()) lookup_.join();
@@ -192,11 +192,12 @@ void ClientCredentials::refresh(const std::stop_token& stop) {
     state_->wait_end = std::chrono::steady_clock::now() + kLookupWait;
   }
   const auto wait_end = state_->wait_end;
-  state_->finished.wait_until(lock, stop, wait_end, [this] { return !state_->running; });
+  state_->finished.wait_until(lock, stop, wait_end,
+                              [this]() REQUIRES(state_->mutex) { return !state_->running; });
 }
 
 Aws::Auth::AWSCredentials ClientCredentials::GetAWSCredentials() {
-  const std::lock_guard lock(state_->mutex);
+  const MutexLock lock(state_->mutex);
   return state_->found;
 }
 

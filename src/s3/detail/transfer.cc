@@ -67,7 +67,7 @@ void Transfer::begin(BodyLimit limit, std::stop_token stop) {
 }
 
 void Transfer::interrupt() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const curl_socket_t socket : sockets_) ::shutdown(socket, SHUT_RDWR);
 }
 
@@ -149,7 +149,7 @@ curl_socket_t Transfer::on_open_socket(void* self, curlsocktype /*purpose*/, cur
     transfer.current_.response.failure = TransportFailure::blocked;
     return CURL_SOCKET_BAD;
   }
-  const std::lock_guard lock(transfer.mutex_);
+  const MutexLock lock(transfer.mutex_);
   if (!transfer.should_continue()) return CURL_SOCKET_BAD;
   const curl_socket_t opened = ::socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
   if (opened != CURL_SOCKET_BAD) transfer.sockets_.insert(opened);
@@ -158,7 +158,7 @@ curl_socket_t Transfer::on_open_socket(void* self, curlsocktype /*purpose*/, cur
 
 int Transfer::on_close_socket(void* self, curl_socket_t socket) {
   Transfer& transfer = *static_cast<Transfer*>(self);
-  const std::lock_guard lock(transfer.mutex_);
+  const MutexLock lock(transfer.mutex_);
   transfer.sockets_.erase(socket);
   return ::close(socket);
 }

@@ -7,10 +7,10 @@
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <stop_token>
 
+#include "base/mutex.h"
 #include "s3/detail/response.h"
 #include "s3/object_store.h"
 
@@ -59,8 +59,8 @@ class Transfer {
   Clock& clock_;
   std::atomic<std::uint64_t>& downloading_bytes_;
   Current current_;
-  std::mutex mutex_;  // guards sockets_
-  std::set<curl_socket_t> sockets_;
+  Mutex mutex_;
+  std::set<curl_socket_t> sockets_ GUARDED_BY(mutex_);
 };
 
 // The HTTP client of every SDK object in the process. Credential providers use it without a transfer.

@@ -158,18 +158,18 @@ void write_placement(MetricsPage& out, const Counters& counters, const SinkQueue
 }  // namespace
 
 void MetricRegistry::begin_tenant(const std::string& tenant) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   tenants_.try_emplace(tenant);
 }
 
 void MetricRegistry::begin_queue(const std::string& tenant, const std::string& queue, lake::Format format) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   tenants_[tenant].queues[queue].bytes.try_emplace(std::string(lake::name_of(format)), 0);
 }
 
 void MetricRegistry::count_window(const std::string& tenant, const std::string& queue, lake::Format format,
                                   const CommittedWindow& window) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   TenantCounters& totals = tenants_[tenant];
   QueueCounters& counted = totals.queues[queue];
   ++counted.windows;
@@ -181,43 +181,43 @@ void MetricRegistry::count_window(const std::string& tenant, const std::string& 
 }
 
 void MetricRegistry::count_lost(const std::string& tenant, const std::string& queue, std::uint64_t records) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   tenants_[tenant].queues[queue].lost += records;
 }
 
 void MetricRegistry::count_fetch(const std::string& tenant, const std::string& queue, bool succeeded) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   QueueCounters& counted = tenants_[tenant].queues[queue];
   ++(succeeded ? counted.fetch_ok : counted.fetch_failed);
 }
 
 void MetricRegistry::count_request(const std::string& tenant, std::string_view op, int status) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ++tenants_[tenant].requests[{std::string(op), status}];
 }
 
 void MetricRegistry::count_precondition_lost(const std::string& tenant) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ++tenants_[tenant].precondition_lost;
 }
 
 void MetricRegistry::count_hand_off(const std::string& tenant) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ++tenants_[tenant].hand_offs;
 }
 
 void MetricRegistry::forget_queue(const std::string& tenant, const std::string& queue) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   tenants_[tenant].queues.erase(queue);
 }
 
 void MetricRegistry::forget(const std::string& tenant) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   tenants_.erase(tenant);
 }
 
 std::map<std::string, TenantCounters> MetricRegistry::snapshot() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return tenants_;
 }
 

@@ -4,13 +4,13 @@
 #include <array>
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "lake/record_writer.h"
 #include "sink/monitoring/status.h"
 
@@ -69,8 +69,9 @@ class MetricRegistry {
   std::map<std::string, TenantCounters> snapshot() const;
 
  private:
-  mutable std::mutex mutex_;                       // guards tenants_
-  std::map<std::string, TenantCounters> tenants_;  // bounded by the sinks of the node and their queues
+  mutable Mutex mutex_;
+  std::map<std::string, TenantCounters> tenants_
+      GUARDED_BY(mutex_);  // bounded by the sinks of the node and their queues
 };
 
 // The source of the gauges: the queues of running sinks, by tenant and queue name.

@@ -79,24 +79,24 @@ std::string_view name_of(QueueState state) {
 }
 
 void StatusBoard::set_queue(const std::string& queue, const QueueRow& row) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   queues_[queue] = row;
 }
 
 void StatusBoard::forget_queue(const std::string& queue) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto row = queues_.extract(queue)) attempt_errors_.erase(row.mapped().key_segment);
 }
 
 void StatusBoard::set_bucket(BucketState bucket) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   bucket_ = std::move(bucket);
 }
 
 void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us) {
   if (attempt.error != nullptr && attempt.error->failure == s3::Failure::cancelled) return;
   const std::string_view segment = queue_segment_of(attempt.key);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   bucket_.error = error;
   bucket_.checked_at_us = wall_us;
   // Any response for an object shows that the bucket is reachable. The probe evaluates its listing itself.
@@ -117,57 +117,57 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
 }
 
 BucketFailures StatusBoard::failures() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return failures_;
 }
 
 void StatusBoard::forget_failures() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   failures_ = {.count = failures_.count};
 }
 
 void StatusBoard::set_yielding(bool yielding) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   yielding_ = yielding;
 }
 
 void StatusBoard::set_placement(PlacementState placement) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   placement_ = std::move(placement);
 }
 
 void StatusBoard::add_unknown_loss(const std::string& key, const UnknownLoss& loss) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   unknown_losses_[key] = loss;
 }
 
 void StatusBoard::set_unknown_losses(UnknownLosses losses) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   unknown_losses_ = std::move(losses);
 }
 
 void StatusBoard::add_loss_count(std::string_view key, std::string_view json) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   loss_counts_.add(key, json);
 }
 
 void StatusBoard::health_begin(const std::string& queue, std::int64_t now_us) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   health_.begin(queue, now_us);
 }
 
 void StatusBoard::health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   health_.report(queue, lag_us, now_us);
 }
 
 void StatusBoard::health_forget(const std::string& queue) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   health_.forget(queue);
 }
 
 StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Snapshot out{.queues = queues_,
                .bucket = bucket_,
                .placement = placement_,

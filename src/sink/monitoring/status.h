@@ -4,11 +4,11 @@
 #include <boost/describe/enum.hpp>
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "base/mutex.h"
 #include "sink/config/settings.h"
 #include "sink/format/documents.h"
 #include "sink/monitoring/health.h"
@@ -129,16 +129,17 @@ class StatusBoard {
   Snapshot snapshot(std::int64_t now_us) const;
 
  private:
-  mutable std::mutex mutex_;  // guards everything below
-  std::map<std::string, QueueRow> queues_;
-  std::map<std::string, LastError> attempt_errors_;  // the latest, by QueueRow::key_segment
-  BucketState bucket_;
-  BucketFailures failures_;
-  bool yielding_ = false;
-  PlacementState placement_;
-  Health health_;
-  UnknownLosses unknown_losses_;
-  LossCounts loss_counts_;
+  mutable Mutex mutex_;
+  std::map<std::string, QueueRow> queues_ GUARDED_BY(mutex_);
+  std::map<std::string, LastError> attempt_errors_
+      GUARDED_BY(mutex_);  // the latest, by QueueRow::key_segment
+  BucketState bucket_ GUARDED_BY(mutex_);
+  BucketFailures failures_ GUARDED_BY(mutex_);
+  bool yielding_ GUARDED_BY(mutex_) = false;
+  PlacementState placement_ GUARDED_BY(mutex_);
+  Health health_ GUARDED_BY(mutex_);
+  UnknownLosses unknown_losses_ GUARDED_BY(mutex_);
+  LossCounts loss_counts_ GUARDED_BY(mutex_);
 };
 
 // The supervisor's view of one sink.

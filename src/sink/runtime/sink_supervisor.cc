@@ -92,12 +92,12 @@ SinkSupervisor::SinkSupervisor(const SupervisorParts& parts, UnitOwner owner, Re
 SinkSupervisor::~SinkSupervisor() = default;
 
 void SinkSupervisor::update_state(const std::function<void(RunState&)>& change) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   change(state_);
 }
 
 SinkSupervisor::RunState SinkSupervisor::run_state() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return state_;
 }
 

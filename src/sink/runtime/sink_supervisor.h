@@ -4,11 +4,11 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/mutex.h"
 #include "sink/runtime/sink_unit.h"
 #include "sink/tenant_lake.h"
 
@@ -80,8 +80,8 @@ class SinkSupervisor {
   Interrupt interrupt_;
   StatusBoard board_;
   std::unique_ptr<Instance> instance_;
-  mutable std::mutex mutex_;  // guards state_
-  RunState state_;
+  mutable Mutex mutex_;
+  RunState state_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::sink

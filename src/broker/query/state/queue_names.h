@@ -2,8 +2,8 @@
 #pragma once
 
 #include <map>
-#include <mutex>
 
+#include "base/mutex.h"
 #include "broker/query/store_scan.h"
 
 namespace queen::broker {
@@ -14,7 +14,7 @@ class QueueNames {
  public:
   // Returns the name that the queue has or had, or an empty one.
   std::string find(const store::SharedStore& store, std::string_view tenant, const Uuid& id) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (std::string name = cached(tenant, id); !name.empty()) return name;
     const std::uint64_t next_id = store.read()->next_id();
     if (std::exchange(next_id_, next_id) != next_id) tenants_.clear();
@@ -26,14 +26,14 @@ class QueueNames {
   }
 
  private:
-  std::string cached(std::string_view tenant, const Uuid& id) const {
+  std::string cached(std::string_view tenant, const Uuid& id) const REQUIRES(mutex_) {
     const auto names = tenants_.find(tenant);
     return names != tenants_.end() && names->second.contains(id) ? names->second.at(id) : std::string();
   }
 
-  std::mutex mutex_;           // guards the rest; taken before the store's lock
-  std::uint64_t next_id_ = 0;  // of the store, before the scans
-  std::map<std::string, std::map<Uuid, std::string>, std::less<>> tenants_;
+  Mutex mutex_;                                   // taken before the store's lock
+  std::uint64_t next_id_ GUARDED_BY(mutex_) = 0;  // of the store, before the scans
+  std::map<std::string, std::map<Uuid, std::string>, std::less<>> tenants_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

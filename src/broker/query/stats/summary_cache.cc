@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "base/mutex.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/topic.h"
@@ -54,9 +55,9 @@ struct SummaryCache::Queue {
 struct SummaryCache::Tenant {
   std::string name;
   std::int64_t read_mono_us = 0;  // guarded by SummaryCache::mutex_
-  std::mutex mutex;               // guards the rest
-  std::map<std::string, Queue> queues;
-  std::int64_t credit_us = kCallUsMax, credited_mono_us = 0;
+  Mutex mutex;
+  std::map<std::string, Queue> queues GUARDED_BY(mutex);
+  std::int64_t credit_us GUARDED_BY(mutex) = kCallUsMax, credited_mono_us GUARDED_BY(mutex) = 0;
 };
 
 std::vector<QueueSummaryView> SummaryCache::read(const std::string& tenant,
@@ -64,7 +65,7 @@ std::vector<QueueSummaryView> SummaryCache::read(const std::string& tenant,
   std::vector<QueueSummaryView> views = list(tenant, queue);
   if (views.empty()) return views;
   const std::shared_ptr<Tenant> cached = find_tenant(tenant);
-  const std::lock_guard lock(cached->mutex);
+  const MutexLock lock(cached->mutex);
   if (!queue) {
     std::map<std::string, Queue> existing;
     for (const QueueSummaryView& view : views) existing.insert(cached->queues.extract(view.name));
@@ -111,19 +112,20 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
 
 std::shared_ptr<SummaryCache::Tenant> SummaryCache::find_tenant(const std::string& name) {
   const std::int64_t now_us = clock_.mono_us();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::erase_if(tenants_, [&](const auto& one) { return now_us - one.second->read_mono_us > kAgeUsMax; });
   std::shared_ptr<Tenant>& tenant = tenants_[name];
   if (!tenant) {
     tenant = std::make_shared<Tenant>();
     tenant->name = name;
+    const MutexLock tenant_lock(tenant->mutex);
     tenant->credited_mono_us = now_us;
   }
   tenant->read_mono_us = now_us;
   return tenant;
 }
 
-void SummaryCache::count(Tenant& tenant, std::vector<Queue*> queues) {
+void SummaryCache::count(Tenant& tenant, std::vector<Queue*> queues) REQUIRES(tenant.mutex) {
   const std::int64_t start_us = clock_.mono_us();
   const std::int64_t earned_us = (start_us - tenant.credited_mono_us) / kIdleUsPerCountingUs;
   const std::int64_t credit_us = std::min(kCallUsMax, tenant.credit_us + earned_us);

@@ -3,9 +3,9 @@
 
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "base/mutex.h"
 #include "base/time_units.h"
 #include "broker/query/stats/queue_counter.h"
 
@@ -40,9 +40,9 @@ class SummaryCache {
   const store::SharedStore& store_;
   Clock& clock_;
   const Reader reader_;
-  std::mutex mutex_;  // guards tenants_
+  Mutex mutex_;
   // Those that have queues and were read within kAgeUsMax. Shared with the calls in progress.
-  std::map<std::string, std::shared_ptr<Tenant>> tenants_;
+  std::map<std::string, std::shared_ptr<Tenant>> tenants_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

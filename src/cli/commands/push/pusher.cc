@@ -52,32 +52,33 @@ Outcome Pusher::add(const PushMessage& message) {
 Outcome Pusher::flush() {
   for (Connection& connection : connections_)
     if (connection.filling.count() > 0) submit(connection);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return failure_;
 }
 
 Outcome Pusher::finish() {
   flush();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     finishing_ = true;
   }
   changed_.notify_all();
   for (Connection& connection : connections_)
     if (connection.thread.joinable()) connection.thread.join();
+  const MutexLock lock(mutex_);
   return failure_;
 }
 
 PushCounts Pusher::counts() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return counts_;
 }
 
 Outcome Pusher::submit(Connection& connection) {
   if (!connection.thread.joinable()) connection.thread = std::thread([&] { send_batches(connection); });
   PushBatch batch = std::exchange(connection.filling, PushBatch(settings_.queue, settings_.encoding));
-  std::unique_lock lock(mutex_);
-  changed_.wait(lock, [&] { return may_wait(connection, batch) || !failure_.ok(); });
+  MutexLock lock(mutex_);
+  while (!may_wait(connection, batch) && failure_.ok()) changed_.wait(mutex_);
   if (failure_.ok()) connection.waiting.push_back(std::move(batch));
   changed_.notify_all();
   return failure_;
@@ -96,9 +97,9 @@ bool Pusher::may_wait(const Connection& connection, const PushBatch& batch) cons
 void Pusher::send_batches(Connection& connection) {
   HttpClient client(settings_.endpoint);
   std::vector<PushBatch>& waiting = connection.waiting;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (true) {
-    changed_.wait(lock, [&] { return !waiting.empty() || finishing_; });
+    while (waiting.empty() && !finishing_) changed_.wait(mutex_);
     if (waiting.empty() || !failure_.ok()) return;
     const auto end = waiting.begin() + static_cast<std::ptrdiff_t>(std::min(waiting.size(), combined_max_));
     const std::vector<PushBatch> batches(std::make_move_iterator(waiting.begin()),

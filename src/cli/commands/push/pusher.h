@@ -6,12 +6,11 @@
 // request, they are sent one at a time from then on, and the outcome is the same as without combining.
 #pragma once
 
-#include <condition_variable>
 #include <deque>
-#include <mutex>
 #include <thread>
 #include <vector>
 
+#include "base/mutex.h"
 #include "cli/commands/push/batch.h"
 #include "cli/framework/invocation.h"
 
@@ -51,22 +50,22 @@ class Pusher {
  private:
   struct Connection {
     PushBatch filling;
-    std::vector<PushBatch> waiting = {};
-    std::thread thread = {};  // started by the first batch
+    std::vector<PushBatch> waiting = {};  // shared with `thread`, under the pusher's mutex
+    std::thread thread = {};              // started by the first batch
   };
 
   Outcome submit(Connection& connection);
-  bool may_wait(const Connection& connection, const PushBatch& batch) const;
+  bool may_wait(const Connection& connection, const PushBatch& batch) const REQUIRES(mutex_);
   void send_batches(Connection& connection);
 
   const PushSettings settings_;
   std::deque<Connection> connections_;
-  mutable std::mutex mutex_;  // guards Connection::waiting and what follows
-  std::condition_variable changed_;
-  PushCounts counts_;
-  Outcome failure_;
-  std::size_t combined_max_ = settings_.combined_max;
-  bool finishing_ = false;
+  mutable Mutex mutex_;
+  ConditionVariable changed_;
+  PushCounts counts_ GUARDED_BY(mutex_);
+  Outcome failure_ GUARDED_BY(mutex_);
+  std::size_t combined_max_ GUARDED_BY(mutex_) = settings_.combined_max;
+  bool finishing_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace queen::cli

@@ -227,13 +227,13 @@ void BootRepair::watch(std::uint64_t holes_filled, std::int64_t deadline_us) {
   if (files > 0 && now_us < deadline_us && repair_.failures().refused < kRefusalsPerFileMax * files)
     return parts_.executor.post_after(
         kTickUs, [this, filled = repair_.holes_filled(), deadline_us] { watch(filled, deadline_us); });
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   result_ = files == 0 ? Status()
                        : Error{now_us < deadline_us ? Errc::corrupt : Errc::busy, repair_.failures().reason};
 }
 
 std::optional<Status> BootRepair::result() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return result_;
 }
 

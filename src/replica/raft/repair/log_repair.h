@@ -6,13 +6,13 @@
 #include <deque>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "base/async/executor.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "replica/raft/peers/peer_links.h"
 #include "replica/raft/recovery.h"
 
@@ -133,8 +133,8 @@ class BootRepair {
   const Extents extents_;
   PeerLinks links_;
   LogRepair repair_;
-  mutable std::mutex mutex_;  // guards result_
-  std::optional<Status> result_;
+  mutable Mutex mutex_;
+  std::optional<Status> result_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::replica

@@ -7,9 +7,9 @@
 #include <atomic>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 
+#include "base/mutex.h"
 #include "base/text.h"
 #include "replica/raft/snapshot/chunked_files.h"
 #include "replica/raft/snapshot/file_tree.h"
@@ -372,7 +372,7 @@ class SnapshotsImpl final : public Snapshots {
   static constexpr std::size_t kQueuedMessagesMax = 32;
 
   std::optional<StagedSnapshot> exchange_staged(std::optional<StagedSnapshot> staged) {
-    const std::lock_guard guard(mutex_);
+    const MutexLock guard(mutex_);
     return std::exchange(staged_, staged);
   }
 
@@ -380,8 +380,8 @@ class SnapshotsImpl final : public Snapshots {
   SnapshotSender sender_{parts_};
   SnapshotReceiver receiver_{parts_};
   std::atomic<std::size_t> queued_messages_{0};
-  std::mutex mutex_;                      // guards staged_
-  std::optional<StagedSnapshot> staged_;  // fetched, and neither activated nor discarded
+  Mutex mutex_;
+  std::optional<StagedSnapshot> staged_ GUARDED_BY(mutex_);  // fetched, and neither activated nor discarded
 };
 
 }  // namespace
