@@ -187,6 +187,11 @@ Result<bool> IdlePass::finish_removal(const Removal& removal, IdleReport& report
 // The rename is synced before a waiting writer can recreate the log, so that a crash cannot restore the old
 // directory in place of the new one.
 Status IdlePass::rename_to_dead(Log& log) {
+  INVARIANT(is_per_queue(log.id()), "the shared log {} is removed", log.id().value);
+  INVARIANT(log.active_file().empty, "log {} is removed with {} bytes", log.id().value,
+            log.active_file().bytes);
+  INVARIANT(log.sealed_files()->empty(), "log {} is removed with {} sealed files", log.id().value,
+            log.sealed_files()->size());
   SharedState& shared = logs_.shared();
   const std::string& root = shared.options.directory;
   const std::string dead = dead_directory(root, log.id());

@@ -58,6 +58,8 @@ void Log::replace(const SealedFile& file, Bytes index) {
   auto sealed = std::make_shared<SealedFiles>(*sealed_files());
   const auto old = std::ranges::find(*sealed, file.id, &SealedFile::id);
   INVARIANT(old != sealed->end(), "log {} has no file {} to replace", id_.value, file.id);
+  INVARIANT(file.generation != old->generation, "the copy of file {} has its generation {}", file.id,
+            file.generation);
   *old = file;
   shared_.indexes.put_in_memory(key_of(file), file.bytes, std::move(index));
   const MutexLock guard(mutex_);

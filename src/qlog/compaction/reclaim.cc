@@ -111,6 +111,7 @@ double LivenessScan::sample_dead_pct(CompactionHost& host, ReclaimBudget& budget
   }
   const auto partitions = host.look_up(pids);
   budget.lookups_left -= count;
+  INVARIANT(partitions.size() == count, "{} results for {} partitions", partitions.size(), count);
   std::size_t dead_of_sample = 0;
   // Pins are not looked up. An estimate that is too high only causes a complete scan.
   for (std::size_t i = 0; i < count; ++i)
@@ -139,6 +140,9 @@ bool LivenessScan::advance(CompactionHost& host, ReclaimBudget& budget) {
     pids.reserve(runs.size());
     for (const auto& run : runs) pids.push_back(run.pid);
     const auto partitions = host.look_up(pids);
+    INVARIANT(!runs.empty(), "the scan of file {} is stuck at record {}", file_.id, at_);
+    INVARIANT(partitions.size() == runs.size(), "{} results for {} partitions", partitions.size(),
+              runs.size());
     budget.lookups_left -= pids.size();
     for (std::size_t i = 0; i < runs.size(); ++i) classify(host, runs[i], partitions[i]);
     at_ = runs.back().to;
@@ -216,6 +220,10 @@ Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file
     ignore(shared.disk.remove_file(path), "a leftover is removed at the next open");
     return std::move(done).error();
   }
+  INVARIANT(index.file_bytes == header.sealed_bytes, "the copy of file {} has {} bytes, and its seal says {}",
+            file.id, index.file_bytes, header.sealed_bytes);
+  INVARIANT(index.records.size() == live.size(), "the copy of file {} has {} of {} records", file.id,
+            index.records.size(), live.size());
   sort_records(index.records);
   SealedFile fresh = file;
   fresh.bytes = index.file_bytes;
@@ -308,6 +316,8 @@ void Reclaimer::unlink_obsolete() {
 }
 
 bool Reclaimer::unlink(const ObsoleteFile& obsolete) {
+  INVARIANT(obsolete.hidden, "file {} of log {} is unlinked while readers see it", obsolete.file.id,
+            obsolete.log.value);
   SharedState& shared = logs_.shared();
   const std::string& root = shared.options.directory;
   reach_point(shared.options.crash_points, CrashPoint::gc_before_unlink);
@@ -359,8 +369,9 @@ void Reclaimer::finish_copy() {
   copy_.reset();
 }
 
-// No scan may be in progress, because it could have passed a record that was released since.
+// A scan in progress could have passed a record that was released since.
 void Reclaimer::apply_releases() {
+  INVARIANT(!scan_, "releases are taken during the scan of file {}", scan_->file().id);
   const auto releases = host_.take_releases();
   if (!releases) {
     for (auto& [key, state] : file_states_) state.live_from_us.reset();
@@ -465,6 +476,7 @@ bool Reclaimer::examine(Log& log, const SealedFile& file) {
     scan.release_pages();
     return true;
   }
+  INVARIANT(!scan_, "file {} is scanned during the scan of file {}", file.id, scan_->file().id);
   scan_.emplace(std::move(scan));
   return finish_scan();
 }
@@ -515,6 +527,9 @@ void Reclaimer::mark_obsolete(Log& log, const SealedFile& file) {
 }
 
 void Reclaimer::rewrite(Log& log, const LivenessScan& scan) {
+  INVARIANT(!copy_, "file {} is copied before the copy of file {} is in place", scan.file().id,
+            copy_->rewrite.old.id);
+  INVARIANT(!scan.all_dead(), "file {} is copied without a live record", scan.file().id);
   const SealedFile& file = scan.file();
   SharedState& shared = logs_.shared();
   auto copy = copy_live(shared, log.id(), file, scan.live(), [this] { return !stopped(); });

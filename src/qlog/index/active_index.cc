@@ -5,6 +5,7 @@
 #include <numeric>
 #include <tuple>
 
+#include "base/invariant.h"
 #include "base/prefetch.h"
 
 namespace queen::qlog::detail {
@@ -66,6 +67,7 @@ ActiveIndex::Node& ActiveIndex::push() {
 }
 
 std::size_t ActiveIndex::slot_of(std::uint64_t pid) const {
+  INVARIANT(pids_ < table_.size(), "{} partitions fill a table of {} slots", pids_, table_.size());
   const std::size_t mask = table_.size() - 1;
   std::size_t slot = hash_of(pid) & mask;
   while (table_[slot] != 0 && at(table_[slot] - 1).pid != pid) slot = (slot + 1) & mask;
@@ -75,6 +77,7 @@ std::size_t ActiveIndex::slot_of(std::uint64_t pid) const {
 void ActiveIndex::grow_table() const {
   const std::vector<std::uint32_t> old =
       std::exchange(table_, std::vector<std::uint32_t>(std::max(kFirstTable, table_.size() * 2)));
+  INVARIANT(std::has_single_bit(table_.size()), "a table of {} slots", table_.size());
   const std::size_t mask = table_.size() - 1;
   for (std::size_t i = 0; i < old.size(); ++i) {
     if (i + kPrefetch < old.size() && old[i + kPrefetch] != 0)
@@ -87,6 +90,7 @@ void ActiveIndex::grow_table() const {
 }
 
 void ActiveIndex::add(const IndexRecord& record) {
+  INVARIANT(size_ < UINT32_MAX, "an index of {} records", size_);
   const auto self = static_cast<std::uint32_t>(size_);
   push() = {.pid = record.pid,
             .base_offset = record.base_offset,
@@ -123,6 +127,7 @@ const ActiveIndex::Node& ActiveIndex::at_depth(const Node& from, std::uint32_t d
     const Node& far = at(node->jump);
     node = far.depth >= depth ? &far : &at(node->previous);
   }
+  INVARIANT(node->depth == depth, "found record {} of a partition instead of {}", node->depth, depth);
   return *node;
 }
 

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/hash.h"
+#include "base/invariant.h"
 #include "qlog/format/record.h"
 #include "wire/binary.h"
 
@@ -36,6 +37,7 @@ bool before(const IndexRecord& a, const IndexRecord& b) {
 
 Bytes IndexEncoder::finish(std::uint64_t file_id, std::uint64_t file_bytes) && {
   const BytesView records = BytesView(bytes_).substr(kIndexHeaderBytes);
+  INVARIANT(records.size() % kIndexRecordBytes == 0, "{} bytes of index records", records.size());
   Bytes header(kIndexMagic);
   append_le(header, file_id);
   append_le(header, static_cast<std::uint32_t>(records.size() / kIndexRecordBytes));

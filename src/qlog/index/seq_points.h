@@ -6,6 +6,7 @@
 #include <iterator>
 #include <vector>
 
+#include "base/invariant.h"
 #include "qlog/format/record.h"
 
 namespace queen::qlog::detail {
@@ -19,6 +20,7 @@ class SeqPoints {
   // in file order.
   void add(std::uint64_t position, std::uint64_t seq_before) {
     const std::uint64_t last = points_.empty() ? kFileHeaderBytes : points_.back().position;
+    INVARIANT(position >= last, "a record at byte {} follows one at {}", position, last);
     if (position >= last + kStrideBytes) points_.push_back({position, seq_before});
   }
 

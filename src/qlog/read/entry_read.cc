@@ -5,6 +5,7 @@
 #include <queue>
 #include <unordered_map>
 
+#include "base/invariant.h"
 #include "qlog/queue_logs_impl.h"
 #include "qlog/read/record_read.h"
 
@@ -91,6 +92,7 @@ class EntryMerge {
 
   // Adds the records of entry `index` to `entry` and returns their size. Call with consecutive indexes.
   Result<std::uint64_t> read(std::uint64_t index, EntryAssembler& entry) {
+    INVARIANT(index <= last_, "entry {} is read by a merge that ends at {}", index, last_);
     std::uint64_t bytes = 0;
     while (!due_.empty() && due_.top().first <= index) {
       const std::size_t i = due_.top().second;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
 #include "qlog/format/file_scan.h"
 #include "qlog/read/record_read.h"
 
@@ -39,6 +40,7 @@ bool LogCursor::advance() {
 }
 
 Result<BytesView> LogCursor::next_bytes(std::uint64_t size) {
+  INVARIANT(at_.position < file_bytes_, "a read at byte {} of {}", at_.position, file_bytes_);
   const std::uint64_t left = file_bytes_ - at_.position;
   if (size > left) return report_damaged_record(shared_, at_.file, at_.position);
   if (buffer_.empty() || at_.position + size > buffer_at_ + buffer_.size()) {
@@ -52,6 +54,8 @@ Result<BytesView> LogCursor::next_bytes(std::uint64_t size) {
     if (!got) return got.error();
     if (*got < size) return report_damaged_record(shared_, at_.file, at_.position);
   }
+  INVARIANT(at_.position >= buffer_at_, "a read at byte {}, before the buffer at {}", at_.position,
+            buffer_at_);
   return BytesView(buffer_).substr(at_.position - buffer_at_, size);
 }
 

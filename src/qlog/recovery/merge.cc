@@ -6,6 +6,7 @@
 #include <span>
 #include <tuple>
 
+#include "base/invariant.h"
 #include "qlog/format/paths.h"
 #include "qlog/recovery/damage_policy.h"
 #include "qlog/recovery/manifest.h"
@@ -204,6 +205,7 @@ std::string join_ids(const std::vector<std::uint32_t>& ids) {
 }  // namespace
 
 Status check_parts(Parts parts, DamagePolicy& policy) {
+  INVARIANT(!parts.empty(), "an entry without parts");
   if (auto same = check_field(parts, "copies", &EntryPart::copies, policy); !same) return same;
   if (auto same = check_field(parts, "term", &EntryPart::term, policy); !same) return same;
   if (auto same = check_field(parts, "now_us", &EntryPart::now_us, policy); !same) return same;
@@ -267,6 +269,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
 
 Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>& images,
                      const AppendsOf& appends_of, const ReadEntry& read_entry) {
+  INVARIANT(std::ranges::is_sorted(images, {}, &LogImage::id), "{} logs are out of order", images.size());
   const DurableState& durable = context.durable;
   DamagePolicy& policy = context.policy;
   const Collected all(images);

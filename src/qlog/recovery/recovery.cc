@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
 #include "disk/paths.h"
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
@@ -98,6 +99,9 @@ class Recovery {
   }
 
   Status record_cut(const Analysis& found) {
+    INVARIANT(found.merged.truncate_from <= found.drop_from,
+              "entry {} is kept despite the truncation from {}", found.merged.truncate_from - 1,
+              found.drop_from);
     const auto cuts = find_cut_bytes(disk(), root(), found.images, found.merged.truncate_from);
     if (!cuts) return cuts.error();
     // A header shows that entries were written, even if no byte of them is left.
@@ -180,6 +184,9 @@ class Recovery {
     RecoveryReport& report = recovered_.report;
     report.last_index = merged.truncate_from - 1;
     report.entries_to_replay = merged.replay.size();
+    INVARIANT(report.last_index == durable_.durable_index + report.entries_to_replay,
+              "{} entries to replay from {} end at {}", report.entries_to_replay, durable_.durable_index,
+              report.last_index);
     report.entries_truncated = merged.entries_truncated;
     report.replayed_tails = merged.tails;
     report.logs = images.size();

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/invariant.h"
 #include "disk/paths.h"
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
@@ -177,6 +178,8 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
 
 Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::uint64_t end,
                 std::uint64_t truncate_from) {
+  INVARIANT(end >= kFileHeaderBytes, "file {} is cut at {}, inside its header", found.id, end);
+  INVARIANT(end <= found.bytes, "file {} of {} bytes is cut at {}", found.id, found.bytes, end);
   if (found.bytes != end) {
     if (auto done = file.truncate(end); !done) return done;
   }

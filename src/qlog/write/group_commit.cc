@@ -101,6 +101,11 @@ std::vector<std::shared_ptr<Log>> QueueLogsImpl::all_logs() const {
 }
 
 Status QueueLogsImpl::lock_log(LogBatch& batch, LogId id, const EntryToWrite& first) {
+  INVARIANT(!batch.log_lock.owns_lock(), "the batch for log {} has the lock of an earlier group", id.value);
+  INVARIANT(batch.bytes.empty(), "the batch for log {} has {} bytes of an earlier group", id.value,
+            batch.bytes.size());
+  INVARIANT(batch.index.empty(), "the batch for log {} has {} records of an earlier group", id.value,
+            batch.index.size());
   batch.log = find(id);
   if (batch.log) {
     batch.log_lock = std::unique_lock(batch.log->log_lock());
@@ -144,7 +149,9 @@ Status QueueLogsImpl::check_group(std::span<const EntryToWrite> group) const {
 }
 
 QueueLogsImpl::LogBatch& QueueLogsImpl::batch_for(LogId log) {
-  return batches_[static_cast<std::size_t>(std::ranges::lower_bound(group_logs_, log) - group_logs_.begin())];
+  const auto found = std::ranges::lower_bound(group_logs_, log);
+  INVARIANT(found != group_logs_.end() && *found == log, "log {} is not in the group", log.value);
+  return batches_[static_cast<std::size_t>(found - group_logs_.begin())];
 }
 
 // Locks, creates and rolls the logs of a group before anything is written.
@@ -247,6 +254,8 @@ void QueueLogsImpl::encode(const EntryToWrite& entry) {
 // A file stays open from its write to its sync, so that no writeback error is lost. A group that touches too
 // many logs to keep open is therefore written and synced in slices.
 Status QueueLogsImpl::write_batches() {
+  INVARIANT(batches_used_ == group_logs_.size(), "{} of {} logs are locked", batches_used_,
+            group_logs_.size());
   const auto batches = std::span(batches_).first(batches_used_);
   const std::size_t slice = slice_of(shared_->options.fd_cache);
   for (std::size_t at = 0; at < batches.size(); at += slice) {
@@ -280,6 +289,7 @@ Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
 
 // Rolls back every log of the group after running out of space or descriptors.
 Error QueueLogsImpl::undo(Error cause) {
+  INVARIANT(is_recoverable(cause), "a write is undone after {}", cause.what);
   // Rolling back syncs the file, which must not consume an error meant for a concurrent sync.
   const MutexLock guard(sync_mutex_);
   for (LogBatch& batch : std::span(batches_).first(batches_used_))
@@ -411,6 +421,7 @@ std::vector<LogFiles> QueueLogsImpl::take_changed_files() {
 }
 
 void QueueLogsImpl::remove(Log& log) {
+  INVARIANT(log.removed(), "log {} is dropped, but has its directory", log.id().value);
   std::shared_ptr<Log> held_until_unlocked;
   const MutexLock guard(logs_mutex_);
   const auto found = logs_.find(log.id());

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
 #include "qlog/format/paths.h"
 #include "qlog/queue_logs_impl.h"
 #include "qlog/recovery/truncate.h"
@@ -11,6 +12,7 @@
 namespace queen::qlog::detail {
 
 Status Log::truncate(std::uint64_t first) {
+  INVARIANT(!has_unsynced(), "log {} is truncated with unsynced records", id_.value);
   if (active().highest_seq < first) return {};
   const auto sealed = sealed_files();
   const auto from = std::ranges::lower_bound(*sealed, first, {}, &SealedFile::highest_seq);
@@ -35,6 +37,7 @@ Status Log::remove_outdated_files(std::uint32_t from_file_id) {
 Status Log::truncate_file(const SealedFile& file, std::uint64_t first) {
   const auto end = seek(file, first);
   if (!end) return end.error();
+  INVARIANT(*end <= file.bytes, "file {} of {} bytes is truncated at {}", file.id, file.bytes, *end);
   const auto opened = shared_.open_file(key_of(file));
   if (!opened) return opened.error();
   const bool is_active = file.id == active().id;
@@ -63,13 +66,17 @@ Status Log::truncate_file(const SealedFile& file, std::uint64_t first) {
 
 void Log::shorten_sealed(const SealedFile& shorter) {
   auto sealed = std::make_shared<SealedFiles>(*sealed_files());
-  *std::ranges::find(*sealed, shorter.id, &SealedFile::id) = shorter;
+  const auto file = std::ranges::find(*sealed, shorter.id, &SealedFile::id);
+  INVARIANT(file != sealed->end(), "log {} has no file {} to shorten", id_.value, shorter.id);
+  *file = shorter;
   const MutexLock guard(mutex_);
   sealed_ = std::move(sealed);
   swaps_.fetch_add(1, std::memory_order_release);
 }
 
 void Log::shorten_active(const SealedFile& shorter) {
+  INVARIANT(shorter.id == active().id, "log {} shortens file {}, but {} is active", id_.value, shorter.id,
+            active().id);
   ActiveIndex index = active().index.before(shorter.bytes);
   const MutexLock guard(mutex_);
   std::swap(active_.index, index);  // the old index is destroyed after the lock is released
@@ -103,6 +110,8 @@ Status QueueLogsImpl::truncate(EntryIndex first) {
 
 // The logs are truncated on this thread, because the runner's threads may be waiting in read_entries().
 Status QueueLogsImpl::truncate_logs(EntryIndex first) {
+  INVARIANT(first.value > durable_index_, "entry {} is removed, but the checkpoint has {}", first.value,
+            durable_index_);
   const std::string& root = shared_->options.directory;
   if (auto done = request_truncation(shared_->disk, root, first); !done) return done;
   const MutexLock truncating(truncation_mutex_);
@@ -117,6 +126,9 @@ Status QueueLogsImpl::truncate_logs(EntryIndex first) {
     const MutexLock log_lock(log->log_lock());
     if (log->removed()) continue;
     if (auto done = log->truncate(first.value); !done) return done;
+    INVARIANT(log->active_file().highest_seq < first.value,
+              "log {} keeps entry {} after the truncation from {}", id.value, log->active_file().highest_seq,
+              first.value);
   }
   return clear_truncation(shared_->disk, root);
 }

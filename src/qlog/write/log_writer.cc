@@ -135,6 +135,8 @@ Result<std::shared_ptr<disk::File>> Log::make_file(const FileHeader& header) {
 }
 
 Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
+  INVARIANT(active().id == 0, "log {} is created, but has file {}", id_.value, active().id);
+  INVARIANT(first_seq > 0, "log {} is created for entry 0", id_.value);
   const std::string& root = shared_.options.directory;
   if (auto done = shared_.disk.make_dirs(log_directory(root, id_)); !done) return done;
   auto file = make_file({1, first_seq});
@@ -161,6 +163,7 @@ bool Log::must_roll() const {
 }
 
 Status Log::open_to_write() {
+  INVARIANT(active().id != 0, "log {} has no file to write", id_.value);
   auto file = shared_.open_file(first_key(active().id));
   if (!file) return std::move(file).error();
   writing_ = std::move(*file);
@@ -168,6 +171,8 @@ Status Log::open_to_write() {
 }
 
 Status Log::trim() {
+  INVARIANT(disk_bytes_ >= active().length, "log {} has {} bytes of records in a file of {}", id_.value,
+            active().length, disk_bytes_.load());
   if (disk_bytes_ == active().length) return {};
   if (auto done = open_to_write(); !done) return done;
   if (auto done = writing_->truncate(active().length); !done) return done;
@@ -183,6 +188,8 @@ Status Log::take_next_file(const FileHeader& header) {
     writing_ = std::move(*made);
     return {};
   }
+  INVARIANT(*next_id_ == header.file_id, "log {} rolls to file {}, but has precreated {}", id_.value,
+            header.file_id, *next_id_);
   auto file = shared_.open_file(first_key(*next_id_));
   if (!file) return std::move(file).error();
   if (auto done = (*file)->pwrite(0, encode_file_header(header)); !done) return done;
@@ -193,6 +200,8 @@ Status Log::take_next_file(const FileHeader& header) {
 
 // The records are already synced, so the length is true as soon as it reaches the disk.
 Status Log::write_seal() {
+  INVARIANT(disk_bytes_ == active().length, "log {} seals a file of {} bytes at {}", id_.value,
+            disk_bytes_.load(), active().length);
   if (auto done = open_to_write(); !done) return done;
   const Bytes header =
       encode_file_header({active().id, active().first_seq, active().length, active().version});
@@ -201,6 +210,9 @@ Status Log::write_seal() {
 }
 
 Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
+  INVARIANT(!active().empty(), "log {} seals the empty file {}", id_.value, active().id);
+  INVARIANT(first_seq > active().highest_seq, "log {} rolls for entry {}, but has entry {}", id_.value,
+            first_seq, active().highest_seq);
   INVARIANT(!has_unsynced(), "log {} rolls with unsynced records", id_.value);
   if (auto done = trim(); !done) return done;
   if (auto done = write_seal(); !done) return done;
@@ -242,6 +254,14 @@ void Log::precreate() {
 }
 
 Status Log::write(BytesView bytes) {
+  INVARIANT(writing_ != nullptr, "log {} is written before it is opened", id_.value);
+  INVARIANT(written_bytes_ == 0, "log {} has {} bytes that are neither published nor undone", id_.value,
+            written_bytes_);
+  INVARIANT(!bytes.empty(), "log {} gets no part of its group", id_.value);
+  INVARIANT(is_tracked(), "neither the manifest nor the checkpoint lists file {} of log {}", active().id,
+            id_.value);
+  INVARIANT(!removed_, "log {} is written after its removal", id_.value);
+  INVARIANT(!removal_planned(), "log {} is written while its removal is planned", id_.value);
   written_bytes_ = bytes.size();
   if (auto done = writing_->pwrite(active().length, bytes); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::qlog_record_written);
@@ -266,6 +286,8 @@ std::uint64_t Log::zeros_due() const {
           ? options.prealloc_bytes
           : std::clamp<std::uint64_t>(options.prealloc_min_syncs * average, least, options.prealloc_bytes);
   const std::uint64_t end = active().length + written_bytes_;
+  INVARIANT(disk_bytes_ >= end, "log {} is written up to {} in a file of {} bytes", id_.value, end,
+            disk_bytes_.load());
   // Refill below a quarter of the run. A threshold based on the chunk size would make every group extend a
   // short run, and preallocation exists to avoid those changes of file length.
   if (disk_bytes_ - end >= run / 4) return 0;
@@ -288,8 +310,13 @@ void Log::preallocate() {
 }
 
 void Log::publish(const Written& written) {
+  INVARIANT(written_bytes_ > 0, "log {} publishes entry {} without a write", id_.value, written.last_seq);
+  INVARIANT(written.last_seq > active().highest_seq, "log {} publishes entry {} after {}", id_.value,
+            written.last_seq, active().highest_seq);
   const MutexLock guard(mutex_);
   for (IndexRecord record : written.index) {
+    INVARIANT(record.position + record.length <= written_bytes_, "a record ends at {} in a write of {} bytes",
+              record.position + record.length, written_bytes_);
     record.position += active_.length;
     active_.oldest_us =
         active_.oldest_us == 0 ? record.created_at : std::min(active_.oldest_us, record.created_at);
@@ -308,6 +335,7 @@ void Log::publish(const Written& written) {
 }
 
 Status Log::sync_written() {
+  INVARIANT(writing_ != nullptr, "log {} has no write to sync", id_.value);
   auto done = writing_->sync();
   writing_.reset();
   return done;
