@@ -174,6 +174,8 @@ void CommitSequence::restored(const Restored& restored) {
 }
 
 void CommitSequence::adopt(const Manifest& manifest) {
+  INVARIANT(!finished_, "window {} is adopted after the upload of window {}", manifest.bounds.k,
+            finished_->manifest.bounds.k);
   finished_ = Finished{manifest_key(context_.redo_path, manifest.bounds.k), manifest};
   context_.log.info("redo_from_finished_upload", {{"k", manifest.bounds.k}, {"records", manifest.records}});
 }
@@ -240,6 +242,7 @@ Task<std::optional<RunStop>> CommitSequence::write_skipped(std::uint64_t records
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ranges) {
+  INVARIANT(!ranges.empty(), "a loss without a range");
   const OffsetRange& first = ranges.front();
   const UnknownLoss loss{context_.queue, ranges.size(), first.partition, first.from, first.to};
   const std::string key = unknown_loss_key(context_.sink.unit.sink, context_.queue);
@@ -318,6 +321,11 @@ Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
+  INVARIANT(action.bounds.k == pointer_.k + 1, "the intent of window {} follows window {}", action.bounds.k,
+            pointer_.k);
+  INVARIANT(!finished_, "the intent of window {} replaces that of an uploaded window", action.bounds.k);
+  INVARIANT(action.lost_ranges <= action.offsets.size(), "{} of {} ranges are lost", action.lost_ranges,
+            action.offsets.size());
   context_.set_state(QueueState::intent);
   WindowFormat format{.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
   if (format.kind.format == lake::Format::parquet) {
@@ -459,6 +467,7 @@ Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const Upl
 
 // A redo overwrites the first attempt's objects only if it produces the same keys and bytes.
 Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& action, Upload& upload) {
+  INVARIANT(action.redo.has_value(), "window {} is redone without an intent", action.plan->bounds.k);
   const Intent& intent = *action.redo;
   ObjectSpec& spec = upload.spec;
   spec.format = *format_of(intent);
@@ -484,6 +493,9 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
 }
 
 Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& adopted) {
+  INVARIANT(action.plan->bounds.k == pointer_.k + 1, "window {} is uploaded after window {}",
+            action.plan->bounds.k, pointer_.k);
+  INVARIANT(!finished_, "window {} is uploaded twice", action.plan->bounds.k);
   context_.set_state(QueueState::upload);
   adopted = false;
   Upload upload;
@@ -515,6 +527,7 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
 }
 
 Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
+  INVARIANT(action.k == pointer_.k + 1, "window {} is committed after window {}", action.k, pointer_.k);
   context_.set_state(QueueState::commit);
   INVARIANT(finished_.has_value(), "window {} has no finished upload to commit", action.k);
   const Manifest& manifest = finished_->manifest;
@@ -551,8 +564,12 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
 // manifest. So a redo needs no wait, and it is never abandoned: a late PUT could replace the manifest of
 // another window.
 Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceIntent intent, Redo redo) {
+  INVARIANT(!finished_, "maintenance window {} replaces an uploaded window", intent.k);
   std::optional<RunStop> stop;
-  if (redo == Redo::no) stop = co_await store_intent(encode(intent));
+  if (redo == Redo::no) {
+    INVARIANT(intent.k == pointer_.k + 1, "maintenance window {} follows window {}", intent.k, pointer_.k);
+    stop = co_await store_intent(encode(intent));
+  }
   if (stop) co_return stop;
   if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
   LakePath path = context_.path;
@@ -617,6 +634,8 @@ Task<std::optional<RunStop>> CommitSequence::maintain_table(LastStep last) {
 }
 
 void CommitSequence::committed(const EngineStatus& status) {
+  INVARIANT(status.k == pointer_.k, "the engine is at window {}, and the pointer at {}", status.k,
+            pointer_.k);
   INVARIANT(finished_.has_value(), "window {} was committed without an upload", status.k);
   const Manifest done = std::move(finished_->manifest);
   finished_.reset();
@@ -645,6 +664,8 @@ void CommitSequence::committed(const EngineStatus& status) {
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpoint) {
+  INVARIANT(checkpoint.k <= pointer_.k, "a checkpoint of window {}, after the last commit {}", checkpoint.k,
+            pointer_.k);
   const std::uint64_t k = checkpoint.k;
   const std::string key = checkpoint_key(context_.path, k);
   std::shared_ptr<const Bytes> body;

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
+
 namespace queen::sink {
 namespace {
 
@@ -71,6 +73,7 @@ std::string Lease::row() const {
 }
 
 machine::KvOp Lease::refresh_op() const {
+  INVARIANT(held(), "a write expects a version of {}, which is not held", names_.key);
   return kv_put_required(names_.key, row(), ttl_seconds_of(lease_ttl_us_), version_);
 }
 

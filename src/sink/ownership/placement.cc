@@ -4,9 +4,12 @@
 #include <iterator>
 #include <utility>
 
+#include "base/invariant.h"
+
 namespace queen::sink {
 
 std::size_t ClaimOrder::before(std::uint64_t ticket) const {
+  INVARIANT(tickets_.contains(ticket), "ticket {} is not held", ticket);
   return static_cast<std::size_t>(std::distance(tickets_.begin(), tickets_.lower_bound(ticket)));
 }
 
@@ -36,6 +39,7 @@ std::optional<std::string> Rebalancer::evaluate(std::int64_t now_us, std::size_t
     hand_off_.reset();
     released_at_us_.reset();
   }
+  INVARIANT(!released_at_us_, "a release at {} without a hand-off", *released_at_us_);
   if (held.size() <= share) {
     above_since_us_.reset();
     return std::nullopt;

@@ -343,18 +343,19 @@ TEST(Incarnation, OlderBufferedRecordsNeverNameAPosition) {
   ChangedRow row{"a", Uuid{}, 41, 40, kEpoch};
   table.merge(row, page);
   detail::Partition* a = table.fetch_candidates(2).at(0).second;
-  const auto response = [&](std::uint64_t offset, std::int64_t ts) {
+  const auto fetch = [&](std::uint64_t offset, std::int64_t ts) {
     FetchedEntry entry;
     entry.high_watermark = offset + 1;
     entry.records = {{offset, ts, "t", "{}"}};
-    return entry;
+    a->in_flight = true;
+    table.apply_fetch(*a, a->generation, std::move(entry), {}, kEpoch);
   };
-  table.apply_fetch(*a, 0, response(40, kEpoch + 1), {}, kEpoch);
+  fetch(40, kEpoch + 1);
   row = {"a", Uuid{{1}}, 0, 0, kEpoch + 2};
   table.merge(row, page);
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
-  table.apply_fetch(*a, 1, response(0, kEpoch + 3), {}, kEpoch);
-  table.apply_fetch(*a, 1, response(1, kEpoch + 4), {}, kEpoch);
+  fetch(0, kEpoch + 3);
+  fetch(1, kEpoch + 4);
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
   table.take_window({1, 0, kEpoch + 4});
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 1U);

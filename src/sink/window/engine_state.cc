@@ -23,12 +23,15 @@ void DiscoveryPass::restart() {
 }
 
 void DiscoveryPass::begin(std::optional<std::int64_t> from) {
+  INVARIANT(!running, "a pass begins during attempt {}", attempt);
   restart();
   running = true;
   since = from;
 }
 
 void DiscoveryPass::complete() {
+  INVARIANT(running, "attempt {} completes twice", attempt);
+  INVARIANT(!page_in_flight, "attempt {} completes before its last page", attempt);
   running = false;
   wanted = false;
   cadence_due = false;
@@ -84,6 +87,8 @@ bool WindowEngine::State::relieve_memory_pressure() {
 }
 
 detail::CloseDecision WindowEngine::State::decide(detail::Forced forced) {
+  INVARIANT(t_prev.has_value(), "window {} has no start", k + 1);
+  INVARIANT(pass.completed > 0, "window {} may close before any pass", k + 1);
   const detail::CloseInput input{*t_prev, pass.last.safe_time, table.queue_frontier(pass.last),
                                  table.reading_from(), forced};
   return detail::decide_close(settings, input, table);
@@ -130,6 +135,10 @@ void WindowEngine::State::try_close_redo() {
 }
 
 std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBounds& window) {
+  INVARIANT(phase == EngineState::filling, "window {} closes in phase {}", window.k, static_cast<int>(phase));
+  INVARIANT(window.k == k + 1, "window {} closes after window {}", window.k, k);
+  INVARIANT(plan == nullptr, "window {} closes before window {} is uploaded", window.k, plan->bounds.k);
+  INVARIANT(closing_lost.empty(), "window {} inherits {} lost ranges", window.k, closing_lost.size());
   closing = window;
   lost_only_since.reset();
   auto closed = std::make_shared<WindowPlan>(table.take_window(window));
@@ -139,8 +148,12 @@ std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBound
 }
 
 Action WindowEngine::State::commit_step() {
+  INVARIANT(!awaiting_completion, "two steps of window {} at once", closing.k);
+  INVARIANT((plan == nullptr) == (phase == EngineState::commit),
+            "the plan of window {} does not suit phase {}", closing.k, static_cast<int>(phase));
   awaiting_completion = true;
   if (phase == EngineState::intent) {
+    INVARIANT(!redo, "a redo replaces the intent of window {}", closing.k);
     IntentAction intent{closing, plan->records, plan->lost, plan->lost.size()};
     append_ranges(intent.offsets, offsets_of(*plan));
     return intent;
@@ -158,6 +171,7 @@ void WindowEngine::State::advance(EngineState from, EngineState to) {
 
 void WindowEngine::State::committed() {
   advance(EngineState::commit, EngineState::filling);
+  INVARIANT(closing.k == k + 1, "window {} is committed after window {}", closing.k, k);
   k = closing.k;
   committed_end = closing.t_end;
   t_prev = closing.t_end;
@@ -166,6 +180,7 @@ void WindowEngine::State::committed() {
   const bool backlog = !redo && !deleted && table.weight() >= settings.target_bytes;
   pass.wanted = !backlog || pass.rows_to_amortize == 0;
   if (!pass.wanted) ++windows_without_pass;
+  INVARIANT(windows_without_pass <= k, "{} of {} windows had no pass", windows_without_pass, k);
   redo.reset();
   closing_lost.clear();
   ceiling = kForever;
@@ -230,7 +245,11 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
 }
 
 void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
+  INVARIANT(seeks.size() <= settings.seeks_max, "{} seeks, above the limit of {}", seeks.size(),
+            settings.seeks_max);
   for (const auto& [frontier, partition] : table.seek_candidates(settings.seeks_max - seeks.size())) {
+    INVARIANT(partition->position_pending, "{} is sought, but is at offset {}", partition->name,
+              partition->next);
     partition->in_flight = true;
     const std::uint64_t id = ++last_call;
     seeks[id] = {{{partition, partition->generation}}, known_safe()};
@@ -260,9 +279,11 @@ void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
     batch.clear();
   }
   if (!batch.empty()) actions.emplace_back(make_fetch(batch));
+  INVARIANT(calls.size() <= calls_max, "{} fetches, above the limit of {}", calls.size(), calls_max);
 }
 
 FetchAction WindowEngine::State::make_fetch(const std::vector<detail::Partition*>& batch) {
+  INVARIANT(!batch.empty(), "a fetch of no partition");
   const std::uint64_t share = std::max(kFetchEntryBytesMin, settings.fetch_call_bytes_max / batch.size());
   const std::uint64_t bytes =
       pace == ReadPace::narrow ? kFetchEntryBytesMin : std::min(settings.fetch_bytes_max, share);
@@ -270,6 +291,9 @@ FetchAction WindowEngine::State::make_fetch(const std::vector<detail::Partition*
   Call& call = calls[action.call];
   call.issued_at = known_safe();
   for (detail::Partition* partition : batch) {
+    INVARIANT(!partition->in_flight, "{} is read twice at once", partition->name);
+    INVARIANT(!partition->caught_up(), "{} is fetched at {}, after its last offset {}", partition->name,
+              partition->next, partition->last_offset);
     partition->in_flight = true;
     call.partitions.emplace_back(partition, partition->generation);
     action.requests.push_back({partition->name, partition->next, bytes});

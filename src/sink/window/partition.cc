@@ -2,6 +2,8 @@
 
 #include <queue>
 
+#include "base/invariant.h"
+
 namespace queen::sink::detail {
 
 bool ByTimeAndName::operator()(const TimedPartition& a, const TimedPartition& b) const {
@@ -11,7 +13,9 @@ bool ByTimeAndName::operator()(const TimedPartition& a, const TimedPartition& b)
 void OrderEntry::move_to(PartitionOrder& order, TimedPartition entry) {
   if (order_ == &order && *at_ == entry) return;
   remove();
-  at_ = order.insert(entry).first;
+  const auto [at, inserted] = order.insert(entry);
+  INVARIANT(inserted, "two partitions are named {}", entry.second->name);
+  at_ = at;
   order_ = &order;
 }
 
@@ -45,6 +49,8 @@ WeightCut cut_at_weight(const PartitionOrder& buffered, std::uint64_t weight) {
   std::uint64_t sum = 0;
   for (auto joining = buffered.begin(); joining != buffered.end() || !cursors.empty();) {
     if (joining != buffered.end() && (cursors.empty() || joining->first < cursors.top().ts)) {
+      INVARIANT(!joining->second->buffer.empty(), "partition {} is listed without records",
+                joining->second->name);
       cursors.push({joining->first, joining->second, joining->second->buffer.begin()});
       ++joining;
     }

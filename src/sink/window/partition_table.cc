@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/invariant.h"
+
 namespace queen::sink::detail {
 namespace {
 
@@ -93,6 +95,8 @@ bool PartitionTable::position_from_checkpoint(Partition& partition, const Change
   if (found == restored_.end() || other_incarnation(found->second.id, row.id)) return false;
   partition.next = found->second.offset;
   partition.from_checkpoint = true;
+  INVARIANT(restored_bytes_ >= restored_bytes_of(found->second),
+            "the position of {} exceeds the {} restored bytes", row.name, restored_bytes_);
   restored_bytes_ -= restored_bytes_of(found->second);
   restored_.erase(found);
   partition.replaying = !partition.caught_up();
@@ -147,8 +151,10 @@ void PartitionTable::skip_trimmed(Partition& partition) {
 
 void PartitionTable::apply_fetch(Partition& partition, std::uint32_t generation, FetchedEntry entry,
                                  TimeRange wanted, std::int64_t issued_at) {
+  INVARIANT(partition.in_flight, "a response for {}, which was not fetched", partition.name);
   partition.in_flight = false;
   if (entry.deferred || generation != partition.generation) return;
+  INVARIANT(!partition.position_pending, "{} was fetched before its seek", partition.name);
   if (was_deleted(partition, entry)) {
     // Discovery will find a recreated partition, because all its records are newer than the last pass.
     partition.log_start = after(partition.last_offset);
@@ -235,13 +241,16 @@ void PartitionTable::add_unverified(RemovedRange removed) {
 }
 
 void PartitionTable::release(Partition& partition) {
+  INVARIANT(partition.in_flight, "a failure for {}, which was not fetched", partition.name);
   partition.in_flight = false;
 }
 
 void PartitionTable::apply_seek(Partition& partition, std::uint32_t generation,
                                 std::optional<std::uint64_t> offset, std::int64_t issued_at) {
+  INVARIANT(partition.in_flight, "a position for {}, which was not sought", partition.name);
   partition.in_flight = false;
   if (generation != partition.generation) return;
+  INVARIANT(partition.position_pending, "a seek moves {} from offset {}", partition.name, partition.next);
   partition.position_pending = false;
   partition.next = offset.value_or(partition.next);
   partition.replaying = !offset;
@@ -290,6 +299,9 @@ std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& p
   for (const Partition* partition : open_.caught_up) smallest = std::min(smallest, partition->caught_up_at);
   // Those removed are covered by every later pass, and no caller needs a value above the safe time.
   const std::size_t unread = open_.seeking.size() + open_.reading.size() + open_.parked.size();
+  INVARIANT(unread + open_.caught_up.size() <= partitions_.size(),
+            "{} unread and {} caught up of {} partitions", unread, open_.caught_up.size(),
+            partitions_.size());
   return unread < partitions_.size() ? std::min(smallest, pass.safe_time) : smallest;
 }
 
@@ -336,7 +348,10 @@ WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
   }
   std::sort(plan.partitions.begin(), plan.partitions.end(),
             [](const auto& a, const auto& b) { return a.name < b.name; });
+  INVARIANT(plan.weight <= weight_, "window {} weighs {}, and the buffer {}", bounds.k, plan.weight, weight_);
   weight_ -= plan.weight;
+  INVARIANT(buffered_.empty() == (weight_ == 0), "{} buffered partitions weigh {}", buffered_.size(),
+            weight_);
   for (RemovedRange& removed : take_unverified_lost()) {
     removed.range.from = removed.mirrored_from;
     if (removed.range.from <= removed.range.to) lost_.push_back(std::move(removed.range));
@@ -364,7 +379,9 @@ void PartitionTable::evict_from(std::int64_t from) {
     }
     partition->next = first.offset;
     partition->read_up_to = first.ts;
-    weight_ -= later.weight(partition->name);
+    const std::uint64_t evicted = later.weight(partition->name);
+    INVARIANT(evicted <= weight_, "evicted records weigh {}, and the buffer {}", evicted, weight_);
+    weight_ -= evicted;
     reorder(*partition);
   }
 }

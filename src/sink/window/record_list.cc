@@ -5,6 +5,8 @@
 #include <cstring>
 #include <utility>
 
+#include "base/invariant.h"
+
 namespace queen::sink {
 namespace {
 
@@ -72,6 +74,7 @@ RecordList::RecordList(std::span<const RecordView> records) {
 }
 
 void RecordList::add_block(std::span<const RecordView> records, std::size_t bytes) {
+  INVARIANT(!records.empty(), "an empty block");
   Block& block = blocks_.emplace_back();
   block.bytes.reserve(bytes);
   block.records = records.size();
@@ -90,6 +93,7 @@ void RecordList::add_block(std::span<const RecordView> records, std::size_t byte
     for (const std::string_view text : texts_of(record)) block.bytes.append(text);
     block.weight += weight_of("", record);
   }
+  INVARIANT(block.bytes.size() == bytes, "a block of {} bytes was sized for {}", block.bytes.size(), bytes);
 }
 
 void RecordList::append(RecordList more) {
@@ -124,6 +128,7 @@ RecordList::Iterator RecordList::lower_bound(std::int64_t ts) const {
 }
 
 RecordView RecordList::back() const {
+  INVARIANT(!empty(), "the last record of an empty list");
   RecordView last;
   for (Iterator at(&blocks_.back()); at != end(); ++at) last = *at;
   return last;

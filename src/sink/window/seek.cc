@@ -59,6 +59,7 @@ void Seek::give_up(std::string why) {
 }
 
 void Seek::narrow(const RecordView& record) {
+  INVARIANT(t_.has_value(), "a probe in {} without a time to seek", partition_);
   const auto offset = static_cast<std::int64_t>(record.offset);
   if (record.ts >= *t_) {
     hi_ = std::min(hi_, offset);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
+
 namespace queen::sink::detail {
 
 std::int64_t saturating_sub(std::int64_t a, std::int64_t b) {
@@ -52,6 +54,7 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
     if (!out.by_size && !at_boundary && !by_age && input.forced == Forced::no) return out;
     out.t_start = out.t_prev != kNever ? out.t_prev : align_floor(settings.align, *smallest);
     out.t_end = cap;
+    INVARIANT(*out.t_start < cap, "a window from {} to {}", *out.t_start, cap);
     return out;
   }
 }

@@ -22,6 +22,7 @@ std::vector<Action> WindowEngine::take_actions() {
   std::vector<Action> actions;
   if (s.missing || s.awaiting_completion) return actions;
   if (s.next_checkpoint) {
+    INVARIANT(s.phase == EngineState::filling, "a checkpoint during the commit of window {}", s.closing.k);
     s.awaiting_completion = true;
     actions.emplace_back(CheckpointAction{*std::exchange(s.next_checkpoint, std::nullopt)});
     return actions;
@@ -77,6 +78,7 @@ bool WindowEngine::rereading() const {
 }
 
 std::optional<Checkpoint> WindowEngine::checkpoint() const {
+  INVARIANT(between_windows(), "a checkpoint during window {}", state_->k + 1);
   const State& s = *state_;
   if (s.settings.checkpoint_every == 0 || s.missing || rereading() || s.table.has_lost()) return std::nullopt;
   return s.table.positions(s.k, *s.committed_end);
@@ -96,6 +98,7 @@ void WindowEngine::on_discovered(const ChangedPage& page) {
 }
 
 void WindowEngine::on_discovery_failed() {
+  INVARIANT(state_->pass.page_in_flight, "an unrequested discovery page has failed");
   state_->pass.restart();
 }
 
@@ -200,6 +203,7 @@ bool WindowEngine::positions_known() const {
 }
 
 Baseline WindowEngine::baseline(std::int64_t created_before) const {
+  INVARIANT(positions_known(), "a baseline before every partition has a position");
   return state_->table.baseline(created_before);
 }
 bool WindowEngine::buffers_removed_records() const {
