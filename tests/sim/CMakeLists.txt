@@ -26,6 +26,7 @@ add_library(sim_lifecycle OBJECT
   models/lifecycle_model.cc
   workloads/history_reader.cc
   workloads/lifecycle.cc
+  workloads/table_objects.cc
   workloads/table_observer.cc)
 target_link_libraries(sim_lifecycle PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
 

@@ -91,13 +91,9 @@ HistoryPlan lifecycle_cluster(Rng& rng, std::int64_t active_us) {
 
 }  // namespace
 
-HistoryPlan make_lifecycle_plan(std::uint64_t seed) {
-  Rng rng(seed, "lifecycle");
-  LifecyclePlan lifecycle = draw_lifecycle(rng);
-  // Maintenance goes on after the last push, and so do the faults.
-  const std::int64_t active_us = lifecycle.duration_us + rng.between(1, 2) * kSecondUs;
-  HistoryPlan plan = seed % 32 == 0 ? lifecycle_cluster(rng, active_us) : lifecycle_node(rng, active_us);
-  plan.seed = seed;
+HistoryPlan maintained_lake_plan(Rng& rng, Nodes nodes, std::int64_t active_us) {
+  HistoryPlan plan =
+      nodes == Nodes::cluster ? lifecycle_cluster(rng, active_us) : lifecycle_node(rng, active_us);
   plan.active_us = std::max(plan.active_us, active_us);
   plan.node.broker.timers.tick_us = 2 * kSecondUs;
   plan.node.broker.retention.interval_us = 500 * kMsUs;
@@ -107,11 +103,24 @@ HistoryPlan make_lifecycle_plan(std::uint64_t seed) {
   if (rng.chance(50)) plan.bucket.slow_pct = plan.bucket.lost_response_pct = 1;
   if (rng.chance(50)) plan.bucket.late_copy_pct = 15;
   plan.degraded_bucket = {200 * kMsUs, 10, 30, 15, 10, kLateRequestUsMax, 15, plan.bucket.denies};
-  lifecycle.disks_return =
-      plan.cluster && std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {
-        return fault.kind >= ClusterFault::Kind::replace;
-      });
   plan.lake.sink = maintained_sink(rng);
+  return plan;
+}
+
+bool disks_return(const HistoryPlan& plan) {
+  return plan.cluster && std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {
+           return fault.kind >= ClusterFault::Kind::replace;
+         });
+}
+
+HistoryPlan make_lifecycle_plan(std::uint64_t seed) {
+  Rng rng(seed, "lifecycle");
+  LifecyclePlan lifecycle = draw_lifecycle(rng);
+  // Maintenance goes on after the last push, and so do the faults.
+  const std::int64_t active_us = lifecycle.duration_us + rng.between(1, 2) * kSecondUs;
+  HistoryPlan plan = maintained_lake_plan(rng, seed % 32 == 0 ? Nodes::cluster : Nodes::one, active_us);
+  plan.seed = seed;
+  lifecycle.disks_return = disks_return(plan);
   plan.lake.lifecycle = std::move(lifecycle);
   return plan;
 }

@@ -72,6 +72,7 @@ enum class Size : std::uint8_t {
   large,   // many workloads and faults
 };
 HistoryPlan make_plan(std::uint64_t seed, Size size);
+enum class Nodes : bool { one, cluster };
 // Of a cluster if the seed is even, and with an Iceberg table if it is a multiple of 3.
 HistoryPlan make_kafka_plan(std::uint64_t seed);
 // Of a cluster if the seed is a multiple of 32.
@@ -85,6 +86,10 @@ void draw_eviction(std::uint64_t seed, HistoryPlan& plan);
 MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted);
 // Mirrors some of the queues of `messages`.
 LakePlan lake_plan(Rng& rng, MessagesPlan& messages);
+// Settings and `active_us` of faults for a history with a maintained table. It has no seed and no workload.
+HistoryPlan maintained_lake_plan(Rng& rng, Nodes nodes, std::int64_t active_us);
+// Returns whether a disk may come back with what was erased while it was away.
+bool disks_return(const HistoryPlan& plan);
 
 // Turns the Iceberg table on for most sinks that write Parquet.
 void draw_table(std::uint64_t seed, sink::UnitSettings& unit);

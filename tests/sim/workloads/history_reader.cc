@@ -4,11 +4,7 @@
 #include "sim/workloads/traffic.h"
 
 namespace queen::sim {
-namespace {
 
-using Fetched = RequestResult<broker::FetchEntryResponse>;
-
-// Follows the fetch route.
 Task<Fetched> fetch_on(SimNode& node, broker::FetchEntry entry, SinkScenarioCounts& counts) {
   broker::QueryService& queries = node.broker().queries();
   const std::string tenant(kDefaultTenant);
@@ -23,8 +19,6 @@ Task<Fetched> fetch_on(SimNode& node, broker::FetchEntry entry, SinkScenarioCoun
   results->front().log_start = results->front().first_readable;
   co_return std::move(results->front());
 }
-
-}  // namespace
 
 void HistoryReader::failed(const RequestError& error) {
   harness_.trace.note("client", "read failed: {}", error.error);

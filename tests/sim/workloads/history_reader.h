@@ -7,6 +7,10 @@
 
 namespace queen::sim {
 
+using Fetched = RequestResult<broker::FetchEntryResponse>;
+// Follows the fetch route, which goes on into the lake. `log_start` is the first offset that can be read.
+Task<Fetched> fetch_on(SimNode& node, broker::FetchEntry entry, SinkScenarioCounts& counts);
+
 // Make one call at a time.
 class HistoryReader {
  public:

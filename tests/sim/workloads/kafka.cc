@@ -3,9 +3,7 @@
 #include "broker/query/state/state_reads.h"
 #include "kafka/protocol/record_batch.h"
 #include "sim/models/kafka_model.h"
-#include "sim/runtime/kafka_port.h"
-#include "sim/workloads/traffic.h"
-#include "support/kafka_frames.h"
+#include "sim/workloads/kafka_client.h"
 
 namespace queen::sim {
 namespace {
@@ -13,35 +11,6 @@ namespace {
 using kafka::Code;
 
 constexpr const char* kTrimmedTopic = "trimmed";
-
-Code code_of(const auto& response) {
-  return response.error_code;
-}
-Code code_of(const kafka::ProduceResponse& response) {
-  return response.responses.at(0).partition_responses.at(0).error_code;
-}
-Code code_of(const kafka::CreateTopicsResponse& response) {
-  return response.topics.at(0).error_code;
-}
-Code code_of(const kafka::DeleteRecordsResponse& response) {
-  return response.topics.at(0).partitions.at(0).error_code;
-}
-Code code_of(const kafka::TxnOffsetCommitResponse& response) {
-  return response.topics.at(0).partitions.at(0).error_code;
-}
-Code code_of(const kafka::AddPartitionsToTxnResponse& response) {
-  return response.results_by_topic_v3_and_below.at(0).results_by_partition.at(0).partition_error_code;
-}
-
-// Any other error after a fault would stop a real client.
-bool clients_retry(Code code) {
-  constexpr std::array kCodes = {Code::leader_not_available,      Code::not_leader_or_follower,
-                                 Code::request_timed_out,         Code::coordinator_load_in_progress,
-                                 Code::coordinator_not_available, Code::not_coordinator,
-                                 Code::not_enough_replicas,       Code::not_controller,
-                                 Code::kafka_storage_error};
-  return std::ranges::count(kCodes, code) > 0;
-}
 
 class KafkaProducer {
  public:
@@ -53,7 +22,7 @@ class KafkaProducer {
   Task<void> create_topic(std::string name) {
     kafka::CreateTopicsRequest request;
     request.topics.push_back({name, 2, -1, {}, {{"queen.partitioning", name == "keyed" ? "key" : "number"}}});
-    const auto response = co_await ask(request);
+    const auto response = co_await connection_.ask(request);
     succeeded(code_of(response), Code::topic_already_exists);
   }
 
@@ -86,44 +55,10 @@ class KafkaProducer {
     return code == Code::none;
   }
 
-  template <class Request>
-  Task<std::vector<typename Request::Response>> send(KafkaPort::Frames frames, int attempt) {
-    if (attempt > 0) co_await client_->sleep(rng().between(0, std::min(attempt * attempt, 400) * kMsUs));
-    Client::Start<KafkaPort::Frames> start = [frames](SimNode& node,
-                                                      UniqueFunction<void(KafkaPort::Frames)> done) {
-      node.kafka().exchange(frames, std::move(done));
-    };
-    ++harness_.calls;
-    const auto reply = co_await client_->call<KafkaPort::Frames>(std::move(start), kCallTimeoutUs);
-    std::vector<typename Request::Response> responses;
-    if (!reply) co_return responses;
-    ++harness_.responses;
-    for (const Bytes& frame : reply->value) {
-      responses.push_back(kafka::read_response<Request>(frame).value());
-      harness_.trace.note("client", "{} {}: {}", client_->endpoint(), Request::kApi.name,
-                          static_cast<int>(code_of(responses.back())));
-    }
-    if (rng().chance(8)) responses.clear();  // the connection broke
-    co_return responses;
-  }
-
-  template <class Request>
-  Task<typename Request::Response> ask_with(Bytes frame) {
-    const KafkaPort::Frames frames{frame};
-    for (int attempt = 0;; ++attempt) {
-      auto responses = co_await send<Request>(frames, attempt);
-      if (!responses.empty() && !clients_retry(code_of(responses[0]))) co_return std::move(responses[0]);
-    }
-  }
-  template <class Request>
-  Task<typename Request::Response> ask(const Request& request) {
-    return ask_with<Request>(kafka::request_frame(request));
-  }
-
   Task<void> init() {
     timeout_ms_ = rng().pick({200, 60'000, 60'000});
     const kafka::InitProducerIdRequest request{name_, timeout_ms_, id_.id, id_.epoch};
-    const auto response = co_await ask(request);
+    const auto response = co_await connection_.ask(request);
     succeeded(response.error_code, Code::none);
     id_ = {response.producer_id, response.producer_epoch};
     sequences_.clear();
@@ -174,7 +109,7 @@ class KafkaProducer {
       const bool loses_first = batches.size() > 1 && rng().chance(15);
       KafkaPort::Frames frames;
       for (std::size_t i = loses_first ? 1 : 0; i < batches.size(); ++i) frames.push_back(batches[i].request);
-      const auto responses = co_await send<kafka::ProduceRequest>(frames, attempt);
+      const auto responses = co_await connection_.send<kafka::ProduceRequest>(frames, attempt);
       for (const kafka::ProduceResponse& response : responses) {
         if (loses_first || clients_retry(code_of(response))) break;
         if (!succeeded(code_of(response))) co_return false;
@@ -198,7 +133,7 @@ class KafkaProducer {
     start.max = std::max(start.max, record.offset);
     kafka::DeleteRecordsRequest request;
     request.topics.push_back({record.where.queue, {{std::stoi(record.where.partition), record.offset}}});
-    const auto response = co_await ask(request);
+    const auto response = co_await connection_.ask(request);
     if (succeeded(code_of(response))) start.min = std::max(start.min, record.offset);
   }
 
@@ -210,14 +145,14 @@ class KafkaProducer {
       const std::string topic = kMirroredTopics[rng().below(2)];
       kafka::AddPartitionsToTxnRequest add{*name_, id_.id, id_.epoch};
       add.v3_and_below_topics.push_back({topic, {0, 1}});
-      const auto added = co_await ask(add);
+      const auto added = co_await connection_.ask(add);
       if (!succeeded(code_of(added))) co_return false;
       if (const bool sent = co_await produce(new_batches(topic)); !sent) co_return false;
       if (timeout_ms_ < 1000 && rng().chance(25)) co_await client_->sleep(1500 * kMsUs);
     }
     kafka::TxnOffsetCommitRequest offsets{*name_, *name_, id_.id, id_.epoch};
     offsets.topics.push_back({KafkaModel::kOffsetsOf.queue, {{0, static_cast<std::int64_t>(unit_)}}});
-    const auto staged = co_await ask(offsets);
+    const auto staged = co_await connection_.ask(offsets);
     co_return succeeded(code_of(staged));
   }
 
@@ -228,8 +163,8 @@ class KafkaProducer {
     id_ = {};
     co_await init();
     const bool open = co_await stage();
-    const auto produced = co_await ask_with<kafka::ProduceRequest>(late.request);
-    const auto committed = co_await ask(commit);
+    const auto produced = co_await connection_.ask_with<kafka::ProduceRequest>(late.request);
+    const auto committed = co_await connection_.ask(commit);
     if (succeeded(code_of(produced)) || succeeded(committed.error_code, Code::producer_fenced))
       harness_.trace.violate("a replaced producer is fenced", "{}", *name_);
     co_return open;
@@ -240,7 +175,7 @@ class KafkaProducer {
     if (rng().chance(20)) open = co_await replace_instance();
     if (open) {
       const kafka::EndTxnRequest request{*name_, id_.id, id_.epoch, rng().chance(70)};
-      const auto ended = co_await ask(request);
+      const auto ended = co_await connection_.ask(request);
       open = succeeded(ended.error_code);
       if (open && request.committed) model_.units[unit_].fate = Fate::stored;
     }
@@ -250,6 +185,7 @@ class KafkaProducer {
   Harness& harness_;
   KafkaModel& model_;
   std::unique_ptr<Client> client_;
+  KafkaClient connection_{harness_, *client_};
   std::optional<std::string> name_;  // its transactional id and its group
   store::Producer id_;
   std::int32_t timeout_ms_ = 0;

@@ -4,9 +4,7 @@
 
 #include "base/text.h"
 #include "iceberg/file_names.h"
-#include "iceberg/manifest.h"
-#include "iceberg/manifest_list.h"
-#include "lake/record_reader.h"
+#include "sim/workloads/table_objects.h"
 #include "sink/format/live_files.h"
 
 namespace queen::sim {
@@ -39,24 +37,14 @@ const TableObserver::Decoded& TableObserver::decoded(const std::string& key) {
   const auto [at, added] = decoded_.try_emplace(key);
   Decoded& out = at->second;
   if (!added || content_of(key).empty()) return out;
-  if (key.ends_with(".list.avro")) {
-    for (const auto list = iceberg::decode_manifest_list(content_of(key));
-         const auto& manifest : list.value())
-      out.children.push_back(key_of(manifest.location));
-  } else if (key.ends_with(".manifest.avro")) {
-    for (const auto files = iceberg::decode_manifest(content_of(key)); const auto& file : files.value()) {
-      out.children.push_back(key_of(file.location));
-      for (const auto& column : file.columns)
-        out.text += column.lower_bound.value_or("") + column.upper_bound.value_or("");
-    }
-  } else if (key.ends_with(".parquet")) {
-    const auto reader = lake::open_object(key, content_of(key)).value();
-    while (const auto record = reader->next().value()) {
-      model_.seen(record->partition,
-                  {record->offset, record->ts, record->transaction_id, record->payload.value_or("")});
-      out.rows.emplace_back(record->partition, record->offset);
-      out.text += record->transaction_id;
-    }
+  TableObject object = decode_table_object(settings_.environment->bucket, key, content_of(key));
+  out.children = std::move(object.children);
+  out.text = std::move(object.bounds);
+  for (const lake::ReadRecord& record : object.records) {
+    model_.seen(record.partition,
+                {record.offset, record.ts, record.transaction_id, record.payload.value_or("")});
+    out.rows.emplace_back(record.partition, record.offset);
+    out.text += record.transaction_id;
   }
   return out;
 }
