@@ -20,6 +20,7 @@ class GroupRestore {
  public:
   GroupRestore(const RestoreParts& parts, std::string directory) : parts_(parts) {
     settings_.directory = std::move(directory);
+    settings_.checkpoint_home = parts.checkpoint_home;
     settings_.logs.precreate = false;  // nothing is written after the last entry
   }
 

@@ -9,6 +9,10 @@
 #include "broker/backup/manifest.h"
 #include "replica/raft/settings.h"
 
+namespace queen::store {
+class CheckpointFactory;
+}
+
 namespace queen::broker {
 
 // A restore builds the data directory in this subdirectory of it, and removes the subdirectory last.
@@ -22,6 +26,7 @@ struct RestoreParts {
   Clock& clock;
   Random& random;
   Logger log;
+  store::CheckpointFactory* checkpoint_home = nullptr;  // as in Settings
 };
 
 // `directory` has the snapshot of each group in group_directory(). Verifies every row and record, removes the
