@@ -30,6 +30,15 @@ add_library(sim_lifecycle OBJECT
   workloads/table_observer.cc)
 target_link_libraries(sim_lifecycle PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
 
+add_library(sim_mixed OBJECT
+  mixed/actors.cc
+  mixed/auditor.cc
+  mixed/model.cc
+  mixed/plan.cc
+  mixed/state.cc
+  mixed/workload.cc)
+target_link_libraries(sim_mixed PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
+
 add_executable(sim
   history.cc
   main.cc
@@ -75,7 +84,7 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_scheduler queen_cli queen_kafka CLI11::CLI11)
+target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_scheduler queen_cli queen_kafka CLI11::CLI11)
 set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS $<$<BOOL:${QUEEN_COVERAGE}>:QUEEN_COVERAGE>)
 
 add_test(NAME sim COMMAND sim)

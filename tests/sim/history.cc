@@ -153,7 +153,8 @@ void History::undo_due(std::int64_t now) {
 
 // An operator restarts the node with another format, codec, table, layout, alignment and prefix.
 void History::change_sink_settings() {
-  if (!plan_.node.sink || !plan_.node.sink->environment || node_.boots() == 0 || plan_.lake.lifecycle) return;
+  if (!plan_.node.sink || !plan_.node.sink->environment || node_.boots() == 0) return;
+  if (plan_.node.sink->environment->maintenance) return;
   Rng& rng = scheduler_.rng();
   sink::UnitSettings& unit = *plan_.node.sink->environment;
   // The table changes at other restarts too, because adoption needs earlier Parquet windows.
@@ -263,11 +264,13 @@ void History::make_workloads() {
     plan_.node.sink = quick_sink_node();
     workloads_.push_back(make_tenants(harness_, *plan_.tenants));
   }
-  if (plan_.tenants || (plan_.lake.sink && !plan_.lake.lifecycle))
+  if (plan_.tenants || (plan_.lake.sink && !plan_.lake.sink->environment->maintenance))
     workloads_.push_back(make_sink_monitor(harness_));
-  if (!plan_.lake.sink) return;
-  plan_.node.sink = round_trip_settings(trace_, *plan_.lake.sink, plan_.sink_mistake);
-  workloads_.push_back(make_lake(harness_, plan_.lake));
+  if (plan_.lake.sink) plan_.node.sink = round_trip_settings(trace_, *plan_.lake.sink, plan_.sink_mistake);
+  if (plan_.mixed)
+    workloads_.push_back(make_mixed(harness_, *plan_.mixed, plan_.node));
+  else if (plan_.lake.sink)
+    workloads_.push_back(make_lake(harness_, plan_.lake));
 }
 
 void History::run_with_faults() {
@@ -354,6 +357,10 @@ Verdict History::run(std::size_t trace_lines) {
     node_.stop();
     check_restored_backup(harness_, *backup_);
   }
+  if (plan_.mixed && !trace_.failed()) {
+    node_.stop();
+    workloads_.back()->after_stop();
+  }
   if (plan_.damage && !trace_.failed()) {
     node_.stop();
     verify_stopped_node("at the end");
@@ -373,6 +380,7 @@ Verdict History::run(std::size_t trace_lines) {
   verdict.responses = harness_.responses;
   verdict.sink_scenarios = harness_.sink_scenarios;
   verdict.control_counts = harness_.control_counts;
+  verdict.mixed_counts = harness_.mixed_counts;
   verdict.virtual_us = scheduler_.now_us();
   return verdict;
 }

@@ -22,6 +22,7 @@ struct Verdict {
   SinkScenarioCounts sink_scenarios;
   ControlCounts control_counts;
   ClusterCounts cluster_counts;
+  MixedCounts mixed_counts;
   bool failed() const { return !rule.empty(); }
 };
 

@@ -40,7 +40,7 @@ struct Arguments {
   std::string reductions;
   std::string mutation;
   Only only = Only::all;
-  bool trace = false, no_shrink = false, mutations = false, with_controls = false;
+  bool trace = false, no_shrink = false, mutations = false, with_controls = false, cluster = false;
   int jobs = 2;
   std::uint64_t twice_every = 101;  // prime, so that histories of every size are rerun
 };
@@ -64,6 +64,7 @@ void print_verdict(const HistoryPlan& plan, const Verdict& verdict, std::size_t 
               plan.active_us / 1000, plan.cluster ? plan.cluster->faults.size() : plan.faults.size());
   for (const auto& fault : plan.faults) std::printf("  fault: %s\n", to_string(fault).c_str());
   if (plan.cluster) std::printf("%s", to_string(*plan.cluster).c_str());
+  if (plan.mixed) std::printf("%s", to_string(*plan.mixed).c_str());
   std::string trace = verdict.trace;
   std::size_t from = trace.size();
   for (std::size_t i = 0; i <= lines && from != std::string::npos && from > 0; ++i)
@@ -101,7 +102,8 @@ void explain(const Failure& failure, const Arguments& arguments) {
   apply_reductions(plan, reductions);
   print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
   std::printf("again: scripts/test sim%s --replay %lu%s%s%s%s\n",
-              plan.state.kafka      ? " --only kafka"
+              plan.mixed            ? (plan.cluster ? " --only mixed --cluster" : " --only mixed")
+              : plan.state.kafka    ? " --only kafka"
               : plan.lake.lifecycle ? " --only lifecycle"
               : plan.cluster        ? " --cluster"
                                     : "",
@@ -155,6 +157,18 @@ bool print_lifecycle_coverage(const RunReport& report) {
   return covered;
 }
 
+bool print_mixed_coverage(const RunReport& report, Only only) {
+  bool covered = true;
+  for (std::size_t event = 0; event < kMixedEventNames.size(); ++event) {
+    const std::uint64_t count = report.mixed_counts.of[event];
+    const bool wanted = only == Only::mixed || static_cast<MixedEvent>(event) != MixedEvent::volume_restored;
+    const bool missing = wanted && count == 0 && report.histories >= kCoverageHistoriesMin;
+    std::printf("  %9lu %s%s\n", count, kMixedEventNames[event], missing ? ": NOT COVERED" : "");
+    covered = covered && !missing;
+  }
+  return covered;
+}
+
 std::optional<std::uint64_t> seed_of(std::string_view text) {
   std::uint64_t seed = 0;
   const auto [end, error] = std::from_chars(text.begin(), text.end(), seed);
@@ -165,7 +179,8 @@ std::optional<std::uint64_t> seed_of(std::string_view text) {
 // Parses `A..B` or `A`, or applies the default range. Returns false if the text is invalid.
 bool parse_seeds(const Arguments& arguments, RunOptions& options) {
   const std::string_view text = arguments.seeds;
-  options.last = arguments.only == Only::cluster ? kClusterSeedsByDefault : kSeedsByDefault;
+  options.last =
+      arguments.cluster || arguments.only == Only::cluster ? kClusterSeedsByDefault : kSeedsByDefault;
   if (arguments.minutes > 0) options.last = kSeedMax;
   if (text.empty()) return true;
   const auto dots = text.find("..");
@@ -192,7 +207,8 @@ int run(const Arguments& arguments) {
   std::printf("sim: seeds %lu..%lu\n", options.first, options.last);
   const RunReport report = run_seeds(options);
   print(report);
-  const bool covered = options.only == Only::lifecycle
+  const bool covered = options.only >= Only::mixed ? print_mixed_coverage(report, options.only)
+                       : options.only == Only::lifecycle
                            ? print_lifecycle_coverage(report)
                            : options.only != Only::cluster || print_coverage(report);
   for (const auto& failure : report.failures)
@@ -222,6 +238,7 @@ int detect_mutations(const Arguments& arguments) {
     if (mutation.starts_with("cluster_")) options.only = Only::cluster;
     if (mutation.starts_with("kafka_")) options.only = Only::kafka;
     if (mutation.starts_with("lifecycle_")) options.only = Only::lifecycle;
+    if (mutation.starts_with("mixed_")) options.only = Only::mixed;
     if (arguments.only >= Only::cluster && options.only != arguments.only) continue;
     options.last = kMutationSeedMax;
     options.jobs = arguments.jobs;
@@ -264,18 +281,19 @@ int main(int argc, char** argv) {
       ->capture_default_str();
   const std::map<std::string, Only> kinds{{"all", Only::all},     {"small", Only::small},
                                           {"sink", Only::sink},   {"cluster", Only::cluster},
-                                          {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle}};
-  app.add_option(
-         "--only", arguments.only,
-         "Run only histories of this kind: small (a node alone), sink, all; or kafka, lifecycle, cluster")
+                                          {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle},
+                                          {"mixed", Only::mixed}};
+  app.add_option("--only", arguments.only,
+                 "Run only histories of this kind: small (a node alone), sink, all; or kafka, lifecycle, "
+                 "mixed, cluster")
       ->transform(CLI::CheckedTransformer(kinds));
-  app.add_flag_callback(
-      "--cluster", [&arguments] { arguments.only = Only::cluster; },
-      "Run histories of three and five nodes; the same as --only cluster");
+  app.add_flag("--cluster", arguments.cluster,
+               "Run histories of three and five nodes: mixed ones with --only mixed, else as --only cluster");
   app.add_flag("--with-controls", arguments.with_controls, "Run only histories with the controls workload");
   app.add_flag("--mutations", arguments.mutations, "Print the first seed that detects each mutation");
   app.add_option("--mutation", arguments.mutation, "Run with this mutation enabled");
   CLI11_PARSE(app, argc, argv);
+  if (arguments.cluster) arguments.only = arguments.only == Only::mixed ? Only::mixed_cluster : Only::cluster;
   if (!kHasMutations && (arguments.mutations || !arguments.mutation.empty())) {
     std::fprintf(stderr, "sim: this build has no mutations; use scripts/test sim --mutations\n");
     return 2;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "sim/cluster/plan.h"
+#include "sim/mixed/plan.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/damage.h"
 #include "sim/runtime/network.h"
@@ -52,6 +53,7 @@ struct HistoryPlan {
   LakePlan lake;
   StatePlans state;
   std::optional<TenantsPlan> tenants;
+  std::optional<MixedPlan> mixed;          // if set, it is the only workload, and checks the lake too
   std::int64_t active_us = 5 * kSecondUs;  // duration of traffic and faults
   bool encrypted = false;
   LinkFaults network;
@@ -77,6 +79,7 @@ enum class Nodes : bool { one, cluster };
 HistoryPlan make_kafka_plan(std::uint64_t seed);
 // Of a cluster if the seed is a multiple of 32.
 HistoryPlan make_lifecycle_plan(std::uint64_t seed);
+HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes);
 HistoryPlan make_cluster_plan(std::uint64_t seed);
 
 // Parts of both kinds of plan.

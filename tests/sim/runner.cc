@@ -49,6 +49,7 @@ struct WorkerState {
   SinkScenarioCounts sink_scenarios;
   ControlCounts control_counts;
   ClusterCounts cluster_counts;
+  MixedCounts mixed_counts;
   std::int64_t virtual_us = 0;
   std::uint64_t seed = 0;  // currently running; 0 if none
   std::uint64_t chunk_next = 0, chunk_end = 0;
@@ -97,6 +98,7 @@ void run_one(Shared& shared, WorkerState& worker, std::uint64_t seed, const RunO
   worker.sink_scenarios += verdict.sink_scenarios;
   worker.control_counts += verdict.control_counts;
   worker.cluster_counts += verdict.cluster_counts;
+  worker.mixed_counts += verdict.mixed_counts;
   worker.boots += verdict.boots;
   worker.messages += verdict.messages;
   worker.calls += verdict.calls;
@@ -152,6 +154,7 @@ RunReport report_of(const Shared& shared, int jobs) {
     report.sink_scenarios += worker.sink_scenarios;
     report.control_counts += worker.control_counts;
     report.cluster_counts += worker.cluster_counts;
+    report.mixed_counts += worker.mixed_counts;
     report.boots += worker.boots;
     report.messages += worker.messages;
     report.calls += worker.calls;
@@ -186,6 +189,8 @@ Size size_of(std::uint64_t seed) {
 
 HistoryPlan plan_of(std::uint64_t seed, Only only) {
   if (only == Only::lifecycle) return make_lifecycle_plan(seed);
+  if (only == Only::mixed) return make_mixed_plan(seed, Nodes::one);
+  if (only == Only::mixed_cluster) return make_mixed_plan(seed, Nodes::cluster);
   if (only == Only::kafka) return make_kafka_plan(seed);
   return only == Only::cluster ? make_cluster_plan(seed) : make_plan(seed, size_of(seed));
 }

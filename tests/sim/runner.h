@@ -21,6 +21,8 @@ enum class Only : std::uint8_t {
   cluster,    // not among `all`: here a seed means another history, of three or five nodes
   kafka,      // likewise, with Kafka producers
   lifecycle,  // likewise, with lake maintenance
+  mixed,      // likewise, with all features on the same queues
+  mixed_cluster,
 };
 HistoryPlan plan_of(std::uint64_t seed, Only only);
 
@@ -43,6 +45,7 @@ struct RunReport {
   SinkScenarioCounts sink_scenarios;
   ControlCounts control_counts;
   ClusterCounts cluster_counts;
+  MixedCounts mixed_counts;
   std::uint64_t digest = 0;  // order-independent hash of all histories
   std::int64_t virtual_us = 0;
   double seconds = 0, cpu_seconds = 0;

@@ -137,16 +137,19 @@ std::optional<std::uint64_t> number_after(std::string_view text, std::string_vie
 }
 
 template <class T>
-bool erase_fault(std::vector<T>& faults, std::uint64_t number) {
-  if (number >= faults.size()) return false;
-  faults.erase(faults.begin() + static_cast<std::ptrdiff_t>(number));
+bool erase_at(std::vector<T>& items, std::uint64_t number) {
+  if (number >= items.size()) return false;
+  items.erase(items.begin() + static_cast<std::ptrdiff_t>(number));
   return true;
 }
 
 bool apply_reduction(HistoryPlan& plan, const std::string& name) {
   if (const auto fault = number_after(name, "fault=")) {
-    return plan.cluster ? erase_fault(plan.cluster->faults, *fault) : erase_fault(plan.faults, *fault);
+    return plan.cluster ? erase_at(plan.cluster->faults, *fault) : erase_at(plan.faults, *fault);
   }
+  if (const auto script = number_after(name, "script="))
+    return plan.mixed && erase_at(plan.mixed->scripts, *script);
+  if (const auto step = number_after(name, "step=")) return plan.mixed && plan.mixed->erase_step(*step);
   if (const auto salt = number_after(name, "salt=")) {
     plan.salt = *salt;
     return true;
@@ -170,6 +173,11 @@ std::vector<std::string> applicable_reductions(const HistoryPlan& plan) {
   std::vector<std::string> names;
   const std::size_t faults = plan.cluster ? plan.cluster->faults.size() : plan.faults.size();
   for (std::size_t i = 0; i < faults; ++i) names.push_back("fault=" + std::to_string(i));
+  if (plan.mixed) {
+    for (std::size_t i = 0; i < plan.mixed->scripts.size(); ++i)
+      names.push_back("script=" + std::to_string(i));
+    for (std::size_t i = plan.mixed->steps(); i-- > 0;) names.push_back("step=" + std::to_string(i));
+  }
   for (const Reduction& reduction : kReductions)
     if (reduction.applicable(plan)) names.emplace_back(reduction.name);
   return names;

@@ -93,7 +93,10 @@ void ClusterHistory::make_workloads() {
   if (plan_.cluster->fetches) workloads_.push_back(make_fetches(harness_));
   if (plan_.cluster->counters) workloads_.push_back(make_counters(harness_, *plan_.cluster->counters));
   make_state_workloads(harness_, plan_.state, workloads_);
-  if (plan_.lake.sink) workloads_.push_back(make_lake(harness_, plan_.lake));
+  if (plan_.mixed)
+    workloads_.push_back(make_mixed(harness_, *plan_.mixed, plan_.node));
+  else if (plan_.lake.sink)
+    workloads_.push_back(make_lake(harness_, plan_.lake));
 }
 
 void ClusterHistory::step_until(const std::function<bool()>& done, std::int64_t until_us) {
@@ -227,6 +230,13 @@ Verdict ClusterHistory::run(std::size_t trace_lines) {
     converge();
     check();
   }
+  if (plan_.mixed && !trace_.failed()) {
+    for (const auto& machine : machines_) {
+      machine->crash({.loss = PowerLoss::none});
+      machine->supervise();
+    }
+    workloads_.back()->after_stop();
+  }
   Verdict verdict;
   for (const auto& machine : machines_) {
     for (const auto& [path, bytes] : machine->disk().files()) scheduler_.mix(path + bytes);
@@ -244,6 +254,7 @@ Verdict ClusterHistory::run(std::size_t trace_lines) {
   verdict.sink_scenarios = harness_.sink_scenarios;
   verdict.control_counts = harness_.control_counts;
   verdict.cluster_counts = counts_;
+  verdict.mixed_counts = harness_.mixed_counts;
   verdict.virtual_us = scheduler_.now_us();
   return verdict;
 }

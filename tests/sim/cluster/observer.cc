@@ -14,7 +14,10 @@ void ClusterObserver::watch(NodeId id, SimNode& node) {
   check_acknowledged(id, node);
   check_applied(id, node);
   node.process().lane("queen-raft").after_task = [this, id, &node] { check_leader(id, node); };
-  node.process().lane("queen-apply").after_task = [this, id, &node] { check_applied(id, node); };
+  node.process().lane("queen-apply").after_task = [this, id, &node] {
+    check_applied(id, node);
+    if (node.after_apply) node.after_apply();
+  };
 }
 
 void ClusterObserver::check_leader(NodeId id, SimNode& node) {

@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/message_content.h"
+#include "base/strings.h"
 
 namespace queen::sim {
 namespace {
@@ -14,10 +15,12 @@ constexpr std::uint64_t kFetchBytes = 1ULL << 20;
 
 std::string payload_of(std::string_view transaction_id) {
   const std::uint64_t draw = xxh3_64(transaction_id);
-  const std::size_t pad = draw % 16 == 0 ? draw / 16 % 3000 : draw / 16 % 60;
+  const auto chosen = to_number<std::size_t>(transaction_id.substr(transaction_id.rfind('*') + 1));
+  const bool sized = chosen && transaction_id.find('*') != std::string_view::npos;
+  const std::size_t pad = sized ? *chosen : draw % 16 == 0 ? draw / 16 % 3000 : draw / 16 % 60;
   std::string json = fmt::format(R"({{"id":"{}","n": {}.50,"pad":"{}"}})", transaction_id, draw % 1000,
                                  std::string(pad, static_cast<char>('a' + draw % 26)));
-  if (draw >> 61 != 0) return json;
+  if (sized || draw >> 61 != 0) return json;
   const auto has = [draw](int part) { return (draw >> (56 + part) & 1) != 0; };
   Bytes bytes, headers;
   append_le(bytes, draw);
@@ -141,8 +144,8 @@ std::optional<PartitionRead> MessageModel::read(SimNode& node, const PartitionNa
     }
     if (!next) log.log_start = entry.log_start;
     for (const auto& message : entry.messages.messages)
-      log.records.push_back(
-          {message.offset, message.ts_us, std::string(message.transaction_id), std::string(message.payload)});
+      log.records.push_back({message.offset, message.ts_us, std::string(message.transaction_id),
+                             std::string(message.payload), true, message.encrypted});
     if (entry.messages.messages.empty()) break;
     next = log.records.back().offset + 1;
     if (*next >= entry.high_watermark) break;

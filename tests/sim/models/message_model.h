@@ -21,7 +21,7 @@ struct PartitionName {
 };
 
 // Derives a payload from the transaction id, so that any reader can verify it. About one in eight is
-// extended.
+// extended. An id that ends with `*` and a number gets plain JSON with that many bytes of padding.
 std::string payload_of(std::string_view transaction_id);
 
 // A record read from the node.
@@ -30,6 +30,7 @@ struct LogRecord {
   std::int64_t ts_us = 0;
   std::string transaction_id, payload;
   bool timestamp_known = true;
+  bool encrypted = false;  // in the log; `payload` is not
 };
 struct PartitionRead {
   std::uint64_t log_start = 0, end = 0;

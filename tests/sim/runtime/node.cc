@@ -3,6 +3,7 @@
 #include "base/invariant.h"
 #include "broker/cluster_service.h"
 #include "broker/history/history.h"
+#include "broker/query/state/state_reads.h"
 #include "sink/broker_adapter.h"
 #include "sink/history/reader.h"
 
@@ -35,6 +36,7 @@ Status SimNode::boot(const NodePlan& plan) {
   INVARIANT(!up(), "the node is already running");
   ++boots_;
   request_us_ = plan.request_us;
+  cipher_ = plan.cipher;
   open_calls_ = 0;
   env_.trace.note("sim", "boot {}", boots_);
   alive_flag_ = std::make_shared<bool>(true);
@@ -56,6 +58,9 @@ Status SimNode::boot(const NodePlan& plan) {
     return opened.error();
   }
   broker_ = std::move(*opened);
+  process_->lane("queen-apply").after_task = [this] {
+    if (after_apply) after_apply();
+  };
   const bool maintained = plan.sink && plan.sink->environment && plan.sink->environment->maintenance;
   sink_port_.erasures = maintained;
   for (int i = 0; plan.sink && i < plan.sinks; ++i) start_sink(plan, i);
@@ -104,9 +109,10 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
 }
 
 KafkaPort& SimNode::kafka() {
-  if (!kafka_)
-    kafka_ = std::make_unique<KafkaPort>(
-        kafka::ServiceParts{{broker_.get()}, *calls_, *random_, Logger(log_, "kafka")});
+  if (kafka_) return *kafka_;
+  kafka::ServiceParts parts{{broker_.get()}, *calls_, *random_, Logger(log_, "kafka")};
+  parts.cipher = cipher_;
+  kafka_ = std::make_unique<KafkaPort>(std::move(parts));
   return *kafka_;
 }
 

@@ -102,6 +102,9 @@ class SimNode {
   // Copies the LMDB file of `other`. Must precede the first boot.
   void copy_store_from(const LmdbDirectory& other);
 
+  // Runs after each task of the apply thread. May be empty.
+  std::function<void()> after_apply;
+
  private:
   store::CheckpointFactory& checkpoint_home(bool lmdb);
   void start_sink(const NodePlan& plan, int number);
@@ -114,6 +117,7 @@ class SimNode {
   BrokerPortControls sink_port_;
   crash::DiskCheckpoints checkpoints_;
   std::unique_ptr<LmdbDirectory> home_;
+  const crypto::PayloadCipher* cipher_ = nullptr;
   std::uint64_t boots_ = 0;
   std::int64_t request_us_ = 0, open_calls_ = 0;
   std::size_t draining_ = 0;  // steps of begin_stop() that have not finished

@@ -7,6 +7,7 @@
 
 #include "crypto/payload_cipher.h"
 #include "sim/checkers/control_history.h"
+#include "sim/mixed/counts.h"
 #include "sim/models/cursor_model.h"
 #include "sim/models/message_model.h"
 #include "sim/runtime/client.h"
@@ -32,6 +33,7 @@ struct Harness {
   std::vector<std::string> later_prefixes = {};  // that the sink was restarted with
   SinkScenarioCounts sink_scenarios = {};
   ControlCounts control_counts = {};
+  MixedCounts mixed_counts = {};
   // Acknowledged pushes to the deleted queue. Each has a timestamp in (before_us, after_us].
   struct Push {
     std::string partition;
@@ -54,6 +56,8 @@ class Workload {
   virtual void drain() {}
   // Checks the state of the running node after the drain. Called again after a final restart.
   virtual void check() = 0;
+  // Called last in a mixed history, when all nodes have stopped. It may run the scheduler.
+  virtual void after_stop() {}
 };
 
 // Runs tasks of one lane and counts them.

@@ -1,0 +1,694 @@
+#include "sim/mixed/actors.h"
+
+#include "broker/backup/snapshot_source.h"
+#include "kafka/protocol/record_batch.h"
+#include "replica/raft/snapshot/file_tree.h"
+#include "replica/raft/snapshot/snapshot_format.h"
+#include "sim/workloads/history_reader.h"
+#include "sim/workloads/kafka_client.h"
+#include "sink/runtime/calls.h"
+
+namespace queen::sim {
+namespace {
+
+using machine::AckStatus;
+using Ids = std::vector<std::string>;
+using RecordKind = MixedModel::Record::Kind;
+using Request = MixedModel::Request;
+
+constexpr std::int64_t kActorTimeoutUs = kSecondUs, kActorPollUs = 100 * kMsUs;
+
+// Submits a command that can do what `request` says.
+template <class Body>
+Task<std::optional<CallResult<typename Body::Outcome>>> order(Turn turn, Request request, Body body) {
+  const std::size_t number = turn.model().began(std::move(request));
+  auto result = co_await submit<typename Body::Outcome>(turn.client, std::move(body), kActorTimeoutUs);
+  if (result) turn.model().ended(number);
+  turn.client.trace().note("client", "{} got {}", turn.client.endpoint(),
+                           result ? name_of(result->code) : "nothing");
+  co_return result;
+}
+
+// Waits until `done`, but not for long: other scripts may have made that impossible.
+Task<void> await_state(Turn turn, std::function<bool()> done) {
+  for (int polls = 0; polls < 30 && !done(); ++polls) co_await turn.client.sleep(kActorPollUs);
+}
+
+// Producers
+
+// Sizes differ by three orders of magnitude, within an append and between appends.
+Ids new_records(const Turn& turn, RecordKind kind, std::int64_t count) {
+  const std::uint64_t large_pct = turn.rng().pick<std::uint64_t>({0, 0, 0, 10, count < 4 ? 100U : 10U});
+  Ids ids;
+  while (std::ssize(ids) < count) {
+    const std::size_t padding_max = turn.rng().chance(large_pct) ? turn.rng().pick({2'000U, 40'000U}) : 20;
+    ids.push_back(turn.model().sending(turn.where, kind, turn.rng().below(padding_max)));
+  }
+  return ids;
+}
+
+std::int64_t draw_count(Rng& rng) {
+  return rng.pick({1, 2, 3, 6, 16});
+}
+
+const crypto::PayloadCipher* cipher_for(const Turn& turn) {
+  return turn.queue().encrypted ? turn.stage.harness.cipher : nullptr;
+}
+
+// `outcome` is null if the push was refused.
+void record_push(const Turn& turn, const Ids& ids, const machine::PushOutcome* outcome) {
+  for (std::size_t i = 0; i < ids.size(); ++i) {
+    if (outcome != nullptr)
+      turn.model().stored(ids[i], static_cast<std::int64_t>(outcome->batches.at(0).items.at(i).offset));
+    else
+      turn.model().refused(ids[i]);
+  }
+}
+
+Task<void> push(Turn turn) {
+  const Ids ids = new_records(turn, RecordKind::message, draw_count(turn.rng()));
+  machine::PushCommand body;
+  body.batches.push_back(batch_of(turn.client, turn.where, ids, cipher_for(turn)));
+  const auto result = co_await submit<machine::PushOutcome>(turn.client, std::move(body), kActorTimeoutUs);
+  if (result) record_push(turn, ids, result->ok() ? &result->outcome : nullptr);
+}
+
+Task<void> schedule_timer(Turn turn) {
+  const std::string id = new_records(turn, RecordKind::timer, 1).front();
+  machine::TimersCommand body;
+  machine::TimerOp& timer = body.ops.emplace_back();
+  timer.queue = turn.where.queue;
+  timer.partition = turn.where.partition;
+  timer.key = timer.transaction_id = id;
+  timer.delay_us = turn.rng().between(0, 2 * kSecondUs);
+  timer.encrypted = cipher_for(turn) != nullptr;
+  timer.payload = maybe_encrypt(turn.client, payload_of(id), cipher_for(turn));
+  timer.message_id = turn.client.uuid();
+  const auto result = co_await submit<machine::TimersOutcome>(turn.client, std::move(body), kActorTimeoutUs);
+  if (result && result->ok()) turn.model().stored(id);
+  if (result && !result->ok()) turn.model().refused(id);
+}
+
+Task<void> record_trace(Turn turn) {
+  if (!turn.partition().pid) co_return;
+  const std::string id = new_records(turn, RecordKind::trace, 1).front();
+  machine::TraceCommand body{turn.partition().pid, id, {}};
+  body.row.id = body.row.trace_id = turn.client.uuid();
+  body.row.event_type = "step";
+  body.row.data = payload_of(id);
+  const auto result = co_await submit<machine::TraceOutcome>(turn.client, std::move(body), kActorTimeoutUs);
+  if (result && result->ok() && result->outcome.stored) turn.model().accepted(id);
+}
+
+// Kafka clients
+
+std::int32_t kafka_partition(const Turn& turn) {
+  return turn.keyed() ? 0 : std::stoi(turn.where.partition);
+}
+
+// Returns whether there is no error. Any but `allowed` is a violation.
+bool kafka_succeeded(const Turn& turn, kafka::Code code, kafka::Code allowed = kafka::Code::none) {
+  if (code != kafka::Code::none && code != allowed)
+    turn.client.trace().violate("Kafka clients survive faults", "client {} got error {}",
+                                turn.client.endpoint(), static_cast<int>(code));
+  return code == kafka::Code::none;
+}
+
+Bytes produce_frame(const Turn& turn, const Ids& ids, const store::Producer& producer,
+                    const std::optional<std::string>& transaction) {
+  Bytes records;
+  kafka::BatchWriter writer(records, -1, {producer.id, producer.epoch, 0, transaction.has_value()});
+  for (std::int64_t i = 0; const std::string& id : ids) {
+    const Bytes payload = payload_of(id);
+    writer.add(i++, 0, {.value = payload, .key = turn.where.partition});
+  }
+  writer.finish();
+  kafka::ProduceRequest request{transaction, -1, 30'000};
+  request.topic_data.push_back({turn.where.queue, {{kafka_partition(turn), records}}});
+  return kafka::request_frame(request);
+}
+
+Task<store::Producer> init_producer(Turn turn, std::optional<std::string> transaction) {
+  KafkaClient connection(turn.stage.harness, turn.client);
+  const kafka::InitProducerIdRequest request{transaction, 5000, -1, -1};
+  const auto response = co_await connection.ask(request);
+  kafka_succeeded(turn, response.error_code);
+  co_return store::Producer{response.producer_id, response.producer_epoch};
+}
+
+Task<void> produce(Turn turn, std::int64_t count) {
+  KafkaClient connection(turn.stage.harness, turn.client);
+  const store::Producer producer = co_await init_producer(turn, std::nullopt);
+  const Ids ids = new_records(turn, RecordKind::message, count);
+  const Bytes request = produce_frame(turn, ids, producer, std::nullopt);
+  const auto response = co_await connection.ask_with<kafka::ProduceRequest>(request);
+  if (!kafka_succeeded(turn, code_of(response))) co_return;
+  std::int64_t offset = response.responses[0].partition_responses[0].base_offset;
+  for (const std::string& id : ids)
+    turn.model().stored(id, offset >= 0 ? std::optional(offset++) : std::nullopt);
+}
+
+// A Kafka request may arrive again after its response, so the model is never told that one has ended.
+void begin_kafka_commit(const Turn& turn, std::int64_t offset) {
+  turn.model().began({Request::Kind::move, turn.where, kKafkaGroup, offset});
+}
+
+Task<void> end_kafka_transaction(Turn turn, kafka::EndTxnRequest request, Ids ids) {
+  KafkaClient connection(turn.stage.harness, turn.client);
+  co_await turn.client.sleep(turn.rng().pick({0L, 300 * kMsUs, 4 * kSecondUs}));
+  const auto response = co_await connection.ask(request);
+  if (!kafka_succeeded(turn, response.error_code, kafka::Code::invalid_producer_epoch)) co_return;
+  if (request.committed) turn.count(MixedEvent::kafka_transaction);
+  for (const std::string& id : ids) {
+    if (request.committed)
+      turn.model().stored(id);
+    else
+      turn.model().refused(id);
+  }
+}
+
+// The script goes on while the transaction is open.
+Task<void> kafka_transaction(Turn step) {
+  constexpr kafka::Code kTimedOut = kafka::Code::invalid_producer_epoch;
+  const Turn turn{step.stage, step.stage.new_client(), step.where};
+  KafkaClient connection(turn.stage.harness, turn.client);
+  const std::string name = fmt::format("t{}", turn.client.endpoint());
+  const store::Producer producer = co_await init_producer(turn, name);
+  kafka::AddPartitionsToTxnRequest add{name, producer.id, producer.epoch};
+  add.v3_and_below_topics.push_back({turn.where.queue, {kafka_partition(turn)}});
+  const auto added = co_await connection.ask(add);
+  if (!kafka_succeeded(turn, code_of(added), kTimedOut)) co_return;
+  const Ids ids = new_records(turn, RecordKind::staged, turn.rng().between(1, 3));
+  const Bytes records = produce_frame(turn, ids, producer, name);
+  const auto staged = co_await connection.ask_with<kafka::ProduceRequest>(records);
+  if (!kafka_succeeded(turn, code_of(staged), kTimedOut)) co_return;
+  for (const std::string& id : ids) turn.model().accepted(id);
+  if (!turn.keyed() && turn.rng().chance(50)) {
+    const std::int64_t offset = turn.rng().between(0, turn.partition().end);
+    begin_kafka_commit(turn, offset);
+    kafka::TxnOffsetCommitRequest offsets{name, kKafkaGroup, producer.id, producer.epoch};
+    offsets.topics.push_back({turn.where.queue, {{kafka_partition(turn), offset}}});
+    const auto committed = co_await connection.ask(offsets);
+    if (!kafka_succeeded(turn, code_of(committed), kTimedOut)) co_return;
+  }
+  turn.stage.tasks.start(
+      end_kafka_transaction(turn, {name, producer.id, producer.epoch, turn.rng().chance(75)}, ids));
+}
+
+Task<void> delete_records(Turn turn) {
+  const PartitionState& partition = turn.partition();
+  if (turn.keyed() || partition.start == partition.end) co_return;
+  const std::int64_t before =
+      turn.rng().pick({turn.rng().between(partition.start, partition.end), partition.end - 1});
+  turn.model().began({.kind = Request::Kind::trim, .where = turn.where, .last = before - 1});
+  KafkaClient connection(turn.stage.harness, turn.client);
+  kafka::DeleteRecordsRequest request;
+  request.topics.push_back({turn.where.queue, {{kafka_partition(turn), before}}});
+  const auto response = co_await connection.ask(request);
+  kafka_succeeded(turn, code_of(response), kafka::Code::policy_violation);  // with readBeyondRetention
+}
+
+Task<void> kafka_consume(Turn turn) {
+  if (!turn.keyed()) co_await drain_by_kafka(turn);
+}
+
+// Consumers that pop
+
+// What a consumer does with a batch: it completes some messages, and gives `status` to the next or, if that
+// is `dlq`, to the rest.
+struct Reaction {
+  AckStatus status = AckStatus::completed;
+  std::uint64_t completed_pct = 100;
+  bool in_transaction = false;  // with a push to the same partition
+};
+
+machine::AckCommand ack_for(const Turn& turn, const broker::PopPart& part, Uuid lease, std::size_t completed,
+                            AckStatus status) {
+  machine::AckCommand ack;
+  ack.group = turn.group;
+  for (const broker::Message& message : part.messages) {
+    if (ack.items.size() > completed && status != AckStatus::dlq) break;
+    machine::AckItem& item = ack.items.emplace_back();
+    item.partition_id = std::to_string(part.claim.pid.value);
+    item.lease_id = lease.str();
+    item.transaction_id = message.transaction_id;
+    item.hash = xxh3_128(item.transaction_id);
+    item.dlq_id = turn.client.uuid();
+    if (ack.items.size() <= completed) continue;
+    item.status = status;
+    item.error = fmt::format("cannot handle {:.40}", MessageContent::of(message.payload).value);
+  }
+  return ack;
+}
+
+Task<void> react(Turn turn, const broker::PopPart& part, Uuid lease, Reaction reaction) {
+  const std::size_t completed = part.messages.size() * reaction.completed_pct / 100;
+  machine::AckCommand ack = ack_for(turn, part, lease, completed, reaction.status);
+  const auto first = static_cast<std::int64_t>(part.messages.front().offset);
+  const Request request{Request::Kind::settle, turn.where, turn.group, first,
+                        first + static_cast<std::int64_t>(completed) - 1};
+  if (!reaction.in_transaction) {
+    co_await order(turn, request, std::move(ack));
+    co_return;
+  }
+  const Ids ids = new_records(turn, RecordKind::message, turn.rng().between(1, 2));
+  machine::TransactionCommand body;
+  body.acks.push_back(std::move(ack));
+  body.push.batches.push_back(batch_of(turn.client, turn.where, ids, cipher_for(turn)));
+  const auto result = co_await order(turn, request, std::move(body));
+  if (!result) co_return;
+  const bool committed = result->ok() && result->outcome.reason.empty();
+  if (committed) turn.count(MixedEvent::transaction);
+  record_push(turn, ids, committed ? &result->outcome.push : nullptr);
+}
+
+// Returns the error of the pop.
+Task<std::optional<RequestError>> pop_and_react(Turn turn, machine::PopCommand pop, Reaction reaction) {
+  pop.lease_seconds = 1;
+  const std::int64_t began_us = turn.now_us();
+  const auto reply = co_await untracked_pop(turn.client, pop, false);
+  if (!reply) co_return std::nullopt;
+  if (!reply->value) {
+    const RequestError& error = reply->value.error();
+    turn.client.trace().note("client", "the pop of {} failed: {}", turn.group, error.error);
+    if (error.code == ErrorCode::lake_range_lost) turn.model().reported_lost(turn.where.queue, error.error);
+    co_return error;
+  }
+  for (const broker::PopPart& part : reply->value->parts) {
+    turn.where.partition = part.claim.partition.str();
+    turn.client.trace().note("client", "{} received {} messages of {} from offset {}", turn.group,
+                             part.messages.size(), turn.where.partition, part.claim.first);
+    for (std::uint64_t next = part.claim.first; const broker::Message& message : part.messages) {
+      if (message.offset != next++)
+        turn.client.trace().violate("delivered in order", "offset {}", message.offset);
+      turn.model().delivered(turn.where, turn.group, message, began_us);
+    }
+    // Others get time to remove the messages under the lease.
+    if (!turn.stage.harness.quiet && turn.rng().chance(20)) co_await turn.client.sleep(600 * kMsUs);
+    co_await react(turn, part, pop.lease_id, reaction);
+  }
+  co_return std::nullopt;
+}
+
+Task<void> pop_once(Turn turn, Reaction reaction) {
+  machine::PopCommand pop = pop_command(turn.client, turn.where.queue, turn.group);
+  pop.batch = turn.rng().pick<std::uint32_t>({2, 5, 100});
+  if (turn.rng().chance(30)) pop.partition = turn.where.partition;
+  co_await pop_and_react(turn, std::move(pop), reaction);
+}
+
+Reaction draw_reaction(Rng& rng) {
+  return {rng.pick({AckStatus::failed, AckStatus::failed, AckStatus::retry, AckStatus::dlq}),
+          rng.pick<std::uint64_t>({0, 50, 100, 100})};
+}
+
+Task<void> consume(Turn turn) {
+  return pop_once(turn, draw_reaction(turn.rng()));
+}
+
+Task<void> reject(Turn turn) {
+  return pop_once(turn, {AckStatus::dlq, 0});
+}
+
+Task<void> reject_all(Turn turn) {
+  machine::PopCommand pop = pop_command(turn.client, turn.where.queue, turn.group);
+  pop.partition = turn.where.partition;
+  const Reaction reaction{AckStatus::dlq, 0};
+  co_await pop_and_react(turn, std::move(pop), reaction);
+}
+
+Task<void> transact(Turn turn) {
+  Reaction reaction = draw_reaction(turn.rng());
+  reaction.in_transaction = true;
+  return pop_once(turn, reaction);
+}
+
+Task<void> fetch(Turn turn) {
+  const std::int64_t from = turn.rng().between(0, turn.partition().end / 2);
+  co_await fetch_from(turn, from);
+}
+
+// Operators
+
+Task<void> seek_to(Turn turn, machine::SeekCommand body, std::int64_t offset) {
+  body.queue = turn.where.queue;
+  body.group = turn.group;
+  const Request request{Request::Kind::move, {body.queue, body.partition.value_or("")}, body.group, offset};
+  const auto result = co_await order(turn, request, std::move(body));
+  if (result && result->ok()) turn.count(MixedEvent::seek);
+}
+
+// To an offset, to the time of a message, or to the end of the queue.
+Task<void> seek(Turn turn) {
+  machine::SeekCommand body;
+  if (turn.rng().chance(15)) return seek_to(turn, body, -1);
+  body.partition = turn.where.partition;
+  const std::int64_t offset = turn.rng().between(0, turn.partition().end);
+  const MixedModel::Messages& messages = turn.model().messages(turn.where);
+  if (!messages.contains(offset) || turn.rng().chance(50)) {
+    body.offset = offset;
+    return seek_to(turn, body, offset);
+  }
+  body.since_us = messages.at(offset).ts_us;
+  const auto first =
+      std::ranges::find(messages, body.since_us, [](const auto& one) { return one.second.ts_us; });
+  return seek_to(turn, body, first->first);
+}
+
+Task<void> unblock(Turn turn) {
+  using Action = machine::UnblockCommand::Action;
+  const Debt debt = turn.partition().debt_of(turn.group);
+  const std::int64_t head = debt.redriven.empty() ? turn.model().next_readable(turn.where, debt.committed + 1)
+                                                  : *debt.redriven.begin();
+  machine::UnblockCommand body{turn.where.queue, turn.where.partition, turn.group};
+  body.action = turn.rng().pick({Action::skip, Action::dead_letter, Action::dead_letter});
+  body.offset = head;
+  const Request request{Request::Kind::settle, turn.where, turn.group, head,
+                        body.action == Action::skip ? head : -1};
+  co_await order(turn, request, std::move(body));
+}
+
+// Returns whether it has begun.
+Task<bool> start_redrive(Turn turn, std::uint32_t rate) {
+  for (const auto& [name, partition] : turn.queue().partitions)
+    for (const auto& group : partition.groups)
+      for (const auto& [offset, has_copy] : group.second.dead)
+        if (has_copy && turn.model().next_readable({turn.where.queue, name}, offset) > offset)
+          turn.count(MixedEvent::redriven_after_expiry);
+  // The first step corrects the number that remain.
+  machine::RedriveStartCommand body{turn.where.queue, turn.client.uuid(), {}, rate, 1};
+  const Request request{Request::Kind::redrive, {turn.where.queue, ""}};
+  const auto result = co_await order(turn, request, std::move(body));
+  co_return result && result->ok();
+}
+
+Task<void> redrive(Turn turn) {
+  const auto rate = turn.rng().pick<std::uint32_t>({20, 1000});
+  co_await start_redrive(turn, rate);
+}
+
+template <bool kForce>
+Task<void> purge(Turn turn) {
+  const Request request{kForce ? Request::Kind::forced_purge : Request::Kind::purge, {turn.where.queue, ""}};
+  machine::PurgeCommand body{turn.where.queue, std::nullopt, kForce};
+  const auto result = co_await order(turn, request, std::move(body));
+  if (result && result->ok()) turn.count(kForce ? MixedEvent::forced_purge : MixedEvent::purge);
+  if (result && result->code == ErrorCode::not_mirrored_yet) turn.count(MixedEvent::purge_refused);
+}
+
+Task<void> erase(Turn turn) {
+  const Request request{Request::Kind::erase, turn.where};
+  machine::EraseCommand body{turn.where.queue, turn.where.partition};
+  body.whole_partition = !turn.keyed();
+  co_await order(turn, request, std::move(body));
+}
+
+Task<void> configure_retention(Turn turn, RetentionRules rules) {
+  rules.history = rules.history && turn.queue().mirrored;
+  machine::ConfigureCommand body;
+  body.queue = turn.where.queue;
+  body.integers = {{"retentionEnabled", 1},
+                   {"retentionSeconds", rules.all_us / kSecondUs},
+                   {"completedRetentionSeconds", rules.completed_us / kSecondUs},
+                   {"readBeyondRetention", rules.history},
+                   {"dedupWindowSeconds", turn.rng().chance(80) ? 1 : 3600}};
+  body.texts["retentionSinkHold"] = rules.history ? kMixedSink : "";
+  turn.client.trace().note("client", "{} keeps messages for {} us, completed ones for {} us, and {} history",
+                           body.queue, rules.all_us, rules.completed_us, rules.history ? "its" : "no");
+  const Request request{.kind = Request::Kind::configure, .where = {body.queue, ""}, .retention = rules};
+  co_await order(turn, request, std::move(body));
+}
+
+Task<void> set_retention(Turn turn) {
+  Rng& rng = turn.rng();
+  return configure_retention(turn,
+                             {rng.pick({0, 1, 1}) * kSecondUs, rng.pick({0, 1}) * kSecondUs, rng.chance(40)});
+}
+
+Task<void> toggle_encryption(Turn turn) {
+  if (turn.stage.harness.cipher == nullptr) co_return;
+  machine::ConfigureCommand body;
+  body.queue = turn.where.queue;
+  body.integers["encryptionEnabled"] = !turn.queue().encrypted;
+  co_await submit<machine::ConfigureOutcome>(turn.client, std::move(body), kActorTimeoutUs);
+}
+
+Task<void> put_sink_row(Turn turn, std::string key, std::string value) {
+  if (!turn.queue().mirrored) co_return;
+  machine::KvCommand body;
+  body.ops.push_back(sink::kv_put(std::move(key), std::move(value), std::nullopt));
+  co_await submit<machine::KvOutcome>(turn.client, std::move(body), kActorTimeoutUs);
+}
+
+// Turns the table's retention on or off, or has its files merged.
+template <bool kRetention>
+Task<void> change_table_policy(Turn turn) {
+  sink::TablePolicy& policy = turn.stage.policies[turn.where.queue];
+  policy.queue = turn.where.queue;
+  if (kRetention) {
+    policy.retention_seconds = 1 - policy.retention_seconds;
+    turn.model().began({Request::Kind::expire_table, {policy.queue, ""}});
+  } else {
+    policy.compact_before = turn.model().state().time_us;
+  }
+  return put_sink_row(turn, sink::table_policy_key(policy.queue), encode(policy));
+}
+
+// It resumes by itself, or with its node's next boot.
+Task<void> stop_sink(Turn turn) {
+  const std::int64_t us = turn.rng().pick({kSecondUs, 2 * kSecondUs, 2 * kSecondUs});
+  for (SimNode* node : turn.stage.harness.clients.nodes())
+    for (std::size_t sink = 0; sink < node->sinks(); ++sink) node->freeze_sink(sink, us);
+  co_return;
+}
+
+// Backups
+
+// Moves the snapshot in `directory` to a disk of its own. Returns null if that fails.
+std::unique_ptr<disk::RamDisk> download(disk::Disk& from, const std::string& directory) {
+  auto to = std::make_unique<disk::RamDisk>();
+  Status done = to->make_dirs(kDataDirectory);
+  if (done)
+    done = replica::walk_tree(from, directory, [&](const replica::TreeEntry& entry) -> Status {
+      const std::string path = fmt::format("{}/{}", kDataDirectory, entry.relative);
+      if (entry.kind != replica::TreeEntry::Kind::file) return to->make_dirs(path);
+      const auto bytes = disk::read_file(from, entry.path, UINT32_MAX);
+      return bytes ? disk::replace_file(*to, path, *bytes) : Status(bytes.error());
+    });
+  if (replica::clear_tree(from, directory)) ignore(from.remove_dir(directory), "the next boot removes it");
+  return done ? std::move(to) : nullptr;
+}
+
+// Follows the backup route. The call is not a client's, because a snapshot may outlast any timeout.
+void begin_backup(Stage& stage, SimNode& node, std::shared_ptr<MixedBackup> backup, const Uuid& id) {
+  const std::string directory =
+      fmt::format("{}/backup-{}", replica::snapshots_directory(kDataDirectory), id.str());
+  if (!node.env().disk.make_dirs(directory)) return;
+  queen::start(node.broker().admin().snapshots()->create(directory),
+               [&stage, &node, backup, directory,
+                alive = node.alive()](RequestResult<broker::GroupSnapshot> snapshot) {
+                 if (!*alive) return;
+                 backup->disk = download(node.env().disk, directory);
+                 if (!snapshot || !backup->disk) return;
+                 stage.harness.trace.note("client", "has a backup of entry {}", snapshot->index.value);
+                 backup->snapshot = *std::move(snapshot);
+                 backup->requests = stage.model.requests();
+                 stage.backup = backup;
+               });
+}
+
+Task<void> back_up(Turn turn) {
+  const std::vector<SimNode*> nodes = turn.stage.harness.clients.nodes();
+  SimNode& node = *nodes[turn.rng().below(nodes.size())];
+  if (turn.model().is_restored() || !*node.alive() || !node.up() || node.powered_off()) co_return;
+  const auto backup = std::make_shared<MixedBackup>(MixedBackup{turn.model(), turn.model().requests()});
+  if (nodes.size() == 1 && turn.rng().chance(50)) {
+    backup->disk = node.env().disk.copy();
+    backup->disk->end_process();
+    turn.stage.backup = backup;
+    co_return;
+  }
+  node.calls().post([&stage = turn.stage, &node, backup, id = turn.client.uuid(), alive = node.alive()] {
+    if (*alive) begin_backup(stage, node, backup, id);
+  });
+  std::function<bool()> done = [&] { return turn.stage.backup == backup; };
+  if (turn.rng().chance(70)) co_await await_state(turn, std::move(done));
+}
+
+// The waits of stories
+
+// Returns the timestamp of the partition's newest message, or 0.
+std::int64_t newest_us(const Turn& turn) {
+  const MixedModel::Messages& messages = turn.model().messages(turn.where);
+  return messages.empty() ? 0 : messages.rbegin()->second.ts_us;
+}
+
+Task<void> await_mirror(Turn turn) {
+  return await_state(turn, [turn, ts_us = newest_us(turn)] {
+    return !turn.queue().mirrored || turn.queue().pointer.t_end > ts_us;
+  });
+}
+
+Task<void> await_removal(Turn turn) {
+  return await_state(turn, [turn, start = turn.partition().start] { return turn.partition().start > start; });
+}
+
+Task<void> await_compaction(Turn turn) {
+  return await_state(turn, [turn, end = turn.partition().end] { return turn.partition().ids_start >= end; });
+}
+
+Task<void> await_expiry(Turn turn) {
+  return await_state(turn,
+                     [turn] { return !turn.queue().mirrored || turn.queue().pointer.expired_before > 0; });
+}
+
+constexpr Actor kActors[] = {
+    {"push", 4, push},
+    {"produce", 3, [](Turn turn) { return produce(turn, draw_count(turn.rng())); }},
+    {"produce-many", 0, [](Turn turn) { return produce(turn, 16); }},
+    {"timer", 2, schedule_timer},
+    {"trace", 1, record_trace},
+    {"transact", 2, transact},
+    {"kafka-transaction", 2, kafka_transaction},
+    {"consume", 4, consume},
+    {"reject", 4, reject},
+    {"reject-all", 0, reject_all},
+    {"fetch", 1, fetch},
+    {"kafka-consume", 2, kafka_consume},
+    {"seek", 2, seek},
+    {"unblock", 2, unblock},
+    {"redrive", 3, redrive},
+    {"trim", 3, delete_records},
+    {"purge", 1, purge<false>},
+    {"force-purge", 1, purge<true>},
+    {"erase", 1, erase},
+    {"set-retention", 2, set_retention},
+    {"keep-history", 2, [](Turn turn) { return configure_retention(turn, {kSecondUs, 0, true}); }},
+    {"expire-log", 0, [](Turn turn) { return configure_retention(turn, {kSecondUs, 0, false}); }},
+    {"keep-all", 0, [](Turn turn) { return configure_retention(turn, {}); }},
+    {"encrypt", 2, toggle_encryption},
+    {"expire-table", 1, change_table_policy<true>},
+    {"compact-table", 1, change_table_policy<false>},
+    {"stop-sink", 1, stop_sink},
+    {"back-up", 1, back_up},
+    {"wait", 0, [](Turn turn) { return turn.client.sleep(600 * kMsUs); }},
+    {"await-mirror", 0, await_mirror},
+    {"await-removal", 0, await_removal},
+    {"await-compaction", 0, await_compaction},
+    {"await-expiry", 0, await_expiry},
+};
+
+}  // namespace
+
+std::span<const Actor> actors() {
+  return kActors;
+}
+
+Task<void> create_queue(Turn turn) {
+  KafkaClient connection(turn.stage.harness, turn.client);
+  const auto partitions = static_cast<std::int32_t>(turn.queue().partitions.size());
+  kafka::CreateTopicsRequest request;
+  request.topics.push_back(
+      {turn.where.queue, partitions, -1, {}, {{"queen.partitioning", turn.keyed() ? "key" : "number"}}});
+  const auto response = co_await connection.ask(request);
+  kafka_succeeded(turn, code_of(response), kafka::Code::topic_already_exists);
+  machine::ConfigureCommand body;
+  body.queue = turn.where.queue;
+  body.integers = {{"retryLimit", turn.rng().pick({0, 1})},
+                   {"retryDelay", 50},
+                   {"encryptionEnabled", turn.stage.harness.cipher != nullptr && turn.rng().chance(50)}};
+  co_await configure(turn.client, std::move(body));
+}
+
+Task<void> redrive_all(Turn turn) {
+  for (bool started = false; !started;) {
+    started = co_await start_redrive(turn, 1000);
+    if (!started) co_await turn.client.sleep(kActorPollUs);
+  }
+}
+
+Task<void> continue_lake(Turn turn) {
+  return put_sink_row(turn, sink::continue_key(kMixedSink, turn.where.queue), "null");
+}
+
+// The error of a lost range tells the operator to seek past it.
+Task<std::string> drain_by_pop(Turn turn) {
+  machine::PopCommand pop = pop_command(turn.client, turn.where.queue, turn.group);
+  pop.partition = turn.where.partition;
+  const auto error = co_await pop_and_react(turn, std::move(pop), Reaction());
+  if (!error) co_return "";
+  const std::int64_t unread = turn.partition().debt_of(turn.group).committed + 1;
+  const std::int64_t readable = turn.model().next_readable(turn.where, unread);
+  if (error->code == ErrorCode::lake_range_lost && readable > unread) {
+    turn.count(MixedEvent::seek_past_loss);
+    machine::SeekCommand body;
+    body.partition = turn.where.partition;
+    body.offset = readable;
+    co_await seek_to(turn, std::move(body), readable);
+  }
+  co_return error->error;
+}
+
+// A Kafka fetch has no read barrier, so a node that has been deposed may answer from an old state.
+Task<std::string> drain_by_kafka(Turn turn) {
+  KafkaClient connection(turn.stage.harness, turn.client);
+  MixedModel& model = turn.model();
+  std::int64_t next = model.next_readable(turn.where, turn.partition().debt_of(kKafkaGroup).committed + 1);
+  if (next >= turn.partition().end) co_return "";
+  const bool current = turn.stage.harness.clients.cluster == nullptr;
+  const std::int64_t began_us = current ? turn.now_us() : 0;
+  kafka::FetchRequest request;
+  request.topics.push_back(
+      {turn.where.queue, {}, {{kafka_partition(turn), -1, next, -1, -1, turn.rng().pick({500, 1 << 20})}}});
+  const auto response = co_await connection.ask(request);
+  const kafka::Code code = code_of(response);
+  if (code == kafka::Code::offset_out_of_range)
+    model.denied(turn.where, next, began_us);
+  else if (code == kafka::Code::corrupt_message)
+    model.reported_lost(turn.where.queue, "a Kafka fetch got CORRUPT_MESSAGE");
+  else
+    kafka_succeeded(turn, code);
+  if (code != kafka::Code::none) co_return fmt::format("error {}", static_cast<int>(code));
+  const Bytes& records = response.responses[0].partitions[0].records;
+  if (records.empty()) co_return "";
+  const kafka::RecordBatch batch = kafka::read_batch(records).value();
+  if (batch.base_offset != next)
+    turn.client.trace().violate("delivered in order", "offset {} instead of {}", batch.base_offset, next);
+  const auto decoded = kafka::read_records(batch, batch.records, [&](const MessageContent& content) {
+    model.read(turn.where, next++, content.value, began_us);
+    turn.count(MixedEvent::kafka_fetched);
+  });
+  if (!decoded) turn.client.trace().violate("payloads are as sent", "a malformed batch at offset {}", next);
+
+  begin_kafka_commit(turn, next);
+  kafka::OffsetCommitRequest commit{kKafkaGroup};
+  commit.topics.push_back({turn.where.queue, {}, {{kafka_partition(turn), next}}});
+  const auto committed = co_await connection.ask(commit);
+  kafka_succeeded(turn, code_of(committed));
+  co_return "";
+}
+
+Task<std::int64_t> fetch_from(Turn turn, std::int64_t from) {
+  from = turn.model().next_readable(turn.where, from);
+  if (from >= turn.partition().end) co_return from;
+  const std::int64_t began_us = turn.now_us();
+  const broker::FetchEntry entry{turn.where.queue, turn.where.partition, static_cast<std::uint64_t>(from)};
+  Client::Start<Fetched> start = [entry, &harness = turn.stage.harness](SimNode& node,
+                                                                        UniqueFunction<void(Fetched)> done) {
+    queen::start(fetch_on(node, entry, harness.sink_scenarios), std::move(done));
+  };
+  const auto reply = co_await turn.client.call<Fetched>(std::move(start), kActorTimeoutUs);
+  if (!reply) co_return from;
+  if (!reply->value) {
+    const RequestError& error = reply->value.error();
+    turn.client.trace().note("client", "the fetch failed: {}", error.error);
+    if (error.code == ErrorCode::lake_range_lost) turn.model().reported_lost(turn.where.queue, error.error);
+    co_return from;
+  }
+  if (reply->value->error == "OFFSET_OUT_OF_RANGE") turn.model().denied(turn.where, from, began_us);
+  for (const broker::Message& message : reply->value->messages.messages)
+    turn.model().read(turn.where, from++, message.payload, began_us);
+  co_return from;
+}
+
+}  // namespace queen::sim

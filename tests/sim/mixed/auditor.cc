@@ -1,0 +1,182 @@
+#include "sim/mixed/auditor.h"
+
+#include "broker/query/browse/dead_letters.h"
+#include "iceberg/file_names.h"
+#include "iceberg/table_metadata.h"
+
+namespace queen::sim {
+namespace {
+
+constexpr const char* kReceiptRule = "nothing has an erased payload after the receipt";
+
+bool is_running(SimNode& node) {
+  return *node.alive() && node.up() && !node.powered_off();
+}
+
+void each_receipt(const NodeState& state, const auto& visit) {
+  for (const auto& [name, queue] : state.queues)
+    for (const auto& [partition, now] : queue.partitions)
+      if (now.erasure && now.erasure->completed_at != 0) visit(PartitionName{name, partition}, *now.erasure);
+}
+
+}  // namespace
+
+Auditor::Auditor(Harness& harness, MixedModel& model, const MixedPlan& plan, const NodePlan& settings)
+    : harness_(harness),
+      model_(model),
+      plan_(plan),
+      bucket_(settings.sink ? settings.sink->environment->bucket : "") {
+  for (SimNode* node : harness_.clients.nodes()) node->after_apply = [this, node] { observe(*node); };
+}
+
+Auditor::~Auditor() {
+  for (SimNode* node : harness_.clients.nodes()) node->after_apply = nullptr;
+}
+
+// Returns false if the node has yet to repair the log.
+bool Auditor::read_log(SimNode& node, const PartitionName& where) {
+  const auto log = harness_.messages.read(node, where);
+  if (!log) return false;
+  for (const LogRecord& record : log->records) model_.appended(where, record);
+  return true;
+}
+
+void Auditor::observe(SimNode& node) {
+  if (harness_.trace.failed() || !is_running(node) || applied_index_of(node) <= model_.state().index) return;
+  NodeState next = read_state(node, model_.state());
+  std::vector<std::string> committed;
+  for (const auto& [name, queue] : next.queues) {
+    // The first pointer of a restored node names files that may have been replaced since.
+    if (model_.state().index > 0 && queue.pointer.table != model_.state().queues.at(name).pointer.table)
+      committed.push_back(name);
+    for (const auto& [partition, now] : queue.partitions) {
+      const PartitionName where{name, partition};
+      if (now.end > model_.state().at(where).end && !read_log(node, where)) return;
+      for (std::int64_t offset = std::max(now.start, model_.state().at(where).end); offset < now.end;
+           ++offset)
+        if (!model_.messages(where).contains(offset))
+          return harness_.trace.violate("logs can be read", "{}/{} lacks offset {}", name, partition, offset);
+    }
+  }
+  std::vector<PartitionName> receipts;
+  each_receipt(next, [&](const PartitionName& where, const store::ErasureRow& receipt) {
+    const auto& old = model_.state().at(where).erasure;
+    if (!old || old->completed_at != receipt.completed_at) receipts.push_back(where);
+  });
+  model_.advance(std::move(next));
+  for (const std::string& queue : committed) check_table(queue);
+  for (const PartitionName& where : receipts) check_receipt(node, where, *model_.state().at(where).erasure);
+}
+
+void Auditor::read_dead_letters(SimNode& node) {
+  broker::AdminService& admin = node.broker().admin();
+  const auto page = admin.dead_letters().page(std::string(kDefaultTenant), {}, {.limit = 100'000});
+  for (const broker::DeadLetter& letter : page.dead_letters) {
+    if (!letter.key_error)
+      model_.read({letter.queue, letter.partition.value()}, letter.row.offset, letter.row.payload, INT64_MAX);
+    else if (!plan_.disks_rot || admin.health().damaged.empty())
+      harness_.trace.violate("every dead letter can be read", "{}", letter.key_error->error);
+  }
+}
+
+void Auditor::read_all() {
+  for (SimNode* node : harness_.clients.nodes()) {
+    observe(*node);
+    if (harness_.trace.failed() || !is_running(*node) || applied_index_of(*node) != model_.state().index)
+      continue;
+    read_dead_letters(*node);
+    for (const auto& [name, queue] : model_.state().queues) {
+      for (const auto& [partition, now] : queue.partitions) {
+        const PartitionName where{name, partition};
+        const auto log = now.start < now.end ? harness_.messages.read(*node, where) : std::nullopt;
+        if (!log) continue;
+        if (std::ssize(log->records) != now.end - now.start)
+          harness_.trace.violate("logs can be read", "{}/{} has {} records in [{}, {})", name, partition,
+                                 log->records.size(), now.start, now.end);
+        for (const LogRecord& record : log->records)
+          model_.read(where, static_cast<std::int64_t>(record.offset), record.payload, INT64_MAX);
+      }
+    }
+  }
+}
+
+const TableObject& Auditor::decoded(const std::string& key) {
+  const auto [at, added] = decoded_.try_emplace(key);
+  const auto object = harness_.bucket.objects().find(key);
+  if (object == harness_.bucket.objects().end())
+    harness_.trace.violate("a commit refers to objects that exist", "{}", key);
+  else if (added)
+    at->second = decode_table_object(bucket_, key, *object->second);
+  return at->second;
+}
+
+void Auditor::collect(const std::string& key, std::vector<const lake::ReadRecord*>& rows) {
+  const TableObject& object = decoded(key);
+  for (const lake::ReadRecord& record : object.records) rows.push_back(&record);
+  for (const std::string& child : object.children) collect(child, rows);
+}
+
+void Auditor::check_table(const std::string& queue) {
+  const sink::Committed& pointer = model_.state().queues.at(queue).pointer;
+  if (pointer.table.empty() || iceberg::snapshot_of(pointer.table) != pointer.k)
+    return;  // it is being rebuilt
+  const auto metadata = harness_.bucket.objects().find(iceberg::key_of(pointer.table, bucket_).value());
+  if (metadata == harness_.bucket.objects().end())
+    return harness_.trace.violate("a commit refers to objects that exist", "{}", pointer.table);
+  const iceberg::TableMetadata table = iceberg::parse_table_metadata(*metadata->second).value();
+  std::vector<const lake::ReadRecord*> rows;
+  collect(iceberg::key_of(table.snapshots.back().manifest_list, bucket_).value(), rows);
+  harness_.trace.note("model", "window {} of {} has {} rows from {} to {}", pointer.k, queue, rows.size(),
+                      pointer.expired_before, pointer.t_end);
+  model_.check_table(queue, rows);
+}
+
+std::string Auditor::file_with_erased(const PartitionName& where, const store::ErasureRow& receipt) {
+  for (SimNode* node : harness_.clients.nodes())
+    for (const auto& [path, bytes] : node->env().disk.files())
+      if (const std::string id = model_.erased_id_in(bytes, where, receipt); !id.empty())
+        return fmt::format("{} has {}", path, id);
+  return "";
+}
+
+std::string Auditor::unpurged_file() {
+  std::string file;
+  each_receipt(model_.state(), [&](const PartitionName& where, const store::ErasureRow& receipt) {
+    if (file.empty()) file = file_with_erased(where, receipt);
+  });
+  return file;
+}
+
+void Auditor::check_receipt(SimNode& node, const PartitionName& where, const store::ErasureRow& receipt) {
+  const auto search = [&](std::string_view place, BytesView text) {
+    if (const std::string id = model_.erased_id_in(text, where, receipt); !id.empty())
+      harness_.trace.violate(kReceiptRule, "{} has {}", place, id);
+  };
+  each_stored_text(node, search);
+  const PartitionRead log = harness_.messages.read(node, where).value_or(PartitionRead());
+  for (const LogRecord& record : log.records) search("the log", record.payload);
+  if (const std::string file = plan_.disks_return ? "" : file_with_erased(where, receipt); !file.empty())
+    harness_.trace.violate(kReceiptRule, "{}", file);
+  if (receipt.lake.state == store::LakeErasureState::kept ||
+      receipt.lake.state == store::LakeErasureState::incomplete)
+    return;
+  for (const auto& [key, body] : harness_.bucket.objects()) {
+    search(key, *body);
+    search(key, decoded(key).bounds);
+    for (const lake::ReadRecord& record : decoded(key).records) search(key, record.payload.value_or(""));
+  }
+}
+
+void Auditor::check() {
+  read_all();
+  model_.check_all_arrived();
+  for (SimNode* node : harness_.clients.nodes()) {
+    if (const std::string what = inconsistency_of(*node); !what.empty())
+      harness_.trace.violate("rows are consistent", "{}", what);
+    each_receipt(model_.state(), [&](const PartitionName& where, const store::ErasureRow& receipt) {
+      if (applied_index_of(*node) == model_.state().index) check_receipt(*node, where, receipt);
+    });
+  }
+}
+
+}  // namespace queen::sim

@@ -1,0 +1,41 @@
+// Shows the model every state that a node reaches first, and looks for the bytes behind that state in the
+// logs, the store, the files and the bucket.
+#pragma once
+
+#include "sim/mixed/model.h"
+#include "sim/workloads/table_objects.h"
+
+namespace queen::sim {
+
+class Auditor {
+ public:
+  // The references outlive it.
+  Auditor(Harness& harness, MixedModel& model, const MixedPlan& plan, const NodePlan& settings);
+  ~Auditor();
+
+  // Reads all retained messages and dead letters on each running node that is not behind.
+  void read_all();
+  // Returns a file that has what a receipt calls erased; empty if there is none. While disks can return, that
+  // is allowed for some time.
+  std::string unpurged_file();
+  // Checks every node, after the drain.
+  void check();
+
+ private:
+  void observe(SimNode& node);
+  bool read_log(SimNode& node, const PartitionName& where);
+  void read_dead_letters(SimNode& node);
+  void check_table(const std::string& queue);
+  void check_receipt(SimNode& node, const PartitionName& where, const store::ErasureRow& receipt);
+  std::string file_with_erased(const PartitionName& where, const store::ErasureRow& receipt);
+  const TableObject& decoded(const std::string& key);
+  void collect(const std::string& key, std::vector<const lake::ReadRecord*>& rows);
+
+  Harness& harness_;
+  MixedModel& model_;
+  const MixedPlan& plan_;
+  const std::string bucket_;
+  std::map<std::string, TableObject> decoded_;  // by key; a key has one content
+};
+
+}  // namespace queen::sim

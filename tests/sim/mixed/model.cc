@@ -1,0 +1,429 @@
+#include "sim/mixed/model.h"
+
+#include <algorithm>
+
+#include "base/strings.h"
+#include "qlog/format/record.h"
+
+namespace queen::sim {
+namespace {
+
+// An id is this prefix, the number of its record, `*` and the padding of its payload.
+constexpr std::string_view kIdPrefix = "msg-";
+constexpr std::size_t kIdDigits = 4;
+constexpr const char* kErasedRule = "an erased message is not returned";
+
+std::string name_of(const PartitionName& where, std::int64_t offset) {
+  return fmt::format("{}/{} offset {}", where.queue, where.partition, offset);
+}
+
+bool lacks_history(const std::vector<RetentionRules>& rules) {
+  return !std::ranges::all_of(rules, &RetentionRules::history);
+}
+
+}  // namespace
+
+MixedModel::MixedModel(Harness& harness, const MixedPlan& plan)
+    : harness_(&harness), state_(empty_state(plan)) {
+  for (const MixedPlan::Queue& queue : plan.queues)
+    for (const std::string& partition : queue.partitions) partitions_[{queue.name, partition}];
+}
+
+// The backup may have whatever was sent until it ended. The bucket has what happened later.
+MixedModel MixedModel::restored(const MixedModel& began, std::size_t requests) const {
+  MixedModel out = began;
+  out.restored_ = true;
+  out.state_.index = 0;
+  out.records_ = records_;
+  for (std::size_t i = 0; i < records_.size(); ++i) {
+    const bool earlier = i < began.records_.size();
+    out.records_[i].offset = earlier ? began.records_[i].offset : std::nullopt;
+    out.records_[i].fate = earlier ? began.records_[i].fate : Record::Fate::unknown;
+  }
+  for (std::size_t i = began.requests(); i < requests_.size(); ++i) {
+    const Request::Kind kind = requests_[i].kind;
+    if (i < requests || kind == Request::Kind::erase || kind == Request::Kind::expire_table)
+      out.requests_.emplace_back(requests_[i]).ended_us = INT64_MAX;
+  }
+  return out;
+}
+
+std::string MixedModel::sending(const PartitionName& where, Record::Kind kind, std::size_t padding) {
+  const std::string id = fmt::format("{}{:0{}}*{}", kIdPrefix, records_.size(), kIdDigits, padding);
+  records_.push_back({id, where, kind, log_time_us()});
+  return id;
+}
+
+const MixedModel::Record* MixedModel::find_record(std::string_view id) const {
+  const auto number = to_number<std::size_t>(id.substr(kIdPrefix.size(), kIdDigits));
+  if (!number || *number >= records_.size()) return nullptr;
+  return id.starts_with(records_[*number].id.substr(0, kIdPrefix.size() + kIdDigits + 1)) ? &records_[*number]
+                                                                                          : nullptr;
+}
+
+MixedModel::Record& MixedModel::record_of(std::string_view id) {
+  return records_.at(static_cast<std::size_t>(find_record(id) - records_.data()));
+}
+
+void MixedModel::locate(Record& record, std::int64_t offset) {
+  const Messages& known = messages(record.where);
+  if (record.offset.value_or(offset) != offset)
+    harness_->trace.violate("a message is stored once", "{} is at {} and at {}", record.id,
+                            name_of(record.where, offset), *record.offset);
+  if (known.contains(offset) && &records_[known.at(offset).record] != &record)
+    harness_->trace.violate("one message per offset", "{} is {} and {}", name_of(record.where, offset),
+                            record.id, records_[known.at(offset).record].id);
+  if (record.fate == Record::Fate::refused)
+    harness_->trace.violate("a refused record is not stored", "{}", record.id);
+  record.offset = offset;
+}
+
+void MixedModel::stored(const std::string& id, std::optional<std::int64_t> offset) {
+  Record& record = record_of(id);
+  record.fate = Record::Fate::stored;
+  record.accepted_us = std::min(record.accepted_us, log_time_us());
+  if (offset) locate(record, *offset);
+}
+
+void MixedModel::refused(const std::string& id) {
+  Record& record = record_of(id);
+  record.fate = Record::Fate::refused;
+  if (record.offset) locate(record, *record.offset);
+}
+
+std::size_t MixedModel::began(Request request) {
+  requests_.push_back(std::move(request));
+  return requests_.size() - 1;
+}
+
+bool MixedModel::is_open(const Request& request, Request::Kind kind, const PartitionName& where) const {
+  return request.kind == kind && request.ended_us >= state_.time_us && request.where.queue == where.queue &&
+         (request.where.partition.empty() || request.where.partition == where.partition);
+}
+
+bool MixedModel::is_open(Request::Kind kind, const PartitionName& where,
+                         FunctionRef<bool(const Request&)> matches) const {
+  return std::ranges::any_of(
+      requests_, [&](const Request& request) { return is_open(request, kind, where) && matches(request); });
+}
+
+// Returns null after a violation.
+MixedModel::Record* MixedModel::identify(const PartitionName& where, std::int64_t offset, BytesView payload) {
+  const BytesView value = MessageContent::of(payload).value;
+  const std::size_t at = value.find(kIdPrefix);
+  const Record* found = at == value.npos ? nullptr : find_record(value.substr(at));
+  if (found == nullptr || found->where != where || value != payload_of(found->id)) {
+    harness_->trace.violate("payloads are as sent", "{}: {:.80}", name_of(where, offset), value);
+    return nullptr;
+  }
+  Record& record = record_of(found->id);
+  locate(record, offset);
+  return &record;
+}
+
+void MixedModel::appended(const PartitionName& where, const LogRecord& record) {
+  const auto offset = static_cast<std::int64_t>(record.offset);
+  const Record* sent = identify(where, offset, record.payload);
+  if (sent == nullptr || messages(where).contains(offset)) return;
+  const Bytes stored = !record.encrypted
+                           ? record.payload
+                           : harness_->cipher->encrypt_with_nonce({crypto::Purpose::payload, kDefaultTenant},
+                                                                  record.payload, {});
+  qlog::MessageFrame frame;
+  frame.transaction_id = record.transaction_id;
+  frame.payload = stored;
+  partitions_.at(where).messages[offset] = {static_cast<std::size_t>(sent - records_.data()), record.ts_us,
+                                            static_cast<std::int64_t>(qlog::encoded_bytes(frame))};
+  harness_->trace.note("model", "{} is {}", name_of(where, offset), sent->id);
+  count(MixedEvent::stored);
+  if (record.encrypted) count(MixedEvent::stored_encrypted);
+}
+
+bool MixedModel::covers(const store::ErasureRow& erasure, const Record& record) const {
+  if (record.offset && std::cmp_less(*record.offset, erasure.end_offset)) return true;
+  return record.accepted_us < erasure.before;
+}
+
+std::string MixedModel::erased_id_in(BytesView text, const PartitionName& where,
+                                     const store::ErasureRow& erasure) const {
+  for (std::size_t at = text.find(kIdPrefix); at != text.npos; at = text.find(kIdPrefix, at + 1))
+    if (const Record* record = find_record(text.substr(at));
+        record != nullptr && record->where == where && covers(erasure, *record))
+      return record->id;
+  return "";
+}
+
+// Returns whether the lake need not give a reader the message, even with readBeyondRetention.
+bool MixedModel::left_history(const PartitionName& where, const QueueState& queue,
+                              std::int64_t offset) const {
+  const auto found = messages(where).find(offset);
+  if (found == messages(where).end()) return true;
+  const auto& erasure = queue.partitions.at(where.partition).erasure;
+  return records_[found->second.record].lost || (erasure && std::cmp_less(offset, erasure->end_offset)) ||
+         found->second.ts_us < std::max(queue.pointer.expired_before, queue.purged_before_us);
+}
+
+std::int64_t MixedModel::next_readable(const PartitionName& where, std::int64_t from) const {
+  const QueueState& queue = state_.queues.at(where.queue);
+  while (from < state_.at(where).start && (!queue.retention.history || left_history(where, queue, from)))
+    ++from;
+  return from;
+}
+
+void MixedModel::advance(NodeState next) {
+  for (const auto& [name, queue] : next.queues) check_queue(name, queue, next.time_us);
+  state_ = std::move(next);
+}
+
+void MixedModel::check_queue(const std::string& name, const QueueState& queue, std::int64_t time_us) {
+  using enum Request::Kind;
+  Trace& trace = harness_->trace;
+  const QueueState& old = state_.queues.at(name);
+  const PartitionName all{name, ""};
+  std::vector<RetentionRules> rules{old.retention, queue.retention};
+  for (const Request& request : requests_)
+    if (is_open(request, configure, all)) rules.push_back(request.retention);
+  if (lacks_history(rules)) no_history_us_[name] = harness_->scheduler.now_us();
+  if (old.retention.history != queue.retention.history) count(MixedEvent::history_toggled);
+  if (queue.pointer.abandoned.size() > old.pointer.abandoned.size()) count(MixedEvent::lake_continued);
+  if (queue.purged_before_us != old.purged_before_us && !is_open(purge, all) && !is_open(forced_purge, all))
+    trace.violate("only a purge hides the history", "{}", name);
+  if (queue.pointer.expired_before > old.pointer.expired_before) {
+    count(MixedEvent::table_expired);
+    if (!is_open(expire_table, all)) trace.violate("only its retention expires a table", "{}", name);
+  }
+
+  std::int64_t bytes = 0;
+  for (const auto& [partition, now] : queue.partitions) {
+    const Change change{{name, partition}, old, queue, old.partitions.at(partition), now, rules, time_us};
+    if (now.start < change.old.start || now.end < change.old.end)
+      trace.violate("offsets only grow", "{}/{} has [{}, {}) after [{}, {})", name, partition, now.start,
+                    now.end, change.old.start, change.old.end);
+    if (now.rows_start > std::max(change.old.rows_start, now.start)) count(MixedEvent::rows_evicted);
+    check_erasure(change);
+    for (std::int64_t offset = change.old.start; offset < now.start; ++offset) check_removal(change, offset);
+    for (const auto& group : now.groups) check_debt(change, group.first);
+    for (const auto& group : change.old.groups)
+      if (!now.groups.contains(group.first)) check_debt(change, group.first);
+    check_bytes(change);
+    bytes += now.bytes;
+  }
+  if (queue.bytes != bytes)
+    trace.violate("byte counters equal the retained appends", "{} counts {}, and its partitions {}", name,
+                  queue.bytes, bytes);
+}
+
+void MixedModel::check_erasure(const Change& change) {
+  const auto &old = change.old.erasure, &now = change.now.erasure;
+  if (old && !now) harness_->trace.violate("a receipt is kept", "{}", change.where.partition);
+  if (!now || (old && old->index == now->index && old->completed_at == now->completed_at)) return;
+  harness_->trace.note("model", "{} is erased below offset {} and time {}{}", change.where.partition,
+                       now->end_offset, now->before, now->completed_at != 0 ? ", with a receipt" : "");
+  partitions_.at(change.where).erasures.push_back({*now, harness_->scheduler.now_us()});
+  if (now->completed_at != 0) {
+    count(MixedEvent::erasure);
+    count(MixedEvent::erased_timer, now->removed.timers);
+    count(MixedEvent::erased_trace, now->removed.traces);
+  }
+  if (old && old->before == now->before) return;
+  if (!is_open(Request::Kind::erase, change.where))
+    harness_->trace.violate("only a request erases", "{}", change.where.partition);
+  const auto is_staged = [&](const Record& record) {
+    return record.kind == Record::Kind::staged && record.where == change.where &&
+           record.accepted_us < now->before && record.fate == Record::Fate::unknown && !record.offset;
+  };
+  if (!restored_ && std::ranges::any_of(records_, is_staged)) count(MixedEvent::erased_while_staged);
+}
+
+void MixedModel::check_removal(const Change& change, std::int64_t offset) {
+  using enum Request::Kind;
+  const PartitionName& where = change.where;
+  if (change.now.erasure && std::cmp_less(offset, change.now.erasure->end_offset)) return;
+  const auto found = messages(where).find(offset);
+  // An unknown message was appended after the last state.
+  const std::int64_t ts_us = found != messages(where).end() ? found->second.ts_us : state_.time_us;
+  if (found != messages(where).end() && change.queue.mirrored && ts_us >= change.old_queue.pointer.t_end) {
+    records_[found->second.record].lost = true;
+    count(MixedEvent::lost);
+  }
+  if (is_open(forced_purge, where)) return;
+
+  const bool mirrored = !change.old_queue.mirrored || ts_us < change.queue.pointer.t_end;
+  const bool completed = std::ranges::all_of(change.old.groups, [&](const auto& group) {
+    return std::max(group.second.committed, change.now.debt_of(group.first).committed) >= offset;
+  });
+  const auto is_older = [&](std::int64_t age_us) { return age_us > 0 && ts_us + age_us < change.time_us; };
+  for (const RetentionRules& rules : change.rules)
+    if ((is_older(rules.all_us) || (completed && is_older(rules.completed_us))) &&
+        (mirrored || !rules.history))
+      return count(MixedEvent::expired);
+
+  const bool trimmed =
+      is_open(trim, where, [offset](const Request& request) { return offset <= request.last; });
+  if (!trimmed && !is_open(purge, where))
+    return harness_->trace.violate("a message leaves the log only through a removal that covers it", "{}",
+                                   name_of(where, offset));
+  if (!mirrored)
+    harness_->trace.violate("only force removes what the sink has not committed",
+                            "{} has the time {}, and "
+                            "the lake ends at {}",
+                            name_of(where, offset), ts_us, change.queue.pointer.t_end);
+  if (!trimmed || offset + 1 != change.now.start) return;
+  count(MixedEvent::trim);
+  if (change.now.start < change.now.end && messages(where).at(change.now.start).ts_us == ts_us)
+    count(MixedEvent::trim_inside_append);
+}
+
+bool MixedModel::may_settle(const Change& change, const std::string& group, const Debt& old,
+                            std::int64_t offset) const {
+  using enum Request::Kind;
+  const PartitionName& where = change.where;
+  if (change.now.erasure && std::cmp_less(offset, change.now.erasure->end_offset)) return true;
+  if (is_open(settle, where, [&](const Request& request) {
+        return request.group == group && request.first <= offset && offset <= request.last;
+      }))
+    return true;
+  // A purge keeps dead letters, but not those that have just been redriven.
+  const bool purged = is_open(purge, where) || is_open(forced_purge, where);
+  if (old.dead.contains(offset)) return purged && (state_.redriving || is_open(redrive, where));
+  if (purged || old.redriven.contains(offset)) return purged;
+  if (offset < change.now.start && (lacks_history(change.rules) || left_history(where, change.queue, offset)))
+    return true;
+  return is_open(move, where, [&](const Request& request) {
+    return request.group == group && (request.first < 0 || offset < request.first);
+  });
+}
+
+void MixedModel::check_debt(const Change& change, const std::string& group) {
+  const Debt old = change.old.debt_of(group), now = change.now.debt_of(group);
+  if (old == now) return;
+  harness_->trace.note("model", "{} is past {}, with {} dead letters and {} redriven", group,
+                       name_of(change.where, now.committed), now.dead.size(), now.redriven.size());
+  Partition& known = partitions_.at(change.where);
+  auto& settled_us = known.settled_us;
+  for (std::int64_t offset = 0; offset < change.now.end; ++offset) {
+    if (now.dead.contains(offset) && !old.dead.contains(offset)) {
+      count(MixedEvent::dead_letter);
+      if (now.dead.at(offset)) count(MixedEvent::lake_dead_letter);
+      if (now.dead.at(offset) && known.messages.contains(offset)) known.messages.at(offset).copied = true;
+    }
+    if (now.redriven.contains(offset) && !old.redriven.contains(offset)) {
+      count(MixedEvent::redriven);
+      if (old.dead.contains(offset) && old.dead.at(offset)) count(MixedEvent::redriven_from_lake);
+    }
+    if (old.has(offset) == now.has(offset)) continue;
+    if (old.has(offset)) {
+      settled_us[{group, offset}] = harness_->scheduler.now_us();
+      if (!may_settle(change, group, old, offset))
+        harness_->trace.violate("a group is owed a message until it is settled or removed", "{} lost {}{}",
+                                group, name_of(change.where, offset),
+                                old.committed >= offset ? ", which had failed" : "");
+      continue;
+    }
+    settled_us.erase({group, offset});
+    const auto returns = [&](const Request& request) {
+      return request.group == group && request.first <= offset;
+    };
+    if (!is_open(Request::Kind::move, change.where, returns))
+      harness_->trace.violate("only a seek returns a settled message", "{} is owed {} again", group,
+                              name_of(change.where, offset));
+  }
+}
+
+// The messages of an append have one timestamp, which no other append of the partition has.
+void MixedModel::check_bytes(const Change& change) {
+  const Messages& all = messages(change.where);
+  std::int64_t bytes = 0;
+  if (const auto first = all.find(change.now.start); first != all.end())
+    for (const auto& [offset, message] : all)
+      if (message.ts_us >= first->second.ts_us && offset < change.now.end) bytes += message.frame_bytes;
+  if (bytes != change.now.bytes)
+    harness_->trace.violate("byte counters equal the retained appends",
+                            "{}/{} counts {}, and [{}, {}) has {}", change.where.queue,
+                            change.where.partition, change.now.bytes, change.now.start, change.now.end,
+                            bytes);
+}
+
+void MixedModel::read(const PartitionName& where, std::int64_t offset, BytesView payload,
+                      std::int64_t began_us) {
+  const Record* record = identify(where, offset, payload);
+  if (record == nullptr) return;
+  for (const Erasure& erasure : partitions_.at(where).erasures)
+    if (erasure.seen_us < began_us && covers(erasure.row, *record))
+      harness_->trace.violate(kErasedRule, "{} at {}", record->id, name_of(where, offset));
+}
+
+void MixedModel::delivered(const PartitionName& where, const std::string& group,
+                           const broker::Message& message, std::int64_t began_us) {
+  const auto offset = static_cast<std::int64_t>(message.offset);
+  read(where, offset, message.payload, began_us);
+  if (const auto known = messages(where).find(offset);
+      known != messages(where).end() && !known->second.copied && known->second.ts_us != message.ts_us)
+    harness_->trace.violate("a message keeps its timestamp", "{}", name_of(where, offset));
+  const auto& settled_us = partitions_.at(where).settled_us;
+  if (const auto settled = settled_us.find({group, offset});
+      settled != settled_us.end() && settled->second < began_us)
+    harness_->trace.violate("a settled message is not delivered", "{} got {}", group, name_of(where, offset));
+  count(MixedEvent::delivered);
+  if (offset < state_.at(where).ids_start && !state_.at(where).debt_of(group).redriven.contains(offset))
+    count(MixedEvent::delivered_from_lake);
+}
+
+void MixedModel::denied(const PartitionName& where, std::int64_t offset, std::int64_t began_us) {
+  const bool had_no_history = offset < state_.at(where).start && no_history_us_[where.queue] >= began_us;
+  if (!had_no_history && next_readable(where, offset) == offset)
+    harness_->trace.violate("what was not removed can be read", "{} is out of range", name_of(where, offset));
+}
+
+// Until its lake is continued, a restored node looks for files that have been replaced.
+void MixedModel::reported_lost(const std::string& queue, std::string_view error) {
+  const auto has_gap = [&](const auto& partition) {
+    const auto& [where, known] = partition;
+    return where.queue == queue && std::ssize(known.messages) < state_.at(where).end;
+  };
+  const auto is_lost = [&](const Record& record) { return record.lost && record.where.queue == queue; };
+  if (!restored_ && std::ranges::none_of(partitions_, has_gap) && std::ranges::none_of(records_, is_lost))
+    harness_->trace.violate("what was not removed can be read", "{}", error);
+}
+
+void MixedModel::check_table(const std::string& name, const std::vector<const lake::ReadRecord*>& rows) {
+  constexpr const char* kRule = "the table has each committed message once";
+  const QueueState& queue = state_.queues.at(name);
+  std::set<std::pair<std::string, std::int64_t>> present;
+  for (const lake::ReadRecord* row : rows) {
+    const auto has_row = [row](const sink::AbandonedSpan& span) {
+      return span.from <= row->ts && row->ts < span.to;
+    };
+    if (std::ranges::any_of(queue.pointer.abandoned, has_row)) continue;
+    const auto offset = static_cast<std::int64_t>(row->offset);
+    identify({name, row->partition}, offset, row->payload.value_or(""));
+    if (!present.emplace(row->partition, offset).second)
+      harness_->trace.violate(kRule, "{} is there twice", name_of({name, row->partition}, offset));
+  }
+  for (const auto& [partition, now] : queue.partitions) {
+    for (const auto& [offset, message] : messages({name, partition})) {
+      const bool erased = now.erasure && std::cmp_less(offset, now.erasure->end_offset);
+      const bool due = message.ts_us < queue.pointer.t_end && message.ts_us >= queue.pointer.expired_before;
+      if (due && !erased && !records_[message.record].lost && !present.contains({partition, offset}))
+        harness_->trace.violate(kRule, "window {} lacks {}", queue.pointer.k,
+                                name_of({name, partition}, offset));
+    }
+  }
+}
+
+void MixedModel::check_all_arrived() {
+  for (const auto& [where, partition] : partitions_) {
+    const PartitionState& now = state_.at(where);
+    std::int64_t unknown = now.end - std::ssize(partition.messages);
+    for (const Record& record : records_) {
+      if (record.where != where || record.fate != Record::Fate::stored) continue;
+      const bool may_be_erased =
+          record.kind != Record::Kind::message && now.erasure && record.sent_us <= now.erasure->before;
+      if (record.offset ? *record.offset >= now.end : !may_be_erased && --unknown < 0)
+        harness_->trace.violate("an acknowledged record is stored", "{} is not in {}/{}", record.id,
+                                where.queue, where.partition);
+    }
+  }
+}
+
+}  // namespace queen::sim

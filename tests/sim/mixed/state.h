@@ -1,0 +1,79 @@
+// What a node's store says about the queues of a mixed history, between two entries. Only this file and its
+// source know the store's tables.
+#pragma once
+
+#include "sim/mixed/plan.h"
+#include "sink/format/documents.h"
+#include "store/schema/erasure_rows.h"
+
+namespace queen::sim {
+
+// The options by which messages leave the log.
+struct RetentionRules {
+  std::int64_t all_us = 0, completed_us = 0;  // ages; 0 = off
+  bool history = false;                       // readBeyondRetention
+};
+
+// The messages of a partition that a group has yet to settle.
+struct Debt {
+  std::int64_t committed = -1;
+  std::map<std::int64_t, bool> dead = {};  // by offset: whether the dead letter has a copy of its message
+  std::set<std::int64_t> redriven = {};
+
+  bool has(std::int64_t offset) const {
+    return offset > committed || dead.contains(offset) || redriven.contains(offset);
+  }
+  bool operator==(const Debt&) const = default;
+};
+
+struct PartitionState {
+  std::optional<Pid> pid;
+  std::int64_t start = 0, end = 0;  // of the log; `end` is exclusive
+  std::int64_t ids_start = 0;       // compaction may remove the records below this
+  std::int64_t rows_start = 0;
+  std::int64_t bytes = 0;
+  std::map<std::string, Debt> groups;  // those with a cursor
+  std::optional<store::ErasureRow> erasure;
+
+  Debt debt_of(const std::string& group) const { return groups.contains(group) ? groups.at(group) : Debt(); }
+};
+
+struct QueueState {
+  RetentionRules retention;
+  bool encrypted = false;
+  bool mirrored = false;  // a sink has registered for it, and takes part in erasures
+  std::int64_t purged_before_us = 0;
+  std::int64_t bytes = 0;
+  std::uint64_t pointer_version = 0;
+  sink::Committed pointer;
+  std::map<std::string, PartitionState> partitions;  // all of the plan, also those that do not exist yet
+};
+
+struct NodeState {
+  std::uint64_t index = 0;   // of the last entry
+  std::int64_t time_us = 0;  // its log time
+  std::map<std::string, QueueState> queues;
+  bool has_timers = false, has_staged = false, redriving = false;
+
+  const PartitionState& at(const PartitionName& where) const {
+    return queues.at(where.queue).partitions.at(where.partition);
+  }
+};
+
+// The name of the sink of every mixed history.
+inline constexpr const char* kMixedSink = "default";
+
+// Returns the state before the first entry.
+NodeState empty_state(const MixedPlan& plan);
+
+// These need a node that is up.
+std::uint64_t applied_index_of(SimNode& node);
+// `earlier` names the queues and partitions to read.
+NodeState read_state(SimNode& node, const NodeState& earlier);
+// Visits the key and the value of every row of every table, as a checkpoint stores them.
+void each_stored_text(SimNode& node, FunctionRef<void(std::string_view table, BytesView text)> visit);
+// Returns the first finding of the checks that `queenctl data verify` makes of the rows; empty if there is
+// none.
+std::string inconsistency_of(SimNode& node);
+
+}  // namespace queen::sim
