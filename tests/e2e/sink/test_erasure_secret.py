@@ -55,7 +55,7 @@ def test_a_replaced_secret_erases_only_mirrored_queues_and_the_old_one_none(make
     def forge(queue: str, partition: str, secret: str) -> str:
         record = {"queue": queue, "partition": partition, "before": now(), "signature": ""}
         record["signature"] = hmac.new(secret.encode(), json.dumps(record, separators=(",", ":")).encode(), hashlib.sha256).hexdigest()
-        key = f"{folder}{record['before']:016}-{xxhash.xxh3_128_hexdigest(partition)}-{xxhash.xxh3_128_hexdigest(queue)}.json"
+        key = f"{folder}{record['before']:016}-{xxhash.xxh3_128_hexdigest(partition.encode())}-{xxhash.xxh3_128_hexdigest(queue.encode())}.json"
         bucket.client.put_object(Bucket=bucket.name, Key=key, Body=json.dumps(record))
         return key
 
