@@ -77,7 +77,7 @@ Task<void> RetentionScanner::run(Job& job) {
     if (stopped_()) co_return;
     if (catch_up_at_us < scan_at_us) {
       const auto some = std::span(backlog_).first(std::min(backlog_.size(), kPartitionsPerStep));
-      visit(job, some);
+      co_await visit(job, some);
       backlog_.erase(backlog_.begin(), backlog_.begin() + std::ssize(some));
       catch_up_at_us = INT64_MAX;
     } else {
@@ -87,7 +87,8 @@ Task<void> RetentionScanner::run(Job& job) {
         if (backlog_.empty()) ++settled_rounds_;
       }
       const std::vector<Pid> due = schedule_->next_due(log_time_us(), kPartitionsPerStep);
-      for (const Held& held : visit(job, due)) count_held(held);
+      const std::vector<Held> held = co_await visit(job, due);
+      for (const Held& one : held) count_held(one);
       in_round = due.size() == kPartitionsPerStep;
       if (!in_round) holds_.end_round();
       const std::int64_t now_us = clock_.mono_us();
@@ -100,7 +101,7 @@ Task<void> RetentionScanner::run(Job& job) {
 }
 
 // Releases the store lock between batches. No snapshot is needed, because the planner checks each proposal.
-std::vector<RetentionScanner::Held> RetentionScanner::visit(Job& job, std::span<const Pid> pids) {
+Task<std::vector<RetentionScanner::Held>> RetentionScanner::visit(Job& job, std::span<const Pid> pids) {
   std::vector<Candidate> candidates;
   std::vector<Held> held;
   PolicyCache cache;
@@ -119,8 +120,8 @@ std::vector<RetentionScanner::Held> RetentionScanner::visit(Job& job, std::span<
         held.push_back(std::move(*kept));
     }
   }
-  propose(job, candidates);
-  return held;
+  co_await propose(job, candidates);
+  co_return held;
 }
 
 // Returns null if the queue has no options.
@@ -217,8 +218,15 @@ void RetentionScanner::count_held(const Held& held) {
              static_cast<std::uint64_t>(share * static_cast<double>(at.retained_bytes)));
 }
 
-void RetentionScanner::propose(Job& job, const std::vector<Candidate>& candidates) {
+// Each append that is removed may cost a read of the log, so other jobs get their turn in between.
+Task<void> RetentionScanner::propose(Job& job, const std::vector<Candidate>& candidates) {
+  constexpr std::size_t kAppendsPerStep = 4'096;
+  std::size_t appends = 0;  // an upper bound
   for (const Candidate& candidate : candidates) {
+    if (appends >= kAppendsPerStep) {
+      appends = 0;
+      co_await job.rest(0);
+    }
     auto proposal = make_proposal(candidate);
     if (!proposal) {
       log_.warn("retention_lookup_failed",
@@ -231,6 +239,8 @@ void RetentionScanner::propose(Job& job, const std::vector<Candidate>& candidate
       schedule_->postpone(store_.read(), candidate.pid, log_time_us(), proposal->hashes_at);
       continue;
     }
+    appends +=
+        std::min(static_cast<std::size_t>(move.log_start - move.log_start_from), settings_.batch_appends);
     proposals_.push_back(std::move(*proposal));
   }
 }

@@ -104,14 +104,14 @@ class RetentionScanner {
 
   // Messages are stamped with log time, which stays ahead of a wall clock that was set back.
   std::int64_t log_time_us() const { return clock_.wall_us() + clock_lead_us_(); }
-  std::vector<Held> visit(Job& job, std::span<const Pid> pids);
+  Task<std::vector<Held>> visit(Job& job, std::span<const Pid> pids);
   const Policy* policy_of(const store::View& view, store::QueueId id, PolicyCache& cache) const;
   std::optional<Candidate> examine(const store::View& view, Pid pid, const store::Partition& partition,
                                    const Policy& policy) const;
   std::optional<Held> examine_hold(const store::View& view, Pid pid, const store::Partition& partition,
                                    const Policy& policy) const;
   void count_held(const Held& held);
-  void propose(Job& job, const std::vector<Candidate>& candidates);
+  Task<void> propose(Job& job, const std::vector<Candidate>& candidates);
   Result<Proposal> make_proposal(const Candidate& candidate) const;
   Result<std::vector<Append>> appends_from(const Candidate& candidate, std::int64_t from,
                                            std::size_t max_count) const;
