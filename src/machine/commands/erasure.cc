@@ -25,12 +25,25 @@ constexpr std::size_t kReceiptsExamined = 4;
 constexpr std::int64_t kDerivedLifetimeUs = kSecondUs * 86'400 * 30;
 
 // Ignores a row that was last written before `since`.
-std::optional<DerivedMessages> find_derived(const Cycle& cycle, std::string_view tenant,
-                                            const std::string& key, std::int64_t since = 0) {
+DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const std::string& key,
+                             std::int64_t since = 0) {
   const auto row = sink_row(cycle.view, tenant, key);
-  if (!row || row->updated < since) return std::nullopt;
-  const auto derived = wire::from_json<DerivedMessages>(row->value, key);
-  return derived ? std::optional(*derived) : std::nullopt;
+  if (!row || row->updated < since) return {};
+  return wire::from_json<DerivedMessages>(row->value, key).value_or(DerivedMessages());
+}
+
+// Merging two sources makes an erasure between their times remove more than it must. An erasure that a
+// restore has undone lies in a period from which nothing is stored, so the closest two are merged.
+void add_source(std::vector<DerivedMessages::Source>& sources, DerivedMessages::Source newest) {
+  std::erase_if(sources, [&](const auto& one) { return one.stored_at >= newest.stored_at; });
+  if (sources.empty() || sources.back().through < newest.through) sources.push_back(newest);
+  if (sources.size() <= DerivedMessages::kSourcesMax) return;
+  const auto gap = [](auto at) { return at[1].stored_at - at[0].stored_at; };
+  auto closest = sources.begin();
+  for (auto at = closest; at + 1 != sources.end(); ++at)
+    if (gap(at) < gap(closest)) closest = at;
+  closest->through = closest[1].through;
+  sources.erase(closest + 1);
 }
 
 // `key` has the stage under which the row was stored so far.
@@ -92,9 +105,11 @@ class EraseStep {
   std::optional<std::int64_t> extended_before() const {
     if (!body_.before || !writes_row_2_) return body_.before;
     const auto derived = find_derived(cycle_, command_.tenant, derived_key(body_.queue, body_.partition));
-    if (!derived || derived->stored_at >= *body_.before) return body_.before;
     const std::int64_t newest = std::max(cycle_.now, cycle_.log.max_created_at_us);
-    return std::max(*body_.before, std::min(derived->through, newest) + 1);
+    std::int64_t before = *body_.before;
+    for (const auto& [stored_at, through] : derived.sources)
+      if (stored_at < *body_.before) before = std::max(before, std::min(through, newest) + 1);
+    return before;
   }
 
   bool covers(std::int64_t time) const { return !before_ || time < *before_; }
@@ -108,15 +123,9 @@ class EraseStep {
       return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
     // A restored sink starts its queues, and so ends erasures, only after it has repeated all of them.
     if (body_.before) return std::nullopt;
-    const auto topic = find_topic(cycle_.view, command_.tenant, body_.queue);
-    if (topic && topic->declared && !topic->keyed && !body_.whole_partition)
-      return RequestError{
-          ErrorCode::conflict,
-          fmt::format(
-              "{} is a numbered Kafka topic, in which a partition has the records of many keys; a key "
-              "can be erased only from a keyed topic (queen.partitioning=key). To erase all of "
-              "partition {}, set wholePartition=true (queenctl: --whole-partition)",
-              body_.queue, body_.partition)};
+    if (!body_.whole_partition)
+      if (auto error = check_partition_is_entity(cycle_.view, command_.tenant, body_.queue, body_.partition))
+        return error;
     const Bytes running = store::kErasures.prefix(ErasureStage::running, command_.tenant);
     if (store::kErasures.count(cycle_.view, running, EraseCommand::kRunningMax) == EraseCommand::kRunningMax)
       return RequestError{
@@ -395,12 +404,11 @@ void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queu
       sinks_with_lake(cycle.view, tenant, queue).empty())
     return;
   const store::Partition row = cycle.view.partition(*pid).value();
-  DerivedMessages derived{stored_at, std::max(row.created_at, row.last_created_at)};
   std::string key = derived_key(queue, partition);
-  if (const auto earlier = find_derived(cycle, tenant, key, synced->updated)) {
-    if (earlier->stored_at <= stored_at && earlier->through == derived.through) return;
-    derived.stored_at = std::min(stored_at, earlier->stored_at);
-  }
+  const DerivedMessages earlier = find_derived(cycle, tenant, key, synced->updated);
+  DerivedMessages derived = earlier;
+  add_source(derived.sources, {stored_at, std::max(row.created_at, row.last_created_at)});
+  if (derived.sources == earlier.sources) return;
   store::KvRow stored{.value = wire::to_json(derived),
                       .version = cycle.allocate_kv_version(),
                       .expires_at = cycle.now + kDerivedLifetimeUs,
@@ -416,7 +424,11 @@ void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view que
   const auto append = offset < 0 ? std::nullopt : store::append_at(cycle.view, pid, offset);
   std::int64_t stored_at = append ? append->created_at : cycle.view.partition(pid).value().created_at;
   const auto derived = find_derived(cycle, tenant, derived_key(queue, partition));
-  if (derived && stored_at <= derived->through) stored_at = std::min(stored_at, derived->stored_at);
+  for (const DerivedMessages::Source& source : derived.sources) {
+    if (stored_at > source.through) continue;
+    stored_at = std::min(stored_at, source.stored_at);  // the message may itself be derived
+    break;
+  }
   note_derived(cycle, tenant, queue, partition, stored_at);
 }
 

@@ -18,10 +18,16 @@ inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 // such erasures, the planner therefore notes in a KV row which messages it derives from data of before the
 // start. Log times, in µs.
 struct DerivedMessages {
-  std::int64_t stored_at = 0;  // of the oldest such data
-  std::int64_t through = 0;    // of the partition's last such message
+  // The partition's messages up to the time `through` may be derived from data as old as `stored_at`.
+  struct Source {
+    std::int64_t stored_at = 0, through = 0;
+    bool operator==(const Source&) const = default;
+  };
+  static constexpr std::size_t kSourcesMax = 8;
+  std::vector<Source> sources;  // ascending in both times
 };
-BOOST_DESCRIBE_STRUCT(DerivedMessages, (), (stored_at, through))
+BOOST_DESCRIBE_STRUCT(DerivedMessages::Source, (), (stored_at, through))
+BOOST_DESCRIBE_STRUCT(DerivedMessages, (), (sources))
 
 inline Uuid erasure_hash(std::string_view partition) {
   return {xxh3_128(partition).canonical};

@@ -101,6 +101,18 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
                queue->row->encryption_enabled};
 }
 
+std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,
+                                                      std::string_view queue, std::string_view partition) {
+  const auto topic = find_topic(view, tenant, queue);
+  if (!topic || !topic->declared || topic->keyed) return std::nullopt;
+  return RequestError{
+      ErrorCode::conflict,
+      fmt::format("{} is a numbered Kafka topic, in which a partition has the records of many keys; a key "
+                  "can be erased only from a keyed topic (queen.partitioning=key). To erase all of "
+                  "partition {}, set wholePartition=true (queenctl: --whole-partition)",
+                  queue, partition)};
+}
+
 bool is_numbered_partition(const store::View& view, const store::Queue& queue, Pid pid) {
   const std::string_view name = view.partition_name(pid);
   const auto number = to_number<std::uint16_t>(name);

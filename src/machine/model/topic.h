@@ -3,6 +3,7 @@
 
 #include <span>
 
+#include "base/request_error.h"
 #include "store/schema/topic_rows.h"
 #include "store/view.h"
 
@@ -58,5 +59,9 @@ std::optional<std::string> topic_config_value(const Topic& topic, std::string_vi
 std::int64_t configured_limit(const store::TopicRow& topic, std::string_view name);
 // Returns the retention that the topic's configs ask for, rounded up; 0 = off.
 std::int32_t configured_retention_seconds(const Topic& topic);
+
+// Returns the error for erasing `partition` as if it were one entity, if the queue is a numbered topic.
+std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,
+                                                      std::string_view queue, std::string_view partition);
 
 }  // namespace queen::machine

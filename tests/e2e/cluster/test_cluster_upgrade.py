@@ -113,6 +113,8 @@ def upgrade(cluster, node, load: Load) -> None:
     node.start()
     load.wait_progress()
     if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
+        refused = node.post("/api/v1/resources/queues/none/partitions/0/erasure?wholePartition=true", {})
+        assert refused.status_code == 503 and "data version 13" in refused.text
         # Whoever led so far, a new leader now serves an old follower.
         while (former := cluster.leader()) not in upgraded:
             assert former.terminate() == 0

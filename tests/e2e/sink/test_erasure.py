@@ -296,6 +296,38 @@ def test_an_overdue_timer_of_a_disk_snapshot_does_not_bring_an_erased_entity_bac
     wait_until(lambda: cut_off.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
 
 
+@pytest.mark.full
+@pytest.mark.long
+def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_broker, bucket):
+    def schedule(node, key: str) -> None:
+        timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": key, "txn": key, "delayMs": 0, "payload": "e30="}
+        assert node.post("/api/v1/timers", {"operations": [timer]}).ok
+        node.terminate()
+
+    def fire_without_the_bucket(total: int) -> None:
+        restored.start(**away)
+        wait_until(lambda: restored.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == total)
+        restored.terminate()
+
+    settings, away, held = bucket.settings("orders", **PLAIN), {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}, {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
+    broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    schedule(broker, "erased")
+    shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
+    erase(broker.start(**held), "cust-7")
+    wait_erasure(broker, "cust-7")
+    broker.terminate()
+
+    fire_without_the_bucket(2)
+    push(restored.start(**away, **held), "cust-7", "later")
+    schedule(restored, "new")
+    fire_without_the_bucket(4)
+    assert wait_erasure(restored.start(), "cust-7")["removed"]["messages"] == 1
+    popped = restored.pop("orders", "cust-7", consumerGroup="new", subscriptionMode="all", batch=10)
+    assert [message["transactionId"] for message in popped["messages"]] == ["later", "new"]
+
+
 @pytest.mark.long
 def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snapshot_returns(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
