@@ -61,11 +61,6 @@ Result<ScanResult> FileScanner::next() {
   return found;
 }
 
-RecordPeek peek_record(BytesView fixed) {
-  return {.bytes = sizeof(std::uint32_t) + std::uint64_t{load_le<std::uint32_t>(fixed.data())},
-          .seq = load_le<std::uint64_t>(fixed.data() + kSeqAt)};
-}
-
 Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint64_t size,
                                                     std::uint64_t from) {
   Bytes chunk;
@@ -121,7 +116,7 @@ Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t 
   Bytes bytes(kRecordFixedBytes, '\0');
   if (const auto got = file.pread(position, bytes); !got) return got.error();
   if (!may_be_record(bytes.data(), UINT64_MAX, kAnySeq)) return false;
-  const auto data_after = first_non_zero(file, size, position + peek_record(bytes).bytes);
+  const auto data_after = first_non_zero(file, size, position + declared_record_bytes(bytes));
   if (!data_after) return data_after.error();
   if (*data_after) return false;
   const auto inside = find_valid_record(file, size, position + kRecordFixedBytes, kAnySeq);

@@ -37,12 +37,10 @@ class FileScanner {
   std::uint64_t buffer_at_ = 0;
 };
 
-// The unverified size and seq of a record.
-struct RecordPeek {
-  std::uint64_t bytes = 0, seq = 0;
-};
-// `fixed` holds the first kRecordFixedBytes of the record.
-RecordPeek peek_record(BytesView fixed);
+// Returns the unverified size of the record that `bytes` begins with, from its length word.
+inline std::uint64_t declared_record_bytes(BytesView bytes) {
+  return sizeof(std::uint32_t) + std::uint64_t{load_le<std::uint32_t>(bytes.data())};
+}
 
 // Returns the position of the first non-zero byte at or after `from`.
 Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint64_t size, std::uint64_t from);

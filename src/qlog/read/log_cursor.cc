@@ -77,8 +77,8 @@ Result<ScanResult> LogCursor::take() {
   auto bytes = next_bytes(kRecordFixedBytes);
   if (!bytes) return std::move(bytes).error();
   // scan_record() rejects a length above the limit.
-  bytes =
-      next_bytes(std::min<std::uint64_t>(peek_record(*bytes).bytes, kRecordBytesMax + sizeof(std::uint32_t)));
+  bytes = next_bytes(
+      std::min<std::uint64_t>(declared_record_bytes(*bytes), kRecordBytesMax + sizeof(std::uint32_t)));
   if (!bytes) return std::move(bytes).error();
   const ScanResult found = scan_record(*bytes);
   if (found.outcome != Scan::record) return report_damaged_record(shared_, at_.file, at_.position);

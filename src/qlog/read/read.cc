@@ -231,7 +231,7 @@ Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const
   const IndexRecord& at = run->records.front();
   const auto head = read_bytes(shared, run->file, at.position, kRecordFixedBytes);
   if (!head) return head.error();
-  const Record record = qlog::peek_record(**head);
+  const Record record = peek_record(**head);
   if (record.pid != at.pid || record.base_offset != at.base_offset)
     return damaged(run->file, at.position, "the record differs from its index");
   const std::uint32_t stored = append_info_of(at).stored_bytes;
