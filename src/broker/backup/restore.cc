@@ -6,6 +6,7 @@
 
 #include "broker/boot.h"
 #include "broker/cluster/snapshot_storage.h"
+#include "broker/pipeline/log_clock.h"
 #include "config/address.h"
 #include "machine/apply/apply.h"
 #include "machine/model/control_entry.h"
@@ -59,9 +60,7 @@ class GroupRestore {
 
  private:
   EntryIndex next_index() const { return EntryIndex{storage_.last.value + 1}; }
-  std::int64_t now_us() const {
-    return std::max(parts_.clock.wall_us(), machine::safe_time_us(*storage_.store));
-  }
+  std::int64_t now_us() const { return log_time_us(*storage_.store, parts_.clock); }
 
   bool had_sink() const {
     bool found = false;

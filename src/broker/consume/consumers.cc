@@ -129,7 +129,7 @@ std::uint64_t Consumers::leased_partitions(std::string_view queue, const store::
   for (Pid from; const auto claim = view->next_claim(lease, from); from = Pid{claim->pid.value + 1}) {
     const store::Queue* found = queue_of_partition(view, claim->pid);
     if (found == nullptr || found->name != queue) continue;
-    if (machine::detail::lease_live(*view->cursor(claim->pid, claim->group), lease_now_us(view, clock_)))
+    if (machine::detail::lease_live(*view->cursor(claim->pid, claim->group), log_time_us(view, clock_)))
       ++count;
   }
   return count;

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "broker/pipeline/log_clock.h"
 #include "broker/query/store_scan.h"
-#include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
 #include "store/schema/tables.h"
@@ -14,11 +14,6 @@ namespace {
 
 constexpr std::int64_t kIdlePassUs = 5'000'000;
 constexpr std::int64_t kReclaimPassUs = 1'000'000;
-
-// A lower bound of log time, which stays ahead of a wall clock that was set back.
-std::int64_t log_time_us(const store::SharedStore& store, Clock& clock) {
-  return std::max(clock.wall_us(), machine::safe_time_us(store.read()));
-}
 
 // From the configs of Kafka topics. A shared log gets the lowest limits of its topics.
 qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout& layout) {
@@ -105,8 +100,8 @@ Task<void> Compactor::seal(Job& job) {
   while (true) {
     co_await job.rest(kIdlePassUs);
     if (!should_continue()) co_return;
-    const auto report =
-        compaction_->idle_pass(log_time_us(store_, clock_), seal_limits(store_, logs_.layout()));
+    const std::int64_t now_us = log_time_us(store_.read(), clock_);
+    const auto report = compaction_->idle_pass(now_us, seal_limits(store_, logs_.layout()));
     if (!report) co_return stop_node(job, report.error());
     if (report->sealed + report->removed > 0)
       log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});
@@ -119,7 +114,8 @@ Task<void> Compactor::reclaim(Job& job) {
     if (!should_continue()) co_return;
     const auto report = compaction_->reclaim_pass();
     if (!purged_) {
-      const auto done = compaction_->purge_pass(log_time_us(store_, clock_));
+      const std::int64_t now_us = log_time_us(store_.read(), clock_);
+      const auto done = compaction_->purge_pass(now_us);
       if (!done) co_return stop_node(job, done.error());
       purged_ = *done;
     }

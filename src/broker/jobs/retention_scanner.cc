@@ -272,8 +272,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     const auto due = [&](const Append& append) {
       return append.created_at < at.cutoffs.txns && append.end < move.log_start;
     };
-    // examine(view, ) cannot tell the age of evicted rows, and each further append may be in another file's
-    // index.
+    // examine() cannot tell the age of evicted rows, and each further append may be in another file's index.
     auto appends = appends_from(at, at.txns_start, 1);
     if (appends && !appends->empty() && due(appends->front()))
       appends = appends_from(at, at.txns_start, max_count);

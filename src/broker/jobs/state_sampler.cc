@@ -133,7 +133,7 @@ class DueTimerScan final : public StateScan {
   bool step(StateSample& sample) override {
     return rows_.step(
         [&](const store::View& view, const store::Stored<store::TimerDueKey, store::EmptyRow>& row) {
-          if (!now_us_) now_us_ = lease_now_us(view, clock_);
+          if (!now_us_) now_us_ = log_time_us(view, clock_);
           const std::int64_t late_us = *now_us_ - store::KeyReader(row.encoded_key).i64();
           if (late_us < 0) return false;
           ++sample.timers_due;

@@ -219,7 +219,7 @@ void MessageReads::add_failures(const std::string& tenant, const NamedPartition&
   const auto offset = static_cast<std::int64_t>(out.message.offset);
   if (statuses.of(offset) != MessageStatus::dead_letter) {
     const auto view = store_.read();
-    const std::int64_t now_us = lease_now_us(view, clock_);
+    const std::int64_t now_us = log_time_us(view, clock_);
     return view->each_cursor(partition.pid, [&](const store::Group&, const store::CursorRow& cursor) {
       const Attempts attempts = attempts_at(cursor, partition.row, offset, now_us);
       const std::uint32_t retries = attempts.failures + attempts.expired_leases;
@@ -288,8 +288,7 @@ MessageStatuses::MessageStatuses(const store::SharedStore& store, Clock& clock, 
   {
     const auto view = store.read();
     if (const auto row = view->partition(pid))
-      cursors_ =
-          CursorReader(view, *view->queue(row->queue)).read(view, pid, *row, lease_now_us(view, clock));
+      cursors_ = CursorReader(view, *view->queue(row->queue)).read(view, pid, *row, log_time_us(view, clock));
   }
   completed_to_ = consumed_to(cursors_);
   leased_ = leased_ranges(cursors_);

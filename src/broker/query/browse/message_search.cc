@@ -72,7 +72,7 @@ RequestResult<void> MessageSearch::begin() {
   if (queue == nullptr) return RequestError{ErrorCode::not_found, "there is no queue of this name"};
   const store::QueueCounters counters = view->counters(queue->id);
   scope_ = {queue->id, std::nullopt, counters.retained_bytes};
-  at_.until_us = std::max(lease_now_us(view, clock_), counters.last_push_us) + 1;
+  at_.until_us = std::max(log_time_us(view, clock_), counters.last_push_us) + 1;
   if (query_.cursor) at_ = *query_.cursor;
   if (!query_.partition) return {};
   scope_.only = view->find_partition(queue->id, *query_.partition);

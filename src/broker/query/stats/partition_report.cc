@@ -84,7 +84,7 @@ RequestResult<PartitionReport> report_rows(const store::SharedStore& store, Cloc
   out.pid = *pid;
   out.row = view->partition(*pid).value();
   out.first_readable = store::first_readable(*queue, out.row);
-  out.now_us = lease_now_us(view, clock);
+  out.now_us = log_time_us(view, clock);
   CursorReader reader(view, *queue);
   const CursorStates& cursors = reader.read(view, *pid, out.row, out.now_us);
   out.stats = message_stats(out.row, cursors);

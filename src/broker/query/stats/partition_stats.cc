@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "broker/query/store_scan.h"
-#include "machine/apply/apply.h"
 #include "machine/model/commands.h"
 #include "machine/model/lease_expiry.h"
 #include "machine/model/retry_policy.h"
@@ -92,7 +91,7 @@ const CursorState* find_cursor(const CursorStates& cursors, std::string_view gro
 bool CursorScan::step(Visit visit) {
   now_us_ = 0;
   return partitions_.step([&](const store::View& view, Pid pid, const store::Partition& partition) {
-    if (now_us_ == 0) now_us_ = lease_now_us(view, clock_);
+    if (now_us_ == 0) now_us_ = log_time_us(view, clock_);
     if (!reader_) reader_.emplace(view, *view.queue(partition.queue));
     return visit(view, pid, partition, reader_->read(view, pid, partition, now_us_));
   });
@@ -179,10 +178,6 @@ std::int64_t dead_letters_of(const store::View& view, Pid pid) {
 store::QueueCounters counters_of(const store::View& view, std::string_view tenant, std::string_view queue) {
   const store::Queue* found = view.find_queue(tenant, queue);
   return found != nullptr ? view.counters(found->id) : store::QueueCounters{};
-}
-
-std::int64_t lease_now_us(const store::View& view, Clock& clock) {
-  return std::max(clock.wall_us(), machine::safe_time_us(view));
 }
 
 }  // namespace queen::broker

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/small_vector.h"
+#include "broker/pipeline/log_clock.h"
 #include "broker/query/stats/resources.h"
 #include "broker/query/store_scan.h"
 #include "qlog/queue_logs.h"
@@ -110,9 +111,6 @@ std::int64_t dead_letters_of(const store::View& view, Pid pid);
 // Returns zeros if the queue does not exist.
 store::QueueCounters counters_of(const store::View& view, std::string_view tenant, std::string_view queue);
 
-// Returns the time for lease expiry checks. It includes the wall clock, as an idle node applies no entries.
-std::int64_t lease_now_us(const store::View& view, Clock& clock);
-
 // Scans the partitions of a queue together with their cursors.
 class CursorScan {
  public:
@@ -126,7 +124,7 @@ class CursorScan {
   bool step(Visit visit);
   // Runs all remaining steps.
   void run(Visit visit);
-  // During a visit, the lease_now_us() of its step.
+  // During a visit, the log_time_us() of its step.
   std::int64_t now_us() const { return now_us_; }
 
  private:

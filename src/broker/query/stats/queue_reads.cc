@@ -225,7 +225,7 @@ RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
   out.namespaces = namespaces.size();
   out.tasks = tasks.size();
   const auto view = store_.read();
-  out.now_us = lease_now_us(view, clock_);
+  out.now_us = log_time_us(view, clock_);
   return out;
 }
 
