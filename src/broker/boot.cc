@@ -10,6 +10,7 @@
 #include "broker/pipeline/placement.h"
 #include "disk/paths.h"
 #include "machine/apply/apply.h"
+#include "machine/model/row_lookup.h"
 #include "machine/model/tenant_rows.h"
 #include "replica/raft/apply_skip.h"
 #include "replica/raft/discard.h"
@@ -105,9 +106,8 @@ Status check_owner(const std::string& directory, disk::Disk& disk) {
 
 Result<qlog::DurableState> durable_state(const store::Store& store) {
   qlog::DurableState out;
-  const auto number = [&](std::string_view name) -> std::uint64_t {
-    const auto bytes = store.get(Keyspace::meta, name);
-    return bytes ? store::decode_meta_u64(*bytes).value_or(0) : 0;
+  const auto number = [&](std::string_view name) {
+    return machine::detail::meta_number(store, name, 0).value_or(0);
   };
   out.durable_index = number(store::kMetaDurableIndex);
   out.qlog_durable_index = number(store::kMetaQlogDurableIndex);

@@ -2,7 +2,7 @@
 
 #include "broker/cluster/snapshot_storage.h"
 #include "broker/pipeline/pipeline.h"
-#include "store/schema/keys.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 
@@ -21,13 +21,8 @@ Task<RequestResult<GroupSnapshot>> SnapshotSource::create(std::string directory)
   const auto position = co_await completion<Result<replica::SnapshotStorage::Position>>(
       [&](auto done) { storage_->create(directory, pipeline_.sequencer().applied(), std::move(done)); });
   if (!position) co_return snapshot_error(position.error());
-  co_return GroupSnapshot{position->index, position->term, data_version(), {}};
-}
-
-std::uint64_t SnapshotSource::data_version() const {
-  const auto view = node_.store.read();
-  const auto row = view->get(store::Keyspace::meta, store::kMetaClusterVersion);
-  return store::decode_meta_u64(row.value_or("")).value_or(machine::kDataVersion);
+  const std::uint64_t version = machine::detail::data_version(node_.store.read());
+  co_return GroupSnapshot{position->index, position->term, version, {}};
 }
 
 RequestError snapshot_error(const Error& error) {

@@ -29,8 +29,6 @@ class SnapshotSource {
   Task<RequestResult<GroupSnapshot>> create(std::string directory);
 
  private:
-  std::uint64_t data_version() const;
-
   const NodeContext& node_;
   Pipeline& pipeline_;
   const std::unique_ptr<replica::SnapshotStorage> storage_;

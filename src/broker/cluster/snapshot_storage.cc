@@ -10,6 +10,7 @@
 #include "broker/boot.h"
 #include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/placement.h"
+#include "machine/model/row_lookup.h"
 #include "qlog/recovery/link_logs.h"
 #include "qlog/recovery/truncation_marker.h"
 #include "store/schema/keys.h"
@@ -33,8 +34,7 @@ class StoreSample {
 
  private:
   std::uint64_t number(std::string_view key) const {
-    const auto bytes = rows_.get(store::Keyspace::meta, key);
-    return bytes ? store::decode_meta_u64(*bytes).value_or(0) : 0;
+    return machine::detail::meta_number(rows_, key, 0).value_or(0);
   }
 
   store::Store rows_;

@@ -3,6 +3,7 @@
 #include "base/strings.h"
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 
@@ -20,7 +21,7 @@ Task<RequestResult<std::vector<OffsetEntryResponse>>> Queries::offsets(const std
 
 ChangedEntryResponse Queries::changed_one(const std::string& tenant, const ChangedEntry& entry) {
   ChangedEntryResponse out;
-  if (!row_of_queue(store_.read(), tenant, entry.queue)) {
+  if (machine::detail::queue_row(store_.read(), tenant, entry.queue) == nullptr) {
     out.error = "UNKNOWN_TOPIC_OR_PARTITION";
     return out;
   }

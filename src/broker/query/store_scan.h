@@ -14,18 +14,6 @@ namespace queen::broker {
 inline constexpr std::size_t kRowsPerStep = 1024;
 inline constexpr std::size_t kPartitionsPerStep = 256;
 
-// These return nullopt if there is no such row.
-inline std::optional<store::QueueRow> row_of_queue(const store::View& view, std::string_view tenant,
-                                                   std::string_view queue) {
-  const store::Queue* found = view.find_queue(tenant, queue);
-  return found != nullptr ? found->row : std::nullopt;
-}
-inline std::optional<store::GroupRow> row_of_group(const store::View& view, std::string_view tenant,
-                                                   std::string_view queue, std::string_view group) {
-  const store::Group* found = store::group_of(view, tenant, queue, group);
-  return found != nullptr ? found->row : std::nullopt;
-}
-
 // Returns null for a deleted partition.
 inline const store::Queue* queue_of_partition(const store::View& view, Pid pid) {
   const auto partition = view.partition(pid);

@@ -1,6 +1,7 @@
 #include "broker/query/state/erasure_reads.h"
 
 #include "broker/query/store_scan.h"
+#include "machine/model/control_entry.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
 #include "machine/model/sink_keys.h"
@@ -70,8 +71,7 @@ std::uint64_t ErasureReads::index_in(std::string_view flag) const {
 }
 
 std::vector<std::uint64_t> ErasureReads::nodes_behind(std::uint64_t index, InCluster in_cluster) const {
-  const auto membership = replica::decode_membership(
-      store_.read()->get(store::Keyspace::meta, store::kMetaMembership).value_or(""));
+  const auto membership = replica::decode_membership(machine::applied_membership(store_.read()).value_or(""));
   std::vector<std::uint64_t> nodes;
   for (const replica::Member& member :
        membership&& in_cluster == InCluster::yes ? membership->members : std::vector<replica::Member>(1))

@@ -4,14 +4,14 @@
 
 #include "broker/query/partition_lookup.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 
 bool StreamsReads::tenant_owns(const store::View& view, const std::string& tenant, const Uuid& query,
                                Pid pid) const {
-  if (!store::kStreamsQueries.contains(view, {tenant, query})) return false;
-  const store::Queue* queue = queue_of_partition(view, pid);
-  return queue != nullptr && queue->tenant == tenant;
+  return store::kStreamsQueries.contains(view, {tenant, query}) &&
+         machine::detail::tenants_queue_of(view, tenant, pid) != nullptr;
 }
 
 std::optional<Pid> StreamsReads::resolve_partition(const std::string& tenant, const Uuid& query,

@@ -27,7 +27,7 @@ std::vector<std::string> GroupReads::queue_names(const std::string& tenant) cons
 
 std::optional<store::GroupRow> GroupReads::registration(const std::string& tenant, const std::string& queue,
                                                         const std::string& group) const {
-  return row_of_group(store_.read(), tenant, queue, group);
+  return store::kGroups.get(store_.read(), {tenant, queue, group});
 }
 
 void GroupReads::add_cursor(const store::View& view, const PartitionRef& partition, const CursorState& state,

@@ -54,7 +54,7 @@ struct QueueReads::NamedQueue {
 };
 
 std::optional<store::QueueRow> QueueReads::row_of(const std::string& tenant, const std::string& queue) const {
-  return row_of_queue(store_.read(), tenant, queue);
+  return store::kQueues.get(store_.read(), {tenant, queue});
 }
 
 std::vector<QueueReads::NamedQueue> QueueReads::queues_of(const std::string& tenant) const {
