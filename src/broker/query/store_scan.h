@@ -103,6 +103,22 @@ inline Bytes after_name(Bytes prefix) {
   return prefix;
 }
 
+// Visits the distinct values of `field`, the name that follows the tenant in the table's key, until `visit`
+// returns false. It seeks past the other rows of each name.
+template <class Key, class Row>
+void each_name(const store::SharedStore& store, const store::Table<Key, Row>& table, std::string_view tenant,
+               std::string Key::* field, const auto& visit) {
+  const Bytes prefix = table.prefix(tenant);
+  for (Bytes from = prefix;;) {
+    const auto view = store.read();
+    for (std::size_t step = 0; step < kRowsPerStep; ++step) {
+      const auto key = table.first(view, prefix, from);
+      if (!key || !store::call_visitor(view, visit, (*key).*field)) return;
+      from = after_name(table.prefix(tenant, (*key).*field));
+    }
+  }
+}
+
 // These run a scan to its end.
 void each_row(const store::SharedStore& store, const auto& table, BytesView prefix, const auto& visit) {
   RowScan(store, table, prefix).run(visit);

@@ -146,21 +146,12 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
 
 // An id does not identify its queue, so this tries every queue that has dead letters.
 std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uuid& id) const {
-  const Bytes prefix = store::kDlq.prefix(tenant);
-  Bytes from = prefix;
   std::optional<Bytes> key;
-  bool more = true;
-  while (more && !key) {
-    const auto view = store_.read();
-    for (std::size_t step = 0; more && !key && step < kRowsPerStep; ++step) {
-      const auto first = store::kDlq.first(view, prefix, from);
-      more = first.has_value();
-      if (!more) break;
-      from = after_name(store::kDlq.prefix(tenant, first->queue));
-      if (store::kDlq.contains(view, {tenant, first->queue, id}))
-        key = store::kDlq.key(tenant, first->queue, id);
-    }
-  }
+  const auto visit = [&](const store::View& view, const std::string& queue) {
+    if (store::kDlq.contains(view, {tenant, queue, id})) key = store::kDlq.key(tenant, queue, id);
+    return !key;
+  };
+  each_name(store_, store::kDlq, tenant, &store::DlqKey::queue, visit);
   LastAppend last;
   return key ? read(*key, last) : std::nullopt;
 }

@@ -100,24 +100,13 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   return out;
 }
 
-// Seeks from one name to the next, skipping the rows in between.
 TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) const {
   TraceNamesPage out;
   std::vector<std::string> wanted;
-  const Bytes prefix = store::kTraceNames.prefix(tenant);
-  Bytes from = prefix;
-  bool more = true;
-  while (more) {
-    const auto view = store_.read();
-    for (std::size_t step = 0; more && step < kRowsPerStep; ++step) {
-      auto at = store::kTraceNames.first(view, prefix, from);
-      more = at.has_value();
-      if (!more) break;
-      from = after_name(store::kTraceNames.prefix(tenant, at->name));
-      if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(std::move(at->name));
-      ++out.total;
-    }
-  }
+  each_name(store_, store::kTraceNames, tenant, &store::TraceNameKey::name, [&](const std::string& name) {
+    if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(name);
+    ++out.total;
+  });
   for (const std::string& name : wanted) {
     TraceName summary = name_summary(tenant, name);
     if (summary.traces > 0) out.names.push_back(std::move(summary));
