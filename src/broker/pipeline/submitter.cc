@@ -96,7 +96,10 @@ OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give
         co_await resume_on(*node_.threads.readers);
       }
       const Status read = ColdLog(node_.logs).read(rows.lookups, *rows.into);
-      if (!read) co_return read_failure_of(command, read.error());
+      if (read) continue;
+      const bool too_many_acks = read.error().code == Errc::full && !acks_of(command).empty();
+      const ErrorCode code = too_many_acks ? ErrorCode::bad_request : ErrorCode::internal;
+      co_return refusal_of(command, {code, read.error().what});
     }
   }
 }
@@ -126,11 +129,6 @@ RequestResult<machine::Outcome> refusal_of(const machine::Command& command, Requ
   rolled_back.reason = error.code == ErrorCode::bad_request ? "too_large" : "unavailable";
   rolled_back.error = std::move(error.error);
   return machine::Outcome{{}, {}, std::move(rolled_back)};
-}
-
-RequestResult<machine::Outcome> read_failure_of(machine::Command& command, const Error& error) {
-  const bool too_many_acks = error.code == Errc::full && !acks_of(command).empty();
-  return refusal_of(command, {too_many_acks ? ErrorCode::bad_request : ErrorCode::internal, error.what});
 }
 
 }  // namespace queen::broker

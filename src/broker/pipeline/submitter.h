@@ -45,7 +45,5 @@ std::span<machine::AckCommand> acks_of(machine::Command& command);
 
 // The result of a command that is not submitted: `error`, or for a transaction, a rollback with its text.
 RequestResult<machine::Outcome> refusal_of(const machine::Command& command, RequestError error);
-// The same, after a failure to read the log for the command.
-RequestResult<machine::Outcome> read_failure_of(machine::Command& command, const Error& error);
 
 }  // namespace queen::broker
