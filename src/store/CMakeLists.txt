@@ -15,7 +15,6 @@ queen_add_module(store
   schema/rows.cc
   schema/table.cc
   schema/tables.cc
-  schema/topic_rows.cc
   table/block.cc
   table/key_order.cc
   table/table.cc

@@ -3,6 +3,7 @@
 #include "base/invariant.h"
 #include "base/varint.h"
 #include "store/schema/erasure_rows.h"
+#include "store/schema/topic_rows.h"
 #include "wire/binary.h"
 
 namespace queen::store {
@@ -292,11 +293,11 @@ Bytes encode_row(const auto& row, std::size_t reserved_bytes = kUsualRowBytes) {
 }
 
 template <class Row>
-Result<Row> decode_row(BytesView bytes, std::string_view name) {
+Result<Row> decode_row(BytesView bytes, std::string_view name, bool (*is_valid)(const Row&) = nullptr) {
   RowReader in(bytes);
   Row row{};
   row_layout(in, row);
-  if (!in.done()) return undecodable_row(name);
+  if (!in.done() || (is_valid != nullptr && !is_valid(row))) return undecodable_row(name);
   return row;
 }
 
@@ -505,6 +506,40 @@ Bytes GarbageRow::encode() const {
 }
 Result<GarbageRow> GarbageRow::decode(BytesView bytes) {
   return decode_row<GarbageRow>(bytes, "garbage");
+}
+
+std::optional<std::string_view> TopicRow::config(std::string_view name) const {
+  const auto found = std::ranges::find(configs, name, &TopicConfig::name);
+  if (found == configs.end()) return std::nullopt;
+  return found->value;
+}
+
+Bytes TopicRow::encode() const {
+  return encode_row(*this);
+}
+Result<TopicRow> TopicRow::decode(BytesView bytes) {
+  return decode_row<TopicRow>(bytes, "topic", [](const auto& row) { return row.partitions > 0; });
+}
+
+Bytes SequenceRow::encode() const {
+  return encode_row(*this);
+}
+Result<SequenceRow> SequenceRow::decode(BytesView bytes) {
+  return decode_row<SequenceRow>(bytes, "sequence", [](const auto& row) { return !row.batches.empty(); });
+}
+
+Bytes TransactorRow::encode() const {
+  return encode_row(*this);
+}
+Result<TransactorRow> TransactorRow::decode(BytesView bytes) {
+  return decode_row<TransactorRow>(bytes, "transactor", [](const auto& row) { return row.producer.id >= 0; });
+}
+
+Bytes StagedRow::encode() const {
+  return encode_row(*this);
+}
+Result<StagedRow> StagedRow::decode(BytesView bytes) {
+  return decode_row<StagedRow>(bytes, "staged", [](const auto& row) { return !row.topic.empty(); });
 }
 
 Bytes encode_i64_row(std::int64_t value) {
