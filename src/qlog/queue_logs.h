@@ -18,7 +18,6 @@
 #include "base/ids.h"
 #include "base/log.h"
 #include "base/result.h"
-#include "base/unique_function.h"
 #include "disk/disk.h"
 #include "qlog/format/record.h"
 #include "qlog/verify/scrub.h"

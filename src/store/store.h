@@ -1,14 +1,12 @@
 // In-memory store for all state except message payloads. Has one writer (apply) and any number of readers.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "base/result.h"
 #include "store/delta.h"

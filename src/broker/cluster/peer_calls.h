@@ -4,7 +4,6 @@
 #include <deque>
 #include <functional>
 #include <map>
-#include <memory>
 
 #include "base/async/executor.h"
 #include "base/mutex.h"

@@ -5,8 +5,6 @@
 
 #include <fmt/format.h>
 
-#include <array>
-
 #include "broker/boot.h"
 #include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/placement.h"
@@ -14,7 +12,6 @@
 #include "qlog/recovery/link_logs.h"
 #include "qlog/recovery/truncation_marker.h"
 #include "store/schema/keys.h"
-#include "store/schema/rows.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {

@@ -1,7 +1,6 @@
 #include "broker/history/replay_order.h"
 
 #include "machine/apply/apply.h"
-#include "store/store.h"
 #include "store/typed/lookups.h"
 
 namespace queen::broker {

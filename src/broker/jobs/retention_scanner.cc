@@ -7,7 +7,6 @@
 
 #include "broker/query/store_scan.h"
 #include "machine/model/mirrors.h"
-#include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
 namespace queen::broker {

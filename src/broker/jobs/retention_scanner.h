@@ -21,7 +21,6 @@
 #include "broker/jobs/retention_schedule.h"
 #include "broker/pipeline/submit.h"
 #include "broker/settings.h"
-#include "machine/model/commands.h"
 #include "machine/model/retention_policy.h"
 #include "qlog/queue_logs.h"
 #include "store/schema/rows.h"

@@ -3,10 +3,8 @@
 
 #include <boost/circular_buffer.hpp>
 #include <map>
-#include <memory>
 #include <span>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "broker/pipeline/admission.h"

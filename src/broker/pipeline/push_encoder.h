@@ -4,7 +4,6 @@
 
 #include <span>
 #include <string_view>
-#include <vector>
 
 #include "broker/encryption_keys.h"
 #include "machine/commands/push.h"

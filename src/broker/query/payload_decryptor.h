@@ -2,7 +2,6 @@
 // a client uses it.
 #pragma once
 
-#include <optional>
 #include <string_view>
 
 #include "broker/encryption_keys.h"

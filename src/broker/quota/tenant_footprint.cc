@@ -2,7 +2,6 @@
 
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
-#include "machine/model/commands.h"
 #include "store/schema/topic_rows.h"
 
 namespace queen::broker {

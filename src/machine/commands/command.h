@@ -5,12 +5,8 @@
 
 #include <concepts>
 #include <cstdint>
-#include <map>
-#include <optional>
 #include <string>
-#include <vector>
 
-#include "base/hash.h"
 #include "base/request_error.h"
 #include "machine/model/cold_read.h"
 #include "machine/model/effects.h"

@@ -1,9 +1,7 @@
 #include "machine/model/row_lookup.h"
 
 #include <algorithm>
-#include <limits>
 
-#include "base/invariant.h"
 #include "machine/model/effects.h"
 #include "store/schema/tables.h"
 

@@ -16,7 +16,6 @@
 #include "machine/plan/consume/pop_hints.h"
 #include "machine/plan/dedup/dedup_index.h"
 #include "machine/plan/dedup/evicted_id_check.h"
-#include "machine/plan/planner.h"
 
 namespace queen::machine::detail {
 

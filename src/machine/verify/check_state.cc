@@ -8,7 +8,6 @@
 #include <unordered_map>
 
 #include "machine/model/control_entry.h"
-#include "machine/model/effects.h"
 #include "machine/model/erasures.h"
 #include "machine/model/row_lookup.h"
 #include "store/checkpoint/checkpoint_file.h"

@@ -1,7 +1,5 @@
 #include "qlog/index/directory_builder.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <queue>
 

@@ -1,5 +1,4 @@
 // The methods of Log that write, roll and sync files.
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

@@ -4,8 +4,6 @@
 
 #include <atomic>
 #include <functional>
-#include <optional>
-#include <string>
 
 #include "replica/raft/leadership.h"
 #include "replica/raft/log/raft_log.h"

@@ -4,7 +4,6 @@
 
 #include <array>
 #include <charconv>
-#include <span>
 
 #include "base/hash.h"
 #include "json/reader.h"

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <bitset>
 #include <span>
 
 #include "store/checkpoint/lmdb_checkpoint.h"

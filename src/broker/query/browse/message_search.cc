@@ -7,7 +7,6 @@
 #include <charconv>
 
 #include "base/message_content.h"
-#include "broker/query/stats/partition_stats.h"
 #include "json/pointer.h"
 #include "store/typed/lookups.h"
 

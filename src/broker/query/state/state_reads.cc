@@ -1,6 +1,5 @@
 #include "broker/query/state/state_reads.h"
 
-#include "base/invariant.h"
 #include "broker/query/state/queue_names.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/row_lookup.h"

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "broker/query/store_scan.h"
-#include "machine/model/commands.h"
 #include "machine/model/lease_expiry.h"
 #include "machine/model/retry_policy.h"
 

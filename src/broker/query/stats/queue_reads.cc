@@ -7,7 +7,6 @@
 #include "base/time_units.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
-#include "machine/model/commands.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {

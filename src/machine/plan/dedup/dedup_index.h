@@ -12,7 +12,6 @@
 
 #include "base/bytes.h"
 #include "base/ids.h"
-#include "store/schema/rows.h"
 #include "store/view.h"
 
 namespace queen::machine {
