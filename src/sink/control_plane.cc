@@ -26,27 +26,21 @@ class KvControlPlane final : public ControlPlanePort {
       : calls_(proxy, executor), cluster_status_(std::move(cluster_status)) {}
 
   Task<CallOutcome<SinkRowPage>> page(std::string after) override {
-    machine::KvOp op;
-    op.kind = machine::KvKind::get_prefix;
+    machine::KvOp op = kv_list(std::string(kSinkRowPrefix));
     op.ns = kSinkRowNamespace;
-    op.prefix = kSinkRowPrefix;
     op.after = std::move(after);
     op.limit = kPage;
-    std::vector<machine::KvOp> ops{std::move(op)};
-    auto response = co_await calls_.kv(std::move(ops));
+    auto response = co_await calls_.kv_one(std::move(op));
     if (!response) co_return tl::unexpected(response.error());
-    if (response->ops.empty())
-      co_return tl::unexpected(make_call_error(CallClass::body, 0, "the KV scan returned no result"));
-    machine::KvOpOutcome& found = response->ops[0];
     SinkRowPage out;
-    for (machine::KvFound& row : found.rows) {
+    for (machine::KvFound& row : response->rows) {
       const std::string cluster_id = row.key.substr(kSinkRowPrefix.size());
       out.rows.push_back({.key = row.key,
                           .value = std::move(row.value),
                           .stored_at_us = row.updated_at,
                           .cluster_status = cluster_status_(cluster_id)});
     }
-    if (found.truncated) out.next = found.next_after;
+    if (response->truncated) out.next = response->next_after;
     co_return out;
   }
 

@@ -135,10 +135,9 @@ Task<tl::expected<lake::Columns, RunStop>> choose_columns(QueueContext& context,
   using Chosen = tl::expected<lake::Columns, RunStop>;
   const auto attempt = [&]() -> Attempt<Chosen> {
     if (lease.lost()) co_return tl::unexpected(lost_lease());
-    std::vector<machine::KvOp> ops{kv_get(key)};
-    const auto response = co_await context.sink.calls.kv(std::move(ops));
+    const auto response = co_await context.sink.calls.kv_one(kv_get(key));
     if (response) {
-      auto wanted = accept_columns(response->ops.at(0), current);
+      auto wanted = accept_columns(*response, current);
       set_columns_warning(
           context, wanted ? "" : fmt::format("the KV row {} is ignored: {}", key, wanted.error().what));
       co_return Chosen(std::move(wanted).value_or(std::move(current)));

@@ -232,13 +232,12 @@ class Continuation {
 
   // `queenctl lake restore` leaves its cursors in this namespace. They do not name their queues.
   Task<std::optional<RunStop>> check_not_refilled() {
-    std::vector<machine::KvOp> list(1);
-    list[0].kind = machine::KvKind::get_prefix;
-    list[0].ns = "queen-restore";
-    list[0].limit = 1;
-    const auto read = co_await context_.sink.calls.kv(std::move(list));
+    machine::KvOp list = kv_list("");
+    list.ns = "queen-restore";
+    list.limit = 1;
+    const auto read = co_await context_.sink.calls.kv_one(std::move(list));
     if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};
-    if (read->ops.at(0).rows.empty()) co_return std::nullopt;
+    if (read->rows.empty()) co_return std::nullopt;
     co_return RunStop{
         QueueState::failed,
         "the lake cannot be continued: this broker never wrote it and has been filled by `queenctl lake "
@@ -270,10 +269,9 @@ class Continuation {
     const lake::Columns seen = stored_.point.committed.value_or(Committed()).columns;
     if (seen == pointer_.columns) co_return std::nullopt;
     const std::string key = columns_key(context_.queue);
-    std::vector<machine::KvOp> get{kv_get(key)};
-    const auto read = co_await context_.sink.calls.kv(std::move(get));
+    const auto read = co_await context_.sink.calls.kv_one(kv_get(key));
     if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};
-    const machine::KvFound row = read->ops.at(0).row.value_or(machine::KvFound());
+    const machine::KvFound row = read->row.value_or(machine::KvFound());
     auto next = parse_columns_document(row.value);
     if (next && row.updated_at >= abandoned_.to)
       next = rebase_columns(*next, seen, pointer_.columns);
@@ -291,10 +289,9 @@ class Continuation {
   // The retention of the backup may have been raised since, and would delete what the operator meant to keep.
   Task<std::optional<RunStop>> drop_old_policy() {
     const std::string key = table_policy_key(context_.queue);
-    std::vector<machine::KvOp> get{kv_get(key)};
-    const auto read = co_await context_.sink.calls.kv(std::move(get));
+    const auto read = co_await context_.sink.calls.kv_one(kv_get(key));
     if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};
-    const auto& row = read->ops.at(0).row;
+    const auto& row = read->row;
     if (!row || row->updated_at >= context_.sink.started_at_us) co_return std::nullopt;
     ops_.push_back(kv_delete(key, row->version));
     if (const auto policy = parse_table_policy(row->value); policy && policy->retention_seconds > 0)
@@ -323,9 +320,9 @@ Task<void> wait_for_continuation(QueueContext& context, std::int64_t us) {
   for (const std::int64_t until = context.now_us() + us; context.now_us() < until;) {
     co_await context.interrupt.pause(2 * kSecondUs);
     if (context.interrupt.any()) co_return;
-    std::vector<machine::KvOp> ops{kv_get(continue_key(context.sink.unit.sink, context.queue))};
-    const auto read = co_await context.sink.calls.kv(std::move(ops));
-    if (read && !read->ops.empty() && read->ops[0].row) co_return;
+    const auto read =
+        co_await context.sink.calls.kv_one(kv_get(continue_key(context.sink.unit.sink, context.queue)));
+    if (read && read->row) co_return;
   }
 }
 

@@ -42,10 +42,9 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
   using Read = tl::expected<Rows, RunStop>;
   const auto attempt = [&]() -> Attempt<Read> {
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
-    std::vector<machine::KvOp> ops{op};
-    auto response = co_await context.sink.calls.kv(std::move(ops));
-    if (response && !response->ops.empty()) co_return Read(std::move(response->ops[0].rows));
-    const CallError error = response ? make_call_error(CallClass::body, 0, "no result") : response.error();
+    auto response = co_await context.sink.calls.kv_one(op);
+    if (response) co_return Read(std::move(response->rows));
+    const CallError error = response.error();
     if (auto stop = call_failed(context, "kv_failed", "kv restore", error)) co_return tl::unexpected(*stop);
     co_return TryAgain{error.retry_after_us};
   };
@@ -309,18 +308,14 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
 
 // Adds the rows that did not fit in the first baseline document.
 Task<std::optional<RunStop>> load_baseline_pages(QueueContext& context, Lease& lease, Baseline& baseline) {
-  machine::KvOp op;
-  op.kind = machine::KvKind::get_prefix;
-  op.ns = kKvNamespace;
-  op.prefix = baseline_pages_prefix(context);
+  machine::KvOp op = kv_list(baseline_pages_prefix(context));
   op.limit = 32;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return stop;
-    std::vector<machine::KvOp> ops{op};
-    const auto response = co_await context.sink.calls.kv(std::move(ops));
+    const auto response = co_await context.sink.calls.kv_one(op);
     if (!response) co_return RunStop{QueueState::failed, format_error("kv baseline", response.error())};
-    if (response->ops.empty() || response->ops[0].rows.empty()) co_return std::nullopt;
-    for (const machine::KvFound& row : response->ops[0].rows) {
+    if (response->rows.empty()) co_return std::nullopt;
+    for (const machine::KvFound& row : response->rows) {
       const auto page = parse_baseline(row.value);
       if (!page) context.log.warn("baseline_unreadable", {{"error", page.error().what}});
       baseline.merge(page.value_or(Baseline()));

@@ -51,18 +51,14 @@ Tombstone parse_tombstone(std::string key, std::string_view json) {
 }
 
 Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& calls, std::string sink) {
-  machine::KvOp op;
-  op.kind = machine::KvKind::get_prefix;
-  op.ns = kKvNamespace;
-  op.prefix = machine::tombstone_prefix(sink);
+  machine::KvOp op = kv_list(machine::tombstone_prefix(sink));
   op.limit = 1;
   std::vector<std::string> queues;
   while (true) {
-    std::vector<machine::KvOp> ops{op};
-    const auto response = co_await calls.kv(std::move(ops));
+    const auto response = co_await calls.kv_one(op);
     if (!response) co_return tl::unexpected(response.error());
-    if (response->ops.empty() || response->ops[0].rows.empty()) co_return queues;
-    const machine::KvFound& row = response->ops[0].rows.front();
+    if (response->rows.empty()) co_return queues;
+    const machine::KvFound& row = response->rows.front();
     std::string queue = parse_tombstone(row.key, row.value).queue;
     const std::string prefix = machine::tombstone_prefix(sink, queue);
     op.after = row.key;

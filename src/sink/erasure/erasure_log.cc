@@ -53,14 +53,13 @@ class ErasureSync {
     const std::string seed = fmt::format("{} {}", sink_.random.next(), sink_.executor.clock().mono_us());
     const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed), sink_.unit.bucket,
                                     folder_};
-    std::vector<machine::KvOp> ops{kv_put(key_, wire::to_json(fresh), std::nullopt)};
-    ops[0].kind = machine::KvKind::put_if_absent;
-    const auto response = co_await sink_.calls.kv(std::move(ops));
+    machine::KvOp put = kv_put(key_, wire::to_json(fresh), std::nullopt);
+    put.kind = machine::KvKind::put_if_absent;
+    const auto response = co_await sink_.calls.kv_one(std::move(put));
     if (!response) co_return failed(format_error("kv erasures", response.error()));
-    const machine::KvOpOutcome& outcome = response->ops.at(0);
-    const machine::KvFound row = outcome.row.value_or(machine::KvFound());
-    auto stored = outcome.applied ? Result<ErasureSyncDocument>(fresh)
-                                  : wire::from_json<ErasureSyncDocument>(row.value, key_);
+    const machine::KvFound row = response->row.value_or(machine::KvFound());
+    auto stored = response->applied ? Result<ErasureSyncDocument>(fresh)
+                                    : wire::from_json<ErasureSyncDocument>(row.value, key_);
     if (!stored) co_return failed(stored.error().what);
     document_ = *std::move(stored);
     if (document_.known_before == 0) document_.signed_from = row.updated_at;
@@ -116,8 +115,7 @@ class ErasureSync {
     document_.bucket = sink_.unit.bucket;
     document_.folder = folder_;
     document_.known_before = std::max({document_.known_before, newest_, document_.signed_from});
-    std::vector<machine::KvOp> ops{kv_put(key_, wire::to_json(document_), std::nullopt)};
-    const auto written = co_await sink_.calls.kv(std::move(ops));
+    const auto written = co_await sink_.calls.kv_one(kv_put(key_, wire::to_json(document_), std::nullopt));
     co_return written || failed(format_error("kv erasures", written.error()));
   }
 

@@ -28,20 +28,16 @@ constexpr std::int64_t kTableIdleMaxUs = 7 * (86'400 * kSecondUs);
 Task<std::optional<CallError>> each_maintenance_row(
     BrokerCalls& calls, std::string prefix,
     std::function<void(const MaintenanceState&, std::uint64_t version)> visit) {
-  machine::KvOp list;
-  list.kind = machine::KvKind::get_prefix;
-  list.ns = kKvNamespace;
-  list.prefix = std::move(prefix);
+  machine::KvOp list = kv_list(std::move(prefix));
   for (bool more = true; more;) {
-    std::vector<machine::KvOp> ops{list};
-    const auto response = co_await calls.kv(std::move(ops));
+    const auto response = co_await calls.kv_one(list);
     if (!response) co_return response.error();
-    if (response->ops.empty() || response->ops[0].rows.empty()) break;
-    for (const machine::KvFound& row : response->ops[0].rows)
+    if (response->rows.empty()) break;
+    for (const machine::KvFound& row : response->rows)
       if (const auto state = parse_maintenance_state(row.value); state && !state->queue.empty())
         visit(*state, row.version);
-    list.after = response->ops[0].rows.back().key;
-    more = response->ops[0].truncated;
+    list.after = response->rows.back().key;
+    more = response->truncated;
   }
   co_return std::nullopt;
 }
@@ -434,10 +430,9 @@ Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls
   if (error) co_return tl::unexpected(*error);
   // The rest have had no pass, and need none unless they have a window.
   for (const auto& policy : policies) {
-    std::vector<machine::KvOp> ops{kv_get(committed_key(sink, policy.first))};
-    const auto pointer = co_await calls.kv(std::move(ops));
+    const auto pointer = co_await calls.kv_one(kv_get(committed_key(sink, policy.first)));
     if (!pointer) co_return tl::unexpected(pointer.error());
-    if (pointer->ops.at(0).row) queues.push_back(policy.first);
+    if (pointer->row) queues.push_back(policy.first);
   }
   co_return queues;
 }

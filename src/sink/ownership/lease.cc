@@ -17,14 +17,12 @@ enum class DeleteResult : std::uint8_t { done, repeat };
 
 Task<DeleteResult> try_delete_own_row(BrokerCalls& calls, const std::string& key,
                                       const std::string& incarnation) {
-  std::vector<machine::KvOp> read_ops{kv_get(key)};
-  auto found = co_await calls.kv(std::move(read_ops));
+  auto found = co_await calls.kv_one(kv_get(key));
   if (!found) co_return found.error().retriable ? DeleteResult::repeat : DeleteResult::done;
-  if (found->ops.empty() || !found->ops[0].row) co_return DeleteResult::done;
-  const auto row = parse_lease_row(found->ops[0].row->value);
+  if (!found->row) co_return DeleteResult::done;
+  const auto row = parse_lease_row(found->row->value);
   if (!row || row->incarnation != incarnation) co_return DeleteResult::done;
-  std::vector<machine::KvOp> remove{kv_delete(key, found->ops[0].row->version)};
-  auto removed = co_await calls.kv(std::move(remove));
+  auto removed = co_await calls.kv_one(kv_delete(key, found->row->version));
   const bool repeat = !removed && removed.error().retriable;
   co_return repeat ? DeleteResult::repeat : DeleteResult::done;
 }
@@ -94,14 +92,13 @@ bool Lease::update_version(const machine::KvOpOutcome& written) {
 }
 
 Task<CallOutcome<LeasePollResult>> Lease::poll() {
-  std::vector<machine::KvOp> ops{kv_get(names_.key)};
-  auto found = co_await calls_.kv(std::move(ops));
+  auto found = co_await calls_.kv_one(kv_get(names_.key));
   if (!found) co_return tl::unexpected(found.error());
   LeasePollResult out;
-  if (found->ops.empty() || !found->ops[0].row) co_return out;
-  const auto row = parse_lease_row(found->ops[0].row->value);
+  if (!found->row) co_return out;
+  const auto row = parse_lease_row(found->row->value);
   // A row that is not a lease and never expires would block the queue for good.
-  if (!row && !found->ops[0].row->expires_at) co_return out;
+  if (!row && !found->row->expires_at) co_return out;
   out.holder = row ? row->instance : "unknown";
   out.row =
       row && row->instance == names_.instance ? LeasePollResult::Row::mine : LeasePollResult::Row::other;
@@ -114,12 +111,9 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
   since_ms_ = calls_.executor().clock().wall_us() / 1000;
   machine::KvOp op = kv_put(names_.key, row(), ttl_seconds_of(lease_ttl_us_));
   op.kind = machine::KvKind::put_if_absent;
-  std::vector<machine::KvOp> ops{std::move(op)};
-  auto put = co_await calls_.kv(std::move(ops));
+  auto put = co_await calls_.kv_one(std::move(op));
   if (!put) co_return tl::unexpected(put.error());
-  if (put->ops.empty())
-    co_return tl::unexpected(make_call_error(CallClass::body, 0, "the lease claim returned no result"));
-  const machine::KvOpOutcome& result = put->ops[0];
+  const machine::KvOpOutcome& result = *put;
   if (result.applied && result.row && result.row->version != 0) {
     version_ = result.row->version;
     co_return ClaimResult{.taken = true, .holder = {}};

@@ -14,24 +14,11 @@ constexpr std::uint32_t kPresencePageRows = 1000;
 constexpr std::int64_t kPresenceWarnEveryUs = 30 * kSecondUs;
 
 machine::KvOp page_op(const std::string& sink, std::string after) {
-  machine::KvOp op;
-  op.kind = machine::KvKind::get_prefix;
-  op.ns = kKvNamespace;
-  op.prefix = presence_prefix(sink);
+  machine::KvOp op = kv_list(presence_prefix(sink));
   op.after = std::move(after);
   op.limit = kPresencePageRows;
   op.keys_only = true;
   return op;
-}
-
-bool page_contains(const machine::KvOpOutcome& page, const std::string& key) {
-  return std::any_of(page.rows.begin(), page.rows.end(), [&](const auto& row) { return row.key == key; });
-}
-
-// Returns the cursor for the next page, or nullopt if there is none or it does not advance.
-std::optional<std::string> next_page(const machine::KvOpOutcome& page, const std::string& after) {
-  if (!page.truncated || !page.next_after || *page.next_after <= after) return std::nullopt;
-  return page.next_after;
 }
 
 }  // namespace
@@ -53,29 +40,17 @@ Task<CallOutcome<std::size_t>> Presence::heartbeat() {
   if (!done) co_return tl::unexpected(done.error());
   if (done->ops.size() != 2)
     co_return tl::unexpected(make_call_error(CallClass::body, 0, "the heartbeat returned no scan result"));
-  const machine::KvOpOutcome& page = done->ops[1];
-  const bool own_seen = page_contains(page, key);
-  std::optional<std::string> next = next_page(page, "");
-  const std::size_t counted = page.rows.size();
-  if (!next) co_return std::max<std::size_t>(1, counted + (own_seen ? 0 : 1));
-  co_return co_await count_remaining_pages(std::move(*next), counted, own_seen);
-}
-
-Task<CallOutcome<std::size_t>> Presence::count_remaining_pages(std::string after, std::size_t counted,
-                                                               bool own_seen) {
-  const std::string key = presence_key(names_.sink, names_.instance);
-  while (true) {
-    std::vector<machine::KvOp> ops{page_op(names_.sink, after)};
-    auto done = co_await calls_.kv(std::move(ops));
-    if (!done) co_return tl::unexpected(done.error());
-    if (done->ops.empty())
-      co_return tl::unexpected(make_call_error(CallClass::body, 0, "the KV scan returned no result"));
-    const machine::KvOpOutcome& page = done->ops[0];
-    counted += page.rows.size();
-    own_seen = own_seen || page_contains(page, key);
-    std::optional<std::string> next = next_page(page, after);
-    if (!next) co_return counted + (own_seen ? 0 : 1);
-    after = std::move(*next);
+  machine::KvOpOutcome page = std::move(done->ops[1]);
+  std::size_t others = 0;
+  for (std::string after;;) {
+    for (const machine::KvFound& found : page.rows)
+      if (found.key != key) ++others;
+    // A cursor that does not advance also ends the count.
+    if (!page.truncated || !page.next_after || *page.next_after <= after) co_return others + 1;
+    after = *page.next_after;
+    auto next = co_await calls_.kv_one(page_op(names_.sink, after));
+    if (!next) co_return tl::unexpected(next.error());
+    page = std::move(*next);
   }
 }
 

@@ -34,7 +34,6 @@ class Presence {
 
  private:
   Task<CallOutcome<std::size_t>> heartbeat();
-  Task<CallOutcome<std::size_t>> count_remaining_pages(std::string after, std::size_t counted, bool own_seen);
 
   BrokerCalls& calls_;
   Names names_;

@@ -25,9 +25,8 @@ Task<void> BucketMonitor::announce(std::string key) {
   const LeaseRow row{.instance = sink_.node.instance,
                      .incarnation = make_incarnation(sink_.random),
                      .since_ms = sink_.executor.clock().wall_us() / 1000};
-  std::vector<machine::KvOp> ops{
-      kv_put(std::move(key), encode(row), ttl_seconds_of(sink_.node.lease_ttl_us))};
-  std::ignore = co_await sink_.calls.kv(std::move(ops));
+  machine::KvOp put = kv_put(std::move(key), encode(row), ttl_seconds_of(sink_.node.lease_ttl_us));
+  std::ignore = co_await sink_.calls.kv_one(std::move(put));
 }
 
 void BucketMonitor::set_unreachable(bool unreachable) {

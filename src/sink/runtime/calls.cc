@@ -29,6 +29,14 @@ Task<CallOutcome<T>> call_with_timeout(Executor& executor, std::int64_t timeout_
   });
 }
 
+machine::KvOp sink_op(machine::KvKind kind, std::string key) {
+  machine::KvOp op;
+  op.kind = kind;
+  op.ns = kKvNamespace;
+  op.key = std::move(key);
+  return op;
+}
+
 }  // namespace
 
 Task<CallOutcome<FetchResponse>> BrokerCalls::fetch(std::string queue, std::vector<FetchRequest> requests) {
@@ -65,6 +73,14 @@ Task<CallOutcome<machine::KvOutcome>> BrokerCalls::kv(std::vector<machine::KvOp>
     out = tl::unexpected(make_call_error(CallClass::body, 0, std::move(text)));
   }
   co_return out;
+}
+
+Task<CallOutcome<machine::KvOpOutcome>> BrokerCalls::kv_one(machine::KvOp op) {
+  std::vector<machine::KvOp> ops{std::move(op)};
+  auto out = co_await kv(std::move(ops));
+  if (!out) co_return tl::unexpected(std::move(out.error()));
+  if (out->ops.empty()) co_return tl::unexpected(make_call_error(CallClass::body, 0, "no result"));
+  co_return std::move(out->ops[0]);
 }
 
 Task<CallOutcome<std::vector<std::string>>> BrokerCalls::list_queues() {
@@ -126,28 +142,24 @@ std::string format_error(std::string_view what, const s3::S3Error& error) {
 }
 
 machine::KvOp kv_get(std::string key) {
-  machine::KvOp op;
-  op.kind = machine::KvKind::get;
-  op.ns = kKvNamespace;
-  op.key = std::move(key);
+  return sink_op(machine::KvKind::get, std::move(key));
+}
+
+machine::KvOp kv_list(std::string prefix) {
+  machine::KvOp op = sink_op(machine::KvKind::get_prefix, "");
+  op.prefix = std::move(prefix);
   return op;
 }
 
 machine::KvOp kv_put(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds) {
-  machine::KvOp op;
-  op.kind = machine::KvKind::put;
-  op.ns = kKvNamespace;
-  op.key = std::move(key);
+  machine::KvOp op = sink_op(machine::KvKind::put, std::move(key));
   op.value = std::move(value);
   op.ttl_seconds = ttl_seconds;
   return op;
 }
 
 machine::KvOp kv_delete(std::string key, std::optional<std::uint64_t> expect) {
-  machine::KvOp op;
-  op.kind = machine::KvKind::del;
-  op.ns = kKvNamespace;
-  op.key = std::move(key);
+  machine::KvOp op = sink_op(machine::KvKind::del, std::move(key));
   op.expect = expect;
   return op;
 }

@@ -21,6 +21,8 @@ class BrokerCalls {
   Task<CallOutcome<FetchResponse>> fetch(std::string queue, std::vector<FetchRequest> requests);
   Task<CallOutcome<ChangedPage>> changed(std::string queue, ChangedRequest request);
   Task<CallOutcome<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops);
+  // For an operation that is not `required`.
+  Task<CallOutcome<machine::KvOpOutcome>> kv_one(machine::KvOp op);
   Task<CallOutcome<std::vector<std::string>>> list_queues();
   // Null if the broker erases nothing; erase() must then not be called.
   const broker::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }
@@ -59,6 +61,7 @@ std::string format_error(std::string_view what, const s3::S3Error& error);
 
 // KV operations in the sink's namespace.
 machine::KvOp kv_get(std::string key);
+machine::KvOp kv_list(std::string prefix);
 machine::KvOp kv_put(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds);
 machine::KvOp kv_delete(std::string key, std::optional<std::uint64_t> expect);
 // A conditional put that rolls back the whole batch unless the row's version is `expect`.

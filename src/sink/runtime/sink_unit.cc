@@ -219,35 +219,27 @@ Task<void> SinkUnit::watch_queues() {
 }
 
 Task<void> SinkUnit::load_loss_counts() {
-  machine::KvOp list;
-  list.kind = machine::KvKind::get_prefix;
-  list.ns = kKvNamespace;
-  list.prefix = loss_count_prefix(sink_.unit.sink);
+  machine::KvOp list = kv_list(loss_count_prefix(sink_.unit.sink));
   for (bool more = true; more && !interrupt_.stopping();) {
-    std::vector<machine::KvOp> ops{list};
-    const auto response = co_await sink_.calls.kv(std::move(ops));
-    if (!response || response->ops.empty() || response->ops[0].rows.empty()) co_return;
-    for (const machine::KvFound& row : response->ops[0].rows) sink_.board.add_loss_count(row.key, row.value);
-    list.after = response->ops[0].rows.back().key;
-    more = response->ops[0].truncated;
+    const auto response = co_await sink_.calls.kv_one(list);
+    if (!response || response->rows.empty()) co_return;
+    for (const machine::KvFound& row : response->rows) sink_.board.add_loss_count(row.key, row.value);
+    list.after = response->rows.back().key;
+    more = response->truncated;
   }
 }
 
 // Finds the losses that earlier runs and other nodes have reported, and notices their acknowledgement.
 Task<void> SinkUnit::watch_losses() {
-  machine::KvOp list;
-  list.kind = machine::KvKind::get_prefix;
-  list.ns = kKvNamespace;
-  list.prefix = unknown_loss_prefix(sink_.unit.sink);
+  machine::KvOp list = kv_list(unknown_loss_prefix(sink_.unit.sink));
   list.limit = kUnknownLossesShownMax;
   while (!interrupt_.stopping()) {
     const std::uint64_t written = sink_.unknown_losses_written;
-    std::vector<machine::KvOp> ops{list};
-    const auto response = co_await sink_.calls.kv(std::move(ops));
+    const auto response = co_await sink_.calls.kv_one(list);
     // A listing that began before a report was written may lack it.
-    if (response && !response->ops.empty() && written == sink_.unknown_losses_written) {
+    if (response && written == sink_.unknown_losses_written) {
       UnknownLosses losses;
-      for (const machine::KvFound& row : response->ops[0].rows)
+      for (const machine::KvFound& row : response->rows)
         losses[row.key] = parse_unknown_loss(row.value).value_or(UnknownLoss());
       sink_.board.set_unknown_losses(std::move(losses));
     }
