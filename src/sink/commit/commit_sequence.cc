@@ -457,8 +457,7 @@ Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const Upl
     context_.log.info("redo_waits",
                       {{"k", action.redo->bounds.k}, {"ms", (until - context_.now_us()) / 1000}});
   while (context_.now_us() < until) {
-    if (lease_.lost()) co_return lost_lease();
-    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    if (auto stop = interrupted(context_, lease_)) co_return stop;
     co_await context_.interrupt.pause(std::min(kSecondUs, until - context_.now_us()));
   }
   co_return std::nullopt;

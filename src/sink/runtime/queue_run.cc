@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "broker/query/state/erasure_reads.h"
+#include "sink/commit/bucket_calls.h"
 #include "sink/commit/tombstones.h"
 #include "sink/erasure/erase_job.h"
 
@@ -76,7 +77,7 @@ QueueRun::QueueRun(QueueContext& context, Lease& lease)
 Task<RunStop> QueueRun::run() {
   std::optional<RunStop> stop = co_await start();
   while (!stop) {
-    if (lease_.lost()) co_return RunStop{QueueState::fenced, "the lease was lost"};
+    if (lease_.lost()) co_return lost_lease();
     if (engine_->missing()) {
       // No later run can count these records again.
       if (tombstones_.keys.empty()) context_.skipped_before = context_.row.records_skipped;
@@ -138,8 +139,7 @@ Task<std::optional<RunStop>> QueueRun::start() {
   // A log from a backup may have records that were erased since, and those must not reach a lake again.
   const broker::ErasureReads* erasures = context_.sink.calls.erasures();
   while (erasures != nullptr && erasures->may_lack_erasures(context_.sink.tenant, context_.queue)) {
-    if (lease_.lost()) co_return RunStop{QueueState::fenced, "the lease was lost"};
-    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    if (auto stop = interrupted(context_, lease_)) co_return stop;
     co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   }
   auto restored = co_await restore(context_, lease_);
@@ -149,8 +149,7 @@ Task<std::optional<RunStop>> QueueRun::start() {
   const std::int64_t wait_until_us = context_.now_us() + kErasuresWaitUs;
   while (erasures != nullptr && context_.now_us() < wait_until_us &&
          erasures->has_derived_messages(context_.sink.tenant, context_.queue)) {
-    if (lease_.lost()) co_return RunStop{QueueState::fenced, "the lease was lost"};
-    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    if (auto stop = interrupted(context_, lease_)) co_return stop;
     co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   }
   sequence_.restored(*restored);
