@@ -3,16 +3,18 @@
 namespace queen {
 
 Executor::Work Job::step(std::uint64_t run, Executor::Work work) {
-  return [this, run, work = std::move(work)]() mutable {
-    if (run != run_) return;
-    if (std::exchange(stepping_, run) == run) {
-      const MutexLock lock(owner_.mutex_);
-      status_.last_run_at = clock().wall_us();
-    }
-    counted_cpu_us_ = clock().thread_cpu_us();
-    work();
-    count_cpu();
-  };
+  return [this, run, work = std::move(work)]() mutable { run_step(run, std::move(work)); };
+}
+
+void Job::run_step(std::uint64_t run, Executor::Work work) {
+  if (!work || run != run_) return;
+  if (std::exchange(stepping_, run) == run) {
+    const MutexLock lock(owner_.mutex_);
+    status_.last_run_at = clock().wall_us();
+  }
+  counted_cpu_us_ = clock().thread_cpu_us();
+  work();
+  count_cpu();
 }
 
 void Job::count_cpu() {
@@ -28,10 +30,12 @@ void Job::suspend(std::int64_t us, Executor::Work chain) {
   const bool urgent = pace_ == Pace::reclaim && owner_.short_of_space_();
   const std::int64_t pause_us =
       owner_.pacer_.charge(urgent ? Pace::none : pace_, std::exchange(unpaced_us_, 0));
-  const auto next = std::make_shared<Executor::Work>(step(stepping_, std::move(chain)));
+  auto next = spare_ ? std::exchange(spare_, nullptr) : std::make_shared<Rest>();
+  *next = {stepping_, std::move(chain)};
   resting_ = next;
-  lane_.post_after(std::max(us, pause_us), [next] {
-    if (*next) std::exchange(*next, nullptr)();
+  lane_.post_after(std::max(us, pause_us), [this, next] {
+    spare_ = next;
+    run_step(next->run, std::exchange(next->chain, nullptr));
   });
 }
 
@@ -39,7 +43,7 @@ void Job::wake() {
   if (waking_.exchange(true)) return;
   lane_.post([this] {
     waking_ = false;
-    if (const auto next = resting_.lock(); next && *next) std::exchange(*next, nullptr)();
+    if (const auto next = resting_.lock(); next) run_step(next->run, std::exchange(next->chain, nullptr));
   });
 }
 

@@ -61,7 +61,12 @@ class Job {
 
  private:
   friend class Jobs;
+  struct Rest {
+    std::uint64_t run = 0;
+    Executor::Work chain;  // empty once the rest has ended
+  };
   Executor::Work step(std::uint64_t run, Executor::Work work);
+  void run_step(std::uint64_t run, Executor::Work work);
   void suspend(std::int64_t us, Executor::Work chain);
   void count_cpu();
 
@@ -75,7 +80,8 @@ class Job {
   // These belong to the lane.
   std::uint64_t stepping_ = 0;  // the run of the current step
   std::int64_t counted_cpu_us_ = 0, unpaced_us_ = 0;
-  std::weak_ptr<Executor::Work> resting_;  // owned by the timer of the rest
+  std::weak_ptr<Rest> resting_;  // owned by its timer, so that a lane that stops destroys the frame
+  std::shared_ptr<Rest> spare_;  // one whose timer has fired, so that an idle job allocates nothing
 };
 
 // Thread-safe, and never blocks. Stop the lanes before destroying it.
