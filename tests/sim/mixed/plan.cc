@@ -147,10 +147,13 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   if (!plan.cluster && rng.chance(80)) plan.node.sinks = 1;
   draw_log_settings(seed, rng, plan);
 
+  // Most of the CPU time goes to the lake.
+  plan.lake.sink->environment->max_window_us = rng.pick({300 * kMsUs, 600 * kMsUs});
+  plan.lake.sink->node.discovery_interval_us = 300 * kMsUs;
   std::vector<std::string>& mirrored = plan.lake.sink->environment->queues;
   mirrored.clear();
   for (const MixedPlan::Queue& queue : mixed.queues)
-    if (rng.chance(70) || (mirrored.empty() && !story.steps.empty())) mirrored.push_back(queue.name);
+    if (rng.chance(45) || (mirrored.empty() && !story.steps.empty())) mirrored.push_back(queue.name);
   if (mirrored.empty()) plan.lake.sink.reset();
 
   mixed.disks_return = disks_return(plan);
