@@ -320,7 +320,12 @@ struct RecordedReply {
     const auto impl = connection.lock();
     if (!impl) return;
     impl->disconnected = true;
-    if (auto callback = std::exchange(impl->disconnect_callback, nullptr)) callback();
+    UniqueFunction<void()> callback;
+    {
+      const MutexLock lock(impl->mutex);
+      callback = std::exchange(impl->disconnect_callback, nullptr);
+    }
+    if (callback) callback();
   }
 };
 
