@@ -45,7 +45,8 @@ def test_the_sink_tokens_and_queenctl_work_with_secrets_in_files(make_broker, bu
                               env={**os.environ, **sink, "SSL_CERT_FILE": str(pair.ca_file), **more})
 
     assert "status 401" in verify().stderr
-    verified = verify(**in_file("QUEEN_TOKEN", token(role="read-only")))
+    assert "needs the role admin" in verify(**in_file("QUEEN_TOKEN", token(role="read-only"))).stderr
+    verified = verify(**in_file("QUEEN_TOKEN", token(role="admin")))
     assert verified.returncode == 0, verified.stdout + verified.stderr
 
 
