@@ -289,6 +289,13 @@ bool MixedModel::may_settle(const Change& change, const std::string& group, cons
   if (purged || old.redriven.contains(offset)) return purged;
   if (offset < change.now.start && (lacks_history(change.rules) || left_history(where, change.queue, offset)))
     return true;
+  // The cursor moves only with the ack, when the queue may have a history again.
+  const auto& passed = partitions_.at(where).passed;
+  const auto settles_later = [&](const Request& request) {
+    return request.group == group && offset < request.first;
+  };
+  if (passed.contains(group) && offset < passed.at(group) && is_open(settle, where, settles_later))
+    return true;
   return is_open(move, where, [&](const Request& request) {
     return request.group == group && (request.first < 0 || offset < request.first);
   });
@@ -364,6 +371,8 @@ void MixedModel::delivered(const PartitionName& where, const std::string& group,
   if (const auto settled = settled_us.find({group, offset});
       settled != settled_us.end() && settled->second < began_us)
     harness_->trace.violate("a settled message is not delivered", "{} got {}", group, name_of(where, offset));
+  if (no_history_us_[where.queue] >= began_us)
+    partitions_.at(where).passed[group] = std::min(offset, state_.at(where).start);
   count(MixedEvent::delivered);
   if (offset < state_.at(where).ids_start && !state_.at(where).debt_of(group).redriven.contains(offset))
     count(MixedEvent::delivered_from_lake);

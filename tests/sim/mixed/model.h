@@ -105,6 +105,8 @@ class MixedModel {
     Messages messages;
     std::vector<Erasure> erasures;                                            // in order
     std::map<std::pair<std::string, std::int64_t>, std::int64_t> settled_us;  // virtual; by group and offset
+    // By group: a pop passed the removed messages below this offset while the queue had no history.
+    std::map<std::string, std::int64_t> passed;
   };
   // One partition, before and after some entries.
   struct Change {
