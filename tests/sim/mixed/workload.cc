@@ -10,7 +10,8 @@ namespace queen::sim {
 namespace {
 
 constexpr std::int64_t kAuditEveryUs = 500 * kMsUs, kDrainPollUs = 100 * kMsUs;
-constexpr std::int64_t kMixedDrainUsMax = 60 * kSecondUs, kRestoredUsMax = 200 * kSecondUs;
+// Draining includes the minute that compaction waits before it retries a file after a full disk.
+constexpr std::int64_t kMixedDrainUsMax = 120 * kSecondUs, kRestoredUsMax = 260 * kSecondUs;
 
 // The broker takes its nonces from libsodium, and they affect the size of compressed records.
 void seed_nonces(std::uint64_t seed) {
