@@ -157,7 +157,15 @@ Task<RequestResult<LakeMessages>> History::read(PartitionHistory partition) cons
 }
 
 Task<RequestResult<LakeOffset>> History::find(PartitionHistory partition, std::int64_t since_us) const {
-  if (!partition.may_have(since_us)) co_return LakeOffset{partition.range.end, 0};
+  // The lake has nothing from its committed time on. A restored node depends on not asking it: the files that
+  // its commit pointer names may be gone, and it continues the lake only after repeating the later erasures.
+  const auto committed_us = [&] {
+    const auto view = store_.read();
+    return machine::mirrored_before_us(view, partition.tenant, partition.queue, partition.sink,
+                                       machine::safe_time_us(view));
+  }();
+  if (!partition.may_have(since_us) || since_us >= committed_us.value_or(INT64_MAX))
+    co_return LakeOffset{partition.range.end, 0};
   partition.range.times.from = std::max(partition.range.times.from, since_us);
   auto source = source_of(partition);
   if (!source) co_return source.error();
