@@ -40,6 +40,13 @@ BOOST_DESCRIBE_STRUCT(Erasure, (),
 
 std::vector<std::string> notes_of(const store::ErasureRow& row) {
   std::vector<std::string> out;
+  if (row.derived_through != 0)
+    out.push_back(fmt::format(
+        "Erased data may remain. After a restore, an erased timer, dead letter or staged record may have "
+        "become "
+        "a message, at {} or earlier. It cannot be removed without messages that were written since the "
+        "restore. Erase the partition again to remove them all.",
+        iso_micros(row.derived_through)));
   if (row.removed == store::ErasedCounts() && row.lake.rows == 0 && row.staged.value_or(0) == 0)
     out.push_back(fmt::format("Nothing was removed{}. Check the names of the queue and the partition.",
                               row.lake.running() ? " so far" : ""));
@@ -48,10 +55,9 @@ std::vector<std::string> notes_of(const store::ErasureRow& row) {
                               *row.staged));
   if (row.repeats != 0 && row.repeats < row.before)
     out.push_back(fmt::format(
-        "This repeats the erasure of {} after a restore. An erased timer, dead letter or staged record had "
-        "become a message by then. To remove that, all messages of the partition before {} were erased, "
-        "also any that were pushed since the restore.",
-        iso_micros(row.repeats), iso_micros(row.before)));
+        "This repeats the erasure of {} after a restore. It includes the messages that erased timers, dead "
+        "letters or staged records had become since.",
+        iso_micros(row.repeats)));
   return out;
 }
 
@@ -98,9 +104,7 @@ std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
   const LakeState lake = row.lake.state;
   std::vector<std::string_view> out;
   if (row.repeats != 0)
-    out.emplace_back(
-        "What consumers and streams made of the data between the restore and this repetition. If the backup "
-        "predates the sink's first start, also the messages of timers that fired meanwhile; erase again.");
+    out.emplace_back("What consumers and streams made of the data between the restore and this repetition.");
   if (!row.staged)
     out.emplace_back(
         "Records of a Kafka transaction that was open at the time. Erase again once every node is upgraded.");

@@ -28,7 +28,7 @@ struct DueTimers {
 // Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
 // `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
 // queues that may_lack_erasures() with `restored_at`, because the timer of an erased entity would be
-// delivered, and its erasure could take later messages with it.
+// delivered.
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0);
 

@@ -24,17 +24,17 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
   using Status = PushItemOutcome::Status;
   const auto dead_letter = store::kDlq.get(cycle.view, {command.tenant, body.queue, body.dlq_id});
   if (!dead_letter) return DeadLetterReplayOutcome{Verdict::gone, 0};
+  const PushBatch& copy = body.copy.batches.at(0);
+  const std::int64_t after = last_message_time(cycle.view, command.tenant, copy.queue, copy.partition);
   auto pushed = plan(cycle, command, body.copy);
   if (!pushed) return pushed.error();
   const PushItemOutcome item = pushed->batches.at(0).items.at(0);
   if (item.status == Status::too_large)
-    return RequestError{
-        ErrorCode::too_large,
-        entry_limit_error("the message", body.copy.batches.at(0).weight(), body.copy.batch_bytes_max)};
+    return RequestError{ErrorCode::too_large,
+                        entry_limit_error("the message", copy.weight(), body.copy.batch_bytes_max)};
   if (item.status == Status::duplicate) return DeadLetterReplayOutcome{Verdict::duplicate, item.offset};
-  const PushBatch& copy = body.copy.batches.at(0);
   if (store::pid_of(cycle.view, command.tenant, copy.queue, copy.partition) == dead_letter->pid)
-    note_replayed(cycle, command.tenant, body.queue, dead_letter->pid, dead_letter->offset);
+    note_replayed(cycle, command.tenant, body.queue, *dead_letter, after);
   cycle.emit(DlqDelete{command.tenant, body.queue, body.dlq_id});
   return DeadLetterReplayOutcome{Verdict::moved, item.offset};
 }

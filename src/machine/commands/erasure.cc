@@ -32,18 +32,13 @@ DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const 
   return wire::from_json<DerivedMessages>(row->value, key).value_or(DerivedMessages());
 }
 
-// Merging two sources makes an erasure between their times remove more than it must. An erasure that a
-// restore has undone lies in a period from which nothing is stored, so the closest two are merged.
-void add_source(std::vector<DerivedMessages::Source>& sources, DerivedMessages::Source newest) {
-  std::erase_if(sources, [&](const auto& one) { return one.stored_at >= newest.stored_at; });
-  if (sources.empty() || sources.back().through < newest.through) sources.push_back(newest);
-  if (sources.size() <= DerivedMessages::kSourcesMax) return;
-  const auto gap = [](auto at) { return at[1].stored_at - at[0].stored_at; };
-  auto closest = sources.begin();
-  for (auto at = closest; at + 1 != sources.end(); ++at)
-    if (gap(at) < gap(closest)) closest = at;
-  closest->through = closest[1].through;
-  sources.erase(closest + 1);
+// The last run of a full list takes in the new one, with any messages between them.
+void add_run(std::vector<DerivedMessages::Run>& runs, const DerivedMessages::Run& run) {
+  if (runs.size() < DerivedMessages::kRunsMax) return runs.push_back(run);
+  DerivedMessages::Run& last = runs.back();
+  last.oldest = std::min(last.oldest, run.oldest);
+  last.newest = std::max({last.newest, run.newest, run.after > last.through ? run.after : 0});
+  last.through = std::max(last.through, run.through);
 }
 
 // `key` has the stage under which the row was stored so far.
@@ -87,6 +82,7 @@ class EraseStep {
     if (earlier && body_.before && earlier->before >= *body_.before)
       return EraseOutcome{out_.cursor, earlier};
     if (auto error = check()) return *error;
+    if (body_.before && writes_row_2_) extend_repetition();
     if (!find_messages() || !measure_messages()) return out_;
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
@@ -100,16 +96,24 @@ class EraseStep {
   }
 
  private:
-  // A log loses only its oldest messages, so a repetition goes on through the last one that is derived from
-  // the erased data.
-  std::optional<std::int64_t> extended_before() const {
-    if (!body_.before || !writes_row_2_) return body_.before;
+  // A log loses only its oldest messages. So a repetition goes on through the messages that are derived from
+  // erased data as long as no other message precedes them. The receipt names the rest.
+  void extend_repetition() {
+    const std::int64_t original = *body_.before;
+    const std::int64_t latest = std::max(cycle_.now, cycle_.log.max_created_at_us);
     const auto derived = find_derived(cycle_, command_.tenant, derived_key(body_.queue, body_.partition));
-    const std::int64_t newest = std::max(cycle_.now, cycle_.log.max_created_at_us);
-    std::int64_t before = *body_.before;
-    for (const auto& [stored_at, through] : derived.sources)
-      if (stored_at < *body_.before) before = std::max(before, std::min(through, newest) + 1);
-    return before;
+    for (const DerivedMessages::Run& run : derived.runs) {
+      if (run.oldest >= original || run.through < *before_ || run.through > latest) continue;
+      if (run.newest < original && run.after < *before_)
+        before_ = run.through + 1;
+      else
+        derived_through_ = run.through;
+    }
+    // Nothing was noted before the sink's first start.
+    const auto synced = sink_row(cycle_.view, command_.tenant, kErasureSyncKey);
+    const std::int64_t last = last_message_time(cycle_.view, command_.tenant, body_.queue, body_.partition);
+    if (synced && synced->created > original && last >= *before_)
+      derived_through_ = std::max(derived_through_, std::min(last, synced->created));
   }
 
   bool covers(std::int64_t time) const { return !before_ || time < *before_; }
@@ -244,9 +248,14 @@ class EraseStep {
     std::vector<Effect> deletions;
     const auto visit = [&](const store::DlqByPosKey& at, const std::vector<Uuid>& ids) {
       if (at.offset >= end_) return true;
-      for (const Uuid& id : ids)
-        if (deletions.size() < rows_left_)
+      for (const Uuid& id : ids) {
+        // The dead letter of a timer has no offset that would date it.
+        const bool is_later =
+            at.offset < 0 &&
+            !covers(store::kDlq.get(cycle_.view, {command_.tenant, body_.queue, id}).value().failed_at);
+        if (!is_later && deletions.size() < rows_left_)
           deletions.emplace_back(DlqDelete{command_.tenant, body_.queue, id});
+      }
       return deletions.size() < rows_left_;
     };
     store::kDlqByPos.each(cycle_.view, store::kDlqByPos.prefix(*pid_), visit);
@@ -324,6 +333,7 @@ class EraseStep {
     if (writes_row_2_) {
       row.staged = out_.cursor.staged;
       row.repeats = body_.before.value_or(0);
+      row.derived_through = derived_through_;
     }
     if (!sinks_mirroring(cycle_.view, command_.tenant, body_.queue).empty())
       row.lake.state = LakeErasureState::pending;
@@ -365,7 +375,8 @@ class EraseStep {
   const EraseCommand& body_;
   const store::Queue* const queue_;
   const bool writes_row_2_ = data_version(cycle_.view) >= kErasureRow2Version;
-  const std::optional<std::int64_t> before_ = extended_before();
+  std::optional<std::int64_t> before_ = body_.before;
+  std::int64_t derived_through_ = 0;  // see ErasureRow
   std::optional<Pid> pid_;
   store::Partition partition_;
   std::int64_t end_ = 0;  // the first offset that stays
@@ -393,22 +404,25 @@ Nothing plan(Cycle& cycle, const Command& command, const ErasureProgressCommand&
   return {};
 }
 
+std::int64_t last_message_time(const View& view, std::string_view tenant, std::string_view queue,
+                               std::string_view partition) {
+  const auto pid = store::pid_of(view, tenant, queue, partition);
+  const auto row = pid ? view.partition(*pid) : std::nullopt;
+  return row && row->last_offset >= 0 ? row->last_created_at : 0;
+}
+
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
-                  std::int64_t stored_at) {
-  if (stored_at >= cycle.node_started_at) return;
+                  DerivedMessages::Run run) {
+  if (run.oldest >= cycle.node_started_at) return;
   // A sink creates this row before it reads the bucket, and rewrites it afterwards.
   const auto synced = sink_row(cycle.view, tenant, kErasureSyncKey);
   if (!synced || synced->updated > std::max(cycle.node_started_at, synced->created)) return;
-  const auto pid = store::pid_of(cycle.view, tenant, queue, partition);
-  if (!pid || data_version(cycle.view) < kErasureRow2Version ||
-      sinks_with_lake(cycle.view, tenant, queue).empty())
+  if (data_version(cycle.view) < kErasureRow2Version || sinks_with_lake(cycle.view, tenant, queue).empty())
     return;
-  const store::Partition row = cycle.view.partition(*pid).value();
+  run.through = std::max(run.through, last_message_time(cycle.view, tenant, queue, partition));
   std::string key = derived_key(queue, partition);
-  const DerivedMessages earlier = find_derived(cycle, tenant, key, synced->updated);
-  DerivedMessages derived = earlier;
-  add_source(derived.sources, {stored_at, std::max(row.created_at, row.last_created_at)});
-  if (derived.sources == earlier.sources) return;
+  DerivedMessages derived = find_derived(cycle, tenant, key, synced->updated);
+  add_run(derived.runs, run);
   store::KvRow stored{.value = wire::to_json(derived),
                       .version = cycle.allocate_kv_version(),
                       .expires_at = cycle.now + kDerivedLifetimeUs,
@@ -417,19 +431,21 @@ void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queu
   cycle.emit(KvPut{tenant, std::string(kSinkNamespace), std::move(key), std::move(stored)});
 }
 
-void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue, Pid pid,
-                   std::int64_t offset) {
-  const std::string partition(cycle.view.partition_name(pid));
-  // Without the row of its append, the message is taken to be as old as it can be.
-  const auto append = offset < 0 ? std::nullopt : store::append_at(cycle.view, pid, offset);
-  std::int64_t stored_at = append ? append->created_at : cycle.view.partition(pid).value().created_at;
-  const auto derived = find_derived(cycle, tenant, derived_key(queue, partition));
-  for (const DerivedMessages::Source& source : derived.sources) {
-    if (stored_at > source.through) continue;
-    stored_at = std::min(stored_at, source.stored_at);  // the message may itself be derived
-    break;
+void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue,
+                   const store::DeadLetterRow& dead_letter, std::int64_t after) {
+  const std::string partition(cycle.view.partition_name(dead_letter.pid));
+  DerivedMessages::Run copy{after, 0,
+                            dead_letter.failed_at};  // unless the row of its append dates the message
+  if (const auto append = dead_letter.offset < 0
+                              ? std::nullopt
+                              : store::append_at(cycle.view, dead_letter.pid, dead_letter.offset)) {
+    copy.oldest = copy.newest = append->created_at;
+    const auto derived = find_derived(cycle, tenant, derived_key(queue, partition));
+    for (const DerivedMessages::Run& run : derived.runs)  // the message may itself be derived
+      if (run.after < append->created_at && append->created_at <= run.through)
+        copy = {after, run.oldest, run.newest};
   }
-  note_derived(cycle, tenant, queue, partition, stored_at);
+  note_derived(cycle, tenant, queue, partition, copy);
 }
 
 }  // namespace queen::machine::detail

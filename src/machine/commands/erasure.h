@@ -2,6 +2,7 @@
 #pragma once
 
 #include "machine/commands/command.h"
+#include "machine/model/erasures.h"
 
 namespace queen::machine {
 
@@ -31,7 +32,7 @@ struct EraseCommand {
   static constexpr std::size_t kRunningMax = 10'000;  // of a tenant
   std::string queue, partition;
   // Repeats the erasure that had this ErasureRow::before, unless it or a later one is known. Later messages
-  // stay, from the last one that was derived from older data (see DerivedMessages).
+  // stay, from the first one that is not derived from erased data (see DerivedMessages).
   std::optional<std::int64_t> before = {};
   EraseCursor cursor = {};
   ColdData cold = {};  // results of earlier cold reads
@@ -78,12 +79,15 @@ using ErasureFamily = Family<EraseCommand, ErasureProgressCommand>;
 namespace detail {
 RequestResult<EraseOutcome> plan(Cycle&, const Command&, const EraseCommand&);
 Nothing plan(Cycle&, const Command&, const ErasureProgressCommand&);
-// Call it after appending a message that is derived from data stored at `stored_at`; see DerivedMessages.
+// Returns the time of the partition's last message, or 0. A run that is about to be appended follows it.
+std::int64_t last_message_time(const View& view, std::string_view tenant, std::string_view queue,
+                               std::string_view partition);
+// Call it after appending the run, whose `through` is then at least the time of the last message.
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
-                  std::int64_t stored_at);
+                  DerivedMessages::Run run);
 // The same for the copy of a dead letter in its own partition.
-void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue, Pid pid,
-                   std::int64_t offset);
+void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue,
+                   const store::DeadLetterRow& dead_letter, std::int64_t after);
 }  // namespace detail
 
 }  // namespace queen::machine

@@ -54,6 +54,9 @@ class TimerFirePlanner {
 
   TimerFireOutcome run() {
     find_due();
+    for (const PushBatch& batch : push_.batches)
+      runs_.push_back(
+          {last_message_time(cycle_.view, command_.tenant, batch.queue, batch.partition), INT64_MAX});
     PushOutcome pushed;
     if (!push_.batches.empty()) {
       auto planned = plan(cycle_, command_, push_);
@@ -61,6 +64,8 @@ class TimerFirePlanner {
       pushed = std::move(*planned);
     }
     for (const Due& due : due_) settle(due, pushed.batches[due.batch].items[due.item]);
+    for (std::size_t b = 0; b < runs_.size(); ++b)
+      note_derived(cycle_, command_.tenant, push_.batches[b].queue, push_.batches[b].partition, runs_[b]);
     return out_;
   }
 
@@ -160,7 +165,11 @@ class TimerFirePlanner {
       return;
     }
     ++(item.status == PushItemOutcome::Status::queued ? out_.fired : out_.duplicates);
-    if (item.status == PushItemOutcome::Status::queued) note_fired(due);
+    if (item.status == PushItemOutcome::Status::queued) {
+      DerivedMessages::Run& run = runs_[due.batch];
+      run.oldest = std::min(run.oldest, due.row.created);
+      run.newest = std::max(run.newest, due.row.created);
+    }
     remove(due);
   }
 
@@ -196,13 +205,11 @@ class TimerFirePlanner {
     dead_letter.failed_at = cycle_.now;
     const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.dead_lettered);
     cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
-    note_fired(due);
+    // A repeated erasure cannot tell this row from the dead letter of a later timer, so its receipt names it.
+    note_derived(cycle_, command_.tenant, due.timer->queue, due.row.partition,
+                 {cycle_.now, due.row.created, cycle_.now, cycle_.now});
     remove(due);
     ++out_.dead_lettered;
-  }
-
-  void note_fired(const Due& due) {
-    note_derived(cycle_, command_.tenant, due.timer->queue, due.row.partition, due.row.created);
   }
 
   void remove(const Due& due) { cycle_.emit(TimerDelete{command_.tenant, due.timer->queue, due.timer->key}); }
@@ -210,6 +217,7 @@ class TimerFirePlanner {
   Cycle& cycle_;
   const Command& command_;
   const TimerFireCommand& fire_;
+  std::vector<DerivedMessages::Run> runs_;  // by batch of `push_`
   TimerFireOutcome out_;
   std::vector<Due> due_;
   PushCommand push_;

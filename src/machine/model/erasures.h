@@ -18,16 +18,16 @@ inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 // such erasures, the planner therefore notes in a KV row which messages it derives from data of before the
 // start. Log times, in µs.
 struct DerivedMessages {
-  // The partition's messages up to the time `through` may be derived from data as old as `stored_at`.
-  struct Source {
-    std::int64_t stored_at = 0, through = 0;
-    bool operator==(const Source&) const = default;
+  // The partition's messages in (`after`, `through`] include some that are derived from data as old as
+  // `oldest`. Each of them is derived from data no newer than `newest`.
+  struct Run {
+    std::int64_t after = 0, oldest = 0, newest = 0, through = 0;
   };
-  static constexpr std::size_t kSourcesMax = 8;
-  std::vector<Source> sources;  // ascending in both times
+  static constexpr std::size_t kRunsMax = 8;
+  std::vector<Run> runs;  // in the order of the log
 };
-BOOST_DESCRIBE_STRUCT(DerivedMessages::Source, (), (stored_at, through))
-BOOST_DESCRIBE_STRUCT(DerivedMessages, (), (sources))
+BOOST_DESCRIBE_STRUCT(DerivedMessages::Run, (), (after, oldest, newest, through))
+BOOST_DESCRIBE_STRUCT(DerivedMessages, (), (runs))
 
 inline Uuid erasure_hash(std::string_view partition) {
   return {xxh3_128(partition).canonical};

@@ -169,11 +169,13 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
     if (queue == nullptr || !queue->row || queue->row->uuid != staged.topic_id) continue;
     for (store::StagedAppend& append : staged.appends) {
       count_appended(out.appended, staged.topic, append.hashes.size() / kHashBytes);
+      const std::int64_t after = last_message_time(cycle_.view, key_.tenant, staged.topic, append.partition);
       append_unchecked(cycle_, command, *queue,
                        {append.partition,
                         std::move(append.hashes),
                         {std::move(append.frames), append.compressed, true, append.raw_bytes}});
-      note_derived(cycle_, key_.tenant, staged.topic, append.partition, row_->began_at());
+      note_derived(cycle_, key_.tenant, staged.topic, append.partition,
+                   {after, row_->began_at(), row_->began_at()});
     }
     if (!staged.offsets.empty()) commit_offsets(cycle_, command, store::kStaged.fields_of(key).group, staged);
   }

@@ -199,15 +199,47 @@ class RestoredErasure : public StagedErasure {
   std::int64_t before = 0;
 };
 
-TEST_F(RestoredErasure, CoversAReplayedDeadLetterAndWhatPrecedesItButNoLaterTimer) {
+TEST_F(RestoredErasure, CoversAReplayedDeadLetterButNoLaterMessageOrTimer) {
   restore();
-  node.push("p", {"between"});
   schedule("p", 1);
   replay(dead_letter, "copy");
   node.push("p", {"later"});
   const auto row = erase("p", before);
-  EXPECT_EQ(std::tuple(row.end_offset, row.repeats, row.removed.timers), std::tuple(5U, before, 0U));
+  EXPECT_EQ(std::tuple(row.end_offset, row.repeats, row.removed.timers), std::tuple(4U, before, 0U));
   EXPECT_GT(row.before, before);
+  EXPECT_EQ(row.derived_through, 0);
+}
+
+TEST_F(RestoredErasure, KeepsAMessageThatPrecedesADerivedOneAndReportsThat) {
+  restore();
+  node.push("p", {"between"});
+  replay(dead_letter, "copy");
+  const auto row = erase("p", before);
+  EXPECT_EQ(std::tuple(row.end_offset, row.before), std::tuple(3U, before));
+  EXPECT_EQ(row.derived_through, detail::last_message_time(node.store, kTenant, "q", "p"));
+  node.now += kSecond;
+  const auto again = erase("p");
+  EXPECT_EQ(std::tuple(again.end_offset, again.derived_through), std::tuple(5U, 0));
+}
+
+TEST_F(RestoredErasure, ReportsMessagesFromBeforeTheFirstStartOfTheSink) {
+  before = node.now + kSecond;
+  node.now += 2 * kSecond;
+  replay(dead_letter, "copy");
+  node.now += kSecond;
+  put_sink_row(kErasureSyncKey);
+  const auto row = erase("p", before);
+  EXPECT_EQ(row.end_offset, 3U);
+  EXPECT_GT(row.derived_through, before);
+}
+
+TEST_F(RestoredErasure, CoversMoreDerivedMessagesThanItsRowHasRuns) {
+  std::vector<decltype(stage("", 1))> open;
+  for (std::size_t i = 0; i < 2 * DerivedMessages::kRunsMax; ++i) open.push_back(stage(std::to_string(i), 1));
+  restore();
+  for (const auto& transaction : open) committed(transaction);
+  const auto row = erase("staged", before);
+  EXPECT_EQ(std::tuple(row.end_offset, row.derived_through), std::tuple(open.size(), 0));
 }
 
 TEST_F(RestoredErasure, CoversACommittedTransactionButNotOneThatBeganAfterTheStart) {

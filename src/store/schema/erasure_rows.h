@@ -67,6 +67,9 @@ struct ErasureRow {
   // Version 2. The records removed from open Kafka transactions; nullopt if those were not examined.
   std::optional<std::uint64_t> staged = {};
   std::int64_t repeats = 0;  // the `before` of the erasure that it repeats after a restore, or 0
+  // If not 0, the messages and dead letters from `before` through this time may include some that were made
+  // from erased data after the restore.
+  std::int64_t derived_through = 0;
 
   ErasureStage stage() const {
     if (!files_purged || lake.running()) return ErasureStage::running;
@@ -78,6 +81,6 @@ struct ErasureRow {
 };
 BOOST_DESCRIBE_STRUCT(ErasureRow, (),
                       (partition, before, partition_created_at, end_offset, index, removed, files_purged,
-                       lake, completed_at, staged, repeats))
+                       lake, completed_at, staged, repeats, derived_through))
 
 }  // namespace queen::store

@@ -328,6 +328,34 @@ def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_
     assert [message["transactionId"] for message in popped["messages"]] == ["later", "new"]
 
 
+@pytest.mark.full
+@pytest.mark.long
+def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_and_says_so(make_broker, bucket):
+    settings, away, held = bucket.settings("orders", **PLAIN), {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}, {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
+    broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
+    push(broker, "cust-7", "one")
+    wait_rows(broker, 1)
+    timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": "t", "txn": "timer", "delayMs": 0, "payload": "e30="}
+    assert broker.post("/api/v1/timers", {"operations": [timer]}).ok
+    broker.terminate()
+    shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
+    erase(broker.start(**held), "cust-7")
+    wait_erasure(broker, "cust-7")
+    broker.terminate()
+
+    push(restored.start(**away, **held), "cust-7", "between")
+    restored.terminate()
+    restored.start(**away)
+    wait_until(lambda: restored.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
+    restored.terminate()
+    receipt = wait_erasure(restored.start(), "cust-7")
+    assert receipt["removed"]["messages"] == 1 and receipt["notes"][0].startswith("Erased data may remain.")
+    popped = restored.pop("orders", "cust-7", consumerGroup="new", subscriptionMode="all", batch=10)
+    assert [message["transactionId"] for message in popped["messages"]] == ["between", "timer"]
+    again = erase(restored, "cust-7")
+    assert (again["removed"]["messages"], again["notes"]) == (2, [])
+
+
 @pytest.mark.long
 def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snapshot_returns(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)

@@ -141,7 +141,8 @@ void MixedModel::appended(const PartitionName& where, const LogRecord& record) {
 
 bool MixedModel::covers(const store::ErasureRow& erasure, const Record& record) const {
   if (record.offset && std::cmp_less(*record.offset, erasure.end_offset)) return true;
-  return record.accepted_us < erasure.before;
+  if (erasure.derived_through != 0 && record.kind != Record::Kind::message && record.offset) return false;
+  return record.accepted_us < (erasure.repeats != 0 ? erasure.repeats : erasure.before);
 }
 
 std::string MixedModel::erased_id_in(BytesView text, const PartitionName& where,
@@ -238,8 +239,13 @@ void MixedModel::check_erasure(const Change& change) {
 void MixedModel::check_removal(const Change& change, std::int64_t offset) {
   using enum Request::Kind;
   const PartitionName& where = change.where;
-  if (change.now.erasure && std::cmp_less(offset, change.now.erasure->end_offset)) return;
   const auto found = messages(where).find(offset);
+  if (const auto& erasure = change.now.erasure; erasure && std::cmp_less(offset, erasure->end_offset)) {
+    // A repetition after a restore must leave what was sent since.
+    if (erasure->repeats == 0 || found == messages(where).end() ||
+        records_[found->second.record].sent_us <= erasure->repeats)
+      return;
+  }
   // An unknown message was appended after the last state.
   const std::int64_t ts_us = found != messages(where).end() ? found->second.ts_us : state_.time_us;
   if (found != messages(where).end() && change.queue.mirrored && ts_us >= change.old_queue.pointer.t_end) {
