@@ -108,15 +108,15 @@ class HttpClient::Transfer {
       set(CURLOPT_CAINFO, file.c_str());
   }
 
-  Expected<Response> attempt(const Request& request, const BodySink* sink) {
+  Expected<Response> attempt(const Request& request) {
     const HeaderList headers = request_headers(endpoint_, request);
     const std::string url = endpoint_.url + request.path;
     set(CURLOPT_URL, url.c_str());
     set(CURLOPT_HTTPHEADER, headers.get());
-    prepare(request, sink);
+    prepare(request);
     const CURLcode code = curl_easy_perform(easy_.get());
     reached_ = reached_ || info<long>(CURLINFO_REQUEST_SIZE) > 0;
-    if (failure_) return *failure_;
+    if (too_large_) return Outcome(Exit::server, "the response exceeds 256 MiB; ask for fewer rows");
     if (code == CURLE_ABORTED_BY_CALLBACK) return Outcome(Exit::interrupted);
     if (code != CURLE_OK) {
       const char* why = error_[0] != '\0' ? error_.data() : curl_easy_strerror(code);
@@ -128,7 +128,7 @@ class HttpClient::Transfer {
 
   // Whether the last attempt may be repeated.
   bool may_retry(const Request& request, const Expected<Response>& last) const {
-    if (request.retry == Retry::never || streamed_ || failure_) return false;
+    if (request.retry == Retry::never || too_large_) return false;
     if (!last) return is_repeatable(request) && reached_ && last.error().exit == Exit::server;
     return last->status == 429 || (is_repeatable(request) && last->status >= 502 && last->status <= 504);
   }
@@ -149,10 +149,8 @@ class HttpClient::Transfer {
     return value;
   }
 
-  void prepare(const Request& request, const BodySink* sink) {
-    sink_ = sink;
-    streamed_ = false;
-    failure_.reset();
+  void prepare(const Request& request) {
+    too_large_ = false;
     body_.clear();
     error_[0] = '\0';
     if (request.method == "GET") {
@@ -165,9 +163,7 @@ class HttpClient::Transfer {
     set(CURLOPT_CUSTOMREQUEST, std::string(request.method).c_str());
     // libcurl repeats any request by itself if a reused connection closes before the response.
     set(CURLOPT_FRESH_CONNECT, is_repeatable(request) ? 0L : 1L);
-    set(CURLOPT_TIMEOUT_MS, sink != nullptr ? 0L : static_cast<long>(request.timeout_ms));
-    set(CURLOPT_LOW_SPEED_LIMIT, sink != nullptr ? 1L : 0L);
-    set(CURLOPT_LOW_SPEED_TIME, static_cast<long>(request.timeout_ms / 1000 + 1));
+    set(CURLOPT_TIMEOUT_MS, static_cast<long>(request.timeout_ms));
   }
 
   std::optional<std::int64_t> date_us() const {
@@ -178,24 +174,12 @@ class HttpClient::Transfer {
     return seconds * kSecondUs;
   }
 
-  Status accept(std::string_view part) {
-    if (sink_ != nullptr && info<long>(CURLINFO_RESPONSE_CODE) / 100 == 2) {
-      streamed_ = true;
-      const auto length = info<curl_off_t>(CURLINFO_CONTENT_LENGTH_DOWNLOAD_T);
-      return (*sink_)(part, length < 0 ? std::nullopt : std::optional<std::uint64_t>(length));
-    }
-    if (body_.size() + part.size() > kResponseBytesMax)
-      return Error{Errc::unavailable, "the response exceeds 256 MiB; ask for fewer rows"};
-    body_ += part;
-    return {};
-  }
-
   static std::size_t receive(char* data, std::size_t size, std::size_t count, void* self) {
     auto& transfer = *static_cast<Transfer*>(self);
-    const Status accepted = transfer.accept({data, size * count});
-    if (accepted) return size * count;
-    transfer.failure_ = accepted.error();
-    return CURL_WRITEFUNC_ERROR;
+    transfer.too_large_ = transfer.body_.size() + size * count > kResponseBytesMax;
+    if (transfer.too_large_) return CURL_WRITEFUNC_ERROR;
+    transfer.body_.append(data, size * count);
+    return size * count;
   }
 
   static int poll_interrupt(void*, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
@@ -205,10 +189,8 @@ class HttpClient::Transfer {
   const Endpoint& endpoint_;
   std::array<char, CURL_ERROR_SIZE> error_{};
   std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> easy_{curl_easy_init(), curl_easy_cleanup};
-  bool reached_ = false;  // some request of this client was sent
-  const BodySink* sink_ = nullptr;
-  bool streamed_ = false;
-  std::optional<Error> failure_;  // why the body was not accepted
+  bool reached_ = false;    // some request of this client was sent
+  bool too_large_ = false;  // the body exceeds kResponseBytesMax
   std::string body_;
 };
 
@@ -217,24 +199,24 @@ HttpClient::HttpClient(Endpoint endpoint)
 
 HttpClient::~HttpClient() = default;
 
-Expected<Response> HttpClient::perform(const Request& request, const BodySink* sink) {
+Expected<Response> HttpClient::send(const Request& request) {
   const bool has_tenant = request.path != "/health" && !request.path.starts_with("/api/cp/");
   if (has_tenant && !endpoint_.tenant.empty() && !tenant_confirmed_) {
-    auto access = perform_with_retries({.path = "/auth/access"}, nullptr);
+    auto access = send_with_retries({.path = "/auth/access"});
     if (!access || access->status == 401) return access;
     if (!access->ok()) return failure_of(*access);
     if (Outcome same = check_tenant(endpoint_, JsonView(access->body)); !same.ok()) return same;
     tenant_confirmed_ = true;
   }
-  return perform_with_retries(request, sink);
+  return send_with_retries(request);
 }
 
-Expected<Response> HttpClient::perform_with_retries(const Request& request, const BodySink* sink) {
+Expected<Response> HttpClient::send_with_retries(const Request& request) {
   SystemClock clock;
   const std::int64_t start_us = clock.mono_us();
   std::optional<std::int64_t> first_failure_us;
   for (std::int64_t backoff_ms = kBackoffMsMin;; backoff_ms = std::min(2 * backoff_ms, kBackoffMsMax)) {
-    auto response = transfer_->attempt(request, sink);
+    auto response = transfer_->attempt(request);
     if (!transfer_->may_retry(request, response)) return response;
     // A node without a leader waits for one before it responds. For a brief request, that time counts.
     if (!first_failure_us) first_failure_us = response && is_brief(request) ? start_us : clock.mono_us();
@@ -247,21 +229,11 @@ Expected<Response> HttpClient::perform_with_retries(const Request& request, cons
   }
 }
 
-Expected<Response> HttpClient::send(const Request& request) {
-  return perform(request, nullptr);
-}
-
 Expected<std::string> HttpClient::call(const Request& request) {
   auto response = send(request);
   if (!response) return response.error();
   if (!response->ok()) return failure_of(*response);
   return std::move(response->body);
-}
-
-Outcome HttpClient::download(const Request& request, const BodySink& sink) {
-  const auto response = perform(request, &sink);
-  if (!response) return response.error();
-  return response->ok() ? Outcome() : failure_of(*response);
 }
 
 Result<Endpoint> validated(Endpoint endpoint) {

@@ -34,7 +34,7 @@ struct Request {
   std::string path = {};  // percent-encoded, with the query
   std::string body = {};
   Retry retry = Retry::automatic;
-  std::int64_t timeout_ms = 60'000;  // per attempt; for download(), the longest time without any data
+  std::int64_t timeout_ms = 60'000;  // per attempt
   std::string_view content_type = "application/json";
   bool interruptible = true;  // false for a request that cleans up after Ctrl-C
   // If set, it can forbid repeating a request that may have taken effect.
@@ -48,9 +48,6 @@ struct Response {
 
   bool ok() const { return status / 100 == 2; }
 };
-
-// Receives the next part of a 2xx response. `total_bytes` is the Content-Length, if there is one.
-using BodySink = std::function<Status(std::string_view part, std::optional<std::uint64_t> total_bytes)>;
 
 // Keeps its connection open and follows no redirects. Retries for a limited time with exponential backoff,
 // and honours Retry-After. A server that was never reached is not retried. Ends with Exit::interrupted as
@@ -69,16 +66,12 @@ class HttpClient {
   Expected<Response> send(const Request& request);
   // Returns the body of a 2xx response. Any other status is an error: see failure_of().
   Expected<std::string> call(const Request& request);
-  // Like call(), but streams the body. Never retries once `sink` has been called. An error of `sink` ends the
-  // transfer and is returned.
-  Outcome download(const Request& request, const BodySink& sink);
 
   const Endpoint& endpoint() const { return endpoint_; }
 
  private:
   class Transfer;
-  Expected<Response> perform(const Request& request, const BodySink* sink);
-  Expected<Response> perform_with_retries(const Request& request, const BodySink* sink);
+  Expected<Response> send_with_retries(const Request& request);
 
   const Endpoint endpoint_;
   bool tenant_confirmed_ = false;

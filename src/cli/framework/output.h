@@ -15,7 +15,7 @@ namespace queen::cli {
 enum class Format : std::uint8_t { table, json, ndjson, yaml };
 std::optional<Format> parse_format(std::string_view name);
 
-enum class Unit : std::uint8_t { none, bytes, seconds, milliseconds };
+enum class Unit : std::uint8_t { none, bytes, seconds };
 
 // The values are SGR parameters (ECMA-48).
 enum class Color : std::uint8_t { bold = 1, faint = 2, red = 31, green = 32, yellow = 33 };

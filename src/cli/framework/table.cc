@@ -17,8 +17,7 @@ std::size_t display_width(const std::string& text) {
 
 std::string value_text(JsonView value, Unit unit = Unit::none) {
   if (value.kind() == JsonKind::number && unit == Unit::bytes) return human_bytes(value.number());
-  if (value.kind() == JsonKind::number && unit != Unit::none)
-    return human_duration(unit == Unit::seconds ? value.number() : value.number() / 1000);
+  if (value.kind() == JsonKind::number && unit == Unit::seconds) return human_duration(value.number());
   const std::string text = value.text();
   return text.empty() ? "-" : printable(text);
 }
