@@ -3,20 +3,14 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/file.h>
-#include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <system_error>
 
 namespace queen::cli {
 
-SharedDirectoryLock::~SharedDirectoryLock() {
-  if (fd_ >= 0) ::close(fd_);
-}
-
-Result<std::unique_ptr<SharedDirectoryLock>> lock_directory_shared(const std::string& directory) {
+Result<boost::scope::unique_fd> lock_directory_shared(const std::string& directory) {
   std::error_code why;
   if (!std::filesystem::is_directory(directory, why))
     return Error{Errc::not_found, fmt::format("{} is not a directory", directory)};
@@ -26,12 +20,11 @@ Result<std::unique_ptr<SharedDirectoryLock>> lock_directory_shared(const std::st
     return Error{Errc::not_found,
                  fmt::format("{} is not a data directory: it has neither store/ nor qlog/", directory)};
   const std::string path = directory + "/LOCK";
-  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0 && errno != ENOENT)
+  boost::scope::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (!fd && errno != ENOENT)
     return Error{Errc::unavailable, fmt::format("{}: {}", path, std::generic_category().message(errno)),
                  errno};
-  auto held = std::make_unique<SharedDirectoryLock>(fd);
-  if (fd < 0 || ::flock(fd, LOCK_SH | LOCK_NB) == 0) return held;
+  if (!fd || ::flock(fd.get(), LOCK_SH | LOCK_NB) == 0) return fd;
   if (errno != EWOULDBLOCK)
     return Error{Errc::unavailable,
                  fmt::format("locking {}: {}", path, std::generic_category().message(errno)), errno};

@@ -26,10 +26,6 @@ LineReader::LineReader(const std::string& path, Tick tick)
       fd_(path == "-" ? dup(STDIN_FILENO) : open(path.c_str(), O_RDONLY | O_CLOEXEC)),
       open_errno_(errno) {}
 
-LineReader::~LineReader() {
-  if (fd_ >= 0) close(fd_);
-}
-
 Expected<std::optional<std::string_view>> LineReader::next() {
   for (std::size_t searched = 0; begin_ < end_ || !at_end_;) {
     const std::string_view unread(buffer_.data() + begin_, end_ - begin_);
@@ -56,23 +52,23 @@ Expected<std::string> LineReader::rest() {
 
 std::optional<std::uint64_t> LineReader::total_bytes() const {
   struct stat status{};
-  if (fstat(fd_, &status) != 0 || !S_ISREG(status.st_mode)) return std::nullopt;
+  if (fstat(fd_.get(), &status) != 0 || !S_ISREG(status.st_mode)) return std::nullopt;
   return status.st_size;
 }
 
 Outcome LineReader::fill() {
-  if (fd_ < 0) return system_failure(open_errno_);
+  if (!fd_) return system_failure(open_errno_);
   if (end_ - begin_ > kLineBytesMax)
     return {Exit::user, fmt::format("{}: the value at line {} exceeds 64 MiB", name_, line_number_ + 1)};
   if (begin_ > 0) std::memmove(buffer_.data(), buffer_.data() + begin_, end_ - begin_);
   end_ -= std::exchange(begin_, 0);
   buffer_.resize(std::max(buffer_.size(), end_ + kReadBytes));
-  pollfd input{.fd = fd_, .events = POLLIN, .revents = 0};
+  pollfd input{.fd = fd_.get(), .events = POLLIN, .revents = 0};
   do {
     if (interrupted()) return Exit::interrupted;
     if (Outcome ticked = tick_ ? tick_() : Outcome(); !ticked.ok()) return ticked;
   } while (poll(&input, 1, kTickMs) <= 0);
-  const ssize_t count = read(fd_, buffer_.data() + end_, kReadBytes);
+  const ssize_t count = read(fd_.get(), buffer_.data() + end_, kReadBytes);
   if (count < 0) return errno == EINTR || errno == EAGAIN ? Outcome() : system_failure(errno);
   at_end_ = count == 0;
   end_ += static_cast<std::size_t>(count);

@@ -1,6 +1,7 @@
 // Reads a file or stdin.
 #pragma once
 
+#include <boost/scope/unique_fd.hpp>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -20,9 +21,6 @@ class LineReader {
 
   // `-` is stdin. If the file cannot be opened, the first read reports it.
   explicit LineReader(const std::string& path, Tick tick = {});
-  ~LineReader();
-  LineReader(const LineReader&) = delete;
-  LineReader& operator=(const LineReader&) = delete;
 
   // Returns the next line that is not blank, without its newline, or nullopt at the end. The view is valid
   // until the next call. Errors: Exit::user (unreadable, or a line is too long), Exit::interrupted, that of
@@ -43,7 +41,8 @@ class LineReader {
 
   const std::string name_;
   const Tick tick_;
-  const int fd_, open_errno_;
+  const boost::scope::unique_fd fd_;
+  const int open_errno_;
   std::string buffer_;
   std::size_t begin_ = 0, end_ = 0;  // the unread part of the buffer
   bool at_end_ = false;

@@ -6,7 +6,7 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
+#include <boost/locale/utf.hpp>
 #include <cerrno>
 #include <cstdio>
 
@@ -16,21 +16,6 @@
 
 namespace queen::cli {
 namespace {
-
-struct CodePoint {
-  char32_t value;
-  std::size_t bytes;
-};
-
-// `text` is valid UTF-8 and not empty.
-CodePoint first_code_point(std::string_view text) {
-  const auto lead = static_cast<unsigned char>(text[0]);
-  if (lead < 0x80) return {lead, 1};
-  const auto bytes = static_cast<std::size_t>(std::countl_one(lead));
-  char32_t value = lead & (0x7FU >> bytes);
-  for (std::size_t i = 1; i < bytes; ++i) value = value << 6 | (static_cast<unsigned char>(text[i]) & 0x3FU);
-  return {value, bytes};
-}
 
 bool is_control(char32_t c) {
   return c < 0x20 || (c >= 0x7F && c <= 0x9F) || (c >= 0x202A && c <= 0x202E) || (c >= 0x2066 && c <= 0x2069);
@@ -109,15 +94,15 @@ void Output::note(std::string_view text) const {
 std::string printable(std::string_view text, Newlines newlines) {
   const std::string valid = to_valid_utf8(text);
   std::string out;
-  for (std::string_view rest = valid; !rest.empty();) {
-    const auto [c, bytes] = first_code_point(rest);
+  for (auto at = valid.begin(); at != valid.end();) {
+    const auto begin = at;
+    const char32_t c = boost::locale::utf::utf_traits<char>::decode_valid(at);
     const bool kept = !is_control(c) || (newlines == Newlines::keep && (c == '\n' || c == '\t'));
     if (kept) {
-      out += rest.substr(0, bytes);
+      out.append(begin, at);
     } else {
       out += fmt::format("\\u{:04x}", static_cast<std::uint32_t>(c));
     }
-    rest.remove_prefix(bytes);
   }
   return out;
 }
