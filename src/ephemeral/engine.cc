@@ -30,17 +30,6 @@ using detail::SettleResult;
 
 namespace {
 
-detail::AckAction action_of(Status status) {
-  switch (status) {
-    case Status::done:
-      return detail::AckAction::done;
-    case Status::retry:
-      return detail::AckAction::retry;
-    default:
-      return detail::AckAction::failed;
-  }
-}
-
 void set_declaration(Engine::State& state, detail::Queue& queue, const Declaration& declaration)
     REQUIRES(state.mutex) {
   queue.declared = true;
@@ -187,9 +176,8 @@ std::vector<AckOutcome> Engine::ack(const QueueName& name, std::string_view grou
     Ring& ring = *at->second;
     detail::Cursor* cursor = ring.find(group);
     const auto limit = static_cast<std::uint32_t>(queue->options.retry_limit);
-    const SettleResult settled = cursor == nullptr
-                                     ? SettleResult::unknown
-                                     : ring.settle(*cursor, id->seq, action_of(acks[i].status), limit);
+    const SettleResult settled =
+        cursor == nullptr ? SettleResult::unknown : ring.settle(*cursor, id->seq, acks[i].status, limit);
     if (settled == SettleResult::exhausted) state.count_retry_drop(*queue);
     if (settled == SettleResult::redelivered) to_redeliver.insert(&ring);
     changed.insert(&ring);
@@ -245,10 +233,8 @@ std::uint64_t Engine::reset(const QueueName& name) {
   State::Queue* queue = state.find(name);
   if (queue == nullptr) return 0;
   const std::uint64_t dropped = queue->length;
-  for (auto& [partition, ring] : queue->rings) {
+  for (auto& [partition, ring] : queue->rings)
     while (!ring->empty()) state.drop(*queue, *ring, false);
-    ring->clear();
-  }
   queue->used_at = state.now();
   state.reschedule(*queue);
   return dropped;

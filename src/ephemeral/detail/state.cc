@@ -38,16 +38,16 @@ void Ring::take(Cursor& cursor, std::uint64_t count, std::int64_t lease_until,
   }
 }
 
-SettleResult Ring::settle(Cursor& cursor, std::uint64_t seq, AckAction action, std::uint32_t failures_max) {
+SettleResult Ring::settle(Cursor& cursor, std::uint64_t seq, Status status, std::uint32_t failures_max) {
   const auto found = cursor.in_flight.find(seq);
   if (found == cursor.in_flight.end()) return SettleResult::unknown;
   InFlight& delivery = found->second;
   if (delivery.lease_until == 0 && !delivery.expired) return SettleResult::unknown;
   end_lease(cursor, seq, delivery);
   // An expired lease has already been counted as a failure.
-  if (action == AckAction::failed && !delivery.expired) ++delivery.failures;
-  const bool exhausted = action == AckAction::failed && delivery.failures >= failures_max;
-  if (action == AckAction::done || exhausted) {
+  if (status == Status::failed && !delivery.expired) ++delivery.failures;
+  const bool exhausted = status == Status::failed && delivery.failures >= failures_max;
+  if (status == Status::done || exhausted) {
     cursor.to_redeliver.erase(seq);
     cursor.in_flight.erase(found);
     return exhausted ? SettleResult::exhausted : SettleResult::acked;
@@ -96,22 +96,9 @@ bool Ring::front_settled() const {
                      [this](const auto& one) { return one.second.settled_below() > head_; });
 }
 
-void Ring::clear() {
-  for (auto& [group, cursor] : cursors_) {
-    for (auto& [seq, delivery] : cursor.in_flight) end_lease(cursor, seq, delivery);
-    cursor.in_flight.clear();
-    cursor.to_redeliver.clear();
-    cursor.next = tail();
-  }
-  head_ = tail();
-  messages_.clear();
-  bytes_ = 0;
-}
-
 }  // namespace detail
 
 using detail::Cursor;
-using detail::LeaseSet;
 using detail::Ring;
 using detail::StoredMessage;
 
@@ -242,7 +229,7 @@ void Engine::State::register_group(Queue& queue, const PopRequest& request) {
 Cursor& Engine::State::cursor_of(Queue& queue, Ring& ring, std::string_view group) {
   if (Cursor* known = ring.find(group)) return *known;
   account(queue, kCursorBytes + static_cast<std::int64_t>(group.size()));
-  return ring.cursor(group);
+  return ring.add_cursor(group);
 }
 
 void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us) {
@@ -351,14 +338,10 @@ void Engine::State::arm() {
   executor.post_at(at, [weak = weak_from_this(), at] {
     const auto state = weak.lock();
     if (!state) return;
-    Ready callbacks;
-    {
-      const MutexLock lock(state->mutex);
-      if (state->armed_at == at) state->armed_at.reset();
-      state->run_due();
-      callbacks = std::exchange(state->ready, {});
-    }
-    for (auto& one : callbacks) one();
+    State& self = *state;
+    const detail::EngineLock guard(self);
+    if (self.armed_at == at) self.armed_at.reset();
+    self.run_due();
   });
 }
 
@@ -381,8 +364,6 @@ void Engine::State::run_due() {
 // Moves partitions out of and into the engine.
 
 namespace {
-
-using detail::Ring;
 
 PartitionData::Group group_data(const std::string& name, const detail::Cursor& cursor, std::uint64_t head) {
   PartitionData::Group out{name, cursor.next - head, {}, cursor.skipped};

@@ -56,7 +56,6 @@ struct Delivered {
   std::uint32_t attempts = 0;
   Payload payload;
 };
-enum class AckAction : std::uint8_t { done, retry, failed };
 enum class SettleResult : std::uint8_t { acked, exhausted, redelivered, unknown };
 
 // One partition of an ephemeral queue: its messages and a cursor per group. Not thread-safe.
@@ -77,10 +76,8 @@ class Ring {
   const std::map<std::string, Cursor, std::less<>>& cursors() const { return cursors_; }
 
   void append(StoredMessage message);
-  // Finds or creates the group's cursor. A new cursor starts at the oldest message.
-  Cursor& cursor(std::string_view group) {
-    const auto at = cursors_.find(group);
-    if (at != cursors_.end()) return at->second;
+  // Creates the cursor of a group that has none. It starts at the oldest message.
+  Cursor& add_cursor(std::string_view group) {
     return cursors_.emplace(group, Cursor{head_, {}, {}, 0}).first->second;
   }
   Cursor* find(std::string_view group) {
@@ -107,15 +104,13 @@ class Ring {
   // Delivers up to `count` messages, redeliveries first. A `lease_until` of 0 settles them immediately.
   void take(Cursor& cursor, std::uint64_t count, std::int64_t lease_until, std::vector<Delivered>& out);
   // Applies an ack. The group drops the message after `failures_max` failures.
-  SettleResult settle(Cursor& cursor, std::uint64_t seq, AckAction action, std::uint32_t failures_max);
+  SettleResult settle(Cursor& cursor, std::uint64_t seq, Status status, std::uint32_t failures_max);
   // Expires a lease. Returns false if the group dropped the message because it reached `failures_max`.
   bool expire(Cursor& cursor, std::uint64_t seq, std::uint32_t failures_max);
   // Removes the oldest message. If `skip` is set, groups that have not received it count it as skipped.
   StoredMessage drop_front(bool skip);
   // Returns whether every group has settled the oldest message. False if there are no groups.
   bool front_settled() const;
-  // Removes all messages and leases, and moves every cursor to the end.
-  void clear();
 
  private:
   std::uint64_t tail() const { return head_ + messages_.size(); }
@@ -130,10 +125,6 @@ class Ring {
   std::int64_t bytes_ = 0;
   std::map<std::string, Cursor, std::less<>> cursors_;  // by group
 };
-
-}  // namespace detail
-
-namespace detail {
 
 struct Waiter {
   std::uint64_t ticket = 0;  // pops are served in this order

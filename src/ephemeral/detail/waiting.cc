@@ -197,13 +197,9 @@ void Engine::State::wake(Queue& queue, std::int64_t now_us) {
     // Only the first waiter in a list may take the buffered messages; the others time out empty.
     const bool first = ref.at == ref.list->begin();
     const bool timed_out = *waiter.request.wait_until_us <= now_us;
-    if (!timed_out && !first) {
-      queue.wakes.erase(queue.wakes.begin());
-      waiter.window_until.reset();
-      continue;
-    }
     Batch batch = first ? take(queue, waiter.request, now_us, nullptr) : Batch();
-    if (!timed_out && batch.nothing_available()) {  // another pop took them; the next one starts a new window
+    // They went to another pop, so the next message starts a new window.
+    if (!timed_out && batch.nothing_available()) {
       queue.wakes.erase(queue.wakes.begin());
       waiter.window_until.reset();
       continue;
