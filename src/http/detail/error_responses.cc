@@ -5,56 +5,47 @@
 #include "base/text.h"
 
 namespace queen::http::detail {
+namespace {
 
-Response plain_text_response(int status, std::string text) {
+Response error_with_body(int status, std::string body) {
   Response response;
   response.status = status;
+  response.body = std::move(body);
+  return response;
+}
+
+}  // namespace
+
+Response plain_text_response(int status, std::string text) {
+  Response response = error_with_body(status, std::move(text));
   response.content_type = "text/plain; charset=utf-8";
-  response.body = std::move(text);
   return response;
 }
 
 Response body_budget_exhausted(const ServerSettings& settings) {
-  Response response;
-  response.status = 429;
+  const std::string error = fmt::format(
+      "request bodies fill QUEEN_HTTP_BODY_BUDGET_MB ({} bytes); retry later", settings.body_budget_bytes);
+  Response response = error_with_body(429, fmt::format(R"({{"error":"{}","code":"overloaded"}})", error));
   response.headers.emplace_back("Retry-After", "2");
-  response.body =
-      fmt::format(R"({{"error":"{}","code":"overloaded"}})",
-                  fmt::format("request bodies fill QUEEN_HTTP_BODY_BUDGET_MB ({} bytes); retry later",
-                              settings.body_budget_bytes));
   return response;
 }
 
 Response body_timed_out(std::int64_t bytes_per_s) {
-  Response response;
-  response.status = 408;
-  response.body = fmt::format(
-      R"({{"error":"the body arrived slower than {} bytes a second; retry","code":"request_timeout"}})",
-      bytes_per_s);
-  return response;
+  const std::string error = fmt::format("the body arrived slower than {} bytes a second; retry", bytes_per_s);
+  return error_with_body(408, fmt::format(R"({{"error":"{}","code":"request_timeout"}})", error));
 }
 
 Response dropped_response() {
-  Response response;
-  response.status = 500;
-  response.body = R"({"error":"the request was dropped without a response","code":"internal"})";
-  return response;
+  return error_with_body(500, R"({"error":"the request was dropped without a response","code":"internal"})");
 }
 
 Response not_ready_response() {
-  Response response;
-  response.status = 503;
-  response.body = R"({"error":"starting","code":"starting"})";
-  return response;
+  return error_with_body(503, R"({"error":"starting","code":"starting"})");
 }
 
 Response not_found_response(std::string_view path) {
-  Response response;
-  response.status = 404;
-  response.body = R"({"code":"no_such_route","error":"not found","path":)";
-  append_json_string(response.body, to_valid_utf8(path));
-  response.body += '}';
-  return response;
+  return error_with_body(404, fmt::format(R"({{"code":"no_such_route","error":"not found","path":{}}})",
+                                          json_string(to_valid_utf8(path))));
 }
 
 }  // namespace queen::http::detail

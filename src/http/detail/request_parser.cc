@@ -127,10 +127,6 @@ void HeadParser::on_header_impl(error_code&) {
   if (!forwarded_for_.empty()) request_.headers.add("x-forwarded-for", std::exchange(forwarded_for_, {}));
 }
 
-void HeadParser::on_body_init_impl(const boost::optional<std::uint64_t>&, error_code&) {}
-void HeadParser::on_chunk_header_impl(std::uint64_t, text, error_code&) {}
-void HeadParser::on_finish_impl(error_code&) {}
-
 // Bodies of known length do not pass through Beast, see RequestParser::body_buffer.
 std::size_t HeadParser::on_body_impl(text, error_code& error) {
   error = beast::http::error::unexpected_body;
