@@ -61,6 +61,7 @@ class Coverage final : public qlog::RecordReader {
   void compare_bytes(Pid pid, std::uint64_t bytes);
   void compare_row(const qlog::RecordLocation& place, const qlog::Record& record, const Partition& partition);
   void add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what);
+  void add_finding(Severity severity, FindingKind kind, Pid pid, std::string path, std::string what);
 
   const CoverageInput input_;
   Findings& findings_;
@@ -103,38 +104,35 @@ Coverage::Partition& Coverage::partition_of(Pid pid) {
 }
 
 void Coverage::add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what) {
-  Finding finding;
-  finding.kind = kind;
-  finding.path = qlog::record_path(input_.directory, place);
-  finding.position = place.position;
-  finding.what = std::move(what);
-  findings_.add(std::move(finding));
+  findings_.add({Severity::damage,
+                 Boot::starts,
+                 kind,
+                 std::move(what),
+                 qlog::record_path(input_.directory, place),
+                 place.position,
+                 {},
+                 {}});
+}
+
+void Coverage::add_finding(Severity severity, FindingKind kind, Pid pid, std::string path, std::string what) {
+  findings_.add({severity, Boot::starts, kind, std::move(what), std::move(path), std::nullopt, "partitions",
+                 store::kPartitions.key(pid)});
 }
 
 // Release 0.1 estimated what a removal frees, so a difference does not show damage.
 void Coverage::compare_bytes(Pid pid, std::uint64_t bytes) {
   const std::int64_t counted = input_.store.partition(pid)->retained_bytes;
   if (std::cmp_equal(counted, bytes)) return;
-  findings_.add({.severity = Severity::note,
-                 .kind = FindingKind::retained_bytes,
-                 .what = fmt::format("partition {} counts {} retained bytes, but its records have {}",
-                                     pid.value, counted, bytes),
-                 .path = input_.directory,
-                 .position = std::nullopt,
-                 .keyspace = "partitions",
-                 .key = store::kPartitions.key(pid)});
+  add_finding(Severity::note, FindingKind::retained_bytes, pid, input_.directory,
+              fmt::format("partition {} counts {} retained bytes, but its records have {}", pid.value,
+                          counted, bytes));
 }
 
 void Coverage::gap(Pid pid, Partition& partition, std::int64_t from, std::int64_t to) {
   partition.bytes.reset();
-  Finding finding;
-  finding.kind = FindingKind::message_coverage;
-  finding.path = fmt::format("{}/q{}", input_.directory, partition.log.value);
-  finding.keyspace = "partitions";
-  finding.key = store::kPartitions.key(pid);
-  finding.what =
-      fmt::format("offsets {} to {} of partition {} are missing from the logs", from, to, pid.value);
-  findings_.add(std::move(finding));
+  add_finding(Severity::damage, FindingKind::message_coverage, pid,
+              fmt::format("{}/q{}", input_.directory, partition.log.value),
+              fmt::format("offsets {} to {} of partition {} are missing from the logs", from, to, pid.value));
 }
 
 void Coverage::message(const qlog::RecordLocation& place, const qlog::Record& record) {
@@ -191,15 +189,10 @@ void Coverage::finish() {
     if (offset >= partition.log_start) continue;
     // Release 0.1 redrove messages from the lake without their copies.
     if (offset >= store::first_readable(input_.store, *input_.store.partition(pid))) continue;
-    Finding finding;
-    finding.kind = FindingKind::message_coverage;
-    finding.path = input_.directory;
-    finding.keyspace = "partitions";
-    finding.key = store::kPartitions.key(pid);
-    finding.what =
+    add_finding(
+        Severity::damage, FindingKind::message_coverage, pid, input_.directory,
         fmt::format("offset {} of partition {} is missing from the logs, and a dead letter refers to it",
-                    offset, pid.value);
-    findings_.add(std::move(finding));
+                    offset, pid.value));
   }
 }
 
@@ -275,20 +268,10 @@ class DataVerification {
 
  private:
   void note(FindingKind kind, const std::string& path, std::string what) {
-    findings_.add(finding(Severity::note, Boot::starts, kind, path, std::move(what)));
+    findings_.add({Severity::note, Boot::starts, kind, std::move(what), path, std::nullopt, {}, {}});
   }
   void add_fatal(FindingKind kind, const std::string& path, std::string what) {
-    findings_.add(finding(Severity::damage, Boot::refused, kind, path, std::move(what)));
-  }
-  static Finding finding(Severity severity, Boot boot, FindingKind kind, const std::string& path,
-                         std::string what) {
-    Finding out;
-    out.severity = severity;
-    out.boot = boot;
-    out.kind = kind;
-    out.path = path;
-    out.what = std::move(what);
-    return out;
+    findings_.add({Severity::damage, Boot::refused, kind, std::move(what), path, std::nullopt, {}, {}});
   }
 
   Status check_root() {

@@ -90,13 +90,13 @@ void LakePositions::add(const lake::ReadRecord& record, PartitionOffsets& seen) 
     seen.runs[offset] = end;
   if (seen.runs.size() == 1) return;
   // A manifest may have declared the new gap as lost.
-  if (highest && !joins_below) gap(record.partition, seen, at->second, offset - 1, record);
+  if (highest && !joins_below) gap(seen, at->second, offset - 1, record);
   if (seen.runs.size() > 1) gapped_.insert(record.partition);
   if (seen.runs.size() > kRunsMax) report_gaps(record.partition, seen);
 }
 
-void LakePositions::gap(const std::string& partition, PartitionOffsets& seen, std::uint64_t from,
-                        std::uint64_t to, const lake::ReadRecord& above) {
+void LakePositions::gap(PartitionOffsets& seen, std::uint64_t from, std::uint64_t to,
+                        const lake::ReadRecord& above) {
   std::uint64_t next = from;
   std::ranges::sort(seen.lost, {}, &sink::LostRange::from);
   for (const sink::LostRange& lost : seen.lost)
@@ -108,7 +108,7 @@ void LakePositions::gap(const std::string& partition, PartitionOffsets& seen, st
   seen.runs.erase(std::prev(seen.runs.end()));
   if (next > to + 1)
     findings_.add(
-        {"lost", k_, "", partition, to + 1,
+        {"lost", k_, "", above.partition, to + 1,
          fmt::format("a manifest declares offsets up to {} lost, but this record exists", next - 1)});
   if (lost_range_) lost_range_(above, from, to);
 }

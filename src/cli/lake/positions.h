@@ -60,8 +60,7 @@ class LakePositions {
  private:
   std::vector<sink::LostRange> take_lost(const lake::ReadRecord& record);
   void report_gaps(const std::string& partition, PartitionOffsets& seen);
-  void gap(const std::string& partition, PartitionOffsets& seen, std::uint64_t from, std::uint64_t to,
-           const lake::ReadRecord& above);
+  void gap(PartitionOffsets& seen, std::uint64_t from, std::uint64_t to, const lake::ReadRecord& above);
   void add(const lake::ReadRecord& record, PartitionOffsets& seen);
 
   LakeFindings& findings_;

@@ -33,14 +33,15 @@ class LakeObjectChecker {
   using EachRecord = std::function<Status(const lake::ReadRecord& record)>;
 
   // If `align` is unset, keys of any alignment are accepted.
-  LakeObjectChecker(LakeBucket& bucket, std::optional<sink::Align> align, LakeFindings& findings)
-      : bucket_(bucket), align_(align), findings_(findings) {}
+  LakeObjectChecker(LakeBucket& bucket, std::optional<sink::Align> align, LakeFindings& findings,
+                    EachRecord each)
+      : bucket_(bucket), align_(align), findings_(findings), each_(std::move(each)) {}
 
   // Checks keys, totals, checksums, order and time bounds, one object at a time. Errors: unavailable, or the
   // error from `each`.
-  Status check(const sink::Manifest& manifest, const EachRecord& each);
+  Status check(const sink::Manifest& manifest);
   // The same for a file of the inventory that ends with window `k`.
-  Status check(std::uint64_t k, const sink::LiveFile& file, const EachRecord& each);
+  Status check(std::uint64_t k, const sink::LiveFile& file);
 
  private:
   struct Totals {  // over the records of a window
@@ -52,11 +53,10 @@ class LakeObjectChecker {
   };
   void check_list(const sink::Manifest& manifest, lake::Kind kind);
   bool key_matches(const sink::Manifest& manifest, const sink::ManifestObject& object, lake::Kind kind) const;
-  Status check_object(const sink::Manifest& manifest, const sink::ManifestObject& object, Totals& totals,
-                      const EachRecord& each);
+  Status check_object(const sink::Manifest& manifest, const sink::ManifestObject& object, Totals& totals);
   Status check_columns(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes);
   Status read(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes,
-              Totals& totals, const EachRecord& each);
+              Totals& totals);
   void check_record(const sink::Manifest& manifest, const sink::ManifestObject& object,
                     const lake::ReadRecord& record, Totals& totals);
   void check_totals(const sink::Manifest& manifest, const Totals& totals);
@@ -68,6 +68,7 @@ class LakeObjectChecker {
   LakeBucket& bucket_;
   const std::optional<sink::Align> align_;
   LakeFindings& findings_;
+  const EachRecord each_;
 };
 
 // An object somewhat larger than its manifest declares is still read, so that its contents can be checked.
@@ -134,7 +135,7 @@ void LakeObjectChecker::check_list(const sink::Manifest& manifest, lake::Kind ki
                             manifest.records, manifest.bytes, records, bytes));
 }
 
-Status LakeObjectChecker::check(const sink::Manifest& manifest, const EachRecord& each) {
+Status LakeObjectChecker::check(const sink::Manifest& manifest) {
   const auto kind = kind_of(manifest);
   if (!kind) {
     add_finding("manifest", manifest, "",
@@ -146,21 +147,21 @@ Status LakeObjectChecker::check(const sink::Manifest& manifest, const EachRecord
   check_list(manifest, *kind);
   Totals totals;
   for (const sink::ManifestObject& object : manifest.objects)
-    if (auto done = check_object(manifest, object, totals, each); !done) return done;
+    if (auto done = check_object(manifest, object, totals); !done) return done;
   if (totals.whole) check_totals(manifest, totals);
   return {};
 }
 
-Status LakeObjectChecker::check(std::uint64_t k, const sink::LiveFile& file, const EachRecord& each) {
+Status LakeObjectChecker::check(std::uint64_t k, const sink::LiveFile& file) {
   sink::Manifest window;
   window.bounds = {k, file.min_ts, std::min(file.max_ts, INT64_MAX - 1) + 1};
   if (file.columns_hash != 0) window.columns.emplace_back();  // the object says which they are
   Totals totals;
-  return check_object(window, file.object, totals, each);
+  return check_object(window, file.object, totals);
 }
 
 Status LakeObjectChecker::check_object(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                                       Totals& totals, const EachRecord& each) {
+                                       Totals& totals) {
   const auto bytes = bucket_.get(object.key, read_limit(object.bytes));
   totals.whole = totals.whole && bytes && *bytes;
   if (!bytes && bytes.error().code != Errc::corrupt) return bytes.error();
@@ -179,7 +180,7 @@ Status LakeObjectChecker::check_object(const sink::Manifest& manifest, const sin
     add_finding("bytes", manifest, object.key, "sha256 does not match the manifest");
   else if (auto checked = check_columns(manifest, object, **bytes); !checked)
     return checked;
-  return read(manifest, object, **bytes, totals, each);
+  return read(manifest, object, **bytes, totals);
 }
 
 // The Iceberg table copies the manifest's statistics, and readers skip files by them.
@@ -197,7 +198,7 @@ Status LakeObjectChecker::check_columns(const sink::Manifest& manifest, const si
 }
 
 Status LakeObjectChecker::read(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                               BytesView bytes, Totals& totals, const EachRecord& each) {
+                               BytesView bytes, Totals& totals) {
   const std::uint64_t before = totals.records;
   auto reader = lake::open_object(object.key, bytes);
   if (!reader) {
@@ -214,7 +215,7 @@ Status LakeObjectChecker::read(const sink::Manifest& manifest, const sink::Manif
     }
     if (!*record) break;
     check_record(manifest, object, **record, totals);
-    if (auto done = each(**record); !done) return done;
+    if (auto done = each_(**record); !done) return done;
   }
   if (totals.records - before != object.records)
     add_finding(
@@ -421,7 +422,6 @@ Status LakeComparator::finish_partition(const std::string& partition, LogBounds 
                                         const PartitionOffsets* seen, std::int64_t begin, std::int64_t end) {
   const auto in_log = static_cast<std::uint64_t>(bounds.last_offset + 1);
   if (in_log <= bounds.log_start) return {};
-  std::uint64_t from = bounds.log_start;
   if (seen == nullptr || seen->first() > bounds.log_start) {
     const auto first = offset_for_timestamp(partition, bounds, begin);
     if (!first) return first.error();
@@ -429,7 +429,7 @@ Status LakeComparator::finish_partition(const std::string& partition, LogBounds 
       return done;
   }
   if (seen == nullptr) return {};
-  from = std::max(from, seen->end());
+  const std::uint64_t from = std::max(bounds.log_start, seen->end());
   return from < in_log ? missing(partition, from, kNoLimit, end) : Status{};
 }
 
@@ -475,7 +475,8 @@ class LakeVerification {
   LakeVerification(LakeBucket& bucket, const LakeVerifyOptions& options)
       : bucket_(bucket),
         options_(options),
-        objects_(bucket, options.align, report_.findings),
+        objects_(bucket, options.align, report_.findings,
+                 std::bind_front(&LakeVerification::add_record, this)),
         positions_(report_.findings, std::bind_front(&LakeVerification::resumes_backup, this)) {
     report_.path = bucket.path();
   }
@@ -579,9 +580,7 @@ class LakeVerification {
     previous_end_ = whole.bounds.t_end;
     positions_.begin_window(whole);
     for (const sink::LiveFile& file : summarized.content.files) {
-      auto done =
-          objects_.check(k_, file, [this](const lake::ReadRecord& record) { return add_record(record); });
-      if (!done) return done;
+      if (auto done = objects_.check(k_, file); !done) return done;
       positions_.end_window();
     }
     return {};
@@ -633,8 +632,7 @@ class LakeVerification {
     check_tiling(manifest.bounds, manifest.operation);
     previous_end_ = manifest.bounds.t_end;
     positions_.begin_window(manifest);
-    auto done =
-        objects_.check(manifest, [this](const lake::ReadRecord& record) { return add_record(record); });
+    auto done = objects_.check(manifest);
     positions_.end_window();
     last_ = manifest;
     return done;
