@@ -60,46 +60,44 @@ Result<LakeTimeRange> parse_range(const Invocation& in) {
   return range;
 }
 
-Outcome run_lake_verify(Invocation& in) {
-  const auto range = parse_range(in);
-  if (!range) return lake_failure(range.error());
-  const auto settings = read_lake_settings(in);
-  if (!settings) return lake_failure(settings.error());
-  const auto log = broker_to_compare(in, *settings);
+// Returns a Command::run that reads the options which select the lake and the time range, and calls `run`.
+auto with_lake(Outcome (*run)(Invocation&, const LakeSettings&, const LakeTimeRange&)) {
+  return [run](Invocation& in) {
+    const auto range = parse_range(in);
+    if (!range) return lake_failure(range.error());
+    const auto settings = read_lake_settings(in);
+    return settings ? run(in, *settings, *range) : lake_failure(settings.error());
+  };
+}
+
+Outcome run_lake_verify(Invocation& in, const LakeSettings& settings, const LakeTimeRange& range) {
+  const auto log = broker_to_compare(in, settings);
   if (!log) return lake_failure(log.error());
-  const LakeConnection lake(*settings);
-  LakeBucket bucket(*lake.store, settings->path);
-  const auto report = verify_lake(
-      bucket, {settings->sink, settings->align, log->get(), settings->client.bucket, range->from});
+  const LakeConnection lake(settings);
+  LakeBucket bucket(*lake.store, settings.path);
+  const auto report =
+      verify_lake(bucket, {settings.sink, settings.align, log->get(), settings.client.bucket, range.from});
   if (!report) return {Exit::unusable, report.error().what};
   in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
   return report->findings.any() ? Exit::damaged : Exit::ok;
 }
 
-Outcome run_lake_show(Invocation& in) {
-  const auto range = parse_range(in);
-  if (!range) return lake_failure(range.error());
-  const auto settings = read_lake_settings(in);
-  if (!settings) return lake_failure(settings.error());
-  const LakeConnection lake(*settings);
-  LakeBucket bucket(*lake.store, settings->path);
+Outcome run_lake_show(Invocation& in, const LakeSettings& settings, const LakeTimeRange& range) {
+  const LakeConnection lake(settings);
+  LakeBucket bucket(*lake.store, settings.path);
   const auto print = [&in](const std::string& line) { return in.out().line(line); };
   const auto done =
       in.command().name == "ls"
-          ? list_windows(bucket, *range, in.wants_json() ? ListFormat::json : ListFormat::plain, print)
-          : print_records(bucket, *range, in.text("partition"), print);
+          ? list_windows(bucket, range, in.wants_json() ? ListFormat::json : ListFormat::plain, print)
+          : print_records(bucket, range, in.text("partition"), print);
   return done || in.out().write_errno() != 0 ? Outcome() : lake_failure(done.error());
 }
 
-Outcome run_lake_restore(Invocation& in) {
-  const auto range = parse_range(in);
-  if (!range) return lake_failure(range.error());
-  const auto settings = read_lake_settings(in);
-  if (!settings) return lake_failure(settings.error());
+Outcome run_lake_restore(Invocation& in, const LakeSettings& settings, const LakeTimeRange& range) {
   const LakeRestoreOptions options{
-      .bucket_name = settings->client.bucket,
-      .into = in.text("into").value_or(settings->path.queue),
-      .range = *range,
+      .bucket_name = settings.client.bucket,
+      .into = in.text("into").value_or(settings.path.queue),
+      .range = range,
       .on_duplicate = in.flag("skip-duplicates") ? OnDuplicate::skip : OnDuplicate::stop,
       .restart = in.flag("restart"),
       .dry_run = in.flag("dry-run"),
@@ -112,50 +110,39 @@ Outcome run_lake_restore(Invocation& in) {
   const auto target = validated(*endpoint);
   if (!target) return lake_failure(target.error());
   HttpClient client(*target);
-  const LakeConnection lake(*settings);
-  LakeBucket bucket(*lake.store, settings->path);
+  const LakeConnection lake(settings);
+  LakeBucket bucket(*lake.store, settings.path);
   const auto report = restore_lake(bucket, client, options, in.out());
   if (!report) return report.error();
   in.out().line(in.wants_json() ? report->as_json() : report->as_text());
   return {};
 }
 
-struct Collected {
-  std::uint64_t files = 0, bytes = 0;
-};
-
-Result<Collected> collect_garbage(Invocation& in, const LakeSettings& settings) {
+Outcome run_lake_gc(Invocation& in, const LakeSettings& settings, const LakeTimeRange&) {
   LakeConnection lake(settings);
   LakeBucket bucket(*lake.store, settings.path);
   const std::int64_t now_us = lake.clock.wall_us();
   const std::int64_t grace_us = std::min(in.integer("grace").value_or(0), now_us / 1000) * 1000;
-  Progress progress(in.out(), "gc", Unit::none);
-  Collected collected;
+  std::optional<Progress> bar(std::in_place, in.out(), "gc", Unit::none);
+  std::uint64_t files = 0, total_bytes = 0;
   const auto collect = [&](const std::string& key, std::uint64_t bytes) -> Status {
     if (in.flag("delete")) {
       const auto removed =
           wait_for<s3::RemoveDone>([&](auto done) { lake.store->remove(key, std::move(done)); });
       if (!removed.ok()) return Error{Errc::unavailable, removed.error->message};
     }
-    collected.bytes += bytes;
-    progress.update(++collected.files, std::nullopt);
+    total_bytes += bytes;
+    bar->update(++files, std::nullopt);
     return {};
   };
   const Status found = find_unreferenced({bucket, settings.client.bucket}, now_us - grace_us, collect);
-  if (!found) return found.error();
-  return collected;
-}
-
-Outcome run_lake_gc(Invocation& in) {
-  const auto settings = read_lake_settings(in);
-  if (!settings) return lake_failure(settings.error());
-  const auto collected = collect_garbage(in, *settings);
-  if (!collected) return lake_failure(collected.error());
+  bar.reset();
+  if (!found) return lake_failure(found.error());
   const bool dry_run = !in.flag("delete");
-  const std::string amount = fmt::format("{} unreferenced files ({})", collected->files,
-                                         human_bytes(static_cast<double>(collected->bytes)));
+  const std::string amount =
+      fmt::format("{} unreferenced files ({})", files, human_bytes(static_cast<double>(total_bytes)));
   JsonObject json;
-  json.add("dryRun", dry_run).add("files", collected->files).add("bytes", collected->bytes);
+  json.add("dryRun", dry_run).add("files", files).add("bytes", total_bytes);
   const std::string text = dry_run ? "Found " + amount + "; --delete removes them" : "Deleted " + amount;
   in.out().line(in.wants_json() ? json.str() : text);
   return {};
@@ -189,7 +176,7 @@ Command lake_restore_command() {
                {"--json", Type::flag, "One JSON document instead of text"}}),
           .examples = {"queenctl lake restore orders",
                        "queenctl lake restore orders --into replay --from 2026-11-07 --to 2026-11-08"},
-          .run = run_lake_restore,
+          .run = with_lake(run_lake_restore),
           .details = kLakeRestoreDetails};
 }
 
@@ -202,7 +189,7 @@ Command lake_gc_command() {
                 "Keep what was referenced this recently; must exceed the longest query", "", "24h"},
                {"--json", Type::flag, "One JSON document instead of text"}}),
           .examples = {"queenctl lake gc orders --grace 6h --delete"},
-          .run = run_lake_gc,
+          .run = with_lake(run_lake_gc),
           .details = kLakeDetails};
 }
 
@@ -224,7 +211,7 @@ Group lake_commands() {
                       "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any"},
                      {"--json", Type::flag, "One JSON document instead of text"}}),
                 .examples = {"queenctl lake verify orders --url http://localhost:6632"},
-                .run = run_lake_verify,
+                .run = with_lake(run_lake_verify),
                 .details = kLakeDetails},
                {.name = "ls",
                 .summary = "List windows, one line each",
@@ -233,7 +220,7 @@ Group lake_commands() {
                      {"--to", Type::text, "Only windows that cover a time before this one (ISO, UTC)"},
                      {"--json", Type::flag, "One JSON object per line"}}),
                 .examples = {"queenctl lake ls orders --from 2026-11-07"},
-                .run = run_lake_show,
+                .run = with_lake(run_lake_show),
                 .details = kLakeDetails},
                {.name = "cat",
                 .summary = "Print records as JSON lines, whatever the format of the objects",
@@ -242,7 +229,7 @@ Group lake_commands() {
                      {"--to", Type::text, "Only records with a timestamp before this time (ISO, UTC)"},
                      {"--partition", Type::text, "Only records of this partition"}}),
                 .examples = {"queenctl lake cat orders --partition cust-7"},
-                .run = run_lake_show,
+                .run = with_lake(run_lake_show),
                 .details = kLakeDetails},
                lake_restore_command(),
                lake_gc_command()},
