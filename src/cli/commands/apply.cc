@@ -153,9 +153,7 @@ Outcome run_apply(Invocation& in) {
   const auto manifests = read_manifests(in.text("file").value_or("-"));
   if (!manifests) return manifests.error();
   Outcome outcome = Exit::nothing;
-  std::string rows;
-  JsonWriter out(rows);
-  out.open('[');
+  std::vector<std::string> rows;
   for (const std::string& json : *manifests) {
     const JsonView manifest(json);
     const std::string kind = manifest["kind"].text(), name = manifest["name"].text();
@@ -165,15 +163,11 @@ Outcome run_apply(Invocation& in) {
       break;
     }
     if (change->request) outcome = Exit::ok;
-    out.raw(JsonObject()
-                .text("kind", kind)
-                .text("name", name)
-                .text("action", change->action)
-                .text("detail", change->detail)
-                .str());
+    JsonObject row;
+    row.text("kind", kind).text("name", name).text("action", change->action).text("detail", change->detail);
+    rows.push_back(row.str());
   }
-  out.close(']');
-  in.out().document(rows,
+  in.out().document(json_array(rows),
                     {"", {{"KIND", "kind"}, {"NAME", "name"}, {"ACTION", "action"}, {"DETAIL", "detail"}}});
   if (in.flag("dry-run") && outcome.ok()) in.out().note("Dry run: nothing was changed");
   return outcome;

@@ -56,7 +56,7 @@ class Bench {
   }
 
   // Runs a phase and appends its row.
-  Outcome measure(std::string_view name, Outcome (Bench::*phase)(), JsonWriter& rows) {
+  Outcome measure(std::string_view name, Outcome (Bench::*phase)(), std::vector<std::string>& rows) {
     SystemClock clock;
     const std::int64_t start_us = clock.mono_us();
     Outcome outcome = (this->*phase)();
@@ -65,8 +65,8 @@ class Bench {
     JsonObject row;
     row.text("phase", name).add("messages", messages_).add("seconds", seconds);
     row.add("messagesPerSecond", static_cast<std::int64_t>(rate));
-    rows.raw(row.add("bytesPerSecond", static_cast<std::int64_t>(rate * static_cast<double>(payload_bytes_)))
-                 .str());
+    row.add("bytesPerSecond", static_cast<std::int64_t>(rate * static_cast<double>(payload_bytes_)));
+    rows.push_back(row.str());
     return outcome;
   }
 
@@ -102,23 +102,21 @@ Outcome run_bench(Invocation& in) {
   auto settings = PushSettings::of(in, queue);
   if (!settings) return settings.error();
   Bench bench(in, *std::move(settings));
-  std::string rows;
-  JsonWriter out(rows);
+  std::vector<std::string> rows;
   catch_interrupts();
-  Outcome outcome = bench.measure("push", &Bench::push, out.open('['));
-  if (outcome.ok()) outcome = bench.measure("pop and ack", &Bench::consume, out);
-  out.close(']');
+  Outcome outcome = bench.measure("push", &Bench::push, rows);
+  if (outcome.ok()) outcome = bench.measure("pop and ack", &Bench::consume, rows);
   const Request cleanup{
       .method = "DELETE", .path = "/api/v1/resources/queues/" + queue, .interruptible = false};
   if (const auto deleted = in.call(cleanup); !deleted)
     in.out().note(fmt::format("warning: cannot delete the queue {}: {}", queue, deleted.error().message));
   if (outcome.ok())
-    in.out().document(rows, {"",
-                             {{"PHASE", "phase"},
-                              {"MESSAGES", "messages"},
-                              {"TIME", "seconds", Unit::seconds},
-                              {"MESSAGES/S", "messagesPerSecond"},
-                              {"PAYLOAD/S", "bytesPerSecond", Unit::bytes}}});
+    in.out().document(json_array(rows), {"",
+                                         {{"PHASE", "phase"},
+                                          {"MESSAGES", "messages"},
+                                          {"TIME", "seconds", Unit::seconds},
+                                          {"MESSAGES/S", "messagesPerSecond"},
+                                          {"PAYLOAD/S", "bytesPerSecond", Unit::bytes}}});
   return outcome;
 }
 

@@ -3,56 +3,44 @@
 #include "cli/commands/seek.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/json_view.h"
-#include "json/writer.h"
 
 namespace queen::cli {
 namespace {
-
-constexpr Option kGroupArgument{"GROUP", Type::text, "The consumer group"};
 
 // The response has the partitions by queue. It is printed as one list, so that it fits a table and NDJSON.
 Outcome describe_group(Invocation& in) {
   const auto body = fetch_json(in, {.path = "/api/v1/consumer-groups/{GROUP}"});
   if (!body) return body.error();
-  std::string rows;
-  JsonWriter out(rows);
-  out.open('[');
+  std::vector<std::string> rows;
   for (const auto& [queue, cursors] : JsonView(*body).fields()) {
-    for (const JsonView cursor : cursors["partitions"].elements()) {
-      std::string row(cursor.json());
-      add_field(row, "queue", json_string(queue));
-      out.raw(row);
-    }
+    for (const JsonView cursor : cursors["partitions"].elements())
+      add_field(rows.emplace_back(cursor.json()), "queue", json_string(queue));
   }
-  out.close(']');
-  in.out().document(rows, {"",
-                           {{"QUEUE", "queue"},
-                            {"PARTITION", "partition"},
-                            {"CONSUMED", "totalConsumed"},
-                            {"LAG", "offsetLag"},
-                            {"BEHIND", "timeLagSeconds", Unit::seconds},
-                            {"LEASED", "leaseActive"}}});
+  in.out().document(json_array(rows), {"",
+                                       {{"QUEUE", "queue"},
+                                        {"PARTITION", "partition"},
+                                        {"CONSUMED", "totalConsumed"},
+                                        {"LAG", "offsetLag"},
+                                        {"BEHIND", "timeLagSeconds", Unit::seconds},
+                                        {"LEASED", "leaseActive"}}});
   return {};
 }
 
 Outcome list_lag(Invocation& in) {
   const auto body = fetch_json(in, {.path = "/api/v1/consumer-groups/lagging"});
   if (!body) return body.error();
-  std::string rows;
-  JsonWriter out(rows);
-  out.open('[');
+  std::vector<std::string> rows;
   for (const JsonView cursor : JsonView(*body).elements()) {
     if (in.has("cg") && cursor["consumer_group"].text() != in.text("cg")) continue;
     if (in.has("queue") && cursor["queue_name"].text() != in.text("queue")) continue;
-    out.raw(cursor.json());
+    rows.emplace_back(cursor.json());
   }
-  out.close(']');
-  in.out().document(rows, {"",
-                           {{"GROUP", "consumer_group"},
-                            {"QUEUE", "queue_name"},
-                            {"PARTITION", "partition_name"},
-                            {"LAG", "offset_lag"},
-                            {"BEHIND", "time_lag_seconds", Unit::seconds}}});
+  in.out().document(json_array(rows), {"",
+                                       {{"GROUP", "consumer_group"},
+                                        {"QUEUE", "queue_name"},
+                                        {"PARTITION", "partition_name"},
+                                        {"LAG", "offset_lag"},
+                                        {"BEHIND", "time_lag_seconds", Unit::seconds}}});
   return {};
 }
 

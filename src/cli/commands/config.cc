@@ -35,19 +35,16 @@ Outcome view_contexts(Invocation& in, Contexts& contexts) {
 }
 
 Outcome list_contexts(Invocation& in, Contexts& contexts) {
-  std::string rows;
-  JsonWriter out(rows);
-  out.open('[');
-  for (auto& [name, values] : contexts.by_name)
-    out.raw(JsonObject()
-                .text("name", name)
-                .add("current", name == contexts.current)
-                .text_or_null("server", values["server"])
-                .text_or_null("tenant", values["tenant"])
-                .str());
-  out.close(']');
+  std::vector<std::string> rows;
+  for (auto& [name, values] : contexts.by_name) {
+    JsonObject row;
+    row.text("name", name).add("current", name == contexts.current);
+    row.text_or_null("server", values["server"]).text_or_null("tenant", values["tenant"]);
+    rows.push_back(row.str());
+  }
   in.out().document(
-      rows, {"", {{"NAME", "name"}, {"CURRENT", "current"}, {"SERVER", "server"}, {"TENANT", "tenant"}}});
+      json_array(rows),
+      {"", {{"NAME", "name"}, {"CURRENT", "current"}, {"SERVER", "server"}, {"TENANT", "tenant"}}});
   return {};
 }
 

@@ -9,7 +9,6 @@
 namespace queen::cli {
 namespace {
 
-constexpr Option kControlledPartition{"PARTITION", Type::text, "The partition"};
 constexpr Option kForceUnmirrored{"--force", Type::flag, "Also if the lake would lose messages", "?force"};
 constexpr std::string_view kPauseDetails = "Pushes, and acks of earlier pops, go on.";
 
@@ -61,7 +60,7 @@ Group with_erasure(Group group) {
       {{.name = "erase",
         .summary = "Erase an entity from every node's files and from the lake",
         .options = {kQueueArgument,
-                    kControlledPartition,
+                    kPartitionArgument,
                     {"--whole-partition", Type::flag,
                      "In a numbered Kafka topic, erase the records of all keys in the partition",
                      "?wholePartition"},
@@ -74,7 +73,7 @@ Group with_erasure(Group group) {
         .details = "Removes its messages, dead letters, timers, traces and stream state. Its offsets go on."},
        {.name = "erasure",
         .summary = "Show the progress or the receipt of an erasure",
-        .options = {kQueueArgument, kControlledPartition, kWaitForReceipt},
+        .options = {kQueueArgument, kPartitionArgument, kWaitForReceipt},
         .examples = {"queenctl partition erasure orders cust-7"},
         .run = shows_erasure({.path = kErasurePath})},
        {.name = "erasures",
@@ -135,7 +134,7 @@ Group with_partition_controls(Group group) {
       {{.name = "release",
         .summary = "End a lease or a retry delay, so that the messages are delivered again now",
         .options = {kQueueArgument,
-                    kControlledPartition,
+                    kPartitionArgument,
                     kGroup,
                     {"--lease", Type::text, "Fail if another lease holds the partition", "leaseId"}},
         .examples = {"queenctl partition release orders cust-7 --cg billing"},
@@ -145,7 +144,7 @@ Group with_partition_controls(Group group) {
                       .done = "Released {PARTITION}"})},
        {.name = "skip",
         .summary = "Move a consumer group past its head message",
-        .options = {kQueueArgument, kControlledPartition, kGroup, kHead, kYesOption},
+        .options = {kQueueArgument, kPartitionArgument, kGroup, kHead, kYesOption},
         .examples = {"queenctl partition skip orders cust-7 --cg billing --offset 12 --yes"},
         .run = calls({.method = "POST",
                       .path = "/api/v1/consumer-groups/{cg}/queues/{QUEUE}/partitions/{PARTITION}/skip",
@@ -154,7 +153,7 @@ Group with_partition_controls(Group group) {
        {.name = "dead-letter",
         .summary = "Make a consumer group's head message a dead letter",
         .options = {kQueueArgument,
-                    kControlledPartition,
+                    kPartitionArgument,
                     kGroup,
                     kHead,
                     {"--error", Type::text, "The error of the dead letter", "error"}},
@@ -165,20 +164,20 @@ Group with_partition_controls(Group group) {
                    .done = "Offset {.offset} of {PARTITION} is now dead letter {.deadLetterId}"})},
        {.name = "pause",
         .summary = "Stop delivering a partition's messages to all groups",
-        .options = {kQueueArgument, kControlledPartition},
+        .options = {kQueueArgument, kPartitionArgument},
         .examples = {"queenctl partition pause orders cust-7"},
         .run =
             sets_pause("/api/v1/resources/queues/{QUEUE}/partitions/{PARTITION}/pause", "Paused {PARTITION}"),
         .details = kPauseDetails},
        {.name = "resume",
         .summary = "End the pause of a partition",
-        .options = {kQueueArgument, kControlledPartition},
+        .options = {kQueueArgument, kPartitionArgument},
         .examples = {"queenctl partition resume orders cust-7"},
         .run = sets_pause("/api/v1/resources/queues/{QUEUE}/partitions/{PARTITION}/resume",
                           "Resumed {PARTITION}")},
        {.name = "delete",
         .summary = "Delete a partition with its messages, dead letters and cursors",
-        .options = {kQueueArgument, kControlledPartition, kForceUnmirrored, kYesOption},
+        .options = {kQueueArgument, kPartitionArgument, kForceUnmirrored, kYesOption},
         .examples = {"queenctl partition delete orders cust-7 --yes"},
         .run = calls(
             {.method = "DELETE",
@@ -188,18 +187,17 @@ Group with_partition_controls(Group group) {
 }
 
 Group with_cg_controls(Group group) {
-  constexpr Option kGroup{"GROUP", Type::text, "The consumer group"};
   return with_commands(std::move(group),
                        {{.name = "pause",
                          .summary = "Stop delivering a queue's messages to a group",
-                         .options = {kGroup, kQueueArgument},
+                         .options = {kGroupArgument, kQueueArgument},
                          .examples = {"queenctl cg pause billing orders"},
                          .run = sets_pause("/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/pause",
                                            "Paused {GROUP} on {QUEUE}"),
                          .details = kPauseDetails},
                         {.name = "resume",
                          .summary = "End the pause of a group",
-                         .options = {kGroup, kQueueArgument},
+                         .options = {kGroupArgument, kQueueArgument},
                          .examples = {"queenctl cg resume billing orders"},
                          .run = sets_pause("/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/resume",
                                            "Resumed {GROUP} on {QUEUE}")}});

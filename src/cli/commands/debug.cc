@@ -35,17 +35,14 @@ using BundleFiles = std::vector<std::pair<std::string_view, std::string>>;
 
 // A consumer's error may quote the payload.
 std::string advice_without_errors(JsonView list) {
-  std::string text;
-  JsonWriter out(text);
-  out.open('[');
+  std::vector<std::string> rows;
   for (const JsonView row : list["advice"].elements()) {
-    out.open('{');
+    JsonObject kept;
     for (const auto& [name, value] : row.fields())
-      if (name != "error") out.key(name).raw(value.json());
-    out.close('}');
+      if (name != "error") kept.raw(name, value.json());
+    rows.push_back(kept.str());
   }
-  out.close(']');
-  return text;
+  return json_array(rows);
 }
 
 // Never replaces a file, and leaves none after an error.

@@ -42,6 +42,8 @@ Group with_cg_controls(Group group);
 Command search_command();  // of `messages`
 
 inline constexpr Option kQueueArgument{"QUEUE", Type::text, "The queue"};
+inline constexpr Option kPartitionArgument{"PARTITION", Type::text, "The partition"};
+inline constexpr Option kGroupArgument{"GROUP", Type::text, "The consumer group"};
 inline constexpr Option kQueueFilter{"--queue", Type::text, "Only this queue", "?queue"};
 
 // The options of `queue configure`, which are also those of a Queue manifest.

@@ -193,7 +193,6 @@ Group queue_commands() {
 }
 
 Group partition_commands() {
-  constexpr Option kPartition{"PARTITION", Type::text, "The partition"};
   return {
       .name = "partition",
       .summary = "Inspect, free, pause and delete partitions",
@@ -213,13 +212,13 @@ Group partition_commands() {
                                    {"ID", "id"}}}})},
           {.name = "describe",
            .summary = "Show each group's head message, its holder, and why it is not being delivered",
-           .options = {kQueueArgument, kPartition, {"--cg", Type::text, "Only this group", "?group"}},
+           .options = {kQueueArgument, kPartitionArgument, {"--cg", Type::text, "Only this group", "?group"}},
            .examples = {"queenctl partition describe orders cust-7"},
            .run = describe_partition},
           {.name = "seek",
            .summary = "Move a consumer group in one partition",
            .options = {kQueueArgument,
-                       kPartition,
+                       kPartitionArgument,
                        kSeekGroupOption,
                        {"--to", Type::text, kSeekToOption.help},
                        {"--offset", Type::integer, "The next message to read, instead of --to", "offset"},

@@ -1,5 +1,7 @@
 #include "cli/framework/json_view.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <charconv>
 
@@ -116,6 +118,10 @@ double JsonView::number() const {
 
 bool JsonView::is_nothing() const {
   return is_null() || json() == "false" || json() == "0" || json() == "[]";
+}
+
+std::string json_array(const std::vector<std::string>& elements) {
+  return fmt::format("[{}]", fmt::join(elements, ","));
 }
 
 }  // namespace queen::cli

@@ -44,4 +44,7 @@ class JsonView {
   JsonValue value_{.text = "null"};
 };
 
+// Joins JSON texts.
+std::string json_array(const std::vector<std::string>& elements);
+
 }  // namespace queen::cli

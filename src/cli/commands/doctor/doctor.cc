@@ -4,6 +4,7 @@
 
 #include "cli/commands/doctor/report.h"
 #include "cli/commands/groups.h"
+#include "cli/framework/json_view.h"
 #include "cli/lake/connection.h"
 #include "json/writer.h"
 
@@ -34,18 +35,15 @@ void print_as_text(Output& out, const Report& report, const std::string& server)
 }
 
 void print_as_document(Output& out, const Report& report, const std::string& server) {
-  std::string rows;
-  JsonWriter writer(rows);
-  writer.open('[');
+  std::vector<std::string> rows;
   for (const Finding& finding : report) {
     JsonObject row;
     row.text("check", finding.check).text("result", kLevelNames[static_cast<std::size_t>(finding.level)]);
     row.text("detail", to_valid_utf8(finding.detail)).text_or_null("remedy", finding.remedy);
-    writer.raw(
-        row.text_or_null("command", finding.command).text_or_null("link", url_of(finding, server)).str());
+    row.text_or_null("command", finding.command).text_or_null("link", url_of(finding, server));
+    rows.push_back(row.str());
   }
-  writer.close(']');
-  out.document(rows);
+  out.document(json_array(rows));
 }
 
 Outcome run_checks(Invocation& in) {
