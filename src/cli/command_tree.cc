@@ -7,8 +7,7 @@ namespace queen::cli {
 const std::vector<Group>& command_tree() {
   // clang-format off
   static const std::vector<Group> tree = {
-      push_commands(),
-      tail_commands(),
+      {.name = "", .commands = {push_command(), tail_command()}},
       consume_commands(),
       lease_commands(),
       with_queue_controls(queue_commands()),
@@ -18,11 +17,11 @@ const std::vector<Group>& command_tree() {
       messages_commands(),
       dlq_commands(),
       kv_commands(),
-      apply_commands(),
+      {.name = "", .commands = {apply_command()}},
       status_commands(),
-      doctor_commands(),
+      {.name = "", .commands = {doctor_command()}},
       debug_commands(),
-      bench_commands(),
+      {.name = "", .commands = {bench_command()}},
       cluster_commands(),
       tenant_commands(),
       s3_commands(),
@@ -30,8 +29,7 @@ const std::vector<Group>& command_tree() {
       backup_commands(),
       data_commands(),
       config_commands(),
-      completion_commands(),
-      docs_commands(),
+      {.name = "", .commands = {completion_command(), docs_command()}},
   };
   // clang-format on
   return tree;

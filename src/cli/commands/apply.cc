@@ -175,25 +175,23 @@ Outcome run_apply(Invocation& in) {
 
 }  // namespace
 
-Group apply_commands() {
-  return {
-      .name = "",
-      .commands = {
-          {.name = "apply",
-           .summary = "Create and update queues and consumer groups from YAML",
-           .options = {{"-f,--file!", Type::file, "Manifests separated by ---; - for stdin"},
-                       {"--dry-run", Type::flag, "Show the changes and make none"}},
-           .examples = {"queenctl apply --file queues.yaml --dry-run",
-                        "echo '{kind: Queue, name: orders, options: {leaseTime: 30}}' | queenctl apply -f -",
-                        "echo '{kind: ConsumerGroup, name: billing, queue: orders, from: beginning}' | "
-                        "queenctl apply -f -"},
-           .run = run_apply,
-           .details = "A Queue has name and options, with the names and units of the API; options that it "
-                      "omits keep their\n"
-                      "values. A ConsumerGroup has name, queue and from (beginning or now); one that "
-                      "exists is never moved, and\n"
-                      "creating one also creates the partition Default. Nothing is deleted. The status is "
-                      "4 if nothing differs."}}};
+Command apply_command() {
+  return {.name = "apply",
+          .summary = "Create and update queues and consumer groups from YAML",
+          .options = {{"-f,--file!", Type::file, "Manifests separated by ---; - for stdin"},
+                      {"--dry-run", Type::flag, "Show the changes and make none"}},
+          .examples = {"queenctl apply --file queues.yaml --dry-run",
+                       "echo '{kind: Queue, name: orders, options: {leaseTime: 30}}' | queenctl apply -f -",
+                       "echo '{kind: ConsumerGroup, name: billing, queue: orders, from: beginning}' | "
+                       "queenctl apply -f -"},
+          .run = run_apply,
+          .details =
+              "A Queue has name and options, with the names and units of the API; options that it "
+              "omits keep their\n"
+              "values. A ConsumerGroup has name, queue and from (beginning or now); one that "
+              "exists is never moved, and\n"
+              "creating one also creates the partition Default. Nothing is deleted. The status is "
+              "4 if nothing differs."};
 }
 
 }  // namespace queen::cli

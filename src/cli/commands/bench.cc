@@ -122,21 +122,19 @@ Outcome run_bench(Invocation& in) {
 
 }  // namespace
 
-Group bench_commands() {
-  return {
-      .name = "",
-      .commands = {{.name = "bench",
-                    .summary = "Measure the rates of pushing and of consuming",
-                    .options = {{"-n,--messages", Type::integer, "How many messages", "", "200000"},
-                                {"--size", Type::integer, "Bytes per payload", "", "256"},
-                                {"--partitions", Type::integer, "How many partitions", "", "16"},
-                                {"--batch", Type::integer, "Messages per request, 1 to 100000", "", "1000"},
-                                kConcurrencyOption},
-                    .examples = {"queenctl bench", "queenctl bench -n 1000000 --size 1024 --batch 100"},
-                    .run = run_bench,
-                    .details =
-                        "It writes to a new queue and deletes it at the end, which needs the admin role. It "
-                        "loads the server."}}};
+Command bench_command() {
+  return {.name = "bench",
+          .summary = "Measure the rates of pushing and of consuming",
+          .options = {{"-n,--messages", Type::integer, "How many messages", "", "200000"},
+                      {"--size", Type::integer, "Bytes per payload", "", "256"},
+                      {"--partitions", Type::integer, "How many partitions", "", "16"},
+                      {"--batch", Type::integer, "Messages per request, 1 to 100000", "", "1000"},
+                      kConcurrencyOption},
+          .examples = {"queenctl bench", "queenctl bench -n 1000000 --size 1024 --batch 100"},
+          .run = run_bench,
+          .details =
+              "It writes to a new queue and deletes it at the end, which needs the admin role. It "
+              "loads the server."};
 }
 
 }  // namespace queen::cli

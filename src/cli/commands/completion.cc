@@ -135,15 +135,13 @@ Outcome print_completions(std::vector<std::string> words) {
   return {};
 }
 
-Group completion_commands() {
-  return {
-      .name = "",
-      .commands = {{.name = "completion",
-                    .summary = "Print the completion script of a shell",
-                    .options = {{"SHELL", Type::text, "bash, zsh or fish"}},
-                    .examples = {"source <(queenctl completion bash)", "source <(queenctl completion zsh)",
-                                 "queenctl completion fish > ~/.config/fish/completions/queenctl.fish"},
-                    .run = print_script}}};
+Command completion_command() {
+  return {.name = "completion",
+          .summary = "Print the completion script of a shell",
+          .options = {{"SHELL", Type::text, "bash, zsh or fish"}},
+          .examples = {"source <(queenctl completion bash)", "source <(queenctl completion zsh)",
+                       "queenctl completion fish > ~/.config/fish/completions/queenctl.fish"},
+          .run = print_script};
 }
 
 }  // namespace queen::cli

@@ -97,12 +97,11 @@ Outcome print_reference(Invocation& in) {
 
 }  // namespace
 
-Group docs_commands() {
-  return {.name = "",
-          .commands = {{.name = "docs",
-                        .summary = "Print the reference of all commands as Markdown",
-                        .examples = {"queenctl docs | less"},
-                        .run = print_reference}}};
+Command docs_command() {
+  return {.name = "docs",
+          .summary = "Print the reference of all commands as Markdown",
+          .examples = {"queenctl docs | less"},
+          .run = print_reference};
 }
 
 }  // namespace queen::cli

@@ -1,4 +1,4 @@
-// The command groups. Each is defined in the file or folder of its name.
+// The commands and their groups. Each is defined in the file or folder of its name.
 #pragma once
 
 #include <vector>
@@ -7,13 +7,13 @@
 
 namespace queen::cli {
 
-Group push_commands();     // push
+Command push_command();
 Group consume_commands();  // pop, ack, tx
 Group lease_commands();    // in consume.cc
-Group tail_commands();     // tail
+Command tail_command();
 Group queue_commands();
 Group partition_commands();  // in queue.cc
-Group apply_commands();      // apply
+Command apply_command();
 Group cg_commands();
 Group lag_commands();  // lag, replay; in cg.cc
 Group messages_commands();
@@ -27,12 +27,12 @@ Group backup_commands();  // backup, verify-backup, restore
 Group tenant_commands();
 Group cluster_commands();
 Group status_commands();  // status, ping, version
-Group doctor_commands();  // doctor
-Group bench_commands();   // bench
+Command doctor_command();
+Command bench_command();
 Group debug_commands();
 Group config_commands();
-Group completion_commands();  // completion
-Group docs_commands();        // docs
+Command completion_command();
+Command docs_command();
 
 // These add the commands of controls.cc.
 Group with_queue_controls(Group group);

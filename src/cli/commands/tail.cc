@@ -173,25 +173,24 @@ Outcome run_tail(Invocation& in) {
 
 }  // namespace
 
-Group tail_commands() {
-  return {
-      .name = "",
-      .commands = {{.name = "tail",
-                    .summary = "Print a queue's messages as JSON lines without consuming them",
-                    .options = {kQueueArgument,
-                                {"-f,--follow", Type::flag, "Keep printing new messages until Ctrl-C"},
-                                {"--last", Type::integer,
-                                 "Start this many messages before the end of each partition; 10 if absent"},
-                                {"--from", Type::time, "Start at this time, or at the beginning"},
-                                {"-p,--partition", Type::text, "Only this partition"},
-                                {"-n,--limit", Type::integer, "End after this many messages"},
-                                {"--payloads", Type::flag, "Print only the payloads"}},
-                    .examples = {"queenctl tail orders --follow",
-                                 "queenctl tail orders --from '15m ago' --partition cust-7",
-                                 "queenctl tail orders --from beginning --payloads > orders.ndjson"},
-                    .run = run_tail,
-                    .details = "It takes no lease and creates no consumer group. Messages are in order "
-                               "within each partition."}}};
+Command tail_command() {
+  return {.name = "tail",
+          .summary = "Print a queue's messages as JSON lines without consuming them",
+          .options = {kQueueArgument,
+                      {"-f,--follow", Type::flag, "Keep printing new messages until Ctrl-C"},
+                      {"--last", Type::integer,
+                       "Start this many messages before the end of each partition; 10 if absent"},
+                      {"--from", Type::time, "Start at this time, or at the beginning"},
+                      {"-p,--partition", Type::text, "Only this partition"},
+                      {"-n,--limit", Type::integer, "End after this many messages"},
+                      {"--payloads", Type::flag, "Print only the payloads"}},
+          .examples = {"queenctl tail orders --follow",
+                       "queenctl tail orders --from '15m ago' --partition cust-7",
+                       "queenctl tail orders --from beginning --payloads > orders.ndjson"},
+          .run = run_tail,
+          .details =
+              "It takes no lease and creates no consumer group. Messages are in order "
+              "within each partition."};
 }
 
 }  // namespace queen::cli

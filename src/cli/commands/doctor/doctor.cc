@@ -67,24 +67,22 @@ Outcome run_checks(Invocation& in) {
 }  // namespace
 }  // namespace doctor
 
-Group doctor_commands() {
+Command doctor_command() {
   std::vector<Option> options = bucket_options();
   options.push_back({"--lag", Type::seconds, "Report a backlog from this age; 5m if absent"});
-  return {
-      .name = "",
-      .commands = {{.name = "doctor",
-                    .summary = "Check a node, its peers, queues and bucket, and say what to change",
-                    .options = std::move(options),
-                    .examples = {"queenctl doctor --server https://queen.example.com:6632",
-                                 "(set -a; . /etc/queen/queen.env; queenctl doctor)"},
-                    .run = doctor::run_checks,
-                    .details =
-                        "It checks readiness, versions, clocks, authentication and TLS, and shows the "
-                        "broker's advice. With the sink's\n"
-                        "QUEEN_S3_* variables, it also lists the bucket and writes, reads and deletes "
-                        "PREFIX/_queenctl-doctor.\n"
-                        "The status is 1 if a check fails, and 2 if the node cannot be reached. Warnings do "
-                        "not change it."}}};
+  return {.name = "doctor",
+          .summary = "Check a node, its peers, queues and bucket, and say what to change",
+          .options = std::move(options),
+          .examples = {"queenctl doctor --server https://queen.example.com:6632",
+                       "(set -a; . /etc/queen/queen.env; queenctl doctor)"},
+          .run = doctor::run_checks,
+          .details =
+              "It checks readiness, versions, clocks, authentication and TLS, and shows the "
+              "broker's advice. With the sink's\n"
+              "QUEEN_S3_* variables, it also lists the bucket and writes, reads and deletes "
+              "PREFIX/_queenctl-doctor.\n"
+              "The status is 1 if a check fails, and 2 if the node cannot be reached. Warnings do "
+              "not change it."};
 }
 
 }  // namespace queen::cli

@@ -154,42 +154,39 @@ Outcome run_push(Invocation& in) {
 
 }  // namespace
 
-Group push_commands() {
+Command push_command() {
   return {
-      .name = "",
-      .commands = {
-          {.name = "push",
-           .summary = "Push one message, or a stream of JSON lines",
-           .options = {kQueueArgument,
-                       {"-d,--data", Type::json, "The payload of one message"},
-                       {"-f,--file", Type::file, "One payload per line; stdin if absent or -"},
-                       {"-p,--partition", Type::text, "The partition of every message"},
-                       {"--partition-key", Type::text,
-                        "The payload's field that names the partition, such as customer.id"},
-                       {"--transaction-id", Type::text,
-                        "The id of --data, or the prefix of the ids of a stream"},
-                       {"--trace-id", Type::text, "A UUID for every message"},
-                       {"-H,--header", Type::list, "NAME=VALUE, a header of every message"},
-                       {"--key", Type::text, "The key of every message"},
-                       {"--timestamp", Type::time, "The producer's timestamp of every message"},
-                       {"--binary", Type::flag, "Push the whole input as one binary value"},
-                       {"--wrapped", Type::flag,
-                        "Lines are objects with data and the other fields that tail and pop print"},
-                       {"--batch", Type::integer,
-                        "Messages per request, 1 to 100000; if absent, up to 10000 as the server allows"},
-                       kConcurrencyOption,
-                       {"--dry-run", Type::flag, "Check the input and push nothing"}},
-           .examples = {R"(queenctl push orders --partition cust-7 --data '{"total":12.50}')",
-                        "queenctl push orders --file orders.ndjson --partition-key customer.id",
-                        "queenctl push images --binary --file logo.png -H content-type=image/png",
-                        "queenctl tail orders --from beginning | queenctl push orders-copy --wrapped"},
-           .run = run_push,
-           .details =
-               "Each partition keeps the order of the input. A message's transaction id is a prefix and its "
-               "line number,\n"
-               "so a request that is repeated within the queue's dedupWindowSeconds stores nothing twice. A "
-               "bad line\n"
-               "ends the command after the lines before it have been pushed."}}};
+      .name = "push",
+      .summary = "Push one message, or a stream of JSON lines",
+      .options = {kQueueArgument,
+                  {"-d,--data", Type::json, "The payload of one message"},
+                  {"-f,--file", Type::file, "One payload per line; stdin if absent or -"},
+                  {"-p,--partition", Type::text, "The partition of every message"},
+                  {"--partition-key", Type::text,
+                   "The payload's field that names the partition, such as customer.id"},
+                  {"--transaction-id", Type::text, "The id of --data, or the prefix of the ids of a stream"},
+                  {"--trace-id", Type::text, "A UUID for every message"},
+                  {"-H,--header", Type::list, "NAME=VALUE, a header of every message"},
+                  {"--key", Type::text, "The key of every message"},
+                  {"--timestamp", Type::time, "The producer's timestamp of every message"},
+                  {"--binary", Type::flag, "Push the whole input as one binary value"},
+                  {"--wrapped", Type::flag,
+                   "Lines are objects with data and the other fields that tail and pop print"},
+                  {"--batch", Type::integer,
+                   "Messages per request, 1 to 100000; if absent, up to 10000 as the server allows"},
+                  kConcurrencyOption,
+                  {"--dry-run", Type::flag, "Check the input and push nothing"}},
+      .examples = {R"(queenctl push orders --partition cust-7 --data '{"total":12.50}')",
+                   "queenctl push orders --file orders.ndjson --partition-key customer.id",
+                   "queenctl push images --binary --file logo.png -H content-type=image/png",
+                   "queenctl tail orders --from beginning | queenctl push orders-copy --wrapped"},
+      .run = run_push,
+      .details =
+          "Each partition keeps the order of the input. A message's transaction id is a prefix and its "
+          "line number,\n"
+          "so a request that is repeated within the queue's dedupWindowSeconds stores nothing twice. A "
+          "bad line\n"
+          "ends the command after the lines before it have been pushed."};
 }
 
 }  // namespace queen::cli
