@@ -57,14 +57,10 @@ std::string describe_record(std::uint64_t window, std::string_view partition, st
 
 // Returns `head` and one push operation as a binary transaction (docs/formats/wire.md).
 std::string binary_transaction(std::string_view head, const JsonView& push, BytesView payload) {
-  const auto append_text = [](Bytes& out, std::string_view text) {
-    append_le(out, static_cast<std::uint16_t>(text.size()));
-    out += text;
-  };
   SystemRandom random;
   Bytes frame(1, '\0');
   frame += make_uuid_v7(SystemClock().wall_us(), random).view();
-  append_text(frame, push["transactionId"].text());
+  append_sized16(frame, push["transactionId"].text());
   frame += payload;
   Bytes frames;
   append_sized32(frames, frame);
@@ -74,8 +70,8 @@ std::string binary_transaction(std::string_view head, const JsonView& push, Byte
   Bytes body("QTB1\0", 5);
   append_sized32(body, head);
   append_le<std::uint32_t>(body, 1);  // groups
-  append_text(body, push["queue"].text());
-  append_text(body, push["partition"].text());
+  append_sized16(body, push["queue"].text());
+  append_sized16(body, push["partition"].text());
   append_le<std::uint32_t>(body, 1);  // messages
   append_sized32(body, compressed);
   return body;
