@@ -11,7 +11,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -137,15 +136,12 @@ Error ArchiveFile::system_error(Errc code, std::string_view action) const {
           cause};
 }
 
-// Writes all of the bytes.
-using ByteSink = std::function<Status(BytesView bytes)>;
-
 // Writes a backup as a tar archive, with libarchive. Bytes: docs/formats/backup.md.
-// Not thread-safe, and unusable after an error. Errors: those of the sink.
+// Not thread-safe, and unusable after an error. Errors: those of the file.
 class ArchiveWriter {
  public:
-  // `manifest` is the result of decode_backup_manifest(), and outlives the writer.
-  ArchiveWriter(const broker::BackupManifest& manifest, ByteSink sink);
+  // `manifest` is the result of decode_backup_manifest(). It and `output` outlive the writer.
+  ArchiveWriter(const broker::BackupManifest& manifest, ArchiveFile& output);
   ~ArchiveWriter();
   ArchiveWriter(const ArchiveWriter&) = delete;
   ArchiveWriter& operator=(const ArchiveWriter&) = delete;
@@ -164,35 +160,35 @@ class ArchiveWriter {
   Error failure() const;
 
   const broker::BackupManifest& manifest_;
-  const ByteSink sink_;
-  std::optional<Error> sink_error_;
+  ArchiveFile& output_;
+  std::optional<Error> output_error_;
   archive* const archive_;
   Checksums checksums_;
   std::size_t group_ = 0, file_ = 0;  // of the next piece
   std::uint64_t offset_ = 0;
 };
 
-ArchiveWriter::ArchiveWriter(const broker::BackupManifest& manifest, ByteSink sink)
-    : manifest_(manifest), sink_(std::move(sink)), archive_(archive_write_new()) {}
+ArchiveWriter::ArchiveWriter(const broker::BackupManifest& manifest, ArchiveFile& output)
+    : manifest_(manifest), output_(output), archive_(archive_write_new()) {}
 
 // Otherwise libarchive would pad and end an incomplete archive.
 ArchiveWriter::~ArchiveWriter() {
-  sink_error_ = Error{Errc::unavailable, "the archive was abandoned"};
+  output_error_ = Error{Errc::unavailable, "the archive was abandoned"};
   archive_write_free(archive_);
 }
 
 Status ArchiveWriter::begin() {
-  const auto to_sink = [](archive*, void* data, const void* bytes, std::size_t size) -> la_ssize_t {
+  const auto to_output = [](archive*, void* data, const void* bytes, std::size_t size) -> la_ssize_t {
     auto& self = *static_cast<ArchiveWriter*>(data);
-    if (self.sink_error_) return -1;
-    auto written = self.sink_({static_cast<const char*>(bytes), size});
+    if (self.output_error_) return -1;
+    auto written = self.output_.write({static_cast<const char*>(bytes), size});
     if (written) return static_cast<la_ssize_t>(size);
-    self.sink_error_ = std::move(written).error();
+    self.output_error_ = std::move(written).error();
     return -1;
   };
   if (archive_write_set_format_pax_restricted(archive_) != ARCHIVE_OK ||
       archive_write_set_bytes_per_block(archive_, 0) != ARCHIVE_OK ||
-      archive_write_open(archive_, this, nullptr, to_sink, nullptr) != ARCHIVE_OK)
+      archive_write_open(archive_, this, nullptr, to_output, nullptr) != ARCHIVE_OK)
     return failure();
   const std::string text = broker::encode_backup_manifest(manifest_);
   Status done = begin_member(std::string(kManifestMember), text.size());
@@ -225,7 +221,7 @@ Status ArchiveWriter::end_file(const std::string& name) {
   if (!complete()) return {};
   Status done = begin_member(std::string(kChecksumsMember), checksums_.text().size());
   if (done) done = write_data(checksums_.text());
-  if (done && (archive_write_close(archive_) != ARCHIVE_OK || sink_error_)) return failure();
+  if (done && (archive_write_close(archive_) != ARCHIVE_OK || output_error_)) return failure();
   return done;
 }
 
@@ -247,7 +243,7 @@ Status ArchiveWriter::write_data(BytesView bytes) {
 }
 
 Error ArchiveWriter::failure() const {
-  if (sink_error_) return *sink_error_;
+  if (output_error_) return *output_error_;
   const char* text = archive_error_string(archive_);
   return {Errc::unavailable,
           fmt::format("writing the archive: {}", text != nullptr ? text : "unknown error")};
@@ -358,8 +354,8 @@ Expected<replica::Chunk> fetch_chunk(HttpClient& client, const std::string& rout
 }
 
 Outcome copy_chunks(HttpClient& client, const std::string& route, const broker::BackupManifest& manifest,
-                    const ByteSink& sink, Progress& progress) {
-  ArchiveWriter archive(manifest, sink);
+                    ArchiveFile& file, Progress& progress) {
+  ArchiveWriter archive(manifest, file);
   if (auto begun = archive.begin(); !begun) return begun.error();
   const std::uint64_t total_bytes = manifest.bytes();
   for (std::uint64_t number = 0, bytes = 0; !archive.complete(); ++number) {
@@ -375,10 +371,9 @@ Outcome copy_chunks(HttpClient& client, const std::string& route, const broker::
 }
 
 // Takes a backup of a running node (docs/formats/backup.md).
-// Writes the archive to `sink`, holding one chunk at a time. Blocks. Whether or not it succeeds, it asks the
+// Writes the archive to `file`, holding one chunk at a time. Blocks. Whether or not it succeeds, it asks the
 // node to release the backup.
-Expected<broker::BackupManifest> download_backup(HttpClient& client, const ByteSink& sink,
-                                                 Progress& progress) {
+Expected<broker::BackupManifest> download_backup(HttpClient& client, ArchiveFile& file, Progress& progress) {
   const auto created = client.call({.method = "POST",
                                     .path = std::string(kBackupsRoute),
                                     .retry = Retry::brief,
@@ -388,7 +383,7 @@ Expected<broker::BackupManifest> download_backup(HttpClient& client, const ByteS
   const std::string route = fmt::format("{}/{}", kBackupsRoute, percent_encode_name(response["id"].text()));
   auto manifest = broker::decode_backup_manifest(response["manifest"].json());
   const Outcome copied =
-      manifest ? copy_chunks(client, route, *manifest, sink, progress) : Outcome(manifest.error());
+      manifest ? copy_chunks(client, route, *manifest, file, progress) : Outcome(manifest.error());
   // If this fails, the node releases the backup when it has been idle for long enough.
   static_cast<void>(client.send({.method = "DELETE",
                                  .path = route,
@@ -493,7 +488,7 @@ Outcome run_backup(Invocation& in) {
   if (auto created = file.create(); !created) return created.error();
   HttpClient client(*endpoint);
   std::optional<Progress> bar(std::in_place, in.out(), "backup", Unit::bytes);
-  const auto manifest = download_backup(client, [&file](BytesView bytes) { return file.write(bytes); }, *bar);
+  const auto manifest = download_backup(client, file, *bar);
   if (!manifest) return unless_interrupted(manifest.error());
   if (auto committed = file.commit(); !committed) return committed.error();
   bar.reset();
