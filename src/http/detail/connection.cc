@@ -26,8 +26,6 @@ Connection::Connection(Worker& worker, Socket socket)
       stream_(std::move(socket), worker.shared().certificate.get()),
       parser_(limits_of(worker.shared().settings)) {}
 
-Connection::~Connection() = default;
-
 void Connection::start(Handle handle) {
   handle_ = handle;
   if (!worker_.poller().watch(stream_.descriptor(), static_cast<WorkerConnection*>(this))) return close();
@@ -105,7 +103,6 @@ bool Connection::notify_disconnect(Responder::Impl& impl) {
   {
     const MutexLock lock(impl.mutex);
     call = std::move(impl.disconnect_callback);
-    impl.disconnect_callback = nullptr;
   }
   if (!call) return false;
   call();

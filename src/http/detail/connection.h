@@ -18,7 +18,6 @@ namespace queen::http::detail {
 class Connection final : public WorkerConnection, public std::enable_shared_from_this<Connection> {
  public:
   Connection(Worker& worker, Socket socket);
-  ~Connection() override;
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
 

@@ -69,7 +69,6 @@ void Shared::maybe_drained(Force force) {
   {
     const MutexLock lock(drain_mutex);
     call = std::move(drained);
-    drained = nullptr;
   }
   if (call) call();
 }
@@ -78,8 +77,6 @@ Worker::Worker(std::shared_ptr<Shared> shared)
     : shared_(std::move(shared)),
       executor_(std::make_unique<WorkerExecutor>(*this)),
       date_(http_date(shared_->clock.wall_us())) {}
-
-Worker::~Worker() = default;
 
 void Worker::start(int number) {
   sweep_timer_.expire_after(sweep_period(shared_->settings));
