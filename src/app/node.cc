@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "advice/routes.h"
-#include "app/node.h"
 #include "base/async/pool.h"
 #include "base/mutex.h"
 #include "broker/encryption_keys.h"
