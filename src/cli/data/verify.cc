@@ -41,12 +41,75 @@ struct CoverageInput {
 // letter must exist.
 class Coverage final : public qlog::RecordReader {
  public:
-  Coverage(CoverageInput input, Findings& findings);
+  Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {
+    // The store has only rows that decode.
+    store::kDlq.each(input_.store, {},
+                     [this](const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
+                       if (const auto head = stored.row<store::DeadLetterHead>(); head.in_log)
+                         pinned_.emplace(head.pid, head.offset);
+                     });
+    store::kRedriven.each(input_.store, {},
+                          [this](const store::DlqByPosKey& at, const store::RedrivenRow& row) {
+                            if (!row.has_copy && input_.store.partition(at.pid))
+                              pinned_.emplace(at.pid, at.offset);
+                          });
+  }
 
-  void message(const qlog::RecordLocation& place, const qlog::Record& record) override;
-  Status entry(const qlog::RecordLocation& place, const qlog::Record& record) override;
+  void message(const qlog::RecordLocation& place, const qlog::Record& record) override {
+    // Records past the checkpoint have no rows yet. Recovery validates them against their entries.
+    if (!input_.store_known || record.seq > input_.durable.durable_index) return;
+    const Pid pid{record.pid};
+    Partition& partition = partition_of(pid);
+    const auto base = static_cast<std::int64_t>(record.base_offset);
+    const std::int64_t end = base + record.count;  // exclusive
+    pinned_.erase(pinned_.lower_bound({pid, base}), pinned_.lower_bound({pid, end}));
+    if (!partition.known || end <= partition.log_start) return;
+    partition.log = place.log;
+    if (end - 1 > partition.last_offset)
+      return add_finding(FindingKind::message_coverage, place,
+                         fmt::format("the record of partition {} ends at offset {}, the partition at {}",
+                                     pid.value, end - 1, partition.last_offset));
+    // The first record may begin below the first offset that is retained.
+    const bool first = partition.next == partition.log_start;
+    if (base < partition.next && !first)
+      add_finding(
+          FindingKind::message_coverage, place,
+          fmt::format("offset {} of partition {} also appears in an earlier record", base, pid.value));
+    if (base > partition.next) gap(pid, partition, partition.next, base - 1);
+    partition.next = std::max(partition.next, end);
+    // All of an append that DeleteRecords has cut counts, until its last message is removed.
+    if (partition.bytes) *partition.bytes += qlog::raw_payload_bytes(record).value_or(0);
+    compare_row(place, record, partition);
+  }
+
+  Status entry(const qlog::RecordLocation&, const qlog::Record& record) override {
+    const auto entry = machine::decode_entry(record.body);
+    if (!entry) return entry.error();
+    return machine::validate_entry(*entry);
+  }
+
   // Reports partitions whose last offsets are missing. Call after reading all logs.
-  void finish();
+  void finish() {
+    if (!input_.store_known) return;
+    for (auto pid = input_.store.next_pid({}); pid; pid = input_.store.next_pid(Pid{pid->value + 1})) {
+      Partition& partition = partition_of(*pid);
+      if (!partition.known) continue;
+      if (partition.next <= partition.last_offset)
+        gap(*pid, partition, partition.next, partition.last_offset);
+      if (partition.bytes && input_.store_complete) compare_bytes(*pid, *partition.bytes);
+    }
+    // The retained ones have been reported as gaps.
+    for (const auto& [pid, offset] : pinned_) {
+      const Partition& partition = partition_of(pid);
+      if (offset >= partition.log_start) continue;
+      // Release 0.1 redrove messages from the lake without their copies.
+      if (offset >= store::first_readable(input_.store, *input_.store.partition(pid))) continue;
+      add_finding(
+          Severity::damage, FindingKind::message_coverage, pid, input_.directory,
+          fmt::format("offset {} of partition {} is missing from the logs, and a dead letter refers to it",
+                      offset, pid.value));
+    }
+  }
 
  private:
   struct Partition {
@@ -56,145 +119,73 @@ class Coverage final : public qlog::RecordReader {
     std::optional<std::uint64_t> bytes = 0;  // of its retained records; unknown after a gap
     bool known = false;
   };
-  Partition& partition_of(Pid pid);
-  void gap(Pid pid, Partition& partition, std::int64_t from, std::int64_t to);
-  void compare_bytes(Pid pid, std::uint64_t bytes);
-  void compare_row(const qlog::RecordLocation& place, const qlog::Record& record, const Partition& partition);
-  void add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what);
-  void add_finding(Severity severity, FindingKind kind, Pid pid, std::string path, std::string what);
+
+  Partition& partition_of(Pid pid) {
+    const auto [found, made] = partitions_.try_emplace(pid);
+    Partition& partition = found->second;
+    if (!made) return partition;
+    const auto row = input_.store.partition(pid);
+    if (!row) return partition;
+    partition.known = true;
+    partition.log_start = row->log_start;
+    partition.rows_start = row->rows_start;
+    partition.last_offset = row->last_offset;
+    partition.next = row->log_start;
+    return partition;
+  }
+
+  void gap(Pid pid, Partition& partition, std::int64_t from, std::int64_t to) {
+    partition.bytes.reset();
+    add_finding(
+        Severity::damage, FindingKind::message_coverage, pid,
+        fmt::format("{}/q{}", input_.directory, partition.log.value),
+        fmt::format("offsets {} to {} of partition {} are missing from the logs", from, to, pid.value));
+  }
+
+  // Release 0.1 estimated what a removal frees, so a difference does not show damage.
+  void compare_bytes(Pid pid, std::uint64_t bytes) {
+    const std::int64_t counted = input_.store.partition(pid)->retained_bytes;
+    if (std::cmp_equal(counted, bytes)) return;
+    add_finding(Severity::note, FindingKind::retained_bytes, pid, input_.directory,
+                fmt::format("partition {} counts {} retained bytes, but its records have {}", pid.value,
+                            counted, bytes));
+  }
+
+  void compare_row(const qlog::RecordLocation& place, const qlog::Record& record,
+                   const Partition& partition) {
+    const auto base = static_cast<std::int64_t>(record.base_offset);
+    const std::int64_t last = base + record.count - 1;
+    const auto row = input_.store.next_append(Pid{record.pid}, base);
+    const bool found = row && row->base == base;
+    if (!found && (last < partition.rows_start || !input_.store_complete)) return;
+    const auto name = fmt::format("the append row of partition {} at offset {}", record.pid, base);
+    if (!found) return add_finding(FindingKind::consistency, place, name + " is missing from the store");
+    if (row->end == last && row->created_at == record.created_at && row->hashes == record.hashes()) return;
+    add_finding(FindingKind::consistency, place,
+                name + " differs from this record in end offset, timestamp or hashes");
+  }
+
+  void add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what) {
+    findings_.add({Severity::damage,
+                   Boot::starts,
+                   kind,
+                   std::move(what),
+                   qlog::record_path(input_.directory, place),
+                   place.position,
+                   {},
+                   {}});
+  }
+
+  void add_finding(Severity severity, FindingKind kind, Pid pid, std::string path, std::string what) {
+    findings_.add({severity, Boot::starts, kind, std::move(what), std::move(path), std::nullopt, "partitions",
+                   store::kPartitions.key(pid)});
+  }
 
   const CoverageInput input_;
   Findings& findings_;
   std::unordered_map<Pid, Partition> partitions_;
   std::set<std::pair<Pid, std::int64_t>> pinned_;  // the offsets of dead letters, until their record is seen
 };
-
-Coverage::Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {
-  // The store has only rows that decode.
-  store::kDlq.each(input_.store, {},
-                   [this](const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
-                     if (const auto head = stored.row<store::DeadLetterHead>(); head.in_log)
-                       pinned_.emplace(head.pid, head.offset);
-                   });
-  store::kRedriven.each(input_.store, {},
-                        [this](const store::DlqByPosKey& at, const store::RedrivenRow& row) {
-                          if (!row.has_copy && input_.store.partition(at.pid))
-                            pinned_.emplace(at.pid, at.offset);
-                        });
-}
-
-Status Coverage::entry(const qlog::RecordLocation&, const qlog::Record& record) {
-  const auto entry = machine::decode_entry(record.body);
-  if (!entry) return entry.error();
-  return machine::validate_entry(*entry);
-}
-
-Coverage::Partition& Coverage::partition_of(Pid pid) {
-  const auto [found, made] = partitions_.try_emplace(pid);
-  Partition& partition = found->second;
-  if (!made) return partition;
-  const auto row = input_.store.partition(pid);
-  if (!row) return partition;
-  partition.known = true;
-  partition.log_start = row->log_start;
-  partition.rows_start = row->rows_start;
-  partition.last_offset = row->last_offset;
-  partition.next = row->log_start;
-  return partition;
-}
-
-void Coverage::add_finding(FindingKind kind, const qlog::RecordLocation& place, std::string what) {
-  findings_.add({Severity::damage,
-                 Boot::starts,
-                 kind,
-                 std::move(what),
-                 qlog::record_path(input_.directory, place),
-                 place.position,
-                 {},
-                 {}});
-}
-
-void Coverage::add_finding(Severity severity, FindingKind kind, Pid pid, std::string path, std::string what) {
-  findings_.add({severity, Boot::starts, kind, std::move(what), std::move(path), std::nullopt, "partitions",
-                 store::kPartitions.key(pid)});
-}
-
-// Release 0.1 estimated what a removal frees, so a difference does not show damage.
-void Coverage::compare_bytes(Pid pid, std::uint64_t bytes) {
-  const std::int64_t counted = input_.store.partition(pid)->retained_bytes;
-  if (std::cmp_equal(counted, bytes)) return;
-  add_finding(Severity::note, FindingKind::retained_bytes, pid, input_.directory,
-              fmt::format("partition {} counts {} retained bytes, but its records have {}", pid.value,
-                          counted, bytes));
-}
-
-void Coverage::gap(Pid pid, Partition& partition, std::int64_t from, std::int64_t to) {
-  partition.bytes.reset();
-  add_finding(Severity::damage, FindingKind::message_coverage, pid,
-              fmt::format("{}/q{}", input_.directory, partition.log.value),
-              fmt::format("offsets {} to {} of partition {} are missing from the logs", from, to, pid.value));
-}
-
-void Coverage::message(const qlog::RecordLocation& place, const qlog::Record& record) {
-  // Records past the checkpoint have no rows yet. Recovery validates them against their entries.
-  if (!input_.store_known || record.seq > input_.durable.durable_index) return;
-  const Pid pid{record.pid};
-  Partition& partition = partition_of(pid);
-  const auto base = static_cast<std::int64_t>(record.base_offset);
-  const std::int64_t end = base + record.count;  // exclusive
-  pinned_.erase(pinned_.lower_bound({pid, base}), pinned_.lower_bound({pid, end}));
-  if (!partition.known || end <= partition.log_start) return;
-  partition.log = place.log;
-  if (end - 1 > partition.last_offset)
-    return add_finding(FindingKind::message_coverage, place,
-                       fmt::format("the record of partition {} ends at offset {}, the partition at {}",
-                                   pid.value, end - 1, partition.last_offset));
-  // The first record may begin below the first offset that is retained.
-  const bool first = partition.next == partition.log_start;
-  if (base < partition.next && !first)
-    add_finding(FindingKind::message_coverage, place,
-                fmt::format("offset {} of partition {} also appears in an earlier record", base, pid.value));
-  if (base > partition.next) gap(pid, partition, partition.next, base - 1);
-  partition.next = std::max(partition.next, end);
-  // All of an append that DeleteRecords has cut counts, until its last message is removed.
-  if (partition.bytes) *partition.bytes += qlog::raw_payload_bytes(record).value_or(0);
-  compare_row(place, record, partition);
-}
-
-void Coverage::compare_row(const qlog::RecordLocation& place, const qlog::Record& record,
-                           const Partition& partition) {
-  const auto base = static_cast<std::int64_t>(record.base_offset);
-  const std::int64_t last = base + record.count - 1;
-  const auto row = input_.store.next_append(Pid{record.pid}, base);
-  const bool found = row && row->base == base;
-  if (!found && (last < partition.rows_start || !input_.store_complete)) return;
-  const auto name = fmt::format("the append row of partition {} at offset {}", record.pid, base);
-  if (!found) return add_finding(FindingKind::consistency, place, name + " is missing from the store");
-  if (row->end == last && row->created_at == record.created_at && row->hashes == record.hashes()) return;
-  add_finding(FindingKind::consistency, place,
-              name + " differs from this record in end offset, timestamp or hashes");
-}
-
-void Coverage::finish() {
-  if (!input_.store_known) return;
-  for (auto pid = input_.store.next_pid({}); pid; pid = input_.store.next_pid(Pid{pid->value + 1})) {
-    Partition& partition = partition_of(*pid);
-    if (!partition.known) continue;
-    if (partition.next <= partition.last_offset) gap(*pid, partition, partition.next, partition.last_offset);
-    if (partition.bytes && input_.store_complete) compare_bytes(*pid, *partition.bytes);
-  }
-  // The retained ones have been reported as gaps.
-  for (const auto& [pid, offset] : pinned_) {
-    const Partition& partition = partition_of(pid);
-    if (offset >= partition.log_start) continue;
-    // Release 0.1 redrove messages from the lake without their copies.
-    if (offset >= store::first_readable(input_.store, *input_.store.partition(pid))) continue;
-    add_finding(
-        Severity::damage, FindingKind::message_coverage, pid, input_.directory,
-        fmt::format("offset {} of partition {} is missing from the logs, and a dead letter refers to it",
-                    offset, pid.value));
-  }
-}
 
 // Replaces the durable index if the checkpoint is unreadable. It exceeds every real sequence number but is
 // small enough to reject random bytes.

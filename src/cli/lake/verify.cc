@@ -26,51 +26,6 @@
 namespace queen::cli {
 namespace {
 
-// Checks a window's objects against its manifest (docs/formats/bucket.md, docs/formats/lake.md).
-class LakeObjectChecker {
- public:
-  // Receives each readable record in object order. An error aborts the check.
-  using EachRecord = std::function<Status(const lake::ReadRecord& record)>;
-
-  // If `align` is unset, keys of any alignment are accepted.
-  LakeObjectChecker(LakeBucket& bucket, std::optional<sink::Align> align, LakeFindings& findings,
-                    EachRecord each)
-      : bucket_(bucket), align_(align), findings_(findings), each_(std::move(each)) {}
-
-  // Checks keys, totals, checksums, order and time bounds, one object at a time. Errors: unavailable, or the
-  // error from `each`.
-  Status check(const sink::Manifest& manifest);
-  // The same for a file of the inventory that ends with window `k`.
-  Status check(std::uint64_t k, const sink::LiveFile& file);
-
- private:
-  struct Totals {  // over the records of a window
-    std::set<std::string> partitions;
-    std::optional<std::int64_t> min_ts, max_ts;
-    std::optional<lake::ReadRecord> before;
-    std::uint64_t records = 0;
-    bool whole = true;  // every object could be read
-  };
-  void check_list(const sink::Manifest& manifest, lake::Kind kind);
-  bool key_matches(const sink::Manifest& manifest, const sink::ManifestObject& object, lake::Kind kind) const;
-  Status check_object(const sink::Manifest& manifest, const sink::ManifestObject& object, Totals& totals);
-  Status check_columns(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes);
-  Status read(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes,
-              Totals& totals);
-  void check_record(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                    const lake::ReadRecord& record, Totals& totals);
-  void check_totals(const sink::Manifest& manifest, const Totals& totals);
-  void add_finding(const char* reason, const sink::Manifest& manifest, const std::string& key,
-                   std::string what);
-  void add_finding(const char* reason, const sink::Manifest& manifest, const lake::ReadRecord& record,
-                   std::string what);
-
-  LakeBucket& bucket_;
-  const std::optional<sink::Align> align_;
-  LakeFindings& findings_;
-  const EachRecord each_;
-};
-
 // An object somewhat larger than its manifest declares is still read, so that its contents can be checked.
 std::uint64_t read_limit(std::uint64_t bytes) {
   constexpr std::uint64_t kSlack = 1ULL << 20;
@@ -90,215 +45,198 @@ std::optional<lake::Kind> kind_of(const sink::Manifest& manifest) {
   return lake::Kind{*format, *codec};
 }
 
-void LakeObjectChecker::add_finding(const char* reason, const sink::Manifest& manifest,
-                                    const std::string& key, std::string what) {
-  findings_.add({reason, manifest.bounds.k, key, std::nullopt, std::nullopt, std::move(what)});
-}
+// Checks a window's objects against its manifest (docs/formats/bucket.md, docs/formats/lake.md).
+class LakeObjectChecker {
+ public:
+  // Receives each readable record in object order. An error aborts the check.
+  using EachRecord = std::function<Status(const lake::ReadRecord& record)>;
 
-void LakeObjectChecker::add_finding(const char* reason, const sink::Manifest& manifest,
-                                    const lake::ReadRecord& record, std::string what) {
-  findings_.add({reason, manifest.bounds.k, "", record.partition, record.offset, std::move(what)});
-}
+  // If `align` is unset, keys of any alignment are accepted.
+  LakeObjectChecker(LakeBucket& bucket, std::optional<sink::Align> align, LakeFindings& findings,
+                    EachRecord each)
+      : bucket_(bucket), align_(align), findings_(findings), each_(std::move(each)) {}
 
-bool LakeObjectChecker::key_matches(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                                    lake::Kind kind) const {
-  const sink::PartitionRun* run = object.run ? &*object.run : nullptr;
-  for (const sink::Align align : {sink::Align::hour, sink::Align::day, sink::Align::none}) {
-    if (align_ && *align_ != align) continue;
-    if (object.key == sink::data_key(bucket_.path_of(manifest.bounds.k), align, manifest.bounds,
-                                     lake::extension(kind), run))
-      return true;
-  }
-  return false;
-}
-
-void LakeObjectChecker::check_list(const sink::Manifest& manifest, lake::Kind kind) {
-  const bool merged = manifest.layout == sink::name_of(sink::Layout::merged);
-  if (!merged && manifest.layout != sink::name_of(sink::Layout::per_partition))
-    add_finding("manifest", manifest, "", fmt::format("unknown layout {}", json_string(manifest.layout)));
-  if (merged && manifest.objects.size() != 1)
-    add_finding("manifest", manifest, "", fmt::format("unexpected object count {}", manifest.objects.size()));
-  std::uint64_t records = 0, bytes = 0;
-  for (const sink::ManifestObject& object : manifest.objects) {
-    records += object.records;
-    bytes += object.bytes;
-    if (object.run.has_value() == merged || !key_matches(manifest, object, kind))
-      add_finding(
-          "key", manifest, object.key,
-          align_
-              ? "key does not match the window; if QUEEN_S3_ALIGN has ever changed, unset it and omit --align"
-              : "key does not match the window");
-  }
-  if (records != manifest.records || bytes != manifest.bytes)
-    add_finding("sums", manifest, "",
-                fmt::format("manifest declares {} records and {} bytes, but its objects total {} and {}",
-                            manifest.records, manifest.bytes, records, bytes));
-}
-
-Status LakeObjectChecker::check(const sink::Manifest& manifest) {
-  const auto kind = kind_of(manifest);
-  if (!kind) {
-    add_finding("manifest", manifest, "",
-                fmt::format("unsupported format {} with compression {}", json_string(manifest.format),
-                            json_string(manifest.compression)));
-    return {};
-  }
-  if (manifest.operation != sink::Operation::append && manifest.objects.empty()) return {};
-  check_list(manifest, *kind);
-  Totals totals;
-  for (const sink::ManifestObject& object : manifest.objects)
-    if (auto done = check_object(manifest, object, totals); !done) return done;
-  if (totals.whole) check_totals(manifest, totals);
-  return {};
-}
-
-Status LakeObjectChecker::check(std::uint64_t k, const sink::LiveFile& file) {
-  sink::Manifest window;
-  window.bounds = {k, file.min_ts, std::min(file.max_ts, INT64_MAX - 1) + 1};
-  if (file.columns_hash != 0) window.columns.emplace_back();  // the object says which they are
-  Totals totals;
-  return check_object(window, file.object, totals);
-}
-
-Status LakeObjectChecker::check_object(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                                       Totals& totals) {
-  const auto bytes = bucket_.get(object.key, read_limit(object.bytes));
-  totals.whole = totals.whole && bytes && *bytes;
-  if (!bytes && bytes.error().code != Errc::corrupt) return bytes.error();
-  if (!bytes) {
-    add_finding("bytes", manifest, object.key, bytes.error().what);
-    return {};
-  }
-  if (!*bytes) {
-    add_finding("object", manifest, object.key, "object not found in the bucket");
-    return {};
-  }
-  if ((*bytes)->size() != object.bytes)
-    add_finding("bytes", manifest, object.key,
-                fmt::format("{} bytes, but the manifest declares {}", (*bytes)->size(), object.bytes));
-  else if (s3::sha256_hex(**bytes) != object.sha256)
-    add_finding("bytes", manifest, object.key, "sha256 does not match the manifest");
-  else if (auto checked = check_columns(manifest, object, **bytes); !checked)
-    return checked;
-  return read(manifest, object, **bytes, totals);
-}
-
-// The Iceberg table copies the manifest's statistics, and readers skip files by them.
-Status LakeObjectChecker::check_columns(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                                        BytesView bytes) {
-  if (sink::ManifestObject actual = object;
-      !object.statistics.empty() && (!sink::add_statistics(actual, bytes) || actual != object))
-    add_finding("statistics", manifest, object.key,
-                "the manifest's column statistics differ from the object's");
-  if (manifest.columns.empty()) return {};
-  Status typed = lake::verify_typed_values(bytes);
-  if (typed || typed.error().code != Errc::corrupt) return typed;
-  add_finding("typed", manifest, object.key, typed.error().what);
-  return {};
-}
-
-Status LakeObjectChecker::read(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                               BytesView bytes, Totals& totals) {
-  const std::uint64_t before = totals.records;
-  auto reader = lake::open_object(object.key, bytes);
-  if (!reader) {
-    totals.whole = false;
-    add_finding("object", manifest, object.key, reader.error().what);
-    return {};
-  }
-  for (;;) {
-    const auto record = (*reader)->next();
-    if (!record) {
-      totals.whole = false;
-      add_finding("object", manifest, object.key, record.error().what);
+  // Checks keys, totals, checksums, order and time bounds, one object at a time. Errors: unavailable, or the
+  // error from `each`.
+  Status check(const sink::Manifest& manifest) {
+    const auto kind = kind_of(manifest);
+    if (!kind) {
+      add_finding("manifest", manifest, "",
+                  fmt::format("unsupported format {} with compression {}", json_string(manifest.format),
+                              json_string(manifest.compression)));
       return {};
     }
-    if (!*record) break;
-    check_record(manifest, object, **record, totals);
-    if (auto done = each_(**record); !done) return done;
+    if (manifest.operation != sink::Operation::append && manifest.objects.empty()) return {};
+    check_list(manifest, *kind);
+    Totals totals;
+    for (const sink::ManifestObject& object : manifest.objects)
+      if (auto done = check_object(manifest, object, totals); !done) return done;
+    if (totals.whole) check_totals(manifest, totals);
+    return {};
   }
-  if (totals.records - before != object.records)
-    add_finding(
-        "count", manifest, object.key,
-        fmt::format("{} records, but the manifest declares {}", totals.records - before, object.records));
-  return {};
-}
 
-void LakeObjectChecker::check_record(const sink::Manifest& manifest, const sink::ManifestObject& object,
-                                     const lake::ReadRecord& record, Totals& totals) {
-  if (record.ts < manifest.bounds.t_start || record.ts >= manifest.bounds.t_end)
-    add_finding("ts", manifest, record,
-                fmt::format("timestamp {} is outside the window", iso_micros(record.ts)));
-  if (const auto& before = totals.before; before) {
-    const int names = before->partition.compare(record.partition);
-    const bool recreated = record.ts > before->ts;
-    if (names > 0 || (names == 0 && record.offset < before->offset && !recreated))
-      add_finding("order", manifest, record, "record is out of order");
+  // The same for a file of the inventory that ends with window `k`.
+  Status check(std::uint64_t k, const sink::LiveFile& file) {
+    sink::Manifest window;
+    window.bounds = {k, file.min_ts, std::min(file.max_ts, INT64_MAX - 1) + 1};
+    if (file.columns_hash != 0) window.columns.emplace_back();  // the object says which they are
+    Totals totals;
+    return check_object(window, file.object, totals);
   }
-  if (object.run && (record.partition != object.run->partition || record.offset > object.run->last_offset ||
-                     record.offset < object.run->first_offset))
-    add_finding("key", manifest, record, "record is outside the object's partition or offset range");
-  totals.partitions.insert(record.partition);
-  totals.min_ts = std::min(totals.min_ts.value_or(record.ts), record.ts);
-  totals.max_ts = std::max(totals.max_ts.value_or(record.ts), record.ts);
-  totals.before = record;
-  totals.before->payload.reset();
-  ++totals.records;
-}
-
-void LakeObjectChecker::check_totals(const sink::Manifest& manifest, const Totals& totals) {
-  if (totals.partitions.size() == manifest.partitions && totals.min_ts == manifest.min_ts &&
-      totals.max_ts == manifest.max_ts)
-    return;
-  add_finding("summary", manifest, "",
-              fmt::format("{} partitions with timestamps {} to {}, but the manifest declares {}, {} and {}",
-                          totals.partitions.size(), timestamp_or_none(totals.min_ts),
-                          timestamp_or_none(totals.max_ts), manifest.partitions,
-                          timestamp_or_none(manifest.min_ts), timestamp_or_none(manifest.max_ts)));
-}
-
-// Compares the records of a lake with those that the broker's log still holds.
-// Records that expired or belong to an earlier incarnation of a partition are skipped.
-class LakeComparator {
- public:
-  // `partitions` must have been read after the commit pointer. `log` and `findings` must outlive this object.
-  LakeComparator(BrokerLog& log, std::map<std::string, LogBounds> partitions, LakeFindings& findings)
-      : log_(log), bounds_(std::move(partitions)), findings_(findings) {}
-
-  // Call for each lake record in object order. Errors: as BrokerLog.
-  Status add_record(std::uint64_t k, const lake::ReadRecord& record);
-  // Checks that the offsets [from, to], which a manifest declares lost, are gone from the log.
-  Status check_lost_range(std::uint64_t k, const lake::ReadRecord& record, std::uint64_t from,
-                          std::uint64_t to);
-  // Whether the log has a record at `offset` or above that is older than `ts`.
-  Result<bool> reached_before(const std::string& partition, std::uint64_t offset, std::int64_t ts);
-  // Discards unmatched records, because they belong to an earlier incarnation.
-  void recreated(const std::string& partition) { unmatched_.erase(partition); }
-  // Reports log records with timestamps in [begin, end) µs that the lake lacks. Call after the last window.
-  Status finish(const LakePositions& positions, std::int64_t begin, std::int64_t end);
-  std::uint64_t compared() const { return compared_; }
 
  private:
-  struct Unmatched {  // lake records with no counterpart in the log
-    std::uint64_t k = 0, first = 0, count = 0;
+  struct Totals {  // over the records of a window
+    std::set<std::string> partitions;
+    std::optional<std::int64_t> min_ts, max_ts;
+    std::optional<lake::ReadRecord> before;
+    std::uint64_t records = 0;
+    bool whole = true;  // every object could be read
   };
-  const LogRecord* at(std::uint64_t offset) const;
-  Status load(const std::string& partition, std::uint64_t offset);
-  void compare(std::uint64_t k, const lake::ReadRecord& record, const LogRecord& stored);
-  Status finish_partition(const std::string& partition, LogBounds bounds, const PartitionOffsets* seen,
-                          std::int64_t begin, std::int64_t end);
-  // Reports log records with offsets in [from, to) and timestamps before `end` as missing.
-  Status missing(const std::string& partition, std::uint64_t from, std::uint64_t to, std::int64_t end);
-  Result<std::uint64_t> offset_for_timestamp(const std::string& partition, LogBounds bounds, std::int64_t ts);
-  Result<bool> recreated_after(const std::string& partition, std::uint64_t log_start, std::int64_t end);
 
-  BrokerLog& log_;
-  std::map<std::string, LogBounds> bounds_;
+  void check_list(const sink::Manifest& manifest, lake::Kind kind) {
+    const bool merged = manifest.layout == sink::name_of(sink::Layout::merged);
+    if (!merged && manifest.layout != sink::name_of(sink::Layout::per_partition))
+      add_finding("manifest", manifest, "", fmt::format("unknown layout {}", json_string(manifest.layout)));
+    if (merged && manifest.objects.size() != 1)
+      add_finding("manifest", manifest, "",
+                  fmt::format("unexpected object count {}", manifest.objects.size()));
+    std::uint64_t records = 0, bytes = 0;
+    for (const sink::ManifestObject& object : manifest.objects) {
+      records += object.records;
+      bytes += object.bytes;
+      if (object.run.has_value() == merged || !key_matches(manifest, object, kind))
+        add_finding("key", manifest, object.key,
+                    align_ ? "key does not match the window; if QUEEN_S3_ALIGN has ever changed, unset it "
+                             "and omit --align"
+                           : "key does not match the window");
+    }
+    if (records != manifest.records || bytes != manifest.bytes)
+      add_finding("sums", manifest, "",
+                  fmt::format("manifest declares {} records and {} bytes, but its objects total {} and {}",
+                              manifest.records, manifest.bytes, records, bytes));
+  }
+
+  bool key_matches(const sink::Manifest& manifest, const sink::ManifestObject& object,
+                   lake::Kind kind) const {
+    const sink::PartitionRun* run = object.run ? &*object.run : nullptr;
+    for (const sink::Align align : {sink::Align::hour, sink::Align::day, sink::Align::none}) {
+      if (align_ && *align_ != align) continue;
+      if (object.key == sink::data_key(bucket_.path_of(manifest.bounds.k), align, manifest.bounds,
+                                       lake::extension(kind), run))
+        return true;
+    }
+    return false;
+  }
+
+  Status check_object(const sink::Manifest& manifest, const sink::ManifestObject& object, Totals& totals) {
+    const auto bytes = bucket_.get(object.key, read_limit(object.bytes));
+    totals.whole = totals.whole && bytes && *bytes;
+    if (!bytes && bytes.error().code != Errc::corrupt) return bytes.error();
+    if (!bytes) {
+      add_finding("bytes", manifest, object.key, bytes.error().what);
+      return {};
+    }
+    if (!*bytes) {
+      add_finding("object", manifest, object.key, "object not found in the bucket");
+      return {};
+    }
+    if ((*bytes)->size() != object.bytes)
+      add_finding("bytes", manifest, object.key,
+                  fmt::format("{} bytes, but the manifest declares {}", (*bytes)->size(), object.bytes));
+    else if (s3::sha256_hex(**bytes) != object.sha256)
+      add_finding("bytes", manifest, object.key, "sha256 does not match the manifest");
+    else if (auto checked = check_columns(manifest, object, **bytes); !checked)
+      return checked;
+    return read(manifest, object, **bytes, totals);
+  }
+
+  // The Iceberg table copies the manifest's statistics, and readers skip files by them.
+  Status check_columns(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes) {
+    if (sink::ManifestObject actual = object;
+        !object.statistics.empty() && (!sink::add_statistics(actual, bytes) || actual != object))
+      add_finding("statistics", manifest, object.key,
+                  "the manifest's column statistics differ from the object's");
+    if (manifest.columns.empty()) return {};
+    Status typed = lake::verify_typed_values(bytes);
+    if (typed || typed.error().code != Errc::corrupt) return typed;
+    add_finding("typed", manifest, object.key, typed.error().what);
+    return {};
+  }
+
+  Status read(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes,
+              Totals& totals) {
+    const std::uint64_t before = totals.records;
+    auto reader = lake::open_object(object.key, bytes);
+    if (!reader) {
+      totals.whole = false;
+      add_finding("object", manifest, object.key, reader.error().what);
+      return {};
+    }
+    for (;;) {
+      const auto record = (*reader)->next();
+      if (!record) {
+        totals.whole = false;
+        add_finding("object", manifest, object.key, record.error().what);
+        return {};
+      }
+      if (!*record) break;
+      check_record(manifest, object, **record, totals);
+      if (auto done = each_(**record); !done) return done;
+    }
+    if (totals.records - before != object.records)
+      add_finding(
+          "count", manifest, object.key,
+          fmt::format("{} records, but the manifest declares {}", totals.records - before, object.records));
+    return {};
+  }
+
+  void check_record(const sink::Manifest& manifest, const sink::ManifestObject& object,
+                    const lake::ReadRecord& record, Totals& totals) {
+    if (record.ts < manifest.bounds.t_start || record.ts >= manifest.bounds.t_end)
+      add_finding("ts", manifest, record,
+                  fmt::format("timestamp {} is outside the window", iso_micros(record.ts)));
+    if (const auto& before = totals.before; before) {
+      const int names = before->partition.compare(record.partition);
+      const bool recreated = record.ts > before->ts;
+      if (names > 0 || (names == 0 && record.offset < before->offset && !recreated))
+        add_finding("order", manifest, record, "record is out of order");
+    }
+    if (object.run && (record.partition != object.run->partition || record.offset > object.run->last_offset ||
+                       record.offset < object.run->first_offset))
+      add_finding("key", manifest, record, "record is outside the object's partition or offset range");
+    totals.partitions.insert(record.partition);
+    totals.min_ts = std::min(totals.min_ts.value_or(record.ts), record.ts);
+    totals.max_ts = std::max(totals.max_ts.value_or(record.ts), record.ts);
+    totals.before = record;
+    totals.before->payload.reset();
+    ++totals.records;
+  }
+
+  void check_totals(const sink::Manifest& manifest, const Totals& totals) {
+    if (totals.partitions.size() == manifest.partitions && totals.min_ts == manifest.min_ts &&
+        totals.max_ts == manifest.max_ts)
+      return;
+    add_finding("summary", manifest, "",
+                fmt::format("{} partitions with timestamps {} to {}, but the manifest declares {}, {} and {}",
+                            totals.partitions.size(), timestamp_or_none(totals.min_ts),
+                            timestamp_or_none(totals.max_ts), manifest.partitions,
+                            timestamp_or_none(manifest.min_ts), timestamp_or_none(manifest.max_ts)));
+  }
+
+  void add_finding(const char* reason, const sink::Manifest& manifest, const std::string& key,
+                   std::string what) {
+    findings_.add({reason, manifest.bounds.k, key, std::nullopt, std::nullopt, std::move(what)});
+  }
+
+  void add_finding(const char* reason, const sink::Manifest& manifest, const lake::ReadRecord& record,
+                   std::string what) {
+    findings_.add({reason, manifest.bounds.k, "", record.partition, record.offset, std::move(what)});
+  }
+
+  LakeBucket& bucket_;
+  const std::optional<sink::Align> align_;
   LakeFindings& findings_;
-  std::map<std::string, Unmatched> unmatched_;
-  std::string loaded_;  // partition of the cached fetch result
-  LogBatch batch_;
-  std::uint64_t compared_ = 0;
+  const EachRecord each_;
 };
 
 constexpr std::uint64_t kLoadBytes = 1ULL << 20;
@@ -323,152 +261,181 @@ const char* content_difference(const MessageContent& mirrored, BytesView payload
   return mirrored.headers != logged.headers ? "list of headers" : nullptr;
 }
 
-const LogRecord* LakeComparator::at(std::uint64_t offset) const {
-  const auto found = std::ranges::lower_bound(batch_.records, offset, {}, &LogRecord::offset);
-  return found != batch_.records.end() && found->offset == offset ? &*found : nullptr;
-}
+// Compares the records of a lake with those that the broker's log still holds.
+// Records that expired or belong to an earlier incarnation of a partition are skipped.
+class LakeComparator {
+ public:
+  // `partitions` must have been read after the commit pointer. `log` and `findings` must outlive this object.
+  LakeComparator(BrokerLog& log, std::map<std::string, LogBounds> partitions, LakeFindings& findings)
+      : log_(log), bounds_(std::move(partitions)), findings_(findings) {}
 
-Status LakeComparator::load(const std::string& partition, std::uint64_t offset) {
-  auto batch = log_.fetch(partition, offset, kLoadBytes);
-  if (!batch) return std::move(batch).error();
-  loaded_ = partition;
-  batch_ = *std::move(batch);
-  bounds_[partition].log_start = batch_.log_start;
-  return {};
-}
-
-Status LakeComparator::add_record(std::uint64_t k, const lake::ReadRecord& record) {
-  const auto bounds = bounds_.find(record.partition);
-  if (bounds == bounds_.end() || record.offset < bounds->second.log_start) return {};
-  if (loaded_ != record.partition || at(record.offset) == nullptr)
-    if (auto loaded = load(record.partition, record.offset); !loaded) return loaded;
-  const LogRecord* stored = at(record.offset);
-  if (stored == nullptr && record.offset < batch_.log_start) return {};
-  if (stored != nullptr && record.ts >= stored->ts) {
-    compare(k, record, *stored);
+  // Call for each lake record in object order. Errors: as BrokerLog.
+  Status add_record(std::uint64_t k, const lake::ReadRecord& record) {
+    const auto bounds = bounds_.find(record.partition);
+    if (bounds == bounds_.end() || record.offset < bounds->second.log_start) return {};
+    if (loaded_ != record.partition || at(record.offset) == nullptr)
+      if (auto loaded = load(record.partition, record.offset); !loaded) return loaded;
+    const LogRecord* stored = at(record.offset);
+    if (stored == nullptr && record.offset < batch_.log_start) return {};
+    if (stored != nullptr && record.ts >= stored->ts) {
+      compare(k, record, *stored);
+      return {};
+    }
+    Unmatched& other = unmatched_[record.partition];
+    if (other.count++ == 0) other = {k, record.offset, 1};
     return {};
   }
-  Unmatched& other = unmatched_[record.partition];
-  if (other.count++ == 0) other = {k, record.offset, 1};
-  return {};
-}
 
-void LakeComparator::compare(std::uint64_t k, const lake::ReadRecord& record, const LogRecord& stored) {
-  ++compared_;
-  const auto add_finding = [&](const char* reason, std::string what) {
-    findings_.add({reason, k, "", record.partition, record.offset, std::move(what)});
+  // Checks that the offsets [from, to], which a manifest declares lost, are gone from the log.
+  Status check_lost_range(std::uint64_t k, const lake::ReadRecord& record, std::uint64_t from,
+                          std::uint64_t to) {
+    const auto bounds = bounds_.find(record.partition);
+    if (bounds == bounds_.end() || to < bounds->second.log_start) return {};
+    auto batch = log_.fetch(record.partition, std::max(from, bounds->second.log_start), kOneRecord);
+    if (!batch) return std::move(batch).error();
+    if (batch->records.empty()) return {};
+    const LogRecord& stored = batch->records.front();
+    if (stored.offset <= to && stored.ts <= record.ts)
+      findings_.add({"missing", k, "", record.partition, stored.offset,
+                     fmt::format("a manifest declares offsets {} to {} lost, but the log still has them",
+                                 stored.offset, to)});
+    return {};
+  }
+
+  // Whether the log has a record at `offset` or above that is older than `ts`.
+  Result<bool> reached_before(const std::string& partition, std::uint64_t offset, std::int64_t ts) {
+    const auto bounds = bounds_.find(partition);
+    if (bounds == bounds_.end() || offset < bounds->second.log_start) return false;
+    const auto batch = log_.fetch(partition, offset, kOneRecord);
+    if (!batch) return batch.error();
+    return !batch->records.empty() && batch->records.front().ts < ts;
+  }
+
+  // Discards unmatched records, because they belong to an earlier incarnation.
+  void recreated(const std::string& partition) { unmatched_.erase(partition); }
+
+  // Reports log records with timestamps in [begin, end) µs that the lake lacks. Call after the last window.
+  Status finish(const LakePositions& positions, std::int64_t begin, std::int64_t end) {
+    for (const auto& [partition, bounds] : bounds_) {
+      const auto found = positions.partitions().find(partition);
+      const PartitionOffsets* seen = found == positions.partitions().end() ? nullptr : &found->second;
+      if (const auto other = unmatched_.find(partition); other != unmatched_.end()) {
+        const auto earlier = recreated_after(partition, bounds.log_start, end);
+        if (!earlier) return earlier.error();
+        if (*earlier) continue;
+        const Unmatched& records = other->second;
+        findings_.add({"foreign", records.k, "", partition, records.first,
+                       fmt::format("{} records from this offset on are not in the log", records.count)});
+      }
+      if (auto done = finish_partition(partition, bounds, seen, begin, end); !done) return done;
+    }
+    return {};
+  }
+
+  std::uint64_t compared() const { return compared_; }
+
+ private:
+  struct Unmatched {  // lake records with no counterpart in the log
+    std::uint64_t k = 0, first = 0, count = 0;
   };
-  if (record.ts != stored.ts)
-    add_finding(
-        "ts", fmt::format("timestamp {}, but the log has {}", iso_micros(record.ts), iso_micros(stored.ts)));
-  if (record.transaction_id != stored.transaction_id)
-    add_finding("transactionId",
-                fmt::format("transactionId {}, but the log has {}", json_string(record.transaction_id),
-                            json_string(stored.transaction_id)));
-  else if (const char* part = content_difference(record.content(), stored.payload))
-    add_finding("payload", fmt::format("the {} differs from the log", part));
-}
 
-Status LakeComparator::check_lost_range(std::uint64_t k, const lake::ReadRecord& record, std::uint64_t from,
-                                        std::uint64_t to) {
-  const auto bounds = bounds_.find(record.partition);
-  if (bounds == bounds_.end() || to < bounds->second.log_start) return {};
-  auto batch = log_.fetch(record.partition, std::max(from, bounds->second.log_start), kOneRecord);
-  if (!batch) return std::move(batch).error();
-  if (batch->records.empty()) return {};
-  const LogRecord& stored = batch->records.front();
-  if (stored.offset <= to && stored.ts <= record.ts)
-    findings_.add({"missing", k, "", record.partition, stored.offset,
-                   fmt::format("a manifest declares offsets {} to {} lost, but the log still has them",
-                               stored.offset, to)});
-  return {};
-}
-
-Result<bool> LakeComparator::reached_before(const std::string& partition, std::uint64_t offset,
-                                            std::int64_t ts) {
-  const auto bounds = bounds_.find(partition);
-  if (bounds == bounds_.end() || offset < bounds->second.log_start) return false;
-  const auto batch = log_.fetch(partition, offset, kOneRecord);
-  if (!batch) return batch.error();
-  return !batch->records.empty() && batch->records.front().ts < ts;
-}
-
-Result<bool> LakeComparator::recreated_after(const std::string& partition, std::uint64_t log_start,
-                                             std::int64_t end) {
-  // If the log has nothing older than the last window's end, assume that the partition was recreated since.
-  auto batch = log_.fetch(partition, log_start, kOneRecord);
-  if (!batch) return std::move(batch).error();
-  return batch->records.empty() || batch->records.front().ts >= end;
-}
-
-Status LakeComparator::finish(const LakePositions& positions, std::int64_t begin, std::int64_t end) {
-  for (const auto& [partition, bounds] : bounds_) {
-    const auto found = positions.partitions().find(partition);
-    const PartitionOffsets* seen = found == positions.partitions().end() ? nullptr : &found->second;
-    if (const auto other = unmatched_.find(partition); other != unmatched_.end()) {
-      const auto earlier = recreated_after(partition, bounds.log_start, end);
-      if (!earlier) return earlier.error();
-      if (*earlier) continue;
-      const Unmatched& records = other->second;
-      findings_.add({"foreign", records.k, "", partition, records.first,
-                     fmt::format("{} records from this offset on are not in the log", records.count)});
-    }
-    if (auto done = finish_partition(partition, bounds, seen, begin, end); !done) return done;
+  const LogRecord* at(std::uint64_t offset) const {
+    const auto found = std::ranges::lower_bound(batch_.records, offset, {}, &LogRecord::offset);
+    return found != batch_.records.end() && found->offset == offset ? &*found : nullptr;
   }
-  return {};
-}
 
-Status LakeComparator::finish_partition(const std::string& partition, LogBounds bounds,
-                                        const PartitionOffsets* seen, std::int64_t begin, std::int64_t end) {
-  const auto in_log = static_cast<std::uint64_t>(bounds.last_offset + 1);
-  if (in_log <= bounds.log_start) return {};
-  if (seen == nullptr || seen->first() > bounds.log_start) {
-    const auto first = offset_for_timestamp(partition, bounds, begin);
-    if (!first) return first.error();
-    if (auto done = missing(partition, *first, seen == nullptr ? kNoLimit : seen->first(), end); !done)
-      return done;
-  }
-  if (seen == nullptr) return {};
-  const std::uint64_t from = std::max(bounds.log_start, seen->end());
-  return from < in_log ? missing(partition, from, kNoLimit, end) : Status{};
-}
-
-Status LakeComparator::missing(const std::string& partition, std::uint64_t from, std::uint64_t to,
-                               std::int64_t end) {
-  std::uint64_t next = from, last = from;
-  std::uint64_t count = 0, first = 0;
-  for (bool more = true; more && next < to;) {
-    auto batch = log_.fetch(partition, next, count == 0 ? kOneRecord : kLoadBytes);
+  Status load(const std::string& partition, std::uint64_t offset) {
+    auto batch = log_.fetch(partition, offset, kLoadBytes);
     if (!batch) return std::move(batch).error();
-    more = !batch->records.empty();
-    for (const LogRecord& record : batch->records) {
-      more = record.offset < to && record.ts < end;
-      if (!more) break;
-      if (count++ == 0) first = record.offset;
-      last = record.offset;
-      next = record.offset + 1;
-    }
+    loaded_ = partition;
+    batch_ = *std::move(batch);
+    bounds_[partition].log_start = batch_.log_start;
+    return {};
   }
-  if (count > 0)
-    findings_.add({"missing", 0, "", partition, first,
-                   fmt::format("offsets {} to {} are in the log but not in the lake", first, last)});
-  return {};
-}
 
-Result<std::uint64_t> LakeComparator::offset_for_timestamp(const std::string& partition, LogBounds bounds,
-                                                           std::int64_t ts) {
-  std::uint64_t low = bounds.log_start, high = static_cast<std::uint64_t>(bounds.last_offset + 1);
-  while (low < high) {
-    const std::uint64_t middle = low + (high - low) / 2;
-    auto batch = log_.fetch(partition, middle, kOneRecord);
-    if (!batch) return std::move(batch).error();
-    if (batch->records.empty() || batch->records.front().ts >= ts)
-      high = middle;
-    else
-      low = middle + 1;
+  void compare(std::uint64_t k, const lake::ReadRecord& record, const LogRecord& stored) {
+    ++compared_;
+    const auto add_finding = [&](const char* reason, std::string what) {
+      findings_.add({reason, k, "", record.partition, record.offset, std::move(what)});
+    };
+    if (record.ts != stored.ts)
+      add_finding("ts", fmt::format("timestamp {}, but the log has {}", iso_micros(record.ts),
+                                    iso_micros(stored.ts)));
+    if (record.transaction_id != stored.transaction_id)
+      add_finding("transactionId",
+                  fmt::format("transactionId {}, but the log has {}", json_string(record.transaction_id),
+                              json_string(stored.transaction_id)));
+    else if (const char* part = content_difference(record.content(), stored.payload))
+      add_finding("payload", fmt::format("the {} differs from the log", part));
   }
-  return low;
-}
+
+  Status finish_partition(const std::string& partition, LogBounds bounds, const PartitionOffsets* seen,
+                          std::int64_t begin, std::int64_t end) {
+    const auto in_log = static_cast<std::uint64_t>(bounds.last_offset + 1);
+    if (in_log <= bounds.log_start) return {};
+    if (seen == nullptr || seen->first() > bounds.log_start) {
+      const auto first = offset_for_timestamp(partition, bounds, begin);
+      if (!first) return first.error();
+      if (auto done = missing(partition, *first, seen == nullptr ? kNoLimit : seen->first(), end); !done)
+        return done;
+    }
+    if (seen == nullptr) return {};
+    const std::uint64_t from = std::max(bounds.log_start, seen->end());
+    return from < in_log ? missing(partition, from, kNoLimit, end) : Status{};
+  }
+
+  // Reports log records with offsets in [from, to) and timestamps before `end` as missing.
+  Status missing(const std::string& partition, std::uint64_t from, std::uint64_t to, std::int64_t end) {
+    std::uint64_t next = from, last = from;
+    std::uint64_t count = 0, first = 0;
+    for (bool more = true; more && next < to;) {
+      auto batch = log_.fetch(partition, next, count == 0 ? kOneRecord : kLoadBytes);
+      if (!batch) return std::move(batch).error();
+      more = !batch->records.empty();
+      for (const LogRecord& record : batch->records) {
+        more = record.offset < to && record.ts < end;
+        if (!more) break;
+        if (count++ == 0) first = record.offset;
+        last = record.offset;
+        next = record.offset + 1;
+      }
+    }
+    if (count > 0)
+      findings_.add({"missing", 0, "", partition, first,
+                     fmt::format("offsets {} to {} are in the log but not in the lake", first, last)});
+    return {};
+  }
+
+  Result<std::uint64_t> offset_for_timestamp(const std::string& partition, LogBounds bounds,
+                                             std::int64_t ts) {
+    std::uint64_t low = bounds.log_start, high = static_cast<std::uint64_t>(bounds.last_offset + 1);
+    while (low < high) {
+      const std::uint64_t middle = low + (high - low) / 2;
+      auto batch = log_.fetch(partition, middle, kOneRecord);
+      if (!batch) return std::move(batch).error();
+      if (batch->records.empty() || batch->records.front().ts >= ts)
+        high = middle;
+      else
+        low = middle + 1;
+    }
+    return low;
+  }
+
+  Result<bool> recreated_after(const std::string& partition, std::uint64_t log_start, std::int64_t end) {
+    // If the log has nothing older than the last window's end, assume that the partition was recreated since.
+    auto batch = log_.fetch(partition, log_start, kOneRecord);
+    if (!batch) return std::move(batch).error();
+    return batch->records.empty() || batch->records.front().ts >= end;
+  }
+
+  BrokerLog& log_;
+  std::map<std::string, LogBounds> bounds_;
+  LakeFindings& findings_;
+  std::map<std::string, Unmatched> unmatched_;
+  std::string loaded_;  // partition of the cached fetch result
+  LogBatch batch_;
+  std::uint64_t compared_ = 0;
+};
 
 class LakeVerification {
  public:
