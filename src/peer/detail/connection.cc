@@ -23,7 +23,7 @@ void FailureLog::write(NodeId node, const std::string& address, const Failure& f
   if (failure.kind == Failure::Kind::lost)
     return log_.warn("peer_unreachable", {{"peer", node.value}, {"address", address}, {"error", text}});
   const bool by_peer = failure.kind == Failure::Kind::refused_by_peer;
-  if (by_peer && reason == Reason::token)
+  if (by_peer && reason == Reason::bad_token)
     text = fmt::format("node {} refused this node's QUEEN_RAFT_TOKEN", node.value);
   log_.warn(by_peer ? "refused_by_peer" : "peer_refused",
             {{"peer", node.value}, {"address", address}, {"reason", reason_name(reason)}, {"error", text}});

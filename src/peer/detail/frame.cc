@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <boost/describe/enum_to_string.hpp>
 #include <utility>
 
 #include "base/hash.h"
@@ -47,29 +48,7 @@ bool complete_part(Bytes& part, std::size_t size, BytesView& input) {
 }  // namespace
 
 std::string_view reason_name(Reason reason) {
-  switch (reason) {
-    case Reason::protocol:
-      return "protocol";
-    case Reason::version:
-      return "version";
-    case Reason::token:
-      return "bad_token";
-    case Reason::wrong_group:
-      return "wrong_group";
-    case Reason::wrong_node:
-      return "wrong_node";
-    case Reason::tls:
-      return "tls";
-    case Reason::checksum:
-      return "checksum";
-    case Reason::too_large:
-      return "too_large";
-    case Reason::message:
-      return "message";
-    case Reason::too_many_peers:
-      return "too_many_peers";
-  }
-  return "unknown";
+  return boost::describe::enum_to_string(reason, "unknown");
 }
 
 tl::unexpected<Refusal> refuse_unexpected(const Frame& frame) {

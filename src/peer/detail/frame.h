@@ -2,6 +2,7 @@
 // Bytes: docs/formats/peer.md.
 #pragma once
 
+#include <boost/describe/enum.hpp>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -27,7 +28,7 @@ inline constexpr std::size_t kHandshakePayloadBytesMax = 1024;
 enum class Reason : std::uint8_t {
   protocol = 1,
   version,
-  token,
+  bad_token,
   wrong_group,
   wrong_node,
   tls,
@@ -36,6 +37,8 @@ enum class Reason : std::uint8_t {
   message,  // Handlers::on_message returned an error
   too_many_peers,
 };
+BOOST_DESCRIBE_ENUM(Reason, protocol, version, bad_token, wrong_group, wrong_node, tls, checksum, too_large,
+                    message, too_many_peers)
 std::string_view reason_name(Reason reason);
 
 struct Refusal {

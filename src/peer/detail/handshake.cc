@@ -76,7 +76,8 @@ OrRefusal<std::optional<Frame>> ConnectorHandshake::receive(const Frame& frame) 
     if (frame.type != FrameType::accept) return refuse_unexpected(frame);
     if (equal_in_constant_time(frame.payload, proof_of(kAcceptorLabel, self_.token, hello_, challenge_)))
       return std::nullopt;
-    return refuse(Reason::token, "the accepting node did not prove that it has the same QUEEN_RAFT_TOKEN");
+    return refuse(Reason::bad_token,
+                  "the accepting node did not prove that it has the same QUEEN_RAFT_TOKEN");
   }
   ByteReader reader(frame.payload);
   const auto version = reader.le<std::uint16_t>();
@@ -121,7 +122,7 @@ OrRefusal<Frame> AcceptorHandshake::receive_hello(const Frame& frame) {
 // The connector proves first, so that a stranger obtains no HMAC against which to guess the token.
 OrRefusal<Frame> AcceptorHandshake::receive_proof(const Frame& frame) const {
   if (!equal_in_constant_time(frame.payload, proof_of(kConnectorLabel, self_.token, hello_, challenge_)))
-    return refuse(Reason::token, "QUEEN_RAFT_TOKEN differs between the two nodes");
+    return refuse(Reason::bad_token, "QUEEN_RAFT_TOKEN differs between the two nodes");
   if (group_ != self_.group) {
     return refuse(Reason::wrong_group,
                   fmt::format("expected Raft group {} at this address, found group {}", group_, self_.group));

@@ -85,7 +85,7 @@ TEST(PeerFailureLog, WritesOncePer10SecondsForEachPeerAndReason) {
   ManualClock clock;
   RecordedLog lines;
   FailureLog log(Logger(lines, "peer"), clock);
-  const Failure token{Failure::Kind::refused, {detail::Reason::token, "text"}};
+  const Failure token{Failure::Kind::refused, {detail::Reason::bad_token, "text"}};
   log.write(NodeId{2}, "a", token);
   log.write(NodeId{3}, "a", token);
   log.write(NodeId{2}, "a", {Failure::Kind::refused, {detail::Reason::tls, "text"}});
