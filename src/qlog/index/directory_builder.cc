@@ -15,26 +15,19 @@ constexpr std::uint64_t kMergedRowsMax = 8'000'000;
 constexpr std::size_t kLogsPerPass = 4096;
 constexpr std::size_t kWriteBytes = 1ULL << 20;
 
-// Iterates in ascending order over the rows of one index or one existing directory.
-class RowIterator {
- public:
-  virtual ~RowIterator() = default;
-  virtual std::optional<DirectoryRow> next() = 0;
-};
+// Returns the next row of one index or one existing directory, in ascending order.
+using RowSource = std::function<std::optional<DirectoryRow>()>;
 
-class IndexRowIterator final : public RowIterator {
- public:
-  IndexRowIterator(std::shared_ptr<const SealedIndex> index, std::uint32_t file_id)
-      : index_(std::move(index)), file_id_(file_id) {}
-  std::optional<DirectoryRow> next() override {
-    if (at_ == index_->count()) {
-      index_->release_pages();
+RowSource rows_of_index(const std::shared_ptr<const SealedIndex>& index, std::uint32_t file_id) {
+  return [index, file_id, at = std::size_t{0}]() mutable -> std::optional<DirectoryRow> {
+    if (at == index->count()) {
+      index->release_pages();
       return std::nullopt;
     }
-    const IndexRecord first = index_->at(at_);
+    const IndexRecord first = index->at(at);
     IndexRecord last = first;
-    while (++at_ < index_->count()) {
-      const IndexRecord record = index_->at(at_);
+    while (++at < index->count()) {
+      const IndexRecord record = index->at(at);
       if (record.pid != first.pid) break;
       last = record;
     }
@@ -42,44 +35,30 @@ class IndexRowIterator final : public RowIterator {
                         .first_offset = first.base_offset,
                         .end = last.end,
                         .last_created_at = last.created_at,
-                        .file_id = file_id_};
-  }
-
- private:
-  const std::shared_ptr<const SealedIndex> index_;
-  const std::uint32_t file_id_;
-  std::size_t at_ = 0;
-};
+                        .file_id = file_id};
+  };
+}
 
 bool contains_file(const SealedFiles& files, std::uint32_t id) {
   return std::ranges::binary_search(files, id, {}, &SealedFile::id);
 }
 
-class DirectoryRowIterator final : public RowIterator {
- public:
-  DirectoryRowIterator(std::shared_ptr<const SealedDirectory> directory, const SealedFiles& existing)
-      : directory_(std::move(directory)), existing_(existing) {}
-  std::optional<DirectoryRow> next() override {
-    while (at_ < directory_->rows()) {
-      const DirectoryRow row = directory_->at(at_++);
-      if (contains_file(existing_, row.file_id)) return row;
+// The arguments must outlive the result.
+RowSource rows_of_directory(const SealedDirectory& directory, const SealedFiles& existing) {
+  return [&directory, &existing, at = std::uint64_t{0}]() mutable -> std::optional<DirectoryRow> {
+    while (at < directory.rows()) {
+      const DirectoryRow row = directory.at(at++);
+      if (contains_file(existing, row.file_id)) return row;
     }
-    directory_->release_pages();
+    directory.release_pages();
     return std::nullopt;
-  }
+  };
+}
 
- private:
-  const std::shared_ptr<const SealedDirectory> directory_;
-  const SealedFiles& existing_;
-  std::uint64_t at_ = 0;
-};
-
-}  // namespace
-
-// A k-way merge of row iterators.
-class DirectoryBuilder::MergedRows {
+// A k-way merge of row sources.
+class MergedRows {
  public:
-  void add(std::unique_ptr<RowIterator> rows) {
+  void add(RowSource rows) {
     sources_.push_back(std::move(rows));
     pull(sources_.size() - 1);
   }
@@ -100,16 +79,13 @@ class DirectoryBuilder::MergedRows {
     }
   };
   void pull(std::size_t source) {
-    if (auto row = sources_[source]->next()) heads_.push({*row, source});
+    if (auto row = sources_[source]()) heads_.push({*row, source});
   }
-  std::vector<std::unique_ptr<RowIterator>> sources_;
+  std::vector<RowSource> sources_;
   std::priority_queue<Head, std::vector<Head>, std::greater<>> heads_;
 };
 
-namespace {
-
 // Streams the rows to the file, because a directory may be too large to build in memory.
-template <class MergedRows>
 Result<std::uint64_t> write_rows(disk::File& file, std::uint64_t at, MergedRows& rows,
                                  const std::function<bool()>& should_continue) {
   Bytes buffer;
@@ -131,13 +107,23 @@ Result<std::uint64_t> write_rows(disk::File& file, std::uint64_t at, MergedRows&
   return count;
 }
 
-Status write_header(disk::Disk& disk, const std::string& path, disk::File& file,
-                    const DirectoryHeader& header) {
-  const auto mapping = disk.map(path);
+// The file is not synced: like an index, it is rebuilt if a crash loses it.
+Status write_directory_file(SharedState& shared, const std::string& path, DirectoryHeader& header,
+                            MergedRows& rows, const std::function<bool()>& should_continue) {
+  const auto file = shared.open(path, disk::Open::create);
+  if (!file) return file.error();
+  if (auto done = (*file)->truncate(0); !done) return done;
+  const Bytes files = encode_directory_files(header.files);
+  if (auto done = (*file)->pwrite(kDirectoryHeaderBytes, files); !done) return done;
+  const auto count = write_rows(**file, kDirectoryHeaderBytes + files.size(), rows, should_continue);
+  if (!count) return count.error();
+  header.rows = *count;
+
+  const auto mapping = shared.disk.map(path);
   if (!mapping) return mapping.error();
   const disk::MappedReadGuard reading(**mapping);
   const auto check = xxh3_64((*mapping)->bytes().substr(kDirectoryHeaderBytes));
-  return file.pwrite(0, encode_directory_header(header, check));
+  return (*file)->pwrite(0, encode_directory_header(header, check));
 }
 
 }  // namespace
@@ -225,17 +211,17 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
   for (const auto& older : plan.merged) {
     for (const auto id : older->files())
       if (contains_file(*sealed, id)) header.files.push_back(id);
-    rows.add(std::make_unique<DirectoryRowIterator>(older, *sealed));
+    rows.add(rows_of_directory(*older, *sealed));
   }
   for (const auto& file : plan.files) {
     auto index = log.load_index(file);
     if (!index) return std::move(index).error();
     header.files.push_back(file.id);
-    rows.add(std::make_unique<IndexRowIterator>(std::move(*index), file.id));
+    rows.add(rows_of_index(*index, file.id));
   }
   const std::string temporary =
       directory_path(shared.options.directory, log.id(), header.files.front(), header.files.back()) + ".tmp";
-  auto done = write(temporary, header, rows);
+  auto done = write_directory_file(shared, temporary, header, rows, should_continue_);
   if (done) done = publish(log, plan, header);
   if (!done) ignore(shared.disk.remove_file(temporary), "a leftover is removed at the next open");
   return done;
@@ -255,20 +241,6 @@ Status DirectoryBuilder::publish(Log& log, const Plan& plan, const DirectoryHead
   if (!built) return std::move(built).error();
   replace(log, plan.merged, std::move(*built));
   return {};
-}
-
-// The file is not synced: like an index, it is rebuilt if a crash loses it.
-Status DirectoryBuilder::write(const std::string& temporary, DirectoryHeader& header, MergedRows& rows) {
-  SharedState& shared = logs_.shared();
-  const auto file = shared.open(temporary, disk::Open::create);
-  if (!file) return file.error();
-  if (auto done = (*file)->truncate(0); !done) return done;
-  const Bytes files = encode_directory_files(header.files);
-  if (auto done = (*file)->pwrite(kDirectoryHeaderBytes, files); !done) return done;
-  const auto count = write_rows(**file, kDirectoryHeaderBytes + files.size(), rows, should_continue_);
-  if (!count) return count.error();
-  header.rows = *count;
-  return write_header(shared.disk, temporary, **file, header);
 }
 
 void DirectoryBuilder::replace(Log& log, const SealedDirectories& old,

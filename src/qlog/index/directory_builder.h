@@ -30,10 +30,8 @@ class DirectoryBuilder {
   bool maybe_build(Log& log);
   void drop_stale(Log& log);
   static Plan plan(const SealedFiles& sealed, const SealedDirectories& directories);
-  class MergedRows;
   Status build(Log& log, const Plan& plan);
   Status publish(Log& log, const Plan& plan, const DirectoryHeader& header);
-  Status write(const std::string& temporary, DirectoryHeader& header, MergedRows& rows);
   void replace(Log& log, const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built)
       REQUIRES_SHARED(logs_.truncation_mutex());
 
