@@ -96,11 +96,11 @@ std::shared_ptr<const SealedIndex> IndexCache::find(const FileKey& key) {
   return in_memory_.find(key);
 }
 
-std::shared_ptr<const SealedIndex> IndexCache::insert(const FileKey& key,
-                                                      std::shared_ptr<const SealedIndex> index,
-                                                      std::uint64_t bytes) {
-  if (!index->mapped()) return in_memory_.insert(key, std::move(index), bytes);
-  auto kept = mapped_.insert(key, std::move(index), 1);
+IndexCache::Loaded IndexCache::insert(const FileKey& key, Loaded index) {
+  if (!index) return index;
+  const std::uint64_t bytes = kIndexHeaderBytes + (*index)->count() * kIndexRecordBytes;
+  if (!(*index)->mapped()) return in_memory_.insert(key, std::move(*index), bytes);
+  auto kept = mapped_.insert(key, std::move(*index), 1);
   warn_if_near_limit();
   return kept;
 }
@@ -123,11 +123,8 @@ IndexCache::Loaded IndexCache::load(const FileKey& key, const std::string& path,
   auto bytes = disk::read_file(disk_, path, kInMemoryIndexBytesMax);
   const bool large = !bytes && bytes.error().code == Errc::invalid;
   if (!bytes && !large) return std::move(bytes).error();
-  auto index = large ? map(key, path, file_bytes)
-                     : SealedIndex::from_bytes(std::move(*bytes), key.file_id, file_bytes);
-  if (!index) return index;
-  const std::size_t index_bytes = kIndexHeaderBytes + (*index)->count() * kIndexRecordBytes;
-  return insert(key, std::move(*index), index_bytes);
+  if (large) return insert(key, map(key, path, file_bytes));
+  return insert(key, SealedIndex::from_bytes(std::move(*bytes), key.file_id, file_bytes));
 }
 
 IndexCache::Loaded IndexCache::get(const FileKey& key, const std::string& path, std::uint64_t file_bytes,
@@ -151,10 +148,7 @@ IndexCache::Loaded IndexCache::rebuild(const FileKey& key, const std::string& pa
   Bytes bytes = encode_index_file(*index);
   if (write(path, bytes))
     if (auto loaded = load(key, path, file_bytes)) return loaded;
-  const std::uint64_t size = bytes.size();
-  auto kept = SealedIndex::from_bytes(std::move(bytes), key.file_id, file_bytes);
-  if (!kept) return kept;
-  return insert(key, std::move(*kept), size);
+  return insert(key, SealedIndex::from_bytes(std::move(bytes), key.file_id, file_bytes));
 }
 
 // The file is not synced, because a missing or damaged index is rebuilt from the records.
@@ -178,9 +172,8 @@ void IndexCache::put(const FileKey& key, const std::string& path, std::uint64_t 
 }
 
 void IndexCache::put_in_memory(const FileKey& key, std::uint64_t file_bytes, Bytes bytes) {
-  const std::uint64_t size = bytes.size();
-  auto index = SealedIndex::from_bytes(std::move(bytes), key.file_id, file_bytes);
-  if (index) insert(key, std::move(*index), size);
+  ignore(insert(key, SealedIndex::from_bytes(std::move(bytes), key.file_id, file_bytes)),
+         "the index is rebuilt on first use");
 }
 
 void IndexCache::erase(const FileKey& key) {

@@ -134,8 +134,7 @@ class IndexCache {
   Loaded map(const FileKey& key, const std::string& path, std::uint64_t file_bytes);
   Loaded rebuild(const FileKey& key, const std::string& path, std::uint64_t file_bytes,
                  const OpenRecords& records);
-  std::shared_ptr<const SealedIndex> insert(const FileKey& key, std::shared_ptr<const SealedIndex> index,
-                                            std::uint64_t bytes);
+  Loaded insert(const FileKey& key, Loaded index);  // passes an error on
   Status write(const std::string& path, BytesView bytes);
   void warn_if_near_limit();
 
