@@ -39,8 +39,8 @@ class LogScrubber final : public LogScrub {
   bool open_next();
   // Returns false when the file is finished or found damaged.
   bool read_some(std::uint64_t bytes_max);
-  static Status content_of(const Record& record);
-  void read_record(const ScanResult& found, std::uint64_t position);
+  // Verifies the next record. Any error, even of I/O, counts as damage.
+  Status read_record();
   void finish();
   bool index_matches() const;
   void rebuild_index();
@@ -126,10 +126,6 @@ ScrubStep LogScrubber::step(std::uint64_t bytes_max) {
   return step;
 }
 
-Status LogScrubber::content_of(const Record& record) {
-  return record.kind == RecordKind::message ? check_content(record) : Status{};
-}
-
 bool LogScrubber::read_some(std::uint64_t bytes_max) {
   FileScanner& scanner = *reading_->scanner;
   const std::uint64_t end = reading_->target.file.bytes;
@@ -138,19 +134,9 @@ bool LogScrubber::read_some(std::uint64_t bytes_max) {
   do {
     if (scanner.position() >= end) break;
     const std::uint64_t position = scanner.position();
-    const auto found = scanner.next();
-    if (!found) {
-      // An I/O error counts as damage.
-      damaged(position, found.error().what);
+    if (const auto read = read_record(); !read) {
+      damaged(position, read.error().what);
       good = false;
-    } else if (found->outcome != Scan::record) {
-      damaged(position, "damaged record in a sealed file");
-      good = false;
-    } else if (const auto content = content_of(found->record); !content) {
-      damaged(position, content.error().what);
-      good = false;
-    } else {
-      read_record(*found, position);
     }
   } while (good && scanner.position() - from < bytes_max);
   reading_->file->drop_cache(reading_->dropped, scanner.position() - reading_->dropped);
@@ -160,10 +146,16 @@ bool LogScrubber::read_some(std::uint64_t bytes_max) {
   return false;
 }
 
-void LogScrubber::read_record(const ScanResult& found, std::uint64_t position) {
-  if (found.record.kind != RecordKind::message) return;
+Status LogScrubber::read_record() {
+  const std::uint64_t position = reading_->scanner->position();
+  const auto found = reading_->scanner->next();
+  if (!found) return found.error();
+  if (found->outcome != Scan::record) return Error{Errc::corrupt, "damaged record in a sealed file"};
+  if (found->record.kind != RecordKind::message) return {};
+  if (auto content = check_content(found->record); !content) return content;
   ++reading_->index_records;
-  reading_->index_sum += hash_of(index_record_of(found.record, position, found.bytes));
+  reading_->index_sum += hash_of(index_record_of(found->record, position, found->bytes));
+  return {};
 }
 
 void LogScrubber::finish() {
