@@ -275,10 +275,6 @@ void DirectoryCheck::report_uncovered(const LogImage& image) const {
                    fmt::format("{} sealed files have no directory file: the node will build one", longest));
 }
 
-}  // namespace detail
-
-namespace detail {
-
 // Collects and compares the parts of checkpointed entries, which recovery does not check. Memory is bounded:
 // entries that do not fit are deferred to another pass over the logs.
 class PartTable {
@@ -291,19 +287,12 @@ class PartTable {
   bool next_pass();
 
  private:
-  void check_entry(std::vector<EntryPart>& parts);
-
   const std::size_t parts_max_;
   DamagePolicy& policy_;
   std::map<std::uint64_t, std::vector<EntryPart>> waiting_;  // by seq
   std::size_t parts_ = 0;
   std::uint64_t from_ = 0, to_ = ~std::uint64_t{0};  // seqs of this pass, `to_` exclusive
 };
-
-void PartTable::check_entry(std::vector<EntryPart>& parts) {
-  std::ranges::sort(parts, {}, &EntryPart::log);
-  ignore(check_parts(parts, policy_), "the policy records the damage");
-}
 
 void PartTable::add(const EntryPart& part) {
   // An entry that touches only one log has no other part to compare with.
@@ -319,7 +308,10 @@ void PartTable::add(const EntryPart& part) {
 }
 
 bool PartTable::next_pass() {
-  for (auto& [seq, parts] : waiting_) check_entry(parts);
+  for (auto& [seq, parts] : waiting_) {
+    std::ranges::sort(parts, {}, &EntryPart::log);
+    ignore(check_parts(parts, policy_), "the policy records the damage");
+  }
   waiting_.clear();
   parts_ = 0;
   if (to_ == ~std::uint64_t{0}) return false;
@@ -328,9 +320,6 @@ bool PartTable::next_pass() {
   return true;
 }
 
-}  // namespace detail
-
-namespace detail {
 namespace {
 
 Finding finding_of(const DamageLocation& location, std::string what) {
@@ -456,21 +445,12 @@ class CollectFindings final : public DamagePolicy {
   Status read_parts(LogId log, const FoundFile& file) {
     const auto opened = input_.disk.open(record_file(input_.directory, log, file.id), disk::Open::read);
     if (!opened) return opened.error();
-    FileScanner scanner(**opened, file.bytes);
-    for (;;) {
-      const std::uint64_t position = scanner.position();
-      const auto found = scanner.next();
-      if (!found) return found.error();
-      if (found->outcome != Scan::record) {
-        const auto good = find_valid_record(**opened, file.bytes, position + 1, input_.durable.durable_index);
-        if (!good) return good.error();
-        if (!*good) return {};
-        scanner.seek((*good)->position);
-        continue;
-      }
-      if (found->record.is_part() && found->record.seq <= input_.durable.durable_index)
-        parts_.add(part_of(*found, log, file.id, position));
-    }
+    const auto add = [&](std::uint64_t position, const ScanResult& found) {
+      if (found.record.is_part() && found.record.seq <= input_.durable.durable_index)
+        parts_.add(part_of(found, log, file.id, position));
+      return true;
+    };
+    return salvage_records(**opened, file.bytes, kFileHeaderBytes, add, [](std::uint64_t, std::uint64_t) {});
   }
 
   const VerifyInput& input_;
