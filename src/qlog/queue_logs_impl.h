@@ -166,8 +166,4 @@ auto retry_on_file_swap(const Log& log, const Operation& operation) {
 // Reads one entry record. Errors: corrupt, unavailable.
 Result<RecoveredEntry> read_entry_record(SharedState& shared, const ReplayEntry& at);
 
-// Implements QueueLogs::read for one log.
-Result<ReadBatch> read_messages(SharedState& shared, Log& log, Pid pid, std::uint64_t from_offset,
-                                const ReadLimits& limits);
-
 }  // namespace queen::qlog::detail

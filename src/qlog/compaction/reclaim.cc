@@ -16,10 +16,6 @@ constexpr std::size_t kLookupBatchSize = 256;
 // The copy is synced in chunks, so that the writer's syncs never queue behind a whole file of dirty pages.
 constexpr std::size_t kPieceBytes = 4ULL << 20;
 
-std::string copy_path(const SharedState& shared, LogId log, std::uint32_t file_id) {
-  return compact_path(shared.options.directory, log, file_id);
-}
-
 // Appends records to the copy and builds its index.
 class Copier {
  public:
@@ -76,11 +72,6 @@ constexpr std::int64_t kRecheckAfterFailureUs = 60'000'000;
 // copy the remainder after every message.
 constexpr std::int64_t kCopyBytesPerSecond = 16LL << 20;
 constexpr double kSharedLogDeadPct = 50;
-
-const SealedFile* file_of(const SealedFiles& files, std::uint32_t id) {
-  const auto found = std::ranges::find(files, id, &SealedFile::id);
-  return found == files.end() ? nullptr : &*found;
-}
 
 }  // namespace
 
@@ -205,7 +196,7 @@ std::vector<IndexRecord> LivenessScan::live() const {
 Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file,
                           const std::vector<IndexRecord>& live,
                           const std::function<bool()>& should_continue) {
-  const std::string path = copy_path(shared, log, file.id);
+  const std::string path = compact_path(shared.options.directory, log, file.id);
   auto opened = shared.disk.open(path, disk::Open::create);
   if (!opened) return std::move(opened).error();
   IndexFile index{.file_id = file.id, .file_bytes = 0, .records = {}};
@@ -246,7 +237,7 @@ Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
   // If this fails, the old index no longer matches the file and is rebuilt on first use.
   ignore(disk::replace_file(shared.disk, index_path(root, rewrite.log, id), rewrite.index),
          "the index is rebuilt on demand");
-  auto done = shared.disk.rename(copy_path(shared, rewrite.log, id), record_file(root, rewrite.log, id));
+  auto done = shared.disk.rename(compact_path(root, rewrite.log, id), record_file(root, rewrite.log, id));
   if (!done) return done;
   shared.files.insert({rewrite.log, id, rewrite.fresh.generation}, rewrite.file, 1);
   shared.pin({}, nullptr);
@@ -404,15 +395,16 @@ void Reclaimer::examine_unlisted() {
     unlisted_.pop_front();
     const std::uint64_t floor = host_.recovery_floor().value;  // read first, as in walk_log()
     const auto log = logs_.find(id);
-    const auto files = log ? log->sealed_files() : nullptr;
-    const SealedFile* file = files ? file_of(*files, file_id) : nullptr;
-    if (file == nullptr) continue;
-    if (file->highest_seq > floor) {
+    const auto found = log ? log->file(file_id) : std::nullopt;
+    if (!found) continue;
+    const auto& [file, sealed] = *found;
+    if (!sealed) continue;
+    if (file.highest_seq > floor) {
       unlisted_.emplace_back(id, file_id);
       continue;
     }
     log->unmark_obsolete(file_id);
-    const bool within_budget = examine(*log, *file);
+    const bool within_budget = examine(*log, file);
     if (!lists_file(log->obsolete_files(), file_id)) logs_.mark_changed(id);
     if (!within_budget) return;
   }

@@ -11,10 +11,6 @@
 namespace queen::qlog {
 namespace {
 
-ZSTD_CCtx* context_of(void* held) {
-  return static_cast<ZSTD_CCtx*>(held);
-}
-
 // Each thread keeps a context, because creating one costs more than decompressing a payload.
 ZSTD_DCtx* decompressor() {
   using Context = std::unique_ptr<ZSTD_DCtx, decltype(&ZSTD_freeDCtx)>;
@@ -30,15 +26,14 @@ PayloadCompressor::PayloadCompressor() : context_(ZSTD_createCCtx()) {
 }
 
 PayloadCompressor::~PayloadCompressor() {
-  ZSTD_freeCCtx(context_of(context_));
+  ZSTD_freeCCtx(context_);
 }
 
 std::optional<std::size_t> PayloadCompressor::compress_into(std::span<char> out, BytesView raw, int level) {
   if (!attempts(raw, level)) return std::nullopt;
   // zstd gets 90% of the input's size, so it fails if compression would save less than 10%.
   const std::size_t room = std::min(out.size(), raw.size() / 10 * 9 + raw.size() % 10 * 9 / 10);
-  const std::size_t size =
-      ZSTD_compressCCtx(context_of(context_), out.data(), room, raw.data(), raw.size(), level);
+  const std::size_t size = ZSTD_compressCCtx(context_, out.data(), room, raw.data(), raw.size(), level);
   if (ZSTD_isError(size) != 0) return std::nullopt;
   return size;
 }

@@ -101,7 +101,6 @@ Status check_matches(const std::string& directory, const LayoutFile& file, std::
 
 Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory, HasLogs has_logs,
                                  const std::optional<Layout>& known) {
-  LayoutOnDisk found;
   const auto lanes = read_layout_file(disk, directory, kLanesFile);
   if (!lanes) return lanes.error();
   const auto shards = read_layout_file(disk, directory, kShardsFile);
@@ -119,9 +118,7 @@ Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory,
     if (auto same = check_matches(directory, kShardsFile, *shards, known->shards); !same)
       return std::move(same).error();
   }
-  found.lanes = *lanes;
-  found.shards = *shards;
-  return found;
+  return LayoutOnDisk{.lanes = *lanes, .shards = *shards};
 }
 
 Status check_removals(disk::Disk& disk, const std::string& directory, const DurableState& durable) {

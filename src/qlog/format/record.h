@@ -12,6 +12,8 @@
 #include "base/result.h"
 #include "wire/fields.h"
 
+struct ZSTD_CCtx_s;
+
 namespace queen::qlog {
 
 inline constexpr std::size_t kFileHeaderBytes = 32;
@@ -126,7 +128,7 @@ class PayloadCompressor {
   static bool attempts(BytesView raw, int level) { return level != 0 && raw.size() >= kCompressFromBytes; }
 
  private:
-  void* context_;
+  ZSTD_CCtx_s* context_;
 };
 
 // Returns the uncompressed size of the payload section without decompressing it. Errors: corrupt.

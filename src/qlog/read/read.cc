@@ -158,9 +158,12 @@ class PartitionReader {
 
 }  // namespace
 
-Result<ReadBatch> read_messages(SharedState& shared, Log& log, Pid pid, std::uint64_t from_offset,
-                                const ReadLimits& limits) {
-  return PartitionReader(shared, log, pid, from_offset, limits).run();
+Result<ReadBatch> QueueLogsImpl::read(LogId log, Pid pid, std::uint64_t from_offset,
+                                      const ReadLimits& limits) {
+  const auto found = find(log);
+  if (found == nullptr) return ReadBatch{};
+  return retry_on_file_swap(
+      *found, [&] { return PartitionReader(*shared_, *found, pid, from_offset, limits).run(); });
 }
 
 Result<RecoveredEntry> read_entry_record(SharedState& shared, const ReplayEntry& at) {

@@ -198,10 +198,6 @@ Status check_first_files(const std::vector<LogImage>& images, const DurableState
   return {};
 }
 
-std::string join_ids(const std::vector<std::uint32_t>& ids) {
-  return fmt::format("{}", fmt::join(ids, ", "));
-}
-
 }  // namespace
 
 Status check_parts(Parts parts, DamagePolicy& policy) {
@@ -239,7 +235,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
         {FindingKind::missing_file, log_directory(directory, log), {}},
         boot_error(
             "log q{}: its directory {} is missing or has no files, but the last checkpoint lists file id {}",
-            log.value, log_directory(directory, log), join_ids(files)));
+            log.value, log_directory(directory, log), fmt::join(files, ", ")));
     if (!done) return done;
   }
   for (const auto& [log, tail] : durable.tails) {

@@ -7,6 +7,7 @@
 #include "base/invariant.h"
 #include "base/reuse.h"
 #include "base/small_vector.h"
+#include "qlog/format/file_scan.h"
 #include "qlog/queue_logs_impl.h"
 
 namespace queen::qlog::detail {
@@ -208,13 +209,7 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
                       .count = message.count,
                       .created_at = message.created_at,
                       .body = {}};
-  batch.index.push_back({.pid = message.pid.value,
-                         .base_offset = message.base_offset,
-                         .end = message.base_offset + message.count,
-                         .created_at = message.created_at,
-                         .position = batch.bytes.size(),
-                         .count = message.count,
-                         .length = static_cast<std::uint32_t>(record_bytes(message))});
+  batch.index.push_back(index_record_of(record, batch.bytes.size(), record_bytes(message)));
   append_record(batch.bytes, record, message.hashes, message.payload);
 }
 
@@ -366,14 +361,6 @@ Status QueueLogsImpl::sync(const WrittenGroup& group) {
   synced_index_.store(group.last_index, std::memory_order_release);
   reach_point(shared_->options.crash_points, CrashPoint::log_flushed);
   return {};
-}
-
-Result<ReadBatch> QueueLogsImpl::read(LogId log, Pid pid, std::uint64_t from_offset,
-                                      const ReadLimits& limits) {
-  const auto found = find(log);
-  if (found == nullptr) return ReadBatch{};
-  return retry_on_file_swap(*found,
-                            [&] { return read_messages(*shared_, *found, pid, from_offset, limits); });
 }
 
 std::map<LogId, std::vector<std::uint32_t>> QueueLogsImpl::files() const {
