@@ -8,30 +8,26 @@ namespace queen::qlog::detail {
 
 LogStats QueueLogsImpl::stats() const {
   const IndexMaps maps = shared_->indexes.maps();
-  std::uint64_t directories = 0, uncovered = 0, files = 0, bytes = 0;
+  LogStats stats{.maps = maps.mapped,
+                 .maps_limit = maps.limit,
+                 .indexes_rebuilt = shared_->indexes.rebuilt(),
+                 .damaged_reads = shared_->damage.records(),
+                 .gaps = shared_->damage.gaps(),
+                 .scrubbed_bytes = shared_->scrubbed_bytes.load(),
+                 .scrub_rounds = shared_->scrub_rounds.load(),
+                 .syncs = syncs_.load(),
+                 .sync_us = sync_us_.load()};
   for (const auto& log : all_logs()) {
     const auto built = log->directories();
-    directories += built->size();
+    stats.directories += built->size();
     const auto sealed = log->sealed_files();
-    files += sealed->size() + 1;  // plus the active file
-    bytes += log->bytes_on_disk();
-    uncovered += static_cast<std::uint64_t>(std::ranges::count_if(*sealed, [&](const auto& file) {
-      return std::ranges::none_of(*built, [&](const auto& one) { return one->covers(file.id); });
-    }));
+    stats.files += sealed->size() + 1;  // plus the active file
+    stats.bytes += log->bytes_on_disk();
+    for (const SealedFile& file : *sealed)
+      if (std::ranges::none_of(*built, [&](const auto& one) { return one->covers(file.id); }))
+        ++stats.files_without_directory;
   }
-  return {.maps = maps.mapped,
-          .maps_limit = maps.limit,
-          .directories = directories,
-          .files_without_directory = uncovered,
-          .indexes_rebuilt = shared_->indexes.rebuilt(),
-          .damaged_reads = shared_->damage.records(),
-          .gaps = shared_->damage.gaps(),
-          .scrubbed_bytes = shared_->scrubbed_bytes.load(),
-          .scrub_rounds = shared_->scrub_rounds.load(),
-          .files = files,
-          .bytes = bytes,
-          .syncs = syncs_.load(),
-          .sync_us = sync_us_.load()};
+  return stats;
 }
 
 std::vector<DamagedFile> QueueLogsImpl::damaged_files() const {
