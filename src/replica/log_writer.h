@@ -74,8 +74,9 @@ class LogWriter {
   std::deque<Group> to_sync_ GUARDED_BY(mutex_);  // written
   EntryIndex written_ GUARDED_BY(mutex_);
   bool failed_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
-  bool writing_ GUARDED_BY(mutex_) = false, syncing_ GUARDED_BY(mutex_) =
-                                                false;  // a step of that thread is running or scheduled
+  // A step of that thread is running or scheduled.
+  bool writing_ GUARDED_BY(mutex_) = false, syncing_ GUARDED_BY(mutex_) = false;
+
   struct Totals {
     std::uint64_t groups = 0, entries = 0, messages = 0, syncs = 0;
   } totals_;  // syncer thread

@@ -90,10 +90,6 @@ void Leadership::step_down() {
   end_epoch();
 }
 
-void Leadership::stop() {
-  step_down();
-}
-
 void Leadership::confirm(std::uint64_t term, UniqueFunction<void(Status)> done) {
   if (term_ == 0 || term != term_) return done(not_leading());
   reads_.waiting.push_back(std::move(done));

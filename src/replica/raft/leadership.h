@@ -58,11 +58,10 @@ class Leadership {
   void transfer_to_fitter(Trouble trouble, std::string_view reason);
   // Starts a transfer to `target`, which is another voter.
   void transfer_to(NodeId target, std::string_view reason);
-  // Ends the epoch and fails all reads, permanently.
-  void stop();
+  // Ends the epoch and fails all reads. This node leads again only after an update().
+  void step_down();
 
  private:
-  void step_down();
   bool transfer_among(const std::function<bool(const MemberProgress&)>& eligible, std::string_view reason);
 
   RaftContext& context_;

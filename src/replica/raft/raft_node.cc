@@ -332,7 +332,7 @@ void RaftNode::fail(const Error& cause) {
 
 void RaftNode::halt() {
   if (std::exchange(halted_, true)) return;
-  leadership_.stop();
+  leadership_.step_down();
   change_requests_.fail_all();
   check_resignation();
   publish_status();

@@ -16,6 +16,17 @@
 #include "replica/raft/snapshot/snapshot_format.h"
 
 namespace queen::replica {
+namespace {
+
+// Removes a snapshot in tasks on the executor. A failure is only logged.
+void remove_snapshot(
+    Snapshots::Parts& parts, const std::string& directory, UniqueFunction<void()> done = [] {}) {
+  remove_tree(parts.disk, parts.executor, directory,
+              [&parts, then = std::move(done)](const Status& removed) mutable {
+                if (!removed) parts.log.warn("snapshot_cleanup_failed", {{"error", removed.error().what}});
+                then();
+              });
+}
 
 // The sending side of snapshots: prepares one per node and responds to requests for its chunks.
 // Use it on the executor of `parts`, which must outlive it.
@@ -42,7 +53,6 @@ class SnapshotSender {
 
   void on_created(const OutgoingPtr& outgoing, const Result<SnapshotStorage::Position>& position);
   void finish_preparing(const OutgoingPtr& outgoing, Status status);
-  void remove_files(const Outgoing& outgoing);
 
   Snapshots::Parts& parts_;
   std::map<NodeId, OutgoingPtr> outgoing_;
@@ -83,7 +93,7 @@ void SnapshotSender::finish_preparing(const OutgoingPtr& outgoing, Status status
     outgoing_.erase(current);
   }
   if (!status) {
-    remove_files(*outgoing);
+    remove_snapshot(parts_, outgoing->files.directory());
     return done(std::move(status).error());
   }
   outgoing->ready = true;
@@ -99,14 +109,8 @@ void SnapshotSender::release(NodeId to) {
   const auto found = outgoing_.find(to);
   if (found == outgoing_.end()) return;
   // One that is not ready is still being written; finish_preparing() removes it.
-  if (found->second->ready) remove_files(*found->second);
+  if (found->second->ready) remove_snapshot(parts_, found->second->files.directory());
   outgoing_.erase(found);
-}
-
-void SnapshotSender::remove_files(const Outgoing& outgoing) {
-  remove_tree(parts_.disk, parts_.executor, outgoing.files.directory(), [this](const Status& removed) {
-    if (!removed) parts_.log.warn("snapshot_cleanup_failed", {{"error", removed.error().what}});
-  });
 }
 
 void SnapshotSender::on_request(NodeId from, std::uint64_t snapshot_id, std::uint64_t chunk_number) {
@@ -134,7 +138,6 @@ class SnapshotReceiver {
 
   // As Snapshots::fetch().
   void fetch(NodeId from, const SnapshotOffer& offer, Done done);
-  void discard(const StagedSnapshot& staged);
 
   // Takes a chunk or a failure. Ignores those that belong to no running fetch.
   void on_response(NodeId from, SnapshotMessage message);
@@ -170,14 +173,10 @@ class SnapshotReceiver {
   std::unique_ptr<Fetch> fetch_;  // null while none is running
 };
 
-namespace {
-
 constexpr std::uint64_t kFetchWindowChunks = 4;  // requested and not yet written
 constexpr std::int64_t kFetchTickUs = 250'000;
 constexpr std::uint32_t kFetchRetryTicksMin = 2, kFetchRetryTicksMax = 16;
 constexpr std::uint32_t kFetchIdleTicksMax = 60;
-
-}  // namespace
 
 void SnapshotReceiver::fetch(NodeId from, const SnapshotOffer& offer, Done done) {
   if (fetch_) return done(Error{Errc::busy, "another snapshot is being fetched"});
@@ -292,22 +291,11 @@ void SnapshotReceiver::finish(Status status) {
 
 void SnapshotReceiver::fail(Error error) {
   fetch_->writer.reset();
-  remove_tree(parts_.disk, parts_.executor, fetch_->directory,
-              [this, cause = std::move(error)](const Status& removed) {
-                if (!removed) parts_.log.warn("snapshot_cleanup_failed", {{"error", removed.error().what}});
-                const auto fetch = std::move(fetch_);
-                fetch->done(cause);
-              });
+  remove_snapshot(parts_, fetch_->directory, [this, cause = std::move(error)] {
+    const auto fetch = std::move(fetch_);
+    fetch->done(cause);
+  });
 }
-
-void SnapshotReceiver::discard(const StagedSnapshot& staged) {
-  remove_tree(parts_.disk, parts_.executor, staging_directory(parts_.directory, staged.staging_id),
-              [this](const Status& removed) {
-                if (!removed) parts_.log.warn("snapshot_cleanup_failed", {{"error", removed.error().what}});
-              });
-}
-
-namespace {
 
 class SnapshotsImpl final : public Snapshots {
  public:
@@ -348,7 +336,9 @@ class SnapshotsImpl final : public Snapshots {
 
   void discard() override {
     if (const auto staged = exchange_staged(std::nullopt))
-      parts_.executor.post([this, staged] { receiver_.discard(*staged); });
+      parts_.executor.post([this, staged] {
+        remove_snapshot(parts_, staging_directory(parts_.directory, staged->staging_id));
+      });
   }
 
   Status on_message(NodeId from, BytesView bytes) override {
