@@ -263,7 +263,8 @@ class QueueLogs {
   // the whole record. Errors: corrupt, unavailable.
   virtual Result<std::optional<AppendHashes>> hashes_at(LogId log, Pid pid, std::uint64_t offset) = 0;
   // Returns the size of an append's frames before compression, or its `stored_bytes` if the record is missing
-  // or damaged. Reads at most 67 bytes of the record, so its checksum is not verified. Errors: unavailable.
+  // or damaged. Reads at most 67 bytes of the record, and verifies all of it only if they state more than 16
+  // times `stored_bytes`. Damage cannot raise the result above that. Errors: unavailable.
   virtual Result<std::uint32_t> raw_bytes_of(LogId log, Pid pid, const AppendInfo& append) = 0;
 
   // Returns the ascending file ids of every log, without obsolete files.

@@ -224,9 +224,11 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
                                     .raw_bytes = static_cast<std::uint32_t>(*raw_bytes)});
 }
 
-// A zstd frame states its content size in its header (RFC 8878, section 3.1.1.1).
+// A zstd frame states its content size in its header (RFC 8878, section 3.1.1.1). Only the record's checksum
+// protects that size, so a high one is verified. That reads a small part of the bytes that it counts.
 Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const AppendInfo& append) {
   constexpr std::uint32_t kZstdHeaderBytesMax = 18;
+  constexpr std::uint64_t kUnverifiedRatioMax = 16;
   const auto run = log.find({.pid = pid.value, .offset = append.base_offset}, 1);
   if (!run) return run.error();
   if (run->records.empty() || run->records.front().base_offset != append.base_offset)
@@ -244,6 +246,8 @@ Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const
   if (!frame) return frame.error();
   const auto size = decompressed_size(**frame);
   if (!size) return size.error();
+  if (*size > kUnverifiedRatioMax * stored)
+    if (const auto verified = read_record(shared, run->file, at); !verified) return verified.error();
   return static_cast<std::uint32_t>(*size);
 }
 

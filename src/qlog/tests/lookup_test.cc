@@ -122,6 +122,18 @@ TEST(RawBytesOf, IsTheUncompressedSizeAndSurvivesDamage) {
   EXPECT_EQ(raw_bytes(appends[0]), appends[0].stored_bytes);
 }
 
+TEST(RawBytesOf, IgnoresADamagedSizeFarAboveTheStoredOne) {
+  Node node;
+  node.options.segment_bytes = 33;
+  node.must_open();
+  node.must_write({push(1, 5, 1, 0, {std::string(4000, 'z')})});
+  node.must_write({push(2, 5, 1, 1, {"a", "b"})});
+  const AppendInfo append = node.logs->locate({5}, {1}, 0, 1).value().at(0);
+  // The magic and the descriptor of the zstd frame precede two bytes of content size. This adds 16 KiB.
+  node.flip(node.file(5, 1), kFileHeaderBytes + kRecordFixedBytes + 16 + 6);
+  EXPECT_EQ(node.logs->raw_bytes_of({5}, {1}, append).value(), append.stored_bytes);
+}
+
 // One checksum covers the whole record, so payload damage also invalidates the hashes.
 TEST(HashesAt, IsAnErrorWhenAnyByteOfTheRecordIsDamaged) {
   Node node;
