@@ -46,6 +46,7 @@ if(BUILD_TESTING)
     tests/peer_message_test.cc
     tests/peer_tracker_test.cc
     tests/preferred_leader_test.cc
+    tests/raft_recovery_test.cc
     tests/state_files_test.cc
     tests/snapshot_format_test.cc
     tests/snapshot_install_test.cc
