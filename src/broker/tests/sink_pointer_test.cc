@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include "broker/history/history.h"
 #include "broker/jobs/retention_scanner.h"
 #include "machine/model/sink_keys.h"
 #include "store/schema/tables.h"
@@ -43,6 +44,39 @@ TEST(SinkEnd, IsReadFromTheQueuesCommitPointerToTheMillisecond) {
     pointer(bad);
     EXPECT_FALSE(end()) << bad;
   }
+}
+
+// No lake is attached, so a search that asks it fails.
+TEST(History, DoesNotAskTheLakeForATimeThatItHasNotCommitted) {
+  constexpr std::int64_t kCommittedUs = 1'794'042'291'004'417;
+  store::Store rows;
+  store::KvRow kv;
+  kv.value = R"({"tEnd": "2026-11-07T09:04:51.004417Z"})";
+  kv.version = 1;
+  rows.put(store::Keyspace::kv,
+           store::kKv.key("t", "queen-s3", machine::sink_document_key("lake", "q", "committed")),
+           kv.encode());
+  PartitionHistory partition;
+  partition.tenant = "t";
+  partition.queue = "q";
+  partition.sink = "lake";
+  partition.range.times.from = 0;
+  partition.range.end = 7;
+  partition.newest_us = kCommittedUs + kHourUs;
+  const History history(rows);
+  const auto find = [&](std::int64_t since_us) {
+    RequestResult<LakeOffset> found;
+    start(history.find(partition, since_us),
+          [&](RequestResult<LakeOffset> result) { found = std::move(result); });
+    return found;
+  };
+
+  const auto uncommitted = find(kCommittedUs);
+  ASSERT_TRUE(uncommitted);
+  EXPECT_EQ(uncommitted->offset, 7U);
+  const auto committed = find(kCommittedUs - 1);
+  ASSERT_FALSE(committed);
+  EXPECT_EQ(committed.error().code, ErrorCode::lake_unavailable);
 }
 
 }  // namespace queen::broker
