@@ -8,98 +8,52 @@ namespace queen::broker {
 namespace {
 
 using machine::Append;
-using machine::CursorSet;
 
-// Maps each effect to its log.
+template <class Effect, class... Kinds>
+concept AnyEffectOf = (std::same_as<Effect, Kinds> || ...);
+
+// Maps each effect to its log. A new kind of effect does not compile until it is listed here.
 struct LogOf {
   const qlog::Layout& layout;
   const store::View& view;
   const LogExists& exists;
 
-  LogId of_pid(Pid pid, std::uint64_t hint) const {
-    const std::uint64_t queue = queue_id_of(pid, hint, view);
-    return queue == 0 ? kSystemLog : layout.of_partition(LogId{queue}, pid);
+  // `queue_id` is 0 if the effect does not have it.
+  LogId of_pid(Pid pid, std::uint64_t queue_id) const {
+    if (queue_id == 0)
+      if (const auto partition = view.partition(pid)) queue_id = view.queue(partition->queue)->hash;
+    return queue_id == 0 ? kSystemLog : layout.of_partition(LogId{queue_id}, pid);
   }
   // A deletion must not recreate a log that has been removed.
   LogId existing_or_system(LogId log) const { return log == kSystemLog || exists(log) ? log : kSystemLog; }
 
-  LogId operator()(const machine::QueueDelete& effect) const {
-    return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
+  template <class E>
+  LogId operator()(const E& effect) const {
+    using namespace machine;
+    if constexpr (AnyEffectOf<E, Append, CursorSet, RedrivenInsert, RedrivenDelete>) {
+      return of_pid(effect.pid, effect.queue_id);
+    } else if constexpr (AnyEffectOf<E, PartitionDelete, CursorDelete, Watermark>) {
+      return existing_or_system(of_pid(effect.pid, effect.queue_id));
+    } else if constexpr (AnyEffectOf<E, PartitionCreate>) {
+      return layout.of_partition(qlog::Layout::queue_id(effect.tenant, effect.queue), effect.pid);
+    } else if constexpr (AnyEffectOf<E, QueueUpsert, GroupUpsert, DlqInsert, TopicSet>) {
+      return layout.of_queue(effect.tenant, effect.queue);
+    } else if constexpr (AnyEffectOf<E, QueueDelete, GroupDelete, DlqDelete>) {
+      return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
+    } else if constexpr (AnyEffectOf<E, RedriveSet>) {
+      return existing_or_system(layout.of_queue(effect.key.tenant, effect.key.queue));
+    } else {
+      static_assert(AnyEffectOf<E, Noop, GarbageAdd, DeleteChunk, KvPut, KvDelete, TraceAppend, TraceExpire,
+                                TraceDelete, ErasureSet, TimerUpsert, TimerDelete, TimerBackoff,
+                                StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
+                                EphemeralConfigSet, EphemeralConfigDelete, SequenceSet, TransactorSet,
+                                StagedInsert, MembershipSet, TenantPurge>);
+      return kSystemLog;
+    }
   }
-  LogId operator()(const machine::GroupDelete& effect) const {
-    return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
-  }
-  LogId operator()(const machine::DlqDelete& effect) const {
-    return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
-  }
-  LogId operator()(const machine::PartitionDelete& effect) const {
-    return existing_or_system(of_pid(effect.pid, effect.queue_id));
-  }
-  LogId operator()(const machine::CursorDelete& effect) const {
-    return existing_or_system(of_pid(effect.pid, effect.queue_id));
-  }
-  LogId operator()(const machine::Watermark& effect) const {
-    return existing_or_system(of_pid(effect.pid, effect.queue_id));
-  }
-  LogId operator()(const machine::RedriveSet& effect) const {
-    return existing_or_system(layout.of_queue(effect.key.tenant, effect.key.queue));
-  }
-  LogId operator()(const machine::RedrivenInsert& effect) const {
-    return of_pid(effect.pid, effect.queue_id);
-  }
-  LogId operator()(const machine::RedrivenDelete& effect) const {
-    return of_pid(effect.pid, effect.queue_id);
-  }
-  LogId operator()(const machine::GarbageAdd&) const { return kSystemLog; }
-  LogId operator()(const machine::DeleteChunk&) const { return kSystemLog; }
-  LogId operator()(const machine::QueueUpsert& effect) const {
-    return layout.of_queue(effect.tenant, effect.queue);
-  }
-  LogId operator()(const machine::GroupUpsert& effect) const {
-    return layout.of_queue(effect.tenant, effect.queue);
-  }
-  LogId operator()(const machine::DlqInsert& effect) const {
-    return layout.of_queue(effect.tenant, effect.queue);
-  }
-  LogId operator()(const machine::PartitionCreate& effect) const {
-    return layout.of_partition(qlog::Layout::queue_id(effect.tenant, effect.queue), effect.pid);
-  }
-  LogId operator()(const Append& effect) const { return of_pid(effect.pid, effect.queue_id); }
-  LogId operator()(const CursorSet& effect) const { return of_pid(effect.pid, effect.queue_id); }
-  LogId operator()(const machine::Noop&) const { return kSystemLog; }
-  LogId operator()(const machine::KvPut&) const { return kSystemLog; }
-  LogId operator()(const machine::KvDelete&) const { return kSystemLog; }
-  LogId operator()(const machine::TraceAppend&) const { return kSystemLog; }
-  LogId operator()(const machine::TraceExpire&) const { return kSystemLog; }
-  LogId operator()(const machine::TraceDelete&) const { return kSystemLog; }
-  LogId operator()(const machine::ErasureSet&) const { return kSystemLog; }
-  LogId operator()(const machine::TimerUpsert&) const { return kSystemLog; }
-  LogId operator()(const machine::TimerDelete&) const { return kSystemLog; }
-  LogId operator()(const machine::TimerBackoff&) const { return kSystemLog; }
-  LogId operator()(const machine::StreamsQueryUpsert&) const { return kSystemLog; }
-  LogId operator()(const machine::StreamsStatePut&) const { return kSystemLog; }
-  LogId operator()(const machine::StreamsStateDelete&) const { return kSystemLog; }
-  LogId operator()(const machine::FlagSet&) const { return kSystemLog; }
-  LogId operator()(const machine::QuotaSet&) const { return kSystemLog; }
-  LogId operator()(const machine::EphemeralConfigSet&) const { return kSystemLog; }
-  LogId operator()(const machine::EphemeralConfigDelete&) const { return kSystemLog; }
-  LogId operator()(const machine::TopicSet& effect) const {
-    return layout.of_queue(effect.tenant, effect.queue);
-  }
-  LogId operator()(const machine::SequenceSet&) const { return kSystemLog; }
-  LogId operator()(const machine::TransactorSet&) const { return kSystemLog; }
-  LogId operator()(const machine::StagedInsert&) const { return kSystemLog; }
-  LogId operator()(const machine::MembershipSet&) const { return kSystemLog; }
-  LogId operator()(const machine::TenantPurge&) const { return kSystemLog; }
 };
 
 }  // namespace
-
-std::uint64_t queue_id_of(Pid pid, std::uint64_t hint, const store::View& view) {
-  if (hint != 0) return hint;
-  const auto partition = view.partition(pid);
-  return partition ? view.queue(partition->queue)->hash : 0;
-}
 
 std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout& layout,
                                 const store::View& view, const LogExists& exists) {

@@ -13,9 +13,6 @@
 
 namespace queen::broker {
 
-// Returns a partition's queue id: `hint` unless it is 0, else from the store, or 0 if it is unknown.
-std::uint64_t queue_id_of(Pid pid, std::uint64_t hint, const store::View& view);
-
 // Returns whether a log exists. A queue's log is removed once it is empty.
 using LogExists = std::function<bool(LogId)>;
 
