@@ -102,8 +102,8 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
               {state_, node.clock, node.random, [this] { return pipeline_.sequencer().clock_lead_us(); },
                node.log, node.clock.wall_us()},
               node.settings.timers, node.settings.entry_bytes_max),
-      sampler_([this] { return make_state_scans(node_.store, node_.logs, node_.clock); },
-               node.settings.metrics.sample_us(), node.settings.metrics.series_max) {
+      sampler_(std::bind_front(sample_state, std::cref(node_)), node.settings.metrics.sample_us(),
+               node.settings.metrics.series_max) {
   compactor_.set_releases(releases_);
   compactor_.set_floor([&pipeline] { return pipeline.compaction_floor(); });
 }

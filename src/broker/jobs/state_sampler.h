@@ -8,31 +8,36 @@
 #include "base/async/job.h"
 #include "base/mutex.h"
 #include "broker/metrics/state_sample.h"
-#include "qlog/queue_logs.h"
-#include "store/store.h"
+#include "broker/node_context.h"
 
 namespace queen::broker {
 
-class StateScan {
+// The part of a pass that runs without a rest.
+class TimeSlice {
  public:
-  virtual ~StateScan() = default;
-  // Reads one batch of rows under the store's read lock, and may then block on the log index. Returns false
-  // when the scan has ended.
-  virtual bool step(StateSample& sample) = 0;
+  explicit TimeSlice(Job& job) : job_(job) {}
+
+  bool spent() const { return job_.clock().mono_us() - began_us_ >= kMsUs; }
+  // Waits for as long as the pacer asks, and begins the next slice.
+  Task<void> rest();
+
+ private:
+  Job& job_;
+  std::int64_t began_us_ = job_.clock().mono_us();
 };
 
-// Returns the scans of one pass. The arguments must outlive them.
-std::vector<std::unique_ptr<StateScan>> make_state_scans(const store::SharedStore& store,
-                                                         qlog::QueueLogs& logs, Clock& clock);
+// Makes one pass over the store. It takes the read lock for a batch of rows at a time, and may block on the
+// log index.
+Task<void> sample_state(const NodeContext& node, StateSample& sample, TimeSlice& slice);
 
 // Works in short slices, so a large store makes a pass longer instead of using more of a core. Only the
 // leader samples, so that a cluster reports each value once.
 class StateSampler {
  public:
-  using MakeScans = std::function<std::vector<std::unique_ptr<StateScan>>()>;
+  using Pass = std::function<Task<void>(StateSample&, TimeSlice&)>;
   // `interval_us` is the time between the end of a pass and the start of the next.
-  StateSampler(MakeScans make_scans, std::int64_t interval_us, std::size_t series_max)
-      : make_scans_(std::move(make_scans)), interval_us_(interval_us), series_max_(series_max) {}
+  StateSampler(Pass pass, std::int64_t interval_us, std::size_t series_max)
+      : pass_(std::move(pass)), interval_us_(interval_us), series_max_(series_max) {}
 
   Task<void> run(Job& job);
   // Returns null until the first pass of the last run() has ended. Thread-safe.
@@ -41,7 +46,7 @@ class StateSampler {
  private:
   void publish(std::shared_ptr<const StateSample> sample);
 
-  const MakeScans make_scans_;
+  const Pass pass_;
   const std::int64_t interval_us_;
   const std::size_t series_max_;
   mutable Mutex mutex_;

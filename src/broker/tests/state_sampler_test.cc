@@ -42,22 +42,15 @@ TEST(TopSeries, MergeKeepsTheLimitAndTheTotal) {
 
 class StateSamplerTest : public ::testing::Test {
  protected:
-  // Counts one partition in each step, which takes kStepUs.
-  struct SlowScan final : StateScan {
-    explicit SlowScan(StateSamplerTest& of) : test(of) {}
-    bool step(StateSample& sample) override {
-      test.clock_.advance(kStepUs);
-      test.worked_us_ += kStepUs;
-      return ++sample.partitions < test.partitions_;
-    }
-    StateSamplerTest& test;
-  };
   StateSamplerTest() { runner_.start(Pace::statistics, &StateSampler::run, &sampler_); }
 
-  std::vector<std::unique_ptr<StateScan>> make_scans() {
-    std::vector<std::unique_ptr<StateScan>> scans;
-    scans.push_back(std::make_unique<SlowScan>(*this));
-    return scans;
+  // Each partition takes kStepUs.
+  Task<void> slow_pass(StateSample& sample, TimeSlice& slice) {
+    for (; sample.partitions < partitions_; ++sample.partitions) {
+      clock_.advance(kStepUs);
+      worked_us_ += kStepUs;
+      if (slice.spent()) co_await slice.rest();
+    }
   }
 
   ManualClock clock_;
@@ -65,7 +58,7 @@ class StateSamplerTest : public ::testing::Test {
   std::uint64_t partitions_ = 3;
   std::int64_t worked_us_ = 0;
   ManualJobs runner_{executor_};
-  StateSampler sampler_{[this] { return make_scans(); }, kIntervalUs, 10};
+  StateSampler sampler_{std::bind_front(&StateSamplerTest::slow_pass, this), kIntervalUs, 10};
 };
 
 TEST_F(StateSamplerTest, UsesTwoPercentOfTheTimeAndPublishesOnlyWholePasses) {
