@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "base/async/task.h"
 #include "broker/boot.h"
 #include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/placement.h"
@@ -89,11 +90,7 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
 
   void create(const std::string& directory, EntryIndex index_min,
               UniqueFunction<void(Result<Position>)> done) override {
-    schedule({.directory = directory,
-              .index_min = index_min,
-              .deadline_mono_us = node_.clock.mono_us() + kCheckpointWaitUs + node_.settings.durable_every_us,
-              .done = std::move(done)},
-             0);
+    start(create_when_durable(directory, index_min), std::move(done));
   }
 
   Status verify(const std::string& directory, Position position) override {
@@ -103,29 +100,21 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
  private:
   static constexpr std::int64_t kCheckpointWaitUs = 30'000'000, kCheckpointPollUs = 50'000;
 
-  struct Request {
-    std::string directory;
-    EntryIndex index_min;
-    std::int64_t deadline_mono_us = 0;
-    UniqueFunction<void(Result<Position>)> done;
-  };
-
   SnapshotHost host() const { return {node_.settings, node_.disk, node_.clock, node_.log}; }
 
-  void schedule(Request request, std::int64_t delay_us) {
-    node_.threads.checkpoint->post_after(delay_us, [this, waiting = std::move(request)]() mutable {
-      create_when_durable(std::move(waiting));
-    });
-  }
-
-  void create_when_durable(Request request) {
-    const EntryIndex durable = checkpointer_.durable();
-    if (durable >= request.index_min) return request.done(create_now(request.directory));
-    if (node_.clock.mono_us() < request.deadline_mono_us)
-      return schedule(std::move(request), kCheckpointPollUs);
-    request.done(Error{Errc::unavailable,
-                       fmt::format("timed out waiting for a checkpoint at entry {}; the last one is at {}",
-                                   request.index_min.value, durable.value)});
+  Task<Result<Position>> create_when_durable(std::string directory, EntryIndex index_min) {
+    const std::int64_t deadline_us =
+        node_.clock.mono_us() + kCheckpointWaitUs + node_.settings.durable_every_us;
+    co_await resume_on(*node_.threads.checkpoint);
+    while (true) {
+      const EntryIndex durable = checkpointer_.durable();
+      if (durable >= index_min) co_return create_now(directory);
+      if (node_.clock.mono_us() >= deadline_us)
+        co_return Error{Errc::unavailable,
+                        fmt::format("timed out waiting for a checkpoint at entry {}; the last one is at {}",
+                                    index_min.value, durable.value)};
+      co_await sleep_for(*node_.threads.checkpoint, kCheckpointPollUs);
+    }
   }
 
   Result<Position> create_now(const std::string& directory) {
