@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <tuple>
 
 #include "broker/query/dead_letter_payload.h"
@@ -19,45 +20,6 @@ using StoredDeadLetter = store::Stored<store::DlqKey, store::DeadLetterRow>;
 store::DeadLetterHead head_of(BytesView value) {
   return store::kDlq.row_of<store::DeadLetterHead>(value);
 }
-// Keeps the newest `max_count` keys that are added.
-class Newest {
- public:
-  explicit Newest(std::size_t max_count) : max_count_(max_count) {}
-
-  void add(const store::DeadLetterHead& head, BytesView key) {
-    Location location{head.failed_at, head.pid, head.offset, Bytes(key)};
-    if (max_count_ == 0 || (locations_.size() == max_count_ && !newer(location, locations_.front()))) return;
-    if (locations_.size() == max_count_) {
-      std::pop_heap(locations_.begin(), locations_.end(), newer);
-      locations_.pop_back();
-    }
-    locations_.push_back(std::move(location));
-    std::push_heap(locations_.begin(), locations_.end(), newer);
-  }
-  // Returns the keys, newest first, skipping the first `from`.
-  std::vector<Bytes> take(std::size_t from) {
-    std::sort_heap(locations_.begin(), locations_.end(), newer);
-    std::vector<Bytes> keys;
-    for (std::size_t i = from; i < locations_.size(); ++i) keys.push_back(std::move(locations_[i].key));
-    return keys;
-  }
-
- private:
-  struct Location {
-    std::int64_t failed_at = 0;
-    Pid pid;
-    std::int64_t offset = 0;
-    Bytes key;
-  };
-  // Dead letters of one entry have the same time. Their offsets order them, so that a client that replays a
-  // page from its end keeps the order of each partition.
-  static bool newer(const Location& a, const Location& b) {
-    return std::tie(a.failed_at, a.pid, a.offset, a.key) > std::tie(b.failed_at, b.pid, b.offset, b.key);
-  }
-
-  const std::size_t max_count_;
-  std::vector<Location> locations_;  // a heap whose front is the oldest
-};
 
 }  // namespace
 
@@ -122,19 +84,23 @@ bool DeadLetterFilter::matches(const store::View& view, const store::DeadLetterH
 DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
                                  const PageRange& range) const {
   DeadLetterPage out;
-  Newest newest(range.offset + range.limit);
+  // Dead letters of one entry have the same time. Their offsets order them, so that a client that replays a
+  // page from its end keeps the order of each partition.
+  std::set<std::tuple<std::int64_t, Pid, std::int64_t, Bytes>, std::greater<>> newest;
   const Bytes prefix = filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant);
   each_row(store_, store::kDlq, prefix, [&](const store::View& view, const StoredDeadLetter& stored) {
     const auto head = head_of(stored.value);
     if (!filter.matches(view, head, stored.value)) return;
     ++out.total;
-    newest.add(head, stored.encoded_key);
+    newest.emplace(head.failed_at, head.pid, head.offset, stored.encoded_key);
+    if (newest.size() > range.offset + range.limit) newest.erase(std::prev(newest.end()));
   });
   std::size_t bytes = 0;
   LastAppend last;
-  for (const Bytes& key : newest.take(range.offset)) {
-    if (bytes > range.bytes_max) break;
-    auto dead_letter = read(key, last);
+  const auto first =
+      std::next(newest.begin(), static_cast<std::ptrdiff_t>(std::min(range.offset, newest.size())));
+  for (auto at = first; at != newest.end() && bytes <= range.bytes_max; ++at) {
+    auto dead_letter = read(std::get<Bytes>(*at), last);
     if (!dead_letter) continue;  // deleted meanwhile
     bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +
              dead_letter->row.transaction_id.size();
