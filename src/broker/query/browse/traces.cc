@@ -10,33 +10,6 @@
 #include "store/schema/tables.h"
 
 namespace queen::broker {
-namespace {
-
-// Returns the keys in `traces` of one page of the rows under a prefix, in descending order. The rows are
-// counted into `total` first, so that only the page is held in memory.
-template <class Key, class Row>
-std::vector<Bytes> last_traces(const store::SharedStore& store, const store::Table<Key, Row>& table,
-                               const Bytes& prefix, const PageRange& range, std::uint64_t& total) {
-  std::vector<Bytes> keys;
-  each_row(store, table, prefix, [&] { ++total; });
-  if (range.offset >= total) return keys;
-  const std::uint64_t end = total - range.offset;  // of the page, in ascending order
-  const std::uint64_t begin = end - std::min<std::uint64_t>(end, range.limit);
-  std::uint64_t at = 0;
-  each_row(store, table, prefix, [&](const store::Stored<Key, Row>& stored) {
-    if (at++ < begin) return true;
-    if (at > end) return false;
-    if constexpr (std::is_same_v<Key, store::TraceKey>)
-      keys.emplace_back(stored.encoded_key);
-    else
-      keys.push_back(stored.row());
-    return true;
-  });
-  std::ranges::reverse(keys);
-  return keys;
-}
-
-}  // namespace
 
 std::optional<Pid> Traces::partition(const std::string& tenant, std::string_view text) const {
   return find_partition(store_, tenant, text);
@@ -56,13 +29,29 @@ std::optional<TraceEvent> Traces::read(BytesView key) const {
   return event;
 }
 
-TracePage Traces::page(const std::vector<Bytes>& keys, std::uint64_t total, std::size_t bytes_max) const {
+// Returns one page of the rows under a prefix, in descending order. The rows are counted first, so that only
+// the page is held in memory.
+template <class Key, class Row>
+TracePage Traces::page(const store::Table<Key, Row>& table, BytesView prefix, const PageRange& range) const {
   TracePage out;
-  out.total = total;
+  each_row(store_, table, prefix, [&] { ++out.total; });
+  if (range.offset >= out.total) return out;
+  const std::uint64_t end = out.total - range.offset;  // of the page, in ascending order
+  const std::uint64_t begin = end - std::min<std::uint64_t>(end, range.limit);
+  std::vector<Bytes> keys;  // in `traces`
+  std::uint64_t at = 0;
+  each_row(store_, table, prefix, [&](const store::Stored<Key, Row>& stored) {
+    if (at++ < begin) return true;
+    if (at > end) return false;
+    if constexpr (std::is_same_v<Key, store::TraceKey>)
+      keys.emplace_back(stored.encoded_key);
+    else
+      keys.push_back(stored.row());
+    return true;
+  });
   std::size_t bytes = 0;
-  for (const Bytes& key : keys) {
-    if (bytes > bytes_max) break;
-    auto event = read(key);
+  for (auto key = keys.rbegin(); key != keys.rend() && bytes <= range.bytes_max; ++key) {
+    auto event = read(*key);
     if (!event) continue;  // deleted meanwhile
     bytes += event->row.data.size();
     out.events.push_back(std::move(*event));
@@ -72,17 +61,11 @@ TracePage Traces::page(const std::vector<Bytes>& keys, std::uint64_t total, std:
 
 TracePage Traces::of_message(const std::string& tenant, Pid pid, const std::string& transaction_id,
                              const PageRange& range) const {
-  std::uint64_t total = 0;
-  const auto keys =
-      last_traces(store_, store::kTraces, store::kTraces.prefix(tenant, pid, transaction_id), range, total);
-  return page(keys, total, range.bytes_max);
+  return page(store::kTraces, store::kTraces.prefix(tenant, pid, transaction_id), range);
 }
 
 TracePage Traces::by_name(const std::string& tenant, const std::string& name, const PageRange& range) const {
-  std::uint64_t total = 0;
-  const auto keys =
-      last_traces(store_, store::kTraceNames, store::kTraceNames.prefix(tenant, name), range, total);
-  return page(keys, total, range.bytes_max);
+  return page(store::kTraceNames, store::kTraceNames.prefix(tenant, name), range);
 }
 
 TraceName Traces::name_summary(const std::string& tenant, const std::string& name) const {

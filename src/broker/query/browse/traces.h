@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "broker/query/page_range.h"
-#include "store/schema/rows.h"
+#include "store/schema/tables.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -47,7 +47,8 @@ class Traces {
 
  private:
   std::optional<TraceEvent> read(BytesView key) const;
-  TracePage page(const std::vector<Bytes>& keys, std::uint64_t total, std::size_t bytes_max) const;
+  template <class Key, class Row>
+  TracePage page(const store::Table<Key, Row>& table, BytesView prefix, const PageRange& range) const;
   TraceName name_summary(const std::string& tenant, const std::string& name) const;
 
   const store::SharedStore& store_;
