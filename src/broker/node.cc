@@ -7,6 +7,7 @@
 #include "broker/backup/snapshot_source.h"
 #include "broker/boot.h"
 #include "broker/broker.h"
+#include "broker/consume/ack_flow.h"
 #include "broker/consume/consumers.h"
 #include "broker/consume/pop_flow.h"
 #include "broker/encryption_keys.h"
@@ -143,7 +144,7 @@ class Node final : public Broker, WriteService, AdminService {
  private:
   OutcomeTask ack(machine::Command command) {
     auto count = counts_.ack(command);
-    auto result = co_await acks_.ack(command);
+    auto result = co_await run_ack(submitter_, command);
     count(result);
     co_return result;
   }
@@ -222,8 +223,7 @@ class Node final : public Broker, WriteService, AdminService {
   RequestMetrics counts_{metrics_, node_.store, node_.clock};
   const Reader reader_{node_.store, node_.logs, node_.settings.cipher, &history_};
   Queries queries_{submitter_, reader_, history_};
-  AckFlow acks_{submitter_};
-  PopFlow pops_{submitter_, acks_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
+  PopFlow pops_{submitter_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
   NodeJobs jobs_;
   QueueReads resources_{
       node_.store, node_.logs, node_.clock, reader_, {*node_.threads.search, jobs_.runner().pacer()}};

@@ -26,8 +26,8 @@ std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
 
 }  // namespace
 
-OutcomeTask AckFlow::ack(machine::Command& command) {
-  const NodeContext& node = submitter_.node();
+OutcomeTask run_ack(const Submitter& submitter, machine::Command& command) {
+  const NodeContext& node = submitter.node();
   // The other parts of a transaction have their own limits.
   if (const std::uint64_t bytes = limited_bytes(acks_of(command)); bytes > node.settings.entry_bytes_max)
     co_return refusal_of(
@@ -35,7 +35,7 @@ OutcomeTask AckFlow::ack(machine::Command& command) {
                   fmt::format("the acknowledgments and their dead letters ({} bytes) exceed "
                               "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); send fewer at a time, or a shorter error",
                               bytes, node.settings.entry_bytes_max)});
-  auto result = co_await submitter_.run(command);
+  auto result = co_await submitter.run(command);
   auto* acked = result && result->ok() ? std::get_if<machine::AckOutcome>(&result->body) : nullptr;
   if (acked != nullptr && !acked->look_back.empty()) {
     co_await resume_on(*node.threads.readers);

@@ -6,17 +6,8 @@
 
 namespace queen::broker {
 
-// Thread-safe.
-class AckFlow {
- public:
-  // `submitter` outlives it.
-  explicit AckFlow(const Submitter& submitter) : submitter_(submitter) {}
-
-  // `command` holds an AckCommand or a TransactionCommand, and is borrowed until the task ends.
-  OutcomeTask ack(machine::Command& command);
-
- private:
-  const Submitter& submitter_;
-};
+// Thread-safe. `command` holds an AckCommand or a TransactionCommand. The arguments are borrowed until the
+// task ends.
+OutcomeTask run_ack(const Submitter& submitter, machine::Command& command);
 
 }  // namespace queen::broker

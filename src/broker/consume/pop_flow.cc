@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "broker/consume/ack_flow.h"
 #include "machine/apply/apply.h"
 #include "store/typed/lookups.h"
 
@@ -340,7 +341,7 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, Uui
     item.error = fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
     item.dlq_id = make_uuid_v7(node_.clock.wall_us(), node_.random);
     machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(ack)};
-    if (auto failure = failure_of(co_await acks_.ack(command))) co_return *std::move(failure);
+    if (auto failure = failure_of(co_await run_ack(submitter_, command))) co_return *std::move(failure);
   }
   co_return {};
 }

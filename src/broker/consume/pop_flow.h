@@ -13,10 +13,10 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "broker/broker.h"
-#include "broker/consume/ack_flow.h"
 #include "broker/consume/pop_waiters.h"
 #include "broker/consume/recent_messages.h"
 #include "broker/history/cold_lake.h"
+#include "broker/pipeline/submitter.h"
 #include "broker/read/reader.h"
 
 namespace queen::broker {
@@ -47,11 +47,9 @@ class ExpiryStats {
 class PopFlow {
  public:
   // The references outlive it. `log_time_offset_us` returns log time minus wall time.
-  PopFlow(const Submitter& submitter, AckFlow& acks, const Reader& reader,
-          std::function<std::int64_t()> log_time_offset_us)
+  PopFlow(const Submitter& submitter, const Reader& reader, std::function<std::int64_t()> log_time_offset_us)
       : submitter_(submitter),
         node_(submitter.node()),
-        acks_(acks),
         reader_(reader),
         log_time_offset_us_(std::move(log_time_offset_us)) {}
   // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
@@ -102,7 +100,6 @@ class PopFlow {
 
   const Submitter& submitter_;
   const NodeContext& node_;
-  AckFlow& acks_;
   const Reader& reader_;
   const std::function<std::int64_t()> log_time_offset_us_;
   PopWaiters waiters_{*node_.threads.timers};

@@ -52,8 +52,7 @@ class PopFlowTest : public testing::NodeContextFixture {
   PopResponse response_;  // of the last pop that succeeded
   Reader reader_{store_, *logs_};
   std::deque<machine::Command> commands_;
-  AckFlow acks_{submitter_};
-  PopFlow flow_{submitter_, acks_, reader_, [] { return 0; }};
+  PopFlow flow_{submitter_, reader_, [] { return 0; }};
 };
 
 TEST_F(PopFlowTest, APopThatIsCancelledDuringItsClaimDoesNotWait) {
