@@ -7,7 +7,6 @@
 
 #include "base/mutex.h"
 #include "broker/query/store_scan.h"
-#include "broker/quota/tenant_limiter.h"
 #include "broker/quota/token_bucket.h"
 
 namespace queen::broker {
@@ -55,14 +54,18 @@ Denied unavailable(std::string_view feature, std::string detail) {
   return {Denied::unavailable, std::string(feature) + "_unavailable", std::move(detail), 1};
 }
 
+Denied switched_off(std::string_view feature, Denied::Kind kind = Denied::unavailable) {
+  return {kind, std::string(feature) + "_disabled", "an operator has paused this feature",
+          kind == Denied::unavailable ? 1 : 0};
+}
+
 }  // namespace
 
 struct TenantLimiter::State {
   Mutex mutex;  // the store is not read under it
   std::unordered_map<std::string, Tenant> tenants GUARDED_BY(mutex);
   std::uint64_t epoch GUARDED_BY(mutex) = 1;  // incremented by invalidate_cache()
-  bool kv GUARDED_BY(mutex) = true, timers_schedule GUARDED_BY(mutex) = true,
-          timers_fire GUARDED_BY(mutex) = true, ephemeral GUARDED_BY(mutex) = true;
+  Switches switches GUARDED_BY(mutex);
   std::int64_t switches_read_at GUARDED_BY(mutex) = 0;
   std::uint64_t switches_epoch GUARDED_BY(mutex) = 0;
 };
@@ -77,7 +80,6 @@ TenantLimiter::Sources TenantLimiter::sources_of(const StateReads& state) {
 
 TenantLimiter::TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings)
     : sources_(std::move(sources)), clock_(clock), settings_(settings), state_(std::make_shared<State>()) {}
-TenantLimiter::~TenantLimiter() = default;
 
 void TenantLimiter::Charge::settle(bool spent) {
   const auto state = std::exchange(state_, nullptr);
@@ -89,33 +91,19 @@ void TenantLimiter::Charge::settle(bool spent) {
   tenant.timers.settle(taken_.timers, spent);
 }
 
-void TenantLimiter::refresh_switches() {
-  std::uint64_t epoch = 0;
-  {
-    const MutexLock lock(state_->mutex);
-    const bool known = state_->switches_epoch == state_->epoch;
-    if (known && clock_.mono_us() - state_->switches_read_at < kCacheTtlUs) return;
-    epoch = state_->epoch;
-  }
-  const bool kv = sources_.on(kKvSwitch);
-  const bool schedule = sources_.on(kTimersScheduleSwitch);
-  const bool fire = sources_.on(kTimersFireSwitch);
-  const bool ephemeral = sources_.on(kEphemeralSwitch);
-  const MutexLock lock(state_->mutex);
-  state_->kv = kv;
-  state_->timers_schedule = schedule;
-  state_->timers_fire = fire;
-  state_->ephemeral = ephemeral;
+TenantLimiter::Switches TenantLimiter::switches() {
+  MutexLock lock(state_->mutex);
+  const std::uint64_t epoch = state_->epoch;
+  if (state_->switches_epoch == epoch && clock_.mono_us() - state_->switches_read_at < kCacheTtlUs)
+    return state_->switches;
+  lock.unlock();
+  const Switches read{sources_.on(kKvSwitch), sources_.on(kTimersScheduleSwitch),
+                      sources_.on(kTimersFireSwitch), sources_.on(kEphemeralSwitch)};
+  lock.lock();
+  state_->switches = read;
   state_->switches_read_at = clock_.mono_us();
   state_->switches_epoch = epoch;
-}
-
-std::optional<Denied> TenantLimiter::check_switch(bool State::* on, std::string_view feature) {
-  refresh_switches();
-  const MutexLock lock(state_->mutex);
-  if (state_.get()->*on) return std::nullopt;
-  return Denied{Denied::unavailable, std::string(feature) + "_disabled",
-                "an operator has paused this feature", 1};
+  return read;
 }
 
 // Checks the grant. On success the tenant is in the table and its cached quotas are fresh.
@@ -206,7 +194,7 @@ TenantLimiter::ChargeResult TenantLimiter::charge(const std::string& tenant, con
 
 TenantLimiter::ChargeResult TenantLimiter::kv(const std::string& tenant, bool writes,
                                               const UsageDelta& adds) {
-  if (auto denied = check_switch(&State::kv, "kv")) return tl::unexpected(*std::move(denied));
+  if (!switches().kv) return tl::unexpected(switched_off("kv"));
   if (auto denied = check_kv_rate(tenant, writes, "kv")) return tl::unexpected(*std::move(denied));
   return charge(tenant, adds, "kv");
 }
@@ -217,11 +205,7 @@ std::optional<Denied> TenantLimiter::kv_console(const std::string& tenant) {
 
 TenantLimiter::ChargeResult TenantLimiter::kv_in_transaction(const std::string& tenant,
                                                              const UsageDelta& adds) {
-  if (auto denied = check_switch(&State::kv, "kv")) {
-    denied->kind = Denied::forbidden;
-    denied->retry_after_s = 0;
-    return tl::unexpected(*std::move(denied));
-  }
+  if (!switches().kv) return tl::unexpected(switched_off("kv", Denied::forbidden));
   if (auto denied = check_grant(tenant, store::QuotaKind::kv, "kv"))
     return tl::unexpected(*std::move(denied));
   return charge(tenant, adds, "kv");
@@ -245,8 +229,7 @@ TenantLimiter::ChargeResult TenantLimiter::charge_timers(const std::string& tena
 
 TenantLimiter::ChargeResult TenantLimiter::timers(const std::string& tenant, const UsageDelta& adds,
                                                   std::int64_t delay_us_max) {
-  if (auto denied = check_switch(&State::timers_schedule, "timers"))
-    return tl::unexpected(*std::move(denied));
+  if (!switches().timers_schedule) return tl::unexpected(switched_off("timers"));
   if (auto denied = check_kv_rate(tenant, true, "timers")) return tl::unexpected(*std::move(denied));
   return charge_timers(tenant, adds, delay_us_max);
 }
@@ -254,18 +237,14 @@ TenantLimiter::ChargeResult TenantLimiter::timers(const std::string& tenant, con
 TenantLimiter::ChargeResult TenantLimiter::timers_in_transaction(const std::string& tenant,
                                                                  const UsageDelta& adds,
                                                                  std::int64_t delay_us_max) {
-  if (auto denied = check_switch(&State::timers_schedule, "timers")) {
-    denied->kind = Denied::forbidden;
-    denied->retry_after_s = 0;
-    return tl::unexpected(*std::move(denied));
-  }
+  if (!switches().timers_schedule) return tl::unexpected(switched_off("timers", Denied::forbidden));
   if (auto denied = check_grant(tenant, store::QuotaKind::kv, "timers"))
     return tl::unexpected(*std::move(denied));
   return charge_timers(tenant, adds, delay_us_max);
 }
 
 std::optional<Denied> TenantLimiter::ephemeral(const std::string& tenant, std::int64_t messages) {
-  if (auto denied = check_switch(&State::ephemeral, "ephemeral")) return denied;
+  if (!switches().ephemeral) return switched_off("ephemeral");
   if (auto denied = check_grant(tenant, store::QuotaKind::ephemeral, "ephemeral")) return denied;
   if (messages == 0) return std::nullopt;
   const MutexLock lock(state_->mutex);
@@ -293,14 +272,9 @@ std::optional<store::QuotaRow> TenantLimiter::quota(store::QuotaKind kind, const
 }
 
 TenantLimiter::Snapshot TenantLimiter::snapshot() {
-  refresh_switches();
-  Snapshot out;
+  Snapshot out{switches()};
   const std::int64_t now = clock_.mono_us();
   const MutexLock lock(state_->mutex);
-  out.kv = state_->kv;
-  out.timers_schedule = state_->timers_schedule;
-  out.timers_fire = state_->timers_fire;
-  out.ephemeral = state_->ephemeral;
   for (const auto& [name, tenant] : state_->tenants) {
     if (!tenant.quotas.kv || !has_usage_limit(*tenant.quotas.kv) || !tenant.counted_at) continue;
     ++out.quota_tenants;

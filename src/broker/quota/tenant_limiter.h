@@ -112,7 +112,6 @@ class TenantLimiter {
 
   // `settings` and `clock` outlive it.
   TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings);
-  ~TenantLimiter();
 
   // The quota charged to a request. On destruction it stays spent until the next count; call refund() if the
   // request certainly wrote nothing. May outlive the limiter.
@@ -150,9 +149,11 @@ class TenantLimiter {
   // Returns the tenant's quota, which may be cached for up to a second.
   std::optional<store::QuotaRow> quota(store::QuotaKind kind, const std::string& tenant);
 
-  // The state that is reported to the operator.
-  struct Snapshot {
+  struct Switches {
     bool kv = true, timers_schedule = true, timers_fire = true, ephemeral = true;
+  };
+  // The state that is reported to the operator.
+  struct Snapshot : Switches {
     std::size_t quota_tenants = 0;  // tenants whose usage is counted
     std::int64_t quota_age_us = 0;  // of the oldest count
     bool quota_hot = false;         // a tenant is near its quota
@@ -170,13 +171,12 @@ class TenantLimiter {
   void count_now(const std::string& tenant);
 
  private:
-  std::optional<Denied> check_switch(bool State::* on, std::string_view feature);
+  Switches switches();
   std::optional<Denied> check_grant(const std::string& tenant, store::QuotaKind kind,
                                     std::string_view feature);
   std::optional<Denied> check_kv_rate(const std::string& tenant, bool writes, std::string_view feature);
   ChargeResult charge(const std::string& tenant, const UsageDelta& adds, std::string_view feature);
   ChargeResult charge_timers(const std::string& tenant, const UsageDelta& adds, std::int64_t delay_us_max);
-  void refresh_switches();
   void count(const std::string& tenant, const store::QuotaRow& row, bool at_once);
 
   const Sources sources_;
