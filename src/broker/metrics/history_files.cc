@@ -3,11 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "base/hash.h"
 #include "base/ids.h"
-#include "base/time_units.h"
+#include "base/strings.h"
 #include "base/varint.h"
 #include "wire/binary.h"
 
@@ -18,16 +17,6 @@ constexpr std::uint64_t kFileBytesMax = 256ULL << 20;  // far above any valid fi
 constexpr std::uint64_t kQueueFilesMin =
     8;  // the row limit spans this many files, as only whole files are pruned
 constexpr std::string_view kNames[] = {"node", "queue", "group"};
-
-std::int64_t hour_of(std::int64_t us) {
-  return us - ((us % kHourUs) + kHourUs) % kHourUs;
-}
-
-bool number(std::string_view text, auto& out) {
-  const char* end = text.data() + text.size();
-  const auto parsed = std::from_chars(text.data(), end, out);
-  return parsed.ec == std::errc{} && parsed.ptr == end && !text.empty();
-}
 
 constexpr BytesView kMagic = "QNFIGURE";
 constexpr std::uint32_t kVersion = 1;
@@ -96,18 +85,13 @@ void HistoryFiles::open() {
     if (!name.ends_with(kEnd)) continue;
     name.remove_suffix(kEnd.size());
     const std::size_t first = name.find('-'), second = name.rfind('-');
-    Part part;
-    std::int64_t hour = 0;
-    if (first == std::string_view::npos || first == second ||
-        !number(name.substr(first + 1, second - first - 1), hour) ||
-        !number(name.substr(second + 1), part.serial) || hour < 0 || hour > 1'000'000'000)
-      continue;
+    if (first == second) continue;
     const auto* kind = std::ranges::find(kNames, name.substr(0, first));
-    if (kind == std::end(kNames)) continue;
-    part.kind = static_cast<Kind>(kind - kNames);
-    part.hour_us = hour * kHourUs;
-    part.path = directory_ + "/" + entry.name;
-    parts_.push_back(std::move(part));
+    const auto hour = to_number<std::int64_t>(name.substr(first + 1, second - first - 1));
+    const auto serial = to_number<std::uint32_t>(name.substr(second + 1));
+    if (kind == std::end(kNames) || !serial || !hour || *hour < 0 || *hour > 1'000'000'000) continue;
+    parts_.push_back(
+        {static_cast<Kind>(kind - kNames), *hour * kHourUs, *serial, 0, 0, directory_ + "/" + entry.name});
   }
   for (Part& part : parts_) {
     const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax);

@@ -206,5 +206,8 @@ class Metrics {
 constexpr std::int64_t minute_of(std::int64_t us) {
   return us - ((us % kMinuteUs) + kMinuteUs) % kMinuteUs;
 }
+constexpr std::int64_t hour_of(std::int64_t us) {
+  return us - ((us % kHourUs) + kHourUs) % kHourUs;
+}
 
 }  // namespace queen::broker

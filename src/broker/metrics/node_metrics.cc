@@ -4,17 +4,12 @@
 #include <cstdlib>
 #include <map>
 
-#include "base/table_hash.h"
 #include "broker/query/store_scan.h"
 
 namespace queen::broker {
 namespace {
 
 constexpr std::int64_t kLoopUs = 100'000;
-
-HistoryFiles::Limits limits_of(const MetricsSettings& settings) {
-  return {settings.node_hours, settings.queue_hours, settings.queue_rows_max};
-}
 
 bool within(std::int64_t us, std::int64_t from_us, std::int64_t to_us) {
   return minute_of(us) >= from_us && minute_of(us) <= to_us;
@@ -33,7 +28,8 @@ NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, Metrics
     : parts_(std::move(parts)),
       settings_(settings),
       started_mono_us_(parts_.clock.mono_us()),
-      files_(parts_.disk, data_directory + "/metrics", limits_of(settings), log),
+      files_(parts_.disk, data_directory + "/metrics",
+             {settings.node_hours, settings.queue_hours, settings.queue_rows_max}, log),
       period_from_us_(parts_.clock.wall_us()),
       used_(process()),
       used_mono_us_(started_mono_us_) {}
@@ -291,10 +287,6 @@ OpCounts OpCounters::take() {
   return out;
 }
 
-std::size_t QueueCounterTable::Hash::operator()(const NameView& name) const {
-  return table_hash(name.tenant, name.queue);
-}
-
 OpCountersPtr QueueCounterTable::of(std::string_view tenant, std::string_view queue) {
   const NameView name{tenant, queue};
   Shard& shard = shards_[Hash{}(name) % kShards];
@@ -321,7 +313,7 @@ std::vector<QueueOpsRow> QueueCounterTable::take() {
       const bool in_use = at->second.use_count() > 1;
       OpCounts ops = at->second->take();
       const bool active = !ops.empty();
-      if (active) out.push_back({0, at->first.tenant, at->first.queue, ops, 0});
+      if (active) out.push_back({0, at->first.first, at->first.second, ops, 0});
       at = active || in_use ? std::next(at) : shard.counters.erase(at);
     }
   }
@@ -334,7 +326,7 @@ std::vector<QueueOpsRow> QueueCounterTable::read() const {
     const SharedLock lock(shard.mutex);
     for (const auto& [name, counters] : shard.counters) {
       OpCounts ops = counters->read();
-      if (!ops.empty()) out.push_back({0, name.tenant, name.queue, ops, 0});
+      if (!ops.empty()) out.push_back({0, name.first, name.second, ops, 0});
     }
   }
   return out;
@@ -343,7 +335,7 @@ std::vector<QueueOpsRow> QueueCounterTable::read() const {
 void QueueCounterTable::erase_tenant(std::string_view tenant) {
   for (Shard& shard : shards_) {
     const MutexLock lock(shard.mutex);
-    std::erase_if(shard.counters, [&](const auto& one) { return one.first.tenant == tenant; });
+    std::erase_if(shard.counters, [&](const auto& one) { return one.first.first == tenant; });
   }
 }
 

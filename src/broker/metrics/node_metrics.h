@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mutex.h"
+#include "base/table_hash.h"
 #include "broker/metrics/history_files.h"
 #include "broker/metrics/metrics.h"
 #include "broker/metrics/state_sample.h"
@@ -54,23 +55,15 @@ class QueueCounterTable {
   void erase_tenant(std::string_view tenant);
 
  private:
-  struct Name {
-    std::string tenant, queue;
-  };
-  struct NameView {
-    std::string_view tenant, queue;
-  };
+  using Name = std::pair<std::string, std::string>;  // tenant and queue
+  using NameView = std::pair<std::string_view, std::string_view>;
   struct Hash {
     using is_transparent = void;
-    std::size_t operator()(const NameView& name) const;
-    std::size_t operator()(const Name& name) const { return (*this)(NameView{name.tenant, name.queue}); }
+    std::size_t operator()(const NameView& name) const { return table_hash(name.first, name.second); }
   };
   struct Equal {
     using is_transparent = void;
-    template <class A, class B>
-    bool operator()(const A& a, const B& b) const {
-      return a.queue == b.queue && a.tenant == b.tenant;
-    }
+    bool operator()(const NameView& a, const NameView& b) const { return a == b; }
   };
   struct Shard {
     mutable SharedMutex mutex;  // the counters are atomic

@@ -16,8 +16,8 @@ using machine::AckStatus;
 constexpr std::array kNodeErrors = {
     ErrorCode::internal,        ErrorCode::retry,        ErrorCode::no_leader,       ErrorCode::timeout,
     ErrorCode::outcome_unknown, ErrorCode::storage_full, ErrorCode::memory_pressure, ErrorCode::overloaded};
-bool is_node_error(ErrorCode code) {
-  return std::ranges::find(kNodeErrors, code) != kNodeErrors.end();
+void count_if_node_error(OpCounters& node, ErrorCode code) {
+  if (std::ranges::find(kNodeErrors, code) != kNodeErrors.end()) node.add(Op::errors, 1);
 }
 
 // Collects the counters of the distinct queues of a request in `handles`, and returns indexes of them.
@@ -75,7 +75,7 @@ struct AckContext {
 void AckContext::count(const RequestResult<machine::Outcome>& response) const {
   const Op call = transaction ? Op::transactions : Op::ack_requests;
   if (!response || !response->ok()) {
-    node->add(Op::errors, is_node_error(response ? response->code : response.error().code) ? 1 : 0);
+    count_if_node_error(*node, response ? response->code : response.error().code);
     if (!transaction) node->add(call, 1);
     return;
   }
@@ -175,7 +175,7 @@ void RequestMetrics::PushCount::operator()(const RequestResult<PushResponse>& re
   node.add(Op::push_requests, 1);
   for (const CounterHandle& handle : queues)
     if (handle.queue) handle.queue->add(Op::push_requests, 1);
-  if (!response) return node.add(Op::errors, is_node_error(response.error().code) ? 1 : 0);
+  if (!response) return count_if_node_error(node, response.error().code);
   for (std::size_t i = 0; i < std::min(response->batches.size(), queue_of_batch.size()); ++i) {
     const auto stored =
         std::ranges::count(response->batches[i], PushItemResponse::Status::queued, &PushItemResponse::status);
@@ -195,10 +195,7 @@ RequestMetrics::Count<PopResponse> RequestMetrics::pop(const machine::Command& c
 void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& queue,
                                const RequestResult<PopResponse>& response) {
   queue.add(Op::pop_requests, 1);
-  if (!response) {
-    queue.node->add(Op::errors, is_node_error(response.error().code) ? 1 : 0);
-    return;
-  }
+  if (!response) return count_if_node_error(*queue.node, response.error().code);
   const std::int64_t now = clock_.wall_us();
   std::uint64_t messages = 0;
   for (const PopPart& part : response->parts) {
@@ -230,8 +227,7 @@ RequestMetrics::Count<machine::Outcome> RequestMetrics::ack(const machine::Comma
 
 void RequestMetrics::produced(std::string_view tenant, const RequestResult<machine::Outcome>& result) {
   if (!result || !result->ok())
-    return metrics_.node().add(Op::errors,
-                               is_node_error(result ? result->code : result.error().code) ? 1 : 0);
+    return count_if_node_error(metrics_.node(), result ? result->code : result.error().code);
   const auto* step = std::get_if<machine::ProducerOutcome>(&result->body);
   const auto& appended =
       step != nullptr ? step->appended : std::get<machine::ProduceOutcome>(result->body).appended;

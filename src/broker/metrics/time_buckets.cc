@@ -20,7 +20,7 @@ TimeBuckets TimeBuckets::between(std::int64_t from_us, std::int64_t to_us, Lengt
 }
 
 std::int64_t TimeBuckets::start_of(std::int64_t us) const {
-  const std::int64_t hour = us - ((us % kHourUs) + kHourUs) % kHourUs;
+  const std::int64_t hour = hour_of(us);
   const std::int64_t minute = (us - hour) / kMinuteUs;
   return hour + minute / minutes * minutes * kMinuteUs;
 }
