@@ -4,27 +4,23 @@
 #include "machine/model/row_lookup.h"
 
 namespace queen::broker {
-namespace {
-
-std::optional<Pid> by_uuid(const store::SharedStore& store, const std::string& tenant, const Uuid& uuid) {
-  std::optional<Pid> found;
-  const auto visit = [&](const store::View& view, Pid pid, const store::Partition& partition) {
-    if (partition.uuid == uuid && machine::detail::tenants_queue_of(view, tenant, pid) != nullptr)
-      found = pid;
-    return !found;
-  };
-  PartitionScan(store).run(visit);
-  return found;
-}
-
-}  // namespace
 
 std::optional<Pid> find_partition(const store::SharedStore& store, const std::string& tenant,
                                   std::string_view text) {
-  if (const auto uuid = Uuid::parse(text)) return by_uuid(store, tenant, *uuid);
-  const auto pid = parse_pid(text);
-  if (!pid) return std::nullopt;
-  return machine::detail::tenants_queue_of(store.read(), tenant, *pid) != nullptr ? pid : std::nullopt;
+  const auto is_own = [&tenant](const store::View& view, Pid pid) {
+    return machine::detail::tenants_queue_of(view, tenant, pid) != nullptr;
+  };
+  const auto uuid = Uuid::parse(text);
+  if (!uuid) {
+    const auto pid = parse_pid(text);
+    return pid && is_own(store.read(), *pid) ? pid : std::nullopt;
+  }
+  std::optional<Pid> found;
+  PartitionScan(store).run([&](const store::View& view, Pid pid, const store::Partition& partition) {
+    if (partition.uuid == *uuid && is_own(view, pid)) found = pid;
+    return !found;
+  });
+  return found;
 }
 
 }  // namespace queen::broker

@@ -10,10 +10,6 @@
 namespace queen::broker {
 namespace {
 
-bool label_is(const std::optional<std::string>& label, const std::optional<std::string>& wanted) {
-  return !wanted || (label && *label == *wanted);
-}
-
 void copy_metadata(const Message& message, MessageView& view) {
   view.id = message.id;
   view.transaction_id = message.transaction_id;
@@ -50,7 +46,8 @@ void MessageReads::Readers::add(std::string group) {
 MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const MessageQuery& query) const {
   Queues out;
   const auto take = [&](const std::string& name, store::QueueRow row) {
-    if (!label_is(row.namespace_name, query.namespace_name) || !label_is(row.task, query.task)) return;
+    if (query.namespace_name && row.namespace_name != query.namespace_name) return;
+    if (query.task && row.task != query.task) return;
     out[name] = std::make_shared<const QueueInfo>(QueueInfo{name, std::move(row)});
   };
   if (query.queue) {

@@ -47,17 +47,12 @@ void add_write_times(const store::Partition& row, std::int64_t now_us, QueueActi
 
 }  // namespace
 
-struct QueueReads::NamedQueue {
-  std::string name;
-  store::QueueRow row;
-};
-
 std::optional<store::QueueRow> QueueReads::row_of(const std::string& tenant, const std::string& queue) const {
   return store::kQueues.get(store_.read(), {tenant, queue});
 }
 
-std::vector<QueueReads::NamedQueue> QueueReads::queues_of(const std::string& tenant) const {
-  std::vector<NamedQueue> out;
+std::vector<QueueInfo> QueueReads::queues_of(const std::string& tenant) const {
+  std::vector<QueueInfo> out;
   each_queue(store_, tenant, [&](store::QueueKey key, store::QueueRow row) {
     out.push_back({std::move(key.queue), std::move(row)});
   });
@@ -118,7 +113,7 @@ std::optional<SizesView> QueueReads::sizes(const std::string& tenant, const std:
 RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& tenant,
                                                            const std::optional<std::string>& queue,
                                                            std::size_t limit, std::size_t partitions_max) {
-  std::vector<NamedQueue> queues;
+  std::vector<QueueInfo> queues;
   if (queue) {
     auto row = row_of(tenant, *queue);
     if (!row) return std::optional<BusyView>();
@@ -129,7 +124,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   BusyView out;
   std::vector<Busy> heap;
   std::size_t scanned = 0;
-  for (const NamedQueue& one : queues) {
+  for (const QueueInfo& one : queues) {
     const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, one.name).value;
     CursorScan scan(store_, clock_, tenant, one.name);
     scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
@@ -163,11 +158,6 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   return std::optional(std::move(out));
 }
 
-struct QueueReads::Lagging {
-  Pid pid;
-  std::int64_t offset = 0;  // of the first unconsumed message
-};
-
 Status QueueReads::add_queue(const std::string& tenant, const std::string& queue, OverviewView& out) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   const auto add_age = [&out](std::int64_t timestamp) {
@@ -175,7 +165,9 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     out.time_us.sum += age;
     out.time_us.max = std::max(out.time_us.max, age);
   };
-  std::vector<Lagging> cold;  // evicted rows, looked up in the log outside the store lock
+  // The first unconsumed offsets whose rows are evicted. They are looked up in the log outside the store
+  // lock.
+  std::vector<std::pair<Pid, std::int64_t>> cold;
   CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
   while (more) {
@@ -196,11 +188,11 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
           else if (const auto append = store::append_at(view, pid, first))
             add_age(append->created_at);
           else
-            cold.push_back({pid, first});
+            cold.emplace_back(pid, first);
           return true;
         });
-    for (const Lagging& one : cold) {
-      const auto timestamp = reader_.timestamp(one.pid, queue_id, one.offset);
+    for (const auto& [pid, offset] : cold) {
+      const auto timestamp = reader_.timestamp(pid, queue_id, offset);
       if (!timestamp) return timestamp.error();
       if (*timestamp) add_age(**timestamp);
     }
@@ -214,7 +206,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
 RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
   OverviewView out;
   std::set<std::string> namespaces, tasks;
-  for (const NamedQueue& queue : queues_of(tenant)) {
+  for (const QueueInfo& queue : queues_of(tenant)) {
     ++out.queues;
     if (const auto& label = queue.row.namespace_name; label && !label->empty()) namespaces.insert(*label);
     if (const auto& label = queue.row.task; label && !label->empty()) tasks.insert(*label);
@@ -225,17 +217,6 @@ RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
   out.tasks = tasks.size();
   const auto view = store_.read();
   out.now_us = log_time_us(view, clock_);
-  return out;
-}
-
-DepthView QueueReads::depth_of_slowest(const std::string& tenant, const std::string& queue) {
-  DepthView out;
-  CursorScan scan(store_, clock_, tenant, queue);
-  scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
-    const MessageStats stats = message_stats(row, cursors);
-    out.partitions.push_back({std::string(view.partition_name(pid)), stats.unconsumed, stats.processing});
-    return true;
-  });
   return out;
 }
 
@@ -290,7 +271,14 @@ RequestResult<std::optional<DepthView>> QueueReads::depth(const std::string& ten
                                                           const std::optional<std::string>& group) {
   if (!row_of(tenant, queue)) return std::optional<DepthView>();
   if (group) return depth_of_group(tenant, queue, *group);
-  return std::optional(depth_of_slowest(tenant, queue));
+  DepthView out;
+  CursorScan scan(store_, clock_, tenant, queue);
+  scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+    const MessageStats stats = message_stats(row, cursors);
+    out.partitions.push_back({std::string(view.partition_name(pid)), stats.unconsumed, stats.processing});
+    return true;
+  });
+  return std::optional(std::move(out));
 }
 
 bool QueueFilter::matches(std::string_view name, const store::QueueRow& row) const {

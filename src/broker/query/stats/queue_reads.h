@@ -63,16 +63,13 @@ class QueueReads final : public Resources {
   }
 
  private:
-  struct NamedQueue;
-  struct Lagging;
   std::optional<store::QueueRow> row_of(const std::string& tenant, const std::string& queue) const;
-  std::vector<NamedQueue> queues_of(const std::string& tenant) const;
+  std::vector<QueueInfo> queues_of(const std::string& tenant) const;
   void count(const std::string& tenant, QueueSummary& summary);
   PartitionView view_of(const store::View& view, Pid pid, const store::Partition& row,
                         const CursorStates& cursors) const;
   RequestResult<std::optional<DepthView>> depth_of_group(const std::string& tenant, const std::string& queue,
                                                          const std::string& group);
-  DepthView depth_of_slowest(const std::string& tenant, const std::string& queue);
   Status add_queue(const std::string& tenant, const std::string& queue, OverviewView& out);
   void add_partitions(const std::string& tenant, QueueActivity& queue);
   void add_dead_letters(const std::string& tenant, const std::string& queue, StatusView& out);

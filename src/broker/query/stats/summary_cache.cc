@@ -118,8 +118,6 @@ std::shared_ptr<SummaryCache::Tenant> SummaryCache::find_tenant(const std::strin
   if (!tenant) {
     tenant = std::make_shared<Tenant>();
     tenant->name = name;
-    const MutexLock tenant_lock(tenant->mutex);
-    tenant->credited_mono_us = now_us;
   }
   tenant->read_mono_us = now_us;
   return tenant;
