@@ -382,10 +382,7 @@ void RetentionHolds::add(const std::string& tenant, const std::string& queue, co
   if (bytes == 0) return;
   const MutexLock lock(mutex_);
   RetentionHold& hold = counting_[{tenant, queue}];
-  hold.tenant = tenant;
-  hold.queue = queue;
-  hold.sink = sink;
-  hold.bytes += bytes;
+  hold = {tenant, queue, sink, hold.bytes + bytes};
 }
 
 void RetentionHolds::end_round() {
@@ -406,9 +403,7 @@ std::optional<std::string> RetentionHolds::warning(std::uint64_t log_bytes) cons
   std::uint64_t total = 0;
   for (const RetentionHold& hold : holds) total += hold.bytes;
   if (total == 0 || total < log_bytes / 2) return std::nullopt;
-  const auto largest = std::max_element(holds.begin(), holds.end(), [](const auto& left, const auto& right) {
-    return left.bytes < right.bytes;
-  });
+  const auto largest = std::ranges::max_element(holds, {}, &RetentionHold::bytes);
   return fmt::format(
       "the retention hold of sinks keeps {} of the {} bytes of the logs, most of it for queue {} (sink {}, "
       "{} bytes)",

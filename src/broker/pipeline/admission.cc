@@ -79,15 +79,9 @@ void Admission::State::expire_waiters() {
     const MutexLock lock(mutex);
     armed = false;
     const std::int64_t now = timers.clock().mono_us();
-    std::deque<Waiting> left;
-    for (auto& one : waiting) {
-      if (one.until <= now) {
-        expired.push_back(std::move(one.decided));
-      } else {
-        left.push_back(std::move(one));
-      }
-    }
-    waiting.swap(left);
+    for (auto& one : waiting)
+      if (one.until <= now) expired.push_back(std::move(one.decided));
+    std::erase_if(waiting, [now](const Waiting& one) { return one.until <= now; });
     before = rejected;
     rejected += expired.size();
     if (!waiting.empty()) arm();

@@ -116,8 +116,7 @@ void Checkpointer::fold() {
 }
 
 void Checkpointer::begin() {
-  if (busy_ || nothing_changed()) return;
-  busy_ = true;
+  if (running_ || nothing_changed()) return;
   const std::int64_t started = apply_.clock().mono_us();
   running_ = std::make_shared<Running>(begin_delta());
   writer_.post([this, running = running_, started]() mutable {
@@ -138,7 +137,6 @@ void Checkpointer::begin_periodic(std::int64_t interval_us) {
 
 void Checkpointer::done(Running& running, const Status& status, std::int64_t started_us) {
   const auto held = std::move(running_);  // keeps `running` alive
-  busy_ = false;
   last_failed_ = !status;
   if (status) {
     durable_.store(running.index, std::memory_order_release);
@@ -167,8 +165,8 @@ void Checkpointer::done(Running& running, const Status& status, std::int64_t sta
 
 Status Checkpointer::finish() {
   // A checkpoint that was pending when the executors stopped has either run completely or not at all.
-  if (busy_ && !running_->status) running_->delta = store_.collect_delta();
-  if (busy_) {
+  if (running_) {
+    if (!running_->status) running_->delta = store_.collect_delta();
     const Status tried = running_->status.value_or(Error{Errc::full, "stopped before it was written"});
     done(*running_, tried, 0);
   }

@@ -43,7 +43,7 @@ class Checkpointer {
   bool over_budget() const;
   // Returns true if the changes are over_budget(), or so many that waiting for more would only take memory.
   bool due() const;
-  bool running() const { return busy_; }
+  bool running() const { return running_ != nullptr; }
   // Starts a checkpoint, unless one is running or neither the store nor any log's file list has changed.
   void begin();
   // Like begin(), but first lets four times the duration of the last checkpoint pass, up to ten intervals.
@@ -88,7 +88,7 @@ class Checkpointer {
   std::atomic<std::uint64_t> durable_{0}, checkpoints_begun_{0}, checkpoints_durable_{0};
   std::uint64_t applied_ = 0;
   std::uint64_t bytes_since_ = 0;
-  bool busy_ = false, last_failed_ = false;
+  bool last_failed_ = false;
   std::int64_t last_ended_us_ = 0, last_took_us_ = 0;  // of the last checkpoint that was written
   std::shared_ptr<Running> running_;
   std::uint64_t failures_ = 0;
