@@ -94,8 +94,8 @@ class CommandRouter {
     EntryIndex index;
     std::uint64_t term = 0;
   } applied_ GUARDED_BY(mutex_);
-  std::int64_t give_up_us_ GUARDED_BY(mutex_) =
-      INT64_MAX;  // from then on, no call waits while there is no leader
+  // From then on, no call waits while there is no leader.
+  std::int64_t give_up_us_ GUARDED_BY(mutex_) = INT64_MAX;
   bool tick_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
 };
 

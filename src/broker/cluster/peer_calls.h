@@ -54,8 +54,8 @@ class PeerCalls {
   std::map<PeerService, ClusterService::Handler> handlers_ GUARDED_BY(handlers_mutex_);
   Mutex mutex_;
   std::map<std::uint64_t, Waiting> calls_ GUARDED_BY(mutex_);
-  std::uint64_t last_id_
-      GUARDED_BY(mutex_);  // starts at random, so that a response from before a restart matches nothing
+  // Starts at random, so that a response from before a restart matches nothing.
+  std::uint64_t last_id_ GUARDED_BY(mutex_);
   std::map<NodeId, Backlog> backlogs_ GUARDED_BY(mutex_);  // none is empty
   bool expiry_scheduled_ GUARDED_BY(mutex_) = false,
                          resend_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;

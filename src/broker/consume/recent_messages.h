@@ -96,8 +96,8 @@ class RecentMessages {
   Executor& timers_;
   mutable Mutex mutex_;
   std::deque<Block> blocks_ GUARDED_BY(mutex_);  // oldest first
-  std::uint64_t first_block_ GUARDED_BY(mutex_) =
-      1;  // the number of the oldest; a position is a block's number and an offset
+  // The number of the oldest. A position is a block's number and an offset.
+  std::uint64_t first_block_ GUARDED_BY(mutex_) = 1;
   std::vector<Set> index_ GUARDED_BY(mutex_);  // empty while there are no blocks
   bool expiry_scheduled_ GUARDED_BY(mutex_) = false;
 };

@@ -313,7 +313,8 @@ std::vector<QueueOpsRow> QueueCounterTable::take() {
       const bool in_use = at->second.use_count() > 1;
       OpCounts ops = at->second->take();
       const bool active = !ops.empty();
-      if (active) out.push_back({0, at->first.first, at->first.second, ops, 0});
+      const auto& [tenant, queue] = at->first;
+      if (active) out.push_back({0, tenant, queue, ops, 0});
       at = active || in_use ? std::next(at) : shard.counters.erase(at);
     }
   }

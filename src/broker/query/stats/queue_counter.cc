@@ -56,7 +56,7 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   counts_.backlog.processing += stats.processing;
   add_backlog(view, counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
   for (const CursorState& cursor : cursors) {
-    if (cursor.implied) continue;  // add_unread(view, ) is exact even for evicted appends
+    if (cursor.implied) continue;  // add_unread() is exact even for evicted appends
     Backlog& backlog = backlog_of(cursor.group);
     const std::int64_t first = cursor.next(row);
     counts_.consumed += static_cast<std::int64_t>(cursor.consumed);
