@@ -39,7 +39,6 @@ queen_add_module(sink
   maintenance/maintainer.cc
   maintenance/rebuild.cc
   maintenance/sweep.cc
-  monitoring/health.cc
   monitoring/metrics.cc
   monitoring/status.cc
   ownership/lease.cc

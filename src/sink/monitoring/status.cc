@@ -153,17 +153,18 @@ void StatusBoard::add_loss_count(std::string_view key, std::string_view json) {
 
 void StatusBoard::health_begin(const std::string& queue, std::int64_t now_us) {
   const MutexLock lock(mutex_);
-  health_.begin(queue, now_us);
+  lags_.try_emplace(queue, Lag{now_us, 0});
 }
 
 void StatusBoard::health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us) {
   const MutexLock lock(mutex_);
-  health_.report(queue, lag_us, now_us);
+  const auto lag = lags_.find(queue);
+  if (lag != lags_.end() && now_us >= lag->second.reported_at_us) lag->second = {now_us, lag_us};
 }
 
 void StatusBoard::health_forget(const std::string& queue) {
   const MutexLock lock(mutex_);
-  health_.forget(queue);
+  lags_.erase(queue);
 }
 
 StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
@@ -171,8 +172,11 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   Snapshot out{.queues = queues_,
                .bucket = bucket_,
                .placement = placement_,
-               .health = health_.status(now_us),
+               .health = {.queues = lags_.size(), .limit_us = stale_us_max_},
                .unknown_losses = unknown_losses_};
+  for (const auto& [name, lag] : lags_)
+    if (out.health.ok && lag.stale_us(now_us) > stale_us_max_)
+      out.health = {false, lags_.size(), name, lag.stale_us(now_us), stale_us_max_};
   if (yielding_ && failures_.first != 0) out.bucket = {false, failures_.error, bucket_.checked_at_us};
   for (auto& [name, row] : out.queues) {
     const auto attempt = attempt_errors_.find(row.key_segment);
@@ -183,15 +187,12 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
       row.healthy = false;
       if (std::exchange(out.health.ok, false)) out.health.queue = name;
     }
-    const auto stale_us = health_.stale_us(name, now_us);
-    if (!stale_us) continue;
-    const bool stale = *stale_us > out.health.limit_us;
+    const auto lag = lags_.find(name);
+    if (lag == lags_.end()) continue;
+    const std::int64_t stale_us = lag->second.stale_us(now_us);
+    const bool stale = stale_us > stale_us_max_;
     row.healthy = !row.failing && !stale && row.missing_files.empty();
-    if (row.failing && out.health.ok) {
-      out.health.ok = false;
-      out.health.queue = name;
-      out.health.stale_us = *stale_us;
-    }
+    if (row.failing && out.health.ok) out.health = {false, lags_.size(), name, stale_us, stale_us_max_};
     // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
     if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
   }

@@ -1,6 +1,7 @@
 // The status of a sink. Its tasks write it, and status requests read it from any thread.
 #pragma once
 
+#include <algorithm>
 #include <boost/describe/enum.hpp>
 #include <cstdint>
 #include <map>
@@ -11,7 +12,6 @@
 #include "base/mutex.h"
 #include "sink/config/settings.h"
 #include "sink/format/documents.h"
-#include "sink/monitoring/health.h"
 
 namespace queen::sink {
 
@@ -90,13 +90,23 @@ struct PlacementState {
   std::optional<std::string> handing_off;
 };
 
+// Whether the queues on this node keep up with the log.
+struct HealthStatus {
+  bool ok = true;
+  std::size_t queues = 0;  // number of tracked queues
+  std::string queue = {};  // if not ok, the first stale queue by name
+  std::int64_t stale_us = 0;
+  std::int64_t limit_us = 0;
+};
+
 // The reports that no operator has deleted yet, by KV key.
 using UnknownLosses = std::map<std::string, UnknownLoss>;
 
 // Thread-safe.
 class StatusBoard {
  public:
-  explicit StatusBoard(std::int64_t max_window_us) : health_(max_window_us) {}
+  explicit StatusBoard(std::int64_t max_window_us)
+      : stale_us_max_(std::max<std::int64_t>(3 * max_window_us, 30'000'000)) {}
 
   void set_queue(const std::string& queue, const QueueRow& row);
   void forget_queue(const std::string& queue);
@@ -114,8 +124,11 @@ class StatusBoard {
   // See LossCounts::add().
   void add_loss_count(std::string_view key, std::string_view json);
 
+  // A tracked queue is stale by its last reported lag plus the age of that report. Times are monotonic.
+  // Beginning again keeps the last report.
   void health_begin(const std::string& queue, std::int64_t now_us);
   void health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
+  // For a queue that is held elsewhere, fenced, drained or missing. Failed queues stay tracked.
   void health_forget(const std::string& queue);
 
   // A consistent copy of everything, for the status, the metrics and tests.
@@ -129,6 +142,12 @@ class StatusBoard {
   Snapshot snapshot(std::int64_t now_us) const;
 
  private:
+  struct Lag {
+    std::int64_t reported_at_us = 0, us = 0;
+    std::int64_t stale_us(std::int64_t now_us) const { return us + (now_us - reported_at_us); }
+  };
+
+  const std::int64_t stale_us_max_;
   mutable Mutex mutex_;
   std::map<std::string, QueueRow> queues_ GUARDED_BY(mutex_);
   std::map<std::string, LastError> attempt_errors_
@@ -137,7 +156,7 @@ class StatusBoard {
   BucketFailures failures_ GUARDED_BY(mutex_);
   bool yielding_ GUARDED_BY(mutex_) = false;
   PlacementState placement_ GUARDED_BY(mutex_);
-  Health health_ GUARDED_BY(mutex_);
+  std::map<std::string, Lag> lags_ GUARDED_BY(mutex_);  // of the tracked queues
   UnknownLosses unknown_losses_ GUARDED_BY(mutex_);
   LossCounts loss_counts_ GUARDED_BY(mutex_);
 };

@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "sink/broker_adapter.h"
-#include "sink/monitoring/health.h"
+#include "sink/monitoring/status.h"
 #include "sink/runtime/backoff.h"
 #include "sink/runtime/memory_budget.h"
 
@@ -106,25 +106,25 @@ TEST(MemoryBudget, OneTenantCannotUseTheReservationOfAnother) {
 }
 
 TEST(Health, UnhealthyAboveThreeWindowsAndThirtySeconds) {
-  Health health(20'000'000);
-  health.begin("b", 0);
-  EXPECT_TRUE(health.status(60'000'000).ok) << "a queue without a report counts from its start";
-  EXPECT_FALSE(health.status(60'000'001).ok);
-  health.begin("a", 60'000'000);
-  health.report("a", 50'000'000, 60'000'000);
-  const HealthStatus red = health.status(75'000'000);
+  StatusBoard board(20'000'000);
+  board.health_begin("b", 0);
+  EXPECT_TRUE(board.snapshot(60'000'000).health.ok) << "a queue without a report counts from its start";
+  EXPECT_FALSE(board.snapshot(60'000'001).health.ok);
+  board.health_begin("a", 60'000'000);
+  board.health_report("a", 50'000'000, 60'000'000);
+  const HealthStatus red = board.snapshot(75'000'000).health;
   EXPECT_EQ(red.queue, "a");
   EXPECT_EQ(red.stale_us, 65'000'000);
   EXPECT_EQ(red.limit_us, 60'000'000);
-  health.begin("a", 75'000'000);
-  EXPECT_EQ(health.status(75'000'000).queue, "a") << "starting again does not make it fresh";
-  health.forget("a");
-  health.report("b", 0, 75'000'000);
-  health.report("b", 90'000'000, 74'000'000);  // older than the last one
-  health.report("never-begun", 1'000'000'000, 75'000'000);
-  EXPECT_TRUE(health.status(75'000'000).ok);
-  EXPECT_EQ(health.status(75'000'000).queues, 1U);
-  EXPECT_FALSE(Health(1).status(0).limit_us != 30'000'000);
+  board.health_begin("a", 75'000'000);
+  EXPECT_EQ(board.snapshot(75'000'000).health.queue, "a") << "starting again does not make it fresh";
+  board.health_forget("a");
+  board.health_report("b", 0, 75'000'000);
+  board.health_report("b", 90'000'000, 74'000'000);  // older than the last one
+  board.health_report("never-begun", 1'000'000'000, 75'000'000);
+  EXPECT_TRUE(board.snapshot(75'000'000).health.ok);
+  EXPECT_EQ(board.snapshot(75'000'000).health.queues, 1U);
+  EXPECT_FALSE(StatusBoard(1).snapshot(0).health.limit_us != 30'000'000);
 }
 
 }  // namespace
