@@ -31,7 +31,8 @@ namespace {
 class TenantSinks {
  public:
   // `cipher` decrypts secret keys and is null if the node has no key. The arguments must outlive the object.
-  TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows, const crypto::PayloadCipher* cipher);
+  TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows, const crypto::PayloadCipher* cipher)
+      : parts_(parts), rows_(rows), cipher_(cipher) {}
 
   // Reconciles every 2 s. Returns after stop(), once every sink has drained.
   Task<void> run();
@@ -77,10 +78,10 @@ class TenantSinks {
   const SupervisorParts& parts_;
   ControlPlanePort& rows_;
   const crypto::PayloadCipher* cipher_;
-  Logger log_;
+  Logger log_ = parts_.log;
   LogRateLimiter limit_;
-  Interrupt interrupt_;
-  TaskGroup supervisors_;
+  Interrupt interrupt_{parts_.executor};
+  TaskGroup supervisors_{parts_.executor};
   std::atomic<bool> loaded_ = false;  // definitions that are not provisional have been applied
   mutable Mutex mutex_;
   std::string error_ GUARDED_BY(mutex_);
@@ -96,15 +97,6 @@ bool may_run(const ClusterStatus& cluster_status) {
   const AccountStatus worse = std::max(cluster_status.cluster, cluster_status.owner);
   return worse == AccountStatus::active || worse == AccountStatus::push_blocked;
 }
-
-TenantSinks::TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows,
-                         const crypto::PayloadCipher* cipher)
-    : parts_(parts),
-      rows_(rows),
-      cipher_(cipher),
-      log_(parts.log),
-      interrupt_(parts.executor),
-      supervisors_(parts.executor) {}
 
 void TenantSinks::stop() {
   interrupt_.stop();
@@ -273,26 +265,6 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
   return settings;
 }
 
-void abort_here(CrashPoint /*point*/) {
-  std::abort();
-}
-
-SupervisorParts supervisor_parts(const SinkSettings& settings, SinkParts& parts, SinkNode& shared,
-                                 Executor& executor, Random& random, const Logger& log, std::string version) {
-  if (parts.builders.empty()) parts.builders.push_back(&executor);
-  if (!parts.crash) parts.crash = abort_here;
-  return {.node = settings.node,
-          .version = std::move(version),
-          .executor = executor,
-          .builders = std::move(parts.builders),
-          .random = random,
-          .log = log,
-          .shared = shared,
-          .crash = std::move(parts.crash),
-          .broker = std::move(parts.broker),
-          .store = std::move(parts.store)};
-}
-
 class Manager final : public SinkManager {
  public:
   Manager(SinkSettings settings, SinkParts parts, Executor& executor, Random& random, Logger log,
@@ -301,8 +273,19 @@ class Manager final : public SinkManager {
         executor_(executor),
         log_(std::move(log)),
         shared_(executor, settings_.node, parts.pacer),
-        parts_(supervisor_parts(settings_, parts, shared_, executor, random, log_, std::move(version))),
+        parts_{.node = settings_.node,
+               .version = std::move(version),
+               .executor = executor,
+               .builders = std::move(parts.builders),
+               .random = random,
+               .log = log_,
+               .shared = shared_,
+               .crash = std::move(parts.crash),
+               .broker = std::move(parts.broker),
+               .store = std::move(parts.store)},
         units_(executor) {
+    if (parts_.builders.empty()) parts_.builders.push_back(&executor);
+    if (!parts_.crash) parts_.crash = [](CrashPoint) { std::abort(); };
     if (settings_.environment) {
       UnitOwner owner{.tenant = std::string(kDefaultTenant),
                       .source = "env",
@@ -335,21 +318,20 @@ class Manager final : public SinkManager {
 
   std::string status_json() const override {
     const std::string error = tenants_ ? tenants_->error() : std::string();
-    std::string out = fmt::format(
-        R"({{"mode":"in-process","phase":"{}","threads":{},"controlPlane":{{"error":{}}},"sinks":[)", phase(),
-        settings_.node.threads, error.empty() ? "null" : json_string(error));
-    bool first = true;
-    each_unit([&](const SinkSupervisor& unit) {
-      if (!first) out += ',';
-      first = false;
-      out += unit.status_json();
-    });
-    return out + "]}";
+    std::vector<std::string> sinks;
+    each_unit([&](const SinkSupervisor& unit) { sinks.push_back(unit.status_json()); });
+    return fmt::format(
+        R"({{"mode":"in-process","phase":"{}","threads":{},"controlPlane":{{"error":{}}},"sinks":[{}]}})",
+        phase_.load(), settings_.node.threads, error.empty() ? "null" : json_string(error),
+        fmt::join(sinks, ","));
   }
 
   std::string metrics_text() const override {
     SinkQueues running;
-    each_unit([&](const SinkSupervisor& unit) { running[unit.tenant()] = unit.running_queues(); });
+    each_unit([&](const SinkSupervisor& unit) {
+      SinkStatus now = unit.status();
+      if (now.unit.phase == "running") running[unit.tenant()] = std::move(now.board.queues);
+    });
     return sink::metrics_text(shared_.metrics.snapshot(), running, shared_.memory.total(),
                               executor_.clock().wall_us());
   }
@@ -386,7 +368,7 @@ class Manager final : public SinkManager {
               {{"threads", settings_.node.threads}, {"environment", settings_.environment.has_value()}});
     if (settings_.node.crash_at != CrashPoint::never)
       log_.warn("crash_point_armed", {{"name", name_of(settings_.node.crash_at)}});
-    set_phase("running");
+    phase_ = "running";
     if (!environment_ && !tenants_) return;
     running_ = true;
     spawn(executor_, run_all(), [this] {
@@ -408,19 +390,10 @@ class Manager final : public SinkManager {
   }
 
   void finish(const char* phase) {
-    set_phase(phase);
+    phase_ = phase;
     if (!drained_) return;
     auto done = std::exchange(drained_, nullptr);
     done();
-  }
-
-  std::string phase() const {
-    const MutexLock lock(mutex_);
-    return phase_;
-  }
-  void set_phase(const char* phase) {
-    const MutexLock lock(mutex_);
-    phase_ = phase;
   }
 
   SinkSettings settings_;
@@ -433,8 +406,7 @@ class Manager final : public SinkManager {
   std::unique_ptr<TenantSinks> tenants_;
   bool running_ = false;            // on the executor
   UniqueFunction<void()> drained_;  // on the executor
-  mutable Mutex mutex_;
-  std::string phase_ GUARDED_BY(mutex_) = "starting";
+  std::atomic<const char*> phase_ = "starting";
 };
 
 }  // namespace

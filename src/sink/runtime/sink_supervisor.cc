@@ -80,25 +80,23 @@ SinkSupervisor::SinkSupervisor(const SupervisorParts& parts, UnitOwner owner, Re
       log_(scope_of(parts.log, owner_.tenant)),
       interrupt_(parts.executor),
       board_(settings ? settings->max_window_us : 0) {
+  state_.tenant = owner_.tenant;
+  state_.source = owner_.source;
+  state_.cluster = owner_.cluster;
   if (settings) {
     settings_ = std::move(*settings);
     lake_ = std::make_shared<TenantLake>(owner_.tenant, *settings_, parts.node, parts.store);
   } else {
-    error_ = truncate_error(settings.error().what);
+    state_.error = truncate_error(settings.error().what);
     state_.phase = "error";
   }
 }
 
 SinkSupervisor::~SinkSupervisor() = default;
 
-void SinkSupervisor::update_state(const std::function<void(RunState&)>& change) {
+void SinkSupervisor::update_state(const std::function<void(UnitState&)>& change) {
   const MutexLock lock(mutex_);
   change(state_);
-}
-
-SinkSupervisor::RunState SinkSupervisor::run_state() const {
-  const MutexLock lock(mutex_);
-  return state_;
 }
 
 void SinkSupervisor::stop() {
@@ -122,7 +120,7 @@ Task<std::string> SinkSupervisor::run_once() {
 
 Task<void> SinkSupervisor::run() {
   if (!settings_) {
-    log_.error("sink_not_started", {{"cluster", owner_.cluster}, {"error", error_}});
+    log_.error("sink_not_started", {{"cluster", owner_.cluster}, {"error", status().unit.error}});
     while (!interrupt_.stopping()) co_await interrupt_.pause(kHealthyRunUs);
     co_return;
   }
@@ -130,17 +128,16 @@ Task<void> SinkSupervisor::run() {
   log_.info(start_line(*settings_, parts_.node, owner_.tenant, parts_.version));
   std::int64_t backoff = kBackoffMinUs;
   while (!interrupt_.stopping()) {
-    const std::int64_t since = parts_.executor.clock().mono_us();
-    update_state([&](RunState& state) {
+    running_since_us_ = parts_.executor.clock().mono_us();
+    update_state([](UnitState& state) {
       state.phase = "running";
-      state.running_since_us = since;
       state.backoff_us = 0;
     });
     const std::string why = truncate_error(co_await run_once());
     instance_.reset();
     if (interrupt_.stopping()) break;
-    if (parts_.executor.clock().mono_us() - since >= kHealthyRunUs) backoff = kBackoffMinUs;
-    update_state([&](RunState& state) {
+    if (parts_.executor.clock().mono_us() - running_since_us_ >= kHealthyRunUs) backoff = kBackoffMinUs;
+    update_state([&](UnitState& state) {
       state.phase = "backoff";
       state.last_exit = why;
       state.backoff_us = backoff;
@@ -150,24 +147,18 @@ Task<void> SinkSupervisor::run() {
     co_await interrupt_.pause(backoff);
     backoff = std::min(2 * backoff, kBackoffMaxUs);
   }
-  update_state([](RunState& state) {
+  update_state([](UnitState& state) {
     state.phase = "stopped";
     state.backoff_us = 0;
   });
 }
 
 SinkStatus SinkSupervisor::status() const {
-  const RunState now = run_state();
+  MutexLock lock(mutex_);
+  UnitState unit = state_;
   const std::int64_t mono = parts_.executor.clock().mono_us();
-  const UnitState unit{.tenant = owner_.tenant,
-                       .source = owner_.source,
-                       .cluster = owner_.cluster,
-                       .phase = now.phase,
-                       .error = error_,
-                       .restarts = now.restarts,
-                       .last_exit = now.last_exit,
-                       .uptime_us = now.phase == "running" ? mono - now.running_since_us : 0,
-                       .backoff_us = now.backoff_us};
+  if (unit.phase == "running") unit.uptime_us = mono - running_since_us_;
+  lock.unlock();
   return {unit, board_.snapshot(mono)};
 }
 
@@ -181,11 +172,6 @@ std::string SinkSupervisor::status_json() const {
 bool SinkSupervisor::healthy() const {
   const StatusBoard::Snapshot now = board_.snapshot(parts_.executor.clock().mono_us());
   return settings_ && now.health.ok && now.bucket.reachable.value_or(true);
-}
-
-std::map<std::string, QueueRow> SinkSupervisor::running_queues() const {
-  if (run_state().phase != "running") return {};
-  return board_.snapshot(parts_.executor.clock().mono_us()).queues;
 }
 
 }  // namespace queen::sink

@@ -1,8 +1,8 @@
 // Supervises one tenant's sink on this node, and restarts it with backoff after an unexpected exit.
 #pragma once
 
+#include <atomic>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -54,34 +54,23 @@ class SinkSupervisor {
   SinkStatus status() const;
   std::string status_json() const;
   bool healthy() const;
-  // Returns the status of each queue, or an empty map if the sink is not running.
-  std::map<std::string, QueueRow> running_queues() const;
 
  private:
   struct Instance;
-  // The part of UnitState that changes.
-  struct RunState {
-    std::string phase = "starting";
-    std::string last_exit;
-    std::uint64_t restarts = 0;
-    std::int64_t running_since_us = 0;
-    std::int64_t backoff_us = 0;
-  };
   Task<std::string> run_once();
-  void update_state(const std::function<void(RunState&)>& change);
-  RunState run_state() const;
+  void update_state(const std::function<void(UnitState&)>& change);
 
   const SupervisorParts& parts_;
   UnitOwner owner_;
   Logger log_;
   std::optional<UnitSettings> settings_;
   std::shared_ptr<TenantLake> lake_;  // shared with the requests that read it
-  std::string error_;
   Interrupt interrupt_;
   StatusBoard board_;
   std::unique_ptr<Instance> instance_;
   mutable Mutex mutex_;
-  RunState state_ GUARDED_BY(mutex_);
+  UnitState state_ GUARDED_BY(mutex_);  // without the uptime
+  std::atomic<std::int64_t> running_since_us_ = 0;
 };
 
 }  // namespace queen::sink
