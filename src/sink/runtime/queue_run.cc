@@ -484,13 +484,11 @@ Task<void> QueueRun::seek(SeekAction action) {
     auto entry = co_await probe(search.request());
     if (context_.interrupt.any() || lease_.lost())
       co_return;  // the run is ending, so the engine needs no result
-    if (entry && (entry->high_watermark == 0 || (entry->id && action.id && *entry->id != *action.id))) {
-      search.give_up("the partition was deleted");
-    } else if (entry) {
+    if (!entry || entry->high_watermark == 0 || (entry->id && action.id && *entry->id != *action.id)) {
+      search.give_up();  // the probe failed, or the partition was deleted
+    } else {
       log_start = std::max(log_start, entry->log_start);
       search.on_response(*entry);
-    } else {
-      search.give_up("the probe failed");
     }
   }
   // If retention has reached the result meanwhile, it may have removed the record that was sought.

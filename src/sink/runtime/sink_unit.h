@@ -35,7 +35,6 @@ class SinkUnit {
   // Returns the reason for an unexpected exit, or an empty string.
   const std::string& failure() const { return failure_; }
   void stop();
-  bool stopping() const { return interrupt_.stopping(); }
 
  private:
   Task<void> stop_on_exception(Task<void> part);

@@ -63,10 +63,7 @@ TEST(Seek, IsExactForEveryTargetAndLength) {
     }
 }
 
-TEST(Seek, NeedsNoProbeForMinusInfinityOrAnEmptyPartition) {
-  Seek all("p", {5, 100}, std::nullopt);
-  EXPECT_TRUE(all.finished());
-  EXPECT_EQ(all.result(), 5U);
+TEST(Seek, NeedsNoProbeForAnEmptyPartition) {
   Seek empty("p", {5, 4}, 77);
   EXPECT_TRUE(empty.finished());
   EXPECT_EQ(empty.result(), 5U);
@@ -95,7 +92,6 @@ TEST(Seek, FailsAtOnceForAnUnknownPartitionAndWithinItsBudget) {
   unknown.on_response(entry);
   EXPECT_TRUE(unknown.finished());
   EXPECT_EQ(unknown.result(), std::nullopt);
-  EXPECT_NE(unknown.failure().find("UNKNOWN_TOPIC_OR_PARTITION"), std::string::npos);
 
   Seek silent("p", {0, 999}, 900);
   int responses = 0;
@@ -112,10 +108,9 @@ TEST(Seek, FailsAtOnceForAnUnknownPartitionAndWithinItsBudget) {
 
 TEST(Seek, GivesUpWhenTheCallerDoes) {
   Seek seek("p", {0, 9}, 50);
-  seek.give_up("no response");
+  seek.give_up();
   EXPECT_TRUE(seek.finished());
   EXPECT_EQ(seek.result(), std::nullopt);
-  EXPECT_EQ(seek.failure(), "seek in p: no response");
 }
 
 }  // namespace

@@ -77,7 +77,7 @@ TEST(WindowEngine, StepsOverSilentHoursAndCrossesNoBoundary) {
   driver.settle();
   driver.idle_for(100 * kSecond);
   ASSERT_EQ(driver.windows.size(), 2U);
-  EXPECT_GE(driver.engine().status().boundaries_stepped, 4U);
+  EXPECT_GE(driver.windows[1].bounds.t_start - driver.windows[0].bounds.t_end, 4 * kHour);
   for (const Shipped& window : driver.windows) {
     EXPECT_FALSE(window.records.empty());
     EXPECT_LE(window.bounds.t_end, *next_boundary(Align::hour, window.bounds.t_start));

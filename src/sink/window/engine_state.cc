@@ -103,7 +103,6 @@ void WindowEngine::State::try_close() {
   const bool forced = draining || deleted || relieve_memory_pressure();
   auto decision = decide(detail::Forced{forced});
   t_prev = decision.t_prev;
-  stepped += decision.stepped;
   if (!decision.t_end) return try_close_lost_only();
   if (decision.by_size) decision.t_end = std::min(*decision.t_end, table.size_end(settings.target_bytes));
   plan = begin_closing({k + 1, *decision.t_start, *decision.t_end});

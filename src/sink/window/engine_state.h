@@ -105,7 +105,6 @@ struct WindowEngine::State {
   std::optional<std::int64_t> lost_only_since;  // safe time since which the open window has only a loss
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;
-  std::uint64_t stepped = 0;
 
   detail::DiscoveryPass pass;
   detail::PartitionTable table;

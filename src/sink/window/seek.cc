@@ -12,16 +12,15 @@ constexpr std::uint64_t kProbeBytes = 4096;  // the broker returns at least one 
 
 }  // namespace
 
-Seek::Seek(std::string partition, SeekBounds bounds, std::optional<std::int64_t> t)
+Seek::Seek(std::string partition, SeekBounds bounds, std::int64_t t_us)
     : partition_(std::move(partition)),
-      t_(t),
+      t_(t_us),
       floor_(static_cast<std::int64_t>(bounds.log_start)),
       head_(bounds.last_offset + 1),
       lo_(floor_ - 1),
       hi_(head_) {
   const auto retained = static_cast<std::uint64_t>(std::max<std::int64_t>(head_ - floor_, 0));
   probes_max_ = 2 * static_cast<int>(std::bit_width(retained)) + 8;
-  if (!t_) hi_ = floor_;
   choose();
 }
 
@@ -38,30 +37,23 @@ FetchRequest Seek::request() const {
 void Seek::on_response(const FetchedEntry& entry) {
   INVARIANT(state_ == State::probing, "on_response() called on a finished seek in {}", partition_);
   ++probes_;
-  if (!entry.error.empty() && entry.error != kErrorOutOfRange)
-    return give_up("the probe returned " + entry.error);
+  if (!entry.error.empty() && entry.error != kErrorOutOfRange) return give_up();
   if (entry.error == kErrorOutOfRange) {
     out_of_range(entry);
     return choose();
   }
   // An empty response does not narrow the range. Repeat the probe, because choose() would skip this offset.
   if (entry.records.empty()) {
-    if (probes_ >= probes_max_) give_up("no record returned within the probe limit");
+    if (probes_ >= probes_max_) give_up();
     return;
   }
   for (const RecordView record : entry.records) narrow(record);
   choose();
 }
 
-void Seek::give_up(std::string why) {
-  state_ = State::failed;
-  failure_ = "seek in " + partition_ + ": " + std::move(why);
-}
-
 void Seek::narrow(const RecordView& record) {
-  INVARIANT(t_.has_value(), "a probe in {} without a time to seek", partition_);
   const auto offset = static_cast<std::int64_t>(record.offset);
-  if (record.ts >= *t_) {
+  if (record.ts >= t_) {
     hi_ = std::min(hi_, offset);
     return;
   }
@@ -87,7 +79,7 @@ void Seek::choose() {
     state_ = State::found;
     return;
   }
-  if (probes_ >= probes_max_) return give_up("the search did not converge within the probe limit");
+  if (probes_ >= probes_max_) return give_up();
   if (has_lower_) {
     probe_ = lo_ + (hi_ - lo_) / 2;
     return;

@@ -19,17 +19,15 @@ struct SeekBounds {
 // and calls give_up() if they keep failing. Not thread-safe.
 class Seek {
  public:
-  // `t` is in µs. nullopt means minus infinity, which yields log_start without a probe.
-  Seek(std::string partition, SeekBounds bounds, std::optional<std::int64_t> t);
+  Seek(std::string partition, SeekBounds bounds, std::int64_t t_us);
 
   bool finished() const { return state_ != State::probing; }
   // Returns the offset, or nullopt while probing or after a failure.
   std::optional<std::uint64_t> result() const;
-  const std::string& failure() const { return failure_; }  // empty unless the seek failed
   // Returns the next probe. Requires !finished().
   FetchRequest request() const;
   void on_response(const FetchedEntry& entry);
-  void give_up(std::string why);
+  void give_up() { state_ = State::failed; }
 
  private:
   enum class State : std::uint8_t { probing, found, failed };
@@ -38,7 +36,7 @@ class Seek {
   void out_of_range(const FetchedEntry& entry);
 
   std::string partition_;
-  std::optional<std::int64_t> t_;
+  std::int64_t t_;          // µs
   std::int64_t floor_;      // latest known log start
   std::int64_t head_;       // latest known high watermark
   std::int64_t lo_, hi_;    // lo_ is before t (floor_ - 1 if unknown); hi_ is at or after t
@@ -47,7 +45,6 @@ class Seek {
   std::int64_t probe_ = 0;
   int probes_ = 0, probes_max_ = 0;
   State state_ = State::probing;
-  std::string failure_;
 };
 
 }  // namespace queen::sink

@@ -43,7 +43,6 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
     if (!any) {
       if (!at_boundary) return out;
       out.t_prev = cap;
-      ++out.stepped;
       continue;
     }
     const bool old =

@@ -26,7 +26,6 @@ struct CloseInput {
 struct CloseDecision {
   std::optional<std::int64_t> t_start, t_end;  // set if the window closes
   std::int64_t t_prev = kNever;                // advanced past empty hours or days
-  std::uint64_t stepped = 0;
   bool by_size = false;  // it ends at PartitionTable::size_end(), if that is before `t_end`
 };
 

@@ -248,7 +248,6 @@ EngineStatus WindowEngine::status() const {
   out.checkpoint_bytes = s.table.restored_bytes();
   out.partitions = s.table.size();
   out.swept_partitions = s.pass.swept;
-  out.boundaries_stepped = s.stepped;
   return out;
 }
 

@@ -107,7 +107,6 @@ struct EngineStatus {
   std::uint64_t checkpoint_bytes = 0;             // restored positions that no discovered partition has used
   std::size_t partitions = 0;                     // tracked
   std::optional<std::uint64_t> swept_partitions;  // rows of the last complete full sweep
-  std::uint64_t boundaries_stepped = 0;           // empty hours or days skipped
 };
 
 class WindowEngine {
