@@ -187,22 +187,21 @@ bool CommitSequence::maybe_crash(CrashPoint point) {
 
 std::optional<RunStop> CommitSequence::check_redo_supported(const Intent& intent) const {
   const auto format = format_of(intent);
+  if (format) return std::nullopt;
   const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
-  if (!format)
-    return RunStop{QueueState::failed,
-                   fmt::format("the intent {} cannot be redone by this build: {}", key, format.error().what)};
-  return std::nullopt;
+  return RunStop{QueueState::failed,
+                 fmt::format("the intent {} cannot be redone by this build: {}", key, format.error().what)};
 }
 
-// Writes one row, and atomically `also`, under the lease, retrying transient errors. Returns the row's new
-// version.
-Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char* what, std::string key,
-                                                                      std::string value,
-                                                                      std::optional<std::uint64_t> expect,
-                                                                      std::optional<machine::KvOp> also) {
-  using Version = tl::expected<std::uint64_t, RunStop>;
-  const auto attempt = [&]() -> Attempt<Version> {
-    if (lease_.lost()) co_return tl::unexpected(lost_lease());
+// Writes one row, and atomically `also`, under the lease, retrying transient errors. Stores the row's new
+// version in `version`, unless that is null.
+Task<std::optional<RunStop>> CommitSequence::fenced_put(const char* what, std::string key, std::string value,
+                                                        std::optional<std::uint64_t> expect,
+                                                        std::uint64_t* version,
+                                                        std::optional<machine::KvOp> also) {
+  using Stop = std::optional<RunStop>;
+  const auto attempt = [&]() -> Attempt<Stop> {
+    if (lease_.lost()) co_return lost_lease();
     std::vector<machine::KvOp> ops{expect ? kv_put_required(key, value, std::nullopt, *expect)
                                           : kv_put(key, value, std::nullopt)};
     if (also) ops.push_back(*also);
@@ -212,32 +211,27 @@ Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char
       context_.sink.shared.metrics.count_precondition_lost(context_.sink.tenant);
     if (written) {
       const bool readable = !written->empty() && (*written)[0].applied && (*written)[0].row;
-      if (readable) co_return Version((*written)[0].row->version);
-      co_return tl::unexpected(RunStop{QueueState::fenced, fmt::format("{}: {} was not written", what, key)});
+      if (!readable) co_return RunStop{QueueState::fenced, fmt::format("{}: {} was not written", what, key)};
+      if (version != nullptr) *version = (*written)[0].row->version;
+      co_return Stop();
     }
     const CallError error = written.error();
     if (error.cls == CallClass::precondition)
-      co_return tl::unexpected(RunStop{QueueState::fenced, format_error(what, error)});
-    if (lease_.lost()) co_return tl::unexpected(lost_lease());
-    if (auto stop = call_failed(context_, "kv_failed", what, error)) co_return tl::unexpected(*stop);
+      co_return RunStop{QueueState::fenced, format_error(what, error)};
+    if (lease_.lost()) co_return lost_lease();
+    if (auto stop = call_failed(context_, "kv_failed", what, error)) co_return stop;
     co_return TryAgain{error.retry_after_us};
   };
-  co_return co_await context_.interrupt.retry<Version>(context_.sink.random, attempt);
+  co_return co_await context_.interrupt.retry<Stop>(context_.sink.random, attempt);
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
-  auto version = co_await fenced_put("kv start", start_key(context_.sink.unit.sink, context_.queue),
-                                     encode_start(t_start), 0);
-  if (!version) co_return std::move(version.error());
-  co_return std::nullopt;
+  return fenced_put("kv start", start_key(context_.sink.unit.sink, context_.queue), encode_start(t_start), 0);
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_skipped(std::uint64_t records) {
   const std::string key = loss_total_key(context_.sink.unit.sink, context_.queue, Loss::skipped);
-  const LossCount count{context_.queue, records};
-  auto version = co_await fenced_put("kv skipped count", key, encode(count), std::nullopt);
-  if (!version) co_return std::move(version.error());
-  co_return std::nullopt;
+  return fenced_put("kv skipped count", key, encode(LossCount{context_.queue, records}), std::nullopt);
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ranges) {
@@ -248,8 +242,8 @@ Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ran
   context_.log.error(
       "loss_unknown",
       {{"ranges", loss.ranges}, {"partition", loss.partition}, {"from", loss.from}, {"to", loss.to}});
-  auto version = co_await fenced_put("kv unknown loss", key, encode(loss), std::nullopt);
-  if (!version) co_return std::move(version.error());
+  auto stop = co_await fenced_put("kv unknown loss", key, encode(loss), std::nullopt);
+  if (stop) co_return stop;
   context_.sink.board.add_unknown_loss(key, loss);
   ++context_.sink.unknown_losses_written;
   co_return std::nullopt;
@@ -291,8 +285,8 @@ Task<std::optional<RunStop>> CommitSequence::count_lost(const WindowEngine& engi
   LossCount count = loss_count_with(uncommitted);
   append_ranges(count.ranges, subtract(engine.uncommitted_lost_ranges(), lost_.ranges));
   const std::string key = loss_total_key(context_.sink.unit.sink, context_.queue);
-  auto version = co_await fenced_put("kv loss count", key, encode(count), std::nullopt);
-  if (!version) co_return std::move(version.error());
+  auto stop = co_await fenced_put("kv loss count", key, encode(count), std::nullopt);
+  if (stop) co_return stop;
   loss_count_stored(std::move(count));
   co_return std::nullopt;
 }
@@ -310,13 +304,11 @@ Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
     while (page.size() < kBaselinePageEntries && baseline.size() > kBaselinePageEntries)
       page.insert(baseline.extract(baseline.begin()));
     const std::string key = fmt::format("{}{}:{}", baseline_pages_prefix(context_), attempt, baseline.size());
-    auto written = co_await fenced_put("kv baseline", key, encode_baseline(page), 0);
-    if (!written) co_return std::move(written.error());
+    auto stop = co_await fenced_put("kv baseline", key, encode_baseline(page), 0);
+    if (stop) co_return stop;
   }
-  auto version = co_await fenced_put("kv baseline", baseline_key(context_.sink.unit.sink, context_.queue),
-                                     encode_baseline(baseline), 0);
-  if (!version) co_return std::move(version.error());
-  co_return std::nullopt;
+  const std::string first = baseline_key(context_.sink.unit.sink, context_.queue);
+  co_return co_await fenced_put("kv baseline", first, encode_baseline(baseline), 0);
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
@@ -350,10 +342,7 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
 
 Task<std::optional<RunStop>> CommitSequence::store_intent(std::string value) {
   const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
-  auto version = co_await fenced_put("kv intent", key, value, intent_version_);
-  if (!version) co_return std::move(version.error());
-  intent_version_ = *version;
-  co_return std::nullopt;
+  return fenced_put("kv intent", key, std::move(value), intent_version_, &intent_version_);
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
@@ -400,7 +389,8 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectSpec spec) {
-  if (last_manifest() != manifest_key(spec.path, manifest.bounds.k - 1)) manifest.previous = last_manifest();
+  if (pointer_.manifest != manifest_key(spec.path, manifest.bounds.k - 1))
+    manifest.previous = pointer_.manifest;
   manifest.inventory = pointer_.inventory;
   manifest.abandoned = pointer_.abandoned;
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
@@ -602,10 +592,10 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
   std::optional<machine::KvOp> count;
   if (lost)
     count = kv_put(loss_total_key(context_.sink.unit.sink, context_.queue), encode(*lost), std::nullopt);
-  auto version = co_await fenced_put("kv commit", key, value, committed_version_, std::move(count));
-  if (!version) co_return std::move(version.error());
+  auto stop =
+      co_await fenced_put("kv commit", key, value, committed_version_, &committed_version_, std::move(count));
+  if (stop) co_return stop;
   if (lost) loss_count_stored(std::move(*lost));
-  committed_version_ = *version;
   pointer_ = std::move(next);
   context_.row.misfits = pointer_.total_misfits();
   co_return std::nullopt;

@@ -58,8 +58,6 @@ class CommitSequence {
   enum class Redo : bool { no, yes };
   Task<std::optional<RunStop>> commit_maintenance(MaintenanceIntent intent, Redo redo);
   const Committed& pointer() const { return pointer_; }
-  // Key of the manifest of the last committed window.
-  const std::string& last_manifest() const { return pointer_.manifest; }
 
   // Aborts the process if QUEEN_S3_CRASH_AT selects `point`. Returns true if a test's crash hook returned.
   bool maybe_crash(CrashPoint point);
@@ -84,9 +82,10 @@ class CommitSequence {
   Task<std::optional<RunStop>> wait_for_earlier_attempts(const UploadAction& action);
   Task<std::optional<RunStop>> prepare_redo(const UploadAction& action, Upload& upload);
   Task<std::optional<RunStop>> keep_stored_objects(const UploadAction& action, Upload& upload);
-  Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
-                                                        std::optional<std::uint64_t> expect,
-                                                        std::optional<machine::KvOp> also = std::nullopt);
+  Task<std::optional<RunStop>> fenced_put(const char* what, std::string key, std::string value,
+                                          std::optional<std::uint64_t> expect,
+                                          std::uint64_t* version = nullptr,
+                                          std::optional<machine::KvOp> also = std::nullopt);
   Task<void> delay_at_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);

@@ -396,7 +396,7 @@ Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
   co_await run_long([this] { engine_->on_committed(); });
   sequence_.committed(engine_->status());
   recovery_.reset();
-  if (redone) loss_check_.inherit(action, sequence_.last_manifest());
+  if (redone) loss_check_.inherit(action, sequence_.pointer().manifest);
   publish();
   if (sequence_.maybe_crash(CrashPoint::after_commit))
     co_return RunStop{QueueState::crashed, std::string(name_of(CrashPoint::after_commit))};
