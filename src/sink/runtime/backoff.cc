@@ -4,10 +4,6 @@
 
 namespace queen::sink {
 
-std::int64_t claim_jitter_us(Random& random) {
-  return random_delay_us(random, 200'000);
-}
-
 std::int64_t random_delay_us(Random& random, std::int64_t max_us) {
   return static_cast<std::int64_t>(uniform(random, 0, static_cast<double>(max_us)));
 }

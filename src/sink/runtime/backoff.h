@@ -11,9 +11,6 @@
 
 namespace queen::sink {
 
-// 0..200 ms, in µs.
-std::int64_t claim_jitter_us(Random& random);
-
 // Maximum jitter for events that make many queues contact the bucket at once: startup, recovery and the end
 // of an hour or day.
 inline constexpr std::int64_t kStartJitterUs = 200'000;

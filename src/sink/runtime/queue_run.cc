@@ -46,17 +46,9 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
 }
 
 QueueState state_of(EngineState state) {
-  switch (state) {
-    case EngineState::filling:
-      return QueueState::filling;
-    case EngineState::intent:
-      return QueueState::intent;
-    case EngineState::upload:
-      return QueueState::upload;
-    case EngineState::commit:
-      return QueueState::commit;
-  }
-  return QueueState::filling;
+  if (state == EngineState::intent) return QueueState::intent;
+  if (state == EngineState::upload) return QueueState::upload;
+  return state == EngineState::commit ? QueueState::commit : QueueState::filling;
 }
 
 // Returns the first entry error that the engine will retry, or an empty string. The caller must back off to
@@ -119,7 +111,7 @@ Task<void> QueueRun::watch(Signal& end) {
     const bool over = co_await end.wait_for(kWatchIntervalUs);
     if (over) co_return;
     const std::int64_t now = context_.now_us();
-    if (context_.interrupt.any() || lease_.lost()) maintainer_.interrupt();
+    if (interrupted(context_, lease_)) maintainer_.interrupt();
     if (context_.interrupt.stopping() && !give_up_at_us) give_up_at_us = now + node.shutdown_grace_us;
     // The intent remains for the next run, which may have corrected tenant settings.
     if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
@@ -328,7 +320,7 @@ Task<std::optional<RunStop>> QueueRun::step() {
   }
   acted_ = !actions.empty();
   fetch_wait_us_.reset();
-  TaskGroup seeks(context_.sink.executor);
+  TaskGroup seeks(context_.sink.executor), fetches(context_.sink.executor);
   std::vector<SeekAction> to_seek;
   std::vector<FetchAction> to_fetch;
   for (Action& action : actions) {
@@ -343,7 +335,8 @@ Task<std::optional<RunStop>> QueueRun::step() {
   }
   for (SeekAction& action : to_seek) seeks.start(seek(std::move(action)));
   co_await seeks.join();
-  co_await read(std::move(to_fetch));
+  for (FetchAction& action : to_fetch) fetches.start(fetch(std::move(action)));
+  co_await fetches.join();
   if (fetch_wait_us_) co_await context_.interrupt.pause(*fetch_wait_us_);
   // No action is outstanding, so the engine should have issued one. Sleep rather than spin if it did not.
   if (!acted_ && !engine_->draining() && !engine_->missing())
@@ -353,8 +346,7 @@ Task<std::optional<RunStop>> QueueRun::step() {
 
 Task<std::optional<RunStop>> QueueRun::perform(Action action) {
   if (auto* due = std::get_if<DiscoverAction>(&action)) {
-    ChangedRequest request = std::move(due->request);
-    co_await discover(std::move(request));
+    co_await discover(std::move(due->request));
     co_return std::nullopt;
   }
   if (auto* due = std::get_if<IntentAction>(&action)) co_return co_await perform_intent(std::move(*due));
@@ -369,9 +361,8 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
 
 Task<std::optional<RunStop>> QueueRun::perform_intent(IntentAction action) {
   auto stop = co_await sequence_.write_intent(std::move(action));
-  if (stop) co_return stop;
-  engine_->on_intent_written();
-  co_return std::nullopt;
+  if (!stop) engine_->on_intent_written();
+  co_return stop;
 }
 
 Task<std::optional<RunStop>> QueueRun::perform_upload(UploadAction action) {
@@ -405,9 +396,8 @@ Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
 
 Task<std::optional<RunStop>> QueueRun::perform_checkpoint(Checkpoint checkpoint) {
   auto stop = co_await sequence_.write_checkpoint(std::move(checkpoint));
-  if (stop) co_return stop;
-  engine_->on_checkpoint_done();
-  co_return std::nullopt;
+  if (!stop) engine_->on_checkpoint_done();
+  co_return stop;
 }
 
 // Reads one discovery page. The last page of a pass includes all tombstones that the engine has not seen.
@@ -467,11 +457,11 @@ Task<CallOutcome<FetchResponse>> QueueRun::call_fetch(std::vector<FetchRequest> 
 Task<std::optional<FetchedEntry>> QueueRun::probe(FetchRequest request) {
   for (int attempt = 1; attempt <= kProbeTries; ++attempt) {
     const AsyncSemaphore::Permit permit = co_await context_.sink.shared.reads.acquire();
-    if (context_.interrupt.any() || lease_.lost()) co_return std::nullopt;
+    if (interrupted(context_, lease_)) co_return std::nullopt;
     std::vector<FetchRequest> requests{request};
     auto response = co_await call_fetch(std::move(requests));
-    if (response && !response->entries.empty()) co_return std::move(response->entries[0]);
-    if (!response && !response.error().retriable) co_return std::nullopt;
+    if (response) co_return std::move(response->entries[0]);
+    if (!response.error().retriable) co_return std::nullopt;
     if (attempt < kProbeTries) co_await context_.interrupt.pause(kProbeWaitUs << (attempt - 1));
   }
   co_return std::nullopt;
@@ -482,8 +472,7 @@ Task<void> QueueRun::seek(SeekAction action) {
   std::uint64_t log_start = action.bounds.log_start;
   while (!search.finished()) {
     auto entry = co_await probe(search.request());
-    if (context_.interrupt.any() || lease_.lost())
-      co_return;  // the run is ending, so the engine needs no result
+    if (interrupted(context_, lease_)) co_return;  // the run is ending, so the engine needs no result
     if (!entry || entry->high_watermark == 0 || (entry->id && action.id && *entry->id != *action.id)) {
       search.give_up();  // the probe failed, or the partition was deleted
     } else {
@@ -496,21 +485,13 @@ Task<void> QueueRun::seek(SeekAction action) {
   engine_->on_seek_done(action.seek, overtaken ? std::nullopt : search.result());
 }
 
-Task<void> QueueRun::read(std::vector<FetchAction> calls) {
-  if (calls.empty()) co_return;
-  TaskGroup group(context_.sink.executor);
-  for (FetchAction& action : calls) group.start(fetch(std::move(action)));
-  co_await group.join();
-}
-
 // Checks the budget after acquiring the permit, because earlier readers may have used it up.
 Task<AsyncSemaphore::Permit> QueueRun::acquire_read_permit() {
   SinkNode& node = context_.sink.shared;
   while (true) {
     {
       AsyncSemaphore::Permit permit = co_await node.reads.acquire();
-      if (node.memory.may_read(context_.memory_key) || context_.interrupt.any() || lease_.lost())
-        co_return permit;
+      if (node.memory.may_read(context_.memory_key) || interrupted(context_, lease_)) co_return permit;
     }
     co_await context_.interrupt.pause(kMemoryPollUs);
   }
@@ -518,7 +499,7 @@ Task<AsyncSemaphore::Permit> QueueRun::acquire_read_permit() {
 
 Task<void> QueueRun::fetch(FetchAction action) {
   const AsyncSemaphore::Permit permit = co_await acquire_read_permit();
-  if (context_.interrupt.any() || lease_.lost()) {
+  if (interrupted(context_, lease_)) {
     engine_->on_fetch_failed(action.call);
     co_return;
   }

@@ -44,7 +44,6 @@ class QueueRun {
   Task<void> discover(ChangedRequest request);
   Task<void> seek(SeekAction action);
   Task<std::optional<FetchedEntry>> probe(FetchRequest request);
-  Task<void> read(std::vector<FetchAction> calls);
   Task<AsyncSemaphore::Permit> acquire_read_permit();
   Task<CallOutcome<FetchResponse>> call_fetch(std::vector<FetchRequest> requests);
   Task<void> fetch(FetchAction action);

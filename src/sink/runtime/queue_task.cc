@@ -10,6 +10,7 @@
 namespace queen::sink {
 namespace {
 
+constexpr std::int64_t kClaimJitterUs = 200'000;
 constexpr std::int64_t kMissingWaitUs = 5 * kSecondUs;
 constexpr std::int64_t kFailedWaitUs = 60 * kSecondUs;
 
@@ -114,7 +115,7 @@ Task<bool> QueueTask::claim_after_delay(Lease& lease) {
   SinkContext& sink = context_.sink;
   take_tickets();
   ClaimTiming timing{.found_free_us = context_.now_us(),
-                     .jitter_us = claim_jitter_us(sink.random),
+                     .jitter_us = random_delay_us(sink.random, kClaimJitterUs),
                      .lease_ttl_us = sink.node.lease_ttl_us,
                      .handed_off_at_us = handed_off_at_us_};
   const std::int64_t poll_interval = sink.node.lease_ttl_us / 3;
@@ -122,7 +123,7 @@ Task<bool> QueueTask::claim_after_delay(Lease& lease) {
   while (!context_.interrupt.stopping() && !sink.yielding) {
     timing.node_load = node_ticket_.ahead();
     timing.sink_load = context_.absent ? sink.claims.size() : context_.sink_ticket.ahead();
-    timing.share = context_.absent ? sink.share_with_one_more() : sink.share();
+    timing.share = context_.absent ? fair_share(sink.queues + 1, sink.nodes) : sink.share();
     const std::int64_t now = context_.now_us();
     const std::int64_t wait = claim_at_us(timing) - now;
     if (wait <= 0) co_return co_await claim(lease);
@@ -152,16 +153,14 @@ Task<std::optional<LeasePollResult>> QueueTask::poll_lease(Lease& lease) {
     if (found->row == LeasePollResult::Row::other) failures_ = 0;
     co_return std::move(*found);
   }
-  const CallError error = found.error();
-  co_await wait_after_failure(error);
+  co_await wait_after_failure(found.error());
   co_return std::nullopt;
 }
 
 Task<bool> QueueTask::claim(Lease& lease) {
   auto claimed = co_await lease.claim();
   if (!claimed) {
-    const CallError& error = claimed.error();
-    co_await wait_after_failure(error);
+    co_await wait_after_failure(claimed.error());
     co_return false;
   }
   failures_ = 0;
@@ -173,14 +172,12 @@ Task<bool> QueueTask::claim(Lease& lease) {
 Task<void> QueueTask::wait_after_failure(const CallError& error) {
   SinkContext& sink = context_.sink;
   const std::int64_t ttl = sink.node.lease_ttl_us;
-  const std::string message = format_error("lease claim", error);
-  std::optional<std::int64_t> retry_after_us = error.retry_after_us;
-  const bool retriable = error.retriable;
-  context_.record_error("cannot_claim", message);
+  context_.record_error("cannot_claim", format_error("lease claim", error));
   failures_ = std::min(failures_ + 1, 16);
-  std::int64_t wait = std::min(kSecondUs << (failures_ - 1), ttl) + claim_jitter_us(sink.random);
-  if (retry_after_us) wait = std::min(*retry_after_us, ttl);
-  if (!retriable) wait = ttl;
+  std::int64_t wait =
+      std::min(kSecondUs << (failures_ - 1), ttl) + random_delay_us(sink.random, kClaimJitterUs);
+  if (error.retry_after_us) wait = std::min(*error.retry_after_us, ttl);
+  if (!error.retriable) wait = ttl;
   co_await context_.interrupt.pause(wait);
 }
 
@@ -204,8 +201,8 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   context_.set_state(QueueState::held);
   sink.rebalancer.on_held_elsewhere(context_.queue);
   const std::size_t held = sink.claims.size();
-  const std::int64_t wait =
-      lease_poll_delay_us(sink.node.lease_ttl_us, held, sink.share(), claim_jitter_us(sink.random));
+  const std::int64_t wait = lease_poll_delay_us(sink.node.lease_ttl_us, held, sink.share(),
+                                                random_delay_us(sink.random, kClaimJitterUs));
   co_await context_.interrupt.pause(wait);
   if (context_.interrupt.any() && !context_.interrupt.stopping()) context_.interrupt.hand_off_done();
 }

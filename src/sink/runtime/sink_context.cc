@@ -1,7 +1,5 @@
 #include "sink/runtime/sink_context.h"
 
-#include "base/text.h"
-
 namespace queen::sink {
 
 Task<void> SinkContext::run_for_partitions(std::size_t partitions, std::function<void()> work) {
@@ -30,10 +28,6 @@ Task<RecoveryPermit> SinkContext::acquire_recovery_permit() {
   if (!unit.untrusted_endpoint) co_return std::nullopt;
   AsyncSemaphore::Permit permit = co_await recoveries.acquire();
   co_return RecoveryPermit(std::move(permit));
-}
-
-std::string QueueContext::percent_name(std::string_view name) {
-  return percent_encode_name(name);
 }
 
 void QueueContext::record_error(const char* event, const std::string& message) {

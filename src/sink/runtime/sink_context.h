@@ -12,6 +12,7 @@
 #include "base/async/pacer.h"
 #include "base/async/semaphore.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "sink/config/settings.h"
 #include "sink/monitoring/metrics.h"
 #include "sink/monitoring/status.h"
@@ -96,8 +97,6 @@ struct SinkContext {
   // do not wait for the memory budget while holding it.
   Task<RecoveryPermit> acquire_recovery_permit();
   std::size_t share() const { return fair_share(queues, nodes); }
-  // Returns the share that would apply if one more queue existed.
-  std::size_t share_with_one_more() const { return fair_share(queues + 1, nodes); }
   Executor& builder() { return *builders[next_builder++ % builders.size()]; }
 };
 
@@ -128,7 +127,7 @@ struct QueueContext {
         queue(std::move(name)),
         path{.prefix = parent.unit.prefix, .tenant = parent.tenant, .queue = queue},
         log(parent.log.with_field({"queue", queue})),
-        memory_key(percent_name(parent.tenant) + "/" + percent_name(queue)),
+        memory_key(percent_encode_name(parent.tenant) + "/" + percent_encode_name(queue)),
         interrupt(parent.executor) {}
 
   SinkContext& sink;
@@ -165,9 +164,6 @@ struct QueueContext {
   // Sets this queue's usage of the node's memory budget.
   void report_memory(std::uint64_t bytes);
   void set_checkpoint_bytes(std::uint64_t bytes);
-
- private:
-  static std::string percent_name(std::string_view name);
 };
 
 }  // namespace queen::sink
