@@ -27,6 +27,11 @@ Task<DeleteResult> try_delete_own_row(BrokerCalls& calls, const std::string& key
   co_return repeat ? DeleteResult::repeat : DeleteResult::done;
 }
 
+// Returns 0 if the row was not written.
+std::uint64_t written_version(const machine::KvOpOutcome& put) {
+  return put.applied && put.row ? put.row->version : 0;
+}
+
 CallError lost_error(std::string text) {
   return make_call_error(CallClass::precondition, 0, std::move(text));
 }
@@ -81,16 +86,6 @@ void Lease::mark_lost() {
   if (on_lost_) on_lost_();
 }
 
-// Stores the row's new version. If the result has none, marks the lease as lost and returns false.
-bool Lease::update_version(const machine::KvOpOutcome& written) {
-  if (!written.applied || !written.row || written.row->version == 0) {
-    mark_lost();
-    return false;
-  }
-  version_ = written.row->version;
-  return true;
-}
-
 Task<CallOutcome<LeasePollResult>> Lease::poll() {
   auto found = co_await calls_.kv_one(kv_get(names_.key));
   if (!found) co_return tl::unexpected(found.error());
@@ -114,7 +109,7 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
   auto put = co_await calls_.kv_one(std::move(op));
   if (!put) co_return tl::unexpected(put.error());
   const machine::KvOpOutcome& result = *put;
-  if (result.applied && result.row && result.row->version != 0) {
+  if (written_version(result) != 0) {
     version_ = result.row->version;
     co_return ClaimResult{.taken = true, .holder = {}};
   }
@@ -127,8 +122,7 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
     co_return ClaimResult{.taken = false, .holder = winner->instance};
   // An earlier incarnation of this instance holds the row, or nobody. Bumping the version fences its next
   // write.
-  const std::uint64_t version = result.row->version;
-  co_return co_await take_over(version);
+  co_return co_await take_over(result.row->version);
 }
 
 Task<CallOutcome<ClaimResult>> Lease::take_over(std::uint64_t version) {
@@ -150,11 +144,9 @@ Task<CallOutcome<ClaimResult>> Lease::take_over(std::uint64_t version) {
 Task<CallOutcome<machine::Nothing>> Lease::refresh() {
   std::vector<machine::KvOp> none;
   auto done = co_await write_fenced(std::move(none));
-  if (!done) {
-    if (!done.error().retriable) mark_lost();
-    co_return tl::unexpected(done.error());
-  }
-  co_return machine::Nothing{};
+  if (done) co_return machine::Nothing{};
+  if (!done.error().retriable) mark_lost();
+  co_return tl::unexpected(done.error());
 }
 
 Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::write_fenced(std::vector<machine::KvOp> ops) {
@@ -173,10 +165,12 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::write_fenced(std::ve
     co_return tl::unexpected(lost_error(
         fmt::format("the row {} has changed since this node last saw it ({})", key, written->failed_reason)));
   }
-  if (written->ops.empty() || !update_version(written->ops[0])) {
+  const std::uint64_t version = written->ops.empty() ? 0 : written_version(written->ops[0]);
+  if (version == 0) {
     mark_lost();
     co_return tl::unexpected(lost_error("the lease row was not written"));
   }
+  version_ = version;
   written_at_us_ = sent_at_us;
   written->ops.erase(written->ops.begin());
   co_return std::move(written->ops);

@@ -72,7 +72,6 @@ class Lease {
   std::string row() const;
   machine::KvOp refresh_op() const;
   Task<CallOutcome<ClaimResult>> take_over(std::uint64_t version);
-  bool update_version(const machine::KvOpOutcome& written);
 
   BrokerCalls& calls_;
   Names names_;

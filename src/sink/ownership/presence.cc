@@ -54,7 +54,7 @@ Task<CallOutcome<std::size_t>> Presence::heartbeat() {
   }
 }
 
-Task<void> Presence::run(Interrupt& interrupt) {
+Task<void> Presence::run(Interrupt& interrupt, std::size_t& nodes) {
   since_ms_ = calls_.executor().clock().wall_us() / 1000;
   const std::int64_t cadence = refresh_interval_us(lease_ttl_us_);
   Backoff backoff;
@@ -66,8 +66,7 @@ Task<void> Presence::run(Interrupt& interrupt) {
     }
     auto counted = co_await heartbeat();
     if (counted) {
-      nodes_ = *counted;
-      if (on_counted_) on_counted_(nodes_);
+      nodes = *counted;
       backoff = Backoff();
       co_await interrupt.pause(cadence);
       continue;

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <string>
 
 #include "base/log.h"
@@ -21,16 +20,13 @@ class Presence {
   };
   Presence(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Random& random, Logger log);
 
-  // Refreshes this node's row and counts all rows every third of the TTL, until stopped.
-  Task<void> run(Interrupt& interrupt);
-  // Sets a hook that receives nodes() after every successful heartbeat.
-  void on_counted(std::function<void(std::size_t)> hook) { on_counted_ = std::move(hook); }
+  // Refreshes this node's row every third of the TTL, until stopped. Each heartbeat sets `nodes` to the
+  // number of nodes that run this sink, including this one.
+  Task<void> run(Interrupt& interrupt, std::size_t& nodes);
   // A withdrawn node deletes its row at the next heartbeat, so that the others share its queues.
   void set_withdrawn(bool withdrawn) { withdrawn_ = withdrawn; }
   // Deletes the row. Call it after run() has returned and every queue is released.
   Task<void> leave();
-  // Returns the number of nodes that run this sink, including this one.
-  std::size_t nodes() const { return nodes_; }
 
  private:
   Task<CallOutcome<std::size_t>> heartbeat();
@@ -42,8 +38,6 @@ class Presence {
   Logger log_;
   LogRateLimiter limit_;
   std::int64_t since_ms_ = 0;
-  std::size_t nodes_ = 1;
-  std::function<void(std::size_t)> on_counted_;
   bool wrote_ = false;
   bool withdrawn_ = false;
 };

@@ -42,9 +42,7 @@ SinkUnit::SinkUnit(SinkContext& sink)
                  .instance = sink.node.instance,
                  .incarnation = make_incarnation(sink.random)},
                 sink.node.lease_ttl_us, sink.random, sink.log),
-      tasks_(sink.executor) {
-  presence_.on_counted([this](std::size_t nodes) { sink_.nodes = nodes; });
-}
+      tasks_(sink.executor) {}
 
 Task<void> SinkUnit::run(Registration registration) {
   co_await register_sink(registration);
@@ -52,7 +50,7 @@ Task<void> SinkUnit::run(Registration registration) {
   if (!reachable) co_return;
   TaskGroup background(sink_.executor);
   for (const std::string& queue : sink_.unit.queues) add_queue(queue);
-  background.start(stop_on_exception(presence_.run(interrupt_)));
+  background.start(stop_on_exception(presence_.run(interrupt_, sink_.nodes)));
   background.start(stop_on_exception(monitor_.watch()));
   background.start(stop_on_exception(monitor_.probe()));
   background.start(stop_on_exception(watch_losses()));

@@ -336,9 +336,10 @@ TEST(Presence, CountsLiveRowsAndDeletesItsOwnOnLeave) {
   Interrupt interrupt(env.executor);
   env.broker.fail_kv = 1;
   bool ended = false;
-  spawn(env.executor, presence.run(interrupt), [&] { ended = true; });
+  std::size_t nodes = 1;
+  spawn(env.executor, presence.run(interrupt, nodes), [&] { ended = true; });
   env.executor.run_for(2 * kSecond);
-  EXPECT_EQ(presence.nodes(), 2U);
+  EXPECT_EQ(nodes, 2U);
   env.executor.run_for(20 * kSecond);
   EXPECT_TRUE(env.broker.live(presence_key("default", "a"))) << "written every third of the TTL";
   interrupt.stop();
@@ -356,9 +357,10 @@ TEST(Presence, CountsOverSeveralPages) {
   Presence presence(env.calls, {.sink = "default", .instance = "zz", .incarnation = "01"}, kTtl, random,
                     env.log);
   Interrupt interrupt(env.executor);
-  spawn(env.executor, presence.run(interrupt));
+  std::size_t nodes = 1;
+  spawn(env.executor, presence.run(interrupt, nodes));
   env.executor.run_for(kSecond);
-  EXPECT_EQ(presence.nodes(), 2501U);
+  EXPECT_EQ(nodes, 2501U);
   interrupt.stop();
   env.executor.run_for(kSecond);
 }
