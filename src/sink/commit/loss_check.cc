@@ -103,13 +103,6 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   co_return std::nullopt;
 }
 
-Task<std::optional<RunStop>> LossCheck::load_root(std::string key, Inventory& root) {
-  auto read = co_await read_inventory(context_, lease_, key);
-  if (!read) co_return std::move(read.error());
-  root = std::move(*read);
-  co_return std::nullopt;
-}
-
 // Giving up may report mirrored records as lost, so even a refusal is retried.
 Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Attempt& read) {
   for (int attempt = 1;; ++attempt) {
@@ -190,7 +183,12 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
   Losses out;
   Inventory root;
   if (!inventory.empty()) {
-    const Attempt load = [&] { return load_root(inventory, root); };
+    const Attempt load = [&]() -> Task<std::optional<RunStop>> {
+      auto read = co_await read_inventory(context_, lease_, inventory);
+      if (!read) co_return std::move(read.error());
+      root = std::move(*read);
+      co_return std::nullopt;
+    };
     auto stop = co_await with_retries(newest_k_, load);
     if (stop && stop->state != QueueState::failed) co_return tl::unexpected(std::move(*stop));
   }

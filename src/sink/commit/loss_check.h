@@ -48,7 +48,6 @@ class LossCheck {
   Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);
   using Attempt = std::function<Task<std::optional<RunStop>>()>;
   Task<std::optional<RunStop>> with_retries(std::uint64_t k, const Attempt& read);
-  Task<std::optional<RunStop>> load_root(std::string key, Inventory& root);
   Task<std::optional<RunStop>> search_inventory(const Inventory& inventory, Candidates& open, Losses& out);
   std::int64_t search_from(const Candidate& candidate) const;
   void limit_caches(std::uint64_t bytes_max);

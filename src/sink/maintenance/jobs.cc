@@ -173,11 +173,11 @@ Task<JobResult<ObjectKeys>> find_missing_files(QueueContext& context, Lease& lea
   for (const iceberg::ManifestFile& manifest : manifests) {
     std::uint64_t position = std::exchange(end, end + manifest.files());
     if (position > 0 && (end <= from || position >= to)) continue;
-    auto keys = co_await store.keys_in(manifest);
-    if (!keys) co_return tl::unexpected(std::move(keys.error().stop));
-    std::ranges::sort(*keys);
-    for (std::string& key : *keys) {
-      if (position == 0 || (position >= from && position < to)) chosen.insert(std::move(key));
+    auto objects = co_await store.objects_in(manifest);
+    if (!objects) co_return tl::unexpected(std::move(objects.error().stop));
+    std::ranges::sort(*objects, {}, &ManifestObject::key);
+    for (const ManifestObject& object : *objects) {
+      if (position == 0 || (position >= from && position < to)) chosen.insert(object.key);
       ++position;
     }
   }

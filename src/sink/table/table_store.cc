@@ -78,14 +78,6 @@ Task<TableResult<std::vector<ManifestObject>>> TableStore::objects_in(iceberg::M
   co_return objects;
 }
 
-Task<TableResult<std::vector<std::string>>> TableStore::keys_in(iceberg::ManifestFile manifest) {
-  auto objects = co_await objects_in(std::move(manifest));
-  if (!objects) co_return tl::unexpected(objects.error());
-  std::vector<std::string> keys;
-  for (ManifestObject& object : *objects) keys.push_back(std::move(object.key));
-  co_return keys;
-}
-
 template <class T>
 Task<TableResult<T>> TableStore::read_part(std::string key,
                                            Result<T> (*parse)(std::string_view, std::string_view)) {

@@ -35,9 +35,8 @@ class TableStore {
   // Reads two files, whatever the table's age. `location` is untrusted.
   enum class Listed : bool { current, oldest };  // the snapshot whose manifests the result has
   Task<TableResult<StoredTable>> load(std::string location, Listed listed = Listed::current);
-  // A manifest's data files, without their SHA-256; and their keys.
+  // A manifest's data files, without their SHA-256.
   Task<TableResult<std::vector<ManifestObject>>> objects_in(iceberg::ManifestFile manifest);
-  Task<TableResult<std::vector<std::string>>> keys_in(iceberg::ManifestFile manifest);
   // Removes and adds the files that the maintenance window of this inventory did.
   Task<TableResult<void>> apply_changes(iceberg::SnapshotBuilder& builder, std::string inventory);
   // Uploads manifests until the builder has no pending file.
