@@ -122,7 +122,8 @@ struct Attempt {
   const S3Error* error = nullptr;  // null on success
 };
 
-struct ClientSettings {
+// Where a bucket is, and how to use it.
+struct BucketSettings {
   std::string endpoint;  // http(s)://host[:port], no path
   std::string region;
   std::string bucket;
@@ -133,12 +134,15 @@ struct ClientSettings {
   bool path_style = false;
   Sse sse = Sse::off;
   std::string sse_kms_key_id;
-  std::uint64_t multipart_threshold_bytes = 64ULL << 20;
-  int requests_in_flight_max = 16;               // per client
-  std::shared_ptr<RequestLimiter> node_limiter;  // shared by the node's clients; may be null
   // For an endpoint that a tenant chose. The client then ignores the proxy variables, does not connect to the
   // addresses of link_local.h, and quotes only the S3 error code of a response body in its errors.
   bool untrusted_endpoint = false;
+};
+
+struct ClientSettings : BucketSettings {
+  std::uint64_t multipart_threshold_bytes = 64ULL << 20;
+  int requests_in_flight_max = 16;               // per client
+  std::shared_ptr<RequestLimiter> node_limiter;  // shared by the node's clients; may be null
   // Limits the bodies of all successful responses in flight. One that exceeds it fails with Failure::body.
   std::uint64_t download_bytes_max = UINT64_MAX;
   std::string user_agent = "queen-s3";

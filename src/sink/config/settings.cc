@@ -365,18 +365,8 @@ std::int64_t delete_grace_us(const NodeSettings& node) {
 
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node) {
   s3::ClientSettings out;
-  out.endpoint = unit.endpoint;
-  out.region = unit.region;
-  out.bucket = unit.bucket;
-  out.credentials = unit.credentials;
-  out.access_key = unit.access_key;
-  out.secret_key = unit.secret_key;
-  out.session_token = unit.session_token;
-  out.path_style = unit.path_style;
-  out.sse = unit.sse;
-  out.sse_kms_key_id = unit.sse_kms_key_id;
+  static_cast<s3::BucketSettings&>(out) = unit;
   out.multipart_threshold_bytes = node.multipart_threshold_bytes;
-  out.untrusted_endpoint = unit.untrusted_endpoint;
   out.download_bytes_max = download_bytes_max(unit, node);
   return out;
 }

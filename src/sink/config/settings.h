@@ -1,6 +1,7 @@
 // The settings of the sinks of a node, and of each sink.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -39,20 +40,10 @@ constexpr std::string_view name_of(TableFormat table) {
 }
 
 // Settings of one sink: source queues, destination and format.
-struct UnitSettings {
+struct UnitSettings : s3::BucketSettings {
   bool all_queues = false;          // `*`; then `queues` is empty
   std::vector<std::string> queues;  // unique, in the order given; not empty unless `all_queues`
-  std::string endpoint;             // without a trailing slash
-  std::string region;
-  std::string bucket;
-  s3::CredentialSource credentials = s3::CredentialSource::keys;  // a tenant cannot choose `chain`
-  std::string access_key;
-  std::string secret_key;
-  std::string session_token;
   std::string prefix = "queen";
-  bool path_style = false;
-  s3::Sse sse = s3::Sse::off;
-  std::string sse_kms_key_id;
   lake::Kind kind;  // format and codec
   Layout layout = Layout::merged;
   Align align = Align::hour;
@@ -63,7 +54,8 @@ struct UnitSettings {
   std::uint64_t target_bytes = 128ULL << 20;
   std::int64_t max_window_us = 300'000'000;
   std::string sink = "default";
-  bool untrusted_endpoint = false;  // a tenant chose it, not the operator
+
+  bool mirrors(const std::string& queue) const { return all_queues || std::ranges::count(queues, queue) > 0; }
 };
 
 // Settings shared by all sinks of a node.

@@ -31,10 +31,9 @@ class ErasureSync {
     co_return recorded && !replay_due_;
   }
 
-  bool mirrors(const std::string& queue) const {
-    return sink_.unit.all_queues || std::ranges::count(sink_.unit.queues, queue) > 0;
+  bool maintains(const std::string& queue) const {
+    return sink_.unit.maintenance && sink_.unit.mirrors(queue);
   }
-  bool maintains(const std::string& queue) const { return sink_.unit.maintenance && mirrors(queue); }
 
  private:
   using State = store::LakeErasureState;
@@ -161,7 +160,8 @@ class ErasureSync {
         record->signature != erasure_signature(*record, document_.secret))
       co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
     // No sink has an empty name, so this asks for the lake of any.
-    if (!mirrors(record->queue) && !sink_.calls.erasures()->has_other_lake(sink_.tenant, record->queue, ""))
+    if (!sink_.unit.mirrors(record->queue) &&
+        !sink_.calls.erasures()->has_other_lake(sink_.tenant, record->queue, ""))
       co_return ignored(key, "no sink has mirrored its queue; if it is genuine, erase the partition again");
     machine::EraseCommand command{record->queue, record->partition, record->before};
     const auto erased = co_await sink_.calls.erase(std::move(command));

@@ -105,7 +105,7 @@ class BucketReader final : public broker::LakeReader {
     const auto found = sinks_.lake(tenant);
     if (!found || !found->settings().maintenance) return broker::no_maintained_lake();
     const UnitSettings& unit = found->settings();
-    if (unit.all_queues || std::ranges::count(unit.queues, queue) > 0) return unit.sink;
+    if (unit.mirrors(queue)) return unit.sink;
     return RequestError{
         ErrorCode::lake_not_maintained,
         fmt::format("readBeyondRetention needs the queue in the lake; add it to the queues of sink {}",
