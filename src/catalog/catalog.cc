@@ -71,10 +71,10 @@ Task<RequestResult<std::vector<ObjectReader::Object>>> Lake::download(ObjectRead
 }
 
 // The sink's documents never expire, except leases, so no clock is passed.
-std::optional<store::KvRow> Lake::find(const std::string& key) const {
+std::optional<store::KvRow> find_document(const Request& request, const std::string& key) {
   const broker::KvListQuery query{
       .ns = std::string(machine::kSinkNamespace), .prefix = key, .after = "", .limit = 1};
-  auto page = broker::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
+  auto page = broker::KvReads(request.broker().queries().state()).list(request.tenant, query, 0);
   if (page.rows.empty() || page.rows[0].key != key) return std::nullopt;
   return std::move(page.rows[0].row);
 }

@@ -21,6 +21,9 @@ struct CommitPointer {
   std::int64_t created_us = 0;
 };
 
+// Reads a KV document of the tenant's sinks, whether or not one runs.
+std::optional<store::KvRow> find_document(const Request& request, const std::string& key);
+
 // The lake of a request's tenant. Documents come from this node's store, so they are current only after a
 // read barrier.
 class Lake {
@@ -40,7 +43,7 @@ class Lake {
   // lake_unavailable.
   Task<RequestResult<std::vector<ObjectReader::Object>>> download(ObjectReader::Read read) &&;
 
-  std::optional<store::KvRow> find(const std::string& key) const;
+  std::optional<store::KvRow> find(const std::string& key) const { return find_document(request_, key); }
   // Returns nullopt before the queue's first commit. Errors: corrupt.
   Result<std::optional<CommitPointer>> pointer(const std::string& queue) const;
 

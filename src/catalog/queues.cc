@@ -1,8 +1,6 @@
 // The routes under /api/v1/lake/queues: windows, typed columns, lost records and the signatures of erasures
 // (docs/reference/lake.md).
 #include "auth/bearer.h"
-#include "broker/query/state/kv_reads.h"
-#include "broker/query/state/state_reads.h"
 #include "catalog/lake.h"
 #include "lake/columns.h"
 #include "machine/model/erasures.h"
@@ -333,13 +331,8 @@ BOOST_DESCRIBE_STRUCT(SignatureCheck, (), (verdict))
 
 // It works without a running sink, because a restore from the lake does.
 Reply<SignatureCheck> check_signature(Request& request, api::Query<SignatureQuery> in) {
-  const broker::KvListQuery query{.ns = std::string(sink::kKvNamespace),
-                                  .prefix = std::string(machine::kErasureSyncKey),
-                                  .after = "",
-                                  .limit = 1};
-  const auto page = broker::KvReads(request.broker().queries().state()).list(request.tenant, query, 0);
-  if (page.rows.empty()) return SignatureCheck{SignatureVerdict::unknown};
-  const auto known = wire::from_json<sink::ErasureSyncDocument>(page.rows[0].row.value, "the row");
+  const auto row = find_document(request, std::string(machine::kErasureSyncKey));
+  const auto known = wire::from_json<sink::ErasureSyncDocument>(row ? row->value : "", "the row");
   if (!known) return SignatureCheck{SignatureVerdict::unknown};
   const sink::ErasureRecord record{request.param("queue"), in.partition, in.before};
   if (auth::secrets_equal(in.signature, sink::erasure_signature(record, known->secret)))

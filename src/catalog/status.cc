@@ -171,8 +171,11 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   if (report.owned) out.owner_node = status.node.value;
   if (report.lag_us) out.lag_seconds = seconds_of(*report.lag_us);
   // The commit pointer is replicated, so the last window is known even while the queue has no owner.
-  if (const auto pointer = lake.pointer(name).value_or(std::nullopt))
+  if (const auto pointer = lake.pointer(name).value_or(std::nullopt)) {
     out.last_window = {pointer->committed.k, pointer->committed.t_end};
+    if (!pointer->committed.abandoned.empty()) out.abandoned.emplace();
+    for (const auto& span : pointer->committed.abandoned) out.abandoned->push_back({span.from, span.to});
+  }
   out.records_lost = report.records_lost;
   out.records_skipped = status.records_skipped;
   out.loss_unknown = report.loss_unknown;
@@ -183,11 +186,6 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   if (const auto policy = lake.find(sink::table_policy_key(name)))
     out.retention_seconds =
         sink::parse_table_policy(policy->value).value_or(sink::TablePolicy()).retention_seconds;
-  if (const auto last = lake.pointer(name).value_or(std::nullopt);
-      last && !last->committed.abandoned.empty()) {
-    out.abandoned.emplace();
-    for (const auto& span : last->committed.abandoned) out.abandoned->push_back({span.from, span.to});
-  }
   std::string data_prefix = sink::queue_prefixes(lake.path(name)).front();
   data_prefix.pop_back();
   out.location = iceberg::location_of(lake.settings().bucket, data_prefix);
