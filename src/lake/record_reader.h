@@ -33,7 +33,17 @@ class RecordReader {
   virtual ~RecordReader() = default;
   // Returns the next record, or nullopt at the end. Errors: corrupt (damaged, truncated or not written by
   // Queen). Later calls repeat the error.
-  virtual Result<std::optional<ReadRecord>> next() = 0;
+  Result<std::optional<ReadRecord>> next() {
+    if (failed_) return *failed_;
+    auto record = read();
+    if (!record) failed_ = record.error();
+    return record;
+  }
+
+ private:
+  virtual Result<std::optional<ReadRecord>> read() = 0;
+
+  std::optional<Error> failed_;
 };
 
 // The extension of `key` (`.jsonl.zst`, `.jsonl.gz`, `.jsonl` or `.parquet`) selects the format. `object`

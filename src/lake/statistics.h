@@ -29,9 +29,8 @@ struct ColumnStatistics {
 
 struct ObjectStatistics {
   std::int64_t record_count = 0;
-  std::vector<ColumnStatistics> columns;    // by ascending field id, from 1; without `_headers`
-  std::vector<std::int64_t> split_offsets;  // where each row group starts
-  Columns typed_columns;                    // the columns that the object was written with
+  std::vector<ColumnStatistics> columns;  // by ascending field id, from 1; without `_headers`
+  Columns typed_columns;                  // the columns that the object was written with
 
   bool operator==(const ObjectStatistics&) const = default;
 };

@@ -293,15 +293,8 @@ class JsonlReader final : public RecordReader {
   JsonlReader(std::unique_ptr<TextSource> source, std::size_t line_bytes_max)
       : source_(std::move(source)), line_bytes_max_(line_bytes_max) {}
 
-  Result<std::optional<ReadRecord>> next() override {
-    if (failed_) return *failed_;
-    auto record = read();
-    if (!record) failed_ = record.error();
-    return record;
-  }
-
  private:
-  Result<std::optional<ReadRecord>> read() {
+  Result<std::optional<ReadRecord>> read() override {
     auto line = next_line();
     if (!line) return std::move(line).error();
     if (!*line) return std::nullopt;
@@ -337,7 +330,6 @@ class JsonlReader final : public RecordReader {
   Bytes text_;
   std::size_t line_at_ = 0;
   std::uint64_t lines_ = 0;
-  std::optional<Error> failed_;
 };
 
 }  // namespace

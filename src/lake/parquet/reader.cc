@@ -254,14 +254,11 @@ class ParquetReader final : public RecordReader {
   ParquetReader(BytesView object, std::vector<RowGroup> groups, std::uint64_t memory_bytes_max)
       : object_(object), groups_(std::move(groups)), memory_bytes_max_(memory_bytes_max) {}
 
-  Result<std::optional<ReadRecord>> next() override {
-    if (failed_) return *failed_;
-    auto record = catch_parquet(Errc::corrupt, [&] { return read_record(); });
-    if (!record) failed_ = record.error();
-    return record;
+ private:
+  Result<std::optional<ReadRecord>> read() override {
+    return catch_parquet(Errc::corrupt, [&] { return read_record(); });
   }
 
- private:
   Result<std::optional<ReadRecord>> read_record() {
     for (; group_ < groups_.size(); ++group_, cursor_.reset()) {
       if (!cursor_) {
@@ -285,7 +282,6 @@ class ParquetReader final : public RecordReader {
   const std::uint64_t memory_bytes_max_;
   std::size_t group_ = 0;
   std::unique_ptr<RowCursor> cursor_;
-  std::optional<Error> failed_;
 };
 
 // Also checks that the chunks fill the object between the magic and the footer.

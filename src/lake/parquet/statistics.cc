@@ -90,7 +90,7 @@ Result<ColumnStatistics> column_statistics(const parquet::FileMetaData& metadata
 
 Result<ObjectStatistics> object_statistics(const Footer& footer) {
   const parquet::FileMetaData& metadata = *footer.metadata;
-  ObjectStatistics out{metadata.num_rows(), {}, {}, footer.typed_columns};
+  ObjectStatistics out{metadata.num_rows(), {}, footer.typed_columns};
   for (int i = 0; i < metadata.num_columns(); ++i) {
     if (metadata.schema()->Column(i)->max_repetition_level() > 0) continue;
     auto column = column_statistics(metadata, i);
@@ -98,8 +98,6 @@ Result<ObjectStatistics> object_statistics(const Footer& footer) {
     out.columns.push_back(*std::move(column));
   }
   std::ranges::sort(out.columns, {}, &ColumnStatistics::field_id);
-  for (int g = 0; g < metadata.num_row_groups(); ++g)
-    out.split_offsets.push_back(start_of(*metadata.RowGroup(g)->ColumnChunk(0)));
   return out;
 }
 

@@ -47,7 +47,6 @@ TEST(Statistics, NeedOnlyTheFooter) {
   const auto statistics = read_statistics(object.substr(start));
   EXPECT_EQ(*statistics, *read_statistics(object));
   EXPECT_EQ(read_statistics(object.substr(start + 1)).error().code, Errc::corrupt);
-  EXPECT_THAT(statistics->split_offsets, ElementsAre(4, testing::Gt(4)));
   std::int64_t stored = 4;
   for (const ColumnStatistics& column : statistics->columns) stored += column.stored_bytes;
   EXPECT_EQ(stored, static_cast<std::int64_t>(start));
