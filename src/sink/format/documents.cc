@@ -243,6 +243,7 @@ Result<Committed> parse_committed(std::string_view json) {
   if (!columns) return corrupt("has invalid columns: " + columns.error().what);
   if (in->misfits && in->misfits->size() != columns->size()) return corrupt("lacks the misfits of a column");
   if (in->k == 0) return corrupt("has k 0, but windows are numbered from 1");
+  if (in->k > INT64_MAX) return corrupt("has a k that is out of range");
   return Committed{in->k,
                    *t_end,
                    in->manifest,

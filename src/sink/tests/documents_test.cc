@@ -143,6 +143,7 @@ TEST(Committed, RejectsInvalidPointers) {
        R"({"k": 0, "tEnd": 5, "manifest": "", "records": 0, "bytes": 0, "committedAtMs": 0})",
        R"({"k": 1, "tEnd": "2026-11-07 09:04:51Z", "manifest": "", "records": 0, "bytes": 0, "committedAtMs": 0})",
        R"({"k": 1, "tEnd": "2026-11-07T09:04:51.1234567Z", "manifest": "", "records": 0, "bytes": 0, "committedAtMs": 0})",
+       R"({"k": 18446744073709551615, "tEnd": 5, "manifest": "", "records": 0, "bytes": 0, "committedAtMs": 0})",
        R"({"k": -1, "tEnd": 5, "manifest": "", "records": 0, "bytes": 0, "committedAtMs": 0})",
        R"({"k": "1", "tEnd": 5, "manifest": "", "records": 0, "bytes": 0, "committedAtMs": 0})"})
     EXPECT_FALSE(parse_committed(text)) << text;
