@@ -144,6 +144,7 @@ void Node::start_sink() {
   sink_executor_ = std::make_unique<ThreadExecutor>("queen-s3", clock_);
   sink::SinkParts parts;
   parts.pacer = &pacer_;
+  parts.job = &brokers_.all().front()->admin().jobs().list("lake-maintenance", *sink_executor_);
   for (int i = 0; i < node.threads; ++i) {
     builders_.push_back(std::make_unique<ThreadExecutor>(fmt::format("queen-s3-b{}", i), clock_));
     builders_.back()->post([] { run_in_background(); });

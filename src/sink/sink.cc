@@ -284,6 +284,7 @@ class Manager final : public SinkManager {
                .broker = std::move(parts.broker),
                .store = std::move(parts.store)},
         units_(executor) {
+    shared_.job = parts.job;
     if (parts_.builders.empty()) parts_.builders.push_back(&executor);
     if (!parts_.crash) parts_.crash = [](CrashPoint) { std::abort(); };
     if (settings_.environment) {

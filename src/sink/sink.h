@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/async/executor.h"
-#include "base/async/pacer.h"
+#include "base/async/job.h"
 #include "base/ids.h"
 #include "base/log.h"
 #include "base/unique_function.h"
@@ -37,6 +37,7 @@ struct SinkParts {
   // NodeSettings::threads executors that encode objects. If empty, the sink's executor is used.
   std::vector<Executor*> builders;
   Pacer* pacer = nullptr;  // of the node; without one, compaction is never slowed
+  Job* job = nullptr;      // shows the maintenance of all tables among the jobs of the node; may be null
   // Called at the QUEEN_S3_CRASH_AT point. Defaults to std::abort().
   std::function<void(CrashPoint)> crash;
   // Tenant sink definitions and the cipher for their secrets. Without a control plane, no tenant sink runs.

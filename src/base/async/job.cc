@@ -47,6 +47,12 @@ void Job::wake() {
   });
 }
 
+void Job::ran(std::int64_t cpu_us) {
+  const MutexLock lock(owner_.mutex_);
+  status_.last_run_at = clock().wall_us();
+  status_.cpu_us += cpu_us;
+}
+
 void Job::fail(std::string what) {
   const MutexLock lock(owner_.mutex_);
   ++status_.errors;
@@ -54,10 +60,11 @@ void Job::fail(std::string what) {
   status_.last_error = std::move(what);
 }
 
-void Jobs::insert(JobStatus status, Executor& lane, Pace pace, Job::Body body) {
+Job& Jobs::insert(JobStatus status, Executor& lane, Pace pace, Job::Body body) {
   const MutexLock lock(mutex_);
   Job& job = jobs_.emplace_back(*this, std::move(status), lane, pace, std::move(body));
   set_active(job, !stopped_ && (leading_ || !job.status_.leader_only));
+  return job;
 }
 
 void Jobs::set_leading(bool leading) {
@@ -77,7 +84,7 @@ void Jobs::stop() {
 void Jobs::set_active(Job& job, bool active) {
   const std::uint64_t run = ++job.run_;
   job.status_.active = active;
-  if (!active) return;
+  if (!active || !job.body_) return;
   const auto ended = [this, &job, run] {
     const MutexLock lock(mutex_);
     if (run == job.run_) job.status_.active = false;

@@ -30,7 +30,7 @@ struct JobStatus {
 
 class Jobs;
 
-// What a job's coroutine is given. Except for wake(), use it only in that coroutine.
+// What a job's coroutine is given. Except for wake(), fail() and ran(), use it only in that coroutine.
 class Job {
  public:
   using Body = std::function<Task<void>(Job&)>;
@@ -56,6 +56,8 @@ class Job {
   // Records an error, but does not log it. It is shown outside any tenant, so `what` must not name a tenant,
   // a queue or a key.
   void fail(std::string what);
+  // Records a step of a job from Jobs::list(), which has used `cpu_us` on any thread.
+  void ran(std::int64_t cpu_us = 0);
   // Ends the current rest, if the job is in one. Thread-safe.
   void wake();
 
@@ -97,6 +99,8 @@ class Jobs {
   void add(std::string name, Runs runs, Executor& lane, Pace pace, auto run, auto... arguments) {
     insert({std::move(name), runs == Runs::on_the_leader}, lane, pace, std::bind_front(run, arguments...));
   }
+  // Shows work in the status that is started, stopped and paced elsewhere. It calls ran() and fail().
+  Job& list(std::string name, Executor& lane) { return insert({std::move(name)}, lane, Pace::none, nullptr); }
   // After these two, a step that is running completes, and no other step of a stopped job begins.
   void set_leading(bool leading);
   void stop();
@@ -109,7 +113,7 @@ class Jobs {
 
  private:
   friend class Job;
-  void insert(JobStatus status, Executor& lane, Pace pace, Job::Body body);
+  Job& insert(JobStatus status, Executor& lane, Pace pace, Job::Body body);
   void set_active(Job& job, bool active);
 
   Pacer& pacer_;

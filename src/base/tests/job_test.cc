@@ -134,6 +134,17 @@ TEST_F(JobsTest, StatusHasTheLastRunTheTimeUsedAndTheLastError) {
   EXPECT_EQ(status.last_error_at, began_us + 2'500);
 }
 
+TEST_F(JobsTest, ListedWorkReportsItsOwnSteps) {
+  Job& listed = jobs_.list("elsewhere", lane_);
+  lane_.run_ready();
+  EXPECT_EQ(jobs_.status()[0].last_run_at, 0);
+  listed.ran(30);
+  const JobStatus status = jobs_.status()[0];
+  EXPECT_TRUE(status.active);
+  EXPECT_EQ(status.last_run_at, clock_.wall_us());
+  EXPECT_EQ(status.cpu_us, 30);
+}
+
 TEST_F(JobsTest, JobsShareAThirdOfACoreOnlyWhileClientsWrite) {
   add(Pace::normal, kMsUs);
   add(Pace::reclaim, kMsUs);

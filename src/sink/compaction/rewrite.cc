@@ -117,6 +117,7 @@ class Rewrite {
       used_us = clock.thread_cpu_us() - before_us;
       return done;
     });
+    if (Job* job = sink_.shared.job) job->ran(used_us);
     next_step_at_us_ = clock.mono_us() + charge(used_us);
     co_return result;
   }

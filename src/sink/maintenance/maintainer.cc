@@ -24,6 +24,12 @@ constexpr std::size_t kSummarizeEntries = 32;
 // Bounds the delay if a setting changes while the table of a deleted queue is idle.
 constexpr std::int64_t kTableIdleMaxUs = 7 * (86'400 * kSecondUs);
 
+// The list of jobs is shown outside any tenant, so it does not get the message.
+void record_failure(QueueContext& context, const std::string& message) {
+  context.record_error("maintenance_failed", message);
+  if (Job* job = context.sink.shared.job) job->fail("a pass failed; see the status of the sink");
+}
+
 // Visits policies or states. A policy reads as a state that has only the queue's name.
 Task<std::optional<CallError>> each_maintenance_row(
     BrokerCalls& calls, std::string prefix,
@@ -66,6 +72,7 @@ class Maintainer::Pass {
     const AsyncSemaphore::Permit permit = co_await job_.sink.maintenance.acquire();
     owner_.context_.maintenance_wanted = false;
     if (periodic) schedule_.pass_at_us = job_.now_us() + job_.sink.node.maintenance_interval_us;
+    if (Job* listed = job_.sink.shared.job) listed->ran();
     if (enabled) status().running = true;
     const bool has_table = co_await load_table();
     if (has_table && periodic) co_await check_files();
@@ -83,7 +90,7 @@ class Maintainer::Pass {
   void report(const RunStop& stop) {
     if (stop.state != QueueState::failed) return;
     if (error_.empty()) error_ = stop.why;
-    job_.record_error("maintenance_failed", stop.why);
+    record_failure(job_, stop.why);
   }
   template <class T>
   bool succeeded(const JobResult<T>& result) {
@@ -370,7 +377,7 @@ Task<void> Maintainer::run_pass(MaintenanceStart from) {
     Pass pass(*this, std::move(from));
     co_await pass.run();
   } catch (const std::exception& thrown) {
-    job_.record_error("maintenance_failed", std::string("maintenance threw an exception: ") + thrown.what());
+    record_failure(job_, std::string("maintenance threw an exception: ") + thrown.what());
   }
   if (context_.row.maintenance) context_.row.maintenance->running = prepared_.has_value();
   context_.publish();

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "base/async/pacer.h"
+#include "base/async/job.h"
 #include "base/async/semaphore.h"
 #include "base/log.h"
 #include "base/text.h"
@@ -41,6 +41,7 @@ struct SinkNode {
   MemoryBudget memory;
   Pacer own_pacer;
   Pacer& pacer;
+  Job* job = nullptr;  // see SinkParts
   ClaimOrder claims;
   AsyncSemaphore windows;
   AsyncSemaphore reads;  // limits in-flight fetches, which are not charged to `memory`

@@ -279,7 +279,10 @@ TEST_F(Maintenance, RepairsATableWhoseOldManifestsAreMissingToo) {
 
 TEST_F(Maintenance, AForgedInventoryStopsMaintenanceButNotMirroring) {
   run_windows(4, table_unit());
-  const Node node(*this, eager(), maintained());
+  Pacer pacer(clock);
+  Jobs jobs(pacer);
+  Node node(*this, eager(), maintained());
+  node.report_to(jobs.list("lake-maintenance", executor));
   ASSERT_TRUE(wait_for_snapshot(5));
   const std::string key = pointer().inventory;
   Inventory forged = parse_inventory(key, *store.object(key)).value();
@@ -290,6 +293,8 @@ TEST_F(Maintenance, AForgedInventoryStopsMaintenanceButNotMirroring) {
   settle();
   EXPECT_THAT(node.row().maintenance->error, HasSubstr(key));
   EXPECT_EQ(keys(".parquet").size(), files + 10);
+  EXPECT_GT(jobs.status()[0].last_run_at, 0);
+  EXPECT_EQ(jobs.status()[0].last_error, "a pass failed; see the status of the sink");
 }
 
 TEST_F(Maintenance, RepairRebuildsALostRootPageOrManifest) {

@@ -88,6 +88,7 @@ class Node {
     task_->stop();
     EXPECT_TRUE(env_.run_until([this] { return ended_; })) << "the task does not end";
   }
+  void report_to(Job& job) { shared_.job = &job; }
   QueueTask& task() { return *task_; }
   bool ended() const { return ended_; }
   int crashes() const { return crashes_; }
