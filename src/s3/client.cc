@@ -58,10 +58,11 @@ class Client final : public ObjectStore {
   }
 
   void cancel() override {
-    set_open(false);
+    MutexLock lock(mutex_);
+    open_ = false;
+    lock.unlock();
     Client::cancel_keys({""});
   }
-  void resume() override { set_open(true); }
 
   void cancel_keys(const std::vector<std::string>& prefixes) override {
     const auto matches = [&](const Job& job) {
@@ -89,11 +90,6 @@ class Client final : public ObjectStore {
       finish(stop.get_token());
     }
   };
-
-  void set_open(bool open) {
-    const MutexLock lock(mutex_);
-    open_ = open;
-  }
 
   template <class T, class Work>
   void submit(std::string subject, Done<T> done, Work work) {

@@ -97,14 +97,9 @@ class ObjectStore {
 
   // Fails in-flight and future requests with `cancelled`. Idempotent.
   virtual void cancel() = 0;
-  // Accepts requests again after cancel().
-  virtual void resume() = 0;
   // Cancels the in-flight requests whose key or listing prefix starts with one of `prefixes`. Later requests
-  // are unaffected. The default implementation cancels all in-flight requests.
-  virtual void cancel_keys(const std::vector<std::string>& /*prefixes*/) {
-    cancel();
-    resume();
-  }
+  // are unaffected.
+  virtual void cancel_keys(const std::vector<std::string>& prefixes) = 0;
 };
 
 // `keys`: those in ClientSettings. `chain`: the default credential provider chain of the AWS SDK.

@@ -39,7 +39,7 @@ class MemoryObjectStore final : public ObjectStore {
   void list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) override;
   void remove(std::string key, Done<RemoveDone> done) override;
   void cancel() override;
-  void resume() override;
+  void resume();  // accepts requests again after cancel()
   void cancel_keys(const std::vector<std::string>& prefixes) override;
 
   // Faults apply when an operation is due, in this order: hang, fail_next, reject_puts, drop or hide.

@@ -295,7 +295,7 @@ TEST(ClientFaults, RequestsInFlightAreCapped) {
   EXPECT_EQ(server.seen().size(), 3U);
 }
 
-TEST(ClientFaults, CancelFailsCurrentAndNewRequestsUntilResume) {
+TEST(ClientFaults, CancelFailsCurrentAndNewRequests) {
   RecordingServer server([first = true](const RecordedRequest& seen) mutable {
     return std::exchange(first, false) ? ServerReply{200, {}, "", Then::hang} : etag_reply(seen);
   });
@@ -309,8 +309,6 @@ TEST(ClientFaults, CancelFailsCurrentAndNewRequestsUntilResume) {
   EXPECT_EQ(ended.error->failure, Failure::cancelled);
   EXPECT_EQ(client.put("k", "x").error->failure, Failure::cancelled);
   EXPECT_EQ(server.seen().size(), 1U);
-  client.store->resume();
-  EXPECT_TRUE(client.put("k", "x").ok());
 }
 
 // Models one of several queues that share a store losing its lease.

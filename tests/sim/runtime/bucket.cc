@@ -139,7 +139,6 @@ class SimBucketClient final : public s3::ObjectStore {
     cancelled_ = true;
     for (auto& [number, request] : std::exchange(in_flight_, {})) request.abort_call();
   }
-  void resume() override { cancelled_ = false; }
   void cancel_keys(const std::vector<std::string>& prefixes) override {
     std::vector<std::function<void()>> ended;
     for (auto at = in_flight_.begin(); at != in_flight_.end();) {

@@ -29,7 +29,6 @@ class BorrowedStore final : public s3::ObjectStore {
     to_.remove(std::move(key), std::move(done));
   }
   void cancel() override { to_.cancel(); }
-  void resume() override { to_.resume(); }
   void cancel_keys(const std::vector<std::string>& prefixes) override { to_.cancel_keys(prefixes); }
 
  private:

@@ -76,7 +76,6 @@ class LinkedStore final : public s3::ObjectStore {
       env_.store.remove(std::move(key), std::move(done));
   }
   void cancel() override { env_.store.cancel(); }
-  void resume() override { env_.store.resume(); }
   void cancel_keys(const std::vector<std::string>& prefixes) override { env_.store.cancel_keys(prefixes); }
 
  private:
