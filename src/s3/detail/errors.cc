@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cctype>
 #include <utility>
 
@@ -16,12 +15,6 @@ namespace {
 
 constexpr std::size_t kQuotedCharsMax = 300;
 constexpr std::size_t kCodeCharsMax = 64;
-
-constexpr std::array<std::string_view, 9> kRetriableCodes = {
-    "RequestTimeout",       "InternalError", "SlowDown",       "ServiceUnavailable",
-    "OperationAborted",     "BadDigest",     "IncompleteBody", "XAmzContentSHA256Mismatch",
-    "RequestTimeTooSkewed",
-};
 
 // Sanitizes text from the server into one short, printable line.
 std::string printable(std::string_view text) {
@@ -182,9 +175,10 @@ S3Error invalid_response(const RequestInfo& info, const HttpResponse& response, 
 }  // namespace
 
 bool is_retriable(int status, std::string_view s3_code) {
-  if (std::find(kRetriableCodes.begin(), kRetriableCodes.end(), s3_code) != kRetriableCodes.end())
-    return true;
-  return status == 408 || status == 429 || status >= 500;
+  return status == 408 || status == 429 || status >= 500 ||
+         is_one_of(s3_code,
+                   {"RequestTimeout", "InternalError", "SlowDown", "ServiceUnavailable", "OperationAborted",
+                    "BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch", "RequestTimeTooSkewed"});
 }
 
 std::optional<std::int64_t> parse_retry_after_us(std::string_view value) {
