@@ -206,7 +206,7 @@ std::string timers_differ(const Model& model, MiniNode& node) {
   for (const auto& [name, timer] : model.timers) {
     const auto bytes =
         node.store().get(Keyspace::timers, store::kTimers.key(kDefaultTenant, name.first, name.second));
-    const auto row = bytes ? store::TimerRow::decode(*bytes) : Error{Errc::not_found, "no timer"};
+    const auto row = bytes ? store::decode_row<store::TimerRow>(*bytes) : Error{Errc::not_found, "no timer"};
     if (!row || row->transaction_id != transaction_id(timer.number) || row->deliver_at != timer.deliver_at ||
         row->payload != message_text(timer.number))
       return fmt::format("timer {} of {} differs", name.second, name.first);
@@ -258,7 +258,7 @@ std::string difference(const Model& model, MiniNode& node, Reads reads) {
     return fmt::format("{} KV rows instead of {}", node.store().rows(Keyspace::kv), model.kv.size());
   for (const auto& [key, value] : model.kv) {
     const auto bytes = node.store().get(Keyspace::kv, store::kKv.key(kDefaultTenant, "ns", key));
-    const auto row = bytes ? store::KvRow::decode(*bytes) : Error{Errc::not_found, "no row"};
+    const auto row = bytes ? store::decode_row<store::KvRow>(*bytes) : Error{Errc::not_found, "no row"};
     if (!row || row->value != value) return fmt::format("KV {} differs", key);
   }
   if (const auto stale = node.store().check_indexes(); !stale.empty()) return stale.front();

@@ -12,9 +12,9 @@ using namespace queen;
 using namespace queen::store;
 
 template <class Row>
-void decode_row(BytesView bytes) {
-  const auto row = Row::decode(bytes);
-  if (row) INVARIANT(row->encode() == bytes, "a row of {} bytes does not round-trip", bytes.size());
+void round_trip(BytesView bytes) {
+  const auto row = decode_row<Row>(bytes);
+  if (row) INVARIANT(encode_row(*row) == bytes, "a row of {} bytes does not round-trip", bytes.size());
 }
 
 template <class Decode, class Encode>
@@ -24,14 +24,14 @@ void decode_small(BytesView bytes, Decode decode, Encode encode) {
 }
 
 void decode_small_rows(BytesView bytes) {
-  decode_row<ErasureRow>(bytes);
-  decode_row<RedriveRow>(bytes);
+  round_trip<ErasureRow>(bytes);
+  round_trip<RedriveRow>(bytes);
   decode_small(bytes, decode_i64_row, encode_i64_row);
-  decode_small(bytes, decode_uuids_row, encode_uuids_row);
-  decode_small(bytes, decode_bytes_row, [](const Bytes& value) { return encode_bytes_row(value); });
+  round_trip<std::vector<Uuid>>(bytes);
+  round_trip<Bytes>(bytes);
   decode_small(bytes, decode_meta_u64, encode_meta_u64);
   decode_small(bytes, decode_meta_u32_list, encode_meta_u32_list);
-  const auto append = AppendRowView::decode(bytes);
+  const auto append = decode_row<AppendRowView>(bytes);
   if (!append) return;
   Bytes again;
   append->append_to(again);
@@ -55,9 +55,9 @@ void parse_keys(BytesView bytes) {
 
 using Decoder = void (*)(BytesView);
 constexpr std::array<Decoder, 13> kDecoders = {
-    decode_row<QueueRow>,        decode_row<GroupRow>, decode_row<PartitionRow>,  decode_row<CursorRow>,
-    decode_row<AppendRow>,       decode_row<KvRow>,    decode_row<DeadLetterRow>, decode_row<TimerRow>,
-    decode_row<StreamsQueryRow>, decode_row<QuotaRow>, decode_row<GarbageRow>,    decode_small_rows,
+    round_trip<QueueRow>,        round_trip<GroupRow>, round_trip<PartitionRow>,  round_trip<CursorRow>,
+    round_trip<AppendRow>,       round_trip<KvRow>,    round_trip<DeadLetterRow>, round_trip<TimerRow>,
+    round_trip<StreamsQueryRow>, round_trip<QuotaRow>, round_trip<GarbageRow>,    decode_small_rows,
 };
 
 }  // namespace

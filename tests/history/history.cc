@@ -315,7 +315,7 @@ std::string History::compare_rows() {
   }
   std::multiset<DeadLetter> dead_lettered;
   node_.store().scan(Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
-    if (const auto row = store::DeadLetterRow::decode(value))
+    if (const auto row = store::decode_row<store::DeadLetterRow>(value))
       dead_lettered.insert({row->pid.value, row->group, row->offset, row->retry_count});
     return true;
   });

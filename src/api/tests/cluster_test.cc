@@ -82,7 +82,8 @@ TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
     row.max_rows = 5;
     const auto store_lock = harness.broker.store.write_lock();
     harness.broker.store.put(store::Keyspace::quotas,
-                             store::kQuotas.key(store::QuotaKind::kv, kDefaultTenant), row.encode());
+                             store::kQuotas.key(store::QuotaKind::kv, kDefaultTenant),
+                             store::encode_row(row));
   }
   harness.timers.run_for(broker::TenantLimiter::kTickUs);
   ASSERT_EQ(barriers.size(), 1U);

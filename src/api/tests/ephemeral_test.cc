@@ -174,7 +174,7 @@ TEST(EphemeralRoutes, DeclarationsGoThroughTheLogAndThenToTheEngine) {
   {
     const auto store_lock = harness.broker.store.write_lock();
     harness.broker.store.put(store::Keyspace::eph_config, store::kEphConfig.key(kDefaultTenant, "q"),
-                             command.row.encode());
+                             store::encode_row(command.row));
   }
   machine::Outcome outcome;
   outcome.body = machine::EphemeralConfigureOutcome{command.row};
@@ -195,7 +195,7 @@ TEST(EphemeralRoutes, LoadsDeclaredQueuesFromTheStore) {
   {
     const auto store_lock = harness.broker.store.write_lock();
     harness.broker.store.put(store::Keyspace::eph_config, store::kEphConfig.key(kDefaultTenant, "q"),
-                             row.encode());
+                             store::encode_row(row));
   }
   EXPECT_EQ(response_of(harness.get("/api/v1/ephemeral/queues/q/depth")),
             R"(200 {"queue":"q","group":"__QUEUE_MODE__","tier":"declared","pending":0,)"

@@ -44,7 +44,7 @@ TEST(KvTimersSwitches, ForwardBrokerErrors) {
 
 void store_flag(ApiHarness& harness, std::string_view name, std::string_view value) {
   const auto store_lock = harness.broker.store.write_lock();
-  harness.broker.store.put(store::Keyspace::flags, store::kFlags.key(name), store::encode_bytes_row(value));
+  harness.broker.store.put(store::Keyspace::flags, store::kFlags.key(name), store::encode_row(Bytes(value)));
 }
 
 TEST(KvTimersSwitches, ReportStoredFlags) {
@@ -101,7 +101,7 @@ TEST(Quota, IsStoredForTheTenantOfTheRequestByDefault) {
 void store_quota(ApiHarness& harness, const store::QuotaRow& row) {
   const auto store_lock = harness.broker.store.write_lock();
   harness.broker.store.put(store::Keyspace::quotas, store::kQuotas.key(store::QuotaKind::kv, kDefaultTenant),
-                           row.encode());
+                           store::encode_row(row));
 }
 
 constexpr const char* kPut = R"([{"op":"put","ns":"n","key":"k","value":1,"forever":true}])";

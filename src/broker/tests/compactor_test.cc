@@ -180,7 +180,7 @@ TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {
   const auto set_dead_letter = [this](const char* group, std::int64_t offset, bool exists) {
     const auto store_lock = store_->write_lock();
     const Bytes key = store::kDlqByPos.key({7}, group, offset);
-    if (exists) return store_->put(store::Keyspace::dlq_by_pos, key, store::encode_uuids_row({Uuid{}}));
+    if (exists) return store_->put(store::Keyspace::dlq_by_pos, key, store::kDlqByPos.encode({Uuid{}}));
     store_->erase(store::Keyspace::dlq_by_pos, key);
   };
   const auto kept = [this] {
@@ -300,7 +300,7 @@ TEST_F(TrackedCompaction, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
   const Bytes key = store::kDlqByPos.key({7}, "g", 0);
   {
     const auto store_lock = store_->write_lock();
-    store_->put(store::Keyspace::dlq_by_pos, key, store::encode_uuids_row({Uuid{}}));
+    store_->put(store::Keyspace::dlq_by_pos, key, store::kDlqByPos.encode({Uuid{}}));
   }
   announce(watermark(1));
   put_partition({7}, 1);

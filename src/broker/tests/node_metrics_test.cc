@@ -30,7 +30,7 @@ class NodeMetricsTest : public ::testing::Test {
     store::QueueRow row;
     row.created_at = clock_.wall_us();
     const auto store_lock = store_.write_lock();
-    store_.put(store::Keyspace::queues, store::kQueues.key(kTenant, name), row.encode());
+    store_.put(store::Keyspace::queues, store::kQueues.key(kTenant, name), store::encode_row(row));
   }
   void reopen() {
     files_.stop();

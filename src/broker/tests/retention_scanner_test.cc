@@ -345,7 +345,7 @@ TEST_F(RetentionScan, ASinkHoldKeepsWhatTheSinkHasNotCommitted) {
   {
     const auto store_lock = store_.write_lock();
     store_.put(store::Keyspace::kv, store::kKv.key(kDefaultTenant, "queen-s3", "s3:lake:q:committed"),
-               pointer.encode());
+               store::encode_row(pointer));
   }
   executor_.run_for(6 * kSecond);
   EXPECT_EQ(partition(1).log_start, 2);  // written at 0 s and 100 s; tEnd - 60 s is 110 s

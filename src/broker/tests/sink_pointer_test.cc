@@ -18,7 +18,7 @@ TEST(SinkEnd, IsReadFromAShortenedKey) {
   kv.version = 1;
   rows.put(store::Keyspace::kv,
            store::kKv.key("t", "queen-s3", machine::sink_document_key("lake", queue, "committed")),
-           kv.encode());
+           store::encode_row(kv));
   EXPECT_EQ(sink_end_us(rows, "t", queue, row, 0), 1'794'042'291'004'000);
 }
 
@@ -31,7 +31,7 @@ TEST(SinkEnd, IsReadFromTheQueuesCommitPointerToTheMillisecond) {
     kv.value = value;
     kv.version = 1;
     rows.put(store::Keyspace::kv, store::kKv.key("t", "queen-s3", "s3:lake:a%20b%2F%C3%BC%3Ac:committed"),
-             kv.encode());
+             store::encode_row(kv));
   };
   pointer(R"({"k": 57, "tEnd": "2026-11-07T09:04:51.004417Z", "manifest": "m"})");
   EXPECT_FALSE(end());  // the queue has no hold
@@ -55,7 +55,7 @@ TEST(History, DoesNotAskTheLakeForATimeThatItHasNotCommitted) {
   kv.version = 1;
   rows.put(store::Keyspace::kv,
            store::kKv.key("t", "queen-s3", machine::sink_document_key("lake", "q", "committed")),
-           kv.encode());
+           store::encode_row(kv));
   PartitionHistory partition;
   partition.tenant = "t";
   partition.queue = "q";

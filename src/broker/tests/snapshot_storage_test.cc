@@ -103,7 +103,7 @@ std::string payload_at(const std::string& queue, std::uint64_t offset) {
 std::uint64_t check_messages(const store::Store& store, qlog::QueueLogs& logs) {
   std::uint64_t count = 0;
   store.scan_stored(store::Keyspace::partitions, [&](BytesView key, BytesView value) {
-    const auto row = store::PartitionRow::decode(value).value();
+    const auto row = store::decode_row<store::PartitionRow>(value).value();
     const Pid pid{load_be<std::uint64_t>(key.data())};
     const auto end = static_cast<std::uint64_t>(row.last_offset + 1);
     auto offset = static_cast<std::uint64_t>(row.log_start);

@@ -71,7 +71,7 @@ constexpr std::uint32_t kRecordedOutcomeDataVersion = 7;
 enum class PayloadLength : bool { omitted, written };
 
 template <class Row>
-concept StoreRow = requires(BytesView bytes) { Row::decode(bytes); };
+concept StoreRow = requires { Row::kRowName; };
 
 struct EffectFormat {
   PayloadLength payload_length = PayloadLength::written;
@@ -89,7 +89,7 @@ struct EffectFormat {
   }
 
   // A row is nested as the store encodes it.
-  static void write(auto& out, const StoreRow auto& row) { out(row.encode()); }
+  static void write(auto& out, const StoreRow auto& row) { out(store::encode_row(row)); }
   // Every claim and ack has a cursor, so it is encoded in place.
   static void write(auto& out, const store::CursorRow& row) {
     out(std::uint32_t{0});
@@ -100,7 +100,7 @@ struct EffectFormat {
   }
   template <StoreRow Row>
   static void read(auto& in, Row& row) {
-    auto decoded = Row::decode(in.bytes().sized32());
+    auto decoded = store::decode_row<Row>(in.bytes().sized32());
     in.require(decoded.has_value());
     if (decoded) row = std::move(*decoded);
   }

@@ -103,7 +103,7 @@ TEST_P(AckTable, ProducesExpectedCursorAndOutcomes) {
   EXPECT_EQ(node.pending(pid).has_value(), row.cursor < 2);
   std::vector<std::string> dead_lettered;
   node.store.scan(store::Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
-    const auto dead_letter = *store::DeadLetterRow::decode(value);
+    const auto dead_letter = *store::decode_row<store::DeadLetterRow>(value);
     EXPECT_TRUE(dead_letter.in_log);
     EXPECT_EQ(dead_letter.offset, dead_letter.transaction_id.at(0) - 'a');
     dead_lettered.push_back(dead_letter.transaction_id);
@@ -177,7 +177,7 @@ TEST_F(Ack, ADeadLetterRefersToItsMessageInTheLog) {
   AckCommand command;
   command.items.push_back(node.ack_item(pid, "a", AckStatus::dlq, node.last_lease));
   ASSERT_TRUE(node.one<AckOutcome>(command).items.at(0).dlq);
-  const auto row = *store::DeadLetterRow::decode(
+  const auto row = *store::decode_row<store::DeadLetterRow>(
       *node.store.get(store::Keyspace::dlq, store::kDlq.key(kTenant, "q", command.items[0].dlq_id)));
   EXPECT_TRUE(row.in_log);
   EXPECT_EQ(row.payload, "");
@@ -281,7 +281,7 @@ TEST_F(Ack, DeadLetterErrorFallsBackToOtherItemThenDefault) {
   ack(pid, "c", kDlq, node.last_lease);
   std::vector<std::string> errors;
   node.store.scan(store::Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
-    errors.push_back(store::DeadLetterRow::decode(value)->error);
+    errors.push_back(store::decode_row<store::DeadLetterRow>(value)->error);
     return true;
   });
   std::sort(errors.begin(), errors.end());

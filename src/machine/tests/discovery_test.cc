@@ -69,7 +69,7 @@ TEST_F(Discovery, RegistersTheGroupInEveryMatchingQueueAndCreatesNone) {
   EXPECT_EQ(node.store.rows(store::Keyspace::queues), 2U);
   std::set<std::string> ids;
   node.store.scan(store::Keyspace::groups, {}, {}, [&](BytesView, BytesView value) {
-    ids.insert(store::GroupRow::decode(value)->uuid.str());
+    ids.insert(store::decode_row<store::GroupRow>(value)->uuid.str());
     return true;
   });
   EXPECT_EQ(ids.size(), 2U);

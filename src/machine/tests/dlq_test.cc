@@ -145,8 +145,8 @@ TEST(DeadLetterReplay, FailsIfPushFails) {
 TEST(DeadLetterReplay, HandlesTwoDeadLettersAtOneOffset) {
   Node node;
   const DeadLetter dead = make_dead_letter(node, "a");
-  store::DeadLetterRow row =
-      *store::DeadLetterRow::decode(*node.store.get(Keyspace::dlq, store::kDlq.key(kTenant, "q", dead.id)));
+  store::DeadLetterRow row = *store::decode_row<store::DeadLetterRow>(
+      *node.store.get(Keyspace::dlq, store::kDlq.key(kTenant, "q", dead.id)));
   Entry twin;
   twin.now_us = node.now + 60 * kSecond;
   twin.pid_base = 2;

@@ -213,7 +213,7 @@ class Commands {
     command.dead_letters_max = *rc::gen::inRange<std::uint32_t>(0, 2);
     node_.store.scan_stored(Keyspace::partitions, [&](BytesView key, BytesView value) {
       command.moves.push_back(
-          move_of(*store::kPartitions.parse_last(key), *store::PartitionRow::decode(value)));
+          move_of(*store::kPartitions.parse_last(key), *store::decode_row<store::PartitionRow>(value)));
       return true;
     });
     return node_.command(std::move(command));

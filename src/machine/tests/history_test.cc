@@ -118,7 +118,7 @@ TEST_F(BeyondRetention, NeitherTheHoldNorThePartitionEnds) {
   EXPECT_EQ(cutoffs_of(options_, later, now, 0).all, now);
   EXPECT_EQ(cutoffs_of(options_, later, std::nullopt, 0).all, Cutoffs::kNever);
   EXPECT_FALSE(partition_dead(store, kPid, *store.partition(kPid), later, kSecondUs));
-  EXPECT_EQ(store::QueueRow::decode(options_.encode()).value(), options_);
+  EXPECT_EQ(store::decode_row<store::QueueRow>(store::encode_row(options_)).value(), options_);
   configure({{"readBeyondRetention", 0}});
   EXPECT_TRUE(partition_dead(store, kPid, *store.partition(kPid), later, kSecondUs));
   EXPECT_FALSE(pending(kPid));

@@ -161,7 +161,7 @@ TEST_F(KvIncr, FailedRequiredCheckAbortsCommand) {
 TEST_F(KvIncr, OverwriteKeepsCreationTime) {
   const auto created = [&] {
     const auto bytes = node.store.get(store::Keyspace::kv, store::kKv.key(kTenant, "ns", "a"));
-    return store::KvRow::decode(*bytes)->created;
+    return store::decode_row<store::KvRow>(*bytes)->created;
   };
   run(with_ttl(op(KvKind::put, "a", "1"), 100));
   const std::int64_t first = created();

@@ -21,7 +21,7 @@ TEST(Push, CreatesQueueAndPartitionInTheEntryOfTheMessage) {
   EXPECT_EQ(out.items[1].offset, 1U);
   ASSERT_EQ(node.entries.size(), 1U);
   EXPECT_EQ(node.entries[0].effects.size(), 3U);
-  const auto row = *store::QueueRow::decode(
+  const auto row = *store::decode_row<store::QueueRow>(
       *node.store.get(store::Keyspace::queues, store::kQueues.key(kTenant, "acme.bill.x")));
   EXPECT_EQ(row.namespace_name, "acme");
   EXPECT_EQ(row.task, "bill");
@@ -29,7 +29,7 @@ TEST(Push, CreatesQueueAndPartitionInTheEntryOfTheMessage) {
   const auto partition = node.store.partition(Pid{1}).value();
   EXPECT_EQ(partition.created_at, partition.last_created_at);
   EXPECT_EQ(node.push("p", {"a"}, "orders").pid, Pid{2});
-  const auto plain = *store::QueueRow::decode(
+  const auto plain = *store::decode_row<store::QueueRow>(
       *node.store.get(store::Keyspace::queues, store::kQueues.key(kTenant, "orders")));
   EXPECT_EQ(plain.namespace_name, "orders");
   EXPECT_EQ(plain.task, std::nullopt);

@@ -214,7 +214,7 @@ TEST(Subscription, ChangesEveryRegistrationOfTheGroupInSteps) {
   EXPECT_EQ(subscribe(node, node.now).rows, 2U);
   EXPECT_EQ(node.entries.size(), entries + 2);
   const auto row = [&](const std::string& queue, const std::string& group) {
-    return *store::GroupRow::decode(
+    return *store::decode_row<store::GroupRow>(
         *node.store.get(store::Keyspace::groups, store::kGroups.key(kTenant, queue, group)));
   };
   EXPECT_EQ(row("c", "g").mode, store::GroupMode::timestamp);

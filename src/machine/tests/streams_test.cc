@@ -63,7 +63,7 @@ std::string state_of(const Node& node, const Uuid& query, Pid pid) {
   node.store.scan(Keyspace::streams_state, store::kStreamsState.prefix(query, pid), {},
                   [&](BytesView key, BytesView value) {
                     out += store::kStreamsState.parse(key)->key + "=" +
-                           store::StreamsStateRow::decode(value)->value + ";";
+                           store::decode_row<store::StreamsStateRow>(value)->value + ";";
                     return true;
                   });
   return out;
@@ -88,7 +88,7 @@ TEST(StreamsRegister, FindsAQueryByItsName) {
   const auto second = node.one<StreamsRegisterOutcome>(again);
   EXPECT_EQ(second.query_id, first.query_id);
   EXPECT_TRUE(!second.fresh && !second.reset && !second.mismatch);
-  const auto row = store::StreamsQueryRow::decode(
+  const auto row = store::decode_row<store::StreamsQueryRow>(
       *node.store.get(Keyspace::streams_queries, store::kStreamsQueries.key(kTenant, first.query_id)));
   EXPECT_EQ(row->source, "q2");
   EXPECT_EQ(row->sink, "out");
@@ -360,7 +360,7 @@ TEST(StreamsState, IsFoundAmongAllQueries) {
   store::Store rows;
   const auto put = [&](std::uint64_t query, std::uint64_t pid, const char* key) {
     rows.put(Keyspace::streams_state, store::kStreamsState.key(numbered_uuid(query), Pid{pid}, key),
-             store::StreamsStateRow{"1", 1}.encode());
+             store::encode_row(store::StreamsStateRow{"1", 1}));
   };
   for (const std::uint64_t query : {1, 2, 255, 256, 0xFFFF})
     for (const std::uint64_t pid : {3, 7, 9}) put(query, pid, "a");
@@ -381,7 +381,7 @@ TEST(StreamsState, IsCheckedAgainstQueriesAndPartitions) {
   const Pid pid = node.push("p", {"x"}).pid;
   const auto put = [&](const Uuid& of, Pid at) {
     node.store.put(Keyspace::streams_state, store::kStreamsState.key(of, at, "k"),
-                   store::StreamsStateRow{"1", 1}.encode());
+                   store::encode_row(store::StreamsStateRow{"1", 1}));
   };
   put(query, pid);
   EXPECT_EQ(findings_of(node), "");

@@ -50,7 +50,7 @@ class Timers : public ::testing::Test {
   std::optional<store::TimerRow> row(const std::string& key) {
     const auto bytes = node.store.get(store::Keyspace::timers, store::kTimers.key(kTenant, "q", key));
     if (!bytes) return std::nullopt;
-    return *store::TimerRow::decode(*bytes);
+    return *store::decode_row<store::TimerRow>(*bytes);
   }
   std::size_t due_rows() { return node.store.rows(store::Keyspace::timers_due); }
 
@@ -309,7 +309,7 @@ TEST_F(Timers, LastFailureCreatesDeadLetter) {
   EXPECT_FALSE(row("k"));
   ASSERT_EQ(node.dead_letters(), 1U);
   node.store.scan(store::Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
-    const auto dead_letter = store::DeadLetterRow::decode(value).value();
+    const auto dead_letter = store::decode_row<store::DeadLetterRow>(value).value();
     EXPECT_EQ(dead_letter.group, "__timer__");
     EXPECT_EQ(dead_letter.offset, -1);
     EXPECT_EQ(dead_letter.message_id, message_id);

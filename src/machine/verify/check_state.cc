@@ -253,7 +253,7 @@ class StateCheck {
     std::unordered_map<std::uint64_t, std::int64_t> ends;
     each_stored(Keyspace::txns, [&](BytesView key, BytesView value) {
       const auto name = store::kTxns.parse(key);
-      const auto append = store::AppendRowView::decode(value);
+      const auto append = store::decode_row<store::AppendRowView>(value);
       if (!name || !append) return;
       if (pid != name->pid) {
         pid = name->pid;

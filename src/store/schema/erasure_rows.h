@@ -51,6 +51,7 @@ struct LakeErasure {
 BOOST_DESCRIBE_STRUCT(LakeErasure, (), (state, rows, files))
 
 struct ErasureRow {
+  static constexpr std::string_view kRowName = "erasure";
   static constexpr std::size_t kOriginalFields = 9;  // those of version 1
 
   std::string partition;
@@ -76,8 +77,6 @@ struct ErasureRow {
     return lake.state == LakeErasureState::kept ? ErasureStage::kept : ErasureStage::completed;
   }
   std::uint8_t version() const { return staged ? 2 : 1; }
-  Bytes encode() const;
-  static Result<ErasureRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(ErasureRow, (),
                       (partition, before, partition_created_at, end_offset, index, removed, files_purged,

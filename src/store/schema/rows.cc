@@ -94,15 +94,8 @@ void row_layout(auto& io, Is<CursorRow> auto& row) {
   io.require(version == row.version());
 }
 
-// What a DeadLetterHead skips.
-struct DeadLetterView : DeadLetterHead {
-  std::optional<Uuid> message_id;
-  BytesView payload, error;
-  std::uint32_t retry_count = 0;
-};
-
 template <class Io, class Row>
-  requires Is<Row, DeadLetterRow> || Is<Row, DeadLetterView>
+  requires Is<Row, DeadLetterRow> || Is<Row, DeadLetterHead>
 void row_layout(Io& io, Row& row) {
   std::uint8_t version = row.in_log ? 2 : 1;
   io(version, row.pid, row.group, row.offset);
@@ -115,14 +108,8 @@ void row_layout(Io& io, Row& row) {
   io(row.error, row.retry_count, row.failed_at);
 }
 
-struct RedrivenView : RedrivenHead {
-  std::optional<Uuid> message_id;
-  BytesView payload;
-  std::int64_t failed_at = 0;
-};
-
 template <class Io, class Row>
-  requires Is<Row, RedrivenRow> || Is<Row, RedrivenView>
+  requires Is<Row, RedrivenRow> || Is<Row, RedrivenHead>
 void row_layout(Io& io, Row& row) {
   std::uint8_t version = row.has_copy ? 2 : 1;
   io(version, row.transaction_id);
@@ -273,6 +260,20 @@ void row_layout(auto& io, Is<AppendRowView> auto& row) {
   if (bytes_plus_one != 0) implied(io, row.retained_bytes, static_cast<std::uint32_t>(bytes_plus_one - 1));
 }
 
+void row_layout(RowWriter& out, const AppendRow& row) {
+  static_assert(sizeof(Hash128) == 16);
+  const BytesView raw(reinterpret_cast<const char*>(row.hashes.data()), row.hashes.size() * sizeof(Hash128));
+  const AppendRowView view{row.end, row.created_at, raw, row.retained_bytes};
+  row_layout(out, view);
+}
+void row_layout(RowReader& in, AppendRow& row) {
+  AppendRowView view;
+  row_layout(in, view);
+  row = {view.end, view.created_at, {}, view.retained_bytes};
+  row.hashes.reserve(view.count());
+  for (std::size_t i = 0; i < view.count(); ++i) row.hashes.push_back(view.hash(i));
+}
+
 void row_layout(auto& io, Is<std::int64_t> auto& number) {
   io.constant(kCompactVersion);
   as_delta(io, number, 0);
@@ -285,20 +286,11 @@ void append_row(Bytes& bytes, const auto& row) {
   row_layout(out, row);
 }
 
-Bytes encode_row(const auto& row, std::size_t reserved_bytes = kUsualRowBytes) {
-  Bytes bytes;
-  bytes.reserve(reserved_bytes);
-  append_row(bytes, row);
-  return bytes;
-}
-
 template <class Row>
-Result<Row> decode_row(BytesView bytes, std::string_view name, bool (*is_valid)(const Row&) = nullptr) {
-  RowReader in(bytes);
-  Row row{};
-  row_layout(in, row);
-  if (!in.done() || (is_valid != nullptr && !is_valid(row))) return undecodable_row(name);
-  return row;
+constexpr std::string_view name_of_row() {
+  if constexpr (requires { Row::kRowName; }) return Row::kRowName;
+  if (Is<Row, std::int64_t>) return "a number";
+  return Is<Row, Bytes> ? "bytes" : "a list of ids";
 }
 
 // The values of `meta` have no version.
@@ -310,6 +302,55 @@ Result<T> decode_meta(BytesView bytes, std::string_view name) {
 }
 
 }  // namespace
+
+template <class Row>
+Bytes RowCodec<Row>::encode(const Row& row) {
+  Bytes bytes;
+  if constexpr (Is<Row, TimerRow>)
+    bytes.reserve(96 + row.partition.size() + row.transaction_id.size() + row.payload.size());
+  else
+    bytes.reserve(Is<Row, std::int64_t> ? 0 : kUsualRowBytes);
+  append_row(bytes, row);
+  return bytes;
+}
+
+template <class Row>
+Result<Row> RowCodec<Row>::decode(BytesView bytes) {
+  RowReader in(bytes);
+  Row row{};
+  row_layout(in, row);
+  if constexpr (requires { row.valid(); }) in.require(row.valid());
+  if (!in.done()) return undecodable_row(name_of_row<Row>());
+  return row;
+}
+
+template struct RowCodec<QueueRow>;
+template struct RowCodec<GroupRow>;
+template struct RowCodec<PartitionRow>;
+template struct RowCodec<CursorRow>;
+template struct RowCodec<AppendRow>;
+template struct RowCodec<AppendRowView>;
+template struct RowCodec<DeadLetterRow>;
+template struct RowCodec<DeadLetterHead>;
+template struct RowCodec<RedrivenRow>;
+template struct RowCodec<RedrivenHead>;
+template struct RowCodec<RedriveRow>;
+template struct RowCodec<KvRow>;
+template struct RowCodec<TimerRow>;
+template struct RowCodec<StreamsQueryRow>;
+template struct RowCodec<StreamsStateRow>;
+template struct RowCodec<EphemeralRow>;
+template struct RowCodec<TraceRow>;
+template struct RowCodec<QuotaRow>;
+template struct RowCodec<GarbageRow>;
+template struct RowCodec<TopicRow>;
+template struct RowCodec<SequenceRow>;
+template struct RowCodec<TransactorRow>;
+template struct RowCodec<StagedRow>;
+template struct RowCodec<ErasureRow>;
+template struct RowCodec<std::int64_t>;
+template struct RowCodec<Bytes>;
+template struct RowCodec<std::vector<Uuid>>;
 
 std::optional<std::int64_t> Pauses::of_group(std::string_view group) const {
   const auto found = std::ranges::lower_bound(groups, group, {}, &GroupPause::group);
@@ -338,28 +379,9 @@ std::uint8_t QueueRow::version() const {
   if (max_deliveries != 0) return 3;
   return window_buffer_max_seconds == 0 ? 1 : 2;
 }
-Bytes QueueRow::encode() const {
-  return encode_row(*this);
-}
-Result<QueueRow> QueueRow::decode(BytesView bytes) {
-  return decode_row<QueueRow>(bytes, "queue config");
-}
 
-Bytes GroupRow::encode() const {
-  return encode_row(*this);
-}
-Result<GroupRow> GroupRow::decode(BytesView bytes) {
-  return decode_row<GroupRow>(bytes, "group");
-}
-
-Bytes PartitionRow::encode() const {
-  return encode_row(*this, 64 + tenant.size() + queue.size() + partition.size());
-}
 [[gnu::flatten]] void PartitionRow::append_to(Bytes& out) const {
   append_row(out, *this);
-}
-Result<PartitionRow> PartitionRow::decode(BytesView bytes) {
-  return decode_row<PartitionRow>(bytes, "partition");
 }
 
 std::optional<LeaseId> LeaseId::parse(std::string_view text) {
@@ -375,29 +397,9 @@ std::uint8_t CursorRow::version() const {
   if (released) return 3;
   return metadata.empty() ? 1 : 2;
 }
-Bytes CursorRow::encode() const {
-  return encode_row(*this);
-}
 // Flattened, like the other typed rows, so that writing a field is a store and not two calls.
 [[gnu::flatten]] void CursorRow::append_to(Bytes& out) const {
   append_row(out, *this);
-}
-Result<CursorRow> CursorRow::decode(BytesView bytes) {
-  return decode_row<CursorRow>(bytes, "cursor");
-}
-
-Bytes AppendRow::encode() const {
-  static_assert(sizeof(Hash128) == 16);
-  const BytesView raw(reinterpret_cast<const char*>(hashes.data()), hashes.size() * sizeof(Hash128));
-  return encode_row(AppendRowView{end, created_at, raw, retained_bytes});
-}
-Result<AppendRow> AppendRow::decode(BytesView bytes) {
-  const auto view = AppendRowView::decode(bytes);
-  if (!view) return view.error();
-  AppendRow row{view->end, view->created_at, {}, view->retained_bytes};
-  row.hashes.reserve(view->count());
-  for (std::size_t i = 0; i < view->count(); ++i) row.hashes.push_back(view->hash(i));
-  return row;
 }
 
 Hash128 AppendRowView::hash(std::size_t index) const {
@@ -409,104 +411,6 @@ Hash128 AppendRowView::hash(std::size_t index) const {
 [[gnu::flatten]] void AppendRowView::append_to(Bytes& out) const {
   append_row(out, *this);
 }
-Result<AppendRowView> AppendRowView::decode(BytesView bytes) {
-  return decode_row<AppendRowView>(bytes, "append row");
-}
-
-Bytes DeadLetterRow::encode() const {
-  return encode_row(*this);
-}
-Result<DeadLetterRow> DeadLetterRow::decode(BytesView bytes) {
-  return decode_row<DeadLetterRow>(bytes, "dead letter");
-}
-Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
-  const auto view = decode_row<DeadLetterView>(bytes, "dead letter");
-  if (!view) return view.error();
-  // NOLINTNEXTLINE(cppcoreguidelines-slicing): the caller asks for the head only
-  return DeadLetterHead(*view);
-}
-
-Bytes RedrivenRow::encode() const {
-  return encode_row(*this);
-}
-Result<RedrivenRow> RedrivenRow::decode(BytesView bytes) {
-  return decode_row<RedrivenRow>(bytes, "redriven message");
-}
-Result<RedrivenHead> RedrivenHead::decode(BytesView bytes) {
-  const auto view = decode_row<RedrivenView>(bytes, "redriven message");
-  if (!view) return view.error();
-  return RedrivenHead{view->transaction_id, view->has_copy};
-}
-
-Bytes RedriveRow::encode() const {
-  return encode_row(*this);
-}
-Result<RedriveRow> RedriveRow::decode(BytesView bytes) {
-  return decode_row<RedriveRow>(bytes, "redrive");
-}
-
-Bytes ErasureRow::encode() const {
-  return encode_row(*this);
-}
-Result<ErasureRow> ErasureRow::decode(BytesView bytes) {
-  return decode_row<ErasureRow>(bytes, "erasure");
-}
-
-Bytes TimerRow::encode() const {
-  return encode_row(*this, 96 + partition.size() + transaction_id.size() + payload.size());
-}
-Result<TimerRow> TimerRow::decode(BytesView bytes) {
-  return decode_row<TimerRow>(bytes, "timer");
-}
-
-Bytes KvRow::encode() const {
-  return encode_row(*this);
-}
-Result<KvRow> KvRow::decode(BytesView bytes) {
-  return decode_row<KvRow>(bytes, "KV row");
-}
-
-Bytes StreamsQueryRow::encode() const {
-  return encode_row(*this);
-}
-Result<StreamsQueryRow> StreamsQueryRow::decode(BytesView bytes) {
-  return decode_row<StreamsQueryRow>(bytes, "streams query");
-}
-
-Bytes StreamsStateRow::encode() const {
-  return encode_row(*this);
-}
-Result<StreamsStateRow> StreamsStateRow::decode(BytesView bytes) {
-  return decode_row<StreamsStateRow>(bytes, "streams state");
-}
-
-Bytes EphemeralRow::encode() const {
-  return encode_row(*this);
-}
-Result<EphemeralRow> EphemeralRow::decode(BytesView bytes) {
-  return decode_row<EphemeralRow>(bytes, "ephemeral queue");
-}
-
-Bytes TraceRow::encode() const {
-  return encode_row(*this);
-}
-Result<TraceRow> TraceRow::decode(BytesView bytes) {
-  return decode_row<TraceRow>(bytes, "trace");
-}
-
-Bytes QuotaRow::encode() const {
-  return encode_row(*this);
-}
-Result<QuotaRow> QuotaRow::decode(BytesView bytes) {
-  return decode_row<QuotaRow>(bytes, "quota");
-}
-
-Bytes GarbageRow::encode() const {
-  return encode_row(*this);
-}
-Result<GarbageRow> GarbageRow::decode(BytesView bytes) {
-  return decode_row<GarbageRow>(bytes, "garbage");
-}
 
 std::optional<std::string_view> TopicRow::config(std::string_view name) const {
   const auto found = std::ranges::find(configs, name, &TopicConfig::name);
@@ -514,51 +418,11 @@ std::optional<std::string_view> TopicRow::config(std::string_view name) const {
   return found->value;
 }
 
-Bytes TopicRow::encode() const {
-  return encode_row(*this);
-}
-Result<TopicRow> TopicRow::decode(BytesView bytes) {
-  return decode_row<TopicRow>(bytes, "topic", [](const auto& row) { return row.partitions > 0; });
-}
-
-Bytes SequenceRow::encode() const {
-  return encode_row(*this);
-}
-Result<SequenceRow> SequenceRow::decode(BytesView bytes) {
-  return decode_row<SequenceRow>(bytes, "sequence", [](const auto& row) { return !row.batches.empty(); });
-}
-
-Bytes TransactorRow::encode() const {
-  return encode_row(*this);
-}
-Result<TransactorRow> TransactorRow::decode(BytesView bytes) {
-  return decode_row<TransactorRow>(bytes, "transactor", [](const auto& row) { return row.producer.id >= 0; });
-}
-
-Bytes StagedRow::encode() const {
-  return encode_row(*this);
-}
-Result<StagedRow> StagedRow::decode(BytesView bytes) {
-  return decode_row<StagedRow>(bytes, "staged", [](const auto& row) { return !row.topic.empty(); });
-}
-
 Bytes encode_i64_row(std::int64_t value) {
-  return encode_row(value, 0);
-}
-Result<std::int64_t> decode_i64_row(BytesView bytes) {
-  return decode_row<std::int64_t>(bytes, "a number");
-}
-Bytes encode_uuids_row(const std::vector<Uuid>& ids) {
-  return encode_row(ids);
-}
-Result<std::vector<Uuid>> decode_uuids_row(BytesView bytes) {
-  return decode_row<std::vector<Uuid>>(bytes, "a list of ids");
-}
-Bytes encode_bytes_row(BytesView value) {
   return encode_row(value);
 }
-Result<Bytes> decode_bytes_row(BytesView bytes) {
-  return decode_row<Bytes>(bytes, "bytes");
+Result<std::int64_t> decode_i64_row(BytesView bytes) {
+  return decode_row<std::int64_t>(bytes);
 }
 
 Bytes encode_meta_i64(std::int64_t value) {

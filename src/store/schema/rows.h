@@ -1,7 +1,5 @@
 // Row types of the store's tables. See docs/formats/store.md. An encoded row starts with a version byte.
 // Its described fields follow as wire/binary.h lays them out, unless rows.cc has a layout for the row.
-// decode() accepts untrusted input and fails with Errc::corrupt on an unknown version, a truncated field, an
-// invalid bool or trailing bytes.
 // Times are microseconds since the epoch. Offsets are per partition and start at 0; -1 precedes the first.
 #pragma once
 
@@ -17,6 +15,24 @@
 #include "wire/fields.h"
 
 namespace queen::store {
+
+// `Row` is a struct with a `kRowName`, which errors use, or a number, Bytes or a list of UUIDs. rows.cc
+// instantiates it for each.
+template <class Row>
+struct RowCodec {
+  static Bytes encode(const Row& row);
+  // Accepts untrusted input. Errors: corrupt (an unknown version, a truncated field, an invalid bool,
+  // trailing bytes, or a row whose valid() is false).
+  static Result<Row> decode(BytesView bytes);
+};
+template <class Row>
+Bytes encode_row(const Row& row) {
+  return RowCodec<Row>::encode(row);
+}
+template <class Row>
+Result<Row> decode_row(BytesView bytes) {
+  return RowCodec<Row>::decode(bytes);
+}
 
 struct GroupPause {
   std::string group;
@@ -52,6 +68,7 @@ BOOST_DESCRIBE_STRUCT(Pauses, (), (queue, groups, partitions))
 
 // The defaults apply to a queue created implicitly by a push or timer.
 struct QueueRow {
+  static constexpr std::string_view kRowName = "queue config";
   static constexpr std::size_t kOriginalFields = 25;  // as part of an outcome
   static constexpr std::int32_t kPermille = 1000;
 
@@ -103,8 +120,6 @@ struct QueueRow {
   bool operator==(const QueueRow&) const = default;
   // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
-  Bytes encode() const;
-  static Result<QueueRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(QueueRow, (),
                       (uuid, namespace_name, task, priority, lease_time, retry_limit, retry_delay, ttl,
@@ -124,6 +139,7 @@ enum class GroupKind : std::uint8_t { queen = 0, kafka = 1, share = 2 };
 BOOST_DESCRIBE_ENUM(GroupKind, queen, kafka, share)
 
 struct GroupRow {
+  static constexpr std::string_view kRowName = "group";
   Uuid uuid;
   std::string partition_name;
   std::string namespace_name;
@@ -139,8 +155,6 @@ struct GroupRow {
 
   bool operator==(const GroupRow&) const = default;
   std::uint8_t version() const { return kind == GroupKind::queen ? 1 : 2; }
-  Bytes encode() const;
-  static Result<GroupRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(GroupRow, (),
                       (uuid, partition_name, namespace_name, task, mode, subscription_ts, conflation, seeded,
@@ -148,6 +162,7 @@ BOOST_DESCRIBE_STRUCT(GroupRow, (),
 
 // A partition with its names. In memory it is a Partition (store/typed/rows.h).
 struct PartitionRow {
+  static constexpr std::string_view kRowName = "partition";
   Uuid uuid;
   std::string tenant;
   std::string queue;
@@ -162,9 +177,7 @@ struct PartitionRow {
   std::int64_t last_created_at = 0;
 
   bool operator==(const PartitionRow&) const = default;
-  Bytes encode() const;
   void append_to(Bytes& out) const;
-  static Result<PartitionRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(PartitionRow, (),
                       (uuid, tenant, queue, partition, last_offset, log_start, txns_start, rows_start,
@@ -221,6 +234,7 @@ struct RedriveCursor {
 BOOST_DESCRIBE_STRUCT(RedriveCursor, (), (waiting, head, batch_end, unread_attempts, unread_retries))
 
 struct CursorRow {
+  static constexpr std::string_view kRowName = "cursor";
   std::int64_t committed = -1;            // last settled offset
   std::optional<std::int64_t> batch_end;  // last leased offset
   std::optional<LeaseId> worker;
@@ -250,9 +264,7 @@ struct CursorRow {
   bool operator==(const CursorRow&) const = default;
   // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
-  Bytes encode() const;
   void append_to(Bytes& out) const;
-  static Result<CursorRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(CursorRow, (),
                       (committed, batch_end, worker, lease_expires, lease_acquired, batch_retry_count,
@@ -261,19 +273,19 @@ BOOST_DESCRIBE_STRUCT(CursorRow, (),
 
 // A row of `txns`: one append of a partition. The key has its first offset.
 struct AppendRow {
+  static constexpr std::string_view kRowName = "append row";
   std::int64_t end = 0;  // last offset, inclusive
   std::int64_t created_at = 0;
   std::vector<Hash128> hashes;  // transaction id hashes in offset order
   std::optional<std::uint32_t> retained_bytes;
 
   bool operator==(const AppendRow&) const = default;
-  Bytes encode() const;
-  static Result<AppendRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(AppendRow, (), (end, created_at, hashes, retained_bytes))
 
-// A zero-copy view of an AppendRow. Borrows from the bytes passed to decode().
+// A zero-copy view of an AppendRow. Borrows from the encoded row, and decodes without allocating.
 struct AppendRowView {
+  static constexpr std::string_view kRowName = AppendRow::kRowName;
   std::int64_t end = 0;
   std::int64_t created_at = 0;
   BytesView hashes;  // 16 bytes each
@@ -282,11 +294,10 @@ struct AppendRowView {
   std::size_t count() const { return hashes.size() / 16; }
   Hash128 hash(std::size_t index) const;  // index < count()
   void append_to(Bytes& out) const;
-  // Does not allocate on success.
-  static Result<AppendRowView> decode(BytesView bytes);
 };
 
 struct DeadLetterRow {
+  static constexpr std::string_view kRowName = "dead letter";
   Pid pid;
   std::string group;
   std::int64_t offset = -1;  // -1 for a timer
@@ -301,27 +312,27 @@ struct DeadLetterRow {
 
   bool operator==(const DeadLetterRow&) const = default;
   std::uint8_t version() const { return in_log ? 2 : 1; }
-  Bytes encode() const;
-  static Result<DeadLetterRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(DeadLetterRow, (),
                       (pid, group, offset, message_id, transaction_id, payload, error, retry_count, failed_at,
                        in_log))
 
-// The metadata of a DeadLetterRow. Borrows from the input of decode(), which does not allocate on success.
+// A DeadLetterRow without copies of its texts. Borrows from the encoded row, and decodes without allocating.
 struct DeadLetterHead {
+  static constexpr std::string_view kRowName = DeadLetterRow::kRowName;
   Pid pid;
   std::string_view group;
   std::int64_t offset = -1;
-  std::string_view transaction_id;
+  std::optional<Uuid> message_id;
+  std::string_view transaction_id, payload, error;
+  std::uint32_t retry_count = 0;
   std::int64_t failed_at = 0;
   bool in_log = false;
-
-  static Result<DeadLetterHead> decode(BytesView bytes);
 };
 
 // A message that waits for another delivery to one group. The key has its offset.
 struct RedrivenRow {
+  static constexpr std::string_view kRowName = "redriven message";
   std::string transaction_id;
   // Version 2. Its dead letter had a copy, which may be the only one. Otherwise the log keeps the message for
   // this row.
@@ -331,17 +342,17 @@ struct RedrivenRow {
   std::int64_t failed_at = 0;
 
   std::uint8_t version() const { return has_copy ? 2 : 1; }
-  Bytes encode() const;
-  static Result<RedrivenRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(RedrivenRow, (), (transaction_id, has_copy, message_id, payload, failed_at))
 
-// The metadata of a RedrivenRow. Borrows from the input of decode(), which does not allocate on success.
+// A RedrivenRow without copies of its texts. Borrows from the encoded row, and decodes without allocating.
 struct RedrivenHead {
+  static constexpr std::string_view kRowName = RedrivenRow::kRowName;
   std::string_view transaction_id;
   bool has_copy = false;
-
-  static Result<RedrivenHead> decode(BytesView bytes);
+  std::optional<Uuid> message_id;
+  BytesView payload;
+  std::int64_t failed_at = 0;
 };
 
 // Selects the dead letters that match every part that is set.
@@ -358,6 +369,7 @@ BOOST_DESCRIBE_STRUCT(RedriveFilter, (), (group, partition, error, signature, fr
 
 // A job that redrives the matching dead letters that failed until `created_at`.
 struct RedriveRow {
+  static constexpr std::string_view kRowName = "redrive";
   RedriveFilter filter;
   std::uint32_t rate = 1;  // dead letters per second
   std::uint64_t redriven = 0, remaining = 0;
@@ -366,13 +378,12 @@ struct RedriveRow {
   std::int64_t next_step_at = 0;  // keeps the rate, also across a change of leader
 
   bool operator==(const RedriveRow&) const = default;
-  Bytes encode() const;
-  static Result<RedriveRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(RedriveRow, (),
                       (filter, rate, redriven, remaining, skipped, created_at, updated_at, next_step_at))
 
 struct KvRow {
+  static constexpr std::string_view kRowName = "KV row";
   Bytes value;
   std::uint64_t version = 0;
   std::optional<std::int64_t> expires_at;
@@ -381,12 +392,11 @@ struct KvRow {
 
   bool live_at(std::int64_t now) const { return !expires_at || *expires_at > now; }
   bool operator==(const KvRow&) const = default;
-  Bytes encode() const;
-  static Result<KvRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(KvRow, (), (value, version, expires_at, created, updated))
 
 struct TimerRow {
+  static constexpr std::string_view kRowName = "timer";
   std::string partition;
   std::int64_t deliver_at = 0;
   std::optional<std::int64_t> visible_at;
@@ -403,14 +413,13 @@ struct TimerRow {
 
   std::int64_t due() const { return visible_at && *visible_at > deliver_at ? *visible_at : deliver_at; }
   bool operator==(const TimerRow&) const = default;
-  Bytes encode() const;
-  static Result<TimerRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(TimerRow, (),
                       (partition, deliver_at, visible_at, payload, raw, encrypted, transaction_id, message_id,
                        attempts, last_error, producer_sub, created, updated))
 
 struct StreamsQueryRow {
+  static constexpr std::string_view kRowName = "streams query";
   std::string name;
   std::string source;
   std::optional<std::string> sink;
@@ -419,18 +428,15 @@ struct StreamsQueryRow {
   std::int64_t updated = 0;
 
   bool operator==(const StreamsQueryRow&) const = default;
-  Bytes encode() const;
-  static Result<StreamsQueryRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(StreamsQueryRow, (), (name, source, sink, config_hash, created, updated))
 
 struct StreamsStateRow {
+  static constexpr std::string_view kRowName = "streams state";
   Bytes value;  // JSON text
   std::int64_t updated = 0;
 
   bool operator==(const StreamsStateRow&) const = default;
-  Bytes encode() const;
-  static Result<StreamsStateRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(StreamsStateRow, (), (value, updated))
 
@@ -439,6 +445,7 @@ BOOST_DESCRIBE_ENUM(EphemeralPolicy, reject, drop_oldest)
 // A declared in-memory queue. 0 means the node's default for bytes, length, lease and retry limit, and off
 // for the others.
 struct EphemeralRow {
+  static constexpr std::string_view kRowName = "ephemeral queue";
   std::int64_t max_bytes = 0;
   std::int64_t max_length = 0;
   EphemeralPolicy policy = EphemeralPolicy::reject;
@@ -450,8 +457,6 @@ struct EphemeralRow {
   std::int64_t created = 0;
 
   bool operator==(const EphemeralRow&) const = default;
-  Bytes encode() const;
-  static Result<EphemeralRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(EphemeralRow, (),
                       (max_bytes, max_length, policy, ttl_seconds, lease_seconds, retry_limit, window_ms,
@@ -459,6 +464,7 @@ BOOST_DESCRIBE_STRUCT(EphemeralRow, (),
 
 // A trace event. The key identifies the message.
 struct TraceRow {
+  static constexpr std::string_view kRowName = "trace";
   Uuid id;        // event id
   Uuid trace_id;  // supplied by the client
   std::string event_type;
@@ -468,13 +474,12 @@ struct TraceRow {
   std::int64_t created_at = 0;
 
   bool operator==(const TraceRow&) const = default;
-  Bytes encode() const;
-  static Result<TraceRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(TraceRow, (),
                       (id, trace_id, event_type, data, message_id, group, worker, names, created_at))
 
 struct QuotaRow {
+  static constexpr std::string_view kRowName = "quota";
   bool enabled = false;
   std::int64_t max_rows = 0;
   std::int64_t max_bytes = 0;
@@ -487,8 +492,6 @@ struct QuotaRow {
   std::int64_t max_queries = 0;
 
   bool operator==(const QuotaRow&) const = default;
-  Bytes encode() const;
-  static Result<QuotaRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(QuotaRow, (),
                       (enabled, max_rows, max_bytes, max_timers, max_timer_horizon_s, max_reads_per_s,
@@ -498,6 +501,7 @@ enum class GarbageScope : std::uint8_t { queue = 0, tenant = 1, group = 2 };
 BOOST_DESCRIBE_ENUM(GarbageScope, queue, tenant, group)
 
 struct GarbageRow {
+  static constexpr std::string_view kRowName = "garbage";
   std::int64_t deleted_at = 0;
   GarbageScope scope = GarbageScope::queue;
   std::string name;                // group name, or empty for other scopes
@@ -505,18 +509,12 @@ struct GarbageRow {
   std::optional<Bytes> resume;     // where the next DeleteChunk resumes
 
   bool operator==(const GarbageRow&) const = default;
-  Bytes encode() const;
-  static Result<GarbageRow> decode(BytesView bytes);
 };
 BOOST_DESCRIBE_STRUCT(GarbageRow, (), (deleted_at, scope, name, queue_uuid, resume))
 
-Bytes encode_i64_row(std::int64_t value);  // counters
+Bytes encode_i64_row(std::int64_t value);  // counters, and the values of some flags
 Result<std::int64_t> decode_i64_row(BytesView bytes);
-Bytes encode_uuids_row(const std::vector<Uuid>& ids);  // dlq_by_pos
-Result<std::vector<Uuid>> decode_uuids_row(BytesView bytes);
-Bytes encode_bytes_row(BytesView value);  // kv_expiry, trace_names, trace_expiry (a key); flags
-Result<Bytes> decode_bytes_row(BytesView bytes);
-inline constexpr std::size_t kBytesRowHeadBytes = 5;  // the version and the length precede the bytes
+inline constexpr std::size_t kBytesRowHeadBytes = 5;  // in a row of Bytes, the version and the length
 
 Bytes encode_meta_u64(std::uint64_t value);
 Result<std::uint64_t> decode_meta_u64(BytesView bytes);

@@ -81,7 +81,7 @@ void AnyTable::abort_on(const Error& error) {
   invariant_failed("a row in memory decodes", __FILE__, __LINE__, error.what);
 }
 
-Result<EmptyRow> EmptyRow::decode(BytesView bytes) {
+Result<EmptyRow> RowCodec<EmptyRow>::decode(BytesView bytes) {
   if (!bytes.empty()) return Error{Errc::corrupt, "the row must be empty"};
   return EmptyRow{};
 }

@@ -80,11 +80,13 @@ struct AnyTable {
 };
 
 // The value in a table that is only an index.
-struct EmptyRow {
-  Bytes encode() const { return {}; }
+struct EmptyRow {};
+BOOST_DESCRIBE_STRUCT(EmptyRow, (), ())
+template <>
+struct RowCodec<EmptyRow> {
+  static Bytes encode(EmptyRow) { return {}; }
   static Result<EmptyRow> decode(BytesView bytes);
 };
-BOOST_DESCRIBE_STRUCT(EmptyRow, (), ())
 
 // Whether `Visit` takes `Arguments`, with or without a View before them.
 template <class Visit, class... Arguments>
@@ -110,10 +112,9 @@ bool call_visitor(const View& view, const Visit& visit, Arguments&&... arguments
 template <class Key, class Row>
 struct Stored;
 
-// `Key` is a described struct (key_codec.h). `Row` has encode() and decode(), or is Bytes, a list of UUIDs or
-// a number.
+// `Key` is a described struct (key_codec.h). `Row` has a RowCodec (rows.h).
 template <class Key, class Row>
-class Table : public AnyTable, public KeyCodec<Key> {
+class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
  public:
   using KeyType = Key;
   using RowType = Row;
@@ -122,38 +123,16 @@ class Table : public AnyTable, public KeyCodec<Key> {
   constexpr Table(Keyspace number, Owner belongs_to, OnErase erasure)
       : AnyTable{number, belongs_to, erasure, find_owner(), has_field("group")} {}
 
-  static Bytes encode(const Row& row) {
-    if constexpr (std::is_same_v<Row, Bytes>)
-      return encode_bytes_row(row);
-    else if constexpr (std::is_same_v<Row, std::vector<Uuid>>)
-      return encode_uuids_row(row);
-    else
-      return row.encode();
-  }
-  // Errors: corrupt.
-  static Result<Row> decode(BytesView value) {
-    if constexpr (std::is_same_v<Row, Bytes>)
-      return decode_bytes_row(value);
-    else if constexpr (std::is_same_v<Row, std::vector<Uuid>>)
-      return decode_uuids_row(value);
-    else if constexpr (std::is_same_v<Row, std::int64_t>)
-      return decode_i64_row(value);
-    else
-      return Row::decode(value);
-  }
   // Returns the fields of a key that was read from the table.
   Key fields_of(BytesView encoded_key) const {
     auto parsed = this->parse(encoded_key);
     if (!parsed) abort_on(damage(encoded_key, kMalformedKey));
     return *std::move(parsed);
   }
-  // Decodes a value that was read from the table: the row, or a type such as DeadLetterHead for a part of it.
+  // Decodes a value that was read from the table: the row, or a view of it such as DeadLetterHead.
   template <class Part = Row>
   Part row_of(BytesView value) const {
-    if constexpr (std::is_same_v<Part, Row>)
-      return intact(decode(value));
-    else
-      return intact(Part::decode(value));
+    return intact(decode_row<Part>(value));
   }
 
   // Returns the encoded row; see View::find().
@@ -164,14 +143,14 @@ class Table : public AnyTable, public KeyCodec<Key> {
   Result<std::optional<Row>> try_get(const View& view, const KeyOf<Key>& at) const {
     const auto value = find(view, at);
     if (!value) return std::optional<Row>();
-    auto row = decode(*value);
+    auto row = this->decode(*value);
     if (!row) return damage(at.bytes(), row.error().what);
     return std::optional<Row>(*std::move(row));
   }
   std::optional<Row> get(const View& view, const KeyOf<Key>& at) const { return intact(try_get(view, at)); }
   // The key must have at most kKeyBytesMax bytes.
   void put(View& view, const KeyOf<Key>& at, const Row& row) const {
-    view.put(keyspace, at.bytes(), encode(row));
+    view.put(keyspace, at.bytes(), this->encode(row));
   }
   // Returns false if the row did not exist.
   bool erase(View& view, const KeyOf<Key>& at) const { return view.erase(keyspace, at.bytes()); }
@@ -224,7 +203,7 @@ class Table : public AnyTable, public KeyCodec<Key> {
       (void)fail;
       return call_visitor(view, visit, Stored<Key, Row>{*this, encoded_key, value});
     } else if constexpr (Takes<Visit, Row>) {
-      auto row = decode(value);
+      auto row = this->decode(value);
       return row ? call_visitor(view, visit, *std::move(row)) : fail(row.error().what);
     } else {
       auto parsed = this->parse(encoded_key);
@@ -232,7 +211,7 @@ class Table : public AnyTable, public KeyCodec<Key> {
       if constexpr (Takes<Visit, Key>) {
         return call_visitor(view, visit, *std::move(parsed));
       } else {
-        auto row = decode(value);
+        auto row = this->decode(value);
         return row ? call_visitor(view, visit, *std::move(parsed), *std::move(row)) : fail(row.error().what);
       }
     }

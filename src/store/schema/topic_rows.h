@@ -22,6 +22,7 @@ BOOST_DESCRIBE_STRUCT(TopicConfig, (), (name, value))
 
 // What a queue has in addition as a topic. It has the key of the queue.
 struct TopicRow {
+  static constexpr std::string_view kRowName = "topic";
   bool keyed = false;                     // a record's key is its partition, instead of a number
   std::int32_t partitions = 1;            // as Kafka clients see them
   std::vector<TopicConfig> configs = {};  // those that were set, sorted by name
@@ -30,8 +31,7 @@ struct TopicRow {
   std::optional<std::string_view> config(std::string_view name) const;
 
   bool operator==(const TopicRow&) const = default;
-  Bytes encode() const;
-  static Result<TopicRow> decode(BytesView bytes);
+  bool valid() const { return partitions > 0; }
 };
 BOOST_DESCRIBE_STRUCT(TopicRow, (), (keyed, partitions, configs))
 
@@ -58,6 +58,7 @@ BOOST_DESCRIBE_STRUCT(SequencedBatch, (), (first, last, base_offset))
 
 // The last batches that a producer wrote to one Kafka partition.
 struct SequenceRow {
+  static constexpr std::string_view kRowName = "sequence";
   static constexpr std::size_t kBatchesMax = 5;  // as many as a client may have in flight
 
   std::int64_t expires_at = 0;
@@ -65,8 +66,7 @@ struct SequenceRow {
   std::int16_t epoch = 0;
   std::vector<SequencedBatch> batches = {};  // oldest first; at least one
 
-  Bytes encode() const;
-  static Result<SequenceRow> decode(BytesView bytes);
+  bool valid() const { return !batches.empty(); }
 };
 BOOST_DESCRIBE_STRUCT(SequenceRow, (), (expires_at, topic_id, epoch, batches))
 
@@ -89,6 +89,7 @@ BOOST_DESCRIBE_STRUCT(StagedTotals, (), (rows, bytes, writes, topics, groups))
 
 // A transactional id, its producer and its current or last transaction.
 struct TransactorRow {
+  static constexpr std::string_view kRowName = "transactor";
   std::int64_t expires_at = 0;  // an open transaction is then aborted; otherwise the row is deleted
   Producer producer = {};
   std::optional<Producer> previous = {};  // the same client before its epoch was raised
@@ -98,8 +99,7 @@ struct TransactorRow {
 
   // Of the open transaction.
   std::int64_t began_at() const { return expires_at - timeout_ms * 1000LL; }
-  Bytes encode() const;
-  static Result<TransactorRow> decode(BytesView bytes);
+  bool valid() const { return producer.id >= 0; }
 };
 BOOST_DESCRIBE_STRUCT(TransactorRow, (), (expires_at, producer, previous, timeout_ms, state, staged))
 
@@ -129,13 +129,13 @@ BOOST_DESCRIBE_STRUCT(StagedOffset, (), (partition, offset, metadata))
 
 // A record batch, or offsets of a group, that an open transaction will commit to one topic.
 struct StagedRow {
+  static constexpr std::string_view kRowName = "staged";
   std::string topic;
   Uuid topic_id;
   std::vector<StagedAppend> appends = {};
   std::vector<StagedOffset> offsets = {};
 
-  Bytes encode() const;
-  static Result<StagedRow> decode(BytesView bytes);
+  bool valid() const { return !topic.empty(); }
 };
 BOOST_DESCRIBE_STRUCT(StagedRow, (), (topic, topic_id, appends, offsets))
 

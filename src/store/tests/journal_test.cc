@@ -33,7 +33,7 @@ Bytes block_of(std::uint64_t number, const std::vector<DeltaRow>& rows) {
 // The worked example of docs/formats/store.md.
 TEST(JournalBlock, EncodesExactlyAsGolden) {
   const Bytes key = kKv.key("t", "n", "k"), erased = kKv.key("t", "n", "l");
-  const Bytes value = KvRow{"value", 9, 3000, 1000, 2000}.encode();
+  const Bytes value = encode_row(KvRow{"value", 9, 3000, 1000, 2000});
   EXPECT_EQ(hex_lower(block_of(7, {{Keyspace::kv, key, value, row_checksum(Keyspace::kv, key, value)},
                                    {Keyspace::kv, erased, std::nullopt, 0}})),
             golden("journal-block"));
@@ -60,7 +60,7 @@ class JournalTest : public ::testing::Test {
   void put(std::uint64_t i) {
     const Bytes text(i % 499 == 7 ? 9000 : random_.next() % 200, static_cast<char>(random_.next()));
     store_.put(table_of(i), key_of(i),
-               i % 2 == 0 ? KvRow{text, 1, {}, 0, 0}.encode() : encode_bytes_row(text));
+               i % 2 == 0 ? encode_row(KvRow{text, 1, {}, 0, 0}) : encode_row(Bytes(text)));
   }
   void write_scattered() {
     for (int n = 0; n < 150; ++n) {
@@ -146,7 +146,7 @@ TEST_F(JournalTest, ARewriteDuringAFoldAndAScrubKeepsTheRowsAndNoDeletedBytes) {
     return (std::ostringstream() << std::ifstream(folder_.file()).rdbuf()).str().find("secret") !=
            Bytes::npos;
   };
-  store_.put(Keyspace::flags, kFlags.key("x"), encode_bytes_row("secret"));
+  store_.put(Keyspace::flags, kFlags.key("x"), encode_row(Bytes("secret")));
   write_scattered();
   store_.erase(Keyspace::flags, kFlags.key("x"));
   write_scattered();

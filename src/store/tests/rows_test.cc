@@ -162,11 +162,11 @@ struct Kind {
 
 template <class Row>
 Kind kind(const std::string& name, const Row& row) {
-  return {name, row.encode(), [](BytesView bytes) {
-            const auto back = Row::decode(bytes);
+  return {name, encode_row(row), [](BytesView bytes) {
+            const auto back = decode_row<Row>(bytes);
             // Encodings must be canonical, or nodes with equal rows could have different digests.
             if (!back) return false;
-            EXPECT_EQ(hex_lower(back->encode()), hex_lower(bytes));
+            EXPECT_EQ(hex_lower(encode_row(*back)), hex_lower(bytes));
             return true;
           }};
 }
@@ -242,43 +242,43 @@ TEST(Rows, MutatedRowsAreCanonicalOrRejected) {
 }
 
 TEST(Rows, AllRowTypesRoundTrip) {
-  EXPECT_EQ(QueueRow::decode(sample_queue().encode()).value(), sample_queue());
-  EXPECT_EQ(GroupRow::decode(sample_group().encode()).value(), sample_group());
+  EXPECT_EQ(decode_row<QueueRow>(encode_row(sample_queue())).value(), sample_queue());
+  EXPECT_EQ(decode_row<GroupRow>(encode_row(sample_group())).value(), sample_group());
   for (const PartitionRow& row :
        {sample_partition(), sample_partition_of_tenant(), sample_partition_of_default()})
-    EXPECT_EQ(PartitionRow::decode(row.encode()).value(), row);
-  EXPECT_EQ(CursorRow::decode(sample_cursor().encode()).value(), sample_cursor());
-  EXPECT_EQ(CursorRow::decode(sample_cursor_v2().encode()).value(), sample_cursor_v2());
-  EXPECT_EQ(CursorRow::decode(sample_cursor_v3().encode()).value(), sample_cursor_v3());
-  EXPECT_EQ(AppendRow::decode(sample_append().encode()).value(), sample_append());
-  EXPECT_EQ(DeadLetterRow::decode(sample_dead_letter().encode()).value(), sample_dead_letter());
-  EXPECT_EQ(KvRow::decode(sample_kv().encode()).value(), sample_kv());
-  EXPECT_EQ(TimerRow::decode(sample_timer().encode()).value(), sample_timer());
-  EXPECT_EQ(TimerRow::decode(sample_timer_usual().encode()).value(), sample_timer_usual());
-  EXPECT_EQ(StreamsQueryRow::decode(sample_query().encode()).value(), sample_query());
-  EXPECT_EQ(TraceRow::decode(sample_trace().encode()).value(), sample_trace());
-  EXPECT_EQ(StreamsStateRow::decode(sample_state().encode()).value(), sample_state());
-  EXPECT_EQ(EphemeralRow::decode(sample_ephemeral().encode()).value(), sample_ephemeral());
-  EXPECT_EQ(QuotaRow::decode(sample_quota().encode()).value(), sample_quota());
-  EXPECT_EQ(GarbageRow::decode(sample_garbage().encode()).value(), sample_garbage());
+    EXPECT_EQ(decode_row<PartitionRow>(encode_row(row)).value(), row);
+  EXPECT_EQ(decode_row<CursorRow>(encode_row(sample_cursor())).value(), sample_cursor());
+  EXPECT_EQ(decode_row<CursorRow>(encode_row(sample_cursor_v2())).value(), sample_cursor_v2());
+  EXPECT_EQ(decode_row<CursorRow>(encode_row(sample_cursor_v3())).value(), sample_cursor_v3());
+  EXPECT_EQ(decode_row<AppendRow>(encode_row(sample_append())).value(), sample_append());
+  EXPECT_EQ(decode_row<DeadLetterRow>(encode_row(sample_dead_letter())).value(), sample_dead_letter());
+  EXPECT_EQ(decode_row<KvRow>(encode_row(sample_kv())).value(), sample_kv());
+  EXPECT_EQ(decode_row<TimerRow>(encode_row(sample_timer())).value(), sample_timer());
+  EXPECT_EQ(decode_row<TimerRow>(encode_row(sample_timer_usual())).value(), sample_timer_usual());
+  EXPECT_EQ(decode_row<StreamsQueryRow>(encode_row(sample_query())).value(), sample_query());
+  EXPECT_EQ(decode_row<TraceRow>(encode_row(sample_trace())).value(), sample_trace());
+  EXPECT_EQ(decode_row<StreamsStateRow>(encode_row(sample_state())).value(), sample_state());
+  EXPECT_EQ(decode_row<EphemeralRow>(encode_row(sample_ephemeral())).value(), sample_ephemeral());
+  EXPECT_EQ(decode_row<QuotaRow>(encode_row(sample_quota())).value(), sample_quota());
+  EXPECT_EQ(decode_row<GarbageRow>(encode_row(sample_garbage())).value(), sample_garbage());
 }
 
 TEST(Rows, AKafkaGroupIsVersion1FollowedByItsKind) {
   GroupRow row = sample_group();
-  const Bytes start = '\2' + row.encode().substr(1);
+  const Bytes start = '\2' + encode_row(row).substr(1);
   row.kind = GroupKind::kafka;
-  EXPECT_EQ(row.encode(), start + '\1');
-  EXPECT_EQ(GroupRow::decode(start + '\2').value().kind, GroupKind::share);
-  EXPECT_FALSE(GroupRow::decode(start + '\0'));
-  EXPECT_FALSE(GroupRow::decode(start + '\3'));
+  EXPECT_EQ(encode_row(row), start + '\1');
+  EXPECT_EQ(decode_row<GroupRow>(start + '\2').value().kind, GroupKind::share);
+  EXPECT_FALSE(decode_row<GroupRow>(start + '\0'));
+  EXPECT_FALSE(decode_row<GroupRow>(start + '\3'));
 }
 
 TEST(Rows, DeadLetterHeadMatchesRow) {
   DeadLetterRow without_id = sample_dead_letter();
   without_id.message_id.reset();
   for (const DeadLetterRow& row : {sample_dead_letter(), without_id, sample_dead_letter_v2()}) {
-    const Bytes bytes = row.encode();
-    const auto head = DeadLetterHead::decode(bytes);
+    const Bytes bytes = encode_row(row);
+    const auto head = decode_row<DeadLetterHead>(bytes);
     ASSERT_TRUE(head);
     EXPECT_EQ(head->pid, row.pid);
     EXPECT_EQ(head->group, row.group);
@@ -287,8 +287,8 @@ TEST(Rows, DeadLetterHeadMatchesRow) {
     EXPECT_EQ(head->failed_at, row.failed_at);
     EXPECT_EQ(head->in_log, row.in_log);
     for (std::size_t n = 0; n < bytes.size(); ++n)
-      EXPECT_FALSE(DeadLetterHead::decode(BytesView(bytes).substr(0, n))) << n;
-    EXPECT_FALSE(DeadLetterHead::decode(bytes + '\0'));
+      EXPECT_FALSE(decode_row<DeadLetterHead>(BytesView(bytes).substr(0, n))) << n;
+    EXPECT_FALSE(decode_row<DeadLetterHead>(bytes + '\0'));
   }
 }
 
@@ -308,24 +308,24 @@ TEST(Rows, CursorTakesTheLowestVersionThatHoldsIt) {
   EXPECT_EQ(sample_cursor_v2().version(), 2);
   EXPECT_EQ(sample_cursor_v3().version(), 3);
   // Version 2 with empty metadata is a non-canonical encoding of version 1.
-  Bytes padded = sample_cursor().encode();
+  Bytes padded = encode_row(sample_cursor());
   padded[0] = '\2';
   padded.append(4, '\0');
-  EXPECT_FALSE(CursorRow::decode(padded));
+  EXPECT_FALSE(decode_row<CursorRow>(padded));
 }
 
 TEST(Rows, RejectsHugeCountsBeforeAllocating) {
-  Bytes cursor = CursorRow{}.encode();
+  Bytes cursor = encode_row(CursorRow{});
   // The count of delivered ids precedes the final field, created_at.
   store_le(cursor.data() + cursor.size() - 12, std::uint32_t{0xFFFFFFFF});
-  EXPECT_FALSE(CursorRow::decode(cursor));
-  Bytes append = AppendRow{}.encode();
+  EXPECT_FALSE(decode_row<CursorRow>(cursor));
+  Bytes append = encode_row(AppendRow{});
   append.replace(10, 1, "\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x0F");
-  EXPECT_FALSE(AppendRow::decode(append));
-  Bytes trace = TraceRow{}.encode();
+  EXPECT_FALSE(decode_row<AppendRow>(append));
+  Bytes trace = encode_row(TraceRow{});
   // The count of names precedes the final field, created_at.
   store_le(trace.data() + trace.size() - 12, std::uint32_t{0xFFFFFFFF});
-  EXPECT_FALSE(TraceRow::decode(trace));
+  EXPECT_FALSE(decode_row<TraceRow>(trace));
   Bytes list;
   append_le(list, std::uint32_t{0xFFFFFFFF});
   EXPECT_FALSE(decode_meta_u32_list(list));
@@ -334,8 +334,8 @@ TEST(Rows, RejectsHugeCountsBeforeAllocating) {
 RC_GTEST_PROP(Rows, AppendViewHasTheHashesOfTheRow, (std::vector<std::uint8_t> seeds)) {
   AppendRow row;
   for (const std::uint8_t seed : seeds) row.hashes.push_back(hash_from(seed % 8));
-  const Bytes bytes = row.encode();
-  const auto view = AppendRowView::decode(bytes);
+  const Bytes bytes = encode_row(row);
+  const auto view = decode_row<AppendRowView>(bytes);
   RC_ASSERT(view.has_value());
   RC_ASSERT(view->count() == row.hashes.size());
   for (std::size_t i = 0; i < seeds.size(); ++i) RC_ASSERT(view->hash(i) == row.hashes[i]);
@@ -345,14 +345,14 @@ RC_GTEST_PROP(Rows, PartitionsRoundTrip, (std::array<std::int64_t, 8> numbers, s
   PartitionRow row{uuid_from(1), text,       text,       text,       numbers[0], numbers[1],
                    numbers[2],   numbers[3], numbers[4], numbers[5], numbers[6], numbers[7]};
   if (flag) row.oldest_live_at = std::nullopt;
-  RC_ASSERT(PartitionRow::decode(row.encode()).value() == row);
+  RC_ASSERT(decode_row<PartitionRow>(encode_row(row)).value() == row);
 }
 
 RC_GTEST_PROP(Rows, AppendsRoundTrip, (std::int64_t end, std::int64_t created, bool flag)) {
   AppendRow row{end & INT64_MAX, created, {}, std::nullopt};
   row.hashes.resize(*rc::gen::inRange<std::size_t>(0, 300));
   if (flag) row.retained_bytes = *rc::gen::arbitrary<std::uint32_t>();
-  RC_ASSERT(AppendRow::decode(row.encode()).value() == row);
+  RC_ASSERT(decode_row<AppendRow>(encode_row(row)).value() == row);
 }
 
 // Bounds the row sizes of an idle partition, excluding block overhead.
@@ -363,9 +363,10 @@ TEST(Rows, PartitionRowsOfAlternatingTenantsKeepTheirTenant) {
         "5F0B9F0E-3F1C-4F5E-9D0A-8A2F6F1D2C33", "", "00000000-0000-0000-0000-000000000000"}) {
     PartitionRow row = sample_partition();
     row.tenant = tenant;
-    encoded.emplace_back(tenant, row.encode());
+    encoded.emplace_back(tenant, encode_row(row));
   }
-  for (const auto& [tenant, bytes] : encoded) EXPECT_EQ(PartitionRow::decode(bytes).value().tenant, tenant);
+  for (const auto& [tenant, bytes] : encoded)
+    EXPECT_EQ(decode_row<PartitionRow>(bytes).value().tenant, tenant);
 }
 
 TEST(Rows, PartitionRowsAreCompact) {
@@ -373,26 +374,26 @@ TEST(Rows, PartitionRowsAreCompact) {
   row.partition = "device-12345678";
   row.last_offset = 0;
   row.oldest_live_at = row.last_created_at = row.last_write_at = row.created_at + 1'000;
-  EXPECT_LE(row.encode().size(), 56U);
+  EXPECT_LE(encode_row(row).size(), 56U);
   AppendRow append{0, row.created_at, {hash_from(1)}, 310};
-  EXPECT_LE(append.encode().size(), 29U);
+  EXPECT_LE(encode_row(append).size(), 29U);
 }
 
 TEST(Rows, TenantEncodingIsCanonical) {
-  Bytes text = sample_partition().encode();
+  Bytes text = encode_row(sample_partition());
   ASSERT_EQ(text.substr(18, 2), Bytes("\x01t"));
   const Bytes canonical = sample_partition_of_tenant().tenant;
   text.replace(18, 2, static_cast<char>(canonical.size()) + canonical);
-  EXPECT_FALSE(PartitionRow::decode(text));
-  Bytes as_uuid = sample_partition_of_tenant().encode();
+  EXPECT_FALSE(decode_row<PartitionRow>(text));
+  Bytes as_uuid = encode_row(sample_partition_of_tenant());
   as_uuid.replace(18, 16, Uuid::parse(kDefaultTenant)->view());
-  EXPECT_FALSE(PartitionRow::decode(as_uuid));
+  EXPECT_FALSE(decode_row<PartitionRow>(as_uuid));
 }
 
 TEST(Rows, ALeaseIdHasOnlyOneSpelling) {
-  Bytes bytes = sample_cursor().encode();
+  Bytes bytes = encode_row(sample_cursor());
   bytes[bytes.find("0a0b") + 1] = 'A';
-  EXPECT_FALSE(CursorRow::decode(bytes));
+  EXPECT_FALSE(decode_row<CursorRow>(bytes));
 }
 
 RC_GTEST_PROP(Rows, CursorsRoundTrip, (std::int64_t number, std::uint8_t seed, bool flag)) {
@@ -406,13 +407,13 @@ RC_GTEST_PROP(Rows, CursorsRoundTrip, (std::int64_t number, std::uint8_t seed, b
   if (*rc::gen::arbitrary<bool>()) row.released = ReleasedLease{lease, number, number};
   if (*rc::gen::arbitrary<bool>()) row.batch_start = number;
   row.delivered.resize(*rc::gen::inRange<std::size_t>(0, 5));
-  RC_ASSERT(CursorRow::decode(row.encode()).value() == row);
+  RC_ASSERT(decode_row<CursorRow>(encode_row(row)).value() == row);
 }
 
 RC_GTEST_PROP(Rows, KvRowsRoundTrip,
               (std::string value, std::uint64_t version, std::int64_t time, bool expires)) {
   const KvRow row{value, version, expires ? std::optional(time) : std::nullopt, time, time};
-  RC_ASSERT(KvRow::decode(row.encode()).value() == row);
+  RC_ASSERT(decode_row<KvRow>(encode_row(row)).value() == row);
 }
 
 TEST(Rows, KvRowIsLiveOnlyBeforeItsExpiry) {
@@ -426,13 +427,13 @@ TEST(Rows, KvRowIsLiveOnlyBeforeItsExpiry) {
 RC_GTEST_PROP(Rows, SmallRowsRoundTrip,
               (std::int64_t number, std::string text, std::vector<std::uint32_t> list)) {
   RC_ASSERT(decode_i64_row(encode_i64_row(number)).value() == number);
-  RC_ASSERT(decode_bytes_row(encode_bytes_row(text)).value() == text);
+  RC_ASSERT(decode_row<Bytes>(encode_row(Bytes(text))).value() == text);
   RC_ASSERT(decode_meta_u64(encode_meta_i64(number)).value() == static_cast<std::uint64_t>(number));
   RC_ASSERT(decode_meta_u64(encode_meta_u64(static_cast<std::uint64_t>(number))).value() ==
             static_cast<std::uint64_t>(number));
   RC_ASSERT(decode_meta_u32_list(encode_meta_u32_list(list)).value() == list);
   const std::vector<Uuid> ids(list.size() % 4, uuid_from(1));
-  RC_ASSERT(decode_uuids_row(encode_uuids_row(ids)).value() == ids);
+  RC_ASSERT(decode_row<std::vector<Uuid>>(encode_row(ids)).value() == ids);
 }
 
 TEST(Rows, MetaNumbersHaveNoVersionByteAndRowsDo) {

@@ -123,7 +123,7 @@ TEST(Checksum, IsTheChainOfKeyspaceKeyAndValue) {
 
 // The worked example of docs/formats/store.md.
 TEST(Checksum, MatchesDocumentedExample) {
-  const Bytes value = KvRow{"value", 9, 3000, 1000, 2000}.encode();
+  const Bytes value = encode_row(KvRow{"value", 9, 3000, 1000, 2000});
   EXPECT_EQ(row_checksum(Keyspace::kv, kKv.key("t", "n", "k"), value), 0x5EB413D24BFD6D3EU);
 }
 

@@ -171,7 +171,7 @@ class RandomWrite {
   // The model has no ordered tables.
   void mirror(Keyspace keyspace, const Bytes& key, const auto& row) {
     auto* tables = dynamic_cast<View*>(&view_);
-    if (tables != nullptr && row) tables->put(keyspace, key, row->encode());
+    if (tables != nullptr && row) tables->put(keyspace, key, encode_row(*row));
     if (tables != nullptr && !row) tables->erase(keyspace, key);
   }
   void count(std::int64_t QueueCounters::* field, std::int64_t change) {

@@ -36,7 +36,7 @@ class TypedSnapshot {
   void add(const Queue& queue) {
     const QueueCounters counters = view_.counters(queue.id);
     std::string line = fmt::format("queue {} {} {:x}, found {}, counters {} {} {} {} {} {}, pids",
-                                   queue.tenant, queue.name, queue.row ? xxh3_64(queue.row->encode()) : 0,
+                                   queue.tenant, queue.name, queue.row ? xxh3_64(encode_row(*queue.row)) : 0,
                                    view_.find_queue(queue.tenant, queue.name) == &queue, counters.pushed,
                                    counters.retained_bytes, counters.dead_letters, counters.last_push_us,
                                    counters.partitions, counters.groups);
@@ -52,7 +52,7 @@ class TypedSnapshot {
     if (!group.row) return;
     std::string line =
         fmt::format("group {} {} {:x}, found {}, ready", view_.queue(group.queue)->name, group.name.view(),
-                    xxh3_64(group.row->encode()), view_.find_group(group.queue, group.name) == &group);
+                    xxh3_64(encode_row(*group.row)), view_.find_group(group.queue, group.name) == &group);
     for (Pid from; const auto pid = view_.next_ready(group.id, from, kPidEnd, kNever - 1).pid;) {
       from = Pid{pid->value + 1};
       const std::int64_t at_us = ready_at(view_, *pid, group);
@@ -67,14 +67,14 @@ class TypedSnapshot {
   void add(Pid pid) {
     if (const auto row = view_.partition(pid))
       lines_.insert(fmt::format("partition {} {} {}, found {}", pid.value,
-                                hex_lower(named_partition(view_, pid)->encode()), row->retained_bytes,
+                                hex_lower(encode_row(*named_partition(view_, pid))), row->retained_bytes,
                                 view_.find_partition(row->queue, view_.partition_name(pid)) == pid));
     int position = 0;
     view_.each_cursor(pid, [&](const Group& group, const CursorRow& row) {
       const auto claim = row.worker ? view_.next_claim(*row.worker, pid) : std::nullopt;
       lines_.insert(fmt::format("cursor {} {} {} {:x}, found {}, claimed {}", pid.value, position++,
-                                group.name.view(), xxh3_64(row.encode()), view_.cursor(pid, group.id) == row,
-                                claim && claim->pid == pid));
+                                group.name.view(), xxh3_64(encode_row(row)),
+                                view_.cursor(pid, group.id) == row, claim && claim->pid == pid));
       return true;
     });
     each_append(view_, pid, 0, [&](const AppendView& append) {

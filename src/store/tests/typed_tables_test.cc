@@ -238,7 +238,7 @@ void add_message(Store& store, Pid pid) {
 // Gives each partition a message and a cursor.
 void populate(Store& store, std::uint64_t partitions) {
   const std::string tenant(kDefaultTenant);
-  store.put(Keyspace::queues, kQueues.key(tenant, "q"), QueueRow{}.encode());
+  store.put(Keyspace::queues, kQueues.key(tenant, "q"), encode_row(QueueRow{}));
   store.put_queue({kQueue, tenant, "q", queue_hash(tenant, "q"), QueueRow{}});
   store.put_counters(kQueue, {.pushed = 1, .partitions = static_cast<std::int64_t>(partitions)});
   store.put_group({kGroup, kQueue, tenant, "g", std::nullopt});

@@ -34,10 +34,11 @@ class VerifyStore : public ::testing::Test {
     auto file = open_small(folder_);
     ASSERT_TRUE(file) << file.error().what;
     for (int i = 0; i < 300; ++i)
-      store_.put(Keyspace::queues, kQueues.key("tenant", "queue-" + std::to_string(i)), QueueRow{}.encode());
+      store_.put(Keyspace::queues, kQueues.key("tenant", "queue-" + std::to_string(i)),
+                 encode_row(QueueRow{}));
     KvRow big;
     big.value = Bytes(9000, 'b');
-    store_.put(Keyspace::kv, kKv.key("tenant", "ns", "big"), big.encode());
+    store_.put(Keyspace::kv, kKv.key("tenant", "ns", "big"), encode_row(big));
     ASSERT_TRUE((*file)->write(store_.take_delta()));
   }
   void flip(std::size_t at) {
@@ -107,9 +108,9 @@ TEST_F(VerifyStore, ACorruptPageHidesOnlyItsOwnRows) {
 }
 
 TEST(CheckRow, RejectsKeysAndValuesOfOtherTables) {
-  EXPECT_TRUE(check_row(Keyspace::queues, kQueues.key("t", "q"), QueueRow{}.encode()));
-  EXPECT_FALSE(check_row(Keyspace::queues, "t", QueueRow{}.encode()));
-  EXPECT_FALSE(check_row(Keyspace::queues, kQueues.key("t", "q"), KvRow{}.encode()));
+  EXPECT_TRUE(check_row(Keyspace::queues, kQueues.key("t", "q"), encode_row(QueueRow{})));
+  EXPECT_FALSE(check_row(Keyspace::queues, "t", encode_row(QueueRow{})));
+  EXPECT_FALSE(check_row(Keyspace::queues, kQueues.key("t", "q"), encode_row(KvRow{})));
   EXPECT_FALSE(check_row(Keyspace::timers_due, kTimersDue.key(1, "t", "q", "k"), "x"));
   EXPECT_FALSE(check_row(Keyspace::meta, meta_qlog_files({3}), encode_meta_u32_list({2, 1})));
   EXPECT_TRUE(check_row(Keyspace::meta, meta_qlog_files({3}), encode_meta_u32_list({1, 2})));

@@ -53,7 +53,7 @@ bool is_idle(const CursorRow& cursor) {
 
 // The numbers follow the slots of typed_state.h. They are not sizeof(), so that all builds decide alike.
 std::int64_t charged_bytes(const Queue& queue) {
-  const std::size_t options = queue.row ? queue.row->encode().size() : 0;
+  const std::size_t options = queue.row ? encode_row(*queue.row).size() : 0;
   return 512 + static_cast<std::int64_t>(queue.name.size() + options);
 }
 

@@ -66,7 +66,7 @@ struct RowLoader {
   Status partition(BytesView key, BytesView value) {
     const auto pid = kPartitions.parse_last(key);
     if (!pid || *pid == Pid{} || *pid == kPidEnd) return malformed("the key is malformed");
-    const auto row = PartitionRow::decode(value);
+    const auto row = decode_row<PartitionRow>(value);
     if (!row) return row.error();
     const QueueId queue = queue_named(row->tenant, row->queue).queue.id;
     if (tables.find_partition(queue, row->partition)) return malformed("another partition has the same name");
@@ -77,7 +77,7 @@ struct RowLoader {
   Status cursor(BytesView key, BytesView value) {
     const auto name = kCursors.parse(key);
     if (!name) return malformed("the key is malformed");
-    const auto row = CursorRow::decode(value);
+    const auto row = decode_row<CursorRow>(value);
     if (!row) return row.error();
     PartitionSlot& slot = rows.partitions[name->pid.value];
     rows.put_cursor(name->pid, slot, group_named(slot.row.queue, name->group), *row);
@@ -87,7 +87,7 @@ struct RowLoader {
   Status append(BytesView key, BytesView value) {
     const auto name = kTxns.parse(key);
     if (!name) return malformed("the key is malformed");
-    const auto row = AppendRowView::decode(value);
+    const auto row = decode_row<AppendRowView>(value);
     if (!row) return row.error();
     const AppendView view{name->base_offset, row->end, row->created_at, row->retained_bytes, row->hashes};
     if (view.end < view.base || view.end == kNever || view.count() != row->count())
@@ -279,13 +279,13 @@ void TypedTables::end_typed_load() {
   detail::RowLoader load{*this, *typed_};
   scan(Keyspace::queues, {}, {}, [&](BytesView key, BytesView value) {
     const auto name = kQueues.parse(key);
-    if (const auto row = QueueRow::decode(value); name && row)
+    if (const auto row = decode_row<QueueRow>(value); name && row)
       load.queue_named(name->tenant, name->queue).queue.row = *row;
     return true;
   });
   scan(Keyspace::groups, {}, {}, [&](BytesView key, BytesView value) {
     const auto name = kGroups.parse(key);
-    const auto row = GroupRow::decode(value);
+    const auto row = decode_row<GroupRow>(value);
     if (!name || !row) return true;
     Group registered =
         load.group_named(load.queue_named(name->tenant, name->queue).queue.id, name->group).group;

@@ -12,7 +12,7 @@ namespace {
 // Returns whether `copy` is what the ordered table has.
 bool is_copy_of(const View& view, Keyspace keyspace, BytesView key, const auto& copy) {
   const auto stored = view.find(keyspace, key);
-  return copy ? stored == copy->encode() : !stored;
+  return copy ? stored == encode_row(*copy) : !stored;
 }
 
 // Recomputes the indexes from the slots alone.

@@ -380,7 +380,7 @@ ControlsWorkload::Backlog ControlsWorkload::read_backlog(const broker::StateRead
   bool any = false;
   rows.scan(store::Keyspace::dlq, store::kDlq.prefix(kDefaultTenant, kQueue), {},
             [&](BytesView, BytesView row) {
-              check_not_left_behind(rows, store::DeadLetterRow::decode(row).value());
+              check_not_left_behind(rows, store::decode_row<store::DeadLetterRow>(row).value());
               return any = true;
             });
   if (any) out.orders.push_back({redrive});
