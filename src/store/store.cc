@@ -7,10 +7,8 @@
 #include <span>
 #include <utility>
 
-#include "base/hash.h"
 #include "base/invariant.h"
 #include "store/memory_accounts.h"
-#include "store/schema/keys.h"
 #include "store/table/table.h"
 
 namespace queen::store {
@@ -318,25 +316,6 @@ Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_
 
 void SharedStore::poison() const {
   static_cast<const Store&>(*this).state_->mutex.lock();
-}
-
-std::uint64_t Store::digest() const {
-  Xxh3Stream stream;
-  Bytes lengths;
-  for (const Keyspace keyspace : kKeyspaces) {
-    scan_stored(keyspace, [&](BytesView key, BytesView value) {
-      if (keyspace == Keyspace::meta && meta_is_node_local(key)) return true;
-      // Hash the lengths so that the boundary between key and value is unambiguous.
-      lengths.assign(1, static_cast<char>(keyspace));
-      append_le(lengths, static_cast<std::uint32_t>(key.size()));
-      append_le(lengths, static_cast<std::uint32_t>(value.size()));
-      stream.update(lengths);
-      stream.update(key);
-      stream.update(value);
-      return true;
-    });
-  }
-  return stream.digest();
 }
 
 }  // namespace queen::store

@@ -100,10 +100,6 @@ class Store final : public TypedTables, public SharedStore {
   // keyspace, key and cause, the caller must terminate the process.
   Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) const;
 
-  // Hashes all replicated rows (see meta_is_node_local()). Nodes at the same applied index have equal
-  // digests. Slow; intended for tests.
-  std::uint64_t digest() const;
-
  private:
   friend class ReadView;
   friend class SharedStore;

@@ -6,6 +6,7 @@
 #include "crash/long_run.h"
 #include "crash/workload.h"
 #include "support/manual_clock.h"
+#include "support/store_digest.h"
 
 namespace queen::crash {
 namespace {
@@ -154,7 +155,7 @@ class CrashEverywhere {
     MiniNode node(disk, clock, options_);
     const auto opened = node.open();
     ASSERT_TRUE(opened) << opened.error().what;
-    found = {node.applied(), node.store().digest()};
+    found = {node.applied(), digest_of(node.store())};
     ASSERT_GE(found.index, work_.acknowledged());
     ASSERT_LE(found.index, work_.written());
     if (level == CheckLevel::index_only) return;

@@ -10,6 +10,7 @@
 #include "crash/long_run.h"
 #include "crash/workload.h"
 #include "support/manual_clock.h"
+#include "support/store_digest.h"
 
 namespace queen::crash {
 namespace {
@@ -99,7 +100,7 @@ void reopen_and_check(const disk::RamDisk& left, const NodeOptions& options, con
   ASSERT_LE(node.applied(), work.written());
   ASSERT_EQ(difference(work.model_at(node.applied()), node), "");
   if (const auto live = work.digest_at(node.applied())) {
-    ASSERT_EQ(*live, node.store().digest());
+    ASSERT_EQ(*live, digest_of(node.store()));
   }
 }
 

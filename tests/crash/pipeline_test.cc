@@ -14,6 +14,7 @@
 #include "qlog/format/record.h"
 #include "support/blocking_disk.h"
 #include "support/manual_clock.h"
+#include "support/store_digest.h"
 
 namespace queen::crash {
 namespace {
@@ -128,14 +129,14 @@ class WriterNode {
   FinalState stop() {
     replicator_->stop();
     FinalState left;
-    left.digest = opened_->store->digest();
+    left.digest = digest_of(*opened_->store);
     EXPECT_TRUE(opened_->logs->close());
     opened_.reset();
     for (auto& [path, bytes] : ram_.files())
       if (path.starts_with("/data/qlog/"))
         left.logs[path] = path.ends_with(".qlog") ? without_synced_seqs(bytes) : bytes;
     open();
-    left.recovered = opened_->store->digest();
+    left.recovered = digest_of(*opened_->store);
     return left;
   }
 

@@ -3,6 +3,7 @@
 
 #include "crash/workload.h"
 #include "support/manual_clock.h"
+#include "support/store_digest.h"
 
 namespace queen::crash {
 namespace {
@@ -39,7 +40,7 @@ TEST(Replay, ReproducesStoreFromAnyOlderCheckpoint) {
       const auto opened = node.open();
       ASSERT_TRUE(opened) << opened.error().what;
       ASSERT_EQ(node.applied(), work.acknowledged());
-      ASSERT_EQ(node.store().digest(), work.digest_at(node.applied()));
+      ASSERT_EQ(digest_of(node.store()), work.digest_at(node.applied()));
       ASSERT_EQ(difference(work.model_at(node.applied()), node), "");
     }
   }
@@ -61,7 +62,7 @@ TEST(Replay, MatchesLiveDigestAtEveryCheckpoint) {
       MiniNode node(*other, clock, log_config.options);
       const auto opened = node.open();
       ASSERT_TRUE(opened) << opened.error().what;
-      EXPECT_EQ(node.store().digest(), work.node().store().digest());
+      EXPECT_EQ(digest_of(node.store()), digest_of(work.node().store()));
     };
     ASSERT_TRUE(work.start());
     work.run_every_kind();

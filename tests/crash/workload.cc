@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "support/store_digest.h"
+
 namespace queen::crash {
 
 using machine::Command;
@@ -111,7 +113,7 @@ void Workload::apply_group(const std::vector<Planned>& group) {
       return;
     }
     acknowledged_ = planned.index;
-    digests_[planned.index] = node_.store().digest();
+    digests_[planned.index] = digest_of(node_.store());
   }
 }
 

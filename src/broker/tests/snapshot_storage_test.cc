@@ -11,6 +11,7 @@
 #include "broker/jobs/jobs.h"
 #include "store/schema/tables.h"
 #include "support/manual_executor.h"
+#include "support/store_digest.h"
 
 namespace queen::broker::snapshot_storage_test {
 namespace {
@@ -209,7 +210,7 @@ class SnapshotStorageTest : public ::testing::Test {
     const auto booted = open_directory(small_files(received_), *disk_, runner_, clock_, nullptr, log_);
     ASSERT_TRUE(booted) << booted.error().what;
     EXPECT_EQ(booted->last, position.index);
-    EXPECT_EQ(booted->store->digest(), digests_.at(position.index));
+    EXPECT_EQ(digest_of(*booted->store), digests_.at(position.index));
     EXPECT_GE(check_messages(*booted->store, *booted->logs), 40u);
   }
   void expect_rejected(Position position, std::string_view text) {
@@ -251,7 +252,7 @@ class SnapshotStorageTest : public ::testing::Test {
                       {[this](const machine::Entry& entry) { jobs_.before_apply(entry); },
                        [this](const machine::Applied& applied) {
                          jobs_.after_apply(applied);
-                         digests_[machine::applied_index(node_.writer_store)] = node_.writer_store.digest();
+                         digests_[machine::applied_index(node_.writer_store)] = digest_of(node_.writer_store);
                        },
                        [](std::span<const qlog::MessageToWrite>) {}},
                       nullptr}};

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "machine/tests/harness.h"
+#include "support/store_digest.h"
 
 namespace queen::machine::command_budget_test {
 namespace {
@@ -106,10 +107,10 @@ TEST_F(Budget, AtTheLimitOnlyNewDataIsRejected) {
   ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);
   ASSERT_EQ(code_of(kv(KvKind::put, "k", 10'000)), ErrorCode::none);
   limit = used();
-  const auto digest = node.store.digest();
+  const auto digest = digest_of(node.store);
   EXPECT_EQ(code_of(push_to(1, "more")), kOverQuota);
   EXPECT_EQ(code_of(TimersCommand{{timer()}}), kOverQuota);
-  EXPECT_EQ(node.store.digest(), digest);
+  EXPECT_EQ(digest_of(node.store), digest);
   EXPECT_EQ(code_of(kv(KvKind::put, "large", 100'000), kTenant), ErrorCode::none);
   EXPECT_EQ(code_of(kv(KvKind::put, "k", 10'000)), ErrorCode::none);
   EXPECT_EQ(code_of(pop("g")), ErrorCode::none);

@@ -10,6 +10,7 @@
 #include "machine/verify/check_state.h"
 #include "store/overlay.h"
 #include "store/tests/typed_snapshot.h"
+#include "support/store_digest.h"
 
 namespace queen::machine::everything_test {
 namespace {
@@ -303,7 +304,7 @@ RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
     RC_ASSERT(apply_entry(*replica, EntryIndex{i + 1}, 0, entry).has_value());
   }
   RC_ASSERT(digest_chain(*replica) == digest_chain(node.store));
-  RC_ASSERT(replica->digest() == node.store.digest());
+  RC_ASSERT(digest_of(*replica) == digest_of(node.store));
 
   // Deleting all queues and expiring all traces leaves no rows, except for those of erasures.
   for (const char* queue : {"q", "r"}) node.one<QueueDeleteOutcome>(QueueDeleteCommand{queue, 0});
@@ -351,7 +352,7 @@ RC_GTEST_PROP(Everything, LeaderAndFollowerReachTheSameStateAndWakeTheSameQueues
     const Applied decoded = follower.apply(*cycle.entry);
     RC_ASSERT(planned.queues == decoded.queues);
     RC_ASSERT(planned.later == decoded.later);
-    RC_ASSERT(leader.digest() == follower.store.digest());
+    RC_ASSERT(digest_of(leader) == digest_of(follower.store));
     RC_ASSERT(leader.memory_by_tenant() == follower.store.memory_by_tenant());
     if (leader.rows(store::Keyspace::garbage) == 0)
       RC_ASSERT(leader.memory_by_tenant() == leader.count_memory());

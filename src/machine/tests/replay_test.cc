@@ -7,6 +7,7 @@
 #include <set>
 
 #include "machine/tests/harness.h"
+#include "support/store_digest.h"
 
 namespace queen::machine::replay_test {
 namespace {
@@ -173,18 +174,18 @@ RC_GTEST_PROP(Replay, IsDeterministicAndIdempotent, ()) {
   for (std::size_t i = 0; i < node.entries.size(); ++i) {
     RC_ASSERT(apply_entry(replica, EntryIndex{i + 1}, 0, node.entries[i]).has_value());
     if (i != crash) continue;
-    const std::uint64_t before = replica.digest();
+    const std::uint64_t before = digest_of(replica);
     for (std::size_t again = 0; again <= i; ++again)
       RC_ASSERT(apply_entry(replica, EntryIndex{again + 1}, 0, node.entries[again])->skipped);
-    RC_ASSERT(replica.digest() == before);
+    RC_ASSERT(digest_of(replica) == before);
   }
-  RC_ASSERT(replica.digest() == node.store.digest());
+  RC_ASSERT(digest_of(replica) == digest_of(node.store));
 }
 
 TEST(Apply, RejectsGapsAndWrongBasesBeforeWriting) {
   Node node;
   node.push("p", {"a"});
-  const std::uint64_t before = node.store.digest();
+  const std::uint64_t before = digest_of(node.store);
   Entry entry;
   entry.now_us = node.now + 1;
   entry.pid_base = 2;
@@ -197,7 +198,7 @@ TEST(Apply, RejectsGapsAndWrongBasesBeforeWriting) {
     Entry broken = entry;
     change(broken);
     EXPECT_FALSE(apply_entry(node.store, EntryIndex{2}, 0, broken));
-    EXPECT_EQ(node.store.digest(), before);
+    EXPECT_EQ(digest_of(node.store), before);
   }
   EXPECT_TRUE(apply_entry(node.store, EntryIndex{2}, 0, entry));
 }

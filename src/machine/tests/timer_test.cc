@@ -6,6 +6,7 @@
 
 #include "machine/tests/harness.h"
 #include "machine/verify/check_state.h"
+#include "support/store_digest.h"
 
 namespace queen::machine::timer_test {
 namespace {
@@ -387,9 +388,9 @@ TEST_F(Timers, CommitOrRollBackWithTransaction) {
   nowhere.group = "g";
   nowhere.offset = 0;
   lost.positions.push_back(nowhere);
-  const auto before = node.store.digest();
+  const auto before = digest_of(node.store);
   EXPECT_EQ(node.one<TransactionOutcome>(lost).reason, "queue_not_found");
-  EXPECT_EQ(node.store.digest(), before);
+  EXPECT_EQ(digest_of(node.store), before);
   lost.positions.clear();
   const auto out = node.one<TransactionOutcome>(lost);
   EXPECT_EQ(out.reason, "");

@@ -7,6 +7,7 @@
 
 #include "machine/tests/harness.h"
 #include "machine/verify/check_state.h"
+#include "support/store_digest.h"
 
 namespace queen::machine::transaction_property_test {
 namespace {
@@ -170,7 +171,7 @@ RC_GTEST_PROP(TransactionProperty, RollbackLeavesNoTrace, ()) {
     RC_ASSERT(encode_entry(*same.entry) == encode_entry(*cycle.entry));
     node.apply(*cycle.entry);
     without.apply(*same.entry);
-    RC_ASSERT(node.store.digest() == without.store.digest());
+    RC_ASSERT(digest_of(node.store) == digest_of(without.store));
   }
   check(node);
   RC_CLASSIFY(rollbacks > 0);
@@ -210,7 +211,7 @@ RC_GTEST_PROP(TransactionProperty, CommitEqualsSeparateCommands, ()) {
     if (!cycle.entry) continue;
     node.apply(*cycle.entry);
     apart.apply(*split.entry);
-    RC_ASSERT(node.store.digest() == apart.store.digest());
+    RC_ASSERT(digest_of(node.store) == digest_of(apart.store));
   }
   check(node);
 }

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "machine/tests/harness.h"
+#include "support/store_digest.h"
 
 namespace queen::machine::transaction_test {
 namespace {
@@ -57,10 +58,10 @@ class Transaction : public ::testing::Test {
   }
   // Runs the transaction, expects it to change nothing, and returns the rollback reason.
   std::string reason_of(TransactionCommand command) {
-    const std::uint64_t before = node.store.digest();
+    const std::uint64_t before = digest_of(node.store);
     const std::size_t entries = node.entries.size();
     const auto out = run(std::move(command));
-    EXPECT_EQ(node.store.digest(), before);
+    EXPECT_EQ(digest_of(node.store), before);
     EXPECT_EQ(node.entries.size(), entries);
     EXPECT_EQ(out.reason.empty(), out.error.empty());
     return out.reason;
@@ -226,13 +227,13 @@ TEST_F(Transaction, FailedRequiredKvOpRollsBackAndReturnsRow) {
   EXPECT_EQ(run(command).reason, "");
   command.kv.ops = {put("a", "6"), marker("m")};
   command.push = pushes({batch_of("q", "p", {"a"})});
-  const std::uint64_t before = node.store.digest();
+  const std::uint64_t before = digest_of(node.store);
   const auto out = run(command);
   EXPECT_EQ(out.reason, "kv_precondition");
   EXPECT_EQ(out.kv.failed_index, 1U);
   EXPECT_EQ(out.kv.failed_reason, "exists");
   EXPECT_EQ(out.kv.failed_row->value, "1");
-  EXPECT_EQ(node.store.digest(), before);
+  EXPECT_EQ(digest_of(node.store), before);
   // Without `required`, the failure is reported per operation and the rest commits.
   command.kv.ops[1].required = false;
   const auto rest = run(command);

@@ -37,12 +37,6 @@ std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key) {
   return LogId{value};
 }
 
-bool meta_is_node_local(BytesView key) {
-  return key == kMetaDurableIndex || key == kMetaQlogDurableIndex || key == kMetaStoreFormat ||
-         key == kMetaJournal || key == kMetaQlogLayout || key.starts_with(kMetaQlogTailPrefix) ||
-         key.starts_with(kMetaQlogFilesPrefix) || key.starts_with(kMetaRowsPrefix);
-}
-
 template <>
 std::optional<CounterKey> parse_key<CounterKey>(BytesView bytes) {
   constexpr std::array kNamesOfScope{0, 2, 1, 3};

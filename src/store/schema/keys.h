@@ -35,9 +35,6 @@ Bytes meta_qlog_files(LogId log);
 Bytes meta_rows(Keyspace keyspace);
 // Parses the log id after `prefix` in a `qlog_tail/` or `qlog_files/` key.
 std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key);
-// True for rows that differ between nodes at one applied index: durable_index, qlog_durable_index,
-// qlog_tail/, qlog_files/, qlog_layout, journal, rows/, store_format.
-bool meta_is_node_local(BytesView key);
 
 struct QueueKey {
   std::string tenant, queue;

@@ -13,6 +13,7 @@
 #include "store/tests/lmdb_test_util.h"
 #include "store/tests/model.h"
 #include "support/memory_checkpoint.h"
+#include "support/store_digest.h"
 
 namespace queen::store::checkpoint_test {
 namespace {
@@ -79,7 +80,7 @@ class CheckpointOnDisk : public ::testing::Test {
 TEST_F(CheckpointOnDisk, LoadRestoresEveryRow) {
   Store loaded;
   EXPECT_EQ(boot(folder_, loaded), "");
-  EXPECT_EQ(loaded.digest(), store_.digest());
+  EXPECT_EQ(digest_of(loaded), digest_of(store_));
   for (std::size_t i = 0; i < kKeyspaceCount; ++i)
     EXPECT_EQ(loaded.rows(static_cast<Keyspace>(i)), store_.rows(static_cast<Keyspace>(i)))
         << kKeyspaceNames[i];
@@ -183,14 +184,14 @@ TEST_F(CheckpointOnDisk, ForeignFileIsRejectedByPath) {
 // A truncated file must be rejected without SIGBUS, or load completely if only free pages were lost.
 TEST_F(CheckpointOnDisk, EveryTruncationIsRejectedOrHarmless) {
   const std::string whole = bytes_of(folder_.file());
-  const std::uint64_t expected = store_.digest();
+  const std::uint64_t expected = digest_of(store_);
   int rejected = 0;
   for (std::size_t size = whole.size() - 1; size > 0; size -= std::min<std::size_t>(size, 1500)) {
     replace_file(folder_.file(), whole.substr(0, size));
     Store loaded;
     const std::string error = boot(folder_, loaded);
     if (error.empty()) {
-      EXPECT_EQ(loaded.digest(), expected) << size;
+      EXPECT_EQ(digest_of(loaded), expected) << size;
       continue;
     }
     EXPECT_THAT(error, AllOf(HasSubstr(folder_.file()), HasSubstr("truncated"))) << size;
@@ -204,8 +205,8 @@ TEST_F(CheckpointOnDisk, EveryTruncationIsRejectedOrHarmless) {
 // meta page if LMDB falls back to the older one, which here describes an empty file.
 TEST_F(CheckpointOnDisk, EveryCorruptByteIsRejectedOrHarmless) {
   const std::string whole = bytes_of(folder_.file());
-  const std::uint64_t expected = store_.digest();
-  const std::uint64_t empty = Store().digest();
+  const std::uint64_t expected = digest_of(store_);
+  const std::uint64_t empty = digest_of(Store());
   SeededRandom random(11);
   int rejected = 0;
   for (int i = 0; i < 1500; ++i) {
@@ -221,7 +222,7 @@ TEST_F(CheckpointOnDisk, EveryCorruptByteIsRejectedOrHarmless) {
       ++rejected;
       continue;
     }
-    EXPECT_TRUE(loaded.digest() == expected || loaded.digest() == empty) << at;
+    EXPECT_TRUE(digest_of(loaded) == expected || digest_of(loaded) == empty) << at;
   }
   EXPECT_GT(rejected, 300);
 }
@@ -253,7 +254,7 @@ TEST_F(CheckpointOnDisk, CorruptBranchesAreRejectedBeforeTheyAreWrittenTo) {
     }
     Store again;
     EXPECT_EQ(boot(folder_, again), "") << at;
-    EXPECT_EQ(again.digest(), store_.digest()) << at;
+    EXPECT_EQ(digest_of(again), digest_of(store_)) << at;
   }
   EXPECT_GT(rejected, 50);
 }
@@ -279,14 +280,14 @@ TEST(Checkpoint, PagesPassTheCheckAfterAnyHistory) {
     file->reset();
     Store loaded;
     ASSERT_EQ(boot(folder, loaded), "") << round;
-    ASSERT_EQ(loaded.digest(), store.digest()) << round;
+    ASSERT_EQ(digest_of(loaded), digest_of(store)) << round;
   }
 }
 
 TEST_F(CheckpointOnDisk, CorruptRowAbortsWholeWrite) {
   auto file = open_small(folder_);
   ASSERT_TRUE(file);
-  const std::uint64_t before = store_.digest();
+  const std::uint64_t before = digest_of(store_);
   Store changed;
   changed.put(Keyspace::queues, queue_, "new");
   changed.put(Keyspace::kv, "k", "v");
@@ -299,7 +300,7 @@ TEST_F(CheckpointOnDisk, CorruptRowAbortsWholeWrite) {
               AllOf(HasSubstr("keyspace kv"), HasSubstr("checksum does not match in memory")));
   Store loaded;
   ASSERT_TRUE((*file)->load(loaded));
-  EXPECT_EQ(loaded.digest(), before);
+  EXPECT_EQ(digest_of(loaded), before);
 }
 
 TEST_F(CheckpointOnDisk, FreshOnlyUntilTheFirstCheckpoint) {
@@ -341,7 +342,7 @@ TEST(Checkpoint, FullMapFailsWithoutModifyingFile) {
   Store store;
   store.put(Keyspace::kv, "a", "1");
   write_all(**file, store);
-  const std::uint64_t before = store.digest();
+  const std::uint64_t before = digest_of(store);
   for (int i = 0; i < 2000; ++i) store.put(Keyspace::kv, "k" + std::to_string(i), Bytes(1000, 'v'));
   const Delta delta = store.take_delta();
   const Status written = (*file)->write(delta);
@@ -350,7 +351,7 @@ TEST(Checkpoint, FullMapFailsWithoutModifyingFile) {
   EXPECT_THAT(written.error().what, HasSubstr("the next open makes it larger"));
   Store loaded;
   ASSERT_TRUE((*file)->load(loaded));
-  EXPECT_EQ(loaded.digest(), before);
+  EXPECT_EQ(digest_of(loaded), before);
   store.requeue_delta(delta);
   file->reset();
   auto larger = detail::open_lmdb(folder.store(), {8 << 20, true}, quiet());
@@ -386,7 +387,7 @@ TEST(Checkpoint, MapGrowsBeforeItIsFull) {
   EXPECT_GT((*file)->usage().used_bytes, 4U << 20);
   Store loaded;
   ASSERT_TRUE((*file)->load(loaded));
-  EXPECT_EQ(loaded.digest(), store.digest());
+  EXPECT_EQ(digest_of(loaded), digest_of(store));
 }
 
 // Uses page-sized values under random keys to exceed LMDB's limit of 131,071 dirty pages.
@@ -450,7 +451,7 @@ RC_GTEST_PROP(Checkpoint, RandomHistoryRoundTrips, ()) {
   }
   Store loaded;
   RC_ASSERT(file->load(loaded).has_value());
-  RC_ASSERT(loaded.digest() == store.digest());
+  RC_ASSERT(digest_of(loaded) == digest_of(store));
 }
 
 TEST(Checkpoint, KeysAreNamedInHexAndPrintableUpTo96Bytes) {

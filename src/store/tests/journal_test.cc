@@ -14,6 +14,7 @@
 #include "store/scrub.h"
 #include "store/tests/golden.h"
 #include "store/tests/lmdb_test_util.h"
+#include "support/store_digest.h"
 
 namespace queen::store::journal_test {
 namespace {
@@ -91,7 +92,7 @@ class JournalTest : public ::testing::Test {
   std::size_t expect_state() {
     Store booted, offline;
     EXPECT_TRUE(file_->load(booted));
-    EXPECT_EQ(booted.digest(), store_.digest());
+    EXPECT_EQ(digest_of(booted), digest_of(store_));
     EXPECT_TRUE(scrub());
     FindingList found;
     std::size_t runs = 0;
@@ -100,7 +101,7 @@ class JournalTest : public ::testing::Test {
       EXPECT_TRUE(row.of_file || offline.load(row.keyspace, row.key, row.value, row.checksum));
     });
     for (const Finding& finding : found.all) ADD_FAILURE() << finding.what;
-    EXPECT_EQ(offline.digest(), store_.digest());
+    EXPECT_EQ(digest_of(offline), digest_of(store_));
     EXPECT_EQ(info.value().rows[static_cast<std::size_t>(Keyspace::kv)], store_.rows(Keyspace::kv));
     return runs;
   }
@@ -160,7 +161,7 @@ TEST_F(JournalTest, ARewriteDuringAFoldAndAScrubKeepsTheRowsAndNoDeletedBytes) {
   reopen();
   Store loaded;
   ASSERT_TRUE(file_->load(loaded));
-  EXPECT_EQ(loaded.digest(), store_.digest());
+  EXPECT_EQ(digest_of(loaded), digest_of(store_));
 }
 
 TEST_F(JournalTest, TakesScatteredRowsAndWhateverFollowsThem) {

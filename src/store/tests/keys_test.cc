@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "store/schema/tables.h"
 #include "store/tests/golden.h"
+#include "support/store_digest.h"
 
 namespace queen::store::keys_test {
 namespace {

@@ -11,6 +11,7 @@
 #include "store/schema/tables.h"
 #include "store/table/table.h"
 #include "store/tests/model.h"
+#include "support/store_digest.h"
 
 namespace queen::store::store_test {
 namespace {
@@ -330,9 +331,9 @@ TEST(Digest, ExcludesNodeLocalRows) {
   b.put(Keyspace::meta, kMetaAppliedIndex, encode_meta_u64(5));
   a.put(Keyspace::meta, kMetaDurableIndex, encode_meta_u64(4));
   a.put(Keyspace::meta, meta_qlog_tail(LogId{3}), encode_meta_u64(4));
-  EXPECT_EQ(a.digest(), b.digest());
+  EXPECT_EQ(digest_of(a), digest_of(b));
   b.put(Keyspace::meta, kMetaAppliedIndex, encode_meta_u64(6));
-  EXPECT_NE(a.digest(), b.digest());
+  EXPECT_NE(digest_of(a), digest_of(b));
 }
 
 TEST(Digest, DistinguishesTableKeyAndValueBoundaries) {
@@ -340,10 +341,10 @@ TEST(Digest, DistinguishesTableKeyAndValueBoundaries) {
   Store b;
   a.put(Keyspace::kv, "ab", "c");
   b.put(Keyspace::kv, "a", "bc");
-  EXPECT_NE(a.digest(), b.digest());
+  EXPECT_NE(digest_of(a), digest_of(b));
   Store c;
   c.put(Keyspace::timers, "ab", "c");
-  EXPECT_NE(a.digest(), c.digest());
+  EXPECT_NE(digest_of(a), digest_of(c));
 }
 
 TEST(Digest, IsIndependentOfWriteHistory) {
@@ -353,7 +354,7 @@ TEST(Digest, IsIndependentOfWriteHistory) {
   for (int i = 999; i >= 0; --i) b.put(kSpace, "k" + std::to_string(i), "w");
   for (int i = 500; i < 1000; ++i) b.erase(kSpace, "k" + std::to_string(i));
   for (int i = 0; i < 500; ++i) b.put(kSpace, "k" + std::to_string(i), "v");
-  EXPECT_EQ(a.digest(), b.digest());
+  EXPECT_EQ(digest_of(a), digest_of(b));
 }
 
 // The writer changes two rows under one lock. Readers must never see only one of the changes.

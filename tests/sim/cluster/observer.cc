@@ -7,6 +7,7 @@
 #include "machine/model/command_codec.h"
 #include "replica/raft/peers/peer_message.h"
 #include "replica/raft/state_files.h"
+#include "support/store_digest.h"
 
 namespace queen::sim {
 
@@ -43,12 +44,12 @@ void ClusterObserver::check_applied(NodeId id, SimNode& node) {
 }
 
 void ClusterObserver::compare_stores() {
-  const auto digest_of = [](SimNode* node) {
-    return node->broker().queries().state().rows().read()->digest();
+  const auto digest_on = [](SimNode* node) {
+    return digest_of(*node->broker().queries().state().rows().read());
   };
-  const std::uint64_t first = digest_of(access_.nodes.front());
+  const std::uint64_t first = digest_on(access_.nodes.front());
   for (std::size_t i = 1; i < access_.nodes.size(); ++i)
-    if (digest_of(access_.nodes[i]) != first)
+    if (digest_on(access_.nodes[i]) != first)
       trace_.violate("nodes have the same rows", "nodes 1 and {} differ at entry {}", i + 1, applied());
 }
 
