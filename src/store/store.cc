@@ -122,7 +122,7 @@ void Store::put(Keyspace keyspace, BytesView key, BytesView value) {
   const std::size_t rows = table.rows(), value_bytes = table.value_bytes();
   const std::uint64_t checksum = row_checksum(keyspace, key, value);
   state_->write_sum += checksum;
-  table.put(key, value, checksum, detail::Dirty::yes);
+  table.put(key, value, checksum);
   const bool inserted = table.rows() > rows;
   const std::int64_t bytes = inserted ? charged_bytes(key.size() + value.size())
                                       : static_cast<std::int64_t>(table.value_bytes() - value_bytes);
@@ -150,8 +150,8 @@ detail::MemoryAccounts Store::count_accounts() const {
   detail::MemoryAccounts out;
   charge_typed(out);
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-    state_->tables[i].scan({}, {}, [&](BytesView key, BytesView value) {
-      out.charge(static_cast<Keyspace>(i), key, value, charged_bytes(key.size() + value.size()));
+    state_->tables[i].scan({}, {}, [&](BytesView key, const detail::Table::RowRef& row) {
+      out.charge(static_cast<Keyspace>(i), key, row.value, charged_bytes(key.size() + row.value.size()));
       return true;
     });
   }
@@ -176,8 +176,7 @@ void Store::end_load() {
 }
 
 void Store::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const {
-  if (state_->verify_reads == VerifyReads::no) return state_->table(keyspace).scan(prefix, from, visit);
-  state_->table(keyspace).scan_rows(prefix, from, [&](BytesView key, const detail::Table::RowRef& row) {
+  state_->table(keyspace).scan(prefix, from, [&](BytesView key, const detail::Table::RowRef& row) {
     state_->verify_read(keyspace, key, row);
     return visit(key, row.value);
   });
@@ -199,7 +198,7 @@ Status Store::load(Keyspace keyspace, BytesView key, BytesView value, std::uint6
   INVARIANT(!key.empty() && key.size() <= kKeyBytesMax, "key of {} bytes in {}", key.size(),
             name_of(keyspace));
   if (kind_of(keyspace) == TableKind::typed) return load_typed(keyspace, key, value);
-  state_->table(keyspace).append({key, value, checksum});
+  state_->table(keyspace).append(key, value, checksum);
   return {};
 }
 
@@ -294,21 +293,20 @@ Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_
   VerifyProgress out;
   std::optional<Error> damage;
   Bytes last = from.after;
-  state_->table(from.keyspace)
-      .scan_rows({}, from.after, [&](BytesView key, const detail::Table::RowRef& row) {
-        if (key == from.after) return true;
-        if (out.rows == rows_max) {
-          out.next = ScanPosition{from.keyspace, last};
-          return false;
-        }
-        if (row_checksum(from.keyspace, key, row.value) != row.checksum)
-          damage = row_corruption(from.keyspace, key, "checksum does not match in memory");
-        else if (key <= last)
-          damage = row_corruption(from.keyspace, key, "keys are out of order in memory");
-        ++out.rows;
-        last = key;
-        return !damage;
-      });
+  state_->table(from.keyspace).scan({}, from.after, [&](BytesView key, const detail::Table::RowRef& row) {
+    if (key == from.after) return true;
+    if (out.rows == rows_max) {
+      out.next = ScanPosition{from.keyspace, last};
+      return false;
+    }
+    if (row_checksum(from.keyspace, key, row.value) != row.checksum)
+      damage = row_corruption(from.keyspace, key, "checksum does not match in memory");
+    else if (key <= last)
+      damage = row_corruption(from.keyspace, key, "keys are out of order in memory");
+    ++out.rows;
+    last = key;
+    return !damage;
+  });
   if (damage) return std::move(*damage);
   if (!out.next) out.next = next_table(from.keyspace);
   return out;

@@ -44,9 +44,7 @@ class CheckpointFile {
 
   // Verifies up to `rows_max` stored rows or journal blocks after `from` in one read transaction. The default
   // does nothing. Errors: corrupt (names the keyspace, key and cause), unavailable.
-  virtual Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) {
-    static_cast<void>(from);
-    static_cast<void>(rows_max);
+  virtual Result<VerifyProgress> verify(const ScanPosition& /*from*/, std::size_t /*rows_max*/) {
     return VerifyProgress{};
   }
   // Returns true if no checkpoint has ever been written to the file.

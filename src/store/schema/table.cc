@@ -2,16 +2,10 @@
 
 #include "base/invariant.h"
 #include "store/schema/keys.h"
+#include "store/table/key_order.h"
 
 namespace queen::store {
 namespace {
-
-// Returns the smallest key greater than every key with `prefix`, or an empty key if there is none.
-Bytes prefix_successor(Bytes prefix) {
-  while (!prefix.empty() && prefix.back() == '\xFF') prefix.pop_back();
-  if (!prefix.empty()) prefix.back() = static_cast<char>(static_cast<unsigned char>(prefix.back()) + 1);
-  return prefix;
-}
 
 // Returns the first `limit` keys that have the bytes `owner` in their owner field.
 std::vector<Bytes> keys_with_owner(const AnyTable& table, const View& view, BytesView owner,
@@ -28,7 +22,7 @@ std::vector<Bytes> keys_with_owner(const AnyTable& table, const View& view, Byte
         return found.size() < limit;
       }
       // Seek to the owner's rows under this head, or to the next head if the scan is past them.
-      next = rest < owner ? Bytes(head).append(owner) : prefix_successor(Bytes(head));
+      next = rest < owner ? Bytes(head).append(owner) : detail::prefix_successor(head).value_or(Bytes());
       return false;
     });
     if (next.empty()) break;

@@ -183,7 +183,7 @@ std::optional<Table::RowRef> Table::find(BytesView key) const {
   return RowRef{block.value_at(position.index), block.checksum_at(position.index)};
 }
 
-void Table::put(BytesView key, BytesView value, std::uint64_t checksum, Dirty dirty) {
+void Table::put(BytesView key, BytesView value, std::uint64_t checksum) {
   Location at = blocks_.find(key);
   Block* block = &blocks_.block(at);
   auto position = block->find(key);
@@ -191,11 +191,9 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum, Dirty di
   if (position.exact) {
     const std::size_t old_bytes = block->value_at(position.index).size();
     value_bytes_ -= old_bytes;
-    if (dirty == Dirty::yes) {
-      const bool counted = block->mark_at(position.index) == generation_;
-      dirty_value_bytes_ += value.size() - (counted ? std::min(old_bytes, value.size()) : 0);
-      record_change(*block, position.index, key);
-    }
+    const bool counted = block->mark_at(position.index) == generation_;
+    dirty_value_bytes_ += value.size() - (counted ? std::min(old_bytes, value.size()) : 0);
+    record_change(*block, position.index, key);
     block->replace(position.index, value, checksum);
     if (block->overfull()) split(at, block->count() / 2);
     return;
@@ -205,9 +203,8 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum, Dirty di
     block = &blocks_.block(at);
     position = block->find(key);
   }
-  block->insert(position.index, key, value, checksum, dirty == Dirty::yes ? generation_ : Mark::clean);
+  block->insert(position.index, key, value, checksum, generation_);
   ++rows_;
-  if (dirty == Dirty::no) return;
   dirty_.add(key);
   dirty_value_bytes_ += value.size();
 }
@@ -252,16 +249,16 @@ Table::Location Table::split(Location at, std::size_t index) {
   return blocks_.insert_after(at, separator(last, first), std::move(right));
 }
 
-void Table::append(const NewRow& row) {
+void Table::append(BytesView key, BytesView value, std::uint64_t checksum) {
   Location at = blocks_.last();
-  INVARIANT(blocks_.block(at).ends_below(row.key), "rows are loaded out of order");
-  if (blocks_.block(at).count() != 0 && blocks_.block(at).bytes_with(row.key, row.value) > kBlockBytes) {
+  INVARIANT(blocks_.block(at).ends_below(key), "rows are loaded out of order");
+  if (blocks_.block(at).count() != 0 && blocks_.block(at).bytes_with(key, value) > kBlockBytes) {
     blocks_.block(at).shrink_to_fit();
-    at = add_block_after(at, row.key);
+    at = add_block_after(at, key);
   }
   Block& block = blocks_.block(at);
-  block.insert(block.count(), row.key, row.value, row.checksum, Mark::clean);
-  value_bytes_ += row.value.size();
+  block.insert(block.count(), key, value, checksum, Mark::clean);
+  value_bytes_ += value.size();
   ++rows_;
 }
 
@@ -303,7 +300,7 @@ void Table::shrink(Location at) {
   blocks_.erase(successor);
 }
 
-void Table::scan_rows(BytesView prefix, BytesView from, const VisitRow& visit) const {
+void Table::scan(BytesView prefix, BytesView from, const VisitRow& visit) const {
   const BytesView start = std::max(prefix, from);
   Location at = blocks_.find(start);
   std::size_t index = blocks_.block(at).find(start).index;
@@ -316,10 +313,6 @@ void Table::scan_rows(BytesView prefix, BytesView from, const VisitRow& visit) c
     }
     index = 0;
   } while (blocks_.next(at));
-}
-
-void Table::scan(BytesView prefix, BytesView from, const View::Visit& visit) const {
-  scan_rows(prefix, from, [&visit](BytesView key, const RowRef& row) { return visit(key, row.value); });
 }
 
 std::optional<View::Row> Table::last_at_or_below(BytesView prefix, BytesView to) const {

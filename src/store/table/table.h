@@ -89,8 +89,6 @@ class KeyList {
   std::vector<std::size_t> ends_;
 };
 
-enum class Dirty : bool { no, yes };
-
 // Changes are grouped into generations. Starting a delta ends the current generation, whose rows are then
 // collected while writes continue. A row modified before it is collected has its old value saved first.
 class Table {
@@ -100,24 +98,18 @@ class Table {
     std::uint64_t checksum = 0;
   };
   std::optional<RowRef> find(BytesView key) const;
-  // Dirty::yes includes the key in the next delta.
-  void put(BytesView key, BytesView value, std::uint64_t checksum, Dirty dirty);
+  // These include the key in the next delta.
+  void put(BytesView key, BytesView value, std::uint64_t checksum);
   bool erase(BytesView key);
-  void scan(BytesView prefix, BytesView from, const View::Visit& visit) const;
-  // Like scan(), but also passes the checksum.
-  using VisitRow = std::function<bool(BytesView key, const RowRef& row)>;
-  void scan_rows(BytesView prefix, BytesView from, const VisitRow& visit) const;
+  // Like View::scan(), but also passes the checksum.
+  using VisitRow = FunctionRef<bool(BytesView key, const RowRef& row)>;
+  void scan(BytesView prefix, BytesView from, const VisitRow& visit) const;
   std::optional<View::Row> last_at_or_below(BytesView prefix, BytesView to) const;
   std::size_t rows() const { return rows_; }
   std::size_t value_bytes() const { return value_bytes_; }
 
   // Bulk loading. append() requires a key greater than all existing ones and does not mark it dirty.
-  struct NewRow {
-    BytesView key;
-    BytesView value;
-    std::uint64_t checksum = 0;
-  };
-  void append(const NewRow& row);
+  void append(BytesView key, BytesView value, std::uint64_t checksum);
 
   // Ends the generation and returns its changed keys. The previous one must be fully collected.
   KeyList end_generation();

@@ -390,7 +390,7 @@ TEST(Table, PerRowOverheadIsSmall) {
   detail::Table table;
   constexpr std::size_t kRows = 20'000;
   for (std::size_t i = 0; i < kRows; ++i)
-    table.put(kQueues.key(kDefaultTenant, "queue-name") + kPartitions.key(Pid{i}), {}, 0, detail::Dirty::no);
+    table.put(kQueues.key(kDefaultTenant, "queue-name") + kPartitions.key(Pid{i}), {}, 0);
   EXPECT_LT(table.block_bytes() / kRows, 20U);
   EXPECT_GT(kRows / table.blocks(), 100U);
 }
