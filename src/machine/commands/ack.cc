@@ -74,13 +74,7 @@ std::optional<ColdRead> lake_ahead(const View& view, const AckTarget& target, co
     return std::nullopt;
   if (head.on_redriven() && has_redriven_copy(view, target.pid, target.group.name.view(), from))
     return std::nullopt;
-  return ColdRead{ColdRead::Kind::appends,
-                  target.pid,
-                  target.queue.hash,
-                  from,
-                  std::min(to, target.partition.rows_start - 1),
-                  0,
-                  0};
+  return target.read_evicted(from, to);
 }
 
 // Returns a read for the cold offsets that resolve_ahead() or accept_retried_ack() will search, if any.

@@ -27,6 +27,10 @@ struct AckTarget {
   const store::QueueRow& options() const { return *queue.row; }
   Place place(std::int64_t offset) const { return place_of(queue, partition, offset); }
   bool only_in_lake(std::int64_t offset) const { return place(offset) == Place::maybe_in_lake; }
+  // Returns a read of the appends in [from, to] whose rows are evicted.
+  ColdRead read_evicted(std::int64_t from, std::int64_t to) const {
+    return {ColdRead::Kind::appends, pid, queue.hash, from, std::min(to, partition.rows_start - 1), 0, 0};
+  }
 };
 
 // A value for each item of a target. Among many partitions, most targets have few.

@@ -55,11 +55,7 @@ ItemOffsets resolve_among(const AckTarget& target, const auto& each_hash) {
 }  // namespace
 
 std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to) {
-  ColdRead cold_read;
-  cold_read.pid = target.pid;
-  cold_read.queue_id = target.queue.hash;
-  cold_read.from = std::max(from, target.partition.txns_start);
-  cold_read.to = std::min(to, target.partition.rows_start - 1);
+  const ColdRead cold_read = target.read_evicted(std::max(from, target.partition.txns_start), to);
   if (cold_read.from > cold_read.to) return std::nullopt;
   return cold_read;
 }
@@ -85,13 +81,7 @@ std::optional<ColdRead> cold_look_back(const AckTarget& target) {
   const std::int64_t committed = target.cursor.committed;
   if (const auto from = std::max<std::int64_t>(committed - kDuplicateAckLakeMessages + 1, 0);
       target.only_in_lake(from))
-    return ColdRead{ColdRead::Kind::appends,
-                    target.pid,
-                    target.queue.hash,
-                    from,
-                    std::min(committed, target.partition.rows_start - 1),
-                    0,
-                    0};
+    return target.read_evicted(from, committed);
   return cold_part(target, committed - kDuplicateAckMessages + 1, committed);
 }
 
