@@ -125,8 +125,7 @@ Status erase_position(const EffectContext& context, const store::DeadLetterRow& 
   return {};
 }
 
-}  // namespace
-
+// Erases a dead letter and its `dlq_by_pos` entry, and updates the queue's counter.
 Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
                          const Uuid& dlq_id) {
   const store::KeyOf<store::DlqKey> key{tenant, queue, dlq_id};
@@ -137,6 +136,25 @@ Status erase_dead_letter(const EffectContext& context, std::string_view tenant, 
   if (Status status = erase_position(context, **dead_letter, dlq_id); !status) return status;
   if (const store::Queue* owner = context.view.find_queue(tenant, queue))
     add_to_counter(context.view, owner->id, &store::QueueCounters::dead_letters, -1);
+  return {};
+}
+
+}  // namespace
+
+Status erase_dead_letters(const EffectContext& context, store::QueueId queue, Pid pid,
+                          std::pair<std::int64_t, std::int64_t> offsets, std::size_t limit) {
+  std::vector<Uuid> to_erase;
+  const auto take = [&](const store::DlqByPosKey& position, const std::vector<Uuid>& ids) {
+    if (position.offset < offsets.first || position.offset >= offsets.second) return true;
+    for (const Uuid& id : ids)
+      if (to_erase.size() < limit) to_erase.push_back(id);
+    return to_erase.size() < limit;
+  };
+  if (Status read = store::kDlqByPos.try_each(context.view, store::kDlqByPos.prefix(pid), {}, take); !read)
+    return read;
+  const store::Queue& owner = *context.view.queue(queue);
+  for (const Uuid& id : to_erase)
+    if (Status status = erase_dead_letter(context, owner.tenant, owner.name, id); !status) return status;
   return {};
 }
 
@@ -174,17 +192,9 @@ Status run(const EffectContext& context, const GroupDelete& effect) {
 Status run(const EffectContext& context, const PartitionDelete& effect) {
   const auto partition = context.view.partition(effect.pid);
   if (!partition) return {};
-  const store::Queue& queue = *context.view.queue(partition->queue);
-  std::vector<Uuid> dead_letters;
-  const auto add = [&](const std::vector<Uuid>& ids) {
-    std::ranges::copy(ids, std::back_inserter(dead_letters));
-  };
-  if (Status read = store::kDlqByPos.try_each(context.view, store::kDlqByPos.prefix(effect.pid), {}, add);
-      !read)
-    return read;
-  for (const Uuid& dead_letter : dead_letters)
-    if (Status status = erase_dead_letter(context, queue.tenant, queue.name, dead_letter); !status)
-      return status;
+  if (Status status = erase_dead_letters(context, partition->queue, effect.pid, {-1, INT64_MAX}, kAll);
+      !status)
+    return status;
   erase_rows_of(context.view, effect.pid, kAll, [](const AnyTable&) { return true; });
   erase_partition(context.view, effect.pid);
   erase_cursors(context.view, effect.pid, kAll);

@@ -6,27 +6,6 @@
 #include "machine/apply/run_effect.h"
 
 namespace queen::machine::detail {
-namespace {
-
-Status erase_dead_letters(const EffectContext& context, const store::Partition& partition, Pid pid,
-                          std::uint32_t dead_letters_max) {
-  std::vector<Uuid> to_erase;
-  if (dead_letters_max == 0) return {};
-  const auto take = [&](const store::DlqByPosKey& position, const std::vector<Uuid>& ids) {
-    if (position.offset < 0 || position.offset >= partition.log_start) return true;
-    for (const Uuid& id : ids)
-      if (to_erase.size() < dead_letters_max) to_erase.push_back(id);
-    return to_erase.size() < dead_letters_max;
-  };
-  if (Status read = store::kDlqByPos.try_each(context.view, store::kDlqByPos.prefix(pid), {}, take); !read)
-    return read;
-  const store::Queue& queue = *context.view.queue(partition.queue);
-  for (const Uuid& id : to_erase)
-    if (Status status = erase_dead_letter(context, queue.tenant, queue.name, id); !status) return status;
-  return {};
-}
-
-}  // namespace
 
 Status run(const EffectContext& context, const Watermark& effect) {
   auto found = context.view.partition(effect.pid);
@@ -51,8 +30,9 @@ Status run(const EffectContext& context, const Watermark& effect) {
   }
   if (evicts_rows) context.view.drop_appends(effect.pid, partition.rows_start);
   context.view.put_partition(effect.pid, partition);
-  if (!deletes_messages) return {};
-  return erase_dead_letters(context, partition, effect.pid, effect.dead_letters_max);
+  if (!deletes_messages || effect.dead_letters_max == 0) return {};
+  return erase_dead_letters(context, partition.queue, effect.pid, {0, partition.log_start},
+                            effect.dead_letters_max);
 }
 
 }  // namespace queen::machine::detail

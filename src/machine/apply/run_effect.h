@@ -52,9 +52,9 @@ Error fatal(std::string what);
 void add_to_counter(View& view, store::QueueId queue, std::int64_t store::QueueCounters::* counter,
                     std::int64_t amount);
 
-// Erases a dead letter and its `dlq_by_pos` entry, and updates the queue's counter.
-Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
-                         const Uuid& dlq_id);
+// Erases up to `limit` of the partition's dead letters whose offsets are in the half-open range.
+Status erase_dead_letters(const EffectContext& context, store::QueueId queue, Pid pid,
+                          std::pair<std::int64_t, std::int64_t> offsets, std::size_t limit);
 // Erases a trace event and its entries in `trace_names` and `trace_expiry`.
 Status erase_trace(View& view, BytesView key);
 
