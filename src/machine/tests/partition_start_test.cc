@@ -119,6 +119,20 @@ TEST_F(PartitionStart, ARepeatedErasureLeavesTheBytesOfLaterMessages) {
   expect_bytes(later);
 }
 
+// The result of a cold read may come from another node, with a forwarded command.
+TEST_F(PartitionStart, AColdStartBeyondTheEndCountsAsTheEnd) {
+  append(100);
+  append(1);
+  evict_rows();
+  EraseCommand erase;
+  erase.queue = "q";
+  erase.partition = "0";
+  erase.before = row().last_created_at;
+  const ColdRead read = one<EraseOutcome>(erase).cold_reads.at(0);
+  erase.cold.starts.push_back({read, 1'000, 0});
+  EXPECT_EQ(step(erase).row.value().end_offset, 101U);
+}
+
 // A directory of release 0.1 can have such a count.
 TEST_F(PartitionStart, APurgeWaitsForTheSinkEvenIfNoBytesAreCounted) {
   append(80);

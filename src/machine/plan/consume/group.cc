@@ -166,7 +166,7 @@ std::optional<std::int64_t> first_retained_since(const View& view, const ColdDat
       continue;
     // The earlier read found no match, and more rows have been evicted since.
     if (start.offset > start.cold_read.to && start.cold_read.to < cold_read.to) continue;
-    return std::max(start.offset, oldest);
+    return std::clamp(start.offset, oldest, partition.last_offset + 1);
   }
   return std::nullopt;
 }
