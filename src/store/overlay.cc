@@ -244,7 +244,7 @@ void Overlay::set_epoch(std::uint64_t epoch) {
   drop_savepoint();
   if (current_.writes && current_.writes->all().empty()) epochs_.pop_back();
   current_ = {epoch, nullptr};
-  set_typed_epoch(epoch);
+  epoch_ = epoch;
 }
 
 void Overlay::prune(std::uint64_t applied) {

@@ -438,10 +438,6 @@ void TypedOverlay::drop_appends(Pid pid, std::int64_t offset) {
   if (below > 0) rows_->dropped_below.write(pid.value, epoch_) = below;
 }
 
-void TypedOverlay::set_typed_epoch(std::uint64_t epoch) {
-  epoch_ = epoch;
-}
-
 void TypedOverlay::prune_typed(std::uint64_t applied) {
   rows_->each([&](auto& table) { table.prune(applied); });
 }

@@ -53,7 +53,6 @@ class TypedOverlay : public View {
   explicit TypedOverlay(const View& base);
 
   // As the methods of Overlay.
-  void set_typed_epoch(std::uint64_t epoch);
   void prune_typed(std::uint64_t applied);
   void clear_typed();
   void typed_savepoint();
@@ -61,6 +60,7 @@ class TypedOverlay : public View {
   std::size_t typed_changes() const;
 
   const View& base_;
+  std::uint64_t epoch_ = 0;
   Growth typed_growth_;  // since the savepoint
   mutable std::uint64_t operations_ = 0;
 
@@ -72,7 +72,6 @@ class TypedOverlay : public View {
   NextDue scan_ready(const Group& group, Pid from, Pid end, std::int64_t now_us) const;
 
   std::unique_ptr<Rows> rows_;
-  std::uint64_t epoch_ = 0;
   std::uint64_t next_id_ = 0, saved_next_id_ = 0;
 };
 
