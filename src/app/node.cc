@@ -263,8 +263,8 @@ void Node::serve_kafka(const api::RaftGroups& groups) {
 
 void Node::serve() {
   heap_executor_ = std::make_unique<ThreadExecutor>("queen-heap", clock_);
-  brokers_.all().front()->admin().jobs().add("heap-trim", Runs::on_every_node, *heap_executor_, Pace::none,
-                                             &Node::watch_heap, this);
+  Jobs& jobs = brokers_.all().front()->admin().jobs();
+  jobs.add("heap-trim", Runs::on_every_node, *heap_executor_, Pace::none, &Node::watch_heap, this);
   api_timers_ = std::make_unique<ThreadExecutor>("queen-calls", clock_);
   parsers_ = std::make_unique<ThreadPool>("queen-parse", settings_.http.threads + 1);
   auto routes = std::make_shared<auth::RouteTable>();
@@ -294,7 +294,8 @@ void Node::serve() {
   ops::add_routes(*routes, groups.brokers, std::string(kVersion), std::move(extensions));
   dashboard::add_routes(*routes);
   if (serves_broker_routes())
-    security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name);
+    security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name,
+                      jobs);
   broker_routes_ = std::move(routes);
   serve_kafka(groups);
   if (proxy_) {

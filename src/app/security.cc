@@ -16,13 +16,13 @@ void Security::warn_if_open(const http::ServerSettings& listener) const {
               "or set QUEEN_BIND_ADDR=127.0.0.1"}});
 }
 
-void Security::protect(auth::RouteTable& routes, auth::TenantHeader tenant_header,
-                       std::string_view server_id) {
+void Security::protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id,
+                       Jobs& jobs) {
   const auto authentication = settings_.jwt ? auth::Authentication::on : auth::Authentication::off;
   auth::add_identity_routes(routes, authentication, tenant_header, server_id);
   auth::BrokerGuardParts parts{routes.access, {}};
   if (settings_.jwt) {
-    start_verifier(*settings_.jwt);
+    start_verifier(*settings_.jwt, jobs);
     parts.skip_paths = settings_.jwt->skip_paths;
     parts.verifier = verifier_.get();
     parts.jwks = jwks_.get();
@@ -32,10 +32,10 @@ void Security::protect(auth::RouteTable& routes, auth::TenantHeader tenant_heade
                                              auth::make_broker_guard(std::move(parts), audit_log)));
 }
 
-void Security::start_verifier(const auth::JwtSettings& jwt) {
+void Security::start_verifier(const auth::JwtSettings& jwt, Jobs& jobs) {
   if (jwt.jwks) {
     jwks_ = std::make_unique<auth::Jwks>(
-        std::make_unique<ThreadExecutor>("queen-jwks", clock_),
+        jobs, std::make_unique<ThreadExecutor>("queen-jwks", clock_),
         [location = *jwt.jwks](const std::atomic<bool>& cancelled) {
           return auth::download_jwks(location, cancelled);
         },

@@ -23,8 +23,9 @@ class Security {
 
   // Logs a warning if other machines can reach the listener and it requires no token.
   void warn_if_open(const http::ServerSettings& listener) const;
-  // Adds the identity routes, sets the guard and starts to fetch the JWKS. Call at most once.
-  void protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id);
+  // Adds the identity routes, sets the guard and adds the job that fetches the JWKS. Call at most once.
+  void protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id,
+               Jobs& jobs);
   // For another listener, after protect(). admit() requires verifies_tokens(); see api::Authenticator.
   bool verifies_tokens() const { return verifier_ != nullptr; }
   Task<RequestResult<api::Grant>> admit(std::string token, auth::Permission permission) const;
@@ -34,7 +35,7 @@ class Security {
   void stop();
 
  private:
-  void start_verifier(const auth::JwtSettings& jwt);
+  void start_verifier(const auth::JwtSettings& jwt, Jobs& jobs);
 
   const auth::Settings& settings_;
   Clock& clock_;

@@ -5,12 +5,12 @@
 
 namespace queen::auth {
 
-Jwks::Jwks(std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log)
+Jwks::Jwks(Jobs& jobs, std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log)
     : executor_(std::move(executor)),
       fetch_(std::move(fetch)),
       refresh_us_(refresh_us),
       log_(std::move(log)) {
-  executor_->post([this] { refresh_periodically(); });
+  jobs.add("jwks", Runs::on_every_node, *executor_, Pace::none, &Jwks::run, this);
 }
 
 std::shared_ptr<const KeySet> Jwks::current() const {
@@ -27,7 +27,7 @@ void Jwks::refresh(UniqueFunction<void()> done) {
   waiters_.push_back(std::move(done));
   if (waiters_.size() > 1) return;
   executor_->post([this] {
-    fetch_now();
+    ignore(fetch_now(), "logged; the waiters go on with the current set");
     release_waiters();
   });
 }
@@ -41,18 +41,23 @@ void Jwks::stop() {
   release_waiters();
 }
 
-void Jwks::refresh_periodically() {
-  const std::int64_t delay_us = fetch_now() ? refresh_us_ : std::min(refresh_us_, kRetryUs);
-  executor_->post_after(delay_us, [this] { refresh_periodically(); });
+Task<void> Jwks::run(Job& job) {
+  while (true) {
+    const Status fetched = fetch_now();
+    if (!fetched) job.fail(fetched.error().what);
+    const std::int64_t rest_us = fetched ? refresh_us_ : std::min(refresh_us_, kRetryUs);
+    co_await job.rest(rest_us);
+  }
 }
 
-bool Jwks::fetch_now() {
-  if (stopped_) return false;
+// A fetch that stop() cancels is not an error.
+Status Jwks::fetch_now() {
+  if (stopped_) return {};
   const Result<std::string> document = fetch_(stopped_);
-  if (stopped_) return false;
-  const Status installed = document ? install(*document) : Status(document.error());
+  if (stopped_) return {};
+  Status installed = document ? install(*document) : Status(document.error());
   if (!installed) log_.warn("jwks_fetch_failed", {{"reason", installed.error().what}});
-  return installed.has_value();
+  return installed;
 }
 
 // An unchanged document keeps its version, so that a fetch does not invalidate the verified tokens.

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "auth/keys.h"
-#include "base/async/executor.h"
+#include "base/async/job.h"
 #include "base/log.h"
 #include "base/mutex.h"
 
@@ -31,8 +31,9 @@ class Jwks {
   // Returns the document. It may block, for a bounded time, and should fail soon after `cancelled` is set.
   using Fetch = std::function<Result<std::string>(const std::atomic<bool>& cancelled)>;
 
-  // Fetches on `executor`, at once and then every `refresh_us`. The executor must serve nothing else.
-  Jwks(std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log);
+  // Adds a job that fetches on `executor`, at once and then every `refresh_us`. The executor must serve
+  // nothing else, and `jobs` must outlive stop().
+  Jwks(Jobs& jobs, std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log);
   ~Jwks() { stop(); }
 
   // Never null. Empty until the first successful fetch.
@@ -46,8 +47,8 @@ class Jwks {
   void stop();
 
  private:
-  void refresh_periodically();
-  bool fetch_now();
+  Task<void> run(Job& job);
+  Status fetch_now();
   Status install(const std::string& document);
   void release_waiters();
 

@@ -4,7 +4,7 @@
 
 #include "auth/tests/sample_tokens.h"
 #include "auth/token_verifier.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 
 namespace queen::auth::jwks_test {
 namespace {
@@ -31,7 +31,8 @@ class PublishedKeys : public testing::Test {
   std::size_t fetches_ = 0, released_ = 0;
   ManualClock clock_;
   ManualExecutor* executor_ = new ManualExecutor(clock_);  // owned by jwks_
-  Jwks jwks_{std::unique_ptr<Executor>(executor_),
+  ManualJobs runner_{*executor_};
+  Jwks jwks_{runner_.jobs, std::unique_ptr<Executor>(executor_),
              [this](const std::atomic<bool>&) {
                ++fetches_;
                return document_;
@@ -63,6 +64,7 @@ TEST_F(PublishedKeys, AFailedFetchKeepsTheSetAndIsRetriedSoon) {
   document_ = std::string("<html>");
   executor_->run_for(Jwks::kRetryUs);
   EXPECT_EQ(fetches_, 3U);
+  EXPECT_EQ(runner_.jobs.status().at(0).errors, 2U);
   EXPECT_EQ(error_of(a_.token("{}")), "");
 }
 
