@@ -27,7 +27,9 @@ class RunningService final : public Service {
       context.parsers = parts.parsers;
       context.request_bytes_max = parts.request_bytes_max;
       context.nodes = std::make_shared<NodeDirectory>(context);
-      context.coordinator = make_coordinator(context);
+      context.coordinator = std::make_shared<Coordinator>(context);
+      broker->admin().jobs().add("kafka-groups", Runs::on_every_node, parts.executor, Pace::none,
+                                 &Coordinator::run, context.coordinator.get());
     }
   }
 

@@ -9,7 +9,6 @@ Coordinator::Tenant& Coordinator::tenant(const Call& call) {
     drop_members();
     term_ = call.term;
   }
-  schedule_tick();
   if (const auto found = tenants_.find(call.tenant); found != tenants_.end()) return found->second;
   return tenants_.emplace(call.tenant, Tenant{{bytes_}, context_.clock.wall_us()}).first->second;
 }
@@ -52,12 +51,15 @@ void Coordinator::drop_members() {
   for (auto& [name, owner] : tenants_) owner.groups.clear();
 }
 
-void Coordinator::schedule_tick() {
-  constexpr std::int64_t kTickUs = 200 * kMsUs;
-  if (!std::exchange(tick_scheduled_, true)) context_.executor.post_after(kTickUs, [this] { tick(); });
+Task<void> Coordinator::run(Job& job) {
+  constexpr std::int64_t kSweepIntervalUs = 200 * kMsUs;
+  while (true) {
+    co_await job.rest(kSweepIntervalUs);
+    sweep();
+  }
 }
 
-void Coordinator::tick() {
+void Coordinator::sweep() {
   if (context_.leading_term() != term_) drop_members();
   const std::int64_t now_us = context_.clock.mono_us();
   for (auto& [name, owner] : tenants_) {
@@ -69,12 +71,6 @@ void Coordinator::tick() {
   }
   std::erase_if(tenants_,
                 [](const auto& one) { return one.second.groups.empty() && one.second.sessions.empty(); });
-  tick_scheduled_ = false;
-  if (!tenants_.empty()) schedule_tick();
-}
-
-std::shared_ptr<Coordinator> make_coordinator(Context& context) {
-  return std::make_shared<Coordinator>(context);
 }
 
 Reply<void> check_group_id(std::string_view group) {

@@ -26,6 +26,8 @@ class Coordinator {
   };
 
   explicit Coordinator(Context& context) : context_(context) {}
+  // The job that expires members and sessions.
+  Task<void> run(Job& job);
 
   Tenant& tenant(const Call& call);
   // Both return null unless the group has members, and the second unless it is of that type.
@@ -41,17 +43,13 @@ class Coordinator {
 
  private:
   void drop_members();
-  void schedule_tick();
-  void tick();
+  void sweep();
 
   Context& context_;
   std::uint64_t term_ = 0;  // in which the members have joined
   std::size_t bytes_ = 0;
   std::map<std::string, Tenant> tenants_;
-  bool tick_scheduled_ = false;
 };
-
-std::shared_ptr<Coordinator> make_coordinator(Context& context);
 
 // Errors: invalid_group_id.
 Reply<void> check_group_id(std::string_view group);
