@@ -9,7 +9,7 @@
 
 #include "api/errors.h"
 #include "auth/audit.h"
-#include "base/async/task.h"
+#include "base/async/job.h"
 #include "base/ids.h"
 #include "base/log.h"
 #include "http/server.h"
@@ -32,6 +32,7 @@ struct Context {
   std::function<broker::Broker&(std::string_view tenant)> broker_of;
   std::unique_ptr<DirectoryStore> store{};
   std::atomic<bool> seeded{false};  // set by seed_directory()
+  bool stopping = false;            // only on the executor; a job that sees it finishes its work and returns
   const auth::AuditLog audit{log, clock};
 
   const Directory& directory() const { return store->directory(); }

@@ -1,6 +1,7 @@
 #include "proxy/proxy.h"
 
 #include "base/invariant.h"
+#include "broker/broker.h"
 #include "proxy/control/control.h"
 #include "proxy/gateway/client_address.h"
 #include "proxy/gateway/gateway.h"
@@ -67,10 +68,11 @@ class RunningProxy final : public Proxy {
     gateway_.emplace(*services_);
     if (!context_.settings.separate_tenants)
       context_.log.warn("clusters_share_data", {{"cause", "QUEEN_PROXY_TENANT_HEADER is false"}});
-    run_until_stop(context_.store->follow(stop_));
-    run_until_stop(seed_directory(context_, services_->control_passwords, stop_));
-    run_until_stop(limiter_.run(stop_));
-    run_until_stop(meter_.run(context_.settings.usage, parts.disk, context_.log, stop_));
+    add_job("proxy-directory", &DirectoryStore::follow, context_.store.get());
+    add_job("proxy-seed", seed_directory, std::ref(context_), std::ref(services_->control_passwords));
+    add_job("proxy-quotas", &NodeLimiter::run, &limiter_);
+    add_job("proxy-usage", &Meter::run, &meter_, context_.settings.usage, std::ref(parts.disk), context_.log,
+            std::cref(context_.stopping));
     return {};
   }
 
@@ -117,16 +119,28 @@ class RunningProxy final : public Proxy {
 
   void stop() final {
     if (std::exchange(stopped_, true)) return;
-    executor_.post([this] { stop_.set(); });
+    INVARIANT(!runner_.stopped(), "the broker has stopped the proxy's jobs before they could finish");
+    executor_.post([this] {
+      context_.stopping = true;
+      for (Job* job : jobs_) job->wake();
+    });
     executor_.run_until([this] { return tasks_running_ == 0; });
     executor_.stop();
     if (services_) services_->broker_routes.reset();  // they must not outlive the brokers
   }
 
  private:
-  void run_until_stop(Task<void> task) {
+  // stop() wakes the job and waits until it has returned.
+  void add_job(std::string name, auto run, auto... arguments) {
     ++tasks_running_;
-    spawn(executor_, std::move(task), [this] { --tasks_running_; });
+    runner_.add(std::move(name), Runs::on_every_node, executor_, Pace::none, &RunningProxy::run_job, this,
+                Job::Body(std::bind_front(run, arguments...)));
+  }
+
+  Task<void> run_job(const Job::Body& body, Job& job) {
+    jobs_.push_back(&job);
+    co_await body(job);
+    --tasks_running_;
   }
 
   void add(http::Method method, std::string_view pattern, http::Guard admit, http::Handler handler) {
@@ -210,7 +224,8 @@ class RunningProxy final : public Proxy {
   std::map<std::pair<http::Method, std::string_view>, http::Guard> guards_;
   std::map<Audience, std::atomic<int>> handlers_running_;
   std::optional<Gateway> gateway_;
-  Signal stop_{executor_};
+  Jobs& runner_ = context_.broker_of(broker::kProxyTenant).admin().jobs();
+  std::vector<Job*> jobs_;  // only on the executor
   std::atomic<int> tasks_running_{0};
   bool stopped_ = false;
 };

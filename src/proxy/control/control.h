@@ -25,8 +25,8 @@ machine::KvOp remove_sink(std::string_view cluster_id);
 // Returns the status that decides whether the cluster's sink runs. Thread-safe; does not block.
 sink::ClusterStatus sink_cluster_status(const Context& context, std::string_view cluster_id);
 
-// Writes the plans at the first start and the tenant of QUEEN_PROXY_BOOTSTRAP_*, retrying until it succeeds
-// or `stop` is set. Spawn it once on the proxy's executor.
-Task<void> seed_directory(Context& context, Passwords& passwords, Signal& stop);
+// The job that writes the plans at the first start and the tenant of QUEEN_PROXY_BOOTSTRAP_*. It retries
+// until it succeeds or the proxy stops.
+Task<void> seed_directory(Context& context, Passwords& passwords, Job& job);
 
 }  // namespace queen::proxy

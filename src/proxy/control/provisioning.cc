@@ -410,16 +410,17 @@ std::span<const Route> provisioning_routes() {
   return kRoutes;
 }
 
-Task<void> seed_directory(Context& context, Passwords& passwords, Signal& stop) {
-  for (bool first = true; !stop.is_set(); first = false) {
-    const http::Response response = co_await seed_once(context, passwords);
+Task<void> seed_directory(Context& context, Passwords& passwords, Job& job) {
+  for (bool first = true; !context.stopping; first = false) {
+    const http::Response response = co_await job.wait(seed_once(context, passwords));
+    if (response.status != 200) job.fail(fmt::format("the write failed with status {}", response.status));
     if (response.status != 503) {
       if (response.status != 200) context.log.error("bootstrap_refused", {{"response", response.body}});
       context.seeded = true;
       co_return;
     }
     if (first) context.log.warn("seeding_delayed", {{"response", response.body}});
-    co_await stop.wait_for(kSeedRetryUs);
+    if (!context.stopping) co_await job.rest(kSeedRetryUs);
   }
 }
 

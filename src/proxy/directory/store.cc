@@ -82,7 +82,7 @@ class KvDirectoryStore final : public DirectoryStore {
 
   void catch_up_then(UniqueFunction<void()> done) override {
     context_.executor.post([this, done = std::move(done)]() mutable {
-      if (stopping_) return done();
+      if (context_.stopping) return done();
       const auto round = next_round();
       if (round->timed_waiters.empty())
         context_.executor.post_after(kCatchUpWaitUs, [round] { round->release_timed_waiters(); });
@@ -122,14 +122,13 @@ class KvDirectoryStore final : public DirectoryStore {
     co_return std::move(*outcome);
   }
 
-  Task<void> follow(Signal& stop) override {
-    while (!stop.is_set()) {
-      ignore(refresh(), "logged, and retried at the next poll");
+  Task<void> follow(Job& job) override {
+    while (!context_.stopping) {
+      if (!refresh()) job.fail("the directory could not be read");
       if (in_use_.exchange(false)) next_round();
-      co_await stop.wait_for(context_.settings.control.poll_us);
+      co_await job.rest(context_.settings.control.poll_us);
     }
-    stopping_ = true;
-    while (catching_up_) co_await sleep_for(context_.executor, 10 * kMsUs);
+    while (catching_up_) co_await job.rest(10 * kMsUs);
   }
 
  private:
@@ -234,7 +233,7 @@ class KvDirectoryStore final : public DirectoryStore {
   // The rest is used on the executor only. Both queues are bounded by the number of open requests.
   std::deque<UniqueFunction<void(bool)>> writers_;  // the first one is writing
   std::shared_ptr<Round> next_round_;
-  bool catching_up_ = false, stopping_ = false, unreadable_ = false;
+  bool catching_up_ = false, unreadable_ = false;
 };
 
 }  // namespace

@@ -8,7 +8,7 @@
 #include <memory>
 #include <vector>
 
-#include "base/async/task.h"
+#include "base/async/job.h"
 #include "base/request_error.h"
 #include "base/result.h"
 #include "broker/query/state/kv_reads.h"
@@ -66,8 +66,8 @@ class DirectoryStore {
   // `required` operation failed.
   virtual Task<Result<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops) = 0;
 
-  // Loads the directory, and then polls this node's store for changes until `stop` is set. Spawn it once.
-  virtual Task<void> follow(Signal& stop) = 0;
+  // The job that loads the directory, and then polls this node's store for changes until the proxy stops.
+  virtual Task<void> follow(Job& job) = 0;
 };
 
 struct Context;

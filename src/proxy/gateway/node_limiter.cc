@@ -80,11 +80,10 @@ std::optional<http::Response> NodeLimiter::report(const Account& account, Entry&
   return api::with_retry_after(error_response(rule.code, text), violation->retry_after_s);
 }
 
-Task<void> NodeLimiter::run(Signal& stop) {
-  while (true) {
-    const bool stopped = co_await stop.wait_for(context_.settings.gateway.storage_refresh_us);
-    if (stopped) co_return;
+Task<void> NodeLimiter::run(Job& job) {
+  while (!context_.stopping) {
     refresh();
+    co_await job.rest(context_.settings.gateway.storage_refresh_us);
   }
 }
 

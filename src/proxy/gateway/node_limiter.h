@@ -52,8 +52,8 @@ class NodeLimiter {
                                        const std::optional<Violation>& violation);
   std::atomic<std::int64_t>& parked_pops() { return parked_pops_; }
 
-  // Measures the clusters that are in use and drops idle ones, until `stop` is set. Spawn it once.
-  Task<void> run(Signal& stop);
+  // The job that measures the clusters that are in use and drops idle ones, until the proxy stops.
+  Task<void> run(Job& job);
   void write_metrics(MetricsPage& out) const;
 
  private:

@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "proxy/usage/meter.h"
-#include "support/manual_executor.h"
+#include "support/manual_jobs.h"
 #include "support/ram_disk.h"
 
 namespace queen::proxy::usage_meter_test {
@@ -58,14 +58,13 @@ class MeterTest : public testing::Test {
   }
   // Runs a writer from its start to its shutdown.
   void run_writer(Meter& of) {
-    Signal stop(executor);
-    stop.set();
-    spawn(executor, of.run(settings, disk, Logger(null_log(), "proxy"), stop));
-    executor.run_ready();
+    runner.start(Pace::none, &Meter::run, &of, settings, std::ref(disk), Logger(null_log(), "proxy"),
+                 /*stopping=*/true);
   }
 
   ManualClock clock{parse_iso_micros("2030-01-31T23:58:30Z").value()};
   ManualExecutor executor{clock};
+  ManualJobs runner{executor};
   MemoryUsageStore store;
   disk::RamDisk disk;
   UsageSettings settings{.spool_directory = "spool"};

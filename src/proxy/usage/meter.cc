@@ -274,15 +274,18 @@ Task<Status> Meter::flush() {
   co_return Status();
 }
 
-Task<void> Meter::run(UsageSettings settings, disk::Disk& disk, Logger log, Signal& stop) {
+Task<void> Meter::run(UsageSettings settings, disk::Disk& disk, Logger log, const bool& stopping, Job& job) {
   bool spool_stored = false, failing = false;
   for (bool stopped = false; !stopped;) {
-    if (!spool_stored) spool_stored = co_await store_spool(store_, disk, settings.spool_directory, log);
-    stopped = co_await stop.wait_for(settings.flush_us);
-    const Status flushed = co_await flush();
+    if (!spool_stored)
+      spool_stored = co_await job.wait(store_spool(store_, disk, settings.spool_directory, log));
+    if (!stopping) co_await job.rest(settings.flush_us);
+    stopped = stopping;
+    const Status flushed = co_await job.wait(flush());
+    if (!flushed) job.fail("the usage could not be stored");
     if (!flushed && !failing) log.warn("usage_not_stored", {{"error", flushed.error().what}});
     failing = !flushed;
-    stopped = stopped || (failing && stop.is_set());
+    stopped = stopped || (failing && stopping);
   }
 
   const std::vector<machine::KvOp> puts = unstored();

@@ -68,9 +68,9 @@ class Meter {
   // Stores the rows that have changed, and frees those of past periods. After an error, the rest is kept for
   // the next call. Calls must not overlap.
   Task<Status> flush();
-  // Flushes at intervals and after `stop` has been set. What cannot be stored then is spooled to a file,
-  // which the next process stores. Blocks the executor while it reads or writes such a file. Spawn it once.
-  Task<void> run(UsageSettings settings, disk::Disk& disk, Logger log, Signal& stop);
+  // The job that flushes at intervals, and once more when it is woken with `stopping` set. What cannot be
+  // stored then is spooled to a file, which the next process stores. Blocks while it uses such a file.
+  Task<void> run(UsageSettings settings, disk::Disk& disk, Logger log, const bool& stopping, Job& job);
   // Returns the puts that flush() would make.
   std::vector<machine::KvOp> unstored() const;
   std::size_t unstored_rows() const;
