@@ -5,11 +5,7 @@
 namespace queen::api {
 
 http::Response text_response(int status, std::string json, std::size_t items) {
-  http::Response response;
-  response.status = status;
-  response.body = std::move(json);
-  response.items = items;
-  return response;
+  return {.status = status, .body = std::move(json), .items = items};
 }
 
 http::Response with_retry_after(http::Response response, std::int64_t seconds) {
@@ -34,9 +30,7 @@ http::Response no_such_route(std::string_view path) {
 }
 
 http::Response query_error_response(std::string_view error) {
-  http::Response response = text_response(400, fmt::format("invalid query: {}", error));
-  response.content_type = "text/plain";
-  return response;
+  return {400, "text/plain", fmt::format("invalid query: {}", error)};
 }
 
 int status_of(const broker::Denied& denied) {

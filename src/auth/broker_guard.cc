@@ -12,9 +12,7 @@ namespace {
 
 // The challenges are those of RFC 6750, section 3.
 http::Verdict reject_with_challenge(int status, std::string_view text, std::string challenge) {
-  http::Response response;
-  response.status = status;
-  response.body = R"({"error":)" + json_string(text) + '}';
+  http::Response response{.status = status, .body = R"({"error":)" + json_string(text) + '}'};
   response.headers.emplace_back("WWW-Authenticate", std::move(challenge));
   return {.rejection = std::move(response)};
 }

@@ -86,10 +86,8 @@ bool is_allowed_host(const BrowserSettings& settings, const http::Headers& heade
 }
 
 http::Verdict forbid_request(ErrorCode code, const std::string& message) {
-  http::Response response;
-  response.status = http_status(code);
-  response.body = fmt::format(R"({{"error":{},"code":"{}"}})", json_string(to_valid_utf8(message)), code);
-  return {.rejection = std::move(response)};
+  std::string body = fmt::format(R"({{"error":{},"code":"{}"}})", json_string(to_valid_utf8(message)), code);
+  return {.rejection = http::Response{.status = http_status(code), .body = std::move(body)}};
 }
 
 http::Verdict forbid_host(const http::Headers& headers) {
@@ -113,8 +111,7 @@ bool is_preflight(const http::Request& head) {
 
 // A preflight carries no credentials, so it must not reach the next guard.
 http::Verdict accept_preflight(const http::Headers& headers) {
-  http::Response response;
-  response.status = 204;
+  http::Response response{.status = 204};
   response.headers = {{"Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, DELETE"},
                       {"Access-Control-Max-Age", "600"}};
   if (const auto requested = headers.find("access-control-request-headers"))

@@ -23,13 +23,6 @@ struct CallerAccess {
 };
 BOOST_DESCRIBE_STRUCT(CallerAccess, (), (listener, credential, subject, tenant, can))
 
-http::Response fixed_response(int status, std::string body) {
-  http::Response response;
-  response.status = status;
-  response.body = std::move(body);
-  return response;
-}
-
 // Without authentication, every caller administers the default tenant.
 http::Response local_identity(std::string_view server_id) {
   const boost::json::object cluster{{"id", "local"},
@@ -51,13 +44,13 @@ http::Response local_identity(std::string_view server_id) {
                                {"cluster", nullptr},
                                {"standalone", true}};
   identity["clusters"].emplace_array().push_back(cluster);
-  return fixed_response(200, boost::json::serialize(identity));
+  return {.body = boost::json::serialize(identity)};
 }
 
 http::Response no_identity() {
-  http::Response response = fixed_response(401, R"({"error":"auth_required","code":"auth_required"})");
-  response.headers.emplace_back("WWW-Authenticate", "Bearer");
-  return response;
+  return {.status = 401,
+          .body = R"({"error":"auth_required","code":"auth_required"})",
+          .headers = {{"WWW-Authenticate", "Bearer"}}};
 }
 
 Capabilities capabilities_of(const Roles& roles, std::string_view bound_tenant) {
@@ -92,16 +85,14 @@ http::Response broker_access(const http::Request& request, Authentication authen
 }  // namespace
 
 http::Response redirect_to_dashboard() {
-  http::Response response = fixed_response(302, "");
-  response.headers.emplace_back("Location", "/");
-  return response;
+  return {.status = 302, .headers = {{"Location", "/"}}};
 }
 
 http::Response access_response(Listener listener, Credential credential, std::string_view subject,
                                std::string_view tenant, const Capabilities& can) {
   CallerAccess access{listener, credential, to_valid_utf8(subject), std::nullopt, can};
   if (!tenant.empty()) access.tenant = tenant;
-  return fixed_response(200, wire::to_json(access));
+  return {.body = wire::to_json(access)};
 }
 
 void add_identity_routes(RouteTable& routes, Authentication authentication, TenantHeader tenant_header,
@@ -114,7 +105,7 @@ void add_identity_routes(RouteTable& routes, Authentication authentication, Tena
   const bool on = authentication == Authentication::on;
   add(http::Method::get, "/auth/me", on ? no_identity() : local_identity(server_id));
   add(http::Method::get, "/auth/login", redirect_to_dashboard());
-  add(http::Method::post, "/auth/logout", fixed_response(200, R"({"ok":true})"));
+  add(http::Method::post, "/auth/logout", {.body = R"({"ok":true})"});
   routes.add({http::Method::get, kAccessRoute, kAnyone},
              [authentication, tenant_header](const http::Request& request, http::Responder responder) {
                responder.send(broker_access(request, authentication, tenant_header));

@@ -80,10 +80,10 @@ struct Undelivered {
 
 struct Response {
   int status = 200;
-  std::string_view content_type = "application/json";        // static storage
-  std::string body;                                          // must be empty for 204
-  std::vector<std::pair<std::string, std::string>> headers;  // extra headers, such as Retry-After
-  std::shared_ptr<Undelivered> undelivered;  // optional; releases leases if the response is not sent
+  std::string_view content_type = "application/json";          // static storage
+  std::string body{};                                          // must be empty for 204
+  std::vector<std::pair<std::string, std::string>> headers{};  // extra headers, such as Retry-After
+  std::shared_ptr<Undelivered> undelivered{};  // optional; releases leases if the response is not sent
   std::size_t items = 0;  // how many items the request stored or the body carries; for filters, never sent
 };
 

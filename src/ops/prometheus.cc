@@ -370,11 +370,7 @@ http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, 
   write_warnings(out, warnings);
   write_state(out, brokers);
   out.drop_empty_families();
-  http::Response response;
-  response.content_type = "text/plain; version=0.0.4";
-  response.body = out.text();
-  response.body += more;
-  return response;
+  return {200, "text/plain; version=0.0.4", out.text() + std::string(more)};
 }
 
 std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines, std::int64_t bytes_max,

@@ -37,9 +37,7 @@ Task<Reply<>> read_chunk(Request& request) {
   if (!number) co_return bad_request("the chunk number must be an integer from 0");
   auto chunk = co_await request.settings().backups->read(request.param("id"), *number);
   if (!chunk) co_return chunk.error();
-  http::Response response = text_response(200, *std::move(chunk));
-  response.content_type = "application/octet-stream";
-  co_return response;
+  co_return http::Response{200, "application/octet-stream", *std::move(chunk)};
 }
 
 Task<Reply<>> release(Request& request) {

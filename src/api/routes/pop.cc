@@ -268,20 +268,15 @@ void write_pop_metadata(JsonWriter& out, const PopEcho& echo, const broker::PopR
 // Returns 200 with the messages. If there are none, returns 204 unless a conflation flag must be reported.
 http::Response render_pop(const PopEcho& echo, const broker::PopResponse& result) {
   const bool empty = message_count(result) == 0;
-  http::Response response;
-  if (empty && !result.conflation && !result.conflation_conflict) {
-    response.status = 204;
-    return response;
-  }
+  if (empty && !result.conflation && !result.conflation_conflict) return {.status = 204};
   if (echo.frames && !empty && fits_frames(result)) {
     std::string metadata;
     JsonWriter out(metadata);
     write_pop_metadata(out.open('{').name("frames").boolean(true), echo, result);
     out.close('}');
-    response.content_type = "application/x-queen-pop";
-    response.body = render_pop_frames(echo, result, metadata);
-    return response;
+    return {200, "application/x-queen-pop", render_pop_frames(echo, result, metadata)};
   }
+  http::Response response;
   std::string& text = response.body;
   text.reserve(rendered_bytes(echo, result));
   JsonWriter out(text);
@@ -306,8 +301,7 @@ http::Response render_pop(const PopEcho& echo, const broker::PopResponse& result
 }
 
 http::Response pop_bad_request(std::string_view text) {
-  http::Response response;
-  response.status = 400;
+  http::Response response{.status = 400};
   JsonWriter out(response.body);
   out.open('{').name("success").boolean(false).name("error").text(text);
   out.name("code").text(name_of(ErrorCode::bad_request)).name("messages").raw("[]").close('}');
