@@ -24,6 +24,15 @@ class MetricsPage {
   void sample(Labels labels, std::integral auto value) {
     sample(std::move(labels), static_cast<double>(value));
   }
+  // A whole family of one sample without labels.
+  void gauge(std::string_view name, std::string_view help, auto value) {
+    family(name, Type::Gauge, help);
+    sample({}, value);
+  }
+  void counter(std::string_view name, std::string_view help, auto value) {
+    family(name, Type::Counter, help);
+    sample({}, value);
+  }
   // `counts[i]` observations are in (bounds[i - 1], bounds[i]]; one more count holds those above all bounds.
   void histogram(Labels labels, std::span<const std::uint64_t> bounds, std::span<const std::uint64_t> counts,
                  std::uint64_t sum);

@@ -25,14 +25,12 @@ void Metrics::count(const Call& call, std::size_t request_bytes, std::size_t res
 std::string Metrics::text() const {
   using Type = MetricsPage::Type;
   MetricsPage out;
-  out.family("queen_kafka_connections", Type::Gauge, "Open connections of Kafka clients.");
-  out.sample({}, connections.load());
-  out.family("queen_kafka_login_failures_total", Type::Counter, "SASL logins that were rejected.");
-  out.sample({}, login_failures.load());
-  out.family(
-      "queen_kafka_protocol_errors_total", Type::Counter,
-      "Connections closed after a request that was malformed, too large, unsupported or without a login.");
-  out.sample({}, protocol_errors.load());
+  out.gauge("queen_kafka_connections", "Open connections of Kafka clients.", connections.load());
+  out.counter("queen_kafka_login_failures_total", "SASL logins that were rejected.", login_failures.load());
+  out.counter(
+      "queen_kafka_protocol_errors_total",
+      "Connections closed after a request that was malformed, too large, unsupported or without a login.",
+      protocol_errors.load());
   const auto by_api = [&](std::string_view family, Counter OfApi::* counter, std::string_view help) {
     out.family(family, Type::Counter, help);
     for (const auto& [name, api] : apis_)

@@ -16,33 +16,19 @@ namespace {
 using broker::Op;
 using Type = MetricsPage::Type;
 
-void write_gauge(MetricsPage& out, std::string_view name, std::string_view help, auto value) {
-  out.family(name, Type::Gauge, help);
-  out.sample({}, value);
-}
-
-void write_counter(MetricsPage& out, std::string_view name, std::string_view help, auto value) {
-  out.family(name, Type::Counter, help);
-  out.sample({}, value);
-}
-
 void write_counters(MetricsPage& out, const broker::OpCounts& total) {
-  const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
-    out.family(name, Type::Counter, help);
-    out.sample({}, value);
-  };
-  counter("queen_process_push_requests_total", "Push requests completed.", total[Op::push_requests]);
-  counter("queen_process_pop_requests_total", "Pop requests completed.", total[Op::pop_requests]);
-  counter("queen_process_ack_requests_total", "Ack requests completed.", total[Op::ack_requests]);
-  counter("queen_process_transactions_total", "Transactions committed.", total[Op::transactions]);
-  counter("queen_process_errors_total", "Pushes, pops, acks and transactions that the server failed.",
-          total[Op::errors]);
-  counter("queen_process_push_messages_total", "Messages stored.", total[Op::push_messages]);
-  counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
-  counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
-  counter("queen_timers_fired_total", "Timers that became messages.", total[Op::timers_fired]);
-  counter("queen_timers_dlq_total", "Timers that became dead letters.", total[Op::timers_dead_lettered]);
-  counter("queen_dlq_redriven_total", "Dead letters that were redriven.", total[Op::redriven]);
+  out.counter("queen_process_push_requests_total", "Push requests completed.", total[Op::push_requests]);
+  out.counter("queen_process_pop_requests_total", "Pop requests completed.", total[Op::pop_requests]);
+  out.counter("queen_process_ack_requests_total", "Ack requests completed.", total[Op::ack_requests]);
+  out.counter("queen_process_transactions_total", "Transactions committed.", total[Op::transactions]);
+  out.counter("queen_process_errors_total", "Pushes, pops, acks and transactions that the server failed.",
+              total[Op::errors]);
+  out.counter("queen_process_push_messages_total", "Messages stored.", total[Op::push_messages]);
+  out.counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
+  out.counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
+  out.counter("queen_timers_fired_total", "Timers that became messages.", total[Op::timers_fired]);
+  out.counter("queen_timers_dlq_total", "Timers that became dead letters.", total[Op::timers_dead_lettered]);
+  out.counter("queen_dlq_redriven_total", "Dead letters that were redriven.", total[Op::redriven]);
   out.family("queen_stream_cycles_total", Type::Counter, "Cycles of stream queries.");
   out.sample({{"result", "committed"}}, total[Op::stream_cycles]);
   out.sample({{"result", "rejected"}}, total[Op::stream_cycles_rejected]);
@@ -56,21 +42,20 @@ void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers
     total += broker->admin().metrics().totals();
     for (const auto& pops : broker->admin().metrics().parked()) parked[pops.queue] += pops.count;
   }
-  write_gauge(out, "queen_uptime_seconds", "Seconds since the process began to serve.",
-              static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
-  out.family("queen_process_resident_memory_bytes", Type::Gauge, "Resident memory of the process.");
+  out.gauge("queen_uptime_seconds", "Seconds since the process began to serve.",
+            static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
   const broker::ProcessUsage process = metrics.process();
-  out.sample({}, process.rss_bytes);
-  write_counter(out, "queen_process_cpu_seconds_total", "User and system CPU time of the process.",
-                static_cast<double>(process.cpu_user_us + process.cpu_system_us) / 1e6);
+  out.gauge("queen_process_resident_memory_bytes", "Resident memory of the process.", process.rss_bytes);
+  out.counter("queen_process_cpu_seconds_total", "User and system CPU time of the process.",
+              static_cast<double>(process.cpu_user_us + process.cpu_system_us) / 1e6);
   write_counters(out, total);
   out.family("queen_parked_long_polls", Type::Gauge, "Waiting long polls across all tenants.");
   for (const auto& [queue, count] : parked) out.sample({{"queue", queue}}, count);
   const broker::LagSum loop = metrics.loop_lag();
   const double average =
       loop.count == 0 ? 0 : static_cast<double>(loop.sum_us) / static_cast<double>(loop.count) / 1000;
-  write_gauge(out, "queen_event_loop_lag_avg_milliseconds",
-              "Average lateness of a 100 ms timer since startup.", average);
+  out.gauge("queen_event_loop_lag_avg_milliseconds", "Average lateness of a 100 ms timer since startup.",
+            average);
 }
 
 void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
@@ -80,56 +65,54 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   out.sample({{"kind", "applied"}}, now.applied);
   out.sample({{"kind", "durable"}}, now.durable);
   if (health.cluster) out.sample({{"kind", "purged"}}, health.cluster->purged.value);
-  write_gauge(out, "queen_raft_inflight", "Entries proposed or committed and not applied.", now.inflight);
+  out.gauge("queen_raft_inflight", "Entries proposed or committed and not applied.", now.inflight);
   out.family("queen_raft_log_storage", Type::Gauge, "Number and total size of the log files.");
   out.sample({{"kind", "files"}}, now.log_files);
   out.sample({{"kind", "bytes"}}, now.log_bytes);
-  write_gauge(out, "queen_raft_storage_full", "1 while writes are rejected for lack of disk space.",
-              std::uint64_t{now.storage_full ? 1U : 0U});
-  write_counter(out, "queen_consume_cold_claims_total",
-                "Claims whose first message had been evicted from the in-memory index.", health.claims.cold);
+  out.gauge("queen_raft_storage_full", "1 while writes are rejected for lack of disk space.",
+            std::uint64_t{now.storage_full ? 1U : 0U});
+  out.counter("queen_consume_cold_claims_total",
+              "Claims whose first message had been evicted from the in-memory index.", health.claims.cold);
   out.family("queen_consume_claims_total", Type::Counter, "Claims, by where their messages were found.");
   out.sample({{"source", "memory"}}, health.claims.from_memory);
   out.sample({{"source", "log"}}, health.claims.from_log);
-  write_gauge(out, "queen_recent_messages_bytes", "Memory of the recent messages that are kept for pops.",
-              health.recent_message_bytes);
-  write_gauge(out, "queen_erasures_running", "Erasures that wait for the files of a node or for the lake.",
-              health.erasures_running);
-  write_gauge(out, "queen_clock_lead_milliseconds", "How far log time is ahead of the wall clock.",
-              static_cast<double>(health.clock_lead_us) / 1000);
+  out.gauge("queen_recent_messages_bytes", "Memory of the recent messages that are kept for pops.",
+            health.recent_message_bytes);
+  out.gauge("queen_erasures_running", "Erasures that wait for the files of a node or for the lake.",
+            health.erasures_running);
+  out.gauge("queen_clock_lead_milliseconds", "How far log time is ahead of the wall clock.",
+            static_cast<double>(health.clock_lead_us) / 1000);
 }
 
 void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
-  write_gauge(out, "queen_memory_pressure", "1 while writes are rejected for lack of memory.",
-              std::uint64_t{now.memory_pressure ? 1U : 0U});
-  write_gauge(out, "queen_write_stall_seconds",
-              "How long writes have been waiting for a checkpoint to free memory.",
-              static_cast<double>(now.stall_us) / 1e6);
+  out.gauge("queen_memory_pressure", "1 while writes are rejected for lack of memory.",
+            std::uint64_t{now.memory_pressure ? 1U : 0U});
+  out.gauge("queen_write_stall_seconds", "How long writes have been waiting for a checkpoint to free memory.",
+            static_cast<double>(now.stall_us) / 1e6);
   out.family("queen_memory_bytes", Type::Gauge, "Anonymous memory of the process, and its limit.");
   out.sample({{"kind", "used"}}, now.memory_used_bytes);
   out.sample({{"kind", "limit"}}, now.memory_limit_bytes);
   out.family("queen_dedup_memory_bytes", Type::Gauge, "Memory of the append rows and of the id filter.");
   out.sample({{"kind", "rows"}}, now.dedup_row_bytes);
   out.sample({{"kind", "filter"}}, now.dedup_filter_bytes);
-  write_gauge(out, "queen_dedup_indexed_ids", "Transaction ids in the index on disk.", now.dedup_indexed_ids);
-  write_counter(out, "queen_dedup_lookups_total", "Transaction ids that were looked up on disk.",
-                now.dedup_lookups);
+  out.gauge("queen_dedup_indexed_ids", "Transaction ids in the index on disk.", now.dedup_indexed_ids);
+  out.counter("queen_dedup_lookups_total", "Transaction ids that were looked up on disk.", now.dedup_lookups);
 }
 
 void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
-  write_gauge(out, "queen_disk_used_ratio", "Used share of the data volume.", now.disk_used_pct / 100);
-  write_gauge(out, "queen_disk_high_watermark_ratio", "Used share at which writes are rejected.",
-              now.disk_high_pct / 100);
-  write_counter(out, "queen_log_syncs_total", "Group commits synced to disk.", now.syncs);
-  write_counter(out, "queen_log_sync_seconds_total", "Time spent in those syncs.",
-                static_cast<double>(now.sync_us) / 1e6);
-  write_gauge(out, "queen_log_damaged_files", "Log files with corrupt records.", health.damaged.size());
-  write_gauge(out, "queen_writes_stopped", "1 after a failure has stopped writes until a restart.",
-              !health.stopped_cause.empty());
+  out.gauge("queen_disk_used_ratio", "Used share of the data volume.", now.disk_used_pct / 100);
+  out.gauge("queen_disk_high_watermark_ratio", "Used share at which writes are rejected.",
+            now.disk_high_pct / 100);
+  out.counter("queen_log_syncs_total", "Group commits synced to disk.", now.syncs);
+  out.counter("queen_log_sync_seconds_total", "Time spent in those syncs.",
+              static_cast<double>(now.sync_us) / 1e6);
+  out.gauge("queen_log_damaged_files", "Log files with corrupt records.", health.damaged.size());
+  out.gauge("queen_writes_stopped", "1 after a failure has stopped writes until a restart.",
+            !health.stopped_cause.empty());
   if (now.sample_age_us) {
-    write_gauge(out, "queen_state_sample_age_seconds",
-                "Time since the start of the scan that the metrics of queues and groups come from.",
-                static_cast<double>(*now.sample_age_us) / 1e6);
+    out.gauge("queen_state_sample_age_seconds",
+              "Time since the start of the scan that the metrics of queues and groups come from.",
+              static_cast<double>(*now.sample_age_us) / 1e6);
   }
 }
 
@@ -157,25 +140,24 @@ void write_warnings(MetricsPage& out, const Warnings& warnings) {
 }
 
 void write_consensus(MetricsPage& out, const replica::ClusterStatus& cluster, std::int64_t apply_lag_us) {
-  write_gauge(out, "queen_raft_term", "The current term.", cluster.term);
-  write_gauge(out, "queen_raft_is_leader", "1 on the leader.", cluster.role == replica::Role::leader);
-  write_gauge(out, "queen_raft_has_leader", "1 while this node knows a leader.", cluster.leader.value != 0);
-  write_gauge(out, "queen_raft_apply_lag_seconds",
-              "Time since this node had last applied every committed entry.",
-              static_cast<double>(apply_lag_us) / 1e6);
+  out.gauge("queen_raft_term", "The current term.", cluster.term);
+  out.gauge("queen_raft_is_leader", "1 on the leader.", cluster.role == replica::Role::leader);
+  out.gauge("queen_raft_has_leader", "1 while this node knows a leader.", cluster.leader.value != 0);
+  out.gauge("queen_raft_apply_lag_seconds", "Time since this node had last applied every committed entry.",
+            static_cast<double>(apply_lag_us) / 1e6);
   if (cluster.quorum_age_us) {
-    write_gauge(out, "queen_raft_quorum_age_seconds", "Time since a leader last heard from a majority.",
-                static_cast<double>(*cluster.quorum_age_us) / 1e6);
+    out.gauge("queen_raft_quorum_age_seconds", "Time since a leader last heard from a majority.",
+              static_cast<double>(*cluster.quorum_age_us) / 1e6);
   }
-  write_gauge(out, "queen_raft_log_cache_bytes", "Memory used by cached log entries.", cluster.cache_bytes);
+  out.gauge("queen_raft_log_cache_bytes", "Memory used by cached log entries.", cluster.cache_bytes);
   const auto& counters = cluster.counters;
-  write_counter(out, "queen_raft_proposals_total", "Entries proposed by this node.", counters.proposals);
-  write_counter(out, "queen_raft_leader_changes_total", "Leader changes seen by this node.",
-                counters.leader_changes);
-  write_counter(out, "queen_raft_messages_dropped_total", "Messages to other nodes that could not be sent.",
-                counters.messages_dropped);
-  write_counter(out, "queen_raft_snapshots_offered_total", "Snapshots offered to other nodes.",
-                counters.snapshots_offered);
+  out.counter("queen_raft_proposals_total", "Entries proposed by this node.", counters.proposals);
+  out.counter("queen_raft_leader_changes_total", "Leader changes seen by this node.",
+              counters.leader_changes);
+  out.counter("queen_raft_messages_dropped_total", "Messages to other nodes that could not be sent.",
+              counters.messages_dropped);
+  out.counter("queen_raft_snapshots_offered_total", "Snapshots offered to other nodes.",
+              counters.snapshots_offered);
 }
 
 // Only the leader reports each member's progress, so that a cluster has one series per member.
@@ -286,8 +268,8 @@ void merge_sample(StateSample& sum, const StateSample& other) {
 }
 
 void write_sample(MetricsPage& out, const StateSample& sample) {
-  write_gauge(out, "queen_queues", "Queues of all tenants.", sample.queue_count);
-  write_gauge(out, "queen_partitions", "Partitions of all queues.", sample.partitions);
+  out.gauge("queen_queues", "Queues of all tenants.", sample.queue_count);
+  out.gauge("queen_partitions", "Partitions of all queues.", sample.partitions);
   write_series(out, sample.queues,
                {"queen_queue_retained_messages", "Messages that a queue retains.", count_of});
   write_series(out, sample.queues,
@@ -302,9 +284,9 @@ void write_sample(MetricsPage& out, const StateSample& sample) {
                {"queen_consumer_group_lag_seconds",
                 "Age of the oldest message that a group has not acknowledged.", age_of});
   write_series(out, sample.timers, {"queen_timers_pending", "Timers that have not fired.", count_of});
-  write_gauge(out, "queen_timers_due", "Timers that are due and have not fired.", sample.timers_due);
-  write_gauge(out, "queen_timers_oldest_late_seconds", "How long the oldest due timer has been due.",
-              static_cast<double>(sample.timers_late_us) / 1e6);
+  out.gauge("queen_timers_due", "Timers that are due and have not fired.", sample.timers_due);
+  out.gauge("queen_timers_oldest_late_seconds", "How long the oldest due timer has been due.",
+            static_cast<double>(sample.timers_late_us) / 1e6);
   write_series(out, sample.streams,
                {"queen_stream_state_rows", "State rows of a stream query.", count_of, "query"});
   write_series(out, sample.streams,
@@ -324,15 +306,15 @@ void write_tenant_memory(MetricsPage& out, const std::vector<broker::Broker*>& b
   out.family("queen_tenant_memory_bytes", Type::Gauge,
              "Memory of a tenant's rows, for the 100 largest tenants.");
   for (const auto& [tenant, bytes] : largest) out.sample(tenant_labels(tenant, {}), bytes);
-  write_gauge(out, "queen_tenant_memory_limit_bytes", "Memory that each tenant but the default one may use.",
-              brokers.front()->admin().metrics().gauges().tenant_limit_bytes);
+  out.gauge("queen_tenant_memory_limit_bytes", "Memory that each tenant but the default one may use.",
+            brokers.front()->admin().metrics().gauges().tenant_limit_bytes);
 }
 
 MetricsPage engine_page(const ephemeral::Engine& engine, std::int64_t bytes_max) {
   MetricsPage out;
-  write_gauge(out, "queen_ephemeral_bytes", "Memory used by ephemeral queues.", engine.bytes());
-  write_gauge(out, "queen_ephemeral_limit_bytes", "Memory that ephemeral queues may use.", bytes_max);
-  write_gauge(out, "queen_ephemeral_parked_pops", "Waiting long polls of ephemeral queues.", engine.parked());
+  out.gauge("queen_ephemeral_bytes", "Memory used by ephemeral queues.", engine.bytes());
+  out.gauge("queen_ephemeral_limit_bytes", "Memory that ephemeral queues may use.", bytes_max);
+  out.gauge("queen_ephemeral_parked_pops", "Waiting long polls of ephemeral queues.", engine.parked());
   const ephemeral::Drops drops = engine.drops();
   out.family("queen_ephemeral_dropped_total", Type::Counter, "Ephemeral messages dropped.");
   out.sample({{"cause", "bounds"}}, drops.bounds);
@@ -387,7 +369,7 @@ std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines,
       if (messages > 0) queues.add({name.tenant, name.queue, {}, static_cast<std::int64_t>(messages), bytes});
     });
   }
-  write_gauge(out, "queen_ephemeral_queues", "Ephemeral queues in this node's memory.", queue_count);
+  out.gauge("queen_ephemeral_queues", "Ephemeral queues in this node's memory.", queue_count);
   write_series(out, queues, {"queen_ephemeral_queue_messages", "Messages of an ephemeral queue.", count_of});
   write_series(out, queues,
                {"queen_ephemeral_queue_bytes", "Payload bytes of an ephemeral queue.", bytes_of});

@@ -111,9 +111,8 @@ class RunningProxy final : public Proxy {
     MetricsPage page;
     gateway_->write_metrics(page);
     limiter_.write_metrics(page);
-    page.family("queen_proxy_usage_unstored_rows", MetricsPage::Type::Gauge,
-                "Usage rows with counts that are only in memory.");
-    page.sample({}, static_cast<double>(meter_.unstored_rows()));
+    page.gauge("queen_proxy_usage_unstored_rows", "Usage rows with counts that are only in memory.",
+               meter_.unstored_rows());
     return page.text();
   }
 

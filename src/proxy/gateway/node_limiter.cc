@@ -129,8 +129,8 @@ void NodeLimiter::write_metrics(MetricsPage& out) const {
              "Requests over a limit, whether they were rejected or let through.");
   for (std::size_t kind = 0; kind < kLimitRules.size(); ++kind)
     out.sample({{"limit", std::string(kLimitRules[kind].name)}}, static_cast<double>(violations_[kind]));
-  out.family("queen_proxy_parked_pops", MetricsPage::Type::Gauge, "Long polls of all tenants in flight.");
-  out.sample({}, static_cast<double>(parked_pops_));
+  out.gauge("queen_proxy_parked_pops", "Long polls of all tenants in flight.",
+            static_cast<double>(parked_pops_));
 }
 
 }  // namespace queen::proxy
