@@ -181,8 +181,11 @@ std::vector<Api> metadata_apis();
 std::vector<Api> produce_apis();
 std::vector<Api> fetch_apis();
 std::vector<Api> topic_apis();
+std::vector<Api> config_apis();
 std::vector<Api> transaction_apis();
-std::vector<Api> group_apis();
+std::vector<Api> membership_apis();
+std::vector<Api> offset_apis();
+std::vector<Api> group_admin_apis();
 std::vector<Api> share_apis();
 
 }  // namespace queen::kafka

@@ -90,11 +90,4 @@ Task<broker::OffsetReads::Groups> stored_groups(const Call& call) {
   co_return groups;
 }
 
-std::vector<Api> group_apis() {
-  std::vector<Api> all;
-  for (const auto& part : {membership_apis(), offset_apis(), group_admin_apis()})
-    all.insert(all.end(), part.begin(), part.end());
-  return all;
-}
-
 }  // namespace queen::kafka

@@ -64,9 +64,4 @@ broker::ConsumerView consumer_of(const Call& call);
 // Reads the tenant's stored groups on an admin thread, and continues on Context::executor.
 Task<broker::OffsetReads::Groups> stored_groups(const Call& call);
 
-// The parts of group_apis().
-std::vector<Api> membership_apis();
-std::vector<Api> offset_apis();
-std::vector<Api> group_admin_apis();
-
 }  // namespace queen::kafka

@@ -209,12 +209,10 @@ Task<Reply<void>> create_default_topic(Call& call, std::string name) {
 }
 
 std::vector<Api> topic_apis() {
-  std::vector<Api> apis = config_apis();
-  apis.push_back(serve<create_topics>(kConfigure, Target::any_node));
-  apis.push_back(serve<create_partitions>(kConfigure, Target::any_node));
-  apis.push_back(serve<delete_topics>(kAdminister, Target::any_node));
-  apis.push_back(serve<delete_records>(kAdminister, Target::any_node));
-  return apis;
+  return {serve<create_topics>(kConfigure, Target::any_node),
+          serve<create_partitions>(kConfigure, Target::any_node),
+          serve<delete_topics>(kAdminister, Target::any_node),
+          serve<delete_records>(kAdminister, Target::any_node)};
 }
 
 }  // namespace queen::kafka

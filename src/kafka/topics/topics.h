@@ -19,7 +19,6 @@ std::int16_t replication_factor(const Call& call);
 // Returns all configs that a topic can have, with their values.
 std::vector<describe_configs_response::DescribeConfigsResourceResult> describe_topic_configs(
     const broker::Topic& topic);
-std::vector<Api> config_apis();
 
 // Adds a topic or group to what the audit log says was changed.
 void report_resource(Call& call, std::string_view name);
