@@ -1,6 +1,7 @@
 #include "auth/audit.h"
 
 #include <algorithm>
+#include <array>
 
 #include "base/mutex.h"
 #include "base/text.h"
@@ -11,24 +12,9 @@ namespace queen::auth {
 namespace {
 
 constexpr std::size_t kAuditedTextBytesMax = 1024;
-
-std::string_view audited_method(http::Method method) {
-  switch (method) {
-    case http::Method::get:
-      return "GET";
-    case http::Method::head:
-      return "HEAD";
-    case http::Method::post:
-      return "POST";
-    case http::Method::put:
-      return "PUT";
-    case http::Method::del:
-      return "DELETE";
-    case http::Method::other:
-      break;
-  }
-  return "OTHER";
-}
+// Indexed by http::Method.
+constexpr std::array<std::string_view, 6> kAuditedMethods{"GET", "HEAD", "POST", "PUT", "DELETE", "OTHER"};
+static_assert(kAuditedMethods.size() == static_cast<std::size_t>(http::Method::other) + 1);
 
 std::string audited_text(std::string_view text) {
   return to_valid_utf8(text.substr(0, kAuditedTextBytesMax)) +
@@ -92,7 +78,7 @@ http::ResponseFilter AuditLog::call(const http::Request& request, std::string_vi
     if (response.status / 100 == 4) path = audited_text(path);
     log.info("call", {{"actor", who},
                       {"address", address},
-                      {"method", audited_method(method)},
+                      {"method", kAuditedMethods.at(static_cast<std::size_t>(method))},
                       {"path", path},
                       {"status", response.status}});
   };

@@ -1,6 +1,6 @@
 #include "auth/settings.h"
 
-#include "base/text.h"
+#include "base/strings.h"
 #include "config/address.h"
 
 namespace queen::auth {
@@ -107,18 +107,15 @@ JwtSettings read_jwt(Reader& in) {
   return jwt;
 }
 
-bool consists_of_name_characters(std::string_view text, std::string_view also = "") {
-  return !text.empty() && std::ranges::all_of(text, [also](char c) {
-    return is_digit(c) || (c >= 'a' && c <= 'z') || c == '.' || c == '-' || c == '_' ||
-           also.find(c) != std::string_view::npos;
-  });
+bool consists_of_name_characters(std::string_view text, std::string_view punctuation = "._-") {
+  return !text.empty() && is_alphanumeric_or(text, punctuation);
 }
 
 bool is_origin(std::string_view text) {
   if (text.ends_with('/')) text.remove_suffix(1);
   const std::size_t end = text.find("://");
   return end != std::string_view::npos && consists_of_name_characters(text.substr(0, end)) &&
-         consists_of_name_characters(text.substr(end + 3), ":[]");
+         consists_of_name_characters(text.substr(end + 3), "._-:[]");
 }
 
 bool is_host_pattern(std::string_view text) {
