@@ -33,10 +33,6 @@ const std::string* path_parameter(const Request& request, std::string_view name)
 Request::Request(const Route& declared, SharedContext group, http::Request received, http::Responder client)
     : route(declared), context(std::move(group)), http(std::move(received)), responder(std::move(client)) {}
 
-http::Response Request::render_error(const RequestError& error) const {
-  return route.render_error(error);
-}
-
 const std::string& Request::param(std::string_view name) const {
   const std::string* value = path_parameter(*this, name);
   INVARIANT(value != nullptr, "route {} has no parameter {}", route.pattern, name);
@@ -100,7 +96,7 @@ Deadlines::Timer Request::expire_at(std::int64_t mono_us) {
   return context->deadlines.add(
       with_grace(*context, mono_us),
       [self = shared_from_this(), text = timeout_text, abandoned = abandoned_]() mutable {
-        self->responder.send(self->render_error({ErrorCode::timeout, std::string(text)}));
+        self->responder.send(self->route.render_error({ErrorCode::timeout, std::string(text)}));
         abandoned.request_stop();
       });
 }
@@ -180,19 +176,20 @@ std::optional<wire::ReadError> read_body(std::string_view body, const wire::Shap
 bool binding::accept_query(Request& request, const wire::Shape& shape, void* out) {
   const auto error = wire::read_parameters(request.http.query_parameters(), shape, out);
   if (error)
-    request.responder.send(shape.code ? request.render_error(*error) : query_error_response(error->error));
+    request.responder.send(shape.code ? request.route.render_error(*error)
+                                      : query_error_response(error->error));
   return !error;
 }
 
 bool binding::accept_body(Request& request, const wire::Shape& shape, void* out) {
   const auto error = read_body(request.http.body, shape, out);
-  if (error) request.responder.send(request.render_error(*error));
+  if (error) request.responder.send(request.route.render_error(*error));
   return !error;
 }
 
 void binding::Finish::operator()(RequestResult<http::Response> result) const {
   if (result && result->status == 200) result->status = request->route.doc.status;
-  request->responder.send(result ? *std::move(result) : request->render_error(result.error()));
+  request->responder.send(result ? *std::move(result) : request->route.render_error(result.error()));
 }
 
 std::optional<RequestError> check_unread_body(const Request& request) {

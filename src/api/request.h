@@ -31,7 +31,6 @@ class Request : public std::enable_shared_from_this<Request> {
   http::Request http;
   http::Responder responder;
   std::string tenant;
-  http::Response render_error(const RequestError& error) const;  // as the route declares
 
   broker::Broker& broker() const { return context->broker; }
   const ApiSettings& settings() const { return context->settings; }

@@ -93,8 +93,7 @@ std::string producer_of(const http::Principal* principal) {
   constexpr std::size_t kBytesMax = 255;
   if (principal == nullptr) return {};
   std::string subject = to_valid_utf8(principal->subject);
-  if (subject.size() > kBytesMax) subject.resize(kBytesMax);
-  while (!is_utf8(subject)) subject.pop_back();  // the limit may have split a character
+  subject.resize(truncate_utf8(subject, kBytesMax).size());
   return subject;
 }
 

@@ -169,15 +169,7 @@ void add_throughput(BytesView response, CountsByBucket& buckets) {
 }
 
 void serve_throughput(const SharedContext& context) {
-  if (context->broker.cluster() == nullptr) return;
-  const auto handler = [weak = std::weak_ptr(context)](NodeId, BytesView request, auto respond) {
-    const auto held = weak.lock();
-    ThroughputCall call;
-    if (!held || !wire::read_binary(request, call)) return respond({});
-    broker::AdminService& admin = held->broker.admin();
-    admin.post([&admin, call, send = std::move(respond)]() mutable { send(own_throughput(admin, call)); });
-  };
-  context->broker.cluster()->serve(broker::PeerService::throughput, handler);
+  serve_read<ThroughputCall>(context, broker::PeerService::throughput, own_throughput);
 }
 
 struct ThroughputPoint {

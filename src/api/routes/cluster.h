@@ -28,6 +28,21 @@ using PeerResults = std::vector<RequestResult<Bytes>>;
 // member, in their order.
 Task<PeerResults> gather(Context& context, replica::ClusterStatus status, PeerQuestion question);
 
+// Answers other nodes with the bytes of `read(admin, call)`, which runs on an admin thread.
+template <class Call>
+void serve_read(const SharedContext& context, broker::PeerService service, auto read) {
+  if (context->broker.cluster() == nullptr) return;
+  const auto handler = [read, weak = std::weak_ptr<Context>(context)](NodeId, BytesView request,
+                                                                      UniqueFunction<void(Bytes)> respond) {
+    const auto held = weak.lock();
+    Call call;
+    if (!held || !wire::read_binary(request, call)) return respond({});
+    broker::AdminService& admin = held->broker.admin();
+    admin.post([read, &admin, call, send = std::move(respond)]() mutable { send(read(admin, call)); });
+  };
+  context->broker.cluster()->serve(service, handler);
+}
+
 // A read of what each node knows by itself. `Call` and `Part` are encoded by wire/binary.h. Define it as a
 // constant, and call serve() from Route::on_start().
 template <class Call, class Part>
@@ -41,18 +56,9 @@ struct PeerRead {
   Part (*read)(broker::AdminService&, const Call&);  // runs on an admin thread
 
   void serve(const SharedContext& context) const {
-    if (context->broker.cluster() == nullptr) return;
-    const auto handler = [this, weak = std::weak_ptr<Context>(context)](NodeId, BytesView request,
-                                                                        UniqueFunction<void(Bytes)> respond) {
-      const auto held = weak.lock();
-      Call call;
-      if (!held || !wire::read_binary(request, call)) return respond({});
-      broker::AdminService& admin = held->broker.admin();
-      admin.post([this, &admin, call, send = std::move(respond)]() mutable {
-        send(wire::to_binary(read(admin, call)));
-      });
-    };
-    context->broker.cluster()->serve(service, handler);
+    serve_read<Call>(context, service, [this](broker::AdminService& admin, const Call& call) {
+      return wire::to_binary(read(admin, call));
+    });
   }
 
   // Call it on an admin thread; it ends like gather().
