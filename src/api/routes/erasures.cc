@@ -40,13 +40,12 @@ BOOST_DESCRIBE_STRUCT(Erasure, (),
 
 std::vector<std::string> notes_of(const store::ErasureRow& row) {
   std::vector<std::string> out;
-  if (row.derived_through != 0)
-    out.push_back(fmt::format(
+  if (row.derived_kept)
+    out.emplace_back(
         "Erased data may remain. After a restore, an erased timer, dead letter or staged record may have "
         "become "
-        "a message, at {} or earlier. It cannot be removed without messages that were written since the "
-        "restore. Erase the partition again to remove them all.",
-        iso_micros(row.derived_through)));
+        "a message that cannot be removed without newer data. Erase the partition "
+        "again to remove both.");
   if (row.removed == store::ErasedCounts() && row.lake.rows == 0 && row.staged.value_or(0) == 0)
     out.push_back(fmt::format("Nothing was removed{}. Check the names of the queue and the partition.",
                               row.lake.running() ? " so far" : ""));

@@ -79,10 +79,10 @@ class EraseStep {
                   "a table with OnErase::removed has no step");
 
     const auto earlier = find_erasure(cycle_.view, command_.tenant, body_.queue, body_.partition);
-    if (earlier && body_.before && earlier->before >= *body_.before)
+    if (earlier && body_.before && earlier->requested_at() >= *body_.before)
       return EraseOutcome{out_.cursor, earlier};
     if (auto error = check()) return *error;
-    if (body_.before && writes_row_2_) extend_repetition();
+    if (body_.before && writes_row_2_) extend_repetition(earlier);
     if (!find_messages() || !measure_messages()) return out_;
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
@@ -98,28 +98,43 @@ class EraseStep {
  private:
   // A log loses only its oldest messages. So a repetition goes on through the messages that are derived from
   // erased data as long as no other message precedes them. The receipt names the rest.
-  void extend_repetition() {
+  void extend_repetition(const std::optional<ErasureRow>& earlier) {
     const std::int64_t original = *body_.before;
     const std::int64_t latest = std::max(cycle_.now, cycle_.log.max_created_at_us);
+    if (earlier) before_ = std::max(original, earlier->before);
     const auto derived = find_derived(cycle_, command_.tenant, derived_key(body_.queue, body_.partition));
     for (const DerivedMessages::Run& run : derived.runs) {
       if (run.oldest >= original || run.through < *before_ || run.through > latest) continue;
-      if (run.newest < original && run.after < *before_)
-        before_ = run.through + 1;
-      else
-        derived_through_ = run.through;
+      derived_kept_ = derived_kept_ || run.newest >= original || run.after >= *before_;
+      if (!derived_kept_) before_ = run.through + 1;
     }
-    // Nothing was noted before the sink's first start.
-    const auto synced = sink_row(cycle_.view, command_.tenant, kErasureSyncKey);
-    const std::int64_t last = last_message_time(cycle_.view, command_.tenant, body_.queue, body_.partition);
-    if (synced && synced->created > original && last >= *before_)
-      derived_through_ = std::max(derived_through_, std::min(last, synced->created));
+    if (notes_begin_at() < original) return;
+    const auto pid = store::pid_of(cycle_.view, command_.tenant, body_.queue, body_.partition);
+    derived_kept_ =
+        derived_kept_ ||
+        last_message_time(cycle_.view, command_.tenant, body_.queue, body_.partition) >= *before_ ||
+        (pid && store::kDlqByPos.count(cycle_.view, store::kDlqByPos.prefix(*pid, kTimerGroup), 1) > 0);
+  }
+
+  // Derived messages are noted once a sink has started and has registered for the queue.
+  std::int64_t notes_begin_at() const {
+    const auto created = [this](std::string_view key) {
+      const auto row = sink_row(cycle_.view, command_.tenant, key);
+      return row ? row->created : INT64_MAX;
+    };
+    std::int64_t registered = INT64_MAX;
+    for (const std::string& sink : sinks_with_lake(cycle_.view, command_.tenant, body_.queue))
+      registered = std::min({registered, created(std::string(kMirrorAllPrefix) + sink),
+                             created(mirror_prefix(body_.queue) + sink),
+                             created(sink_document_key(sink, body_.queue, "committed"))});
+    return std::max(registered, created(kErasureSyncKey));
   }
 
   bool covers(std::int64_t time) const { return !before_ || time < *before_; }
-  // For timers and staged records, which can be erased singly.
+  // For rows, which can be erased singly.
   bool covered_originally(std::int64_t time) const { return !body_.before || time < *body_.before; }
-  bool staged_left() const { return writes_row_2_ && out_.cursor.next_transactor; }
+  // A transaction may have records from before and after a restore, which cannot be told apart.
+  bool staged_left() const { return writes_row_2_ && !derived_kept_ && out_.cursor.next_transactor; }
   store::ErasedCounts& removed() { return out_.cursor.removed; }
 
   std::optional<RequestError> check() const {
@@ -197,7 +212,8 @@ class EraseStep {
         return false;
       }
       bytes += timer.encoded_key.size() + timer.value.size();
-      if (const auto row = timer.row(); row.partition == body_.partition && covered_originally(row.created))
+      if (const auto row = timer.row();
+          row.partition == body_.partition && covered_originally(scheduled_at(row)))
         deletions.emplace_back(TimerDelete{command_.tenant, body_.queue, timer.key().timer});
       return true;
     };
@@ -252,7 +268,8 @@ class EraseStep {
         // The dead letter of a timer has no offset that would date it.
         const bool is_later =
             at.offset < 0 &&
-            !covers(store::kDlq.get(cycle_.view, {command_.tenant, body_.queue, id}).value().failed_at);
+            !covered_originally(
+                store::kDlq.get(cycle_.view, {command_.tenant, body_.queue, id}).value().failed_at);
         if (!is_later && deletions.size() < rows_left_)
           deletions.emplace_back(DlqDelete{command_.tenant, body_.queue, id});
       }
@@ -279,7 +296,7 @@ class EraseStep {
     std::vector<Effect> deletions;
     const auto visit = [&](store::TraceKey key, const store::TraceRow& row) {
       if (deletions.size() == rows_left_) return false;
-      if (covers(row.created_at)) deletions.emplace_back(TraceDelete{std::move(key)});
+      if (covered_originally(row.created_at)) deletions.emplace_back(TraceDelete{std::move(key)});
       return true;
     };
     store::kTraces.each(cycle_.view, store::kTraces.prefix(command_.tenant, pid_), visit);
@@ -333,7 +350,7 @@ class EraseStep {
     if (writes_row_2_) {
       row.staged = out_.cursor.staged;
       row.repeats = body_.before.value_or(0);
-      row.derived_through = derived_through_;
+      row.derived_kept = derived_kept_;
     }
     if (!sinks_mirroring(cycle_.view, command_.tenant, body_.queue).empty())
       row.lake.state = LakeErasureState::pending;
@@ -376,7 +393,7 @@ class EraseStep {
   const store::Queue* const queue_;
   const bool writes_row_2_ = data_version(cycle_.view) >= kErasureRow2Version;
   std::optional<std::int64_t> before_ = body_.before;
-  std::int64_t derived_through_ = 0;  // see ErasureRow
+  bool derived_kept_ = false;  // see ErasureRow
   std::optional<Pid> pid_;
   store::Partition partition_;
   std::int64_t end_ = 0;  // the first offset that stays

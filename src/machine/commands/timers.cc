@@ -10,8 +10,6 @@ namespace queen::machine {
 namespace detail {
 namespace {
 
-constexpr std::string_view kTimerGroup = "__timer__";  // the group recorded for dead-lettered timers
-
 std::int64_t saturating_add(std::int64_t at, std::int64_t delay) {
   constexpr std::int64_t kEnd = std::numeric_limits<std::int64_t>::max();
   if (delay > 0 && at > kEnd - delay) return kEnd;
@@ -167,8 +165,8 @@ class TimerFirePlanner {
     ++(item.status == PushItemOutcome::Status::queued ? out_.fired : out_.duplicates);
     if (item.status == PushItemOutcome::Status::queued) {
       DerivedMessages::Run& run = runs_[due.batch];
-      run.oldest = std::min(run.oldest, due.row.created);
-      run.newest = std::max(run.newest, due.row.created);
+      run.oldest = std::min(run.oldest, scheduled_at(due.row));
+      run.newest = std::max(run.newest, scheduled_at(due.row));
     }
     remove(due);
   }
@@ -207,7 +205,7 @@ class TimerFirePlanner {
     cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
     // A repeated erasure cannot tell this row from the dead letter of a later timer, so its receipt names it.
     note_derived(cycle_, command_.tenant, due.timer->queue, due.row.partition,
-                 {cycle_.now, due.row.created, cycle_.now, cycle_.now});
+                 {cycle_.now, scheduled_at(due.row), cycle_.now, cycle_.now});
     remove(due);
     ++out_.dead_lettered;
   }

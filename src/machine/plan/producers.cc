@@ -143,6 +143,11 @@ KafkaOutcome Transactor::stage(const std::string& group, std::span<store::Staged
   // The commit will copy all of the transaction at once, and cannot be refused.
   cycle_.reject(cycle_.budget->check_node(static_cast<std::int64_t>(totals.bytes)));
   if (rows.empty()) return {};
+  // If the transaction began before a restore, a repeated erasure must not remove these records with it.
+  for (const store::StagedRow& row : rows)
+    for (const store::StagedAppend& append : row.appends)
+      note_derived(cycle_, key_.tenant, row.topic, append.partition,
+                   {cycle_.now, row_->began_at(), cycle_.now, cycle_.now});
   for (store::StagedRow& row : rows)
     cycle_.emit(StagedInsert{{key_.tenant, group, row_->producer.id, totals.rows++}, std::move(row)});
   row_->staged = std::move(totals);

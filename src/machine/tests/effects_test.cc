@@ -99,7 +99,7 @@ TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
   store::ErasureRow& version_2 = std::get<ErasureSet>(entry.effects[1]).row.value();
   version_2.staged = 13;
   version_2.repeats = 14;
-  version_2.derived_through = 15;
+  version_2.derived_kept = true;
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_13_erasure.hex"));
 }
 

@@ -127,17 +127,18 @@ class StagedErasure : public Erasure {
     step.producer = node.one<ProducerOutcome>(step).producer;
     step.step = ProducerCommand::Step::begin;
     node.one<ProducerOutcome>(step);
-    for (int i = 0; i < rows; ++i) {
-      ProduceBatch batch{"q", node.store.find_queue(kTenant, "q")->row->uuid, true, 0, step.producer, 2 * i,
-                         true};
-      batch.push.batches = {batch_of("q", "staged", {"s"}), batch_of("q", "other", {"o"})};
-      batch.push.batches[0].frames = Bytes(300'000, 's');
-      batch.push.batches[0].frame_ends = {300'000};
-      batch.push.batches[0].stored.reset();
-      EXPECT_TRUE(node.one<ProduceOutcome>(ProduceCommand{id, {batch}}).batches.at(0).ok());
-    }
+    for (int i = 0; i < rows; ++i) produce(step, i);
     step.step = ProducerCommand::Step::commit;
     return step;
+  }
+  void produce(const ProducerCommand& open, int row) {
+    ProduceBatch batch{"q", node.store.find_queue(kTenant, "q")->row->uuid, true, 0, open.producer, 2 * row,
+                       true};
+    batch.push.batches = {batch_of("q", "staged", {"s"}), batch_of("q", "other", {"o"})};
+    batch.push.batches[0].frames = Bytes(300'000, 's');
+    batch.push.batches[0].frame_ends = {300'000};
+    batch.push.batches[0].stored.reset();
+    EXPECT_TRUE(node.one<ProduceOutcome>(ProduceCommand{open.transactional_id, {batch}}).batches.at(0).ok());
   }
   std::uint64_t committed(const ProducerCommand& commit) {
     return node.one<ProducerOutcome>(commit).appended.at(0).messages;
@@ -207,7 +208,7 @@ TEST_F(RestoredErasure, CoversAReplayedDeadLetterButNoLaterMessageOrTimer) {
   const auto row = erase("p", before);
   EXPECT_EQ(std::tuple(row.end_offset, row.repeats, row.removed.timers), std::tuple(4U, before, 0U));
   EXPECT_GT(row.before, before);
-  EXPECT_EQ(row.derived_through, 0);
+  EXPECT_FALSE(row.derived_kept);
 }
 
 TEST_F(RestoredErasure, KeepsAMessageThatPrecedesADerivedOneAndReportsThat) {
@@ -216,10 +217,10 @@ TEST_F(RestoredErasure, KeepsAMessageThatPrecedesADerivedOneAndReportsThat) {
   replay(dead_letter, "copy");
   const auto row = erase("p", before);
   EXPECT_EQ(std::tuple(row.end_offset, row.before), std::tuple(3U, before));
-  EXPECT_EQ(row.derived_through, detail::last_message_time(node.store, kTenant, "q", "p"));
+  EXPECT_TRUE(row.derived_kept);
   node.now += kSecond;
   const auto again = erase("p");
-  EXPECT_EQ(std::tuple(again.end_offset, again.derived_through), std::tuple(5U, 0));
+  EXPECT_EQ(std::tuple(again.end_offset, again.derived_kept), std::tuple(5U, false));
 }
 
 TEST_F(RestoredErasure, ReportsMessagesFromBeforeTheFirstStartOfTheSink) {
@@ -230,7 +231,37 @@ TEST_F(RestoredErasure, ReportsMessagesFromBeforeTheFirstStartOfTheSink) {
   put_sink_row(kErasureSyncKey);
   const auto row = erase("p", before);
   EXPECT_EQ(row.end_offset, 3U);
-  EXPECT_GT(row.derived_through, before);
+  EXPECT_TRUE(row.derived_kept);
+}
+
+TEST_F(RestoredErasure, KeepsATimerThatWasScheduledAgain) {
+  const auto key = node.next_uuid;
+  schedule("p", 1);
+  restore();
+  TimersCommand again;
+  TimerOp& timer = again.ops.emplace_back();
+  timer.queue = "q";
+  timer.key = timer.transaction_id = std::to_string(key);
+  timer.partition = "p";
+  node.one<TimersOutcome>(again);
+  EXPECT_EQ(node.store.rows(Keyspace::timers), 1U);
+  EXPECT_EQ(erase("p", before).removed.timers, 0U);
+}
+
+TEST_F(RestoredErasure, KeepsATransactionThatWentOnAfterTheRestoreAndReportsThat) {
+  const auto open = stage("a", 1);
+  restore();
+  produce(open, 1);
+  const auto row = erase("staged", before);
+  EXPECT_EQ(std::tuple(row.staged, row.derived_kept), std::tuple(0U, true));
+  EXPECT_EQ(committed(open), 4U);
+}
+
+TEST_F(RestoredErasure, ALaterOneIsRepeatedAlthoughAnEarlierOneWasExtendedPastIt) {
+  restore();
+  replay(dead_letter, "copy");
+  const auto first = erase("p", before), second = erase("p", before + 1);
+  EXPECT_EQ(std::tuple(second.repeats, second.before), std::tuple(before + 1, first.before));
 }
 
 TEST_F(RestoredErasure, CoversMoreDerivedMessagesThanItsRowHasRuns) {
@@ -239,7 +270,7 @@ TEST_F(RestoredErasure, CoversMoreDerivedMessagesThanItsRowHasRuns) {
   restore();
   for (const auto& transaction : open) committed(transaction);
   const auto row = erase("staged", before);
-  EXPECT_EQ(std::tuple(row.end_offset, row.derived_through), std::tuple(open.size(), 0));
+  EXPECT_EQ(std::tuple(row.end_offset, row.derived_kept), std::tuple(open.size(), false));
 }
 
 TEST_F(RestoredErasure, CoversACommittedTransactionButNotOneThatBeganAfterTheStart) {

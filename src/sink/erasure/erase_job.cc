@@ -82,9 +82,12 @@ class ErasureScan {
         if (erasures_.size() < kTableErasuresMax &&
             std::ranges::count(erasures_, due.partition, &TableErasure::partition) == 0)
           erasures_.push_back(std::move(due));
-    for (TableErasure& erasure : erasures_)
-      if (resumes ? erasure.scanning : !erasure.rewritten())
-        targets_.emplace(erasure.partition, Target{&erasure});
+    const SinkContext& sink = draft_.context.sink;
+    for (TableErasure& erasure : erasures_) {
+      if (resumes ? !erasure.scanning : erasure.rewritten()) continue;
+      const auto row = sink.calls.erasures()->find(sink.tenant, draft_.context.queue, erasure.partition);
+      targets_.emplace(erasure.partition, Target{&erasure, row ? row->requested_at() : erasure.before});
+    }
   }
 
   Task<JobResult<void>> run() {
@@ -107,6 +110,7 @@ class ErasureScan {
  private:
   struct Target {
     TableErasure* erasure;
+    std::int64_t requested_at = 0;
     std::int64_t unreadable_from = INT64_MAX;
     std::uint64_t dropped = 0;  // from the current file
 
@@ -148,6 +152,13 @@ class ErasureScan {
     const auto drops = [this](const lake::Record& record) {
       const auto target = targets_.find(record.partition);
       if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
+      // What a restore has abandoned is not derived from erased data, and has no other copy.
+      const auto has_record = [&](const AbandonedSpan& span) {
+        return span.from <= record.ts && record.ts < span.to;
+      };
+      if (record.ts >= target->second.requested_at &&
+          std::ranges::any_of(draft_.pointer.abandoned, has_record))
+        return false;
       ++target->second.dropped;
       return true;
     };

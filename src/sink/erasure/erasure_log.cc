@@ -66,18 +66,21 @@ class ErasureSync {
   }
 
   Task<bool> record_new() {
-    std::vector<ErasureRecord> records;
+    std::vector<std::pair<ErasureRecord, std::int64_t>> records;  // each with the `before` of its row
     sink_.calls.erasures()->each(
         store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
         [&](store::ErasureKey key, store::ErasureRow row) {
+          // The table is scanned once, so a repetition waits for the later ones that may replace it.
+          if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
-            records.push_back({std::move(key.queue), std::move(row.partition), row.before});
+            records.emplace_back(ErasureRecord{std::move(key.queue), row.partition, row.requested_at()},
+                                 row.before);
           return records.size() < kBatch;
         });
-    for (ErasureRecord& record : records) {
+    for (auto& [record, before] : records) {
       const bool stored = co_await store_record(record);
       if (!stored) co_return false;
-      machine::ErasureProgressCommand progress{record.queue, record.partition, record.before};
+      machine::ErasureProgressCommand progress{record.queue, record.partition, before};
       progress.lake.state = maintains(record.queue) ? State::rewriting : State::kept;
       const auto noted = co_await sink_.calls.erase(std::move(progress));
       if (!noted) co_return failed(format_error("erasure", noted.error()));

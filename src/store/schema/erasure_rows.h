@@ -67,11 +67,11 @@ struct ErasureRow {
   std::int64_t completed_at = 0;  // 0 while it is running
   // Version 2. The records removed from open Kafka transactions; nullopt if those were not examined.
   std::optional<std::uint64_t> staged = {};
-  std::int64_t repeats = 0;  // the `before` of the erasure that it repeats after a restore, or 0
-  // If not 0, the messages and dead letters from `before` through this time may include some that were made
-  // from erased data after the restore.
-  std::int64_t derived_through = 0;
+  std::int64_t repeats = 0;   // the `before` of the erasure that it repeats after a restore, or 0
+  bool derived_kept = false;  // the repetition may have left something that was made from erased data
 
+  // When it was requested. A repetition may extend `before`, but only over messages made from erased data.
+  std::int64_t requested_at() const { return repeats != 0 ? repeats : before; }
   ErasureStage stage() const {
     if (!files_purged || lake.running()) return ErasureStage::running;
     return lake.state == LakeErasureState::kept ? ErasureStage::kept : ErasureStage::completed;
@@ -80,6 +80,6 @@ struct ErasureRow {
 };
 BOOST_DESCRIBE_STRUCT(ErasureRow, (),
                       (partition, before, partition_created_at, end_offset, index, removed, files_purged,
-                       lake, completed_at, staged, repeats, derived_through))
+                       lake, completed_at, staged, repeats, derived_kept))
 
 }  // namespace queen::store

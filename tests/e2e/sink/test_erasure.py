@@ -330,6 +330,32 @@ def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_
 
 @pytest.mark.full
 @pytest.mark.long
+def test_an_extended_repetition_keeps_the_rows_that_the_restore_abandoned(make_broker, bucket):
+    settings, held = bucket.settings("orders", **PLAIN), {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
+    broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
+    push(broker, "p", "one")
+    wait_rows(broker, 1)
+    timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": "t", "txn": "timer", "delayMs": 0, "payload": "e30="}
+    assert broker.post("/api/v1/timers", {"operations": [timer]}).ok
+    broker.terminate()
+    shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
+    erase(broker.start(**held), "cust-7")
+    wait_erasure(broker, "cust-7")
+    push(broker, "cust-7", "abandoned")
+    wait_rows(broker, 2)
+    broker.terminate()
+
+    restored.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1")
+    wait_until(lambda: restored.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 2)
+    restored.terminate()
+    continue_lake(restored.start())
+    receipt = wait_erasure(restored, "cust-7")
+    assert (receipt["removed"]["messages"], receipt["lake"]["rows"]) == (1, 0)
+    assert rows(restored, "partition") == [("cust-7",), ("p",)]
+
+
+@pytest.mark.full
+@pytest.mark.long
 def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_and_says_so(make_broker, bucket):
     settings, away, held = bucket.settings("orders", **PLAIN), {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}, {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
     broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)

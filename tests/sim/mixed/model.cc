@@ -141,8 +141,8 @@ void MixedModel::appended(const PartitionName& where, const LogRecord& record) {
 
 bool MixedModel::covers(const store::ErasureRow& erasure, const Record& record) const {
   if (record.offset && std::cmp_less(*record.offset, erasure.end_offset)) return true;
-  if (erasure.derived_through != 0 && record.kind != Record::Kind::message && record.offset) return false;
-  return record.accepted_us < (erasure.repeats != 0 ? erasure.repeats : erasure.before);
+  if (erasure.derived_kept && record.kind != Record::Kind::message) return false;
+  return record.accepted_us < erasure.requested_at();
 }
 
 std::string MixedModel::erased_id_in(BytesView text, const PartitionName& where,
