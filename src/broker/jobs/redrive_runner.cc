@@ -9,6 +9,9 @@ namespace {
 
 constexpr std::int64_t kRedrivePollUs = 250'000;  // for new redrives, and after a failed step
 constexpr std::int64_t kRedrivePauseUs = 2'000;   // before each step; leaves most of the pipeline to clients
+// A push may have to wait for a step's work, and for its sync. So steps are small where commands are fast,
+// and rare where they are slow: each has the dead letters of this many times the duration of the one before.
+constexpr std::int64_t kStepIntervalFactor = 15, kStepIntervalUsMin = 10 * kMsUs;
 // A selection scans all dead letters of the queue, so it is made to last, at 16 bytes for each id.
 constexpr std::size_t kSelectionSeconds = 60, kSelectionMax = 32'768;
 // A scan holds up other tenants and retention, so its tenant waits this many times as long for the next one.
@@ -29,7 +32,9 @@ Task<void> RedriveRunner::run(Job& job) {
         auto command = next_step(clock, entry.first, redrive);
         if (!command) continue;
         co_await job.rest(kRedrivePauseUs);
+        const std::int64_t sent_us = clock.mono_us();
         const auto result = co_await submit_for(job, submit_(*std::move(command)));
+        redrive.step_took_us = clock.mono_us() - sent_us;
         const auto* step = result ? std::get_if<machine::RedriveStepOutcome>(&result->body) : nullptr;
         if (step != nullptr) redrive.taken += step->taken;
         redrive.due_mono_us = clock.mono_us() + (step != nullptr ? step->wait_us : kRedrivePollUs);
@@ -63,11 +68,15 @@ std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Byt
     selection = select_for_redrive(store_, name.tenant, name.queue, row->filter,
                                    std::min(row->rate * kSelectionSeconds, kSelectionMax));
     redrive.taken = 0;
+    redrive.rate = row->rate;
     const std::int64_t now_us = clock.mono_us();
     next_scan_mono_us_[name.tenant] = now_us + kScanRestFactor * (now_us - began_us);
   }
   const auto left = std::span(selection.oldest).subspan(redrive.taken);
-  const auto ids = left.first(std::min(left.size(), machine::RedriveStepCommand::kStep));
+  const std::int64_t interval_us = std::max(kStepIntervalFactor * redrive.step_took_us, kStepIntervalUsMin);
+  const auto count = std::clamp(static_cast<std::size_t>(redrive.rate * interval_us / kSecondUs),
+                                std::size_t{1}, machine::RedriveStepCommand::kStep);
+  const auto ids = left.first(std::min(left.size(), count));
   machine::RedriveStepCommand step{std::move(name.queue), name.id, std::vector<Uuid>(ids.begin(), ids.end()),
                                    selection.later + left.size() - ids.size(), selection.skipped};
   return machine::Command{std::move(name.tenant), make_uuid_v7(clock.wall_us(), random_), std::move(step)};

@@ -21,7 +21,8 @@ class RedriveRunner {
   struct Redrive {
     RedriveSelection selection;
     std::size_t taken = 0;  // of selection.oldest
-    std::int64_t due_mono_us = 0;
+    std::int64_t rate = 0;  // per second
+    std::int64_t due_mono_us = 0, step_took_us = 0;
   };
 
   void refresh(Clock& clock);

@@ -13,8 +13,8 @@ namespace {
 
 using store::RedriveState;
 
-// A step redrives the dead letters of this much time, and may make up for being as late.
-constexpr std::int64_t kRedriveStepUs = 100 * kMsUs;  // each step is a sync that a push may wait for
+// A step redrives the dead letters of at most this much time, and may make up for being as late.
+constexpr std::int64_t kRedriveStepUs = 100 * kMsUs;
 // A step ends early once the copies that it has moved have this size.
 constexpr std::size_t kRedriveStepCopyBytes = 1 << 20;
 
