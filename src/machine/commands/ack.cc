@@ -170,14 +170,21 @@ void sample_drain(const AckContext& context, const AckTarget& target, const Sett
       .record_throughput(static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
 }
 
-void write(const AckContext& context, const AckTarget& target, const PerItem<ResolvedAck>& resolved,
-           const Settlement& settlement) {
+void write(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
+           const PerItem<ResolvedAck>& resolved, const Settlement& settlement) {
   for (const ResolvedAck* message : settlement.dead_lettered) add_dead_letter(context, target, *message);
   if (!settlement.changed) return;
   CursorSet set{target.pid, target.group.name, settlement.cursor, settlement.failed, target.queue.hash};
-  forget_failures(context.cycle, target.queue, target.cursor, set, [&resolved](std::int64_t offset) {
+  // An ack completes the messages that it passes without naming them. But a failure that could not be
+  // resolved, as of a message that has just expired from the lake, may be of any of those.
+  bool completes_others = true;
+  for (std::size_t i = 0; i < offsets.size(); ++i)
+    if (!offsets[i] && context.ack.items[target.items[i]].status != AckStatus::completed)
+      completes_others = false;
+  forget_failures(context.cycle, target.queue, target.cursor, set, [&](std::int64_t offset) {
     const auto item = std::ranges::lower_bound(resolved, offset, {}, &ResolvedAck::offset);
-    return item == resolved.end() || item->offset != offset || item->status == AckStatus::completed;
+    if (item == resolved.end() || item->offset != offset) return completes_others;
+    return item->status == AckStatus::completed;
   });
   emit_head_cursor(context.cycle, std::move(set));
 }
@@ -266,7 +273,7 @@ void ack_target(const AckContext& context, AckTarget& target) {
     return context.fail(target.items, kTooManyFailures);
   set_item_outcomes(context, target, offsets, settlement);
   if (live) sample_drain(context, target, settlement);
-  write(context, target, resolved, settlement);
+  write(context, target, offsets, resolved, settlement);
 }
 
 bool knows_lease(const store::CursorRow& cursor, const store::LeaseId& lease) {

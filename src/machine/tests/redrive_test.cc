@@ -193,6 +193,16 @@ TEST_F(Redrive, CompletionDeletesTheOtherDeadLetterOfAMessage) {
   EXPECT_EQ(node.dead_letters(), 4U);
 }
 
+TEST_F(Redrive, AnAckWithAnUnknownFailureKeepsTheDeadLettersThatItPasses) {
+  seek_to_start();
+  node.pop(2);
+  AckCommand acks;
+  for (const char* id : {"expired", "1"})
+    acks.items.push_back(node.ack_item(pid, id, AckStatus::dlq, node.last_lease));
+  node.one<AckOutcome>(acks);
+  EXPECT_EQ(node.dead_letters(), 6U);
+}
+
 TEST_F(Redrive, KeepsItsRateAndStopsWhenCancelled) {
   node.one<RedriveOutcome>(new_redrive(2));
   node.now += 60 * kSecond;  // idle time allows no burst
