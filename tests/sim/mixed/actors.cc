@@ -108,7 +108,9 @@ std::int32_t kafka_partition(const Turn& turn) {
 
 // Returns whether there is no error. Any but `allowed` is a violation.
 bool kafka_succeeded(const Turn& turn, kafka::Code code, kafka::Code allowed = kafka::Code::none) {
-  if (code != kafka::Code::none && code != allowed)
+  const bool fenced_itself =
+      code == kafka::Code::producer_fenced && turn.stage.unanswered_inits.contains(turn.client.endpoint());
+  if (code != kafka::Code::none && code != allowed && !fenced_itself)
     turn.client.trace().violate("Kafka clients survive faults", "client {} got error {}",
                                 turn.client.endpoint(), static_cast<int>(code));
   return code == kafka::Code::none;
@@ -132,6 +134,7 @@ Task<store::Producer> init_producer(Turn turn, std::optional<std::string> transa
   KafkaClient connection(turn.stage.harness, turn.client);
   const kafka::InitProducerIdRequest request{transaction, 5000, -1, -1};
   const auto response = co_await connection.ask(request);
+  if (transaction && connection.timed_out()) turn.stage.unanswered_inits.insert(turn.client.endpoint());
   kafka_succeeded(turn, response.error_code);
   co_return store::Producer{response.producer_id, response.producer_epoch};
 }

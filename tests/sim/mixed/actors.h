@@ -31,6 +31,8 @@ struct Stage {
   std::shared_ptr<MixedBackup> backup = {};                // the last one that was completed
 
   Client& new_client() { return *clients.emplace_back(harness.new_client()); }
+  // Clients that repeated an InitProducerId. As in Kafka, the earlier one fences them if it runs later.
+  std::set<std::uint32_t> unanswered_inits = {};
 };
 
 // One step of a script. An actor gets its own copy.

@@ -60,6 +60,7 @@ class KafkaClient {
     ++harness_.calls;
     const auto reply = co_await client_.call<KafkaPort::Frames>(std::move(start), kCallTimeoutUs);
     std::vector<typename Request::Response> responses;
+    timed_out_ = timed_out_ || !reply;
     if (!reply) co_return responses;
     ++harness_.responses;
     for (const Bytes& frame : reply->value) {
@@ -84,6 +85,8 @@ class KafkaClient {
   Task<typename Request::Response> ask(const Request& request) {
     return ask_with<Request>(kafka::request_frame(request, 0, kVersion<Request>));
   }
+  // Whether a request got no response, and so may still take effect.
+  bool timed_out() const { return timed_out_; }
 
  private:
   // The newest version in which topics have names instead of ids.
@@ -95,6 +98,7 @@ class KafkaClient {
 
   Harness& harness_;
   Client& client_;
+  bool timed_out_ = false;
 };
 
 }  // namespace queen::sim
