@@ -14,6 +14,7 @@ namespace {
 
 constexpr std::int64_t kIdlePassUs = 5'000'000;
 constexpr std::int64_t kReclaimPassUs = 1'000'000;
+constexpr std::int64_t kSegmentMsMin = 60'000;  // bounds the number of files
 
 // From the configs of Kafka topics. A shared log gets the lowest limits of its topics.
 qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout& layout) {
@@ -22,7 +23,8 @@ qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout
     for (std::uint64_t lane = 0; lane < layout.lanes; ++lane) {
       auto& [age_ms, bytes] =
           limits[layout.of_partition(qlog::Layout::queue_id(name.tenant, name.queue), Pid{lane})];
-      age_ms = std::min(age_ms, machine::configured_limit(topic, machine::kSegmentMsConfig));
+      age_ms = std::min(age_ms,
+                        std::max(machine::configured_limit(topic, machine::kSegmentMsConfig), kSegmentMsMin));
       bytes = std::min(bytes, machine::configured_limit(topic, machine::kSegmentBytesConfig));
     }
   });

@@ -76,6 +76,16 @@ TEST_F(KafkaSession, ARequestWithoutMemoryGetsARetriableErrorAndStoresNothing) {
   EXPECT_EQ(fetch(fetch_from(0)).high_watermark, 0);
 }
 
+TEST_F(KafkaSession, DescribeConfigsSaysWhichConfigsHaveNoEffect) {
+  DescribeConfigsRequest request{.include_documentation = true};
+  request.resources.push_back({2, "t", std::vector<std::string>{"preallocate", "retention.ms"}});
+  const auto response = node_.call(request);
+  const auto& configs = response.results.at(0).configs;
+  EXPECT_NE(configs.at(0).documentation.value().find("no effect"), std::string::npos);
+  EXPECT_EQ(configs.at(1).documentation, std::nullopt);
+  EXPECT_EQ(configs.at(1).config_type, 5);
+}
+
 TEST_F(KafkaSession, AResponseThatCanNeverFitIsRejectedWithTheLimit) {
   const DescribeConfigsRequest request{{1000, {2, "t"}}};
   std::uint64_t reserved = 0;

@@ -57,8 +57,12 @@ Task<Reply<DescribeConfigsResponse>> describe_configs(Call& call, const Describe
     auto entries = configs_of(call, type, name);
     call.report_result(result, entries);
     if (!entries) continue;
+    if (!keys || keys->empty()) result.configs.reserve(call.memory, entries->size());
     for (ConfigEntry& entry : *entries) {
       if (keys && !keys->empty() && std::ranges::find(*keys, entry.name) == keys->end()) continue;
+      if (request.include_documentation && type == kTopicResource &&
+          !machine::find_topic_config_rule(entry.name)->has_effect)
+        entry.documentation = "Has no effect in Queen: it tunes Kafka's storage.";
       if (request.include_synonyms)
         entry.synonyms.add(call.memory, {entry.name, entry.value, entry.config_source});
       result.configs.add(call.memory, std::move(entry));
@@ -89,17 +93,24 @@ Reply<ConfigValues> values_of(const Call& call,
                      fmt::format("config {:.100} needs one operation, with a value", name)};
     values[name] = operation == kDeleteConfig ? std::nullopt : value;
     if (operation < kAppendConfig) continue;
-    if (name != machine::kCleanupConfig)
+    const machine::TopicConfigRule* rule = machine::find_topic_config_rule(name);
+    if (rule == nullptr || rule->type != machine::ConfigType::list)
       return Failure{Code::invalid_config, fmt::format("config {:.100} is not a list; set it instead", name)};
     const auto topic =
         broker::TopicReads(call.state(), call.tenant).find(resource.resource_name).value_or(broker::Topic{});
-    std::set<std::string> items = list_items(topic.config(name).value_or("delete"));
+    std::set<std::string> items = list_items(topic.config(name).value_or(rule->default_value));
     for (const std::string& item : list_items(*value)) {
       items.erase(item);
       if (operation == kAppendConfig) items.insert(item);
     }
     values[name] = fmt::format("{}", fmt::join(items, ","));
   }
+  // As in Kafka, deleting an unknown config changes nothing. MirrorMaker deletes all that have their default
+  // at the source, which may be another version or another product.
+  if (resource.resource_type == kTopicResource)
+    std::erase_if(values, [](const auto& one) {
+      return !one.second && machine::find_topic_config_rule(one.first) == nullptr;
+    });
   return values;
 }
 
@@ -161,6 +172,7 @@ std::vector<ConfigEntry> describe_topic_configs(const broker::Topic& topic) {
     const auto value = machine::topic_config_value(topic, rule.name);
     entries.push_back({std::string(rule.name), value.value_or(std::string(rule.default_value)), false,
                        value ? kFromTopic : kFromDefault});
+    entries.back().config_type = static_cast<std::int8_t>(rule.type);
   }
   return entries;
 }

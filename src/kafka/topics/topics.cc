@@ -19,11 +19,13 @@ Failure manual_assignment() {
           "every node stores every partition; leave out the replica assignment"};
 }
 
-// Returns 0 unless the command sets the config to a number.
+// Returns 0 unless the command sets the config to a number, which may have spaces around it.
 std::int64_t number_set_by(const TopicCommand& command, std::string_view name) {
   std::int64_t number = 0;
   for (const auto& [key, value] : command.configs)
-    if (key == name && value) std::from_chars(value->data(), value->data() + value->size(), number);
+    if (const std::size_t digit = value ? value->find_first_of("-0123456789") : name.npos;
+        key == name && digit != name.npos)
+      std::from_chars(value->data() + digit, value->data() + value->size(), number);
   return number;
 }
 

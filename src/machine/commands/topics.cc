@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/strings.h"
 #include "machine/model/retention_policy.h"
 #include "machine/plan/partition_start.h"
 #include "machine/plan/producers.h"
@@ -28,15 +29,22 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   return {};
 }
 
-KafkaOutcome set_configs(Topic& topic, const TopicCommand& body) {
+KafkaOutcome set_configs(const Cycle& cycle, Topic& topic, const TopicCommand& body) {
   // The queue's retention may have been set over HTTP.
   auto changes = body.configs;
   if (body.mode == TopicCommand::Mode::replace)
     topic.configs.clear();
   else if (changes.contains(std::string(kCleanupConfig)))
     changes.emplace(kRetentionConfig, topic_config_value(topic, kRetentionConfig));
-  for (const auto& [name, value] : changes) {
-    if (auto error = check_topic_config(name, value)) return {KafkaCode::invalid_config, std::move(*error)};
+  for (auto& [name, value] : changes) {
+    const TopicConfigRule* rule = find_topic_config_rule(name);
+    if (rule == nullptr)
+      return {KafkaCode::invalid_config, fmt::format("{:.100} is not a topic config; leave it out", name)};
+    if (value) {
+      auto parsed = parse_topic_config(cycle.view, *rule, *value);
+      if (!parsed) return {KafkaCode::invalid_config, std::move(parsed).error()};
+      value = std::move(*parsed);
+    }
     if (name == kPartitioningConfig) {
       if (topic.declared && topic.keyed != (value == "key"))
         return {KafkaCode::invalid_config, name + " is fixed when a topic is created; create another topic"};
@@ -47,6 +55,9 @@ KafkaOutcome set_configs(Topic& topic, const TopicCommand& body) {
     if (at != topic.configs.end() && at->name == name) at = topic.configs.erase(at);
     if (value) topic.configs.insert(at, {name, *value});
   }
+  if (const auto lag_min = to_number<std::int64_t>(topic.config("min.compaction.lag.ms").value_or("0"));
+      lag_min > configured_limit(topic, "max.compaction.lag.ms"))
+    return {KafkaCode::invalid_config, "min.compaction.lag.ms cannot exceed max.compaction.lag.ms"};
   if (body.mode == TopicCommand::Mode::replace || changes.contains(std::string(kRetentionConfig)))
     topic.retention_seconds = configured_retention_seconds(topic);
   return {};
@@ -104,7 +115,7 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const TopicCommand& body
   const auto adopted_retention = creates && topic ? std::optional(topic->retention_seconds) : std::nullopt;
   if (!topic) topic = Topic{{}, body.topic, derived_uuid(command.request_id, "topic", 0)};
   if (KafkaOutcome set = set_partitions(cycle, command.tenant, *topic, body); !set.ok()) return set;
-  if (KafkaOutcome set = set_configs(*topic, body); !set.ok()) return set;
+  if (KafkaOutcome set = set_configs(cycle, *topic, body); !set.ok()) return set;
   if (adopted_retention)
     if (KafkaOutcome keeps = check_keeps_messages(*topic, *adopted_retention); !keeps.ok()) return keeps;
   if (body.validate_only) return {};

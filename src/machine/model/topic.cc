@@ -1,11 +1,13 @@
 #include "machine/model/topic.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <ranges>
 
 #include "base/strings.h"
+#include "machine/model/data_version.h"
 #include "machine/model/row_lookup.h"
 
 namespace queen::machine {
@@ -13,41 +15,102 @@ namespace {
 
 constexpr std::string_view kInt64Max = "9223372036854775807";
 constexpr std::string_view kBatchBytesConfig = "max.message.bytes", kBatchBytesDefault = "1048588";
+constexpr std::size_t kConfigValueBytesMax = 1024;
 
-// Most of these accept the values that Queen satisfies as it is. Every write is synced by a majority, which
-// covers `flush.*`. Compaction keeps every record. The minimums of `segment.*` bound the number of files.
-constexpr auto kTopicConfigRules = std::to_array<TopicConfigRule>({
-    {kCleanupConfig, "delete", "delete|compact|compact,delete|delete,compact"},
-    {"compression.type", "producer", "producer|uncompressed|gzip|snappy|lz4|zstd"},
-    {"delete.retention.ms", "86400000"},
-    {"flush.messages", "1", {}, 1},
-    {"flush.ms", "0"},
-    {"max.compaction.lag.ms", kInt64Max, {}, 1},
-    {kBatchBytesConfig, kBatchBytesDefault, {}, 0, INT32_MAX},
-    {"message.timestamp.after.max.ms", kInt64Max, kInt64Max},
-    {"message.timestamp.before.max.ms", kInt64Max, kInt64Max},
-    {"message.timestamp.type", "CreateTime", "CreateTime"},
-    {"min.cleanable.dirty.ratio", "0.5", {}, 0, 1, true},
-    {"min.compaction.lag.ms", "0"},
-    {"min.insync.replicas", "1", {}, 1, INT16_MAX},  // the listener compares it with the majority
-    {kPartitioningConfig, "number", "number|key"},
-    {"retention.bytes", "-1", "-1"},
-    {kRetentionConfig, "-1", {}, -1},
-    {kSegmentBytesConfig, "1073741824", {}, 1 << 20, INT32_MAX},
-    {kSegmentMsConfig, "604800000", {}, 60'000},
-    {"unclean.leader.election.enable", "false", "false"},
-});
+constexpr TopicConfigRule one_of(std::string_view name, ConfigType type, std::string_view default_value,
+                                 std::string_view choices) {
+  return {name, type, default_value, 0, 0, choices};
+}
+// For a config that asks for behaviour which Queen lacks.
+constexpr TopicConfigRule only_default(std::string_view name, ConfigType type, std::string_view value) {
+  return one_of(name, type, value, value);
+}
+constexpr TopicConfigRule no_effect(TopicConfigRule rule) {
+  rule.has_effect = false;
+  return rule;
+}
+constexpr TopicConfigRule since(std::uint32_t data_version, TopicConfigRule rule) {
+  rule.data_version = data_version;
+  return rule;
+}
 
-bool rule_accepts(const TopicConfigRule& rule, std::string_view value) {
-  if (!rule.choices.empty())
-    return std::ranges::any_of(std::views::split(rule.choices, '|'),
-                               [value](const auto& choice) { return std::ranges::equal(choice, value); });
-  const auto within = [&rule]<class Number>(std::optional<Number> number) {
-    return number && *number >= static_cast<Number>(rule.min) && *number <= static_cast<Number>(rule.max);
+// Release 0.1 keeps stored configs that it does not know, and ignores them.
+constexpr auto kTopicConfigRules = [] {
+  using enum ConfigType;
+  return std::to_array<TopicConfigRule>({
+      one_of(kCleanupConfig, list, "delete", "delete|compact|compact,delete|delete,compact"),
+      no_effect(one_of("compression.gzip.level", int32, "-1", "-1|1|2|3|4|5|6|7|8|9")),
+      no_effect({"compression.lz4.level", int32, "9", 1, 17}),
+      one_of("compression.type", string, "producer", "producer|uncompressed|gzip|snappy|lz4|zstd"),
+      no_effect({"compression.zstd.level", int32, "3", -131'072, 22}),
+      {"delete.retention.ms", int64, "86400000"},
+      only_default("errors.deadletterqueue.group.enable", boolean, "false"),
+      no_effect({"file.delete.delay.ms", int64, "60000"}),
+      no_effect({"flush.messages", int64, "1", 1}),  // a majority syncs every write
+      no_effect({"flush.ms", int64, "0"}),
+      no_effect({"follower.replication.throttled.replicas", list, ""}),
+      no_effect({"index.interval.bytes", int32, "4096"}),
+      no_effect({"leader.replication.throttled.replicas", list, ""}),
+      no_effect({"local.retention.bytes", int64, "-2", -2}),
+      no_effect({"local.retention.ms", int64, "-2", -2}),
+      {"max.compaction.lag.ms", int64, kInt64Max, 1},
+      only_default("max.decompressed.message.bytes", int32, "2147483639"),
+      {kBatchBytesConfig, int32, kBatchBytesDefault},
+      since(kKafkaStorageVersion, only_default("message.timestamp.after.max.ms", int64, kInt64Max)),
+      since(kKafkaStorageVersion, only_default("message.timestamp.before.max.ms", int64, kInt64Max)),
+      since(kKafkaStorageVersion, only_default("message.timestamp.type", string, "CreateTime")),
+      {"min.cleanable.dirty.ratio", real, "0.5", 0, 1},
+      {"min.compaction.lag.ms", int64, "0"},
+      {"min.insync.replicas", int32, "1", 1},  // the listener compares it with the majority
+      no_effect(one_of("preallocate", boolean, "false", "false|true")),
+      one_of(kPartitioningConfig, string, "number", "number|key"),
+      no_effect({"remote.copy.lag.bytes", int64, "-1", -1}),
+      no_effect({"remote.copy.lag.ms", int64, "0", -1}),
+      no_effect(one_of("remote.log.copy.disable", boolean, "false", "false|true")),
+      no_effect(one_of("remote.log.delete.on.disable", boolean, "false", "false|true")),
+      only_default("remote.storage.enable", boolean, "false"),
+      only_default("retention.bytes", int64, "-1"),
+      {kRetentionConfig, int64, "-1", -1},
+      {kSegmentBytesConfig, int32, "1073741824", 1 << 20},
+      no_effect({"segment.index.bytes", int32, "10485760", 4}),
+      no_effect({"segment.jitter.ms", int64, "0"}),
+      {kSegmentMsConfig, int64, "604800000", 1},
+      only_default("unclean.leader.election.enable", boolean, "false"),
+  });
+}();
+static_assert(std::ranges::is_sorted(kTopicConfigRules, {}, &TopicConfigRule::name));
+
+std::vector<std::string> trimmed_items(std::string_view text, char separator) {
+  std::vector<std::string> items;
+  for (const auto& item : std::views::split(text, separator))
+    items.push_back(trim(std::string_view(item.begin(), item.end())));
+  return items;
+}
+
+// Returns the values that `rule` accepts, unless `value` is one of them.
+std::optional<std::string> values_instead_of(const TopicConfigRule& rule, std::string_view value) {
+  if (!rule.choices.empty()) {
+    const auto choices = trimmed_items(rule.choices, '|');
+    if (std::ranges::find(choices, value) != choices.end()) return std::nullopt;
+    return fmt::format("{}", fmt::join(choices, " or "));
+  }
+  if (rule.type == ConfigType::list) {
+    const auto is_replica = [](std::string_view item) {
+      const auto ids = trimmed_items(item, ':');
+      return ids.size() == 2 && to_number<std::uint32_t>(ids[0]) && to_number<std::uint32_t>(ids[1]);
+    };
+    if (value == "*" || std::ranges::all_of(trimmed_items(value, ','), is_replica)) return std::nullopt;
+    return "* or a list of PARTITION:BROKER";
+  }
+  const std::int64_t max =
+      std::min<std::int64_t>(rule.max, rule.type == ConfigType::int32 ? INT32_MAX : INT64_MAX);
+  const auto within = [&]<class Number>(std::optional<Number> number) {
+    return number && *number >= static_cast<Number>(rule.min) && *number <= static_cast<Number>(max);
   };
-  constexpr std::size_t kDigitsMax = 32;
-  return value.size() <= kDigitsMax &&
-         (rule.fractional ? within(to_number<double>(value)) : within(to_number<std::int64_t>(value)));
+  if (rule.type == ConfigType::real ? within(to_number<double>(value))
+                                    : within(to_number<std::int64_t>(value)))
+    return std::nullopt;
+  return fmt::format("{} to {}", rule.min, max);
 }
 
 std::optional<store::TopicRow> topic_row(const store::View& view, const store::Queue& queue) {
@@ -130,16 +193,26 @@ std::span<const TopicConfigRule> topic_config_rules() {
   return kTopicConfigRules;
 }
 
-std::optional<std::string> check_topic_config(std::string_view name,
-                                              const std::optional<std::string>& value) {
-  constexpr std::size_t kQuotedMax = 100;
+const TopicConfigRule* find_topic_config_rule(std::string_view name) {
   const auto rule = std::ranges::find(kTopicConfigRules, name, &TopicConfigRule::name);
-  if (rule == kTopicConfigRules.end())
-    return fmt::format("the topic config {} is not supported; leave it out", name.substr(0, kQuotedMax));
-  if (!value || rule_accepts(*rule, *value)) return std::nullopt;
-  return fmt::format(
-      "the topic config {} cannot be '{}'; use {}", name, value->substr(0, kQuotedMax),
-      rule->choices.empty() ? fmt::format("{} to {}", rule->min, rule->max) : std::string(rule->choices));
+  return rule != kTopicConfigRules.end() ? &*rule : nullptr;
+}
+
+tl::expected<std::string, std::string> parse_topic_config(const store::View& view,
+                                                          const TopicConfigRule& rule,
+                                                          std::string_view value) {
+  const auto use = [&](std::string_view remedy) {
+    return tl::unexpected(fmt::format("the topic config {} cannot be '{}'; use {}", rule.name,
+                                      truncate_utf8(value, 100), remedy));
+  };
+  if (value.size() > kConfigValueBytesMax) return use(fmt::format("at most {} bytes", kConfigValueBytesMax));
+  std::string stored = fmt::format("{}", fmt::join(trimmed_items(value, ','), ","));
+  if (rule.type == ConfigType::boolean) stored = lower_ascii(stored);
+  if (const auto values = values_instead_of(rule, stored)) return use(*values);
+  if (stored != rule.default_value && rule.data_version > kDataVersionMin)
+    if (const auto old = detail::require_data_version(view, rule.name, rule.data_version))
+      return tl::unexpected(old->error);
+  return stored;
 }
 
 std::optional<std::string> topic_config_value(const Topic& topic, std::string_view name) {

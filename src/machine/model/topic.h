@@ -42,17 +42,28 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
 // Its offsets must then never restart.
 bool is_numbered_partition(const store::View& view, const store::Queue& queue, Pid pid);
 
+// Kafka's types of configs, with the numbers of DescribeConfigs.
+enum class ConfigType : std::int8_t { boolean = 1, string = 2, int32 = 3, int64 = 5, real = 6, list = 7 };
+
 struct TopicConfigRule {
-  std::string_view name, default_value;
-  std::string_view choices =
-      {};  // the values, separated by '|'; if empty, it is a number from `min` to `max`
-  std::int64_t min = 0, max = INT64_MAX;
-  bool fractional = false;
+  std::string_view name;
+  ConfigType type;
+  std::string_view default_value;
+  std::int64_t min = 0, max = INT64_MAX;  // of a number, which must also fit its type
+  std::string_view choices = {};          // if not empty, the only values, separated by '|'
+  // Any value but the default waits for this data version, because older nodes would ignore it.
+  std::uint32_t data_version = 0;
+  bool has_effect = true;  // otherwise it tunes a part of Kafka's storage that Queen lacks, and is only kept
 };
-// Sorted by name.
+// Every topic config of Kafka 4.4, and `queen.partitioning`. Sorted by name.
 std::span<const TopicConfigRule> topic_config_rules();
-// Returns why a topic cannot have the config. Without a value, only the name is checked.
-std::optional<std::string> check_topic_config(std::string_view name, const std::optional<std::string>& value);
+// Returns null if there is no such config.
+const TopicConfigRule* find_topic_config_rule(std::string_view name);
+// Returns `value` as it is stored: as in Kafka, spaces around it or its items and the case of a boolean do
+// not matter. Fails with the reason why a topic cannot have it.
+tl::expected<std::string, std::string> parse_topic_config(const store::View& view,
+                                                          const TopicConfigRule& rule,
+                                                          std::string_view value);
 // Returns the value in effect, or nullopt for the default. `retention.ms` follows the queue's options.
 std::optional<std::string> topic_config_value(const Topic& topic, std::string_view name);
 // Returns the value of a config that is an upper limit, or INT64_MAX if it is not set.

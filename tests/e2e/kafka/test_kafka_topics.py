@@ -68,13 +68,49 @@ def test_configs_are_set_appended_deleted_and_replaced(kafka):
     expect("delete", "400")
 
 
-def test_a_config_that_would_have_no_effect_is_refused(queen_kafka):
+def test_a_config_that_queen_cannot_honour_is_refused(queen_kafka):
     admin, topic = AdminClient(queen_kafka.options), queen_kafka.topic()
     before = configs(admin, topic)
     for name, value in {"retention.bytes": "1000", "message.timestamp.type": "LogAppendTime", "compression.type": "brotli",
                         "min.insync.replicas": "2", "queen.partitioning": "key", "remote.storage.enable": "true"}.items():
         assert alter(admin, topic, name, value) == "INVALID_CONFIG", name
     assert configs(admin, queen_kafka.topic(config=before)) == configs(admin, topic) == before
+
+
+# The defaults of Kafka 4.4.
+KAFKA_DEFAULTS = dict(line.split("=") for line in """
+    cleanup.policy=delete compression.gzip.level=-1 compression.lz4.level=9 compression.type=producer compression.zstd.level=3
+    delete.retention.ms=86400000 errors.deadletterqueue.group.enable=false file.delete.delay.ms=60000 flush.messages=9223372036854775807
+    flush.ms=9223372036854775807 follower.replication.throttled.replicas= index.interval.bytes=4096 leader.replication.throttled.replicas=
+    local.retention.bytes=-2 local.retention.ms=-2 max.compaction.lag.ms=9223372036854775807 max.decompressed.message.bytes=2147483639
+    max.message.bytes=1048588 message.timestamp.after.max.ms=3600000 message.timestamp.before.max.ms=9223372036854775807
+    message.timestamp.type=CreateTime min.cleanable.dirty.ratio=0.5 min.compaction.lag.ms=0 min.insync.replicas=1 preallocate=false
+    remote.copy.lag.bytes=-1 remote.copy.lag.ms=0 remote.log.copy.disable=false remote.log.delete.on.disable=false remote.storage.enable=false
+    retention.bytes=-1 retention.ms=604800000 segment.bytes=1073741824 segment.index.bytes=10485760 segment.jitter.ms=0 segment.ms=604800000
+    unclean.leader.election.enable=false""".split())
+
+
+def test_a_topic_is_created_with_all_defaults_of_kafka(kafka):
+    assert len(KAFKA_DEFAULTS) == 37
+    assert configs(AdminClient(kafka.options), kafka.topic(config=KAFKA_DEFAULTS)).items() >= KAFKA_DEFAULTS.items()
+
+
+def test_configs_are_synced_as_mirrormaker_does_by_deleting_the_defaults(kafka):
+    admin, topic = AdminClient(kafka.options), kafka.topic(config={"retention.ms": "604800000", "compression.gzip.level": "9"})
+    deleted = [*KAFKA_DEFAULTS.keys() - {"retention.ms"}, "message.format.version", "message.downconversion.enable"]  # the last two of Kafka 3
+    entries = [ConfigEntry(name, None, incremental_operation=AlterConfigOpType.DELETE) for name in deleted]
+    entries.append(ConfigEntry("retention.ms", "2592000000", incremental_operation=AlterConfigOpType.SET))
+    assert result(admin.incremental_alter_configs([ConfigResource("topic", topic, incremental_configs=entries)])) is None
+    wait_until(lambda: configs(admin, topic), lambda found: (found["retention.ms"], found["compression.gzip.level"]) == ("2592000000", "-1"))
+
+
+def test_values_are_checked_as_kafka_does(kafka):
+    admin, topic = AdminClient(kafka.options), kafka.topic(config={"max.compaction.lag.ms": "10"})
+    for name, good, bad in [("compression.gzip.level", "1", "0"), ("compression.lz4.level", " 17 ", "18"), ("compression.zstd.level", "-131072", "23"),
+                            ("index.interval.bytes", "0", "2147483648"), ("segment.index.bytes", "4", "3"), ("local.retention.ms", "-1", "-3"),
+                            ("preallocate", "TRUE", "yes"), ("leader.replication.throttled.replicas", "0:1, 1:2", "0"), ("segment.ms", "100", "0"),
+                            ("cleanup.policy", "compact, delete", "erase"), ("min.compaction.lag.ms", "10", "11"), ("min.cleanable.dirty.ratio", "1", "1.5")]:
+        assert (alter(admin, topic, name, good), alter(admin, topic, name, bad)) == (None, "INVALID_CONFIG"), name
 
 
 def test_delete_records_moves_the_start_into_a_batch(kafka):
@@ -138,7 +174,7 @@ def test_segment_bytes_seals_the_file_of_its_topic(queen_kafka):
         topic = queen_kafka.topic(config=config)
         queen_kafka.produce(topic, [{"value": os.urandom(600_000)}] * 2)
     assert len(wait_until(lambda: list(queen_kafka.queen.directory.rglob("*.qidx")))) == 1
-    assert alter(AdminClient(queen_kafka.options), topic, "segment.ms", "100") == "INVALID_CONFIG"
+    assert alter(AdminClient(queen_kafka.options), topic, "segment.bytes", "100") == "INVALID_CONFIG"
 
 
 def test_creating_a_topic_never_makes_a_queue_lose_messages(queen_kafka):
