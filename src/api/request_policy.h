@@ -61,6 +61,7 @@ struct RequestPolicy : http::Principal {
   std::size_t list_elements_max = SIZE_MAX;
   // Limits streams queries and ephemeral queues, unless the tenant has a quota for them. Empty = unlimited.
   std::optional<std::uint64_t> queues_max;
+  std::uint64_t partitions_max = UINT64_MAX;  // of a queue; check() enforces it
 };
 
 // Returns the code and the text of a policy's rejection, for a protocol other than HTTP.

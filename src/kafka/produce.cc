@@ -16,9 +16,19 @@ namespace {
 
 using ProduceResult = produce_response::PartitionProduceResponse;
 
+// With a number, it names a partition of the records without a key in a keyed topic. No key gets such a name.
+constexpr std::string_view kKeylessPrefix = "queen-keyless:";
+
+// Returns over how many partitions such records are spread. Half of a plan's quota is left for keys.
+std::uint64_t keyless_partitions(const api::RequestPolicy* policy) {
+  constexpr std::uint64_t kMax = 64;
+  return policy != nullptr ? std::clamp<std::uint64_t>(policy->partitions_max / 2, 1, kMax) : kMax;
+}
+
 // Appends the name of the Queen partition of a key, with at most `bytes_max` bytes.
 void append_partition_name(Bytes& out, BytesView key, std::size_t bytes_max) {
-  if (!key.empty() && key.size() <= bytes_max && key.find('\0') == BytesView::npos && is_utf8(key)) {
+  if (!key.empty() && key.size() <= bytes_max && key.find('\0') == BytesView::npos && is_utf8(key) &&
+      !key.starts_with(kKeylessPrefix)) {
     out += key;
   } else if (4 + 2 * key.size() <= bytes_max) {
     fmt::format_to(std::back_inserter(out), "hex:{:02x}",
@@ -199,8 +209,13 @@ class ProduceJob {
     std::vector<std::pair<std::size_t, std::size_t>>
         ends;  // of each name and payload; `bytes` may still move
     ends.reserve(count);
+    // Any start will do: a repeated batch is recognized by its sequence number, wherever its records went.
+    const std::uint64_t spread = keyless_partitions(call_.policy());
+    std::uint64_t keyless = out.head.keyed ? call_.context.random.next() % spread : 0;
     const Reply<void> read = read_records(batch, records, [&](const MessageContent& content) {
       if (out.head.keyed && content.key) append_partition_name(out.bytes, *content.key, name_bytes_max);
+      if (out.head.keyed && !content.key)
+        fmt::format_to(std::back_inserter(out.bytes), "{}{}", kKeylessPrefix, keyless++ % spread);
       const std::size_t name_end = out.bytes.size();
       content.append_to(out.bytes);
       ends.emplace_back(name_end, out.bytes.size());

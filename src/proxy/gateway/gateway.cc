@@ -53,6 +53,8 @@ TenantRequest::TenantRequest(const Services& services, const auth::RouteAccess& 
   list_elements_max = static_cast<std::size_t>(
       account().limits.max_batch_items.value_or(services.context.settings.gateway.batch_items_max));
   if (const Limit queues = account().limits.max_queues) queues_max = static_cast<std::uint64_t>(*queues);
+  if (const Limit partitions = account().limits.max_partitions_per_queue)
+    partitions_max = static_cast<std::uint64_t>(*partitions);
 }
 
 std::optional<http::Response> TenantRequest::check_head() const {

@@ -70,7 +70,7 @@ def test_http_and_kafka_clients_read_each_others_messages(queen_kafka):
 
 def test_a_keyed_topic_has_a_partition_for_each_key_and_no_offsets(queen_kafka):
     topic, long = queen_kafka.topic(config={"queen.partitioning": "key"}), b"k" * 500
-    names = {b"ada": "ada", None: "0", b"": "hex:", b"\x00\xff": "hex:00ff", long: "xxh3:" + xxhash.xxh3_128_hexdigest(long)}
+    names = {b"ada": "ada", b"0": "0", b"queen-keyless:1": "hex:" + b"queen-keyless:1".hex(), b"": "hex:", b"\x00\xff": "hex:00ff", long: "xxh3:" + xxhash.xxh3_128_hexdigest(long)}
     queen_kafka.produce(topic, [{"key": key, "value": b"%d" % n} for n in range(2) for key in names])
     for name in names.values():
         assert [record["payload"] for record in queen_kafka.queen.fetch_all(topic, name)] == [0, 1]
