@@ -1,6 +1,7 @@
 queen_add_module(kafka
   call.cc
   fetch.cc
+  list_offsets.cc
   metadata.cc
   metrics.cc
   node_directory.cc

@@ -284,6 +284,7 @@ Api serve(auth::Permission permission, Target target) {
 std::vector<Api> metadata_apis();
 std::vector<Api> produce_apis();
 std::vector<Api> fetch_apis();
+std::vector<Api> list_offsets_apis();
 std::vector<Api> topic_apis();
 std::vector<Api> config_apis();
 std::vector<Api> transaction_apis();

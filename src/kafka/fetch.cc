@@ -1,63 +1,12 @@
-// Fetch, ListOffsets and OffsetForLeaderEpoch: reads of numbered partitions. There are no fetch sessions
-// (KIP-227), and the log has only committed records, so both isolation levels read the same.
-#include <set>
-
+// Fetch: reads of numbered partitions. There are no fetch sessions (KIP-227), and the log has only committed
+// records, so both isolation levels read the same.
 #include "base/time_units.h"
-#include "broker/query/state/topic_reads.h"
-#include "kafka/call.h"
+#include "kafka/partition_reads.h"
 #include "kafka/protocol/record_batch.h"
 #include "kafka/wakeup.h"
 
 namespace queen::kafka {
 namespace {
-
-// Checks the partitions of one request, each of which it may name once.
-class PartitionCheck {
- public:
-  explicit PartitionCheck(const Call& call) : call_(call) {}
-
-  // The leader epoch is the Raft term (KIP-320). Clients that do not know it send -1.
-  Code operator()(const std::optional<broker::Topic>& topic, std::int32_t partition,
-                  std::int32_t leader_epoch) {
-    if (!topic || !topic->has_partition(partition)) return Code::unknown_topic_or_partition;
-    if (!named_.emplace(topic->id, partition).second) return Code::invalid_request;
-    if (leader_epoch >= 0 && std::cmp_not_equal(leader_epoch, call_.term))
-      return std::cmp_less(leader_epoch, call_.term) ? Code::fenced_leader_epoch : Code::unknown_leader_epoch;
-    if (!topic->keyed) return Code::none;
-    call_.warn(fmt::format("the topic {} is partitioned by key and has no offsets; use a share consumer",
-                           topic->name));
-    return Code::invalid_topic_exception;
-  }
-
- private:
-  const Call& call_;
-  std::set<std::pair<Uuid, std::int32_t>> named_;
-};
-
-// A range that the lake cannot serve is never OFFSET_OUT_OF_RANGE, on which a consumer would skip it.
-// Consumers retry the storage error.
-Failure read_failure(const Call& call, const RequestError& error) {
-  const bool lost = error.code == ErrorCode::lake_range_lost;
-  if (!lost && error.code != ErrorCode::lake_unavailable) return call.failure(error);
-  call.warn(error.error);
-  return Failure{lost ? Code::corrupt_message : Code::kafka_storage_error};
-}
-
-// Blocks on the disk, unless the entry asks only for the bounds.
-Task<Reply<broker::FetchEntryResponse>> read_partition(const Call& call, broker::FetchEntry entry) {
-  if (entry.queue == machine::kOffsetsTopic) co_return broker::FetchEntryResponse();
-  // The lake counts a message's memory too.
-  const broker::FetchLimits limits{.bytes_max = 2 * entry.bytes_max};
-  auto read = co_await call.broker().queries().read(call.tenant, std::span(&entry, 1), limits);
-  if (!read) {
-    Failure failure = read_failure(call, read.error());
-    if (read.error().code != ErrorCode::lake_range_lost) failure.code = Code::kafka_storage_error;
-    co_return failure;
-  }
-  if (read->front().error == "UNKNOWN_TOPIC_OR_PARTITION")
-    co_return Failure{Code::unknown_topic_or_partition};
-  co_return std::move(read->front());
-}
 
 // While a fetch waits for its minimum, the records that arrive are added to those that it has.
 class FetchJob {
@@ -262,111 +211,10 @@ Task<Reply<FetchResponse>> fetch(Call& call, const FetchRequest& request) {
   co_return co_await job.run();
 }
 
-// The timestamps of ListOffsets that are not times. Lower ones ask about tiered storage.
-constexpr std::int64_t kLatestOffset = -1, kEarliestOffset = -2, kNewestRecord = -3,
-                       kEarliestLocalOffset = -4;
-
-struct FoundOffset {
-  std::int64_t offset = -1, time_ms = -1;
-};
-
-// Times are log times, which never fall within a partition. Blocks on the disk.
-Task<Reply<FoundOffset>> find_offset(const Call& call, std::string topic, std::int32_t partition,
-                                     std::int64_t timestamp) {
-  broker::FetchEntry entry{
-      .queue = topic, .partition = std::to_string(partition), .bytes_max = 1, .bounds_only = true};
-  auto read = co_await read_partition(call, entry);
-  if (!read) co_return read.error();
-  if (timestamp == kLatestOffset) co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};
-  if (timestamp == kEarliestLocalOffset) co_return FoundOffset{static_cast<std::int64_t>(read->log_start)};
-  if (timestamp < kEarliestLocalOffset) co_return FoundOffset();
-  if (read->first_readable == read->high_watermark)
-    co_return FoundOffset{timestamp == kEarliestOffset ? static_cast<std::int64_t>(read->high_watermark)
-                                                       : -1};
-  if (timestamp == kNewestRecord) {
-    entry.offset = read->high_watermark - 1;
-    entry.bounds_only = false;
-    read = co_await read_partition(call, entry);
-    if (!read) co_return read.error();
-    if (read->messages.messages.empty()) co_return FoundOffset();
-    co_return FoundOffset{static_cast<std::int64_t>(entry.offset),
-                          read->messages.messages.front().ts_us / kMsUs};
-  }
-  const broker::OffsetEntry since{entry.queue, entry.partition,
-                                  std::clamp<std::int64_t>(timestamp, 0, kMessageTimestampMsMax) * kMsUs,
-                                  timestamp == kEarliestOffset};
-  const auto found = co_await call.broker().queries().offsets(call.tenant, std::span(&since, 1));
-  if (!found) co_return read_failure(call, found.error());
-  if (timestamp == kEarliestOffset)
-    co_return FoundOffset{static_cast<std::int64_t>(found->front().log_start)};
-  if (!found->front().offset) co_return FoundOffset();
-  co_return FoundOffset{static_cast<std::int64_t>(*found->front().offset), found->front().ts_us / kMsUs};
-}
-
-Task<Reply<ListOffsetsResponse>> list_offsets(Call& call, const ListOffsetsRequest& request) {
-  const Reply<void> current = co_await call.catch_up();
-  if (!current) co_return current.error();
-  Turns turns(call, Turns::On::readers);
-  PartitionCheck check_readable(call);
-  ListOffsetsResponse response;
-  for (const auto& [name, partitions] : request.topics) {
-    if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
-    auto& results = response.topics.add(call.memory, {name}).partitions;
-    for (const auto& asked : partitions) {
-      if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-      Reply<FoundOffset> found =
-          Failure{check_readable(topic, asked.partition_index, asked.current_leader_epoch)};
-      if (found.error().code == Code::none) {
-        found = co_await find_offset(call, name, asked.partition_index, asked.timestamp);
-      } else if (found.error().code == Code::invalid_topic_exception && asked.timestamp < 0) {
-        found = FoundOffset{0};  // consumers retry this request forever, but report the error of their Fetch
-      }
-      if (found) {
-        results.add(call.memory, {asked.partition_index, Code::none, found->time_ms, found->offset,
-                                  static_cast<std::int32_t>(call.term)});
-      } else {
-        results.add(call.memory, {asked.partition_index, call.report.error = found.error().code});
-      }
-    }
-  }
-  co_return response;
-}
-
-// Consumers ask this to detect a truncated log. They only ever see committed records, so the end of the
-// partition is a correct end of every epoch.
-Task<Reply<OffsetForLeaderEpochResponse>> offset_for_leader_epoch(
-    Call& call, const OffsetForLeaderEpochRequest& request) {
-  const Reply<void> current = co_await call.catch_up();
-  if (!current) co_return current.error();
-  Turns turns(call, Turns::On::readers);
-  PartitionCheck check_readable(call);
-  OffsetForLeaderEpochResponse response;
-  for (const auto& [name, partitions] : request.topics) {
-    if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
-    auto& results = response.topics.add(call.memory, {name}).partitions;
-    for (const auto& asked : partitions) {
-      if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-      Reply<FoundOffset> end = Failure{check_readable(topic, asked.partition, asked.current_leader_epoch)};
-      if (end.error().code == Code::none)
-        end = co_await find_offset(call, name, asked.partition, kLatestOffset);
-      if (end) {
-        results.add(call.memory, {Code::none, asked.partition, asked.leader_epoch, end->offset});
-      } else {
-        results.add(call.memory, {call.report.error = end.error().code, asked.partition});
-      }
-    }
-  }
-  co_return response;
-}
-
 }  // namespace
 
 std::vector<Api> fetch_apis() {
-  return {serve<fetch>(kFetch, Target::partition_leader),
-          serve<list_offsets>(kReadAnyScope, Target::partition_leader),
-          serve<offset_for_leader_epoch>(kReadAnyScope, Target::partition_leader)};
+  return {serve<fetch>(kFetch, Target::partition_leader)};
 }
 
 }  // namespace queen::kafka

@@ -1,0 +1,115 @@
+// ListOffsets and OffsetForLeaderEpoch.
+#include "base/message_content.h"
+#include "base/time_units.h"
+#include "kafka/partition_reads.h"
+
+namespace queen::kafka {
+namespace {
+
+// The timestamps of ListOffsets that are not times. Lower ones ask about tiered storage.
+constexpr std::int64_t kLatestOffset = -1, kEarliestOffset = -2, kNewestRecord = -3,
+                       kEarliestLocalOffset = -4;
+
+struct FoundOffset {
+  std::int64_t offset = -1, time_ms = -1;
+};
+
+// Times are log times, which never fall within a partition. Blocks on the disk.
+Task<Reply<FoundOffset>> find_offset(const Call& call, std::string topic, std::int32_t partition,
+                                     std::int64_t timestamp) {
+  broker::FetchEntry entry{
+      .queue = topic, .partition = std::to_string(partition), .bytes_max = 1, .bounds_only = true};
+  auto read = co_await read_partition(call, entry);
+  if (!read) co_return read.error();
+  if (timestamp == kLatestOffset) co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};
+  if (timestamp == kEarliestLocalOffset) co_return FoundOffset{static_cast<std::int64_t>(read->log_start)};
+  if (timestamp < kEarliestLocalOffset) co_return FoundOffset();
+  if (read->first_readable == read->high_watermark)
+    co_return FoundOffset{timestamp == kEarliestOffset ? static_cast<std::int64_t>(read->high_watermark)
+                                                       : -1};
+  if (timestamp == kNewestRecord) {
+    entry.offset = read->high_watermark - 1;
+    entry.bounds_only = false;
+    read = co_await read_partition(call, entry);
+    if (!read) co_return read.error();
+    if (read->messages.messages.empty()) co_return FoundOffset();
+    co_return FoundOffset{static_cast<std::int64_t>(entry.offset),
+                          read->messages.messages.front().ts_us / kMsUs};
+  }
+  const broker::OffsetEntry since{entry.queue, entry.partition,
+                                  std::clamp<std::int64_t>(timestamp, 0, kMessageTimestampMsMax) * kMsUs,
+                                  timestamp == kEarliestOffset};
+  const auto found = co_await call.broker().queries().offsets(call.tenant, std::span(&since, 1));
+  if (!found) co_return read_failure(call, found.error());
+  if (timestamp == kEarliestOffset)
+    co_return FoundOffset{static_cast<std::int64_t>(found->front().log_start)};
+  if (!found->front().offset) co_return FoundOffset();
+  co_return FoundOffset{static_cast<std::int64_t>(*found->front().offset), found->front().ts_us / kMsUs};
+}
+
+Task<Reply<ListOffsetsResponse>> list_offsets(Call& call, const ListOffsetsRequest& request) {
+  const Reply<void> current = co_await call.catch_up();
+  if (!current) co_return current.error();
+  Turns turns(call, Turns::On::readers);
+  PartitionCheck check_readable(call);
+  ListOffsetsResponse response;
+  for (const auto& [name, partitions] : request.topics) {
+    if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+    auto& results = response.topics.add(call.memory, {name}).partitions;
+    for (const auto& asked : partitions) {
+      if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+      Reply<FoundOffset> found =
+          Failure{check_readable(topic, asked.partition_index, asked.current_leader_epoch)};
+      if (found.error().code == Code::none) {
+        found = co_await find_offset(call, name, asked.partition_index, asked.timestamp);
+      } else if (found.error().code == Code::invalid_topic_exception && asked.timestamp < 0) {
+        found = FoundOffset{0};  // consumers retry this request forever, but report the error of their Fetch
+      }
+      if (found) {
+        results.add(call.memory, {asked.partition_index, Code::none, found->time_ms, found->offset,
+                                  static_cast<std::int32_t>(call.term)});
+      } else {
+        results.add(call.memory, {asked.partition_index, call.report.error = found.error().code});
+      }
+    }
+  }
+  co_return response;
+}
+
+// Consumers ask this to detect a truncated log. They only ever see committed records, so the end of the
+// partition is a correct end of every epoch.
+Task<Reply<OffsetForLeaderEpochResponse>> offset_for_leader_epoch(
+    Call& call, const OffsetForLeaderEpochRequest& request) {
+  const Reply<void> current = co_await call.catch_up();
+  if (!current) co_return current.error();
+  Turns turns(call, Turns::On::readers);
+  PartitionCheck check_readable(call);
+  OffsetForLeaderEpochResponse response;
+  for (const auto& [name, partitions] : request.topics) {
+    if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+    auto& results = response.topics.add(call.memory, {name}).partitions;
+    for (const auto& asked : partitions) {
+      if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+      Reply<FoundOffset> end = Failure{check_readable(topic, asked.partition, asked.current_leader_epoch)};
+      if (end.error().code == Code::none)
+        end = co_await find_offset(call, name, asked.partition, kLatestOffset);
+      if (end) {
+        results.add(call.memory, {Code::none, asked.partition, asked.leader_epoch, end->offset});
+      } else {
+        results.add(call.memory, {call.report.error = end.error().code, asked.partition});
+      }
+    }
+  }
+  co_return response;
+}
+
+}  // namespace
+
+std::vector<Api> list_offsets_apis() {
+  return {serve<list_offsets>(kReadAnyScope, Target::partition_leader),
+          serve<offset_for_leader_epoch>(kReadAnyScope, Target::partition_leader)};
+}
+
+}  // namespace queen::kafka
