@@ -63,7 +63,7 @@ void move_messages(Messages& from, Messages& to) {
   from.buffers.clear();
 }
 
-// Its message has reached maxDeliveries.
+// Its message has reached maxDeliveries, or the pop's delivery limit.
 bool is_exhausted(const PopPart& part) {
   return part.claim.exhausted && !part.messages.empty();
 }
@@ -292,7 +292,7 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
   if (waiters_.has_parked(pop.name, pop.group)) wake_ready(pop.name, pop.group, 1);
   PopResponse response = co_await read_messages(pop, body.lease_id, outcome);
   if (std::ranges::any_of(response.parts, is_exhausted)) {
-    const auto acked = co_await dead_letter_exhausted(pop, body.lease_id, response);
+    const auto acked = co_await dead_letter_exhausted(pop, body, response);
     std::erase_if(response.parts, is_exhausted);
     if (response.parts.empty() && !acked) co_return acked.error();
     if (response.parts.empty() && may_claim(pop)) co_return std::nullopt;
@@ -327,7 +327,7 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
 
 // One ack per message, because several dead letters together may exceed the entry limit. If an ack fails, the
 // lease expires and the next pop tries again.
-Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, Uuid lease_id,
+Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, const PopCommand& body,
                                                          const PopResponse& response) {
   for (const PopPart& part : response.parts) {
     if (!is_exhausted(part)) continue;
@@ -335,11 +335,14 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, Uui
     ack.group = pop.group;
     machine::AckItem& item = ack.items.emplace_back();
     item.partition_id = std::to_string(part.claim.pid.value);
-    item.lease_id = lease_id.str();
+    item.lease_id = body.lease_id.str();
     item.transaction_id = part.messages.front().transaction_id;
     item.hash = xxh3_128(item.transaction_id);
     item.status = machine::AckStatus::dlq;
-    item.error = fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
+    item.error = body.delivery_limit > 0
+                     ? fmt::format("delivery limit of {} reached: not acknowledged by a share consumer",
+                                   body.delivery_limit)
+                     : fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
     item.dlq_id = make_uuid_v7(node_.clock.wall_us(), node_.random);
     machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(ack)};
     if (auto failure = failure_of(co_await run_ack(submitter_, command))) co_return *std::move(failure);

@@ -90,7 +90,7 @@ class PopFlow {
   Task<PopResponse> read_messages(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);
   bool should_queue_up(const PopCall& pop) const;
   std::int64_t soon_us() const;
-  Task<RequestResult<void>> dead_letter_exhausted(const PopCall& pop, Uuid lease_id,
+  Task<RequestResult<void>> dead_letter_exhausted(const PopCall& pop, const machine::PopCommand& body,
                                                   const PopResponse& response);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
   bool may_claim(const PopCall& pop) const { return node_.clock.mono_us() < pop.stop_claiming_at; }

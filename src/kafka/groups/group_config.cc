@@ -11,10 +11,24 @@ namespace queen::kafka {
 namespace {
 
 constexpr GroupConfig kShareStart{"share.auto.offset.reset", "latest"};
-constexpr GroupConfig kShareIsolation{"share.isolation.level", "read_committed"};
-constexpr std::array kGroupConfigs{kConsumerHeartbeatMs, kConsumerSessionMs, kShareStart,
-                                   kShareHeartbeatMs,    kShareIsolation,    kShareLockMs,
+constexpr GroupConfig kShareRenew{"share.renew.acknowledge.enable", "true"};
+// Those that no code reads always hold: a group is assigned at once and on the coordinator's thread, and a
+// share group locks one record of a partition.
+constexpr std::array kGroupConfigs{GroupConfig{"consumer.assignment.interval.ms", "0"},
+                                   GroupConfig{"consumer.assignor.offload.enable", "false"},
+                                   kConsumerHeartbeatMs,
+                                   kConsumerSessionMs,
+                                   GroupConfig{"share.assignment.interval.ms", "0"},
+                                   GroupConfig{"share.assignor.offload.enable", "false"},
+                                   kShareStart,
+                                   kShareDeliveryLimit,
+                                   kShareHeartbeatMs,
+                                   GroupConfig{"share.isolation.level", "read_committed"},
+                                   GroupConfig{"share.partition.max.record.locks", "2000", 100, 4000},
+                                   kShareLockMs,
+                                   kShareRenew,
                                    kShareSessionMs};
+static_assert(std::ranges::is_sorted(kGroupConfigs, {}, &GroupConfig::name));
 
 // Parses `by_duration:` and an ISO 8601 duration in days, hours, minutes and seconds (KIP-1106).
 std::optional<std::int64_t> look_back_us(std::string_view text) {
@@ -35,10 +49,13 @@ std::optional<std::string> expected_instead(const GroupConfig& config, std::stri
     if (value == "earliest" || look_back_us(value)) return std::nullopt;
     return "latest, earliest, or a duration such as by_duration:PT1H";
   }
-  if (config.max_ms == 0) return std::string(config.default_value);
-  if (const auto ms = to_number<std::int32_t>(value); ms && *ms >= config.min_ms && *ms <= config.max_ms)
+  if (config.name == kShareRenew.name)
+    return value == "false" ? std::nullopt : std::optional<std::string>("true or false");
+  if (config.max == 0) return std::string(config.default_value);
+  if (const auto number = to_number<std::int32_t>(value);
+      number && *number >= config.min && *number <= config.max)
     return std::nullopt;
-  return fmt::format("{} to {}", config.min_ms, config.max_ms);
+  return fmt::format("{} to {}", config.min, config.max);
 }
 
 std::string group_config_key(std::string_view group, const GroupConfig& config) {
@@ -58,11 +75,11 @@ Reply<machine::KvCommand> group_config_writes(std::string_view group, const Grou
   for (const auto& [name, value] : change.values) {
     const auto config = std::ranges::find(kGroupConfigs, name, &GroupConfig::name);
     if (config == kGroupConfigs.end())
-      return Failure{
-          Code::invalid_config,
-          fmt::format(
-              "the group config {} is not supported; retries and dead letters are options of the queue",
-              name)};
+      return Failure{Code::invalid_config,
+                     fmt::format("the group config {} is not supported; {}", name,
+                                 name.starts_with("errors.")
+                                     ? "dead letters stay with their queue, where they can be redriven"
+                                     : "DescribeConfigs lists those that are")};
     if (const auto expected = value ? expected_instead(*config, *value) : std::nullopt)
       return Failure{Code::invalid_config, fmt::format("{} must be {}, not {}", name, *expected, *value)};
   }
@@ -81,8 +98,12 @@ Reply<machine::KvCommand> group_config_writes(std::string_view group, const Grou
 
 }  // namespace
 
-std::int32_t group_config_ms(const Call& call, std::string_view group, const GroupConfig& config) {
+std::int32_t group_config_number(const Call& call, std::string_view group, const GroupConfig& config) {
   return to_number<std::int32_t>(read_group_config(call, group, config).value).value();
+}
+
+bool share_may_renew(const Call& call, std::string_view group) {
+  return read_group_config(call, group, kShareRenew).value == "true";
 }
 
 machine::Subscription share_start(const Call& call, std::string_view group) {

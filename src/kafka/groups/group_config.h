@@ -9,7 +9,7 @@ namespace queen::kafka {
 
 struct GroupConfig {
   std::string_view name, default_value;
-  std::int32_t min_ms = 0, max_ms = 0;  // 0 if it is not a duration
+  std::int32_t min = 0, max = 0;  // 0 if it is not a number
 };
 // The ranges keep every heartbeat interval below every session timeout.
 inline constexpr GroupConfig kConsumerHeartbeatMs{"consumer.heartbeat.interval.ms", "3000", 100, 5000};
@@ -18,8 +18,11 @@ inline constexpr GroupConfig kShareHeartbeatMs{"share.heartbeat.interval.ms", "3
 inline constexpr GroupConfig kShareSessionMs{"share.session.timeout.ms", "45000", 6000, 1'800'000};
 inline constexpr GroupConfig kShareLockMs{"share.record.lock.duration.ms", "0", 0,
                                           3'600'000};  // 0: leaseTime
+inline constexpr GroupConfig kShareDeliveryLimit{"share.delivery.count.limit", "5", 2, 10};
 
-std::int32_t group_config_ms(const Call& call, std::string_view group, const GroupConfig& config);
+std::int32_t group_config_number(const Call& call, std::string_view group, const GroupConfig& config);
+// Returns `share.renew.acknowledge.enable`.
+bool share_may_renew(const Call& call, std::string_view group);
 // Returns where a share group starts in a topic that is new to it: `share.auto.offset.reset`.
 machine::Subscription share_start(const Call& call, std::string_view group);
 

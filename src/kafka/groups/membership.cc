@@ -202,8 +202,8 @@ Reply<ConsumerGroupHeartbeatResponse> assigned_heartbeat(const Call& call,
     return find_topics(call, id, subscription, sharing, matches);
   };
   auto response = group->heartbeat(
-      {request, find, group_config_ms(call, id, shared ? kShareSessionMs : kConsumerSessionMs),
-       group_config_ms(call, id, shared ? kShareHeartbeatMs : kConsumerHeartbeatMs), client_of(call)});
+      {request, find, group_config_number(call, id, shared ? kShareSessionMs : kConsumerSessionMs),
+       group_config_number(call, id, shared ? kShareHeartbeatMs : kConsumerHeartbeatMs), client_of(call)});
   call.context.coordinator->drop_if_unused(call, id);
   return response;
 }

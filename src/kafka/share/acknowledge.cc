@@ -1,4 +1,5 @@
 // Turns a share consumer's acknowledgements into an ack and renewals.
+#include "kafka/groups/group_config.h"
 #include "kafka/share/share_call.h"
 
 namespace queen::kafka {
@@ -16,19 +17,30 @@ Failure lease_ended() {
           "a record is no longer acquired; acknowledge it sooner, renew it, or raise leaseTime"};
 }
 
-machine::AckItem item_of(const Context& context, const AckedDelivery& acked) {
-  machine::AckItem item;
-  item.partition_id = std::to_string(acked.delivery.pid.value);
-  item.lease_id = acked.delivery.lease.str();
-  item.transaction_id = acked.delivery.transaction_id;
-  item.hash = xxh3_128(acked.delivery.transaction_id);
-  if (acked.type == AckType::accept) return item;
-  // A delivery always has a record, so one that the client reports as a gap must not be lost.
-  const bool rejected = acked.type == AckType::reject;
-  item.status = rejected ? machine::AckStatus::dlq : machine::AckStatus::failed;
-  item.error = rejected ? "rejected by a share consumer" : "released by a share consumer";
+// A delivery always has a record, so one that the client reports as a gap must not be lost.
+machine::AckStatus status_of(AckType type) {
+  if (type == AckType::accept) return machine::AckStatus::completed;
+  return type == AckType::reject ? machine::AckStatus::dlq : machine::AckStatus::failed;
+}
+
+void add_item(const Context& context, const Delivery& delivery, machine::AckStatus status,
+              machine::AckCommand& out) {
+  using enum machine::AckStatus;
+  out.delivery_limited |= delivery.limit > 0;
+  machine::AckItem& item = out.items.emplace_back();
+  item.partition_id = std::to_string(delivery.pid.value);
+  item.lease_id = delivery.lease.str();
+  item.transaction_id = delivery.transaction_id;
+  item.hash = xxh3_128(delivery.transaction_id);
+  item.status = status;
+  if (status == completed || (status == retry && !delivery.is_last())) return;
   item.dlq_id = context.new_id();
-  return item;
+  item.error = fmt::format("{} by a share consumer", status == dlq      ? "rejected"
+                                                     : status == failed ? "released"
+                                                                        : "not acknowledged");
+  if (status == dlq || !delivery.is_last()) return;
+  item.status = dlq;
+  item.error = fmt::format("delivery limit of {} reached: {}", delivery.limit, *item.error);
 }
 
 template <class Body>
@@ -40,14 +52,14 @@ Task<Reply<typename Body::Outcome>> submit(const Call& call, Body body) {
   co_return std::get<typename Body::Outcome>(std::move(outcome->body));
 }
 
-// `abandoned` deliveries are released without counting a failure.
+// `abandoned` deliveries count towards the delivery limit, but are not failures and have no retry delay.
 Task<void> settle(ShareCall& share, std::vector<AckedDelivery> acked, std::vector<Delivery> abandoned) {
   machine::AckCommand command;
   command.group = share.group;
-  for (const AckedDelivery& one : acked) command.items.push_back(item_of(share.call.context, one));
+  for (const AckedDelivery& one : acked)
+    add_item(share.call.context, one.delivery, status_of(one.type), command);
   for (const Delivery& delivery : abandoned)
-    command.items.emplace_back(item_of(share.call.context, {delivery, AckType::accept})).status =
-        machine::AckStatus::retry;
+    add_item(share.call.context, delivery, machine::AckStatus::retry, command);
   if (command.items.empty()) co_return;
   const auto outcome = co_await submit(share.call, std::move(command));
   for (std::size_t i = 0; i < acked.size(); ++i)
@@ -58,6 +70,9 @@ Task<void> settle(ShareCall& share, std::vector<AckedDelivery> acked, std::vecto
 // The deliveries have one lease.
 Task<void> renew(ShareCall& share, std::vector<Delivery> deliveries) {
   const Delivery& first = deliveries.front();
+  if (!share_may_renew(share.call, share.group))
+    co_return fail(share, {first.topic},
+                   {Code::invalid_record_state, "the group's share.renew.acknowledge.enable is false"});
   machine::RenewCommand command{first.lease.str(), first.lease_seconds};
   for (const Delivery& delivery : deliveries) command.pids.push_back(delivery.pid);
   std::ranges::sort(command.pids);

@@ -40,7 +40,9 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
                              machine::PopCommand::kSharePartitionsMax}));
   if (command.batch == 0) return {};
   command.subscription = share_start(call, share.group);
-  const std::int32_t lock_ms = group_config_ms(call, share.group, kShareLockMs);
+  const std::int32_t lock_ms = group_config_number(call, share.group, kShareLockMs);
+  const bool can_limit = !call.state().require_data_version("", machine::kKafkaStorageVersion);
+  const std::int32_t limit = can_limit ? group_config_number(call, share.group, kShareDeliveryLimit) : 0;
   const broker::OffsetReads reads(call.state(), call.tenant);
   api::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};
   std::vector<Source> out;
@@ -52,8 +54,10 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
     command.queue_uuid = id;
     command.group_uuid = call.context.new_id();
     command.lease_id = call.context.new_id();
-    share.lease_seconds = command.lease_seconds =
-        lock_ms > 0 ? (lock_ms + 999) / 1000 : reads.lease_seconds(topic->name);
+    const auto [lease_seconds, max_deliveries] = reads.delivery_options(topic->name);
+    share.lease_seconds = command.lease_seconds = lock_ms > 0 ? (lock_ms + 999) / 1000 : lease_seconds;
+    command.delivery_limit =
+        static_cast<std::uint32_t>(max_deliveries > 0 ? std::min(limit, max_deliveries) : limit);
     // A topic that is new to the group goes first, because its first pop decides where the group starts.
     const bool is_new = !reads.kind(share.group, topic->name);
     summary.needs_storage |= is_new;
@@ -128,8 +132,10 @@ std::size_t remember(ShareCall& share, const Source& source, std::int64_t bytes_
         kRecordBytes + static_cast<std::int64_t>(message.payload.size() + part.claim.partition.size());
     if (bytes_left < 0 && count > 0) break;
     const machine::PopCommand& command = source.command;
-    Delivery delivery{command.queue_uuid, command.lease_id, part.claim.pid,
-                      std::string(message.transaction_id), command.lease_seconds};
+    Delivery delivery{command.queue_uuid,    command.lease_id,
+                      part.claim.pid,        std::string(message.transaction_id),
+                      command.lease_seconds, part.claim.delivery_attempt,
+                      command.delivery_limit};
     if (!session->add(number, std::move(delivery), now_us)) break;
     ++number;
     ++count;

@@ -15,6 +15,9 @@ struct Delivery {
   Pid pid;
   std::string transaction_id;
   std::int32_t lease_seconds = 0;
+  std::uint32_t count = 1, limit = 0;  // of the record's deliveries, with this one; 0 = no limit
+
+  bool is_last() const { return limit > 0 && count >= limit; }
 };
 
 // The values are those of the protocol.

@@ -30,15 +30,19 @@ BOOST_DESCRIBE_STRUCT(AckItem, (),
 struct AckCommand {
   static constexpr std::size_t kCommandId = 3;
   using Outcome = struct AckOutcome;
+  static constexpr std::size_t kOriginalFields = 3;
   std::string group{kQueueMode};
   std::vector<AckItem> items;
   ColdData cold;  // results of earlier cold reads
+  // For the messages of a pop with a delivery_limit. That limit replaces the default of retryLimit, and a
+  // message that exceeds another retryLimit always becomes a dead letter. Needs kKafkaStorageVersion.
+  bool delivery_limited = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const;
   bool grows() const { return false; }
 };
-BOOST_DESCRIBE_STRUCT(AckCommand, (), (group, items, cold))
+BOOST_DESCRIBE_STRUCT(AckCommand, (), (group, items, cold, delivery_limited))
 
 struct AckItemOutcome {
   bool success = false;

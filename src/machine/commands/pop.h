@@ -49,15 +49,21 @@ struct PopCommand {
   // message and accept the next, whereas an ack covers all earlier ones. Codes: not_found, unless the queue
   // exists and has `queue_uuid`.
   bool share = false;
+  // With `share`: a message that has been delivered this often, however each delivery ended, is claimed as
+  // `exhausted`. 0 = no limit. Needs kKafkaStorageVersion.
+  std::uint32_t delivery_limit = 0;
 
-  void check(CommandRules& rules) const { rules.cold_data(cold); }
+  void check(CommandRules& rules) const {
+    rules.cold_data(cold);
+    rules.require(share || delivery_limit == 0, "only a share pop has a delivery limit");
+  }
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + std::uint64_t{partitions_max}); }
   bool grows() const { return false; }
 };
 BOOST_DESCRIBE_STRUCT(PopCommand, (),
                       (queue, partition, labels, group, batch, partitions_max, lease_seconds,
                        commit_on_delivery, subscription, conflation, autopilot_batch, autopilot_partitions,
-                       lease_id, queue_uuid, group_uuid, cold, share))
+                       lease_id, queue_uuid, group_uuid, cold, share, delivery_limit))
 
 struct PopClaim {
   Pid pid;
@@ -70,7 +76,7 @@ struct PopClaim {
   bool cold = false;           // the append row of `first` was evicted
   bool after_expiry = false;   // the previous lease expired
   std::uint32_t expiries = 0;  // how often a lease on its first message has expired
-  bool exhausted = false;      // one message that reached maxDeliveries: dead-letter it, do not deliver it
+  bool exhausted = false;      // one message that reached its limit: dead-letter it, do not deliver it
 };
 BOOST_DESCRIBE_STRUCT(PopClaim, (),
                       (pid, queue_id, queue, partition, first, last, deliver_from, delivery_attempt, cold,

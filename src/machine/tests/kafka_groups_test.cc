@@ -22,6 +22,18 @@ class KafkaGroupsTest : public ::testing::Test, protected Node {
     body.queue_uuid = store.find_queue(kTenant, "q")->row->uuid;
     return body;
   }
+  std::vector<PopClaim> limited_pop(std::uint32_t limit) {
+    PopCommand body = share_pop();
+    body.delivery_limit = limit;
+    return one<PopOutcome>(body).claims;
+  }
+  // Returns whether the message "a" has become a dead letter.
+  bool limited_ack(const PopClaim& claim, AckStatus status) {
+    const AckCommand body{"g", {ack_item(claim.pid, "a", status, last_lease)}, {}, true};
+    const AckItemOutcome item = one<AckOutcome>(body).items.at(0);
+    EXPECT_TRUE(item.success);
+    return item.dlq;
+  }
 };
 
 TEST_F(KafkaGroupsTest, AGroupEitherCommitsOffsetsOrPops) {
@@ -51,6 +63,35 @@ TEST_F(KafkaGroupsTest, WithMaxDeliveriesASharePopDeliversAnExpiredMessageAlone)
   now += 1000 * kSecond;
   push("2", {"a"});
   for (int i = 0; i < 3; ++i) EXPECT_EQ(one<PopOutcome>(share_pop()).claims.size(), 1U);
+}
+
+TEST_F(KafkaGroupsTest, ADeliveryLimitCountsEveryDeliveryThatWasSent) {
+  configure({{"retryDelay", 0}});
+  limited_ack(limited_pop(3).at(0), AckStatus::retry);
+  limited_ack(limited_pop(3).at(0), AckStatus::failed);
+  const Pid unsent = limited_pop(3).at(0).pid;
+  one<ReleaseOutcome>(ReleaseCommand{"g", Uuid::parse(last_lease).value(), {unsent}, {}, {}});
+  const PopClaim last = limited_pop(3).at(0);
+  EXPECT_EQ(last.delivery_attempt, 3U);
+  EXPECT_FALSE(last.exhausted);
+  now += 1000 * kSecond;
+  EXPECT_TRUE(limited_pop(3).at(0).exhausted);
+}
+
+TEST_F(KafkaGroupsTest, TheLastDeliveryIsAloneUnlessItIsTheFirst) {
+  push("1", {"a"});
+  EXPECT_EQ(limited_pop(1).size(), 2U);
+  now += 1000 * kSecond;
+  EXPECT_EQ(limited_pop(3).size(), 2U);
+  now += 1000 * kSecond;
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(limited_pop(3).size(), 1U);
+}
+
+TEST_F(KafkaGroupsTest, ADeliveryLimitReplacesOnlyTheDefaultRetryLimitAndDropsNothing) {
+  configure({{"retryDelay", 0}, {"deadLetterQueue", 0}, {"dlqAfterMaxRetries", 0}});
+  for (int i = 0; i < 6; ++i) EXPECT_FALSE(limited_ack(limited_pop(10).at(0), AckStatus::failed));
+  configure({{"retryLimit", 6}});
+  EXPECT_TRUE(limited_ack(limited_pop(10).at(0), AckStatus::failed));
 }
 
 TEST_F(KafkaGroupsTest, ASharePopNeitherCreatesATopicNorReadsItsSuccessor) {

@@ -93,6 +93,48 @@ def test_closing_releases_what_was_not_acknowledged(kafka):
         assert settle(consumer) == {"a0": 2}
 
 
+def dead_letters(kafka: Kafka, topic: str) -> list[str]:
+    return [one["errorMessage"] for one in kafka.queen.get("/api/v1/dlq", queue=topic).json()["messages"]]
+
+
+@pytest.mark.parametrize("options, limit", [pytest.param({}, 5, marks=pytest.mark.full), ({"maxDeliveries": 2}, 2)])
+def test_a_record_that_consumers_close_on_becomes_a_dead_letter_at_the_limit(queen_kafka, options, limit):
+    topic, got = keyed_topic(queen_kafka, "a0 a1", **options), []
+    for _ in range(limit + 1):
+        assert not dead_letters(queen_kafka, topic) or len(got) == limit
+        with worker(queen_kafka, topic) as consumer:
+            got += [(record.value(), record.delivery_count()) for record in receive(consumer)]
+    assert got == [(b"a0", count + 1) for count in range(limit)] + [(b"a1", 1)]
+    [error] = dead_letters(queen_kafka, topic)
+    assert error.startswith(f"delivery limit of {limit} reached")
+
+
+@pytest.mark.parametrize("options, config, deliveries", [({}, None, 5), ({"retryLimit": 9}, "7", 7), ({"retryLimit": 1}, "7", 2)])
+def test_releases_end_at_the_lower_limit_and_drop_nothing(queen_kafka, options, config, deliveries):
+    topic = keyed_topic(queen_kafka, "a0 a1", deadLetterQueue=False, dlqAfterMaxRetries=False, **options)
+    if config:
+        queen_kafka.configure_group(topic, {"share.delivery.count.limit": config})
+    with worker(queen_kafka, topic) as consumer:
+        assert [settle(consumer, a0=RELEASE) for _ in range(deliveries + 1)] == [{"a0": n + 1} for n in range(deliveries)] + [{"a1": 1}]
+        assert queen_kafka.queen.post("/api/v1/redrives", {"queue": topic}).json()["total"] == 1
+        assert settle(consumer) == {"a0": 1}
+
+
+@pytest.mark.full
+def test_the_count_of_deliveries_survives_expiries_and_a_crash_of_the_broker(make_broker):
+    broker = make_broker(**kafka_env()).start()
+    kafka = Kafka(bootstrap_of(broker), broker)
+    topic = keyed_topic(kafka, "a0 a1", leaseTime=2)
+    kafka.configure_group(topic, {"share.delivery.count.limit": "2"})
+    with worker(kafka, topic) as first, worker(kafka, topic) as second, worker(kafka, topic) as third:
+        assert [record.delivery_count() for record in receive(first)] == [1]
+        broker.kill9()
+        broker.start()
+        assert [record.delivery_count() for record in receive(second)] == [2]
+        assert settle(third) == {"a1": 1}
+        assert dead_letters(kafka, topic) == ["delivery limit of 2 reached: not acknowledged by a share consumer"]
+
+
 def test_an_acknowledgement_after_the_end_of_the_lease_is_refused(queen_kafka):
     topic = keyed_topic(queen_kafka, "a0")
     queen_kafka.configure_group(topic, {"share.record.lock.duration.ms": "1000"})
@@ -124,7 +166,8 @@ def test_records_beyond_the_size_of_a_response_are_left_for_the_next(queen_kafka
 
 def test_a_group_config_has_its_effect_or_is_refused(queen_kafka):
     topic = keyed_topic(queen_kafka, "a0")
-    for name, value in [("share.delivery.count.limit", "5"), ("share.auto.offset.reset", "by_duration:P"), ("share.session.timeout.ms", "1")]:
+    for name, value in [("share.delivery.count.limit", "1"), ("share.delivery.count.limit", "11"), ("errors.deadletterqueue.topic.name", "dlq"),
+                        ("share.renew.acknowledge.enable", "no"), ("share.auto.offset.reset", "by_duration:P"), ("share.session.timeout.ms", "1")]:
         with pytest.raises(KafkaException, match=f"INVALID_CONFIG.*{name}"):
             queen_kafka.configure_group(topic, {name: value})
     queen_kafka.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT1H"})

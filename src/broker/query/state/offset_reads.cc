@@ -19,10 +19,11 @@ std::optional<store::GroupKind> OffsetReads::kind(std::string_view group, std::s
   return found->row ? found->row->kind : store::GroupKind::queen;
 }
 
-std::int32_t OffsetReads::lease_seconds(std::string_view topic) const {
+OffsetReads::DeliveryOptions OffsetReads::delivery_options(std::string_view topic) const {
   const auto view = store_.read();
   const store::Queue* queue = view->find_queue(tenant_, topic);
-  return queue != nullptr && queue->row ? std::max(queue->row->lease_time, 1) : 1;
+  if (queue == nullptr || !queue->row) return {};
+  return {std::max(queue->row->lease_time, 1), queue->row->max_deliveries};
 }
 
 std::optional<std::string> OffsetReads::config(std::string_view key) const {

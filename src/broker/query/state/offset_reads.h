@@ -23,8 +23,11 @@ class OffsetReads {
   Committed committed(std::string_view group, std::string_view topic, std::int32_t partition) const;
   // Returns nullopt if the group has neither a registration nor a cursor on the topic.
   std::optional<store::GroupKind> kind(std::string_view group, std::string_view topic) const;
-  // Returns the queue's leaseTime, and at least 1.
-  std::int32_t lease_seconds(std::string_view topic) const;
+  struct DeliveryOptions {
+    std::int32_t lease_seconds = 1;   // leaseTime, and at least 1
+    std::int32_t max_deliveries = 0;  // 0 = off
+  };
+  DeliveryOptions delivery_options(std::string_view topic) const;
   // Returns the JSON text of a key in kGroupConfigNamespace.
   std::optional<std::string> config(std::string_view key) const;
 

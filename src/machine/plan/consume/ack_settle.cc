@@ -29,13 +29,21 @@ void release(Settlement& out, std::int64_t first) {
   out.released = true;
 }
 
+// The default of retryLimit would end the deliveries to a share group before the group's own default does.
+bool has_no_retries_left(const AckTarget& target) {
+  if (target.command.delivery_limited && target.options().retry_limit == store::QueueRow().retry_limit)
+    return false;
+  return retries_left(target.options(), target.cursor) == 0;
+}
+
 struct BatchSettler {
   const AckTarget& target;
   const PerItem<ResolvedAck>& resolved;
   bool retries_exhausted = false;  // evaluated before this ack
 
   void add_dead_letter(Settlement& out, const ResolvedAck& message) const {
-    if (message.status == AckStatus::dlq || keeps_dead_letters(target.options()))
+    if (message.status == AckStatus::dlq || target.command.delivery_limited ||
+        keeps_dead_letters(target.options()))
       out.dead_lettered.push_back(&message);
   }
 
@@ -85,7 +93,7 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
             *target.cursor.batch_end);
   Settlement out{target.cursor, {}, false, true, 0};
   const std::int64_t first = target.cursor.committed + 1;
-  const BatchSettler settler{target, resolved, retries_left(target.options(), target.cursor) == 0};
+  const BatchSettler settler{target, resolved, has_no_retries_left(target)};
   for (const ResolvedAck& message : resolved) out.failed += message.status == AckStatus::failed ? 1 : 0;
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head != resolved.begin()) advance_cursor(out.cursor, std::prev(head)->offset);

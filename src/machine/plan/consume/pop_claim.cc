@@ -63,9 +63,9 @@ std::int64_t due_at(const PopContext& pop, const Candidate& candidate) {
   return timestamp + std::int64_t{pop.target.options().delayed_processing} * kSecondUs;
 }
 
-void count_attempt(store::CursorRow& row, std::int64_t first) {
-  row.attempt_count = row.attempt_offset == first ? row.attempt_count + 1 : 1;
-  row.attempt_offset = first;
+// Returns the number of the next delivery of the message at `first`, from 1.
+std::uint32_t next_attempt(const store::CursorRow& row, std::int64_t first) {
+  return row.attempt_offset == first ? row.attempt_count + 1 : 1;
 }
 
 void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candidate, std::int64_t last) {
@@ -75,7 +75,8 @@ void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candid
             row.committed);
   INVARIANT(row.retry_at <= pop.cycle.now, "partition {} is leased during its retry delay",
             candidate.pid.value);
-  count_attempt(row, candidate.first);
+  row.attempt_count = next_attempt(row, candidate.first);
+  row.attempt_offset = candidate.first;
   row.retry_at.reset();
   row.batch_end = last;
   row.batch_start.reset();
@@ -168,7 +169,11 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const std::int64_t max_deliveries = pop.target.options().max_deliveries;
   // An expired batch does not show which message stopped its worker, so they are redelivered one at a time.
   const bool isolating = expiries && max_deliveries > 0;
-  if (isolating && pop.target.pop.share) {  // its batch spans partitions
+  // Likewise the last delivery, or a message that stops its worker would use up those of the others.
+  const std::uint32_t limit = pop.target.pop.delivery_limit;
+  const std::uint32_t attempt = next_attempt(*candidate.cursor, candidate.first);
+  const bool at_limit = limit > 0 && attempt >= std::max(limit, 2U);
+  if ((isolating || at_limit) && pop.target.pop.share) {  // its batch spans partitions
     pop.budget.stopped_early = true;
     if (!pop.out.claims.empty()) return;
   }
@@ -196,7 +201,8 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   out.cold = candidate.starts_cold();
   out.after_expiry = after_expiry;
   out.expiries = expiries ? expiries->count : 0;
-  out.exhausted = isolating && expiries->alone && expiries->count >= max_deliveries;
+  out.exhausted =
+      (at_limit && attempt > limit) || (isolating && expiries->alone && expiries->count >= max_deliveries);
   pop.budget.messages -= conflating ? 1 : out.last - out.first + 1;
   pop.out.claims.reserve(pop.out.partitions_max);
   pop.out.claims.push_back(std::move(out));
