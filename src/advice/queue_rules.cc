@@ -124,6 +124,29 @@ void advise_on_consumers(const QueueFacts& queue, const std::string& group, cons
        queenctl("cg consumers", {group})});
 }
 
+// In Kafka, share consumers divide a partition among themselves, so their topics often have only one. This
+// does not wait for the backlog to age, because more consumers will not help.
+void advise_on_share_group(const QueueFacts& queue, const std::string& group, AdviceList& out) {
+  constexpr std::int64_t kWaitingMin = 10;
+  const broker::QueueSummaryView& topic = queue.summary;
+  const auto kind = topic.counts->kafka_groups.find(group);
+  const auto backlog = topic.counts->groups.find(group);
+  if (topic.topic_partitions == 0 || topic.keyed || kind == topic.counts->kafka_groups.end() ||
+      kind->second != store::GroupKind::share || backlog == topic.counts->groups.end())
+    return;
+  const broker::Backlog& behind = backlog->second;
+  const bool active = behind.processing > 0 ||
+                      std::ranges::binary_search(queue.consumers, group, {}, &broker::ActiveConsumer::group);
+  if (!active || behind.messages - static_cast<std::int64_t>(behind.partitions) < kWaitingMin) return;
+  out.add(
+      {Rule::serial_share_group, Severity::warning, Subject{topic.name, group},
+       fmt::format("Share group {} can work on only {} of the {} that wait in {}", group, behind.partitions,
+                   counted(static_cast<std::uint64_t>(behind.messages), "record"), topic.name),
+       "On a numbered topic, a share group gets one record of each partition at a time. Use a topic that is "
+       "created with queen.partitioning=key: its keys, and its records without a key, are delivered in "
+       "parallel. Or add partitions, and spread the records over them."});
+}
+
 // A queue that is mirrored, or whose messages expire, may be meant to be read without a group.
 void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
   const broker::QueueSummaryView& summary = queue.summary;
@@ -152,6 +175,7 @@ void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
   for (const auto& [group, flow] : summary.counts->flows) {
     if (summary.row.pauses.stops(group)) continue;
     for (const broker::Stall& stall : flow.stalls) advise_on_stall(summary, group, stall, out);
+    advise_on_share_group(queue, group, out);
     advise_on_consumers(queue, group, flow, out);
   }
 }
