@@ -23,6 +23,7 @@ queen_add_module(kafka
   share/acknowledge.cc
   share/acquire.cc
   share/share_call.cc
+  share/share_offsets.cc
   share/share_session.cc
   topics/configs.cc
   topics/topics.cc

@@ -292,5 +292,6 @@ std::vector<Api> membership_apis();
 std::vector<Api> offset_apis();
 std::vector<Api> group_admin_apis();
 std::vector<Api> share_apis();
+std::vector<Api> share_offset_apis();
 
 }  // namespace queen::kafka

@@ -21,7 +21,7 @@ APIS = dict(
     DeleteRecords=2, InitProducerId=4, OffsetForLeaderEpoch=4, AddPartitionsToTxn=3, AddOffsetsToTxn=4, EndTxn=4, TxnOffsetCommit=4,
     DescribeConfigs=4, AlterConfigs=2, SaslAuthenticate=2, CreatePartitions=3, DeleteGroups=2, IncrementalAlterConfigs=1, OffsetDelete=0,
     DescribeCluster=2, ConsumerGroupHeartbeat=1, ConsumerGroupDescribe=1, ShareGroupHeartbeat=1, ShareGroupDescribe=1, ShareFetch=2,
-    ShareAcknowledge=2,
+    ShareAcknowledge=2, DescribeShareGroupOffsets=1, AlterShareGroupOffsets=0, DeleteShareGroupOffsets=0,
 )
 # Structures that clients embed in the bytes of a message.
 EMBEDDED = dict(ConsumerProtocolSubscription=3)

@@ -1791,6 +1791,143 @@ ShareAcknowledgeResponse rejection([[maybe_unused]] const ShareAcknowledgeReques
   return out0;
 }
 
+namespace describe_share_group_offsets_request {
+void visit(Codec& codec, DescribeShareGroupOffsetsRequestTopic& m) {
+  codec(m.topic_name);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, DescribeShareGroupOffsetsRequestGroup& m) {
+  codec(m.group_id);
+  codec(m.topics, 0);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeShareGroupOffsetsRequest& m) {
+  codec(m.groups);
+  codec.tagged_fields();
+}
+namespace describe_share_group_offsets_response {
+void visit(Codec& codec, DescribeShareGroupOffsetsResponsePartition& m) {
+  codec(m.partition_index);
+  codec(m.start_offset);
+  codec(m.leader_epoch);
+  if (codec.version >= 1) codec(m.lag);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, DescribeShareGroupOffsetsResponseTopic& m) {
+  codec(m.topic_name);
+  codec(m.topic_id);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, DescribeShareGroupOffsetsResponseGroup& m) {
+  codec(m.group_id);
+  codec(m.topics);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeShareGroupOffsetsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.groups);
+  codec.tagged_fields();
+}
+DescribeShareGroupOffsetsResponse rejection([[maybe_unused]] const DescribeShareGroupOffsetsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DescribeShareGroupOffsetsResponse out0;
+  out0.groups.reserve(memory, in0.groups.size());
+  for (const auto& in1 : in0.groups) {
+    describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup out1;
+    out1.group_id = in1.group_id;
+    out1.error_code = failure.code;
+    out1.error_message = memory.explain(failure.message);
+    out0.groups.add(memory, std::move(out1));
+  }
+  return out0;
+}
+
+namespace alter_share_group_offsets_request {
+void visit(Codec& codec, AlterShareGroupOffsetsRequestPartition& m) {
+  codec(m.partition_index);
+  codec(m.start_offset);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, AlterShareGroupOffsetsRequestTopic& m) {
+  codec(m.topic_name);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, AlterShareGroupOffsetsRequest& m) {
+  codec(m.group_id);
+  codec(m.topics);
+  codec.tagged_fields();
+}
+namespace alter_share_group_offsets_response {
+void visit(Codec& codec, AlterShareGroupOffsetsResponsePartition& m) {
+  codec(m.partition_index);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, AlterShareGroupOffsetsResponseTopic& m) {
+  codec(m.topic_name);
+  codec(m.topic_id);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, AlterShareGroupOffsetsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec(m.responses);
+  codec.tagged_fields();
+}
+AlterShareGroupOffsetsResponse rejection([[maybe_unused]] const AlterShareGroupOffsetsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  AlterShareGroupOffsetsResponse out0;
+  out0.error_code = failure.code;
+  out0.error_message = memory.explain(failure.message);
+  return out0;
+}
+
+namespace delete_share_group_offsets_request {
+void visit(Codec& codec, DeleteShareGroupOffsetsRequestTopic& m) {
+  codec(m.topic_name);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DeleteShareGroupOffsetsRequest& m) {
+  codec(m.group_id);
+  codec(m.topics);
+  codec.tagged_fields();
+}
+namespace delete_share_group_offsets_response {
+void visit(Codec& codec, DeleteShareGroupOffsetsResponseTopic& m) {
+  codec(m.topic_name);
+  codec(m.topic_id);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DeleteShareGroupOffsetsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec(m.responses);
+  codec.tagged_fields();
+}
+DeleteShareGroupOffsetsResponse rejection([[maybe_unused]] const DeleteShareGroupOffsetsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DeleteShareGroupOffsetsResponse out0;
+  out0.error_code = failure.code;
+  out0.error_message = memory.explain(failure.message);
+  return out0;
+}
+
 namespace consumer_protocol_subscription {
 void visit(Codec& codec, TopicPartition& m) {
   if (codec.version >= 1) codec(m.topic);

@@ -1481,6 +1481,128 @@ struct ShareAcknowledgeRequest {
 void visit(Codec& codec, ShareAcknowledgeRequest& m);
 ShareAcknowledgeResponse rejection(const ShareAcknowledgeRequest& in0, const Failure& failure, RequestMemory& memory);
 
+namespace describe_share_group_offsets_response {
+struct DescribeShareGroupOffsetsResponsePartition {
+  std::int32_t partition_index{};
+  std::int64_t start_offset{};
+  std::int32_t leader_epoch{};
+  std::int64_t lag{-1};  // version >= 1
+  Code error_code{};
+  std::optional<std::string> error_message{};
+};
+void visit(Codec& codec, DescribeShareGroupOffsetsResponsePartition& m);
+struct DescribeShareGroupOffsetsResponseTopic {
+  std::string topic_name{};
+  Uuid topic_id{};
+  ResponseArray<DescribeShareGroupOffsetsResponsePartition> partitions{};
+};
+void visit(Codec& codec, DescribeShareGroupOffsetsResponseTopic& m);
+struct DescribeShareGroupOffsetsResponseGroup {
+  std::string group_id{};
+  ResponseArray<DescribeShareGroupOffsetsResponseTopic> topics{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+};
+void visit(Codec& codec, DescribeShareGroupOffsetsResponseGroup& m);
+}
+struct DescribeShareGroupOffsetsResponse {
+  std::int32_t throttle_time_ms{};
+  ResponseArray<describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup> groups{};
+};
+void visit(Codec& codec, DescribeShareGroupOffsetsResponse& m);
+namespace describe_share_group_offsets_request {
+struct DescribeShareGroupOffsetsRequestTopic {
+  std::string topic_name{};
+  std::vector<std::int32_t> partitions{};
+};
+void visit(Codec& codec, DescribeShareGroupOffsetsRequestTopic& m);
+struct DescribeShareGroupOffsetsRequestGroup {
+  std::string group_id{};
+  std::optional<std::vector<DescribeShareGroupOffsetsRequestTopic>> topics{};
+};
+void visit(Codec& codec, DescribeShareGroupOffsetsRequestGroup& m);
+}
+struct DescribeShareGroupOffsetsRequest {
+  static constexpr ApiInfo kApi{"DescribeShareGroupOffsets", 90, 0, 1, 0};
+  using Response = DescribeShareGroupOffsetsResponse;
+  std::vector<describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup> groups{};
+};
+void visit(Codec& codec, DescribeShareGroupOffsetsRequest& m);
+DescribeShareGroupOffsetsResponse rejection(const DescribeShareGroupOffsetsRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace alter_share_group_offsets_response {
+struct AlterShareGroupOffsetsResponsePartition {
+  std::int32_t partition_index{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+};
+void visit(Codec& codec, AlterShareGroupOffsetsResponsePartition& m);
+struct AlterShareGroupOffsetsResponseTopic {
+  std::string topic_name{};
+  Uuid topic_id{};
+  ResponseArray<AlterShareGroupOffsetsResponsePartition> partitions{};
+};
+void visit(Codec& codec, AlterShareGroupOffsetsResponseTopic& m);
+}
+struct AlterShareGroupOffsetsResponse {
+  std::int32_t throttle_time_ms{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+  ResponseArray<alter_share_group_offsets_response::AlterShareGroupOffsetsResponseTopic> responses{};
+};
+void visit(Codec& codec, AlterShareGroupOffsetsResponse& m);
+namespace alter_share_group_offsets_request {
+struct AlterShareGroupOffsetsRequestPartition {
+  std::int32_t partition_index{};
+  std::int64_t start_offset{};
+};
+void visit(Codec& codec, AlterShareGroupOffsetsRequestPartition& m);
+struct AlterShareGroupOffsetsRequestTopic {
+  std::string topic_name{};
+  std::vector<AlterShareGroupOffsetsRequestPartition> partitions{};
+};
+void visit(Codec& codec, AlterShareGroupOffsetsRequestTopic& m);
+}
+struct AlterShareGroupOffsetsRequest {
+  static constexpr ApiInfo kApi{"AlterShareGroupOffsets", 91, 0, 0, 0};
+  using Response = AlterShareGroupOffsetsResponse;
+  std::string group_id{};
+  std::vector<alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic> topics{};
+};
+void visit(Codec& codec, AlterShareGroupOffsetsRequest& m);
+AlterShareGroupOffsetsResponse rejection(const AlterShareGroupOffsetsRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace delete_share_group_offsets_response {
+struct DeleteShareGroupOffsetsResponseTopic {
+  std::string topic_name{};
+  Uuid topic_id{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+};
+void visit(Codec& codec, DeleteShareGroupOffsetsResponseTopic& m);
+}
+struct DeleteShareGroupOffsetsResponse {
+  std::int32_t throttle_time_ms{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+  ResponseArray<delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic> responses{};
+};
+void visit(Codec& codec, DeleteShareGroupOffsetsResponse& m);
+namespace delete_share_group_offsets_request {
+struct DeleteShareGroupOffsetsRequestTopic {
+  std::string topic_name{};
+};
+void visit(Codec& codec, DeleteShareGroupOffsetsRequestTopic& m);
+}
+struct DeleteShareGroupOffsetsRequest {
+  static constexpr ApiInfo kApi{"DeleteShareGroupOffsets", 92, 0, 0, 0};
+  using Response = DeleteShareGroupOffsetsResponse;
+  std::string group_id{};
+  std::vector<delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic> topics{};
+};
+void visit(Codec& codec, DeleteShareGroupOffsetsRequest& m);
+DeleteShareGroupOffsetsResponse rejection(const DeleteShareGroupOffsetsRequest& in0, const Failure& failure, RequestMemory& memory);
+
 namespace consumer_protocol_subscription {
 struct TopicPartition {
   std::string topic{};  // version >= 1

@@ -33,6 +33,18 @@ std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t c
          std::min(cursor.total_consumed, static_cast<std::uint64_t>(cursor.committed - committed));
 }
 
+bool register_share_group(Cycle& cycle, const Command& command, const SeekCommand& seek) {
+  if (const store::GroupRow* row = group_row(cycle.view, command.tenant, seek.queue, seek.group))
+    return row->kind != store::GroupKind::kafka ||
+           !cycle.reject(RequestError{
+               ErrorCode::conflict, fmt::format("group {} is a Kafka consumer group of {}, not a share group",
+                                                seek.group, seek.queue)});
+  store::GroupRow row =
+      new_group(cycle, seek.group, derived_uuid(command.request_id, "seek group", 0), *seek.share);
+  row.kind = store::GroupKind::share;
+  return register_group(cycle, {command.tenant, seek.queue, seek.group, std::move(row)});
+}
+
 }  // namespace
 
 RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const SeekCommand& seek) {
@@ -72,6 +84,7 @@ RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const Seek
     if (cursor != row) moves.push_back({pid, group, std::move(row), 0, queue});
   }
   if (!out.cold_reads.empty()) return out;
+  if (seek.share && !register_share_group(cycle, command, seek)) return out;
   for (CursorSet& move : moves) cycle.emit(std::move(move));
   return out;
 }

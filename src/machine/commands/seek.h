@@ -1,7 +1,7 @@
 // Moving the cursors and the subscription of a consumer group.
 #pragma once
 
-#include "machine/commands/command.h"
+#include "machine/commands/pop.h"
 
 namespace queen::machine {
 
@@ -20,6 +20,9 @@ struct SeekCommand {
   ColdData cold;  // results of this step's earlier cold reads
   // The next offset to read, in place of `since_us`. Codes: bad_request unless it is retained or the end.
   std::optional<std::int64_t> offset = {};
+  // For a Kafka share group. If it is new to the queue, it is registered with this start for the other
+  // partitions. Codes: conflict if it is a Kafka consumer group.
+  std::optional<Subscription> share = {};
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + (partition ? 1 : kStep)); }
@@ -27,7 +30,8 @@ struct SeekCommand {
   bool advance(const Outcome& last);
   void repeat(const Outcome& last);
 };
-BOOST_DESCRIBE_STRUCT(SeekCommand, (), (queue, group, partition, since_us, from_pid, pid_end, cold, offset))
+BOOST_DESCRIBE_STRUCT(SeekCommand, (),
+                      (queue, group, partition, since_us, from_pid, pid_end, cold, offset, share))
 
 struct SeekOutcome {
   static constexpr std::size_t kOutcomeId = 16;

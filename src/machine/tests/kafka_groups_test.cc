@@ -94,6 +94,18 @@ TEST_F(KafkaGroupsTest, ADeliveryLimitReplacesOnlyTheDefaultRetryLimitAndDropsNo
   EXPECT_TRUE(limited_ack(limited_pop(10).at(0), AckStatus::failed));
 }
 
+TEST_F(KafkaGroupsTest, AValidSeekRegistersAShareGroupButDoesNotMoveAConsumerGroup) {
+  SeekCommand seek{"q", "g", "0", {}, 0, 0, {}, 3, Subscription()};
+  EXPECT_EQ(code_of(seek), ErrorCode::bad_request);
+  EXPECT_EQ(commit(2), ErrorCode::none);
+  seek.offset = 1;
+  EXPECT_EQ(code_of(seek), ErrorCode::conflict);
+  EXPECT_EQ(commit(-1), ErrorCode::none);
+  EXPECT_EQ(code_of(seek), ErrorCode::none);
+  EXPECT_EQ(commit(2), ErrorCode::conflict);
+  EXPECT_EQ(limited_pop(5).at(0).first, 1U);
+}
+
 TEST_F(KafkaGroupsTest, ASharePopNeitherCreatesATopicNorReadsItsSuccessor) {
   PopCommand body = share_pop();
   body.queue_uuid = {};

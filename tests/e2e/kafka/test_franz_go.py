@@ -9,10 +9,6 @@ import pytest
 
 from harness import GO_ENVIRONMENT, ROOT
 
-# These run only against Apache Kafka.
-LEFT_OUT = {
-    "TestShareGroupOffsetsAdmin": "needs the APIs for the offsets of share groups",
-}
 # TestTxnEtl asserts that produced offsets rise, but in a transaction they are -1. Its other assertions must hold.
 OFFSETS_DO_NOT_RISE = "produced offsets out of order, got -1"
 
@@ -20,9 +16,8 @@ OFFSETS_DO_NOT_RISE = "produced offsets out of order, got -1"
 @pytest.mark.full
 @pytest.mark.long
 def test_the_suite_of_franz_go_passes(kafka):
-    skip = ["-skip", f"^({'|'.join(LEFT_OUT)})$"] if kafka.queen else []
     settings = {"KGO_SEEDS": kafka.bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": "2000", "KGO_LOG_LEVEL": "none"}
-    done = subprocess.run(["go", "test", "-json", "-vet=off", "-count=1", "-parallel=8", "-timeout=8m", *skip, "github.com/twmb/franz-go/pkg/kgo"],
+    done = subprocess.run(["go", "test", "-json", "-vet=off", "-count=1", "-parallel=8", "-timeout=8m", "github.com/twmb/franz-go/pkg/kgo"],
                           cwd=ROOT / "tests/franz-go", env={**os.environ, **GO_ENVIRONMENT, **settings}, stdout=subprocess.PIPE, text=True)
     results, output = {}, collections.defaultdict(list)
     for event in map(json.loads, done.stdout.splitlines()):

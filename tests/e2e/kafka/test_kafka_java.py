@@ -1,12 +1,15 @@
 """The Java client, and Kafka's tools for groups."""
 
+import datetime
 import pathlib
 import re
 import subprocess
+import time
 
 import pytest
 
 from kafka_support import Kafka, java
+from test_kafka_share_groups import keyed_topic, settle, worker
 
 pytestmark = pytest.mark.full
 
@@ -57,6 +60,34 @@ def test_share_consumers_get_twenty_keys_in_order(kafka, keyed):
 
 def test_a_share_consumer_renews_a_record(kafka, keyed):
     assert scenario(kafka, "renew", keyed) == "1"
+
+
+def test_kafka_share_groups_resets_describes_and_deletes_offsets(kafka):
+    def run(arguments: str) -> str:
+        return tool(kafka, "ShareGroupCommand", f"{arguments} --group jobs")
+
+    def described() -> dict[str, tuple[str, str]]:
+        return {number: (start, lag) for number, start, lag in re.findall(rf"^jobs +{topic} +(\d) +(\S+) +(\S+)", run("--describe"), re.M)}
+
+    topic = kafka.topic(2)
+    kafka.produce(topic, [{"value": "old", "partition": 0}] * 3)
+    time.sleep(0.01)
+    between = datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3]
+    kafka.produce(topic, [{"value": "new", "partition": 0}] * 2)
+    for target, start in [("--to-earliest", 0), ("--to-latest", 5), (f"--to-datetime {between}", 3)]:
+        run(f"--reset-offsets --topic {topic} {target} --execute")
+        assert described() == {"0": (str(start), str(5 - start)), "1": ("0", "0")}
+    assert "Successful" in run(f"--delete-offsets --topic {topic}")
+
+
+def test_kafka_share_groups_shows_the_lag_of_a_keyed_topic_and_cannot_reset_it(queen_kafka):
+    topic = keyed_topic(queen_kafka, "a0 a1 a2 b0 b1")
+    with worker(queen_kafka, topic) as consumer:
+        settle(consumer)
+    assert re.search(rf"{topic} +{topic} +0 +0 +3\b", tool(queen_kafka, "ShareGroupCommand", f"--describe --group {topic}"))
+    reset = subprocess.run(java("org.apache.kafka.tools.consumer.group.ShareGroupCommand", "--bootstrap-server", queen_kafka.bootstrap, "--reset-offsets",
+                                "--group", topic, "--topic", topic, "--to-latest", "--execute"), capture_output=True, text=True, timeout=240)
+    assert "queenctl cg seek" in reset.stdout + reset.stderr
 
 
 def test_kafka_consumer_groups_resets_describes_and_deletes(kafka):

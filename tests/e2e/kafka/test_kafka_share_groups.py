@@ -5,14 +5,17 @@ import concurrent.futures
 import contextlib
 
 import pytest
-from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
+from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer, TopicPartition
 
 import history
 from cluster import Cluster
 from kafka_support import AGAINST_APACHE, Kafka, bootstrap_of, kafka_env
 from requirements import require
+from schemas import call, error_codes
+from test_kafka_frames import Connection
 from waiting import wait_until
 
+OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, INVALID_TOPIC, NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_RECORD_STATE = 1, 3, 17, 68, 69, 121
 ACCEPT, RELEASE, REJECT = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT
 
 
@@ -207,3 +210,98 @@ def test_a_key_stays_in_order_in_a_batch_that_is_stored_in_parts(queen_kafka):
     values = [f"a{number}{'x' * 20_000}" for number in range(5)]
     with worker(queen_kafka, keyed_topic(queen_kafka, " ".join(values))) as consumer:
         assert [settle(consumer) for _ in values] == [{value: 1} for value in values]
+
+
+def test_records_without_a_key_are_delivered_in_parallel_and_apart_from_keys(queen_kafka):
+    topic = keyed_topic(queen_kafka, "0")
+    queen_kafka.produce(topic, [{"value": f"n{number}"} for number in range(100)], {"enable.idempotence": True, "linger.ms": 1000})
+    with worker(queen_kafka, topic, options={"max.poll.records": 10}) as one, worker(queen_kafka, topic) as two:
+        held = receive(one) + receive(two)
+        partitions = {dict(record.headers())["queen-partition"]: record.key() for record in held}
+    assert len(held) >= 20 and partitions.pop(b"0") == b"0" and set(partitions.values()) == {None}
+    assert len(queen_kafka.queen.fetch_all(topic, "0")) == 1
+    assert sum(len(queen_kafka.queen.fetch_all(topic, f"queen-keyless:{number}")) for number in range(64)) == 100
+
+
+def test_advice_names_the_remedy_for_a_share_group_on_a_numbered_topic(queen_kafka):
+    topics = [queen_kafka.topic(config={"queen.partitioning": kind}) for kind in ("key", "number")]
+    queen_kafka.configure_group(topics[0], {"share.auto.offset.reset": "earliest"})
+    for topic in topics:
+        queen_kafka.produce(topic, [{"key": "k", "value": "1"}] * 20)
+    with worker(queen_kafka, *topics) as consumer:
+        for _ in topics:
+            settle(consumer)
+        [advice] = wait_until(lambda: queen_kafka.queen.get("/api/v1/advice").json()["advice"])
+    assert (advice["rule"], advice["queue"]) == ("serial_share_group", topics[1]) and "queen.partitioning=key" in advice["remedy"]
+
+
+def ask(kafka: Kafka, api: str, version: int, **request) -> dict:
+    with Connection(kafka.bootstrap) as connection:
+        return call(connection, api, version, **request)
+
+
+def test_a_group_can_forbid_renewals(queen_kafka):
+    topic = keyed_topic(queen_kafka, "a0")
+    topic_id = ask(queen_kafka, "Metadata", 12, topics=[dict(name=topic.encode())])["topics"][0]["topic_id"]
+    member = dict(group_id=topic.encode(), member_id=b"m")
+    fetched = ask(queen_kafka, "ShareFetch", 2, **member, max_records=1, max_bytes=1000, topics=[dict(topic_id=topic_id, partitions=[{}])])
+    [acquired] = fetched["responses"][0]["partitions"][0]["acquired_records"]
+    renewal = [dict(topic_id=topic_id, partitions=[dict(acknowledgement_batches=[acquired | dict(acknowledge_types=[4])])])]
+    for epoch, (enable, errors) in enumerate([("true", set()), ("false", {INVALID_RECORD_STATE})], 1):
+        queen_kafka.configure_group(topic, {"share.renew.acknowledge.enable": enable})
+        assert error_codes(ask(queen_kafka, "ShareAcknowledge", 2, **member, share_session_epoch=epoch, is_renew_ack=True, topics=renewal)) == errors
+
+
+def described(kafka: Kafka, group: str) -> dict[tuple[str, int], tuple[int, int]]:
+    """The start offset and the lag, by topic and partition."""
+    [result] = ask(kafka, "DescribeShareGroupOffsets", 1, groups=[dict(group_id=group.encode(), topics=None)])["groups"]
+    assert not error_codes(result)
+    return {(topic["topic_name"].decode(), one["partition_index"]): (one["start_offset"], one["lag"])
+            for topic in result["topics"] for one in topic["partitions"]}
+
+
+def reset(kafka: Kafka, group: str, topic: str, offsets: dict[int, int]) -> set[int]:
+    partitions = [dict(partition_index=number, start_offset=offset) for number, offset in offsets.items()]
+    return error_codes(ask(kafka, "AlterShareGroupOffsets", 0, group_id=group.encode(), topics=[dict(topic_name=topic.encode(), partitions=partitions)]))
+
+
+def delete_offsets(kafka: Kafka, group: str, topic: str) -> set[int]:
+    return error_codes(ask(kafka, "DeleteShareGroupOffsets", 0, group_id=group.encode(), topics=[dict(topic_name=topic.encode())]))
+
+
+def test_the_offsets_of_a_group_are_those_that_it_goes_on_with(queen_kafka):
+    topic = queen_kafka.topic(2)
+    queen_kafka.produce(topic, [{"value": f"{name}{number}", "partition": partition} for partition, name in enumerate("ab") for number in range(4)])
+    assert reset(queen_kafka, topic, topic, {0: 5, 1: -1, 2: 0}) == {OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC}
+    assert described(queen_kafka, topic) == {} and delete_offsets(queen_kafka, topic, topic) == {GROUP_ID_NOT_FOUND}
+    assert reset(queen_kafka, topic, topic, {1: 1}) == set()
+    assert described(queen_kafka, topic) == {(topic, 0): (4, 0), (topic, 1): (1, 3)}
+    with worker(queen_kafka, topic) as consumer:
+        assert [settle(consumer, b2=REJECT) for _ in range(2)] == [{"b1": 1}, {"b2": 1}]
+        assert reset(queen_kafka, topic, topic, {1: 0}) == delete_offsets(queen_kafka, topic, topic) == {NON_EMPTY_GROUP}
+        assert described(queen_kafka, topic)[topic, 1] == (3, 1)
+    wait_until(lambda: reset(queen_kafka, topic, topic, {0: 3, 1: 3}) == set())
+    with worker(queen_kafka, topic) as consumer:
+        assert settle(consumer) == {"a3": 1, "b3": 1}
+    wait_until(lambda: delete_offsets(queen_kafka, topic, "other") == {UNKNOWN_TOPIC})
+    assert delete_offsets(queen_kafka, topic, topic) == set() and described(queen_kafka, topic) == {}
+
+
+def test_what_has_no_offsets_has_a_lag_and_cannot_be_reset(queen_kafka):
+    topic = keyed_topic(queen_kafka, "a0 a1 00 01 02")
+    queen_kafka.queen.push([{"queue": "named", "partition": name, "payload": 1} for name in ("0", "ada", "ada")])
+    with worker(queen_kafka, topic, "named") as consumer:
+        for _ in range(2):
+            settle(consumer)
+        lags = described(queen_kafka, topic)
+    assert lags == {(topic, 0): (0, 3), ("named", 0): (1, 1)}
+    for name in (topic, "named"):
+        assert reset(queen_kafka, "other", name, {0: 0}) == {INVALID_TOPIC}
+
+
+def test_the_offsets_of_a_consumer_group_are_not_those_of_a_share_group(queen_kafka):
+    topic = queen_kafka.topic()
+    with queen_kafka.consumer({"group.id": "reports"}) as consumer:
+        consumer.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
+    assert reset(queen_kafka, "reports", topic, {0: 0}) == delete_offsets(queen_kafka, "reports", topic) == {GROUP_ID_NOT_FOUND}
+    assert described(queen_kafka, "reports") == {}

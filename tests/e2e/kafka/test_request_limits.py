@@ -103,6 +103,9 @@ class State:
     @functools.cached_property
     def member(self) -> tuple[bytes, int]:
         """The id and the epoch of the one member of a group, whose kind suits the API."""
+        if self.api.endswith("ShareGroupOffsets"):  # which need a group without members
+            self.call("AlterShareGroupOffsets", 0, group_id=self.id, topics=[dict(topic_name=hostile.TOPIC, partitions=[{}])])
+            return b"", 0
         for prefix, heartbeat in (("Share", "ShareGroupHeartbeat"), ("Consumer", "ConsumerGroupHeartbeat")):
             if self.api.startswith(prefix):
                 joined = self.call(heartbeat, 1, group_id=self.id, member_id=b"m", subscribed_topic_names=[hostile.TOPIC], topic_partitions=[])
