@@ -2,6 +2,7 @@
 
 #include "broker/backup/snapshot_source.h"
 #include "kafka/protocol/record_batch.h"
+#include "kafka/share/share_session.h"
 #include "replica/raft/snapshot/file_tree.h"
 #include "replica/raft/snapshot/snapshot_format.h"
 #include "sim/workloads/history_reader.h"
@@ -213,6 +214,85 @@ Task<void> delete_records(Turn turn) {
 
 Task<void> kafka_consume(Turn turn) {
   if (!turn.keyed()) co_await drain_by_kafka(turn);
+}
+
+// Share consumers. They join the groups that pop, whose configs exist before their topic does, so that a node
+// that knows the topic also knows them.
+
+Task<void> configure_share_group(Turn turn) {
+  constexpr std::int8_t kGroupResource = 32, kSet = 0;
+  kafka::IncrementalAlterConfigsRequest request;
+  request.resources.push_back({kGroupResource,
+                               turn.group,
+                               {{"share.auto.offset.reset", kSet, "earliest"},
+                                {"share.record.lock.duration.ms", kSet, "1000"},
+                                {"share.delivery.count.limit", kSet, std::to_string(kShareDeliveryLimit)}}});
+  KafkaClient connection(turn.stage.harness, turn.client);
+  const auto response = co_await connection.ask(request);
+  kafka_succeeded(turn, code_of(response));
+}
+
+// Tells the model of the records, and returns an acknowledgement for some of them.
+std::vector<kafka::AckBatch> receive_shared(const Turn& turn,
+                                            const kafka::share_fetch_response::PartitionData& data,
+                                            std::int64_t began_us) {
+  using enum kafka::AckType;
+  std::vector<kafka::AckBatch> acks;
+  if (data.records.empty()) return acks;
+  const kafka::RecordBatch batch = kafka::read_batch(data.records).value();
+  std::int64_t number = batch.base_offset;
+  const auto decoded = kafka::read_records(batch, batch.records, [&](const MessageContent& content) {
+    PartitionName where = turn.where;
+    std::int64_t offset = -1;
+    for (const MessageHeader header : content.headers) {
+      if (header.name == "queen-partition") where.partition = header.value.value();
+      if (header.name == "queen-offset") offset = std::stoll(std::string(header.value.value()));
+    }
+    const auto range = std::ranges::find_if(data.acquired_records,
+                                            [&](const auto& one) { return number <= one.last_offset; });
+    turn.client.trace().note("client", "{} acquired {} offset {}, delivery {}", turn.group, where.partition,
+                             offset, range->delivery_count);
+    turn.model().acquired(where, turn.group, offset, content.value, range->delivery_count, began_us);
+    const kafka::AckType type = turn.rng().pick({accept, release, release, reject, gap, gap});
+    turn.model().began(
+        {Request::Kind::settle, where, turn.group, offset, type == accept ? offset : offset - 1});
+    if (type != gap) acks.push_back({number, number, {static_cast<std::int8_t>(type)}});
+    ++number;
+  });
+  if (!decoded) turn.client.trace().violate("payloads are as sent", "a malformed batch in a share fetch");
+  return acks;
+}
+
+// Consumers come one after the other. Each fetches once, and then closes or crashes.
+Task<void> share_consume(Turn turn) {
+  KafkaClient connection(turn.stage.harness, turn.client);
+  for (auto left = turn.rng().between(1, 4); left > 0; --left) {
+    kafka::ShareFetchRequest fetch{turn.group, turn.client.uuid().str()};
+    fetch.max_records = turn.rng().pick({1, 10});
+    fetch.topics.push_back({turn.queue().id, {{0}}});
+    const std::int64_t began_us = turn.now_us();
+    const KafkaPort::Frames fetches{kafka::request_frame(fetch)};
+    const auto fetched = co_await connection.send<kafka::ShareFetchRequest>(fetches, 0);
+    if (fetched.empty() || fetched[0].responses.empty()) continue;
+    kafka::ShareAcknowledgeRequest close{fetch.group_id, fetch.member_id, kafka::ShareSession::kCloseEpoch};
+    close.topics.push_back({fetch.topics[0].topic_id,
+                            {{0, receive_shared(turn, fetched[0].responses[0].partitions.at(0), began_us)}}});
+    const KafkaPort::Frames closes{kafka::request_frame(close)};
+    const bool crashes = turn.rng().chance(25);
+    if (!crashes) co_await connection.send<kafka::ShareAcknowledgeRequest>(closes, 0);
+    co_await turn.client.sleep(crashes ? kSecondUs : kActorPollUs);
+  }
+}
+
+Task<void> share_reset(Turn turn) {
+  if (turn.keyed()) co_return;
+  const std::int64_t offset = turn.rng().between(0, turn.partition().end);
+  turn.model().began({Request::Kind::move, turn.where, turn.group, offset});
+  KafkaClient connection(turn.stage.harness, turn.client);
+  kafka::AlterShareGroupOffsetsRequest request{turn.group};
+  request.topics.push_back({turn.where.queue, {{kafka_partition(turn), offset}}});
+  const auto response = co_await connection.ask(request);
+  kafka_succeeded(turn, code_of(response));
 }
 
 // Consumers that pop
@@ -558,6 +638,8 @@ constexpr Actor kActors[] = {
     {"reject-all", 0, reject_all},
     {"fetch", 1, fetch},
     {"kafka-consume", 2, kafka_consume},
+    {"share-consume", 3, share_consume},
+    {"share-reset", 1, share_reset},
     {"seek", 2, seek},
     {"unblock", 2, unblock},
     {"redrive", 3, redrive},
@@ -588,6 +670,10 @@ std::span<const Actor> actors() {
 }
 
 Task<void> create_queue(Turn turn) {
+  for (const char* group : kPoppingGroups) {
+    const Turn of_group{turn.stage, turn.client, turn.where, group};
+    co_await configure_share_group(of_group);
+  }
   KafkaClient connection(turn.stage.harness, turn.client);
   const auto partitions = static_cast<std::int32_t>(turn.queue().partitions.size());
   kafka::CreateTopicsRequest request;

@@ -384,6 +384,28 @@ void MixedModel::delivered(const PartitionName& where, const std::string& group,
     count(MixedEvent::delivered_from_lake);
 }
 
+void MixedModel::acquired(const PartitionName& where, const std::string& group, std::int64_t offset,
+                          BytesView payload, int deliveries, std::int64_t began_us) {
+  broker::Message message;
+  message.offset = static_cast<std::uint64_t>(offset);
+  message.payload = payload;
+  if (messages(where).contains(offset)) message.ts_us = messages(where).at(offset).ts_us;
+  delivered(where, group, message, began_us);
+  count(MixedEvent::share_delivered);
+  if (deliveries == kShareDeliveryLimit) count(MixedEvent::share_last_delivery);
+  // These put an earlier message in front of it, or the message back, and then its count starts again.
+  const auto restarts = [&](const Request& request) {
+    return request.where.queue == where.queue &&
+           (request.kind == Request::Kind::redrive || request.retention.history ||
+            (request.kind == Request::Kind::move && request.group == group));
+  };
+  const bool repeated = !partitions_.at(where).acquired.emplace(group, offset, deliveries).second;
+  if (deliveries < 1 || deliveries > kShareDeliveryLimit ||
+      (repeated && std::ranges::none_of(requests_, restarts)))
+    harness_->trace.violate("every delivery to a share group counts towards its limit",
+                            "{} got {} with the count {}", group, name_of(where, offset), deliveries);
+}
+
 void MixedModel::denied(const PartitionName& where, std::int64_t offset, std::int64_t began_us) {
   const bool had_no_history = offset < state_.at(where).start && no_history_us_[where.queue] >= began_us;
   if (!had_no_history && next_readable(where, offset) == offset)

@@ -9,6 +9,8 @@
 
 namespace queen::sim {
 
+inline constexpr int kShareDeliveryLimit = 2;
+
 class MixedModel {
  public:
   // Anything that a client sends with a payload. Its id is in the payload, and is never sent again.
@@ -81,6 +83,9 @@ class MixedModel {
   // The same for a pop.
   void delivered(const PartitionName& where, const std::string& group, const broker::Message& message,
                  std::int64_t began_us);
+  // The same for a share fetch, which gave the record this delivery count.
+  void acquired(const PartitionName& where, const std::string& group, std::int64_t offset, BytesView payload,
+                int deliveries, std::int64_t began_us);
   // Such a read was told that the offset is out of range, or that its range never reached the lake.
   void denied(const PartitionName& where, std::int64_t offset, std::int64_t began_us);
   void reported_lost(const std::string& queue, std::string_view error);
@@ -107,6 +112,7 @@ class MixedModel {
     std::map<std::pair<std::string, std::int64_t>, std::int64_t> settled_us;  // virtual; by group and offset
     // By group: a pop passed the removed messages below this offset while the queue had no history.
     std::map<std::string, std::int64_t> passed;
+    std::set<std::tuple<std::string, std::int64_t, int>> acquired;  // group, offset and delivery count
   };
   // One partition, before and after some entries.
   struct Change {

@@ -39,6 +39,7 @@ struct PartitionState {
 };
 
 struct QueueState {
+  Uuid id;
   RetentionRules retention;
   bool encrypted = false;
   bool mirrored = false;  // a sink has registered for it, and takes part in erasures

@@ -19,6 +19,9 @@ inline kafka::Code code_of(const kafka::FetchResponse& response) {
 inline kafka::Code code_of(const kafka::CreateTopicsResponse& response) {
   return response.topics.at(0).error_code;
 }
+inline kafka::Code code_of(const kafka::IncrementalAlterConfigsResponse& response) {
+  return response.responses.at(response.responses.size() - 1).error_code;
+}
 inline kafka::Code code_of(const kafka::DeleteRecordsResponse& response) {
   return response.topics.at(0).partitions.at(0).error_code;
 }
