@@ -49,7 +49,8 @@ bool needs_barrier(const Request& request) {
 // The wait for a leader precedes the tenant's turn, in which it would hold up the routes that need no leader.
 Task<void> run_after_waits(std::shared_ptr<Request> request) {
   RequestResult<void> ready;
-  if (needs_barrier(*request)) {
+  if (request->reserve()) ready = co_await request->wait_for_memory();
+  if (ready && needs_barrier(*request)) {
     ready = co_await request->catch_up();
     if (ready) request->context->set_limits_loaded();
   }
@@ -59,7 +60,8 @@ Task<void> run_after_waits(std::shared_ptr<Request> request) {
 }
 
 void run_handler(const std::shared_ptr<Request>& request) {
-  if (needs_barrier(*request) || request->route.cost == Cost::scan) return start(run_after_waits(request));
+  if (request->reserve() || needs_barrier(*request) || request->route.cost == Cost::scan)
+    return start(run_after_waits(request));
   request->route.handler(request);
 }
 
@@ -88,10 +90,13 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
   Endpoint(Route declared, std::vector<SharedContext> groups)
       : route(std::move(declared)), contexts(std::move(groups)) {}
 
-  void handle(http::Request received, http::Responder responder) const {
+  void handle(http::Request received, http::Responder responder, std::uint64_t decoded_bytes) const {
     const auto request =
         std::make_shared<Request>(route, contexts.front(), std::move(received), std::move(responder));
     request->keep_alive = shared_from_this();
+    // The parser reports a size that is unknown here, or too large.
+    const bool decodes = decoded_bytes < request->decompressed_limit(kUnknownDecodedBytes);
+    request->size.input_bytes = decodes ? decoded_bytes : request->http.body.size();
     if (auto rejection = admit(*request)) return request->responder.send(*std::move(rejection));
     if (route.groups == Route::Groups::every && contexts.size() > 1)
       return start(run_in_every_group(request, contexts));
@@ -100,6 +105,9 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
 
   // Checks the input and chooses the tenant and the Raft group. Returns the rejection, if any.
   std::optional<http::Response> admit(Request& request) const {
+    // Even the checks copy names. If only the memory of others is in the way, run_handler() waits.
+    if (auto refusal = request.reserve(); refusal && refusal->code == ErrorCode::body_too_large)
+      return error_response(*refusal);
     if (auto error = known.check_limits(request)) return error_response(*error);
     IgnoredInput ignored = known.unknown_in(request);
     if (ignored.error()) return error_response(*ignored.error());
@@ -138,15 +146,15 @@ void add_routes(http::Routes& routes, std::vector<Route> table, const std::vecto
                [endpoint, &parsers](http::Request request, http::Responder responder) {
                  const std::uint64_t bytes = decoded_size(request.body);
                  if (bytes < kLargeRequestBytes)
-                   return endpoint->handle(std::move(request), std::move(responder));
+                   return endpoint->handle(std::move(request), std::move(responder), bytes);
                  // Parsing 60 MiB takes about half a second, in which this thread would serve nobody else.
                  const auto tenant = Uuid::parse(named_tenant(request, endpoint->contexts.front()->settings));
                  parsers.post(tenant ? tenant->str() : std::string(), bytes,
-                              [endpoint, &parsers, request = std::move(request),
+                              [endpoint, &parsers, bytes, request = std::move(request),
                                responder = std::move(responder)]() mutable {
                                 if (responder.client_gone() && parsers.has_waiting())
                                   return shed_request(responder);
-                                endpoint->handle(std::move(request), std::move(responder));
+                                endpoint->handle(std::move(request), std::move(responder), bytes);
                               });
                });
   }

@@ -181,7 +181,7 @@ RequestError too_many_elements(std::string_view path, std::size_t elements_max) 
           fmt::format("{} has more than {} elements; split the request", path, elements_max)};
 }
 
-std::optional<RequestError> KnownInput::check_limits(const Request& request) const {
+std::optional<RequestError> KnownInput::check_limits(Request& request) const {
   const RequestPolicy* policy = request.policy();
   const std::size_t elements_max = policy != nullptr
                                        ? std::clamp(policy->list_elements_max, kAcksMax, kListElementsMax)
@@ -189,7 +189,9 @@ std::optional<RequestError> KnownInput::check_limits(const Request& request) con
   if (fields_.empty() || request.http.body.size() < 2 * elements_max) return std::nullopt;
   const auto value = body_value(json_part(request.http.body));
   ElementCounts counts = lists_;
-  return value ? check_limits(*value, "body", counts, elements_max) : std::nullopt;
+  auto error = value ? check_limits(*value, "body", counts, elements_max) : std::nullopt;
+  for (const auto& [path, count] : counts) request.size.elements += count;
+  return error;
 }
 
 // Lists with the same path, such as the items of all operations of a transaction, share one limit.

@@ -90,8 +90,8 @@ class KnownInput {
   // A malformed body is left for the handler to reject.
   IgnoredInput unknown_in(const Request& request) const;
   // Limits the elements of each list and the fields of each object before a handler allocates memory for
-  // them. Payloads and values are exempt. Errors: body_too_large.
-  std::optional<RequestError> check_limits(const Request& request) const;
+  // them, and counts the elements in `request.size`. Payloads and values are exempt. Errors: body_too_large.
+  std::optional<RequestError> check_limits(Request& request) const;
 
  private:
   using ElementCounts = std::map<std::string, std::size_t>;

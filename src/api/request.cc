@@ -15,6 +15,17 @@ std::int64_t with_grace(const Context& context, std::int64_t deadline_us) {
   return deadline_us + (context.broker.cluster() != nullptr ? kClusterDeadlineGraceUs : 0);
 }
 
+// Returns how many times the input of a request may be in memory at once. The generated test in
+// tests/e2e/protocol/test_inflated_requests.py compares this with what requests take.
+//  - Messages: the body, decoded content, frames, and compressed frames, which are then packed for the entry.
+//    The log's buffer and the response come after the last two have been freed.
+//  - Rows: the body, its parsed form, the command and its spare for a retry, the effect, the planner's
+//    overlay, the entry, and the log's buffer or the store.
+std::uint64_t copies_of_input(const Request& request) {
+  return (request.route.stores_only_messages ? 5U : 8U) + (request.settings().cipher != nullptr ? 1U : 0U) +
+         (request.broker().cluster() != nullptr ? 2U : 0U);  // the messages to the leader or two followers
+}
+
 RequestError too_many_scans() {
   return {ErrorCode::overloaded, "too many statistics requests of this tenant are waiting"};
 }
@@ -80,11 +91,29 @@ std::optional<RequestError> Request::check_memory() const {
                   node.memory_used_bytes >> 20, node.memory_limit_bytes >> 20)};
 }
 
-std::optional<RequestError> Request::reserve(std::uint64_t bytes) {
-  const Status reserved = responder.reserve(http, bytes);
+std::optional<RequestError> Request::reserve() {
+  constexpr std::uint64_t kElementBytes = 1536;  // its structures from the parser to the response
+  const std::uint64_t copies = copies_of_input(*this);
+  const std::uint64_t producer_bytes =
+      http.principal ? http.principal->subject.size() : 0;  // in each message
+  const Status reserved = responder.reserve(
+      http, size.input_bytes + size.result_bytes,
+      (copies - 1) * size.input_bytes + size.elements * (kElementBytes + copies * producer_bytes));
   if (reserved) return std::nullopt;
   return RequestError{reserved.error().code == Errc::busy ? ErrorCode::overloaded : ErrorCode::body_too_large,
                       reserved.error().what};
+}
+
+Task<RequestResult<void>> Request::wait_for_memory() {
+  constexpr std::int64_t kRetryUs = 5'000;
+  std::optional<RequestError> refusal = reserve();
+  if (!refusal) co_return {};
+  for (const std::int64_t since_us = context->deadlines.now_us(); refusal; refusal = reserve()) {
+    const std::int64_t waited_us = context->deadlines.now_us() - since_us;
+    if (refusal->code != ErrorCode::overloaded || !responder.keep_waiting(waited_us)) co_return *refusal;
+    co_await sleep_for(context->timers, kRetryUs);
+  }
+  co_return co_await next_step();
 }
 
 std::optional<http::Response> Request::check_policy(const RequestSummary& summary) const {

@@ -18,6 +18,13 @@ inline constexpr std::uint64_t kLargeRequestBytes = 256 << 10;
 // A second wording of Request::timeout_text.
 inline constexpr std::string_view kWriteTimeout = "the deadline passed; a write may still take effect";
 
+// What the memory of a request follows from.
+struct RequestSize {
+  std::uint64_t input_bytes = 0;   // the body, and what it decompresses to
+  std::uint64_t elements = 0;      // of its lists, such as messages and acks
+  std::uint64_t result_bytes = 0;  // beyond what repeats the input
+};
+
 // Lives until its handler has returned, so views of the body stay valid. If a deadline passes first, the
 // client gets `timeout` at once, the handler runs on, and its result is dropped.
 class Request : public std::enable_shared_from_this<Request> {
@@ -31,6 +38,7 @@ class Request : public std::enable_shared_from_this<Request> {
   http::Request http;
   http::Responder responder;
   std::string tenant;
+  RequestSize size;  // that of the body is reserved before the handler runs
 
   broker::Broker& broker() const { return context->broker; }
   const ApiSettings& settings() const { return context->settings; }
@@ -47,9 +55,11 @@ class Request : public std::enable_shared_from_this<Request> {
   // Returns `memory_pressure` for a large request that adds messages. The broker would reject it too, but
   // only after it has been copied several times.
   std::optional<RequestError> check_memory() const;
-  // Raises the memory that is charged to the request to `bytes`. Call it before allocating more than a few
-  // times the size of the body. Errors: overloaded, body_too_large.
-  std::optional<RequestError> reserve(std::uint64_t bytes);
+  // Charges the request for `size`, with every copy that is made on the way to the log and the store. Call it
+  // after raising `size`, before allocating and before any effect. Errors: overloaded, body_too_large.
+  std::optional<RequestError> reserve();
+  // Like reserve(), but waits for its turn if others hold the memory, and then continues like next_step().
+  Task<RequestResult<void>> wait_for_memory();
 
   // Null unless the request came through the proxy.
   const RequestPolicy* policy() const { return dynamic_cast<const RequestPolicy*>(http.principal.get()); }

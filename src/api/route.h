@@ -94,6 +94,7 @@ struct Route {
   Input input{};
   Barrier barrier = Barrier::none;
   Groups groups = Groups::of_tenant;
+  bool stores_only_messages = false;
   http::Response (*render_error)(const RequestError&) = error_response;
   void (*prepare)(const SharedContext&) = nullptr;
   std::any state{};  // what the routes of another module need beyond the Context
@@ -152,6 +153,8 @@ struct Route {
   Route& consistent() { return set(barrier, Barrier::always); }
   // The handler checks quotas or switches, so the node must have caught up once since its start.
   Route& checks_quotas() { return set(barrier, Barrier::once); }
+  // Its input becomes no rows of the store, so Request::reserve() charges it for fewer copies.
+  Route& only_messages() { return set(stores_only_messages, true); }
   // Runs in the Raft group that the parameter `group` names, by default 0, instead of the tenant's.
   Route& in_named_group() { return query<RaftGroupQuery>().set(groups, Groups::named); }
   // Runs in all Raft groups at once, and responds with the first error, or else as group 0 does.

@@ -66,19 +66,28 @@ void Responder::on_disconnect(UniqueFunction<void()> callback) {
   if (impl_->disconnected.load() && impl_->worker) impl_->worker->post_disconnect(impl_);
 }
 
-Status Responder::reserve(const Request& request, std::uint64_t bytes) {
-  if (bytes <= detail::kInitialBodyBytesMax || !impl_->worker) return {};
+Status Responder::reserve(const Request& request, std::uint64_t bytes, std::uint64_t copy_bytes) {
+  constexpr std::uint64_t kFreeCopyBytes = 2 << 20;
+  if ((bytes <= detail::kInitialBodyBytesMax && copy_bytes <= kFreeCopyBytes) || !impl_->worker) return {};
   const MutexLock lock(impl_->mutex);
   std::shared_ptr<detail::BodyCharge>& charge = impl_->body_charge;
   if (!charge)
     charge = std::make_shared<detail::BodyCharge>(impl_->worker->shared().body_budget, account_of(request));
-  if (charge->try_grow(bytes)) return {};
-  if (bytes <= charge->bytes_max())
-    return Error{Errc::busy, "other requests fill QUEEN_HTTP_BODY_BUDGET_MB; retry later"};
-  return Error{
-      Errc::invalid,
-      fmt::format("the request and its response need more than {} bytes of memory; split the request",
-                  charge->bytes_max())};
+  const std::uint64_t total = bytes + copy_bytes;
+  if (total > charge->bytes_max())
+    return Error{
+        Errc::invalid,
+        fmt::format("the request, its copies and its response need {} bytes of memory, and the limit "
+                    "is {}; split the request, or give the node more memory",
+                    total, charge->bytes_max())};
+  if (charge->try_grow(std::max(bytes, total / detail::BodyBudget::kCopies))) return {};
+  return Error{Errc::busy, "other requests fill QUEEN_HTTP_BODY_BUDGET_MB; retry later"};
+}
+
+bool Responder::keep_waiting(std::int64_t waited_us) {
+  const MutexLock lock(impl_->mutex);
+  return !client_gone() &&
+         impl_->body_charge->keep_waiting(waited_us, impl_->worker->shared().settings.body_budget_wait_us);
 }
 
 std::string Responder::take_buffer() {

@@ -116,9 +116,13 @@ class Responder {
   // not keep the request body: it no longer counts against the budget.
   void on_disconnect(UniqueFunction<void()> callback);
   bool client_gone() const;
-  // Raises the memory that is charged to `request` to `bytes`, before a body expands or a large response is
-  // built. Call before send(). Errors: busy (retry); invalid (above the limit of one request).
-  Status reserve(const Request& request, std::uint64_t bytes);
+  // Raises the memory that is charged to `request`, before it is allocated: `bytes` of input and results, and
+  // `copy_bytes` for what processing makes of them. The limit of one request applies to the sum. Call before
+  // send(). Errors: busy (others hold the budget); invalid (above that limit).
+  Status reserve(const Request& request, std::uint64_t bytes, std::uint64_t copy_bytes);
+  // Call it after `busy`. Returns whether the request should go on waiting. If so it has a turn that others
+  // do not pass, so repeat reserve() soon.
+  bool keep_waiting(std::int64_t waited_us);
 
   // These save allocations on the connection's thread, and are harmless on others. take_buffer() returns an
   // empty string for the body of the response. recycle() may take the memory of a request that is not used

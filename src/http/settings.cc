@@ -19,7 +19,7 @@ ServerSettings read_settings(config::Reader& in, unsigned cores, std::uint64_t m
   config::fit_budget(out.body_budget_bytes, memory_bytes / 32);
   in.integer(out.body_budget_bytes, "QUEEN_HTTP_BODY_BUDGET_MB", {1, 1 << 20, config::kMiBAsBytes},
              "Memory for the requests of all listeners; a tenant gets a quarter. One request at a time may "
-             "exceed it. Other bodies over 64 KiB wait up to 15 s, then get 429.");
+             "exceed it. Other bodies over 64 KiB wait, and may get 429 after 15 s.");
   in.integer(out.write_timeout_us, "QUEEN_HTTP_WRITE_TIMEOUT_MS", {100, 3'600'000, config::kMsAsUs},
              "A connection is closed if the client stops reading a response for this long.");
 

@@ -34,8 +34,8 @@ void check_transaction(std::string_view body, std::size_t messages) {
 void check_body(std::string_view body) {
   constexpr std::uint64_t kBytesMax = 1 << 20;
   std::uint64_t reserved = 0;
-  const auto reserve = [&](std::uint64_t bytes) {
-    reserved = bytes;
+  const auto reserve = [&](const RequestSize& size) {
+    reserved = size.input_bytes;
     return std::optional<RequestError>();
   };
   const auto parsed = parse_binary_body(body, {kBytesMax, reserve});

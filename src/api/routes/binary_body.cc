@@ -18,7 +18,7 @@ class BinaryBodyParser {
   explicit BinaryBodyParser(const BinaryLimits& limits) : limits_(limits) {}
 
   RequestResult<PushBody> run(std::string_view body) {
-    reserved_bytes_ = body.size();
+    size_.input_bytes = body.size();
     ByteReader in(body);
     read_header(in);
     const auto groups = in.le<std::uint32_t>();
@@ -32,8 +32,6 @@ class BinaryBodyParser {
  private:
   // A message can take five bytes here, so the size of the body does not bound the work.
   static constexpr std::uint64_t kCountMax = kListElementsMax;
-  // An estimate of a message's item, frame header, outcome and result.
-  static constexpr std::uint64_t kMessageOverheadBytes = 512;
 
   // Leaves `in` at the group count.
   void read_header(ByteReader& in) {
@@ -67,7 +65,9 @@ class BinaryBodyParser {
     if (group.partition.empty()) group.partition = kDefaultPartition;
     if (out_.items.size() + count > kCountMax) return too_large("messages", kCountMax);
     // Every result repeats the queue name, at up to six bytes of JSON for each of its bytes.
-    if (!reserve(count * (kMessageOverheadBytes + 6 * group.queue.size()))) return;
+    size_.result_bytes += count * 6 * group.queue.size();
+    size_.elements += count;
+    if (!reserve()) return;
     if ((flags_ & kFramed) != 0) return read_frames(in, group, count);
     for (std::uint64_t i = 0; i < count && in.ok() && !error_; ++i) {
       const std::string_view id = (flags_ & kWithIds) != 0 ? read_text(in, "transactionId") : "";
@@ -136,12 +136,12 @@ class BinaryBodyParser {
     decompressed_bytes_ += bytes;
     if (decompressed_bytes_ > limits_.decompressed_bytes_max)
       too_large("bytes after decompression (QUEEN_MAX_BODY_BYTES)", limits_.decompressed_bytes_max);
-    return reserve(bytes);
+    size_.input_bytes += bytes;
+    return reserve();
   }
 
-  bool reserve(std::uint64_t bytes) {
-    reserved_bytes_ += bytes;
-    if (!error_) error_ = limits_.reserve(reserved_bytes_);
+  bool reserve() {
+    if (!error_) error_ = limits_.reserve(size_);
     return !error_;
   }
 
@@ -168,7 +168,8 @@ class BinaryBodyParser {
 
   const BinaryLimits& limits_;
   unsigned flags_ = 0;
-  std::uint64_t decompressed_bytes_ = 0, reserved_bytes_ = 0;
+  std::uint64_t decompressed_bytes_ = 0;
+  RequestSize size_;
   std::int64_t credit_ = compression::kSharedAllowance;
   PushBody out_;
   std::optional<RequestError> error_;  // the first one
@@ -185,7 +186,6 @@ std::string_view json_part(std::string_view body) {
 }
 
 std::uint64_t decoded_size(std::string_view body) {
-  constexpr std::uint64_t kUnknown = 64 << 20;
   std::uint64_t bytes = body.size();
   if (!is_binary_push(body) && !is_binary_transaction(body)) return bytes;
   ByteReader in(body.substr(BinaryBodyParser::kMagicBytes));
@@ -193,12 +193,13 @@ std::uint64_t decoded_size(std::string_view body) {
   if (is_binary_transaction(body))
     in.sized32();
   else if ((flags & kCompressed) != 0)
-    return bytes +
-           ((flags & kFramed) != 0 ? kUnknown : std::min<std::uint64_t>(in.le<std::uint32_t>(), kUnknown));
+    return bytes + ((flags & kFramed) != 0
+                        ? kUnknownDecodedBytes
+                        : std::min<std::uint64_t>(in.le<std::uint32_t>(), kUnknownDecodedBytes));
   else if ((flags & kFramed) == 0)
     return bytes;
   auto groups = std::min<std::uint64_t>(in.le<std::uint32_t>(), kListElementsMax);
-  for (; groups > 0 && in.ok() && bytes < kUnknown; --groups) {
+  for (; groups > 0 && in.ok() && bytes < kUnknownDecodedBytes; --groups) {
     in.sized16();            // queue
     in.sized16();            // partition
     in.le<std::uint32_t>();  // message count
@@ -210,7 +211,11 @@ std::uint64_t decoded_size(std::string_view body) {
 BinaryLimits binary_limits(Request& request) {
   return {request.decompressed_limit(
               std::min<std::uint64_t>(request.settings().body_bytes_max, kPushBodyBytesMax)),
-          [&request](std::uint64_t bytes) { return request.reserve(bytes); }};
+          [&request, of_json = request.size.elements](const RequestSize& size) {
+            request.size = size;
+            request.size.elements += of_json;
+            return request.reserve();
+          }};
 }
 
 RequestResult<PushBody> parse_binary_body(std::string_view body, const BinaryLimits& limits) {

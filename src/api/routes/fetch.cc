@@ -9,11 +9,8 @@ constexpr wire::Rule kEntries = field("entries").range(0, 1024).range_error("too
 // Each entry may decompress a whole append or scan a queue, so more than these take turns with other tenants.
 constexpr std::size_t kInlineEntriesMax = 4;
 
-// Estimates what a request holds while it waits for its turn.
-std::uint64_t parsed_bytes(const Request& request, std::size_t entries) {
-  constexpr std::uint64_t kEntryBytes = 256;
-  return request.http.body.size() + entries * kEntryBytes;
-}
+// What a request holds for each entry while it waits for its turn.
+constexpr std::uint64_t kFetchEntryBytes = 256;
 
 struct PartitionName {
   static constexpr std::string_view kSchema = R"("type":["string","integer"],"default":"Default")";
@@ -222,7 +219,8 @@ Task<Reply<FetchResponse>> fetch(Request& request, Body<FetchRequest> in) {
       is_ahead_of_node(request.broker(), request.tenant, plan.entries))
     if (const auto caught_up = co_await request.catch_up(); !caught_up) co_return caught_up.error();
   if (!waits) {
-    if (auto refusal = request.reserve(parsed_bytes(request, plan.entries.size()))) co_return *refusal;
+    request.size.result_bytes = plan.entries.size() * kFetchEntryBytes;
+    if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
     co_return *co_await try_fetch(request, plan, 0);
   }
   const std::uint64_t bytes_min = std::min(in.min_bytes, in.max_bytes.value_or(in.min_bytes));
@@ -272,7 +270,8 @@ Task<RequestResult<std::vector<broker::OffsetEntryResponse>>> find_offsets(
     co_await resume_on(queries);
     co_return co_await queries.offsets(request.tenant, entries);
   }
-  if (auto refusal = request.reserve(parsed_bytes(request, entries.size()))) co_return *std::move(refusal);
+  request.size.result_bytes = entries.size() * kFetchEntryBytes;
+  if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
   std::vector<broker::OffsetEntryResponse> out;
   for (const broker::OffsetEntry& entry : entries) {
     if (const auto turn = co_await request.next_step(); !turn) co_return turn.error();
@@ -344,14 +343,14 @@ Task<RequestResult<broker::ChangedResponse>> find_changed(Request& request,
   broker::QueryService& queries = request.broker().queries();
   if (entries.size() <= kInlineEntriesMax) co_return queries.changed(request.tenant, entries);
   broker::ChangedResponse out;
-  std::uint64_t bytes = parsed_bytes(request, entries.size());
+  request.size.result_bytes = entries.size() * kFetchEntryBytes;
   for (const broker::ChangedEntry& entry : entries) {
-    if (auto refusal = request.reserve(bytes)) co_return *std::move(refusal);
+    if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
     if (const auto turn = co_await request.next_step(); !turn) co_return turn.error();
     broker::ChangedResponse one = queries.changed(request.tenant, std::span(&entry, 1));
     if (out.entries.empty()) out.safe_time_us = one.safe_time_us;
     for (const auto& row : out.entries.emplace_back(std::move(one.entries.front())).partitions)
-      bytes += kRowBytes + kBytesPerNameByte * row.name.size();
+      request.size.result_bytes += kRowBytes + kBytesPerNameByte * row.name.size();
   }
   co_return out;
 }

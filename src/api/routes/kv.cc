@@ -258,28 +258,6 @@ KvRow read_row(std::string_view ns, std::string_view key, const machine::KvFound
   return row;
 }
 
-// Each operation may return a whole value, so a small request can have a large result. It is charged to the
-// tenant as the values are now. The planner bounds pages, and with the ResponseBudget the results of all
-// tenants together, which is the only limit of the default tenant.
-std::optional<RequestError> reserve_results(Request& request, const machine::KvCommand& command) {
-  const auto returns_value = [](const machine::KvOp& op) {
-    return op.kind != KvKind::get_many && op.kind != KvKind::get_prefix &&
-           (op.kind != KvKind::put || op.expect);
-  };
-  const std::int64_t bytes_max =
-      std::ranges::count_if(command.ops, returns_value) * request.settings().kv_value_bytes_max;
-  if (request.tenant == kDefaultTenant || std::cmp_less_equal(bytes_max, ResponseBudget::kSmallBytesMax))
-    return std::nullopt;
-  std::uint64_t bytes = 0;
-  for (const machine::KvOp& op : command.ops) {
-    if (!returns_value(op)) continue;
-    const auto row =
-        store::kKv.get(request.broker().queries().state().rows().read(), {request.tenant, op.ns, op.key});
-    if (row) bytes += row->value.size();
-  }
-  return request.reserve(request.http.body.size() + 2 * bytes);  // in the outcome and in the response
-}
-
 // Runs a batch, or, if `path_kind` is given, the one operation on the key in the path.
 Task<http::Response> run(Request& request, Operations<KvOperation> operations,
                          std::optional<KvKind> path_kind) {
@@ -449,14 +427,30 @@ Rejection read_in_transaction(const Request& request, const Operations<KvOperati
   return reader.read(out);
 }
 
+// Each operation may return a whole value, so a small request can have a large result. It is charged to the
+// tenant as the values are now. The planner bounds pages, and with the ResponseBudget the results of all
+// tenants together, which is the only limit of the default tenant.
+std::uint64_t result_bytes_of(const Request& request, const machine::KvCommand& command) {
+  const auto returns_value = [](const machine::KvOp& op) {
+    return op.kind != KvKind::get_many && op.kind != KvKind::get_prefix &&
+           (op.kind != KvKind::put || op.expect);
+  };
+  const std::int64_t bytes_max =
+      std::ranges::count_if(command.ops, returns_value) * request.settings().kv_value_bytes_max;
+  if (request.tenant == kDefaultTenant || std::cmp_less_equal(bytes_max, ResponseBudget::kSmallBytesMax))
+    return 0;
+  std::uint64_t bytes = 0;
+  for (const machine::KvOp& op : command.ops) {
+    if (!returns_value(op)) continue;
+    const auto row =
+        store::kKv.get(request.broker().queries().state().rows().read(), {request.tenant, op.ns, op.key});
+    if (row) bytes += row->value.size();
+  }
+  return 2 * bytes;  // in the outcome and in the response
+}
+
 TenantLimiter::ChargeResult charge_in_transaction(Request& request, const machine::KvCommand& command) {
   if (command.ops.empty()) return {};
-  if (const auto refusal = reserve_results(request, command)) {
-    const bool busy = refusal->code == ErrorCode::overloaded;
-    return tl::unexpected(broker::Denied{busy ? broker::Denied::rate_limited : broker::Denied::invalid,
-                                         std::string(name_of(refusal->code)), refusal->error,
-                                         retry_after_seconds(refusal->code)});
-  }
   broker::UsageDelta adds;
   for (const machine::KvOp& op : command.ops) {
     adds.rows += adds_row(op.kind) ? 1 : 0;
@@ -475,9 +469,10 @@ Task<tl::expected<machine::KvOutcome, http::Response>> submit_kv(Request& reques
     return tl::unexpected(
         rejection_response({ErrorCode::kv_error, reason, fmt::format("the broker returned {}", what)}));
   };
-  if (const auto refusal = reserve_results(request, body)) {
+  request.size.result_bytes = result_bytes_of(request, body);
+  if (const auto room = co_await request.wait_for_memory(); !room) {
     if (charge != nullptr) charge->refund();
-    co_return tl::unexpected(kv_error_response(*refusal));
+    co_return tl::unexpected(kv_error_response(room.error()));
   }
   const std::size_t count = body.ops.size();
   machine::Command command = request.command(std::move(body));

@@ -129,6 +129,8 @@ using KvOperation =
 // Reads the operations of a transaction, which has lower limits and no getPrefix. Returns the first fault.
 Rejection read_in_transaction(const Request& request, const Operations<KvOperation>& operations,
                               machine::KvCommand& out);
+// Returns what their results add to RequestSize::result_bytes. Reads the store.
+std::uint64_t result_bytes_of(const Request& request, const machine::KvCommand& command);
 // Checks them against the tenant's storage quota. Rate limits do not apply in a transaction.
 broker::TenantLimiter::ChargeResult charge_in_transaction(Request& request,
                                                           const machine::KvCommand& command);

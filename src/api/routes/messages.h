@@ -53,14 +53,15 @@ inline bool is_binary_transaction(std::string_view body) {
 }
 // Returns the JSON head of a binary transaction. Any other body is returned whole.
 std::string_view json_part(std::string_view body);
-// Returns the body size plus the sizes that its zstd frames declare, without decompressing them. Used as an
-// estimate for scheduling.
+// Returns the body size plus the sizes that its zstd frames declare, without decompressing them. If that is
+// not possible, or they are larger, it returns at least kUnknownDecodedBytes.
+inline constexpr std::uint64_t kUnknownDecodedBytes = 64 << 20;
 std::uint64_t decoded_size(std::string_view body);
 
 struct BinaryLimits {
   std::uint64_t decompressed_bytes_max = 0;  // total over all zstd frames
-  // Called before allocating, with the total bytes needed so far. Returns the rejection, if any.
-  std::function<std::optional<RequestError>(std::uint64_t)> reserve;
+  // Called before allocating, with the size so far. Returns the rejection, if any.
+  std::function<std::optional<RequestError>(const RequestSize&)> reserve;
 };
 // Borrows the request.
 BinaryLimits binary_limits(Request& request);

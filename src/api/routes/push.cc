@@ -225,6 +225,9 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   request.report(body->ignored);
   if (body->items.empty()) co_return render_push(request, *body, {}, {});
   if (auto error = check_push_names(*body, request.tenant)) co_return *error;
+  request.size.elements = body->items.size();
+  if (request.reserve())  // a small push needs no second coroutine
+    if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
   if (auto denial = request.check_content(body->items)) co_return *denial;
 
   request.timeout_text = kWriteTimeout;
@@ -249,6 +252,7 @@ std::vector<Route> routes() {
                     "each partition. Returns one result for each item, in order, or the totals.")
           .body<PushRequest>()
           .body_checks(BodyChecks::none)
+          .only_messages()
           .binary("application/x-queen-push", {})
           .status(201)
           .example(R"({"items":[{"queue":"orders","partition":"ada","transactionId":"o-1","payload":42}]})",

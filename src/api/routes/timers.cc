@@ -22,8 +22,7 @@ OperationError invalid(std::string_view reason, std::string detail = {}) {
 }
 
 http::Response reject(const OperationError& rejection) {
-  const bool usual_form =
-      rejection.error == ErrorCode::name_too_long || rejection.error == ErrorCode::overloaded;
+  const bool usual_form = rejection.error == ErrorCode::name_too_long || lacks_memory(rejection);
   return usual_form ? error_response({rejection.error, rejection.detail}) : rejection_response(rejection);
 }
 
@@ -127,16 +126,24 @@ class TimerReader {
   // The payloads of one request share a limit, which bounds decompression bombs.
   Rejection decompress(Bytes& payload) {
     const auto bytes_max = request_.decompressed_limit(request_.broker().writes().options().entry_bytes_max);
-    auto plain =
-        decompressor_.decompress(compression::Format::zstd, payload, {bytes_max - decompressed_bytes_});
+    const std::uint64_t input_bytes = request_.size.input_bytes;
+    std::optional<RequestError> refusal;
+    const auto reserve = [&](std::size_t more) {
+      request_.size.input_bytes += more;
+      refusal = request_.reserve();
+      return refusal ? Status(Error{Errc::busy, {}}) : Status();
+    };
+    auto plain = decompressor_.decompress(compression::Format::zstd, payload,
+                                          {bytes_max - decompressed_bytes_}, reserve);
+    if (refusal) return OperationError{refusal->code, {}, refusal->error};
     if (!plain && plain.error().code == Errc::full)
       return too_large(fmt::format(", and those of one request {} bytes together", bytes_max));
     if (!plain && plain.error().what == compression::too_costly().what) return invalid(plain.error().what);
     if (!plain) return invalid("payload is not zstd");
     payload = *std::move(plain);
     decompressed_bytes_ += payload.size();
-    const auto refusal = request_.reserve(decompressed_bytes_);
-    return refusal ? Rejection(OperationError{refusal->code, {}, refusal->error}) : std::nullopt;
+    request_.size.input_bytes = input_bytes + payload.size();  // the decompressor asks for more than it needs
+    return std::nullopt;
   }
 
   OperationError too_large(std::string_view more) const {

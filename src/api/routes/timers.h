@@ -66,8 +66,12 @@ BOOST_DESCRIBE_STRUCT(TimerCancel, (Op<"cancel">, TimerName, TimerEcho), ())
 
 using TimerOperation = std::variant<TimerSchedule, TimerReschedule, TimerCancel>;
 
+// Whether Request::reserve() refused a decompressed payload.
+inline bool lacks_memory(const OperationError& fault) {
+  return fault.error == ErrorCode::overloaded || fault.error == ErrorCode::body_too_large;
+}
 // Returns the first fault: timers_bad_request, timer_horizon_exceeded, payload_too_large, name_too_long, or
-// overloaded if the body budget has no room for a decompressed payload.
+// one of those two.
 Rejection read_timers(Request& request, const Operations<TimerOperation>& operations,
                       machine::TimersCommand& out);
 

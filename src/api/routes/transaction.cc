@@ -265,7 +265,7 @@ class TransactionReader {
     const Rejection fault = timer_routes::read_timers(request_, in.timers, out_.command.timers);
     if (!fault) return std::nullopt;
     const std::string& text = fault->detail.empty() ? fault->reason : fault->detail;
-    if (fault->error == ErrorCode::overloaded) return error_response({fault->error, text});
+    if (timer_routes::lacks_memory(*fault)) return error_response({fault->error, text});
     if (fault->reason == "timers_server_owned_field") return malformed(text, fault->reason);
     if (fault->error == ErrorCode::timers_bad_request && fault->reason != "timers_encrypted_conflict")
       return malformed("timers: " + text);
@@ -432,6 +432,9 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
   if (auto failure = TransactionReader(request, transaction).read()) co_return *failure;
   // Checked after reading, because a transaction that only acks must be accepted.
   if (auto error = transaction.push.items.empty() ? std::nullopt : request.check_memory()) co_return *error;
+  request.size.result_bytes += kv_routes::result_bytes_of(request, transaction.command.kv);
+  if (request.reserve())
+    if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
   if (auto rejection = request.check_content(transaction.push.items, transaction.command))
     co_return *rejection;
 

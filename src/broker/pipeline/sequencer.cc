@@ -328,8 +328,10 @@ void Sequencer::plan(const replica::Epoch& epoch) {
       waiters.back().charge = settings_.responses->charge(result_bytes);
     const bool may_retry = !call.retried && !grows(call.command);
     if (call.keep) *call.keep = std::move(call.command);
-    if (!may_retry) continue;
-    if (call.keep)
+    // The buffers of a command are freed before the entry makes copies of its own.
+    if (!may_retry)
+      call.command.body.emplace<machine::BarrierCommand>();
+    else if (call.keep)
       waiters.back().keep = call.keep;
     else
       waiters.back().command = std::move(call.command);

@@ -49,8 +49,16 @@ bool BodyCharge::grow(std::uint64_t bytes, std::uint64_t length, Waits if_refuse
     set_bytes(0);
   }
   const bool granted = fits || budget_->overdraft_ == this;
-  set_waiting(granted ? Waits::no : if_refused);
+  set_waiting(granted ? Waits::no : std::max(waits_, if_refused));
   return granted;
+}
+
+bool BodyCharge::keep_waiting(std::int64_t waited_us, std::int64_t wait_us) {
+  const MutexLock lock(budget_->mutex_);
+  set_waiting(Waits::in_turn);
+  const BodyCharge* holder = budget_->overdraft_;
+  const bool other_is_ahead = (holder ? holder->account_.get() : budget_->turns_.front()) != account_.get();
+  return waited_us < (other_is_ahead ? 4 * wait_us : wait_us);
 }
 
 // A tenant that waits because of its own share must not hurry the others while the node has room.
@@ -75,8 +83,8 @@ void BodyCharge::set_waiting(Waits waits) {
   const int change = static_cast<int>(waits != Waits::no) - static_cast<int>(before != Waits::no);
   budget_->waiting_ += change;
   account_->waiting += change;
-  if (waits == Waits::as_body && ++account_->waiting_bodies == 1) budget_->turns_.push_back(account_.get());
-  if (before == Waits::as_body && --account_->waiting_bodies == 0)
+  if (waits == Waits::in_turn && ++account_->waiting_in_turn == 1) budget_->turns_.push_back(account_.get());
+  if (before == Waits::in_turn && --account_->waiting_in_turn == 0)
     std::erase(budget_->turns_, account_.get());
 }
 

@@ -21,7 +21,7 @@ class BodyCharge;
 //  - Each account is guaranteed a small amount, so that others cannot make its small requests fail.
 //  - One request at a time may overdraw, up to its hard limit. Otherwise partly received bodies could fill
 //    the budget and wait for each other, and a body larger than the budget could never be received.
-//    Accounts whose bodies wait get the overdraft round-robin, however many requests each of them has.
+//    Accounts whose requests wait get the overdraft round-robin, however many requests each of them has.
 // Thread-safe.
 class BodyBudget {
  public:
@@ -35,8 +35,12 @@ class BodyBudget {
     const std::uint64_t bytes_max, request_bytes_max;
     std::uint64_t used = 0;
     int waiting = 0;
-    int waiting_bodies = 0;  // a part of `waiting`
+    int waiting_in_turn = 0;  // a part of `waiting`
   };
+
+  // The budget is small enough for each of its bytes to stand for this many, because bodies are copied. A
+  // request that needs more than that in all is charged this part of it.
+  static constexpr std::uint64_t kCopies = 8;
 
   explicit BodyBudget(Limits limits);
   // `tenant` is empty for the default tenant, which may hold the whole budget.
@@ -53,7 +57,7 @@ class BodyBudget {
   std::uint64_t used_ GUARDED_BY(mutex_) = 0;  // the overdraft is not counted, here or in its account
   int waiting_ GUARDED_BY(mutex_) = 0;
   const BodyCharge* overdraft_ GUARDED_BY(mutex_) = nullptr;
-  std::deque<const Account*> turns_ GUARDED_BY(mutex_);  // those with waiting bodies; the first may overdraw
+  std::deque<const Account*> turns_ GUARDED_BY(mutex_);  // those that wait; the first may overdraw
   std::map<std::string, std::shared_ptr<Account>, std::less<>> accounts_ GUARDED_BY(mutex_);
 };
 
@@ -72,17 +76,21 @@ class BodyCharge {
   std::uint64_t bytes_max() const { return account_->request_bytes_max; }
   // Raises the share to `bytes`. If others are in the way, the request counts as waiting until a later call
   // succeeds.
-  bool try_grow(std::uint64_t bytes) { return grow(bytes, 0, Waits::as_handler); }
+  bool try_grow(std::uint64_t bytes) { return grow(bytes, 0, Waits::without_turn); }
   // The same for a body that is arriving. After a refusal it has a turn for the overdraft, which others do
   // not pass, so call it again soon or destroy the charge. `length` is the whole body's, or 0 if unknown: a
   // quarter of the budget is kept for bodies of up to 4 MiB.
-  bool try_receive(std::uint64_t bytes, std::uint64_t length) { return grow(bytes, length, Waits::as_body); }
+  bool try_receive(std::uint64_t bytes, std::uint64_t length) { return grow(bytes, length, Waits::in_turn); }
+  // Call it after a refusal. Returns true, and gives the request a turn like that of a body, for `wait_us`.
+  // It does so four times as long while another tenant is ahead, whose slow client must not make this one
+  // fail.
+  bool keep_waiting(std::int64_t waited_us, std::int64_t wait_us);
   // Returns whether another request waits for memory that this one holds.
   bool delays_others() const;
 
  private:
-  // A handler that is refused may never ask again, so it gets no turn.
-  enum class Waits : std::uint8_t { no, as_handler, as_body };
+  // A handler that is refused may never ask again, so it gets a turn only from keep_waiting().
+  enum class Waits : std::uint8_t { no, without_turn, in_turn };
 
   bool grow(std::uint64_t bytes, std::uint64_t length, Waits if_refused);
   void set_bytes(std::uint64_t bytes) REQUIRES(budget_->mutex_);

@@ -169,7 +169,7 @@ bool Connection::reserve_body() {
 void Connection::throttle() {
   state_ = State::throttled;
   deadline_us_ = kNever;
-  throttled_until_us_ = worker_.now_us() + worker_.shared().settings.body_budget_wait_us;
+  throttled_since_us_ = worker_.now_us();
   worker_.retry_soon(shared_from_this());
 }
 
@@ -180,7 +180,9 @@ void Connection::retry_body() {
     restart_body_deadlines();
     return parse();
   }
-  if (worker_.now_us() < throttled_until_us_) return worker_.retry_soon(shared_from_this());
+  const std::int64_t wait_us = worker_.shared().settings.body_budget_wait_us;
+  if (body_charge_->keep_waiting(worker_.now_us() - throttled_since_us_, wait_us))
+    return worker_.retry_soon(shared_from_this());
   parser_.discard_body();
   reject_body(body_budget_exhausted(worker_.shared().settings));
 }

@@ -94,7 +94,7 @@ class Connection final : public WorkerConnection, public std::enable_shared_from
   bool evicted_ = false;
   std::shared_ptr<BodyCharge> body_charge_;  // null while the incoming body is small
   std::int64_t contended_deadline_us_ = 0;   // for the body or the response, while others wait for its memory
-  std::int64_t throttled_until_us_ = 0;      // when it gives up
+  std::int64_t throttled_since_us_ = 0;
   std::int64_t deadline_us_ = 0;
   std::int64_t active_us_ = 0;         // time of the last read
   std::uint64_t discarded_bytes_ = 0;  // while lingering

@@ -114,6 +114,34 @@ TEST(BodyBudget, OnlyABodyThatStillWaitsHasATurn) {
   EXPECT_TRUE(BodyCharge(budget, "d").try_grow(1000));
 }
 
+TEST(BodyBudget, AHandlerThatKeepsWaitingHasATurn) {
+  const auto budget = budget_of({100});
+  std::optional<BodyCharge> over(std::in_place, budget, "a");
+  BodyCharge handler(budget, "b"), body(budget, "c");
+  EXPECT_TRUE(over->try_grow(1000));
+  EXPECT_FALSE(handler.try_grow(1000));
+  EXPECT_TRUE(handler.keep_waiting(0, 10));
+  EXPECT_FALSE(body.try_receive(1000, 1000));
+  EXPECT_FALSE(handler.try_grow(1000));
+  over.reset();
+  EXPECT_FALSE(body.try_receive(1000, 1000));
+  EXPECT_TRUE(handler.try_grow(1000));
+}
+
+TEST(BodyBudget, ARequestWaitsLongerForAnotherTenantThanForItsOwn) {
+  const auto budget = budget_of({100});
+  std::optional<BodyCharge> slow(std::in_place, budget, "a");
+  BodyCharge other(budget, "b"), own(budget, "a");
+  EXPECT_TRUE(slow->try_receive(1000, 1000));
+  EXPECT_FALSE(other.try_receive(1000, 1000));
+  EXPECT_FALSE(own.try_receive(1000, 1000));
+  EXPECT_FALSE(own.keep_waiting(10, 10));
+  EXPECT_TRUE(other.keep_waiting(39, 10));
+  EXPECT_FALSE(other.keep_waiting(40, 10));
+  slow.reset();
+  EXPECT_TRUE(own.keep_waiting(10, 10));
+}
+
 TEST(MinimumRate, BytesPostponeTheDeadlineUpToTheGracePeriod) {
   const detail::MinimumRate rate{.bytes_per_s = 1000, .grace_us = 5 * kSecondUs};
   EXPECT_EQ(rate.postpone(5 * kSecondUs, 4 * kSecondUs, 1), 5 * kSecondUs + kMsUs);

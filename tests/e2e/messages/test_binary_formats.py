@@ -11,7 +11,6 @@ from published_client import payloads, pinned, push, statuses, with_client
 from queen.http.pop_frames import decode_pop_frames
 from queen.http.push_binary import PushBatch, encode_push_binary, encode_push_frames, encode_transaction_frames
 from test_encryption import KEY, assert_nowhere, set_encryption
-from waiting import wait_until
 
 PUSH, TRANSACTION = "/api/v1/push", "/api/v1/transaction"
 FORMS = {
@@ -112,8 +111,9 @@ def test_decompressed_bytes_count_against_the_body_budget(make_broker):
     with socket.create_connection(("127.0.0.1", broker.port)) as upload:
         upload.sendall(b"POST /api/v1/push HTTP/1.1\r\nContent-Length: 4000000\r\n\r\n" + b" " * 3_000_000)
         broker.wait_read(upload)
-        assert_rejected(broker.post(PUSH, body), 429, "QUEEN_HTTP_BODY_BUDGET_MB")
-    wait_until(lambda: broker.post(PUSH, body).status_code, lambda status: status == 201)
+        assert broker.post(PUSH, body).status_code == 201
+        # The push has waited for that memory, which ended the upload.
+        assert upload.recv(4096, socket.MSG_DONTWAIT).startswith(b"HTTP/1.1 408")
 
 
 def test_counts_replace_the_results(broker):

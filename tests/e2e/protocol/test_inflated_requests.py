@@ -3,6 +3,7 @@
 The requests are made from the schemas, so a new route is covered once it is declared. Names that refer to stored data come
 from `prepare`."""
 
+import base64
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -11,20 +12,22 @@ import itertools
 import json
 import os
 import pathlib
+import random
 import socket
 import urllib.parse
 import uuid
 from collections.abc import Callable, Iterator
 
 import pytest
-from node_load import LIMIT_MIB, lift_rate_limits, small_node
+from node_load import LIMIT_MIB, REQUEST_MIB_MAX, lift_rate_limits, small_node
 
 MIB = 1 << 20
 BODY_BYTES_MAX, HEAD_BYTES_MAX = 16 * MIB, 60_000
-GROWTH_MIB_MAX = 9 * BODY_BYTES_MAX // MIB  # a write is copied on its way to the log, the store and the checkpoint
 STEP_MS_MAX, CPU_MS_MAX = 200, 6000  # of the connections' thread, and of all threads for one request
 # Just below the usual limits. A request beyond a limit is rejected early, so each is tried until one is accepted.
-STRING_BYTES = [BODY_BYTES_MAX - 2000, MIB - 2000, HEAD_BYTES_MAX, 4000, 400]
+# The limit of memory admits 8 MiB of a push, and 5 MiB of any other body.
+TOTAL_BYTES = [BODY_BYTES_MAX - 2000, 8 * MIB - 20_000, 5 * MIB - 20_000, 3 * MIB]
+STRING_BYTES = [*TOTAL_BYTES, MIB - 2000, HEAD_BYTES_MAX, 4000, 400]
 ELEMENT_COUNTS = [10_000, 5000, 1000, 256, 64]
 EXCLUSIVE_FIELDS = {"key", "offset", "namespace"}  # where they are optional, they rule out other fields
 SHARDS = 8
@@ -39,7 +42,8 @@ def prepare(tenant) -> dict:
 
     large = "x" * (MIB - 100)
     # A read of the small message decompresses the large ones too.
-    ok("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": f"t{n}", "payload": large if n else 1} for n in range(15)]})
+    ok("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": f"t{n}", "payload": large if n else 1} for n in range(8)]})
+    ok("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": f"t{n}", "payload": large} for n in range(8, 15)]})
     ok("/api/v1/push", {"items": [{"queue": "q", "partition": f"{n:0400}", "payload": 1} for n in range(30)]})
     dead = tenant.pop("q", "p", consumerGroup="dead", subscriptionMode="all", batch=3)
     tenant.ack_all(dead, "dead", "dlq")
@@ -113,17 +117,18 @@ class Generator:
 
     def ladders(self, place: Place) -> Iterator[Iterator[str]]:
         """Each ladder has bodies of falling size."""
-        kind, room = place.schema["type"], BODY_BYTES_MAX - 2000
+        kind = place.schema["type"]
         if kind in ("integer", "number"):
             yield (place.build(str(number)) for number in (10**9, place.schema.get("maximum", 1000), 1))
         if kind in ("string", "any"):
             yield (place.build(f'"{"A" * size}"') for size in STRING_BYTES)
             if place.repeatable:
                 yield (place.build(f'"{"A" * size}"', min(count, room // (size + 500)))
-                       for size, count in ((MIB - 2000, 64), (HEAD_BYTES_MAX, 256), (4000, 1000), (400, 1000), (200, 64)))
+                       for size, count in ((MIB - 2000, 64), (HEAD_BYTES_MAX, 256), (4000, 1000), (400, 1000), (200, 64))
+                       for room in TOTAL_BYTES if room == TOTAL_BYTES[0] or room < count * (size + 500))
         if kind in ("array", "any"):
             elements = [json.dumps(self.plain(one)) for one in self.alternatives(place.schema.get("items", {"type": "integer"}))]
-            yield iter([place.build(array_of(elements[0], room // (len(elements[0]) + 1)))])
+            yield (place.build(array_of(elements[0], room // (len(elements[0]) + 1))) for room in TOTAL_BYTES[:3])
             for element, make in itertools.product(elements if kind == "array" else [], (array_of, distinct_array_of)):
                 yield (place.build(make(element, count)) for count in ELEMENT_COUNTS)
         if kind == "object":
@@ -182,7 +187,7 @@ def inflate(node, tenant, generator: Generator, method: str, path: str, operatio
             with node.watch("http", "push") as load:
                 status, response = call(tenant, method, target, body)
             growth_mib, cpu_ms = load.peak_mib - load.start_mib, cpu_ms + total_cpu_ms(node.broker)
-            if growth_mib > GROWTH_MIB_MAX or load.longest_step_ms["http"] > STEP_MS_MAX or cpu_ms > CPU_MS_MAX or load.failures or status == 500:
+            if growth_mib > REQUEST_MIB_MAX or load.longest_step_ms["http"] > STEP_MS_MAX or cpu_ms > CPU_MS_MAX or load.failures or status == 500:
                 findings.append(f"{method} {path}, {name}, {len(target) + len(body)} bytes: {status} with {len(response)} bytes, {growth_mib:.0f} MiB, "
                                 f"{cpu_ms} ms, steps of {load.longest_step_ms} ms, failures {load.failures[:1]}")
             if b"route_blocked" in response[:200]:
@@ -224,6 +229,41 @@ def test_a_fetch_takes_little_memory_and_does_not_hold_the_thread(work):
     sweep(work, lambda operations: [one for one in operations if one[2]["operationId"] == "fetch"], "body.entries")
 
 
+@pytest.mark.parametrize("variant", ["plain", "encrypted", "duplicate", "base64", "partitions", "transaction"])
+def test_the_largest_push_that_is_accepted_stays_within_the_limit(work, variant):
+    """Its payloads compress just enough to be stored that way, which takes the most copies."""
+    count = 5000 if variant == "partitions" else 40
+    text = base64.b64encode(random.Random(1).randbytes(9 * MIB)).decode()
+
+    def body(total: int) -> dict:
+        size = total // count // 4 * 4
+        items = [{"queue": "q", "partition": str(n if variant == "partitions" else 0), "transactionId": str(n),
+                  "payloadBase64" if variant == "base64" else "payload": text[n * size:(n + 1) * size]} for n in range(count)]
+        return {"operations": [{"type": "push", "items": items}]} if variant == "transaction" else {"items": items}
+
+    with small_node(work / "data", tenants=0, **({"QUEEN_ENCRYPTION_KEY": "7" * 64} if variant == "encrypted" else {})) as node:
+        tenant = node.proxy.provision("large", plan="pro")
+        node.proxy.cp_ok("PUT", "/clusters/large/overrides", dict.fromkeys(["max_req_per_sec", "max_msgs_per_sec", "max_partitions_per_queue"]))
+        assert tenant.post("/api/v1/configure", {"queue": "q", "options": {"encryptionEnabled": variant == "encrypted"}}).ok
+        tenant.push([{"queue": "q", "partition": "0", "transactionId": "0" if variant == "duplicate" else "first", "payload": 1}])
+        for total in range(9 * MIB, 0, -MIB // 2):
+            with node.watch("push") as load:
+                response = tenant.post("/api/v1/transaction" if variant == "transaction" else "/api/v1/push", body(total))
+            print(f"{total / MIB} MiB: {response.status_code}, +{load.peak_mib - load.start_mib:.0f} MiB")
+            assert load.peak_mib - load.start_mib <= REQUEST_MIB_MAX and not load.failures
+            if response.ok:
+                break
+            assert (response.status_code, response.json()["code"]) == (413, "body_too_large")
+            assert f"the limit is {REQUEST_MIB_MAX * MIB}; split the request" in response.text
+            assert tenant.get("/api/v1/resources/queues/q").json()["totals"]["total"] == 1
+        assert 3 * MIB <= total < 9 * MIB
+
+
+def test_a_node_of_2_gib_accepts_a_push_of_the_largest_body(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="2048").start()
+    assert broker.post("/api/v1/push", repeated("", "items", {"queue": "q", "payload": "x" * 6670}, 10_000)[1].ljust(64 * MIB)).status_code == 201
+
+
 def test_the_originals_of_many_duplicates_are_read_once(broker):
     def items(numbers) -> list[dict]:
         return [{"queue": "q", "transactionId": str(number), "payload": "x" * 4000} for number in numbers]
@@ -241,7 +281,7 @@ def repeated(path: str, field: str, element: dict, count: int) -> tuple[str, byt
 @pytest.mark.parametrize("kind", [pytest.param("bodies", marks=pytest.mark.full), "results"])
 def test_tenants_that_read_no_responses_fail_no_push_of_another(work, kind):
     if kind == "bodies":  # each response repeats its request
-        requests = [repeated("/api/v1/ack/batch", "acknowledgments", {"transactionId": "x" * 16_000, "partitionId": "1"}, 1000)] * 4
+        requests = [repeated("/api/v1/ack/batch", "acknowledgments", {"transactionId": "x" * 16_000, "partitionId": "1"}, 300)] * 4
     else:
         requests = [repeated("/api/v1/kv", "operations", {"op": "get", "ns": "n", "key": "k"}, count) for count in [256] * 8 + [15] * 12]
     with small_node(work / "data", tenants=4) as node, contextlib.ExitStack() as stack:

@@ -26,6 +26,7 @@ from proxy import Proxy, TenantClient, start_proxy
 
 LIMIT_MIB = 256
 WATERMARK_MIB = 0.85 * LIMIT_MIB  # above it the node rejects the pushes of all tenants
+REQUEST_MIB_MAX = 40  # of a tenant; docs/operations/sizing.md
 
 
 def memory_mib(broker: Broker) -> dict[str, float]:
