@@ -142,6 +142,12 @@ void Call::post(Executor::Work work) const {
 
 Task<RequestResult<machine::Outcome>> Call::submit(machine::Command complete) const {
   if (!memory.ok()) co_return memory_error(*this, memory.refusal());
+  // The command, its effects, the planner's overlay, the entry, the log's buffer and the store. Produce
+  // checks each of its batches instead.
+  constexpr std::uint64_t kRowCopies = 6;
+  if (api.info.key != ProduceRequest::kApi.key &&
+      !memory.allows_copies(kRowCopies * machine::estimated_bytes(complete)))
+    co_return memory_error(*this, Refusal::for_good);
   auto outcome = co_await broker().writes().submit(std::move(complete));
   co_await resume_on(*this);
   if (outcome && !outcome->ok()) co_return RequestError{outcome->code, std::move(outcome->error)};

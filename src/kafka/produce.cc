@@ -185,6 +185,11 @@ class ProduceJob {
                      fmt::format("the batch has {} records in {} bytes, and the request has room for {} in "
                                  "{}; send smaller requests",
                                  records, bytes, left_.records, left_.bytes)};
+    // The items, their frames, the compressed frames, and those packed for the entry or in the log's buffer.
+    constexpr std::size_t kCopies = 4;
+    if (!call_.memory.allows_copies(kCopies * (taken_bytes_ + bytes)))
+      return call_.out_of_memory(Refusal::for_good);
+    taken_bytes_ += bytes;
     left_.bytes -= bytes;
     left_.records -= records;
     // The budget allows for the copies of a request, but not for the overhead of tiny records.
@@ -304,6 +309,7 @@ class ProduceJob {
   ProduceResponse response_;
   Turns turns_{call_};
   Limits left_ = kWhole;
+  std::size_t taken_bytes_ = 0;  // of the records
   compression::Decompressor decompressor_;
   std::list<DecodedBatch> batches_;                                // their items refer to them
   std::vector<std::pair<ProduceResult*, std::size_t>> submitted_;  // with the numbers of their records

@@ -41,6 +41,9 @@ class RequestMemory {
   bool charge(std::size_t bytes);
   // Makes sure that the next charges of that many bytes succeed. A refusal here does not last.
   Refusal expect(std::size_t bytes);
+  // Returns whether the limit leaves room for the copies that a write makes on its way to the log. They need
+  // no charge, because the budget allows for them.
+  bool allows_copies(std::uint64_t bytes) const { return bytes <= bytes_max_ - reserved_; }
   // For charged memory that has been freed. The request keeps it for its later charges.
   void release(std::size_t bytes) { used_ -= bytes; }
   // Forgets the response and any refusal. All but `used_bytes` must have been freed.

@@ -1,18 +1,20 @@
 """No Kafka request of a tenant on the free plan exhausts a node of 256 MiB, or holds a thread that all tenants share."""
 
+import base64
 import functools
 import itertools
+import random
 
 import pytest
+from kafka.record.default_records import DefaultRecordBatchBuilder
 
 import hostile
-from node_load import WATERMARK_MIB, lift_rate_limits, small_node
+from node_load import REQUEST_MIB_MAX, WATERMARK_MIB, lift_rate_limits, small_node
 from schemas import APIS, Encoded, Field, Layout, call, error_codes
 from test_kafka_frames import INVALID_RECORD, MESSAGE_TOO_LARGE, Connection, batch, record
 
 INVALID_REQUEST = 42
-# The limit of one request is 40 MiB. The rest is for the copies that a write makes on its way to the disk.
-GROWTH_MIB_MAX, STEP_MS_MAX, LOG_LINE_BYTES_MAX = 96, 100, 20_000
+STEP_MS_MAX, LOG_LINE_BYTES_MAX = 100, 20_000
 FRAME_BYTES_MAX, ELEMENTS_MAX, STRING_BYTES_MAX = (16 << 20) - 100_000, 99_900, 32_767
 
 
@@ -24,7 +26,7 @@ def node(work):
 
 def excesses(load) -> list[str]:
     found = [f"a step of {ms:.0f} ms delays {name}" for name, ms in load.longest_step_ms.items() if ms > STEP_MS_MAX]
-    if load.peak_mib > min(load.start_mib + GROWTH_MIB_MAX, WATERMARK_MIB):
+    if load.peak_mib > min(load.start_mib + REQUEST_MIB_MAX, WATERMARK_MIB):
         found.append(f"the memory grows from {load.start_mib:.0f} to {load.peak_mib:.0f} MiB")
     return found + load.failures[:1]
 
@@ -60,6 +62,20 @@ def test_a_produce_of_tiny_zstd_batches_is_rejected_and_stores_nothing(node):
     assert error_codes(watched(node, hostile.PRODUCE, hostile.produce_tiny_zstd_batches)) == {MESSAGE_TOO_LARGE}
     [topic] = hostile.PRODUCE.response(hostile.produce_tiny_zstd_batches(node.tenants[0], 1000))["responses"]
     assert [result["base_offset"] for result in topic["partition_responses"]] == list(range(1000))
+
+
+@pytest.mark.parametrize("batches, megabytes, stored", [(16, 1, range(3, 16)), (1, 3, [1]), (1, 7, [1]), (1, 16, [0])])
+def test_a_produce_stores_only_the_batches_whose_copies_fit(node, batches, megabytes, stored):
+    """The values compress just enough to be stored that way, which takes the most copies."""
+    builder = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 30)
+    for number in range(5 * megabytes):
+        builder.append(number, 1, None, base64.b64encode(random.Random(number).randbytes(150_000)), [])
+    records = bytes(builder.build())
+    lift_rate_limits(node.tenants[0])
+    [topic] = watched(node, hostile.PRODUCE, lambda tenant: hostile.produce_batches(tenant, records, batches))["responses"]
+    refused = [result for result in topic["partition_responses"] if result["error_code"]]
+    assert batches - len(refused) in stored
+    assert all(b"which is the limit; split the request" in result["error_message"] for result in refused)
 
 
 def test_a_delete_groups_with_long_names_is_rejected_with_a_short_line(node):
