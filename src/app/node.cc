@@ -187,7 +187,10 @@ void Node::start_sink() {
   sink_ = sink::make_sink(*settings_.sink, std::move(parts), *sink_executor_, random_, log,
                           std::string(kVersion));
   lake_executor_ = std::make_unique<ThreadExecutor>("queen-lake", clock_);
-  lake_reader_ = sink::make_lake_reader(*sink_, *lake_executor_, node.read_cache_bytes);
+  lake_reader_ = sink::make_lake_reader(
+      *sink_, *lake_executor_, node.read_cache_bytes, [this](const std::string& tenant) {
+        return brokers_.of_tenant(tenant).admin().held_memory().account(tenant);
+      });
   for (broker::Broker* one : brokers_.all()) one->queries().history()->attach(*lake_reader_);
   sink_->start();
   // The sink's rows must precede every client write in the log, or a crash could keep a queue and lose them.

@@ -60,6 +60,14 @@ class FairCache {
     drop(owner, key);
   }
 
+  // Evicts the owner's least recently used values until the others cost at most `cost_max`.
+  void trim(const std::string& owner, std::uint64_t cost_max) {
+    const MutexLock lock(mutex_);
+    for (auto share = shares_.find(owner); share != shares_.end() && share->second.cost > cost_max;
+         share = shares_.find(owner))
+      drop(owner, share->second.order.back().key);
+  }
+
   std::uint64_t cost() const {
     const MutexLock lock(mutex_);
     return cost_;

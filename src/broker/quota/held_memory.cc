@@ -28,7 +28,7 @@ std::optional<HeldLimit> HeldMemory::add(HeldAccount& account, std::int64_t byte
   if (weight * (account.consumer_bytes + bytes) > kSmallBytes) {
     if (limits_.pressure && limits_.pressure()) return HeldLimit::pressure;
     const std::int64_t limit = tenant_memory_limit(account.tenant, limits_.tenant_bytes_max);
-    if (limit > 0 && total_of(account.tenant) + bytes > limit + (need == HeldNeed::required ? limit / 2 : 0))
+    if (limit > 0 && without_cache(account) + bytes > limit + (need == HeldNeed::required ? limit / 2 : 0))
       return HeldLimit::account;
   }
   const MutexLock lock(mutex_);
@@ -74,14 +74,26 @@ std::int64_t HeldMemory::bytes_of(std::string_view tenant) const {
 
 std::int64_t HeldMemory::total_of(std::string_view tenant) const {
   const std::int64_t rows = store_.read()->memory_of(tenant);
-  return rows + bytes_of(tenant);
+  const MutexLock lock(mutex_);
+  const HeldAccount* found = find(tenant);
+  return rows + (found != nullptr ? found->bytes() + found->lake_bytes : 0);
+}
+
+std::int64_t HeldMemory::without_cache(const HeldAccount& account) const {
+  return store_.read()->memory_of(account.tenant) + account.bytes();
+}
+
+std::optional<std::int64_t> HeldMemory::cache_bytes_max(const HeldAccount& account) const {
+  const std::int64_t limit = tenant_memory_limit(account.tenant, limits_.tenant_bytes_max);
+  if (limit == 0) return std::nullopt;
+  return std::max(limit - without_cache(account), kSmallBytes);
 }
 
 store::MemoryByTenant HeldMemory::totals() const {
   store::MemoryByTenant out = store_.read()->memory_by_tenant();
   const MutexLock lock(mutex_);
   for (const auto& [tenant, held] : accounts_)
-    if (const std::int64_t bytes = held->bytes(); bytes != 0) out[tenant] += bytes;
+    if (const std::int64_t bytes = held->bytes() + held->lake_bytes; bytes != 0) out[tenant] += bytes;
   return out;
 }
 
@@ -102,7 +114,7 @@ std::string HeldMemory::error_text(const HeldAccount& account, HeldLimit limit) 
     return fmt::format(
         "the tenant uses {} bytes of memory with a limit of {}; stop consumers, delete data, or ask the "
         "operator to raise QUEEN_TENANT_MEMORY_MB",
-        total_of(account.tenant), limits_.tenant_bytes_max);
+        without_cache(account), limits_.tenant_bytes_max);
   return fmt::format(
       "the tenant's consumers use {} bytes of memory, and more would exceed its share of the node's {}; stop "
       "consumers, or ask the operator to raise QUEEN_CONSUMER_MEMORY_MB",

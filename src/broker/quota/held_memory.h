@@ -1,7 +1,7 @@
 // Counts what a node keeps for a tenant between requests, outside the store: the members of Kafka groups,
-// share sessions, the list of consumers, and ephemeral queues. These bytes and those of the tenant's rows
-// (Store::memory_of()) are one account. They differ from node to node, so only the planner sees them, and
-// apply never does.
+// share sessions, the list of consumers, ephemeral queues, and what it has read from its lake. These bytes
+// and those of the tenant's rows (Store::memory_of()) are one account. They differ from node to node, so only
+// the planner sees them, and apply never does.
 #pragma once
 
 #include <atomic>
@@ -27,8 +27,10 @@ struct HeldAccount {
   const std::string tenant;
   std::atomic<std::int64_t> consumer_bytes = 0;   // of its HeldCharges
   std::atomic<std::int64_t> ephemeral_bytes = 0;  // which have a budget of their own
+  std::atomic<std::int64_t> lake_bytes = 0;       // cached or being read; see cache_bytes_max()
   std::atomic<std::uint64_t> purges = 0;          // when it rises, the tenant's state must be dropped
 
+  // Leaves out the lake's cache, which gives way and so must refuse nothing.
   std::int64_t bytes() const { return consumer_bytes + ephemeral_bytes; }
 };
 
@@ -78,16 +80,18 @@ class HeldMemory {
   // Raises HeldAccount::purges.
   void purge(std::string_view tenant);
 
-  // Returns what is held for the tenant. It does not allocate.
+  // Returns HeldAccount::bytes() of the tenant. It does not allocate.
   std::int64_t bytes_of(std::string_view tenant) const;
   std::int64_t consumer_bytes() const { return consumer_bytes_; }
   std::int64_t consumer_bytes_max() const { return static_cast<std::int64_t>(limits_.consumer_bytes_max); }
 
-  // These include the rows, so they take the store's lock.
+  // These include the rows, so they take the store's lock. The first two also include the lake's cache.
   std::int64_t total_of(std::string_view tenant) const;
   store::MemoryByTenant totals() const;
   // Returns what the account leaves for ephemeral queues, which may be negative, or nullopt without a limit.
   std::optional<std::int64_t> ephemeral_bytes_max(std::string_view tenant) const;
+  // Returns what it leaves for the lake's cache, at least kSmallBytes, or nullopt without a limit.
+  std::optional<std::int64_t> cache_bytes_max(const HeldAccount& account) const;
   // Names the usage, the limit and the remedy.
   std::string error_text(const HeldAccount& account, HeldLimit limit) const;
 
@@ -95,6 +99,7 @@ class HeldMemory {
   friend class HeldCharge;
   std::optional<HeldLimit> add(HeldAccount& account, std::int64_t bytes, HeldNeed need);
   void release(HeldAccount& account, std::int64_t bytes);
+  std::int64_t without_cache(const HeldAccount& account) const;
   HeldAccount* find(std::string_view tenant) const REQUIRES(mutex_);
 
   const store::SharedStore& store_;

@@ -44,9 +44,10 @@ Result<std::optional<Bytes>> unparsed(std::string_view, std::string_view json) {
   return std::optional(Bytes(json));
 }
 
-std::string value_name(const std::string& key, std::uint64_t part) {
+std::string value_name(const TenantReads& tenant, const std::string& key, std::uint64_t part) {
   std::string name;
-  name.reserve(sizeof part + key.size());
+  name.reserve(sizeof tenant.id + sizeof part + key.size());
+  append_le(name, tenant.id);
   append_le(name, part);
   name += key;
   return name;
@@ -70,10 +71,10 @@ LakeView::LakeView(ReadCache& cache, std::shared_ptr<TenantReads> tenant, AsyncS
 template <class T>
 Task<Cached<T>> LakeView::cached(const std::string& key, std::uint64_t part, Load load) {
   if (ends_turn()) co_await next_turn();
-  std::string name = value_name(key, part);
+  std::string name = value_name(*tenant_, key, part);
   const std::int64_t now_us = cache_.executor.clock().mono_us();
   Cached<void> value;
-  if (const auto entry = cache_.values.find(tenant_->id, name, now_us); entry && now_us < entry->expires_us)
+  if (const auto entry = cache_.values.find(owner(), name, now_us); entry && now_us < entry->expires_us)
     value = value_of(entry);
   else
     value = co_await load_once(std::move(name), key, std::move(load));
@@ -88,13 +89,14 @@ Cached<void> LakeView::keep(const std::string& name, Cached<void> value, std::ui
   const std::uint64_t cost = bytes + name.size() + kEntryBytes;
   const auto entry =
       std::make_shared<const ReadCache::Entry>(ReadCache::Entry{std::move(value), expires_us, charge(cost)});
-  cache_.values.insert(tenant_->id, name, entry, cost, now_us);
+  if (cost <= cache_bytes_) cache_.values.insert(owner(), name, entry, cost, now_us);
+  cache_.trim(*tenant_);
   return value_of(entry);
 }
 
 Task<Cached<void>> LakeView::load_once(std::string name, const std::string& key, Load load) {
   std::vector<Completer<Cached<void>>> others;
-  const auto flight = cache_.loading.emplace(std::pair(tenant_->id, name), &others).first;
+  const auto flight = cache_.loading.emplace(name, &others).first;
   if (flight->second != &others) {
     Cached<void> shared = co_await completion<Cached<void>>(
         [&flight](auto done) { flight->second->push_back(std::move(done)); });
@@ -217,7 +219,8 @@ LakeView::Load LakeView::load_windows() {
     if (!json) co_return json.error();
     auto older = windows.read(**json);
     // The error replaces the text, which would otherwise be parsed for each read and never downloaded again.
-    if (!older) co_return keep(value_name(key, kTextPart), older.error(), older.error().what.size()).error();
+    if (!older)
+      co_return keep(value_name(*tenant_, key, kTextPart), older.error(), older.error().what.size()).error();
     bytes += 2 * (**json)->size();
     if (bytes > value_bytes_max()) co_return Error{Errc::full, "too many windows wait for maintenance"};
     held.resize(bytes);
@@ -389,7 +392,7 @@ LakeView::Load LakeView::load_rows(const LiveFile& file, const FileLayout& layou
   if (layout.whole) {
     range.position = 0;
   } else if (read_ahead &&
-             range.bytes <= std::min({kReadAheadBytesMax, cache_.bytes_max / 16, lake_->read_bytes_max()})) {
+             range.bytes <= std::min({kReadAheadBytesMax, cache_bytes_ / 16, lake_->read_bytes_max()})) {
     stored = co_await cached<Bytes>(key, kRangeParts + first, load_range(key, range));
   } else {
     range = {group.position, group.bytes};
@@ -405,7 +408,7 @@ LakeView::Load LakeView::load_rows(const LiveFile& file, const FileLayout& layou
   if (cursor) rows = co_await decode_rows(**cursor);
   // The object may be restored, and then its bytes must be downloaded again.
   if (!rows && rows.error().code == Errc::corrupt)
-    cache_.values.erase(tenant_->id, value_name(key, kRangeParts + first));
+    cache_.values.erase(owner(), value_name(*tenant_, key, kRangeParts + first));
   co_return rows;
 }
 

@@ -48,7 +48,7 @@ class LakeView {
   Task<Cached<DecodedRows>> rows(const LiveFile& file, const FileLayout& layout, std::size_t group);
 
   std::uint64_t requests() const { return requests_; }
-  std::uint64_t cache_bytes() const { return cache_.bytes_max; }
+  std::uint64_t cache_bytes() const { return cache_bytes_; }
 
   bool read_ahead = false;  // rows() fetches eight row groups with one request
 
@@ -63,8 +63,9 @@ class LakeView {
     ReadCharge charge;
   };
 
-  auto next_turn() { return cache_.turns.turn(tenant_->name); }
-  ReadCharge charge(std::uint64_t bytes) const { return {tenant_->bytes, cache_.bytes, bytes}; }
+  const std::string& owner() const { return tenant_->account->tenant; }
+  auto next_turn() { return cache_.turns.turn(owner()); }
+  ReadCharge charge(std::uint64_t bytes) const { return {tenant_->account, bytes}; }
   // Errors: busy.
   Status check_deadline() const;
 
@@ -101,6 +102,7 @@ class LakeView {
   const AsyncSemaphore::Permit call_;
   const std::shared_ptr<TenantLake> lake_;
   const std::int64_t deadline_mono_us_;
+  const std::uint64_t cache_bytes_ = cache_.share_of(*tenant_);
   Committed pointer_;
   std::shared_ptr<const Inventory> root_;
   std::optional<Error> outage_;  // fails the remaining requests at once

@@ -96,8 +96,8 @@ Task<Status> visit_file(LakeView& view, const LiveFile& file, TimeSpan& times,
 
 class BucketReader final : public broker::LakeReader {
  public:
-  BucketReader(const SinkManager& sinks, Executor& executor, std::uint64_t cache_bytes)
-      : sinks_(sinks), cache_{executor, cache_bytes} {}
+  BucketReader(const SinkManager& sinks, Executor& executor, std::uint64_t cache_bytes, AccountOf accounts)
+      : sinks_(sinks), accounts_(std::move(accounts)), cache_{executor, cache_bytes} {}
 
   RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const override {
     if (sinks_.loading(tenant))
@@ -202,9 +202,9 @@ class BucketReader final : public broker::LakeReader {
       co_return Error{Errc::unavailable, fmt::format("this node does not run the sink {}", source.sink)};
     const auto known = cache_.tenants.find(source.tenant);
     if (known == cache_.tenants.end() || known->second->lake.lock() != found) {
-      std::erase_if(cache_.tenants, [](const auto& one) { return one.second->lake.expired(); });
-      cache_.tenants[source.tenant].reset(new TenantReads{source.tenant,
-                                                          std::to_string(++last_id_),
+      cache_.values.trim(source.tenant, 0);
+      cache_.tenants[source.tenant].reset(new TenantReads{accounts_(source.tenant),
+                                                          ++last_id_,
                                                           found,
                                                           {executor, kCallsPerTenant},
                                                           {executor, kRequestsPerTenant},
@@ -226,6 +226,7 @@ class BucketReader final : public broker::LakeReader {
   }
 
   const SinkManager& sinks_;
+  const AccountOf accounts_;
   ReadCache cache_;
   std::uint64_t last_id_ = 0;
   std::atomic<std::uint64_t> lost_{0}, unavailable_{0};
@@ -234,8 +235,8 @@ class BucketReader final : public broker::LakeReader {
 }  // namespace
 
 std::unique_ptr<broker::LakeReader> make_lake_reader(const SinkManager& sinks, Executor& executor,
-                                                     std::uint64_t cache_bytes) {
-  return std::make_unique<BucketReader>(sinks, executor, cache_bytes);
+                                                     std::uint64_t cache_bytes, AccountOf accounts) {
+  return std::make_unique<BucketReader>(sinks, executor, cache_bytes, std::move(accounts));
 }
 
 }  // namespace queen::sink

@@ -43,7 +43,10 @@ class LakeHistory : public ::testing::Test, public TableEnv {
     clear_cache();
   }
 
-  void clear_cache() { reader_ = make_lake_reader(sinks_, executor, 64 << 20); }
+  void clear_cache() {
+    reader_ = make_lake_reader(sinks_, executor, 64 << 20,
+                               [this](const std::string& tenant) { return held_->account(tenant); });
+  }
   void add(const std::string& partition, int count, std::size_t padding = 0) {
     for (int i = 0; i < count; ++i)
       broker.push(
@@ -102,6 +105,8 @@ class LakeHistory : public ::testing::Test, public TableEnv {
   }
 
   OneLake sinks_;
+  queen::store::Store rows_;
+  std::optional<queen::broker::HeldMemory> held_{std::in_place, rows_, queen::broker::HeldMemory::Limits{}};
   std::unique_ptr<queen::broker::LakeReader> reader_;
   std::uint64_t gets_ = 0;  // of the last call
 };
@@ -349,16 +354,52 @@ TEST_F(LakeHistory, ALargeRowGroupDoesNotHoldUpAnotherTenant) {
 TEST_F(LakeHistory, ATenantGetsItsShareOfMemoryWhateverAnotherHolds) {
   ReadCache cache{executor, 64 * kMiB};  // which allows 80 MiB outside the cache
   for (const char* name : {"greedy", "modest"})
-    cache.tenants[name].reset(new TenantReads{name, name, {}, {executor, 1}, {executor, 1}, {executor, 1}});
+    cache.tenants[name].reset(
+        new TenantReads{held_->account(name), 0, {}, {executor, 1}, {executor, 1}, {executor, 1}});
   const TenantReads &greedy = *cache.tenants["greedy"], &modest = *cache.tenants["modest"];
   EXPECT_FALSE(cache.admit(greedy, 81 * kMiB));
   {
-    const ReadCharge held(greedy.bytes, cache.bytes, 80 * kMiB);
+    const ReadCharge held(greedy.account, 80 * kMiB);
     EXPECT_FALSE(cache.admit(greedy, 1));
     EXPECT_TRUE(cache.admit(modest, 40 * kMiB));
     EXPECT_FALSE(cache.admit(modest, 41 * kMiB));
   }
   EXPECT_TRUE(cache.admit(modest, 80 * kMiB));
+}
+
+TEST_F(LakeHistory, TheCacheIsInTheTenantsAccountAndGivesWay) {
+  constexpr std::int64_t kLimit = 2 << 20;
+  held_.emplace(rows_, queen::broker::HeldMemory::Limits{UINT32_MAX, kLimit});
+  for (const char* partition : {"a", "b", "c", "d"}) {
+    add(partition, 7, 100'000);
+    mirror();
+  }
+  for (const char* partition : {"a", "b", "c", "d"}) {
+    EXPECT_EQ(read(all(partition)), "0+7");
+    EXPECT_GT(held_->total_of("t"), 700'000);
+    EXPECT_LE(held_->total_of("t"), kLimit);
+  }
+  EXPECT_EQ(held_->totals().at("t"), held_->total_of("t"));
+  // The planner, ephemeral queues and consumers have the whole account.
+  EXPECT_EQ(held_->bytes_of("t"), 0);
+  EXPECT_EQ(held_->ephemeral_bytes_max("t"), kLimit);
+  const auto account = held_->account("t");
+  queen::broker::HeldCharge consumers(*account);
+  EXPECT_EQ(consumers.set(kLimit + kLimit / 2), std::nullopt);
+  run_for(2 * kSecond);
+  EXPECT_LE(account->lake_bytes, queen::broker::HeldMemory::kSmallBytes);
+  EXPECT_EQ(read(all("d")), "0+7");
+  EXPECT_LE(account->lake_bytes, queen::broker::HeldMemory::kSmallBytes);
+}
+
+TEST_F(LakeHistory, TheCacheOfATenantGoesWithItsSink) {
+  add("a", 1);
+  mirror();
+  EXPECT_EQ(read(all("a")), "0+1");
+  EXPECT_GT(held_->total_of("t"), 0);
+  sinks_.only.reset();
+  run_for(2 * kSecond);
+  EXPECT_EQ(held_->total_of("t"), 0);
 }
 
 TEST(DecodedRowsTest, RejectsAPayloadThatWouldBreakAResponse) {

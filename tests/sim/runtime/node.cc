@@ -66,7 +66,9 @@ Status SimNode::boot(const NodePlan& plan) {
   for (int i = 0; plan.sink && i < plan.sinks; ++i) start_sink(plan, i);
   if (!maintained) return {};
   lake_lane_ = process_->thread("queen-s3-read");
-  lake_reader_ = sink::make_lake_reader(*sinks_.front().manager, *lake_lane_, 64 << 20);
+  lake_reader_ = sink::make_lake_reader(
+      *sinks_.front().manager, *lake_lane_, 64 << 20,
+      [this](const std::string& tenant) { return broker_->admin().held_memory().account(tenant); });
   broker_->queries().history()->attach(*lake_reader_);
   return {};
 }
