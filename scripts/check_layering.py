@@ -10,6 +10,7 @@ LAYERS = [  # from the lowest
     ("json",),
     ("wire",),
     ("disk", "config", "compression"),
+    ("record_batch",),
     ("store", "qlog", "lake", "s3", "http", "peer", "crypto"),
     ("machine", "replica", "auth", "iceberg", "ephemeral"),
     ("broker",),

@@ -1,4 +1,5 @@
 queen_add_module(base
+  append_ids.cc
   clock.cc
   core_scrub.cc
   crash_points.cc
@@ -26,6 +27,7 @@ target_link_libraries(queen_base
 
 if(BUILD_TESTING)
   queen_add_unit_tests(base
+    tests/append_ids_test.cc
     tests/base_test.cc
     tests/core_scrub_test.cc
     tests/crash_points_test.cc

@@ -22,6 +22,9 @@ struct FetchEntry {
   std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB
   bool whole_appends = false;            // do not split the append that reaches `bytes_max`
   bool bounds_only = false;              // no message is read
+  // Batches that were stored as they arrived are not decoded, unless some of their messages are removed. The
+  // first may begin before `offset`. See Message::batch_records.
+  bool stored_batches = false;
 };
 struct FetchEntryResponse {
   // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, ENCRYPTION_KEY_MISSING, LAKE_UNAVAILABLE or

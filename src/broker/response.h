@@ -1,6 +1,7 @@
 // Types that the responses of all broker interfaces share.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -39,6 +40,11 @@ struct Message {
   bool null_payload = false;
   bool encrypted = false;    // stored encrypted; stays true after decryption
   std::string_view payload;  // read it with MessageContent::of(); the envelope before decryption
+  // Only with FetchEntry::stored_batches. If not 0, `payload` is a Kafka record batch of that many messages
+  // from `offset` on, and the ids are not set.
+  std::uint32_t batch_records = 0;
+
+  std::uint64_t end_offset() const { return offset + std::max(batch_records, 1U); }  // exclusive
 };
 struct Messages {
   std::vector<Message> messages;

@@ -265,6 +265,7 @@ Decompressor::~Decompressor() = default;
 Status Decompressor::charge(std::uint64_t cost, std::size_t consumed, std::size_t produced) {
   credit_ += static_cast<std::int64_t>(produced) - static_cast<std::int64_t>(cost + consumed / 2);
   const bool paid = credit_ >= 0;
+  plain_ &= credit_ >= kSharedAllowance / 2;
   // Output cannot be saved up for a long run of empty blocks.
   credit_ = std::clamp<std::int64_t>(credit_, 0, kSharedAllowance);
   return paid ? Status() : Status(too_costly());
@@ -279,6 +280,7 @@ void Decompressor::open(Format format, BytesView input, Limits limits) {
   limits_ = limits;
   produced_ = 0;
   ended_ = false;
+  plain_ = true;
   credit_ += kInputAllowance;
 }
 
@@ -302,7 +304,9 @@ Result<std::size_t> Decompressor::read(std::span<char> out) {
     if (produced_ > limits_.output_bytes) return too_much_output(limits_.output_bytes);
     decoder.in_frame = !step->ends_frame;
     ended_ = step->ends_frame && input_.empty();
-    if (step->ends_frame && !ended_ && limits_.one_frame) return damaged("trailing bytes after the frame");
+    if (!step->ends_frame || ended_) continue;
+    if (limits_.one_frame) return damaged("trailing bytes after the frame");
+    plain_ = false;
   }
   return size;
 }
@@ -340,6 +344,7 @@ Result<Bytes> Decompressor::decompress(Format format, BytesView input, Limits li
 Result<Bytes> Decompressor::decompress_snappy(BytesView input, std::uint64_t bytes_max, Reserve reserve) {
   constexpr std::size_t kExpansionMax = 22;  // the longest copy has 64 bytes, and takes 3
   credit_ += kInputAllowance;
+  plain_ = true;
   const bool framed = input.starts_with("\x82SNAPPY");
   ByteReader in(input);
   in.take(framed ? 16 : 0);

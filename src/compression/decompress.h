@@ -58,6 +58,10 @@ class Decompressor {
   // Returns the number of bytes that it has put into `out`, which is less than its size only at the end.
   Result<std::size_t> read(std::span<char> out);
 
+  // Returns whether the last input was one frame, and left half of the shared allowance at all times. A new
+  // Decompressor then accepts it too, whatever the steps in which it reads.
+  bool was_plain() const { return plain_; }
+
   class Decoder;
 
  private:
@@ -69,7 +73,7 @@ class Decompressor {
   BytesView input_;
   Limits limits_;
   std::uint64_t produced_ = 0;
-  bool ended_ = true;
+  bool ended_ = true, plain_ = true;
   std::int64_t credit_ = kSharedAllowance;
 };
 

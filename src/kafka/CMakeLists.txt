@@ -28,13 +28,11 @@ queen_add_module(kafka
   topics/configs.cc
   topics/topics.cc
   protocol/codec.cc
-  protocol/compression.cc
   protocol/messages.cc
-  protocol/record_batch.cc
   protocol/request_memory.cc)
 target_link_libraries(queen_kafka
-  PUBLIC queen_api_common queen_broker queen_compression queen_config queen_crypto
-  PRIVATE Crc32c::crc32c PkgConfig::lz4 re2::re2 Snappy::snappy ZLIB::ZLIB zstd::libzstd)
+  PUBLIC queen_api_common queen_broker queen_config queen_crypto queen_record_batch
+  PRIVATE re2::re2)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(kafka

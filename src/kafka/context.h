@@ -10,7 +10,6 @@
 #include "broker/broker.h"
 #include "kafka/offset_commit_watch.h"
 #include "kafka/settings.h"
-#include "kafka/topic_compression.h"
 #include "qlog/format/compressor_pool.h"
 
 namespace queen::crypto {
@@ -35,7 +34,6 @@ struct Context {
   api::Deadlines deadlines{executor};
   OffsetCommitWatch offset_commits{deadlines};
   qlog::CompressorPool compressors{};
-  TopicCompression compression{};
   std::shared_ptr<NodeDirectory> nodes{};
   std::shared_ptr<Coordinator> coordinator{};  // use it only on `executor`
   FairPool* parsers = nullptr;                 // decodes large requests; may be null

@@ -2,7 +2,7 @@
 // records, so both isolation levels read the same.
 #include "base/time_units.h"
 #include "kafka/partition_reads.h"
-#include "kafka/protocol/record_batch.h"
+#include "kafka/topic_compression.h"
 #include "kafka/wakeup.h"
 
 namespace queen::kafka {
@@ -44,7 +44,7 @@ class FetchJob {
 
  private:
   // At most, beyond the payloads.
-  static constexpr std::int64_t kBatchBytes = 61, kRecordBytes = 24;
+  static constexpr std::int64_t kBatchBytes = record_batch::kHeaderBytes, kRecordBytes = 24;
 
   Task<Reply<void>> resolve_partitions() {
     constexpr std::int16_t kTopicIdsFrom = 13;
@@ -73,16 +73,16 @@ class FetchJob {
              static_cast<std::uint64_t>(partition.fetch_offset),
              static_cast<std::uint64_t>(std::clamp(partition.partition_max_bytes, 1, 8 << 20))});
         results_.push_back(&result);
-        compressions_.push_back(TopicCompression::setting_of(*topic));
+        const Compression compression = compression_of(*topic).value_or(Compression::none);
+        compressions_.push_back(client_reads(compression) ? compression : Compression::none);
       }
     }
     co_return call_.check_memory();
   }
 
-  Compression compression_of(const TopicCompression::Setting& setting) const {
+  bool client_reads(Compression compression) const {
     constexpr std::int16_t kZstdFrom = 10;  // KIP-110
-    const Compression compression = call_.context.compression.of(setting);
-    return compression == Compression::zstd && call_.version < kZstdFrom ? Compression::none : compression;
+    return compression != Compression::zstd || call_.version >= kZstdFrom;
   }
 
   // Partitions are read by name, so a wait must end if a topic has been created again.
@@ -120,13 +120,14 @@ class FetchJob {
     if (bytes_ > 0) charge_ = budget.charge(static_cast<std::uint64_t>(bytes_));
   }
 
-  Task<Code> read_one(broker::FetchEntry& entry, const TopicCompression::Setting& compression,
+  Task<Code> read_one(broker::FetchEntry& entry, Compression compression,
                       fetch_response::PartitionData& result) {
     const std::int64_t room = std::min(
         static_cast<std::int64_t>(entry.bytes_max) - std::ssize(result.records), bytes_max_ - bytes_);
     broker::FetchEntry part = entry;
     part.bytes_max = static_cast<std::uint64_t>(std::max<std::int64_t>(room, 1));
-    part.whole_appends = compression_of(compression) != Compression::none;
+    part.whole_appends = compression != Compression::none;
+    part.stored_batches = true;
     part.bounds_only = room <= 0 && bytes_ > 0;
     auto read = co_await read_partition(call_, part);
     // This node may have been deposed unawares, and must not make the consumer reset its position.
@@ -136,26 +137,35 @@ class FetchJob {
       caught_up_ = current.has_value();
       read = co_await read_partition(call_, part);
     }
+    const auto is_unreadable = [this](const broker::Message& message) {
+      return message.batch_records > 0 && !client_reads(record_batch::compression_of_stored(message.payload));
+    };
+    if (read && std::ranges::any_of(read->messages.messages, is_unreadable)) {
+      part.stored_batches = false;
+      read = co_await read_partition(call_, part);
+    }
     if (!read) co_return read.error().code;
     if (!read->error.empty())
       co_return caught_up_.value_or(true) ? Code::offset_out_of_range : Code::not_leader_or_follower;
     result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read->high_watermark);
     result.log_start_offset = static_cast<std::int64_t>(read->first_readable);
     result.aborted_transactions.emplace();
-    append_records(read->messages.messages, room, compression_of(compression), entry, result.records);
+    append_records(read->messages.messages, room, compression, entry, result.records);
     full_ = full_ || (bytes_ > 0 && entry.offset < read->high_watermark);
     co_return Code::none;
   }
 
-  // The first record of a partition may exceed its limit, and the first of the response any limit (KIP-74).
-  // Limits apply before compression, so then the whole first append may, as the producer's batch would in
-  // Kafka.
+  // The first record or stored batch of a partition may exceed its limit, and the first of the response any
+  // limit (KIP-74). For batches that are built here, limits apply before compression, so then the whole first
+  // append may, as the producer's batch would in Kafka.
   void append_records(std::span<const broker::Message> messages, std::int64_t room, Compression compression,
                       broker::FetchEntry& entry, Bytes& out) {
-    std::int64_t bytes = kBatchBytes;
+    std::int64_t bytes = 0;
     std::size_t count = 0;
     for (; count < messages.size(); ++count) {
-      const std::int64_t with_next = bytes + std::ssize(messages[count].payload) + kRecordBytes;
+      std::int64_t with_next = bytes + std::ssize(messages[count].payload);
+      if (messages[count].batch_records == 0)
+        with_next += kRecordBytes + (count == 0 || messages[count - 1].batch_records > 0 ? kBatchBytes : 0);
       const bool leads =
           count == 0 || (compression != Compression::none && messages[count].ts_us == messages[0].ts_us);
       const bool fits = bytes_ == 0 && count == 0
@@ -168,16 +178,31 @@ class FetchJob {
       if (!messages.empty() && bytes_ > 0) bytes_max_ = 0;  // spares the other partitions a read in vain
       return;
     }
-    bytes_ -= std::ssize(out);
     out.reserve(out.size() + static_cast<std::size_t>(bytes));
-    BatchWriter batch(out, static_cast<std::int32_t>(call_.term));
+    for (auto rest = messages.first(count); !rest.empty();)
+      rest = rest.subspan(append_batch(rest, compression, out));
     for (const broker::Message& message : messages.first(count))
-      batch.add(static_cast<std::int64_t>(message.offset), message.ts_us / kMsUs,
-                MessageContent::of(message.payload));
+      call_.report.records += message.end_offset() - std::max(entry.offset, message.offset);
+    entry.offset = messages[count - 1].end_offset();
+  }
+
+  // Appends a stored batch, or builds one of the messages up to the next. Returns how many it has taken.
+  std::size_t append_batch(std::span<const broker::Message> messages, Compression compression, Bytes& out) {
+    const auto epoch = static_cast<std::int32_t>(call_.term);
+    if (const broker::Message& stored = messages.front(); stored.batch_records > 0) {
+      record_batch::append_stored(out, stored.payload, static_cast<std::int64_t>(stored.offset), epoch);
+      bytes_ += std::ssize(stored.payload);
+      return 1;
+    }
+    bytes_ -= std::ssize(out);
+    BatchWriter batch(out, epoch);
+    std::size_t count = 0;
+    for (; count < messages.size() && messages[count].batch_records == 0; ++count)
+      batch.add(static_cast<std::int64_t>(messages[count].offset), messages[count].ts_us / kMsUs,
+                MessageContent::of(messages[count].payload));
     bytes_ += std::ssize(out);
     batch.finish(compression);
-    entry.offset = messages[count - 1].offset + 1;
-    call_.report.records += count;
+    return count;
   }
 
   void fail(fetch_response::PartitionData& result, Code code) {
@@ -192,7 +217,7 @@ class FetchJob {
   FetchResponse response_;
   std::vector<broker::FetchEntry> entries_;              // with the next offset to read
   std::vector<fetch_response::PartitionData*> results_;  // of each entry
-  std::vector<TopicCompression::Setting> compressions_;  // the same
+  std::vector<Compression> compressions_;                // of the batches that are built for it
   std::vector<Uuid> topic_ids_;
   std::int64_t bytes_ = 0, bytes_max_ = 0;
   ResponseBudget::Charge charge_;

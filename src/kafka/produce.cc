@@ -1,4 +1,5 @@
-// Produce. The records of a request become one command, without an allocation for each.
+// Produce. The records of a request become one command, without an allocation for each. A batch is stored as
+// it arrived where consumers can get it that way. Otherwise its records are encoded like those of a push.
 #include <fmt/ranges.h>
 
 #include <list>
@@ -9,7 +10,7 @@
 #include "base/time_units.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
-#include "kafka/protocol/compression.h"
+#include "kafka/topic_compression.h"
 
 namespace queen::kafka {
 namespace {
@@ -38,10 +39,13 @@ void append_partition_name(Bytes& out, BytesView key, std::size_t bytes_max) {
   }
 }
 
-// The records of one batch, as the items of a push.
+// A valid batch: as it is stored, or else as the items of a push.
 struct DecodedBatch {
   machine::ProduceBatch head;
   ProduceResult& result;
+  BatchSummary summary;
+  std::string number = std::to_string(head.partition);
+  std::optional<broker::BatchToStore> stored{};
   Bytes bytes{};  // the partition names and payloads
   std::vector<broker::PushItem> items{};
 };
@@ -130,8 +134,9 @@ class ProduceJob {
       return Failure{Code::message_too_large,
                      fmt::format("the request has more than {} batches; split it", kWhole.batches)};
     if (!call_.large && bytes.size() > kInline.bytes) return Decoded::needs_parsers;
-    const auto batch = read_batch(bytes);
-    if (!batch) return batch.error();
+    auto batch = read_batch(bytes);
+    if (!batch) return failure_of(batch.error());
+    batch->append_time_ms.reset();  // only the broker sets it
     const bool compressed = batch->compression != Compression::none;
     if (!call_.large && std::cmp_greater(batch->count, kInline.records)) return Decoded::needs_parsers;
     // The time for decompression is bounded by its output.
@@ -147,6 +152,8 @@ class ProduceJob {
     const BytesView records = compressed ? *expanded : batch->records;
     if (const auto taken = take(records.size(), static_cast<std::size_t>(batch->count)); !taken)
       return taken.error();
+    const auto summary = summarize(*batch, records);
+    if (!summary) return failure_of(summary.error());
 
     const BatchProducer& producer = batch->producer;
     batches_.push_back({{topic.name,
@@ -156,24 +163,49 @@ class ProduceJob {
                          {producer.id, producer.epoch},
                          producer.first_sequence,
                          producer.transactional},
-                        result});
-    const Reply<void> read = read_items(*batch, records, batches_.back());
-    if (!read) {
-      batches_.pop_back();
-      return read.error();
+                        result,
+                        *summary});
+    DecodedBatch& out = batches_.back();
+    if (keeps_batches(topic) && is_regular(*batch, *summary, records.size())) {
+      out.stored =
+          broker::BatchToStore{out.head.topic, out.number, *batch, records.size(), summary->time_ms_max};
+    } else {
+      read_items(*batch, records, out);
     }
-    call_.context.compression.received(topic.id, batch->compression);
     return Decoded::yes;
+  }
+
+  bool keeps_batches(const broker::Topic& topic) const {
+    return has_stored_batches_ && !topic.keyed && !topic.encrypted && !compression_of(topic);
+  }
+
+  // Returns whether every consumer reads the batch as the messages that it is decoded to. A record without a
+  // timestamp is given its log time.
+  bool is_regular(const RecordBatch& batch, const BatchSummary& summary, std::size_t records_bytes) const {
+    constexpr std::size_t kBytesMax = 128 << 20;  // libzstd reads no larger frame in one segment
+    return summary.consecutive && !summary.untimed && records_bytes <= kBytesMax &&
+           (batch.compression == Compression::none ||
+            (decompressor_.was_plain() && is_portable(batch.compression, batch.records)));
   }
 
   // Only the size of the result stays charged, for the copy that outlives it.
   Reply<Bytes> expand(const RecordBatch& batch, std::size_t bytes_max) {
     const std::size_t before = call_.memory.used_bytes();
-    Reply<Bytes> expanded = decompress(decompressor_, batch.compression, batch.records, bytes_max,
-                                       [this](std::size_t more) { return reserve(more); });
+    Reply<void> reserved;
+    auto expanded = decompressor_.decompress(format_of(batch.compression), batch.records, {bytes_max},
+                                             [&](std::size_t more) {
+                                               reserved = reserve(more);
+                                               return reserved ? Status() : Status(Error{Errc::busy, {}});
+                                             });
     const std::size_t charged = call_.memory.used_bytes() - before;
     call_.memory.release(charged - std::min(charged, expanded ? expanded->size() : 0));
-    return expanded;
+    if (expanded) return *std::move(expanded);
+    if (!reserved) return reserved.error();
+    if (expanded.error().code == Errc::full)
+      return Failure{Code::message_too_large,
+                     fmt::format("the records have {}; send smaller batches", expanded.error().what)};
+    // The CRC has matched, so sending the batch again would not help.
+    return Failure{Code::invalid_record, "the records cannot be decompressed: " + expanded.error().what};
   }
 
   Reply<void> take(std::size_t bytes, std::size_t records) {
@@ -205,19 +237,19 @@ class ProduceJob {
     return {};
   }
 
-  Reply<void> read_items(const RecordBatch& batch, BytesView records, DecodedBatch& out) const {
+  // The records have been validated.
+  void read_items(const RecordBatch& batch, BytesView records, DecodedBatch& out) const {
     const auto count = static_cast<std::size_t>(batch.count);
     const std::size_t name_bytes_max = api::kNameBudgetBytes - call_.tenant.size() - out.head.topic.size();
     out.bytes.reserve(records.size() + count * (out.head.keyed ? 48 : 8) + 16);
-    out.bytes += std::to_string(out.head.partition);
-    std::size_t at = out.bytes.size();
+    std::size_t at = 0;
     std::vector<std::pair<std::size_t, std::size_t>>
         ends;  // of each name and payload; `bytes` may still move
     ends.reserve(count);
     // Any start will do: a repeated batch is recognized by its sequence number, wherever its records went.
     const std::uint64_t spread = keyless_partitions(call_.policy());
     std::uint64_t keyless = out.head.keyed ? call_.context.random.next() % spread : 0;
-    const Reply<void> read = read_records(batch, records, [&](const MessageContent& content) {
+    std::ignore = read_records(batch, records, [&](const MessageContent& content) {
       if (out.head.keyed && content.key) append_partition_name(out.bytes, *content.key, name_bytes_max);
       if (out.head.keyed && !content.key)
         fmt::format_to(std::back_inserter(out.bytes), "{}{}", kKeylessPrefix, keyless++ % spread);
@@ -225,7 +257,7 @@ class ProduceJob {
       content.append_to(out.bytes);
       ends.emplace_back(name_end, out.bytes.size());
     });
-    const BytesView bytes = out.bytes, number = bytes.substr(0, at);
+    const BytesView bytes = out.bytes, number = out.number;
     out.items.reserve(count);
     for (const auto& [name_end, end] : ends) {
       out.items.push_back({out.head.topic,
@@ -237,14 +269,20 @@ class ProduceJob {
                            {}});
       at = end;
     }
-    return read;
   }
 
   // Applies the tenant's plan, and makes this node's encryption key usable if a topic needs it.
   Task<Reply<void>> admit() {
     if (call_.policy() != nullptr) {
       api::RequestSummary summary;
-      for (const DecodedBatch& batch : batches_) summary.add(batch.items);
+      for (const DecodedBatch& batch : batches_) {
+        summary.add(batch.items);
+        if (!batch.stored) continue;
+        summary.add_message({batch.head.topic, batch.number}, batch.summary.record_bytes_max);
+        summary.messages += batch.stored->batch.count - 1;
+        summary.stored_bytes +=
+            static_cast<std::int64_t>(batch.stored->records_bytes - batch.summary.record_bytes_max);
+      }
       for (int step = 0;; ++step) {
         const Reply<void> allowed = call_.check_policy(summary);
         if (allowed) break;
@@ -275,13 +313,17 @@ class ProduceJob {
                                   call_.producer()};
     machine::ProduceCommand body{request_.transactional_id.value_or("")};
     body.batches.reserve(batches_.size());
+    submitted_.reserve(batches_.size());
     for (; !batches_.empty(); batches_.pop_front()) {
       if (call_.large || !submitted_.empty()) std::ignore = co_await turns_.next();
       DecodedBatch& batch = batches_.front();
       options.split_bytes = batch.head.keyed ? kKeyedAppendBytes : SIZE_MAX;
-      batch.head.push = broker::encode_push(batch.items, options).command;
+      batch.head.push = batch.stored ? broker::encode_stored_batch(*batch.stored, options)
+                                     : broker::encode_push(batch.items, options).command;
       body.batches.push_back(std::move(batch.head));
-      submitted_.emplace_back(&batch.result, batch.items.size());
+      submitted_.emplace_back(&batch.result, batch.stored
+                                                 ? static_cast<std::size_t>(batch.stored->batch.count)
+                                                 : batch.items.size());
     }
     machine::Command command = call_.command(std::move(body));
     command.leader_term = call_.term;  // forwarding could reorder the requests of a connection
@@ -310,6 +352,8 @@ class ProduceJob {
   Turns turns_{call_};
   Limits left_ = kWhole;
   std::size_t taken_bytes_ = 0;  // of the records
+  const bool has_stored_batches_ =
+      !call_.state().require_data_version("a stored batch", machine::kKafkaStorageVersion);
   compression::Decompressor decompressor_;
   std::list<DecodedBatch> batches_;                                // their items refer to them
   std::vector<std::pair<ProduceResult*, std::size_t>> submitted_;  // with the numbers of their records

@@ -10,6 +10,7 @@ queen_add_module(qlog
   format/message_frame.cc
   format/paths.cc
   format/record.cc
+  format/stored_batch.cc
   index/active_index.cc
   index/directory_builder.cc
   index/directory_file.cc
@@ -38,7 +39,7 @@ queen_add_module(qlog
   write/log_truncate.cc
   write/log_writer.cc)
 target_link_libraries(queen_qlog
-  PUBLIC queen_disk queen_wire
+  PUBLIC queen_disk queen_record_batch queen_wire
   PRIVATE zstd::libzstd)
 
 if(BUILD_TESTING)
@@ -63,6 +64,7 @@ if(BUILD_TESTING)
     tests/repair_test.cc
     tests/rewrite_test.cc
     tests/scrub_test.cc
+    tests/stored_batch_test.cc
     tests/tail_test.cc
     tests/truncate_crash_test.cc
     tests/truncate_test.cc

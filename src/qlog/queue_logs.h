@@ -121,8 +121,8 @@ struct MessageToWrite {
   std::uint64_t base_offset = 0;
   std::uint32_t count = 0;
   std::int64_t created_at = 0;
-  BytesView hashes;   // 16 x count
-  BytesView payload;  // frames, or their zstd form
+  BytesView hashes;   // see AppendIds
+  BytesView payload;  // frames, their zstd form, or a stored batch
   bool compressed = false;
 };
 
@@ -160,6 +160,8 @@ struct ReadMessage {
   std::uint64_t offset = 0;
   std::int64_t created_at = 0;
   MessageFrame frame;  // borrows from ReadBatch::buffers
+  // If not 0, this is a stored batch of that many messages, and the frame has only it, as its payload.
+  std::uint32_t batch_records = 0;
 };
 struct ReadBatch {
   std::vector<ReadMessage> messages;  // ascending offsets, possibly with gaps
@@ -172,6 +174,9 @@ struct ReadLimits {
       0;  // an empty payload counts as 1; only the first message may exceed the limit
   // Applies the byte limit only between appends, since an append is always decoded in full.
   bool whole_appends = false;
+  // A stored batch that begins at or after this offset is not decoded, and counts as one message. It may
+  // begin before the offset that is asked for.
+  std::uint64_t batches_from = UINT64_MAX;
 };
 
 // Describes one append, using only the index.
@@ -180,14 +185,14 @@ struct AppendInfo {
   std::uint64_t end = 0;  // exclusive
   std::int64_t created_at = 0;
   std::uint32_t count = 0;
-  std::uint32_t stored_bytes = 0;  // payload section as stored, compressed or not
+  std::uint32_t stored_bytes = 0;  // payload section as stored, compressed or not; less for a stored batch
 };
 // The transaction id hashes of an append, read from its record.
 struct AppendHashes {
   std::uint64_t base_offset = 0;
   std::int64_t created_at = 0;
-  Bytes hashes;                 // 16 x count
-  std::uint32_t raw_bytes = 0;  // size of the frames before compression
+  Bytes hashes;                 // see AppendIds
+  std::uint32_t raw_bytes = 0;  // size of the frames or the stored batch before compression
 };
 
 // Counters and gauges for metrics and health warnings.
@@ -272,9 +277,9 @@ class QueueLogs {
   // Returns the hashes of the append that contains `offset`, or nullopt if there is none. Reads and verifies
   // the whole record. Errors: corrupt, unavailable.
   virtual Result<std::optional<AppendHashes>> hashes_at(LogId log, Pid pid, std::uint64_t offset) = 0;
-  // Returns the size of an append's frames before compression, or its `stored_bytes` if the record is missing
-  // or damaged. Reads at most 67 bytes of the record, and verifies all of it only if they state more than 16
-  // times `stored_bytes`. Damage cannot raise the result above that. Errors: unavailable.
+  // Returns the size of an append's frames or batch before compression, or its `stored_bytes` if the record
+  // is missing or damaged. Reads at most 67 bytes of the record, and verifies all of it only if they state
+  // more than 16 times what is stored. Damage cannot raise the result above that. Errors: unavailable.
   virtual Result<std::uint32_t> raw_bytes_of(LogId log, Pid pid, const AppendInfo& append) = 0;
 
   // Returns the ascending file ids of every log, without obsolete files.

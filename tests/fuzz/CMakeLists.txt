@@ -40,7 +40,7 @@ queen_add_fuzzer(ephemeral_call_fuzz queen_ephemeral)
 queen_add_fuzzer(session_cookie_fuzz queen_proxy)
 queen_add_fuzzer(forwarded_for_fuzz queen_proxy)
 queen_add_fuzzer(cli_input_fuzz queen_cli_commands)
-queen_add_fuzzer(kafka_batch_fuzz queen_kafka Crc32c::crc32c)
+queen_add_fuzzer(kafka_batch_fuzz queen_qlog Crc32c::crc32c)
 queen_add_fuzzer(kafka_frames_fuzz queen_kafka crash_support sim_scheduler)
 
 # Not instrumented for coverage: only new behaviour of the broker should make an input interesting.

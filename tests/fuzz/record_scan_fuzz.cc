@@ -14,23 +14,13 @@ using queen::BytesView;
 // A frame may declare up to 256 MiB of content. Larger inputs skip decompression, only for speed.
 constexpr std::size_t kDecompressFromBytesMax = 64 << 10;
 
-void read_payload(const queen::qlog::Record& record) {
-  const BytesView payload = record.payload();
-  if (!record.compressed) {
-    (void)queen::qlog::decode_frames(payload, record.count);
-    return;
-  }
-  const auto raw = queen::qlog::decompress_payload(payload);
-  if (raw) (void)queen::qlog::decode_frames(*raw, record.count);
-}
-
 void scan_all(BytesView bytes) {
   while (!bytes.empty()) {
     const auto found = queen::qlog::scan_record(bytes);
     if (found.outcome != queen::qlog::Scan::record) return;
     INVARIANT(found.bytes > 0 && found.bytes <= bytes.size(), "a record of {} bytes in {}", found.bytes,
               bytes.size());
-    if (found.record.kind == queen::qlog::RecordKind::message) read_payload(found.record);
+    if (found.record.kind == queen::qlog::RecordKind::message) (void)decode_messages(found.record);
     if (found.record.kind == queen::qlog::RecordKind::entry_stub)
       (void)queen::qlog::decode_stub_body(found.record.body);
     bytes.remove_prefix(found.bytes);
@@ -42,7 +32,8 @@ void scan_as_body(BytesView bytes) {
   if (bytes.empty()) return;
   const auto kind = static_cast<std::uint8_t>(bytes.front());
   queen::qlog::Record record;
-  record.kind = static_cast<queen::qlog::RecordKind>(kind & 0x7F);
+  record.kind = static_cast<queen::qlog::RecordKind>(kind & 0x3F);
+  record.batch = (kind & 0x40) != 0;
   record.compressed = (kind & 0x80) != 0;
   record.count = kind >> 2 & 7;
   queen::Bytes whole;

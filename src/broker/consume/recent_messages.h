@@ -60,7 +60,8 @@ class RecentMessages {
   // `bytes_max` includes the index; 0 keeps nothing. `timers` must be stopped before this is destroyed.
   RecentMessages(std::uint64_t bytes_max, Executor& timers);
 
-  // Copies the records of an applied entry, except those above 256 KiB or an eighth of `bytes_max`.
+  // Copies the records of an applied entry, except those above 256 KiB or an eighth of `bytes_max`, and
+  // stored batches: Kafka's consumers do not read them from here.
   void add(std::span<const qlog::MessageToWrite> records);
   // Copies each claim whose messages are all here, as far as kCopyBytesMax allows.
   Copy copy(std::span<const machine::PopClaim> claims) const;

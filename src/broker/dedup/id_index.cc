@@ -53,9 +53,7 @@ Status confirm_in_log(qlog::QueueLogs& logs, const machine::IdLookup& lookup,
     answer.created_at = std::numeric_limits<std::int64_t>::max();
     if (read) {
       const auto& append = *read;
-      if (!append || append->hashes.compare((offset - append->base_offset) * kHashBytes, kHashBytes,
-                                            lookup.hash.view()) != 0)
-        continue;
+      if (!append || AppendIds{append->hashes}.hash_at(offset - append->base_offset) != lookup.hash) continue;
       answer.created_at = append->created_at;
     }
     answer.offset = offset;

@@ -52,9 +52,9 @@ std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& pa
   return partition.last_created_at >= since_us ? std::optional(since_us) : std::nullopt;
 }
 
-// Returns false if the partition has more ids than fit in this call.
+// Returns false if the partition has more ids or rows than fit in this call.
 bool IdReader::read_appends(const store::View& view, LogId queue) {
-  while (entries_.size() < kIdsPerLock) {
+  for (std::size_t rows = 0; rows < kIdsPerLock && entries_.size() < kIdsPerLock; ++rows) {
     const auto append = view.next_append(pid_, offset_);
     if (!append || append->created_at >= run_.until_us) return true;
     add(queue, static_cast<std::uint64_t>(append->base), append->hashes);
@@ -90,6 +90,7 @@ Status IdReader::read_log(const Evicted& evicted) {
 }
 
 void IdReader::add(LogId queue, std::uint64_t base_offset, BytesView hashes) {
+  if (AppendIds{hashes}.is_batch()) return;
   for (std::size_t i = 0; i * machine::kHashBytes < hashes.size(); ++i) {
     const BytesView hash = hashes.substr(i * machine::kHashBytes, machine::kHashBytes);
     entries_.push_back(

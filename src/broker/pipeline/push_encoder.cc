@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "base/table_hash.h"
 #include "crypto/payload_cipher.h"
-#include "qlog/format/record.h"
+#include "qlog/format/stored_batch.h"
 
 namespace queen::broker {
 namespace {
@@ -182,6 +182,24 @@ EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& op
   out.command.batch_bytes_max = options.batch_bytes_max;
   PushEncoder(items, options).run(out);
   compress_batches(out.command.batches, options);
+  return out;
+}
+
+machine::PushCommand encode_stored_batch(const BatchToStore& given, const EncodeOptions& options) {
+  const auto ids = AppendIds::of_batch(MessageIds(options.wall_us, options.random).next(),
+                                       static_cast<std::uint32_t>(given.batch.count));
+  const std::size_t bytes = qlog::stored_batch_bytes(given.batch, options.producer_sub);
+  SharedBuffer buffer(given.queue.size() + given.partition.size() + ids.size() + bytes);
+  machine::PushCommand out{.batches = {}, .batch_bytes_max = options.batch_bytes_max};
+  machine::PushBatch& batch = out.batches.emplace_back();
+  batch.queue = buffer.copy(given.queue);
+  batch.partition = buffer.copy(given.partition);
+  batch.hashes = buffer.copy({ids.data(), ids.size()});
+  qlog::write_stored_batch(buffer.rest(), given.batch, options.producer_sub, given.records_bytes,
+                           given.time_ms_max);
+  batch.frames = buffer.take(bytes);
+  const auto raw_bytes = static_cast<std::uint32_t>(record_batch::kHeaderBytes + given.records_bytes);
+  batch.stored = machine::StoredPayload{.bytes = batch.frames, .settled = true, .raw_bytes = raw_bytes};
   return out;
 }
 

@@ -8,6 +8,7 @@
 #include "broker/encryption_keys.h"
 #include "machine/commands/push.h"
 #include "qlog/format/compressor_pool.h"
+#include "record_batch/batch.h"
 
 namespace queen::broker {
 
@@ -68,6 +69,16 @@ struct EncodedPush {
 };
 // The batches share their buffers and borrow nothing from `items`.
 EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& options);
+
+// A valid Kafka record batch that is stored as it is. The views point into the request.
+struct BatchToStore {
+  std::string_view queue, partition;
+  record_batch::RecordBatch batch;
+  std::size_t records_bytes = 0;  // after decompression; below 256 MiB
+  std::int64_t time_ms_max = 0;   // of its records
+};
+// Returns it as the push of a ProduceBatch. It is never encrypted, and borrows nothing.
+machine::PushCommand encode_stored_batch(const BatchToStore& given, const EncodeOptions& options);
 
 // Moves what a log entry keeps of the batches into a buffer of its own, so that it keeps nothing else alive.
 void repack_for_entry(std::span<machine::PushBatch> batches);

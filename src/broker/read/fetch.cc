@@ -66,7 +66,9 @@ void Reader::describe(const std::optional<Bounds>& at, const FetchEntry& entry, 
 RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntry& entry,
                                       std::uint64_t bytes_max, std::optional<Bounds> at,
                                       FetchEntryResponse& result) const {
-  auto batch = read_log(at, entry.offset, {at->end, kMessagesMax, bytes_max, entry.whole_appends});
+  auto batch = read_log(at, entry.offset,
+                        {at->end, kMessagesMax, bytes_max, entry.whole_appends,
+                         entry.stored_batches ? at->log_start : UINT64_MAX});
   if (!batch) return log_error(batch.error());
   if (!*batch) {
     describe(at, entry, result);
@@ -126,6 +128,7 @@ void Reader::continue_in_log(const std::string& tenant, FetchEntry entry, FetchE
   std::vector<Message>& messages = result.messages.messages;
   if (messages.empty() || messages.back().offset + 1 < result.log_start) return;
   entry.offset = messages.back().offset + 1;
+  entry.stored_batches = false;  // one could begin among the messages of the lake
   entry.bytes_max = std::min(left, bytes_left(entry.bytes_max, result.payload_bytes()));
   if (entry.bytes_max == 0) return;
   const auto more = fetch(tenant, std::span(&entry, 1));

@@ -12,12 +12,6 @@ bool is_newer(const MessageLocation& a, const MessageLocation& b) {
   return std::tie(a.timestamp, a.offset, a.pid) > std::tie(b.timestamp, b.offset, b.pid);
 }
 
-std::optional<std::int64_t> find_hash(std::int64_t base, BytesView hashes, const Hash128& hash) {
-  for (std::size_t at = 0; at + 16 <= hashes.size(); at += 16)
-    if (hashes.substr(at, 16) == hash.view()) return base + static_cast<std::int64_t>(at / 16);
-  return std::nullopt;
-}
-
 }  // namespace
 
 // Keeps the newest locations in a bounded heap. Those in the log come from the append rows and the index.
@@ -190,16 +184,21 @@ Task<RequestResult<std::vector<MessageLocation>>> Reader::newest(const NewestQue
 }
 
 // Searches the append rows first, because the evicted ones must be read from the log.
-RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Bounds& at, const Hash128& hash,
+RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Bounds& at,
+                                                               std::string_view transaction_id,
                                                                FunctionRef<bool()> is_late) const {
   constexpr std::size_t kAppendRowsPerStep = 256, kLocatedPerStep = 64;
   std::optional<std::int64_t> found;
+  const auto search = [&, hash = xxh3_128(transaction_id)](std::int64_t base, BytesView hashes) {
+    if (const auto index = AppendIds{hashes}.find(transaction_id, hash))
+      found = base + static_cast<std::int64_t>(*index);
+  };
   std::int64_t evicted_end = 0;
   for (std::optional next = static_cast<std::int64_t>(at.log_start); next && !found;) {
     const auto view = store_.read();
     for (std::size_t i = 0; i < kAppendRowsPerStep && next && !found; ++i) {
       const auto append = view->next_append(at.pid, *next);
-      if (append) found = find_hash(append->base, append->hashes, hash);
+      if (append) search(append->base, append->hashes);
       next = append ? std::optional(append->end + 1) : std::nullopt;
     }
     if (const auto row = view->partition(at.pid)) evicted_end = row->rows_start;
@@ -214,8 +213,7 @@ RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Bounds& at,
       const auto stored = logs_.hashes_at(log, at.pid, append->base_offset);
       // A damaged record hides its own messages only.
       if (!stored && stored.error().code != Errc::corrupt) return log_error(stored.error());
-      if (stored && *stored)
-        found = find_hash(static_cast<std::int64_t>(append->base_offset), (*stored)->hashes, hash);
+      if (stored && *stored) search(static_cast<std::int64_t>(append->base_offset), (*stored)->hashes);
     }
     next = appends->back().end;
   }
@@ -228,7 +226,7 @@ Task<RequestResult<std::optional<MessageLocation>>> Reader::find(Pid pid, std::s
   std::optional<MessageLocation> out;
   const auto at = bounds_of(pid);
   if (!at) co_return out;
-  const auto offset = find_in_log(*at, xxh3_128(transaction_id), is_late);
+  const auto offset = find_in_log(*at, transaction_id, is_late);
   if (!offset) co_return offset.error();
   if (*offset) {
     const auto append = append_at(pid, at->queue_id, **offset);

@@ -17,7 +17,7 @@ void shrink_buffers(qlog::ReadBatch& batch) {
   std::uint64_t held = 0, needed = 0;
   for (const auto& buffer : batch.buffers) held += buffer->size();
   if (held < kUnusedBytesMin) return;
-  for (const auto& [offset, created_at, frame] : batch.messages)
+  for (const auto& [offset, created_at, frame, records] : batch.messages)
     needed += frame.transaction_id.size() + frame.producer_sub.value_or("").size() + frame.payload.size();
   if (held < 2 * needed + kUnusedBytesMin) return;
   auto own = std::make_shared<Bytes>();
@@ -26,7 +26,7 @@ void shrink_buffers(qlog::ReadBatch& batch) {
     own->append(view);
     view = std::string_view(*own).substr(own->size() - view.size());
   };
-  for (auto& [offset, created_at, frame] : batch.messages) {
+  for (auto& [offset, created_at, frame, records] : batch.messages) {
     copy(frame.transaction_id);
     if (frame.producer_sub) copy(*frame.producer_sub);
     copy(frame.payload);
@@ -37,7 +37,7 @@ void shrink_buffers(qlog::ReadBatch& batch) {
 Message stored_message(const qlog::ReadMessage& read) {
   const qlog::MessageFrame& frame = read.frame;
   return {read.offset,        read.created_at,    frame.message_id, frame.transaction_id, frame.trace_id,
-          frame.producer_sub, frame.null_payload, frame.encrypted,  frame.payload};
+          frame.producer_sub, frame.null_payload, frame.encrypted,  frame.payload,        read.batch_records};
 }
 
 }  // namespace

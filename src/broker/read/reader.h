@@ -173,7 +173,7 @@ class Reader {
                                 std::optional<Bounds> at, FetchEntryResponse& result) const;
   void continue_in_log(const std::string& tenant, FetchEntry entry, FetchEntryResponse& result,
                        std::uint64_t& left) const;
-  RequestResult<std::optional<std::int64_t>> find_in_log(const Bounds& at, const Hash128& hash,
+  RequestResult<std::optional<std::int64_t>> find_in_log(const Bounds& at, std::string_view transaction_id,
                                                          FunctionRef<bool()> is_late) const;
 
   const store::SharedStore& store_;

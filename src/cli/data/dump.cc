@@ -202,24 +202,18 @@ class DumpRecords final : public qlog::RecordWalker {
         .add("createdAt", record.created_at)
         .add("compressed", record.compressed)
         .add("storedBytes", record.payload().size());
+    if (record.batch) out.add("batch", true);
     if (const auto good = qlog::check_content(record); !good) out.add("damage", good.error().what);
     if (options_.payloads == Payloads::shown) add_messages(out, record);
     lines_.write("message", out);
   }
 
   static void add_messages(JsonObject& out, const qlog::Record& record) {
-    BytesView payload = record.payload();
-    Result<Bytes> raw;
-    if (record.compressed) {
-      raw = qlog::decompress_payload(payload);
-      if (!raw) return;
-      payload = *raw;
-    }
-    const auto frames = qlog::decode_frames(payload, record.count);
-    if (!frames) return;
+    const auto decoded = qlog::decode_messages(record);
+    if (!decoded) return;
     std::string list;
     std::uint64_t offset = record.base_offset;
-    for (const auto& frame : *frames) {
+    for (const auto& frame : decoded->frames) {
       JsonObject one;
       one.add("offset", offset++)
           .add("messageId", frame.message_id)

@@ -94,58 +94,6 @@ TEST(KafkaRequestMemory, AnArrayStopsGrowingAtTheLimit) {
   }
 }
 
-// Returns the payloads.
-Reply<std::vector<Bytes>> read_whole_batch(BytesView bytes) {
-  const auto batch = read_batch(bytes);
-  if (!batch) return batch.error();
-  std::vector<Bytes> payloads;
-  const auto read = read_records(
-      *batch, batch->records, [&](const MessageContent& content) { payloads.push_back(content.encode()); });
-  if (!read) return read.error();
-  return payloads;
-}
-
-TEST(RecordBatch, KeepsEveryKindOfContent) {
-  Bytes headers;
-  append_header(headers, {"a", std::nullopt});
-  append_header(headers, {"a", ""});
-  const std::vector<MessageContent> contents{{},
-                                             {"", true},
-                                             {"null", true},
-                                             {" null", true},
-                                             {"{\"a\": 1}\n"},
-                                             {"\"\xff\"", true},
-                                             {"1 2", true, "", 0},
-                                             {"1", false, "key", kMessageTimestampMsMax, {headers}}};
-  const auto payloads = read_whole_batch(batch_of(contents)).value();
-  ASSERT_EQ(payloads.size(), contents.size());
-  for (std::size_t i = 0; i < contents.size(); ++i)
-    EXPECT_TRUE(MessageContent::of(payloads[i]) == contents[i]) << i;
-}
-
-TEST(RecordBatch, RejectsEveryTruncationAndEveryChangeThatTheCrcCovers) {
-  const Bytes bytes = batch_of({{"1"}, {"2"}});
-  for (std::size_t at = 0; at < bytes.size(); ++at) EXPECT_FALSE(read_batch(bytes.substr(0, at))) << at;
-  for (std::size_t at = 17; at < bytes.size(); ++at) {
-    Bytes changed = bytes;
-    changed[at] ^= 1;
-    EXPECT_EQ(read_batch(changed).error().code, Code::corrupt_message) << at;
-  }
-}
-
-TEST(RecordBatch, RejectsWhatAMessageCannotHold) {
-  const Bytes large(kMessageKeyBytesMax + 1, 'k');
-  Bytes many, not_text, heavy;
-  for (std::size_t i = 0; i <= kMessageHeadersMax; ++i) append_header(many, {"a", ""});
-  append_header(not_text, {"\xff", ""});
-  append_header(heavy, {"", large});
-  for (const MessageContent& content :
-       {MessageContent{.key = large}, {.headers = {many}}, {.headers = {not_text}}, {.headers = {heavy}}})
-    EXPECT_EQ(read_whole_batch(batch_of({content})).error().code, Code::invalid_record);
-  for (const std::int64_t ms : {std::int64_t{-2}, kMessageTimestampMsMax + 1})
-    EXPECT_EQ(read_whole_batch(batch_of({{.timestamp_ms = ms}})).error().code, Code::invalid_timestamp);
-}
-
 TEST(Sasl, FindsTheCredential) {
   using namespace std::string_view_literals;
   EXPECT_EQ(read_sasl_login(kPlainMechanism, "\0user\0secret"sv).value().credential, "secret");

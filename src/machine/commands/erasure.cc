@@ -252,7 +252,7 @@ class EraseStep {
     auto row = store::kStaged.row_of(*value);
     const auto erased = std::erase_if(row.appends, [&](const store::StagedAppend& append) {
       const bool matches = row.topic == body_.queue && append.partition == body_.partition;
-      if (matches) out_.cursor.staged += append.hashes.size() / kHashBytes;
+      if (matches) out_.cursor.staged += AppendIds{append.hashes}.count();
       return matches;
     });
     if (erased > 0) rewrites.push_back({std::move(key), std::move(row)});

@@ -242,7 +242,7 @@ std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store:
   auto pid = cycle.view.find_partition(queue.id, messages.partition);
   if (!pid) pid = create_partition(cycle, command, {queue.name, messages.partition, cycle.log.next_pid});
   const store::Partition partition = cycle.view.partition(*pid).value();
-  Append append = next_append_of(cycle, *pid, partition, messages.hashes.size() / kHashBytes);
+  Append append = next_append_of(cycle, *pid, partition, AppendIds{messages.hashes}.count());
   append.bucket = bucket_of(queue.tenant, queue.name, messages.partition);
   append.hashes = std::move(messages.hashes);
   append.payload_bytes = messages.payload.raw_bytes;

@@ -11,6 +11,9 @@ inline constexpr std::size_t kInlineBatchItems = 4;
 
 // The items of one push that go to one partition, in request order. The batches of a command may share
 // buffers. The entry keeps `hashes` and `stored`, so theirs must hold little else.
+//
+// In a ProduceCommand, which is never forwarded, it may be a stored batch: `hashes` then has that form of
+// AppendIds, `frames` and `stored` have the payload section, and `frame_ends` is empty.
 struct PushBatch {
   SharedBytes queue, partition;
   SharedBytes hashes;  // 16 bytes per item: xxh3_128 of its transactionId
@@ -18,10 +21,13 @@ struct PushBatch {
   SmallVector<std::uint32_t, kInlineBatchItems> frame_ends;  // end of each item's frame in `frames`
   bool encrypted = false;               // payloads are encrypted if the queue requires it
   std::optional<StoredPayload> stored;  // all frames in log form; used if no item is dropped
-  std::size_t items() const { return frame_ends.size(); }
+  std::size_t items() const { return frame_ends.empty() ? AppendIds{hashes}.count() : frame_ends.size(); }
   // weight() is the size that is compared with PushCommand::batch_bytes_max.
   static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
-  std::uint64_t weight() const { return frames.size() + hashes.size() + items() * kItemWeight + kWeight; }
+  std::uint64_t weight() const {
+    const std::uint64_t bytes = std::max<std::uint64_t>(frames.size(), stored ? stored->raw_bytes : 0);
+    return bytes + hashes.size() + items() * kItemWeight + kWeight;
+  }
 };
 BOOST_DESCRIBE_STRUCT(PushBatch, (), (queue, partition, hashes, frames, frame_ends, encrypted, stored))
 

@@ -49,7 +49,7 @@ struct ColdAppend {
   std::int64_t end = 0;  // last offset, inclusive
   std::int64_t created_at = 0;
   std::uint64_t raw_bytes = 0;  // uncompressed size of the frames
-  Bytes hashes;                 // 16 bytes per message; empty if omitted or the record is corrupt
+  Bytes hashes;                 // see AppendIds; empty if omitted or the record is corrupt
 
   bool operator==(const ColdAppend&) const = default;
 };

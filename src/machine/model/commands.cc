@@ -26,8 +26,7 @@ void CommandRules::cold_data(const ColdData& cold) {
     within("the end of a cold append", append.end, key.base);
     if (!problem_.empty()) return;
     const auto count = static_cast<std::uint64_t>(append.end - key.base) + 1;
-    const std::size_t bytes = append.hashes.size();
-    require(bytes == 0 || (bytes % kHashBytes == 0 && bytes / kHashBytes == count),
+    require(append.hashes.empty() || AppendIds{append.hashes}.has_count(count),
             "a cold append needs one hash per message, or none");
   }
 }

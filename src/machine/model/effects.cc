@@ -75,10 +75,11 @@ concept StoreRow = requires { Row::kRowName; };
 
 struct EffectFormat {
   PayloadLength payload_length = PayloadLength::written;
+  std::uint16_t version = 0;  // of the effect that is read
 
   void layout(auto& io, wire::Is<Append> auto& append) const {
     io(append.pid, append.bucket, append.base_offset, append.count, append.created_at);
-    io.raw(append.hashes, append.count * kHashBytes);
+    io.raw(append.hashes, version == 2 ? AppendIds::kBatchBytes : append.count * kHashBytes);
     if (payload_length == PayloadLength::written) io(append.payload_bytes);
   }
   template <class T>
@@ -135,7 +136,9 @@ static_assert(std::ranges::all_of(kKinds,
 
 // Returns the lowest version of its kind that can represent the effect.
 std::uint16_t version_of(const Effect& effect) {
+  if (const auto* append = std::get_if<Append>(&effect)) return AppendIds{append->hashes}.is_batch() ? 2 : 1;
   if (const auto* cursor = std::get_if<CursorSet>(&effect)) return cursor->row.version();
+  if (const auto* staged = std::get_if<StagedInsert>(&effect)) return staged->row.version();
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) return queue->row.version();
   if (const auto* group = std::get_if<GroupUpsert>(&effect)) return group->row.version();
   if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
@@ -272,7 +275,7 @@ bool decode_effect(const EffectBytes& bytes, const std::shared_ptr<const void>& 
   boost::mp11::mp_with_index<kKinds.size()>(bytes.index, [&effect](auto index) { effect.emplace<index>(); });
   if (auto* dead_letter = std::get_if<DlqInsert>(&effect)) dead_letter->row.in_log = bytes.version == 2;
   if (auto* redriven = std::get_if<RedrivenInsert>(&effect)) redriven->row.has_copy = bytes.version == 2;
-  EntryReader in(bytes.body);
+  EntryReader in(bytes.body, {.version = bytes.version});
   in.share_input(owner);
   std::visit(in, effect);
   return in.done() && version_of(effect) == bytes.version;

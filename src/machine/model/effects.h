@@ -33,7 +33,7 @@ inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
 
 // The payload of one append, in the form written to the log.
 struct StoredPayload {
-  SharedBytes bytes;  // message frames, or their zstd form
+  SharedBytes bytes;  // message frames, their zstd form, or a stored batch
   bool compressed = false;
   bool settled = false;         // compression was already attempted; `bytes` is final
   std::uint32_t raw_bytes = 0;  // size before compression
@@ -77,13 +77,13 @@ struct PartitionDelete {
   std::uint64_t queue_id = 0;  // not encoded
 };
 struct Append {
-  static constexpr EffectKind kKind{7, {1}};
+  static constexpr EffectKind kKind{7, {1, 14}};
   Pid pid;
   std::uint16_t bucket = 0;
   std::uint64_t base_offset = 0;
   std::uint32_t count = 0;
   std::int64_t created_at = 0;
-  SharedBytes hashes;                    // kHashBytes per message
+  SharedBytes hashes;                    // see AppendIds
   std::uint32_t payload_bytes = 0;       // uncompressed size; encoded in place of the payload
   std::optional<StoredPayload> payload;  // not encoded; absent after decoding
   std::uint64_t queue_id = 0;            // not encoded; selects the queue log; 0 = look it up
@@ -297,7 +297,7 @@ struct TransactorSet {
 };
 
 struct StagedInsert {
-  static constexpr EffectKind kKind{53, {12}};
+  static constexpr EffectKind kKind{53, {12, 14}};
   store::StagedKey key;
   store::StagedRow row;
 };

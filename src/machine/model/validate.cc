@@ -97,7 +97,7 @@ struct WellFormedCheck {
   }
   bool operator()(const Append& effect) const {
     return effect.pid.value != 0 && effect.count > 0 && effect.bucket < 256 &&
-           effect.hashes.size() == std::size_t{effect.count} * 16 && effect.created_at > 0 &&
+           AppendIds{effect.hashes}.has_count(effect.count) && effect.created_at > 0 &&
            effect.base_offset <= kOffsetMax - effect.count;
   }
   bool operator()(const CursorSet& effect) const {

@@ -85,7 +85,7 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 // Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
-// The messages of one append. `hashes` has one for each.
+// The messages of one append. `hashes` are its AppendIds.
 struct NewMessages {
   std::string_view partition;
   SharedBytes hashes;

@@ -173,7 +173,7 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
     // As in Kafka, the records of a deleted topic go with it.
     if (queue == nullptr || !queue->row || queue->row->uuid != staged.topic_id) continue;
     for (store::StagedAppend& append : staged.appends) {
-      count_appended(out.appended, staged.topic, append.hashes.size() / kHashBytes);
+      count_appended(out.appended, staged.topic, AppendIds{append.hashes}.count());
       const std::int64_t after = last_message_time(cycle_.view, key_.tenant, staged.topic, append.partition);
       append_unchecked(cycle_, command, *queue,
                        {append.partition,

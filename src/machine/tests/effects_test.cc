@@ -88,6 +88,19 @@ TEST(EntryCodec, EncodesKafkaRowsExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_12_kafka.hex"));
 }
 
+TEST(EntryCodec, EncodesAStoredBatchExactlyAsGolden) {
+  const auto bytes = AppendIds::of_batch(numbered_uuid(5), 2);
+  const SharedBytes ids(BytesView(bytes.data(), bytes.size()));
+  Entry entry;
+  entry.effects = {
+      Append{Pid{41}, 200, 7, 2, 9, ids, 64, std::nullopt},
+      StagedInsert{{kTenant, "", 1, 2}, {"q", numbered_uuid(2), {{"0", ids, "batch", false, 64}}}}};
+  entry.commands = {{numbered_uuid(1), 0, 2}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_stored_batch.hex"));
+  EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));
+  for (const Effect& effect : entry.effects) EXPECT_EQ(data_version_of(effect), kKafkaStorageVersion);
+}
+
 TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
   const store::ErasureRow row{
       "p", 1, 2, 3, 4, {5, 6, 7, 8, 9}, true, {store::LakeErasureState::erased, 10, 11}, 12};

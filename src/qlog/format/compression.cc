@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "base/invariant.h"
-#include "qlog/format/record.h"
+#include "qlog/format/stored_batch.h"
 
 namespace queen::qlog {
 namespace {
@@ -56,6 +56,11 @@ Result<std::uint64_t> decompressed_size(BytesView stored) {
 }
 
 Result<std::uint64_t> raw_payload_bytes(const Record& record) {
+  if (record.batch) {
+    const auto stored = read_stored_batch(record.payload());
+    if (!stored) return stored.error();
+    return std::uint64_t{stored->raw_bytes};
+  }
   if (!record.compressed) return std::uint64_t{record.payload().size()};
   return decompressed_size(record.payload());
 }

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/invariant.h"
-#include "qlog/format/record.h"
+#include "qlog/format/stored_batch.h"
 
 namespace queen::qlog {
 namespace {
@@ -97,6 +97,28 @@ Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t
     return Error{Errc::corrupt,
                  fmt::format("{} trailing bytes after {} message frames", reader.left(), count)};
   return frames;
+}
+
+Result<DecodedMessages> decode_messages(const Record& record, const MessageRange& wanted) {
+  DecodedMessages out;
+  BytesView payload = record.payload();
+  if (record.batch || record.compressed) {
+    auto raw = record.batch ? frames_of_batch(record, wanted) : decompress_payload(payload);
+    if (!raw) return raw.error();
+    out.buffer = std::make_shared<const Bytes>(*std::move(raw));
+    payload = *out.buffer;
+  }
+  if (record.batch) {
+    for (ByteReader in(payload); in.ok() && !in.done();) read_frame(in, out.frames.emplace_back());
+    return out;
+  }
+  auto frames = decode_frames(payload, record.count);
+  if (!frames) return frames.error();
+  out.frames = *std::move(frames);
+  out.frames.resize(std::min<std::uint64_t>(wanted.end, record.count));
+  out.frames.erase(out.frames.begin(), out.frames.begin() + static_cast<std::ptrdiff_t>(
+                                                                std::min(wanted.first, out.frames.size())));
+  return out;
 }
 
 }  // namespace queen::qlog

@@ -14,8 +14,7 @@ constexpr int kSealedLengthBits = 40;
 constexpr std::size_t kCheckAt = 4;
 constexpr std::size_t kCheckedFrom = 12;
 constexpr std::size_t kStubBodyBytes = 12;
-constexpr std::size_t kHashBytes = 16;
-constexpr std::uint8_t kCompressedBit = 0x80;
+constexpr std::uint8_t kCompressedBit = 0x80, kBatchBit = 0x40;
 static_assert(kRecordFixedBytes == kRecordLengthMin + sizeof(std::uint32_t));
 static_assert(kStubBytes == kRecordFixedBytes + kStubBodyBytes);
 
@@ -23,7 +22,10 @@ static_assert(kStubBytes == kRecordFixedBytes + kStubBodyBytes);
 bool valid_for_kind(std::uint8_t kind_byte, const Record& record) {
   switch (kind_byte & ~kCompressedBit) {
     case static_cast<std::uint8_t>(RecordKind::message):
-      return record.body.size() / kHashBytes >= record.count;
+      return record.body.size() >= record.hash_bytes();
+    case static_cast<std::uint8_t>(RecordKind::message) | kBatchBit:
+      return !record.compressed && record.body.size() >= record.hash_bytes() &&
+             AppendIds{record.hashes()}.count() == record.count;
     case static_cast<std::uint8_t>(RecordKind::entry):
       return !record.compressed && record.count <= record.seq;
     case static_cast<std::uint8_t>(RecordKind::entry_stub):
@@ -98,7 +100,7 @@ void append_record(Bytes& to, const Record& record, BytesView body_front, BytesV
   store_le(fixed + 36, record.count);
   store_le(fixed + 40, record.created_at);
   fixed[48] = static_cast<char>(static_cast<std::uint8_t>(record.kind) |
-                                (record.compressed ? kCompressedBit : std::uint8_t{0}));
+                                (record.compressed ? kCompressedBit : 0) | (record.batch ? kBatchBit : 0));
   to.append(fixed, sizeof fixed);
   to.append(body_front);
   to.append(body_back);
@@ -148,7 +150,8 @@ Record peek_record(BytesView bytes) {
   record.created_at = reader.le<std::int64_t>();
   const auto kind_byte = reader.le<std::uint8_t>();
   record.compressed = (kind_byte & kCompressedBit) != 0;
-  record.kind = static_cast<RecordKind>(kind_byte & ~kCompressedBit);
+  record.batch = (kind_byte & kBatchBit) != 0;
+  record.kind = static_cast<RecordKind>(kind_byte & ~(kCompressedBit | kBatchBit));
   record.body = reader.rest();
   return record;
 }

@@ -2,10 +2,12 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "base/append_ids.h"
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/ids.h"
@@ -53,9 +55,11 @@ struct Record {
   std::uint32_t count = 0;        // message: messages; entry parts: see synced_seq()
   std::int64_t created_at = 0;    // message: timestamp in µs; entry parts: now_us
   BytesView body;                 // message: hashes then payload section; entry: its bytes; stub: 12 bytes
+  bool batch = false;             // message records: the payload section is a stored batch
 
-  BytesView hashes() const { return body.substr(0, std::size_t{16} * count); }
-  BytesView payload() const { return body.substr(std::size_t{16} * count); }
+  std::size_t hash_bytes() const { return batch ? AppendIds::kBatchBytes : sizeof(Hash128) * count; }
+  BytesView hashes() const { return body.substr(0, hash_bytes()); }  // see AppendIds
+  BytesView payload() const { return body.substr(hash_bytes()); }
   std::uint64_t copies() const { return pid == 0 ? 1 : pid; }
   std::uint64_t term() const { return base_offset; }
   bool is_part() const { return kind == RecordKind::entry || kind == RecordKind::entry_stub; }
@@ -112,6 +116,20 @@ std::size_t write_frame(std::span<char> to, const MessageFrame& frame);
 bool read_frame(ByteReader& frames, MessageFrame& frame);
 // Errors: corrupt unless `payload` consists of exactly `count` valid frames.
 Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count);
+
+// Some messages of a record, by their index in it.
+struct MessageRange {
+  std::uint64_t first = 0, end = UINT64_MAX;  // `end` is exclusive
+  // The range may end with the message whose payload takes their sum above this.
+  std::uint64_t payload_bytes_max = UINT64_MAX;
+};
+struct DecodedMessages {
+  std::vector<MessageFrame> frames;
+  std::shared_ptr<const Bytes> buffer;  // what they borrow from; null if that is the record
+};
+// Decodes a message record, whatever the form of its payload section. Errors: corrupt, also for damage
+// outside `wanted`.
+Result<DecodedMessages> decode_messages(const Record& record, const MessageRange& wanted = {});
 
 // Reuses its zstd context between calls. Not thread-safe.
 class PayloadCompressor {

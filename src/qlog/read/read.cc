@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "qlog/format/stored_batch.h"
 #include "qlog/queue_logs_impl.h"
 #include "qlog/read/record_read.h"
 
@@ -28,41 +29,55 @@ class BatchBuilder {
 
   // Adds nothing on failure. Errors: corrupt, unavailable.
   Status add(const FileKey& file, const IndexRecord& at) {
-    if (at.base_offset >= limits_.end_offset) {
+    const bool keeps_batch = at.base_offset >= limits_.batches_from && at.end <= limits_.end_offset;
+    // A batch is not split, so one that cannot fit is not read.
+    if (at.base_offset >= limits_.end_offset || (keeps_batch && exceeds_limit(at.length))) {
       full_ = true;
       return {};
     }
     auto read = read_record(shared_, file, at);
     if (!read) return std::move(read).error();
-    BytesView payload = read->record.payload();
-    std::shared_ptr<const Bytes> buffer = std::move(read->buffer);
-    if (read->record.compressed) {
-      auto raw = decompress_payload(payload);
-      if (!raw) return damaged(file, at.position, raw.error().what);
-      buffer = std::make_shared<const Bytes>(std::move(*raw));
-      payload = *buffer;
-    }
-    const auto frames = decode_frames(payload, at.count);
-    if (!frames) return damaged(file, at.position, frames.error().what);
-    messages_.buffers.push_back(std::move(buffer));
-    for (std::uint32_t i = 0; i < at.count && !full(); ++i) add_message(at, i, (*frames)[i]);
+    const Status added = keeps_batch && read->record.batch ? add_batch(*read) : add_messages(*read);
+    if (!added) return damaged(file, at.position, added.error().what);
     if (!empty() && bytes_ >= limits_.payload_bytes_max) full_ = true;
     return {};
   }
 
  private:
-  void add_message(const IndexRecord& at, std::uint32_t i, const MessageFrame& frame) {
-    const std::uint64_t offset = at.base_offset + i;
-    if (offset < from_) return;
-    const std::uint64_t cost = std::max<std::uint64_t>(frame.payload.size(), 1);
-    const bool too_much = !limits_.whole_appends && !empty() &&
-                          cost > limits_.payload_bytes_max - std::min(bytes_, limits_.payload_bytes_max);
-    if (offset >= limits_.end_offset || too_much) {
-      full_ = true;
-      return;
+  std::uint64_t bytes_left() const {
+    return limits_.whole_appends ? UINT64_MAX
+                                 : limits_.payload_bytes_max - std::min(bytes_, limits_.payload_bytes_max);
+  }
+  bool exceeds_limit(std::uint64_t bytes) const { return !empty() && bytes > bytes_left(); }
+
+  Status add_batch(ReadRecord& read) {
+    const Record& record = read.record;
+    const auto stored = read_stored_batch(record.payload());
+    if (!stored) return stored.error();
+    messages_.messages.push_back({record.base_offset, record.created_at, {}, record.count});
+    messages_.messages.back().frame.payload = stored->batch;
+    messages_.buffers.push_back(std::move(read.buffer));
+    bytes_ += stored->batch.size();
+    return {};
+  }
+
+  Status add_messages(ReadRecord& read) {
+    const Record& record = read.record;
+    const std::uint64_t first = from_ - std::min(from_, record.base_offset);
+    const std::uint64_t end = std::min(first + limits_.messages_max - messages_.messages.size(),
+                                       limits_.end_offset - record.base_offset);
+    auto decoded = decode_messages(record, {first, end, bytes_left()});
+    if (!decoded) return decoded.error();
+    messages_.buffers.push_back(std::move(decoded->buffer ? decoded->buffer : read.buffer));
+    std::uint64_t offset = record.base_offset + first;
+    for (const MessageFrame& frame : decoded->frames) {
+      const std::uint64_t cost = std::max<std::uint64_t>(frame.payload.size(), 1);
+      if (exceeds_limit(cost)) break;
+      bytes_ += cost;
+      messages_.messages.push_back({.offset = offset++, .created_at = record.created_at, .frame = frame});
     }
-    bytes_ += cost;
-    messages_.messages.push_back({.offset = offset, .created_at = at.created_at, .frame = frame});
+    if (offset < record.base_offset + record.count) full_ = true;
+    return {};
   }
 
   SharedState& shared_;
@@ -224,8 +239,9 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
                                     .raw_bytes = static_cast<std::uint32_t>(*raw_bytes)});
 }
 
-// A zstd frame states its content size in its header (RFC 8878, section 3.1.1.1). Only the record's checksum
-// protects that size, so a high one is verified. That reads a small part of the bytes that it counts.
+// A stored batch begins with its size, and a zstd frame has it in its header (RFC 8878, 3.1.1.1). Only the
+// record's checksum protects that size, so a high one is verified. That reads a small part of the bytes that
+// it counts.
 Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const AppendInfo& append) {
   constexpr std::uint32_t kZstdHeaderBytesMax = 18;
   constexpr std::uint64_t kUnverifiedRatioMax = 16;
@@ -239,12 +255,15 @@ Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const
   const Record record = peek_record(**head);
   if (record.pid != at.pid || record.base_offset != at.base_offset)
     return damaged(run->file, at.position, "the record differs from its index");
-  const std::uint32_t stored = append_info_of(at).stored_bytes;
-  if (!record.compressed) return stored;
+  if (kRecordFixedBytes + record.hash_bytes() + (record.batch ? 4 : 0) > at.length)
+    return damaged(run->file, at.position, "the record is too short");
+  const auto stored = static_cast<std::uint32_t>(at.length - kRecordFixedBytes - record.hash_bytes());
+  if (!record.compressed && !record.batch) return stored;
   const auto frame =
       read_bytes(shared, run->file, at.position + at.length - stored, std::min(stored, kZstdHeaderBytesMax));
   if (!frame) return frame.error();
-  const auto size = decompressed_size(**frame);
+  const auto size = record.batch ? Result<std::uint64_t>(load_le<std::uint32_t>((*frame)->data()))
+                                 : decompressed_size(**frame);
   if (!size) return size.error();
   if (*size > kUnverifiedRatioMax * stored)
     if (const auto verified = read_record(shared, run->file, at); !verified) return verified.error();

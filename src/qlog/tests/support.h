@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "qlog/format/paths.h"
+#include "qlog/format/stored_batch.h"
 #include "qlog/queue_logs.h"
 #include "support/ram_disk.h"
 #include "support/source_dir.h"
@@ -35,6 +36,7 @@ struct TestMessages {
   Pid pid;
   std::uint64_t base = 0;
   std::vector<std::string> texts;
+  std::optional<record_batch::Compression> batch = {};  // if set, they are a stored batch
 };
 struct TestEntry {
   std::uint64_t index = 0;
@@ -74,6 +76,19 @@ inline Uuid message_uuid(Pid pid, std::uint64_t offset) {
   return id;
 }
 
+// Returns the payload section of a stored batch, whose records have the timestamp 300.
+inline Bytes batch_section(const std::vector<std::string>& values, record_batch::Compression compression) {
+  Bytes sent;
+  record_batch::BatchWriter writer(sent);
+  for (std::int64_t offset = 0; const std::string& value : values) writer.add(offset++, 300, {value, true});
+  const std::size_t records_bytes = sent.size() - record_batch::kHeaderBytes;
+  writer.finish(compression);
+  const auto batch = record_batch::read_batch(sent).value();
+  Bytes section(stored_batch_bytes(batch, "svc"), '\0');
+  write_stored_batch(section, batch, "svc", records_bytes, 300);
+  return section;
+}
+
 // Owns the bytes that a group borrows.
 class TestGroup {
  public:
@@ -99,6 +114,17 @@ class TestGroup {
     entries_.push_back(out.to_write());
   }
   MessageToWrite records_of(const TestMessages& messages, std::int64_t now_us) {
+    if (messages.batch) {
+      const auto count = static_cast<std::uint32_t>(messages.texts.size());
+      const auto ids = AppendIds::of_batch(message_uuid(messages.pid, messages.base), count);
+      return {messages.log,
+              messages.pid,
+              messages.base,
+              count,
+              now_us,
+              keep({ids.data(), ids.size()}),
+              keep(batch_section(messages.texts, *messages.batch))};
+    }
     Bytes hashes, frames;
     for (std::size_t i = 0; i < messages.texts.size(); ++i) {
       const std::string id = "t" + std::to_string(messages.base + i);

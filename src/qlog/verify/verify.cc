@@ -626,17 +626,11 @@ Result<VerifySummary> verify_logs(const VerifyInput& input, RecordReader& reader
 }
 
 Status check_content(const Record& record) {
-  BytesView payload = record.payload();
-  Result<Bytes> raw;
-  if (record.compressed) {
-    raw = decompress_payload(payload);
-    if (!raw) return raw.error();
-    payload = *raw;
-  }
-  const auto frames = decode_frames(payload, record.count);
-  if (!frames) return frames.error();
-  for (std::size_t i = 0; i < frames->size(); ++i) {
-    const MessageFrame& frame = (*frames)[i];
+  // The ids and payloads of a batch are derived, so none needs to be made.
+  const auto decoded = decode_messages(record, {.end = record.batch ? 0 : record.count});
+  if (!decoded) return decoded.error();
+  for (std::size_t i = 0; i < decoded->frames.size(); ++i) {
+    const MessageFrame& frame = decoded->frames[i];
     if (xxh3_128(frame.transaction_id).view() != record.hashes().substr(i * 16, 16))
       return Error{Errc::corrupt,
                    fmt::format("hash {} of {} does not match its transaction id", i, record.count)};

@@ -140,8 +140,8 @@ Status QueueLogsImpl::check_group(std::span<const EntryToWrite> group) const {
     for (const auto& message : entry.messages) {
       INVARIANT(std::ranges::binary_search(entry.touched, message.log),
                 "entry {}: log {} is not in its touched list", index, message.log.value);
-      INVARIANT(message.hashes.size() == std::size_t{16} * message.count,
-                "entry {}: {} bytes of hashes for {}", index, message.hashes.size(), message.count);
+      INVARIANT(AppendIds{message.hashes}.has_count(message.count), "entry {}: {} bytes of hashes for {}",
+                index, message.hashes.size(), message.count);
       if (record_bytes(message) - sizeof(std::uint32_t) > kRecordBytesMax)
         return too_long(entry.index, "message", record_bytes(message));
     }
@@ -208,7 +208,8 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
                       .base_offset = message.base_offset,
                       .count = message.count,
                       .created_at = message.created_at,
-                      .body = {}};
+                      .body = {},
+                      .batch = AppendIds{message.hashes}.is_batch()};
   batch.index.push_back(index_record_of(record, batch.bytes.size(), record_bytes(message)));
   append_record(batch.bytes, record, message.hashes, message.payload);
 }

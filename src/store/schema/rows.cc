@@ -66,6 +66,12 @@ void row_layout(auto& io, Is<QueueRow> auto& row) {
   io.require(version == row.version());
 }
 
+void row_layout(auto& io, Is<StagedRow> auto& row) {
+  std::uint8_t version = row.version();
+  io(version, row);
+  io.require(version == row.version());
+}
+
 void row_layout(auto& io, Is<GroupRow> auto& row) {
   constexpr std::size_t kFieldsOfVersion1 = 11;
   std::uint8_t version = row.version();
@@ -248,12 +254,15 @@ void row_layout(Io& io, Row& row) {
 }
 
 void row_layout(auto& io, Is<AppendRowView> auto& row) {
-  io.constant(kCompactVersion);
+  constexpr std::uint8_t kBatchVersion = 3;
+  std::uint8_t version = AppendIds{row.hashes}.is_batch() ? kBatchVersion : kCompactVersion;
+  io(version);
+  io.require(version == kCompactVersion || version == kBatchVersion);
   as_varint(io, row.end);
   io(row.created_at);
   auto count = static_cast<std::uint32_t>(row.count());
-  as_varint(io, count);
-  io.raw(row.hashes, count * sizeof(Hash128));
+  if (version != kBatchVersion) as_varint(io, count);
+  io.raw(row.hashes, version == kBatchVersion ? AppendIds::kBatchBytes : count * sizeof(Hash128));
   std::uint64_t bytes_plus_one = row.retained_bytes ? std::uint64_t{*row.retained_bytes} + 1 : 0;
   as_varint(io, bytes_plus_one);
   io.require(bytes_plus_one <= std::uint64_t{UINT32_MAX} + 1);
@@ -263,13 +272,18 @@ void row_layout(auto& io, Is<AppendRowView> auto& row) {
 void row_layout(RowWriter& out, const AppendRow& row) {
   static_assert(sizeof(Hash128) == 16);
   const BytesView raw(reinterpret_cast<const char*>(row.hashes.data()), row.hashes.size() * sizeof(Hash128));
-  const AppendRowView view{row.end, row.created_at, raw, row.retained_bytes};
+  const AppendRowView view{row.end, row.created_at, row.batch_ids.empty() ? raw : BytesView(row.batch_ids),
+                           row.retained_bytes};
   row_layout(out, view);
 }
 void row_layout(RowReader& in, AppendRow& row) {
   AppendRowView view;
   row_layout(in, view);
   row = {view.end, view.created_at, {}, view.retained_bytes};
+  if (AppendIds{view.hashes}.is_batch()) {
+    row.batch_ids = view.hashes;
+    return;
+  }
   row.hashes.reserve(view.count());
   for (std::size_t i = 0; i < view.count(); ++i) row.hashes.push_back(view.hash(i));
 }
@@ -402,14 +416,13 @@ std::uint8_t CursorRow::version() const {
   append_row(out, *this);
 }
 
-Hash128 AppendRowView::hash(std::size_t index) const {
-  INVARIANT(index < count(), "hash {} of {}", index, count());
-  Hash128 out;
-  std::memcpy(out.canonical.data(), hashes.data() + index * 16, 16);
-  return out;
-}
 [[gnu::flatten]] void AppendRowView::append_to(Bytes& out) const {
   append_row(out, *this);
+}
+
+std::uint8_t StagedRow::version() const {
+  const auto is_batch = [](const StagedAppend& append) { return AppendIds{append.hashes}.is_batch(); };
+  return std::ranges::any_of(appends, is_batch) ? 2 : 1;
 }
 
 std::optional<std::string_view> TopicRow::config(std::string_view name) const {

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/append_ids.h"
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/ids.h"
@@ -278,21 +279,22 @@ struct AppendRow {
   std::int64_t created_at = 0;
   std::vector<Hash128> hashes;  // transaction id hashes in offset order
   std::optional<std::uint32_t> retained_bytes;
+  Bytes batch_ids = {};  // version 3: the AppendIds of a stored batch, which has no `hashes`
 
   bool operator==(const AppendRow&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(AppendRow, (), (end, created_at, hashes, retained_bytes))
+BOOST_DESCRIBE_STRUCT(AppendRow, (), (end, created_at, hashes, retained_bytes, batch_ids))
 
 // A zero-copy view of an AppendRow. Borrows from the encoded row, and decodes without allocating.
 struct AppendRowView {
   static constexpr std::string_view kRowName = AppendRow::kRowName;
   std::int64_t end = 0;
   std::int64_t created_at = 0;
-  BytesView hashes;  // 16 bytes each
+  BytesView hashes;  // see AppendIds
   std::optional<std::uint32_t> retained_bytes;
 
-  std::size_t count() const { return hashes.size() / 16; }
-  Hash128 hash(std::size_t index) const;  // index < count()
+  std::size_t count() const { return AppendIds{hashes}.count(); }
+  Hash128 hash(std::size_t index) const { return AppendIds{hashes}.hash_at(index); }  // index < count()
   void append_to(Bytes& out) const;
 };
 

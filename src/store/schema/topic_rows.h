@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/append_ids.h"
 #include "base/result.h"
 #include "base/shared_bytes.h"
 #include "store/schema/key_codec.h"
@@ -114,7 +115,7 @@ BOOST_DESCRIBE_STRUCT(StagedKey, (), (tenant, group, producer_id, number))
 // The messages for one partition, as the log will store them.
 struct StagedAppend {
   std::string partition;
-  SharedBytes hashes, frames;
+  SharedBytes hashes, frames;  // its AppendIds, and its payload section
   bool compressed = false;
   std::uint32_t raw_bytes = 0;
 };
@@ -135,6 +136,7 @@ struct StagedRow {
   std::vector<StagedAppend> appends = {};
   std::vector<StagedOffset> offsets = {};
 
+  std::uint8_t version() const;  // 2 if it has a stored batch
   bool valid() const { return !topic.empty(); }
 };
 BOOST_DESCRIBE_STRUCT(StagedRow, (), (topic, topic_id, appends, offsets))

@@ -187,6 +187,7 @@ std::vector<Kind> kinds() {
           kind("row-cursor-v5", sample_cursor_v5()),
           kind("row-cursor-v6", sample_cursor_v6()),
           kind("row-append", sample_append()),
+          kind("row-append-v3", AppendRow{11, 1'000, {}, 64, Bytes("0123456789abcdef\2\0\0\0", 20)}),
           kind("row-dead-letter", sample_dead_letter()),
           kind("row-dead-letter-v2", sample_dead_letter_v2()),
           kind("row-kv", sample_kv()),

@@ -247,6 +247,11 @@ class RandomWrite {
     const std::int64_t messages = 1 + below(below(4) == 0 ? 300 : 3);
     Bytes hashes(static_cast<std::size_t>(messages) * sizeof(Hash128), static_cast<char>(random_()));
     hashes.front() = static_cast<char>(random_());
+    if (below(3) == 0) {
+      const auto ids =
+          AppendIds::of_batch({{static_cast<std::uint8_t>(random_())}}, static_cast<std::uint32_t>(messages));
+      hashes.assign(ids.data(), ids.size());
+    }
     AppendView added{row.last_offset + 1, row.last_offset + messages, now_us_, {}, hashes};
     if (below(4) != 0) added.retained_bytes = 100;
     view_.add_append(pid, added);

@@ -8,7 +8,8 @@
 namespace queen::store::detail {
 
 // Appends with consecutive offsets. Their fixed-size heads follow this struct, and their hashes fill the
-// block from its end, so that offsets alone locate them.
+// block from its end, so that offsets alone locate them. Stored batches, whose ids have one size, get
+// blocks of their own.
 struct AppendChain::Block {
   static constexpr std::size_t kFullBytes = 4096;
   static constexpr std::uint32_t kUnknownBytes = UINT32_MAX;
@@ -19,17 +20,20 @@ struct AppendChain::Block {
 
   std::int64_t base;
   std::uint32_t capacity;  // bytes after this struct
-  std::uint32_t count;
+  std::uint16_t count;
+  bool batches;
 
   const char* data() const { return reinterpret_cast<const char*>(this + 1); }
   std::span<const Head> heads() const { return {reinterpret_cast<const Head*>(data()), count}; }
   std::int64_t base_of(std::size_t index) const { return index == 0 ? base : heads()[index - 1].end + 1; }
   std::int64_t end() const { return base_of(count) - 1; }
-  static std::size_t hash_bytes(std::int64_t first, std::int64_t last) {
-    return static_cast<std::size_t>(last - first + 1) * sizeof(Hash128);
+  // Of the first `appends` appends.
+  std::size_t hash_bytes(std::size_t appends) const {
+    return batches ? appends * AppendIds::kBatchBytes
+                   : static_cast<std::size_t>(base_of(appends) - base) * sizeof(Hash128);
   }
   std::size_t bytes_from(std::size_t index) const {
-    return (count - index) * sizeof(Head) + hash_bytes(base_of(index), end());
+    return (count - index) * sizeof(Head) + hash_bytes(count) - hash_bytes(index);
   }
   // Every append has a message, so the offset bounds the index from both sides. That spares consumers, who
   // read near the end, the cache misses of a whole search.
@@ -45,7 +49,8 @@ struct AppendChain::Block {
   StoredAppend at(std::size_t index) const {
     const Head& head = heads()[index];
     const std::int64_t first = base_of(index);
-    const BytesView hashes(data() + capacity - hash_bytes(base, head.end), hash_bytes(first, head.end));
+    const std::size_t through = hash_bytes(index + 1);
+    const BytesView hashes(data() + capacity - through, through - hash_bytes(index));
     StoredAppend out{{first, head.end, head.created_at, head.retained_bytes, hashes}, head.checksum};
     if (head.retained_bytes == kUnknownBytes) out.view.retained_bytes.reset();
     return out;
@@ -53,9 +58,10 @@ struct AppendChain::Block {
   void add(const StoredAppend& append) {
     const AppendView& view = append.view;
     char* const bytes = reinterpret_cast<char*>(this + 1);
+    batches = AppendIds{view.hashes}.is_batch();
     new (bytes + count++ * sizeof(Head))
         Head{view.end, view.created_at, view.retained_bytes.value_or(kUnknownBytes), append.checksum};
-    view.hashes.copy(bytes + capacity - hash_bytes(base, view.end), view.hashes.size());
+    view.hashes.copy(bytes + capacity - hash_bytes(count), view.hashes.size());
   }
 };
 
@@ -65,7 +71,7 @@ void AppendChain::FreeBlock::operator()(Block* block) const {
 
 AppendChain::BlockPtr AppendChain::make_block(std::int64_t base, std::size_t bytes) {
   return BlockPtr(new (::operator new(sizeof(Block) + bytes))
-                      Block{base, static_cast<std::uint32_t>(bytes), 0});
+                      Block{base, static_cast<std::uint32_t>(bytes), 0, false});
 }
 
 AppendChain::BlockPtr AppendChain::copy_block(const Block& block, std::size_t first, std::size_t free_bytes) {
@@ -100,7 +106,8 @@ void AppendChain::add(const StoredAppend& append) {
   const std::size_t used = last_ ? last_->bytes_from(0) : 0;
   if (!last_) {
     last_ = make_block(append.view.base, bytes);
-  } else if (used + bytes > Block::kFullBytes || append.view.base != last_->end() + 1) {
+  } else if (used + bytes > Block::kFullBytes || append.view.base != last_->end() + 1 ||
+             AppendIds{append.view.hashes}.is_batch() != last_->batches) {
     if (!earlier_) earlier_ = std::make_unique<std::vector<BlockPtr>>();
     earlier_->push_back(used < std::size_t{last_->capacity} / 8 * 7 ? copy_block(*last_, 0, 0)
                                                                     : std::move(last_));

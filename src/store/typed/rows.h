@@ -80,15 +80,13 @@ Partition partition_from(const PartitionRow& row, QueueId queue);
 struct AppendView {
   std::int64_t base = 0, end = 0;  // offsets, both inclusive
   std::int64_t created_at = 0;
-  std::optional<std::uint32_t> retained_bytes;  // of its frames, uncompressed
-  BytesView hashes;                             // of the transaction ids, 16 bytes each; borrowed
+  std::optional<std::uint32_t> retained_bytes;  // of its frames or stored batch, uncompressed
+  BytesView hashes;                             // see AppendIds; borrowed
 
   std::size_t count() const { return static_cast<std::size_t>(end - base + 1); }
   // `offset` is in [base, end].
   Hash128 hash_at(std::int64_t offset) const {
-    Hash128 out;
-    std::memcpy(out.canonical.data(), hashes.data() + (offset - base) * 16, 16);
-    return out;
+    return AppendIds{hashes}.hash_at(static_cast<std::size_t>(offset - base));
   }
 };
 BOOST_DESCRIBE_STRUCT(AppendView, (), (base, end, created_at, retained_bytes, hashes))

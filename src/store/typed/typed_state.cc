@@ -226,7 +226,7 @@ std::int64_t TypedRows::erase_cursor(PartitionSlot& slot, GroupSlot& owner) {
 
 std::int64_t TypedRows::add_append(PartitionSlot& slot, const StoredAppend& append) {
   const AppendView& view = append.view;
-  INVARIANT(view.hashes.size() == view.count() * sizeof(Hash128), "{} messages have {} bytes of hashes",
+  INVARIANT(AppendIds{view.hashes}.has_count(view.count()), "{} messages have {} bytes of hashes",
             view.count(), view.hashes.size());
   slot.appends.add(append);
   return resize(Keyspace::txns, 1, charged_bytes(view));

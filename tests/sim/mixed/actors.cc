@@ -125,7 +125,7 @@ Bytes produce_frame(const Turn& turn, const Ids& ids, const store::Producer& pro
     const Bytes payload = payload_of(id);
     writer.add(i++, 0, {.value = payload, .key = turn.where.partition});
   }
-  writer.finish();
+  writer.finish(any_compression(turn.rng()));
   kafka::ProduceRequest request{transaction, -1, 30'000};
   request.topic_data.push_back({turn.where.queue, {{kafka_partition(turn), records}}});
   return kafka::request_frame(request);
@@ -740,14 +740,22 @@ Task<std::string> drain_by_kafka(Turn turn) {
   if (code != kafka::Code::none) co_return fmt::format("error {}", static_cast<int>(code));
   const Bytes& records = response.responses[0].partitions[0].records;
   if (records.empty()) co_return "";
-  const kafka::RecordBatch batch = kafka::read_batch(records).value();
-  if (batch.base_offset != next)
-    turn.client.trace().violate("delivered in order", "offset {} instead of {}", batch.base_offset, next);
-  const auto decoded = kafka::read_records(batch, batch.records, [&](const MessageContent& content) {
-    model.read(turn.where, next++, content.value, began_us);
-    turn.count(MixedEvent::kafka_fetched);
-  });
-  if (!decoded) turn.client.trace().violate("payloads are as sent", "a malformed batch at offset {}", next);
+  for (ByteReader in(records); !in.done();) {
+    const kafka::RecordBatch batch = kafka::read_batch(record_batch::take_batch(in)).value();
+    // Only the first may begin earlier, if it was stored as it arrived.
+    const bool is_first = in.left() + record_batch::kHeaderBytes + batch.records.size() == records.size();
+    std::int64_t offset = batch.base_offset;
+    if (offset > next || offset + batch.count <= next || (offset < next && !is_first))
+      turn.client.trace().violate("delivered in order", "offset {} instead of {}", offset, next);
+    const auto decoded =
+        kafka::read_records(batch, uncompressed_records(batch), [&](const MessageContent& content) {
+          // The model checks those before `next` too: they must not have been removed.
+          model.read(turn.where, offset++, content.value, began_us);
+          turn.count(MixedEvent::kafka_fetched);
+        });
+    if (!decoded) turn.client.trace().violate("payloads are as sent", "a malformed batch at offset {}", next);
+    next = offset;
+  }
 
   begin_kafka_commit(turn, next);
   kafka::OffsetCommitRequest commit{kKafkaGroup};

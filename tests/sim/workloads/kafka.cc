@@ -88,7 +88,7 @@ class KafkaProducer {
       batch.records.push_back(
           &(model_.records[content.encode()] = {where, unit_, client_->endpoint(), number}));
     }
-    writer.finish();
+    writer.finish(any_compression(rng()));
     kafka::ProduceRequest request{name_, -1, 30'000};
     request.topic_data.push_back({topic, {{partition, records}}});
     batch.request = kafka::request_frame(request);

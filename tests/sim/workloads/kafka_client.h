@@ -1,10 +1,20 @@
 // The connection of a Kafka client: sends frames to the listener of a node, and retries as real clients do.
 #pragma once
 
+#include "kafka/protocol/record_batch.h"
 #include "sim/workloads/traffic.h"
 #include "support/kafka_frames.h"
 
 namespace queen::sim {
+
+inline kafka::Compression any_compression(Rng& rng) {
+  return static_cast<kafka::Compression>(rng.below(5));
+}
+
+inline Bytes uncompressed_records(const kafka::RecordBatch& batch) {
+  if (batch.compression == kafka::Compression::none) return Bytes(batch.records);
+  return compression::Decompressor().decompress(format_of(batch.compression), batch.records, {}).value();
+}
 
 // These return the error of a response to a request for one topic and partition.
 kafka::Code code_of(const auto& response) {

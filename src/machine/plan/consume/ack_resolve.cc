@@ -16,6 +16,8 @@ constexpr std::int64_t kDuplicateAckSecondsMin = 900;
 constexpr std::int64_t kDuplicateAckMessages = 65'536, kDuplicateAckLakeMessages = 1'024;
 // Limits the search on either side of the cursor. Far larger than any batch.
 constexpr std::int64_t kSearchMessagesMax = 1 << 20;
+// Deriving the hash of a message in a stored batch counts as searching this many.
+constexpr std::uint64_t kDerivedHashCost = 3;
 // The backward search widens in steps, because a duplicate nearly always repeats the latest ack.
 constexpr std::array<std::int64_t, 4> kSearchDepths = {1'024, 16'384, kDuplicateAckMessages,
                                                        kSearchMessagesMax};
@@ -27,9 +29,10 @@ void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t fro
   std::uint64_t searched = 0;
   for_each_append(
       cycle.view, target.command.cold, target.pid, from, to, [&](const store::AppendView& append) {
-        const auto known = static_cast<std::int64_t>(append.hashes.size() / 16);
+        const auto known = static_cast<std::int64_t>(AppendIds{append.hashes}.count());
+        const std::uint64_t cost = AppendIds{append.hashes}.is_batch() ? kDerivedHashCost : 1;
         const std::int64_t last = std::min({to, append.end, append.base + known - 1});
-        for (std::int64_t offset = std::max(from, append.base); offset <= last; ++offset, ++searched)
+        for (std::int64_t offset = std::max(from, append.base); offset <= last; ++offset, searched += cost)
           if (!visit(offset, append.hash_at(offset), append.created_at)) return false;
         return true;
       });
@@ -126,12 +129,11 @@ void resolve_duplicate_acks(const AckCommand& ack, const ColdRead& range, const 
   for (auto at = cold_data.at(range.pid, range.from); at != cold_data.appends.end(); ++at) {
     const auto& [key, append] = *at;
     if (wanted.empty() || key.pid != range.pid || key.base > range.to) break;
-    for (std::size_t i = 0; i + 16 <= append.hashes.size(); i += 16) {
-      const std::int64_t offset = key.base + static_cast<std::int64_t>(i / 16);
+    const AppendIds ids{append.hashes};
+    for (std::size_t i = 0; i < ids.count(); ++i) {
+      const std::int64_t offset = key.base + static_cast<std::int64_t>(i);
       if (offset < range.from || offset > range.to) continue;
-      Hash128 hash;
-      std::copy_n(append.hashes.data() + i, 16, reinterpret_cast<char*>(hash.canonical.data()));
-      const auto [first, last] = wanted.equal_range(hash);
+      const auto [first, last] = wanted.equal_range(ids.hash_at(i));
       for (auto found = first; found != last; ++found) {
         AckItemOutcome& item = outcome.items[found->second];
         item.success = item.noop = true;

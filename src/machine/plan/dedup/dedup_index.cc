@@ -33,8 +33,7 @@ bool holds(const IdQuery& query, std::int64_t offset, BytesView hash, std::int64
     low = store::first_offset_since(query.view, query.pid, query.partition, offset, query.since_us);
     return false;
   }
-  const auto at = static_cast<std::size_t>(offset - append->base);
-  return append->hashes.substr(at * kHashBytes, kHashBytes) == hash;
+  return append->hash_at(offset).view() == hash;
 }
 
 std::optional<std::uint64_t> search_rows(const IdQuery& query, BytesView hash) {
@@ -44,8 +43,9 @@ std::optional<std::uint64_t> search_rows(const IdQuery& query, BytesView hash) {
   std::optional<std::uint64_t> found;
   for_each_append(query.view, {}, query.pid, first, partition.last_offset,
                   [&](const store::AppendView& append) {
-                    for (std::size_t i = 0; !found && i * kHashBytes < append.hashes.size(); ++i)
-                      if (append.hashes.substr(i * kHashBytes, kHashBytes) == hash)
+                    const BytesView hashes = AppendIds{append.hashes}.deduplicated();
+                    for (std::size_t i = 0; !found && i * kHashBytes < hashes.size(); ++i)
+                      if (hashes.substr(i * kHashBytes, kHashBytes) == hash)
                         found = static_cast<std::uint64_t>(append.base) + i;
                     return !found;
                   });
@@ -91,8 +91,11 @@ bool DedupIndex::is_loaded(Pid pid) const {
 
 void DedupIndex::load(const IdQuery& query) {
   loaded_[query.pid.value / 64] |= std::uint64_t{1} << (query.pid.value % 64);
-  const auto messages =
-      static_cast<std::size_t>(query.partition.last_offset + 1 - query.partition.rows_start);
+  std::size_t messages = 0;
+  store::each_append(query.view, query.pid, 0, [&messages](const store::AppendView& append) {
+    messages += AppendIds{append.hashes}.deduplicated().size() / kHashBytes;
+    return true;
+  });
   if (messages >= shards_.size())
     for (Shard& shard : shards_) shard.reserve(shard.used + messages / shards_.size());
   store::each_append(query.view, query.pid, 0, [&](const store::AppendView& append) {
@@ -114,7 +117,7 @@ void DedupIndex::prepare(Pid pid, BytesView hashes) {
 }
 
 void DedupIndex::insert(Pid pid, std::uint64_t base_offset, BytesView hashes) {
-  prepare(pid, hashes);
+  prepare(pid, AppendIds{hashes}.deduplicated());
   for (std::size_t i = 0; i < fingerprints_.size(); ++i) {
     Shard& shard = shard_of(fingerprints_[i]);
     shard.reserve(++shard.used);
@@ -136,9 +139,10 @@ std::optional<std::uint64_t> DedupIndex::probe(const IdQuery& query, std::size_t
        at = at + 1 == shard.slots.size() ? 0 : at + 1) {
     if (shard.slots[at].fingerprint != fingerprint) continue;
     if (++repeats == kRepeatsMax) return search_rows(query, hash);
-    const std::int64_t offset = last - (static_cast<std::uint32_t>(last) - shard.slots[at].offset);
-    if (earliest && *earliest <= offset) continue;
-    if (holds(query, offset, hash, low)) earliest = offset;
+    // A slot has 32 bits of the offset, and the rows of stored batches can span more.
+    for (std::int64_t offset = last - (static_cast<std::uint32_t>(last) - shard.slots[at].offset);
+         offset >= low; offset -= 1LL << 32)
+      if (offset < earliest.value_or(INT64_MAX) && holds(query, offset, hash, low)) earliest = offset;
   }
   return earliest;
 }

@@ -33,9 +33,10 @@ class DedupIndex {
   void find(const IdQuery& query, FoundOffsets& offsets);
   // Starts loading the slot of the first hash into the cache.
   void prefetch(Pid pid, BytesView hashes) { prepare(pid, hashes.substr(0, sizeof(Hash128))); }
-  // Must be called for every planned append; otherwise find() misses duplicates.
+  // Must be called for every planned append; otherwise find() misses duplicates. It ignores stored batches.
   void appended(Pid pid, std::uint64_t base_offset, BytesView hashes);
   // The rows of this many messages are gone. Once a third of the slots are stale, the index is cleared.
+  // Messages of stored batches have no slots, so they only make that happen sooner.
   void removed(Pid pid, std::int64_t messages);
   void clear() { *this = {}; }
 

@@ -43,10 +43,10 @@ bool is_writable(const LogEntry& entry) {
     return false;
   const auto appends = machine::appends_of(entry.entry);
   const auto matches = [&](const machine::AppendRef& append, const qlog::MessageToWrite& message) {
+    const AppendIds ids{message.hashes};
     return append.pid == message.pid && append.base_offset == message.base_offset && message.count > 0 &&
-           message.base_offset <= std::uint64_t{INT64_MAX} - message.count &&
-           message.hashes.size() == message.count * machine::kHashBytes &&
-           std::ranges::binary_search(touched, message.log);
+           message.base_offset <= std::uint64_t{INT64_MAX} - message.count && ids.has_count(message.count) &&
+           !(ids.is_batch() && message.compressed) && std::ranges::binary_search(touched, message.log);
   };
   return appends && std::ranges::equal(*appends, entry.messages, matches);
 }

@@ -1,6 +1,5 @@
-#include "kafka/protocol/compression.h"
+#include "record_batch/compression.h"
 
-#include <fmt/format.h>
 #include <lz4frame.h>
 #include <snappy.h>
 #include <zlib.h>
@@ -8,17 +7,10 @@
 
 #include <memory>
 
-namespace queen::kafka {
+namespace queen::record_batch {
 namespace {
 
 constexpr int kGzipWindowBits = 16 + MAX_WBITS;
-
-compression::Format format_of(Compression codec) {
-  using compression::Format;
-  if (codec == Compression::gzip) return Format::gzip;
-  if (codec == Compression::snappy) return Format::snappy;
-  return codec == Compression::lz4 ? Format::lz4 : Format::zstd;
-}
 
 // Returns the size of the result, or SIZE_MAX if it does not fit.
 std::size_t compress_gzip(BytesView input, Bytes& out) {
@@ -35,7 +27,43 @@ std::size_t compress_gzip(BytesView input, Bytes& out) {
   return deflate(&stream, Z_FINISH) == Z_STREAM_END ? stream.total_out : SIZE_MAX;
 }
 
+// The Java client requires independent blocks and no dictionary, and takes an empty block for the end.
+bool is_portable_lz4(ByteReader in) {
+  constexpr unsigned kDictionary = 1, kContentSize = 8, kBlockChecksums = 0x10, kIndependent = 0x20;
+  if (in.le<std::uint32_t>() != LZ4F_MAGICNUMBER) return false;
+  const unsigned flags = in.le<std::uint8_t>();
+  if ((flags & (kIndependent | kDictionary)) != kIndependent) return false;
+  in.take((flags & kContentSize) != 0 ? 10 : 2);
+  while (const auto size = in.le<std::uint32_t>()) {
+    if ((size & INT32_MAX) == 0) return false;
+    in.take((size & INT32_MAX) + ((flags & kBlockChecksums) != 0 ? 4 : 0));
+  }
+  return in.ok();
+}
+
+// By default, libzstd refuses a window above 128 MiB (RFC 8878, 3.1.1.1).
+bool is_portable_zstd(ByteReader in) {
+  constexpr unsigned kSingleSegment = 0x20, kWindowDescriptorMax = (27 - 10) << 3;
+  return in.le<std::uint32_t>() == ZSTD_MAGICNUMBER &&
+         ((in.le<std::uint8_t>() & kSingleSegment) != 0 || in.le<std::uint8_t>() <= kWindowDescriptorMax);
+}
+
 }  // namespace
+
+compression::Format format_of(Compression codec) {
+  using compression::Format;
+  if (codec == Compression::gzip) return Format::gzip;
+  if (codec == Compression::snappy) return Format::snappy;
+  return codec == Compression::lz4 ? Format::lz4 : Format::zstd;
+}
+
+bool is_portable(Compression codec, BytesView input) {
+  constexpr BytesView kSnappyJavaHeader{"\x82SNAPPY\0\0\0\0\1\0\0\0\1", 16};
+  if (codec == Compression::lz4) return is_portable_lz4(ByteReader(input));
+  if (codec == Compression::zstd) return is_portable_zstd(ByteReader(input));
+  return codec != Compression::snappy || !input.starts_with("\x82SNAPPY") ||
+         input.starts_with(kSnappyJavaHeader);
+}
 
 std::optional<Bytes> compress(Compression compression, BytesView input) {
   Bytes out;
@@ -59,21 +87,4 @@ std::optional<Bytes> compress(Compression compression, BytesView input) {
   return out;
 }
 
-Reply<Bytes> decompress(compression::Decompressor& decompressor, Compression codec, BytesView input,
-                        std::size_t bytes_max, ReserveBytes reserve) {
-  if (codec == Compression::none) return Bytes(input);
-  Reply<void> reserved;
-  auto out = decompressor.decompress(format_of(codec), input, {bytes_max}, [&](std::size_t more) {
-    reserved = reserve(more);
-    return reserved ? Status() : Status(Error{Errc::busy, {}});
-  });
-  if (out) return *std::move(out);
-  if (!reserved) return reserved.error();
-  if (out.error().code == Errc::full)
-    return Failure{Code::message_too_large,
-                   fmt::format("the records have {}; send smaller batches", out.error().what)};
-  // The CRC has matched, so sending the batch again would not help.
-  return Failure{Code::invalid_record, "the records cannot be decompressed: " + out.error().what};
-}
-
-}  // namespace queen::kafka
+}  // namespace queen::record_batch
