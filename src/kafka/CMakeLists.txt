@@ -10,6 +10,7 @@ queen_add_module(kafka
   service.cc
   session.cc
   settings.cc
+  time_search.cc
   transactions.cc
   groups/assigned_group.cc
   groups/assignor.cc

@@ -10,6 +10,7 @@
 #include "broker/broker.h"
 #include "kafka/offset_commit_watch.h"
 #include "kafka/settings.h"
+#include "kafka/time_search.h"
 #include "qlog/format/compressor_pool.h"
 
 namespace queen::crypto {
@@ -34,6 +35,7 @@ struct Context {
   api::Deadlines deadlines{executor};
   OffsetCommitWatch offset_commits{deadlines};
   qlog::CompressorPool compressors{};
+  ScannedTimes scanned_times{};
   std::shared_ptr<NodeDirectory> nodes{};
   std::shared_ptr<Coordinator> coordinator{};  // use it only on `executor`
   FairPool* parsers = nullptr;                 // decodes large requests; may be null

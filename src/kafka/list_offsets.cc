@@ -1,6 +1,4 @@
 // ListOffsets and OffsetForLeaderEpoch.
-#include "base/message_content.h"
-#include "base/time_units.h"
 #include "kafka/partition_reads.h"
 
 namespace queen::kafka {
@@ -10,41 +8,26 @@ namespace {
 constexpr std::int64_t kLatestOffset = -1, kEarliestOffset = -2, kNewestRecord = -3,
                        kEarliestLocalOffset = -4;
 
-struct FoundOffset {
-  std::int64_t offset = -1, time_ms = -1;
-};
-
-// Times are log times, which never fall within a partition. Blocks on the disk.
-Task<Reply<FoundOffset>> find_offset(const Call& call, std::string topic, std::int32_t partition,
+// Blocks on the disk.
+Task<Reply<FoundOffset>> find_offset(Call& call, Turns& turns, std::string topic, std::int32_t partition,
                                      std::int64_t timestamp) {
-  broker::FetchEntry entry{
+  if (timestamp >= 0 || timestamp == kNewestRecord) {
+    const auto time_ms = timestamp >= 0 ? std::optional(timestamp) : std::nullopt;
+    const Reply<FoundOffset> found = co_await find_by_time(call, turns, std::move(topic), partition, time_ms);
+    co_return found && found->time_ms < 0 ? FoundOffset() : found;
+  }
+  const broker::FetchEntry entry{
       .queue = topic, .partition = std::to_string(partition), .bytes_max = 1, .bounds_only = true};
-  auto read = co_await read_partition(call, entry);
+  const auto read = co_await read_partition(call, entry);
   if (!read) co_return read.error();
-  if (timestamp == kLatestOffset) co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};
   if (timestamp == kEarliestLocalOffset) co_return FoundOffset{static_cast<std::int64_t>(read->log_start)};
   if (timestamp < kEarliestLocalOffset) co_return FoundOffset();
-  if (read->first_readable == read->high_watermark)
-    co_return FoundOffset{timestamp == kEarliestOffset ? static_cast<std::int64_t>(read->high_watermark)
-                                                       : -1};
-  if (timestamp == kNewestRecord) {
-    entry.offset = read->high_watermark - 1;
-    entry.bounds_only = false;
-    read = co_await read_partition(call, entry);
-    if (!read) co_return read.error();
-    if (read->messages.messages.empty()) co_return FoundOffset();
-    co_return FoundOffset{static_cast<std::int64_t>(entry.offset),
-                          read->messages.messages.front().ts_us / kMsUs};
-  }
-  const broker::OffsetEntry since{entry.queue, entry.partition,
-                                  std::clamp<std::int64_t>(timestamp, 0, kMessageTimestampMsMax) * kMsUs,
-                                  timestamp == kEarliestOffset};
+  if (timestamp == kLatestOffset || read->first_readable == read->high_watermark)
+    co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};
+  const broker::OffsetEntry since{entry.queue, entry.partition, 0, true};
   const auto found = co_await call.broker().queries().offsets(call.tenant, std::span(&since, 1));
   if (!found) co_return read_failure(call, found.error());
-  if (timestamp == kEarliestOffset)
-    co_return FoundOffset{static_cast<std::int64_t>(found->front().log_start)};
-  if (!found->front().offset) co_return FoundOffset();
-  co_return FoundOffset{static_cast<std::int64_t>(*found->front().offset), found->front().ts_us / kMsUs};
+  co_return FoundOffset{static_cast<std::int64_t>(found->front().log_start)};
 }
 
 Task<Reply<ListOffsetsResponse>> list_offsets(Call& call, const ListOffsetsRequest& request) {
@@ -62,7 +45,7 @@ Task<Reply<ListOffsetsResponse>> list_offsets(Call& call, const ListOffsetsReque
       Reply<FoundOffset> found =
           Failure{check_readable(topic, asked.partition_index, asked.current_leader_epoch)};
       if (found.error().code == Code::none) {
-        found = co_await find_offset(call, name, asked.partition_index, asked.timestamp);
+        found = co_await find_offset(call, turns, name, asked.partition_index, asked.timestamp);
       } else if (found.error().code == Code::invalid_topic_exception && asked.timestamp < 0) {
         found = FoundOffset{0};  // consumers retry this request forever, but report the error of their Fetch
       }
@@ -94,7 +77,7 @@ Task<Reply<OffsetForLeaderEpochResponse>> offset_for_leader_epoch(
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
       Reply<FoundOffset> end = Failure{check_readable(topic, asked.partition, asked.current_leader_epoch)};
       if (end.error().code == Code::none)
-        end = co_await find_offset(call, name, asked.partition, kLatestOffset);
+        end = co_await find_offset(call, turns, name, asked.partition, kLatestOffset);
       if (end) {
         results.add(call.memory, {Code::none, asked.partition, asked.leader_epoch, end->offset});
       } else {

@@ -52,6 +52,7 @@ queen_add_module(machine
   plan/planner.cc
   plan/prefetch.cc
   plan/producers.cc
+  plan/time_index.cc
   plan/tombstones.cc
   verify/check_state.cc)
 target_link_libraries(queen_machine
@@ -100,6 +101,7 @@ if(BUILD_TESTING)
     tests/seek_test.cc
     tests/streams_test.cc
     tests/tenant_purge_test.cc
+    tests/time_index_test.cc
     tests/timer_test.cc
     tests/tombstone_test.cc
     tests/trace_test.cc

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "machine/model/command_codec.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 namespace {
@@ -12,6 +13,16 @@ constexpr std::int64_t kInternalDeadlineUs = 30'000'000;  // for commands that h
 constexpr std::int64_t kQueryAfterUs = 500'000;
 constexpr std::int64_t kDrainWithoutLeaderUs = 2'000'000;
 constexpr std::int64_t kRouterStopUs = 1'000'000;
+
+machine::PushCommand* push_in(machine::Command& command) {
+  const auto of_body = [](auto& body) -> machine::PushCommand* {
+    if constexpr (requires { body.push.batches; }) return &body.push;
+    if constexpr (requires { body.copy.batches; }) return &body.copy;
+    return nullptr;
+  };
+  auto* push = std::get_if<machine::PushCommand>(&command.body);
+  return push != nullptr ? push : std::visit(of_body, command.body);
+}
 
 }  // namespace
 
@@ -90,6 +101,11 @@ void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit
 }
 
 void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId leader) {
+  // An older leader would refuse the command for a field that it does not know.
+  if (machine::PushCommand* push = push_in(*call.command))
+    for (machine::PushBatch& batch : push->batches)
+      if (batch.times && machine::detail::data_version(node_.store.read()) < machine::kKafkaStorageVersion)
+        batch.times.reset();
   Bytes message = encode_broker_message(header);
   machine::encode_command(message, *call.command);
   const bool sent = sequencer_.cluster()->send(leader, message);

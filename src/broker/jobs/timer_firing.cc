@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "base/hash.h"
+#include "base/message_content.h"
 #include "base/text.h"
 #include "broker/query/dead_letter_payload.h"
 #include "broker/query/state/erasure_reads.h"
@@ -103,6 +104,9 @@ class Step {
     auto& frame_ends = fire.push.batches[batch.index].frame_ends;
     const auto item = static_cast<std::uint32_t>(frame_ends.size());
     append(batch, row, message);
+    auto& times = fire.push.batches[batch.index].times;
+    if (row.encrypted) times.reset();
+    if (times) times->add(MessageContent::of(message).timestamp_ms);
     frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
     auto& timer = fire.timers.emplace_back();
     timer.queue = std::move(name.queue);
@@ -151,6 +155,7 @@ class Step {
       batch.queue = name.queue;
       batch.partition = partition;
       batch.encrypted = true;  // encryption was decided when the timer was scheduled
+      batch.times.emplace();
     }
     return at->second;
   }

@@ -47,7 +47,7 @@ struct LogOf {
                                 TraceDelete, ErasureSet, TimerUpsert, TimerDelete, TimerBackoff,
                                 StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
                                 EphemeralConfigSet, EphemeralConfigDelete, SequenceSet, TransactorSet,
-                                StagedInsert, MembershipSet, TenantPurge>);
+                                StagedInsert, TimeRangeSet, MembershipSet, TenantPurge>);
       return kSystemLog;
     }
   }
@@ -62,7 +62,8 @@ std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout&
   for (const auto& effect : entry.effects) {
     // These accompany appends, and must not cost them the sync of a second log.
     if (std::holds_alternative<machine::SequenceSet>(effect) ||
-        std::holds_alternative<machine::TransactorSet>(effect))
+        std::holds_alternative<machine::TransactorSet>(effect) ||
+        std::holds_alternative<machine::TimeRangeSet>(effect))
       continue;
     const LogId log = std::visit(log_of, effect);
     if (logs.empty() || logs.back() != log) logs.push_back(log);

@@ -3,8 +3,10 @@
 #include <bit>
 
 #include "base/hash.h"
+#include "base/message_content.h"
 #include "base/table_hash.h"
 #include "crypto/payload_cipher.h"
+#include "machine/model/topic.h"
 #include "qlog/format/stored_batch.h"
 
 namespace queen::broker {
@@ -129,6 +131,7 @@ class PushEncoder {
     batch.queue = std::move(queue);
     batch.partition = buffer.copy(layout.first->partition);
     batch.encrypted = layout.encrypted;
+    if (machine::partition_number(batch.partition)) batch.times.emplace();
     batch.frame_ends.reserve(layout.items);
     layout.hashes = buffer.rest().data();
     batch.hashes = buffer.take(layout.items * machine::kHashBytes);
@@ -138,6 +141,7 @@ class PushEncoder {
 
   void write(std::size_t index, const PushItemRef& place, machine::PushBatch& batch) {
     const Layout& layout = layouts_[place.batch];
+    if (batch.times) batch.times->add(MessageContent::of(items_[index].payload).timestamp_ms);
     if (!items_[index].transaction_id) id_text_ = place.id.text();
     qlog::MessageFrame frame = frame_of(index, layout);
     frame.message_id = place.id;
@@ -198,6 +202,7 @@ machine::PushCommand encode_stored_batch(const BatchToStore& given, const Encode
   qlog::write_stored_batch(buffer.rest(), given.batch, options.producer_sub, given.records_bytes,
                            given.time_ms_max);
   batch.frames = buffer.take(bytes);
+  batch.times = store::RecordTimes{given.time_ms_max};
   const auto raw_bytes = static_cast<std::uint32_t>(record_batch::kHeaderBytes + given.records_bytes);
   batch.stored = machine::StoredPayload{.bytes = batch.frames, .settled = true, .raw_bytes = raw_bytes};
   return out;

@@ -15,6 +15,7 @@ constexpr std::int64_t kWaitUsMin = 100 * kMsUs, kWaitUsMax = 30 * kSecondUs;
 struct Source {
   machine::PopCommand command;
   Compression compression;
+  std::int32_t partitions_to_search = 0;  // for the records at which a new group starts
   broker::PopResponse popped{};
   bool failed = false;
 
@@ -61,8 +62,10 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
     // A topic that is new to the group goes first, because its first pop decides where the group starts.
     const bool is_new = !reads.kind(share.group, topic->name);
     summary.needs_storage |= is_new;
-    out.insert(is_new ? out.begin() : out.end(),
-               Source{command, compression_of(*topic).value_or(Compression::none)});
+    const auto added = out.insert(is_new ? out.begin() : out.end(),
+                                  Source{command, compression_of(*topic).value_or(Compression::none)});
+    if (is_new && !topic->keyed && command.subscription.mode == machine::Subscription::Mode::timestamp)
+      added->partitions_to_search = topic->partitions;
   }
   const auto allowed = call.check_policy(summary);
   if (allowed) return out;
@@ -70,10 +73,30 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
   return {};
 }
 
+// `by_duration` goes by the time of records (KIP-1106), whereas a subscription goes by their log time.
+Task<Reply<void>> find_starts(Call& call, Source& source) {
+  machine::PopCommand& command = source.command;
+  Turns turns(call, Turns::On::readers);
+  for (std::int32_t partition = 0; partition < source.partitions_to_search; ++partition) {
+    if (const auto turn = co_await turns.next(); !turn) co_return turn;
+    const auto found =
+        co_await find_by_time(call, turns, command.queue, partition, command.subscription.from_us / kMsUs);
+    if (!found) co_return found.error();
+    command.starts.push_back(found->offset);
+  }
+  co_return {};
+}
+
 // Waits if `until_us` is set. Stops `done` once it has records.
 Task<void> pop(ShareCall& share, Source& source, std::stop_source done,
                std::optional<std::int64_t> until_us) {
-  const Call& call = share.call;
+  Call& call = share.call;
+  if (!until_us && source.partitions_to_search > 0) {
+    const Reply<void> found = co_await find_starts(call, source);
+    co_await resume_on(call.context.executor);
+    source.failed = !found;
+    if (!found) co_return fail(share, source.command.queue_uuid, found.error());
+  }
   machine::Command command = call.command(source.command);
   const std::int64_t deadline_us = until_us.value_or(command.deadline_mono_us);
   broker::PopClient client{.cancelled = done.get_token(), .consumer = consumer_of(call)};

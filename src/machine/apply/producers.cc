@@ -26,6 +26,18 @@ Status run(const EffectContext& context, const TopicSet& effect) {
   return {};
 }
 
+Status run(const EffectContext& context, const TimeRangeSet& effect) {
+  if (!context.view.partition(effect.pid)) return {};
+  std::vector<std::int64_t> replaced;
+  store::each_time_range(context.view, effect.pid, effect.range.end, [&](const store::TimeRange& range) {
+    if (range.first > effect.range.first) replaced.push_back(range.first);
+    return range.first > effect.range.first;
+  });
+  for (const std::int64_t first : replaced) store::kTimeIndex.erase(context.view, {effect.pid, -first});
+  context.put(store::kTimeIndex, {effect.pid, -effect.range.first}, effect.range);
+  return {};
+}
+
 Status run(const EffectContext& context, const SequenceSet& effect) {
   const auto old = replace_expiring(context, store::kSequences, effect.key, effect.row);
   return old ? Status() : old.error();

@@ -87,6 +87,7 @@ Status run(const EffectContext& context, const TopicSet& effect);
 Status run(const EffectContext& context, const SequenceSet& effect);
 Status run(const EffectContext& context, const TransactorSet& effect);
 Status run(const EffectContext& context, const StagedInsert& effect);
+Status run(const EffectContext& context, const TimeRangeSet& effect);
 Status run(const EffectContext& context, const MembershipSet& effect);
 Status run(const EffectContext& context, const TenantPurge& effect);
 

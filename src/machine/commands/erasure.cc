@@ -9,6 +9,7 @@
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/partition_start.h"
+#include "machine/plan/time_index.h"
 #include "wire/json.h"
 
 namespace queen::machine::detail {
@@ -74,7 +75,8 @@ class EraseStep {
                                        Step{Keyspace::dlq, &EraseStep::delete_dead_letters},
                                        Step{Keyspace::redriven, &EraseStep::delete_redriven},
                                        Step{Keyspace::traces, &EraseStep::delete_traces},
-                                       Step{Keyspace::streams_state, &EraseStep::delete_stream_state}};
+                                       Step{Keyspace::streams_state, &EraseStep::delete_stream_state},
+                                       Step{Keyspace::time_index, &EraseStep::delete_record_times}};
     static_assert(store::handles_all(kSteps, needs_erasing_step),
                   "a table with OnErase::removed has no step");
 
@@ -258,6 +260,8 @@ class EraseStep {
     if (erased > 0) rewrites.push_back({std::move(key), std::move(row)});
     return kCommandBytes + value->size();
   }
+
+  void delete_record_times() { forget_times(cycle_, *pid_, end_); }
 
   void delete_dead_letters() {
     std::vector<Effect> deletions;

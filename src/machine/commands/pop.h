@@ -52,18 +52,22 @@ struct PopCommand {
   // With `share`: a message that has been delivered this often, however each delivery ended, is claimed as
   // `exhausted`. 0 = no limit. Needs kKafkaStorageVersion.
   std::uint32_t delivery_limit = 0;
+  // If the pop registers the group: the offsets at which it starts in the partitions "0", "1" and so on.
+  std::vector<std::int64_t> starts = {};
 
   void check(CommandRules& rules) const {
     rules.cold_data(cold);
     rules.require(share || delivery_limit == 0, "only a share pop has a delivery limit");
   }
-  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + std::uint64_t{partitions_max}); }
+  std::uint64_t estimated_bytes() const {
+    return kCommandBytes * (1 + std::uint64_t{partitions_max} + starts.size());
+  }
   bool grows() const { return false; }
 };
 BOOST_DESCRIBE_STRUCT(PopCommand, (),
                       (queue, partition, labels, group, batch, partitions_max, lease_seconds,
                        commit_on_delivery, subscription, conflation, autopilot_batch, autopilot_partitions,
-                       lease_id, queue_uuid, group_uuid, cold, share, delivery_limit))
+                       lease_id, queue_uuid, group_uuid, cold, share, delivery_limit, starts))
 
 struct PopClaim {
   Pid pid;

@@ -10,6 +10,7 @@
 #include "base/table_hash.h"
 #include "machine/model/effects.h"
 #include "machine/plan/cycle.h"
+#include "machine/plan/time_index.h"
 #include "store/typed/lookups.h"
 
 namespace queen::machine {
@@ -175,6 +176,7 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
             offset - append.base_offset, kept);
   INVARIANT(append.hashes.size() == kept * kHashBytes, "{} bytes of hashes for {} messages",
             append.hashes.size(), kept);
+  index_times(cycle, append, target.batch.partition, *target.partition, target.batch.times);
   cycle.emit(std::move(append));
 }
 
@@ -248,6 +250,7 @@ std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store:
   append.payload_bytes = messages.payload.raw_bytes;
   append.payload = std::move(messages.payload);
   append.queue_id = queue.hash;
+  index_times(cycle, append, messages.partition, partition, messages.times);
   cycle.emit(std::move(append));
   return partition.last_offset + 1;
 }

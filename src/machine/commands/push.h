@@ -15,12 +15,14 @@ inline constexpr std::size_t kInlineBatchItems = 4;
 // In a ProduceCommand, which is never forwarded, it may be a stored batch: `hashes` then has that form of
 // AppendIds, `frames` and `stored` have the payload section, and `frame_ends` is empty.
 struct PushBatch {
+  static constexpr std::size_t kOriginalFields = 7;
   SharedBytes queue, partition;
   SharedBytes hashes;  // 16 bytes per item: xxh3_128 of its transactionId
   SharedBytes frames;  // message frames, concatenated
   SmallVector<std::uint32_t, kInlineBatchItems> frame_ends;  // end of each item's frame in `frames`
-  bool encrypted = false;               // payloads are encrypted if the queue requires it
-  std::optional<StoredPayload> stored;  // all frames in log form; used if no item is dropped
+  bool encrypted = false;                        // payloads are encrypted if the queue requires it
+  std::optional<StoredPayload> stored;           // all frames in log form; used if no item is dropped
+  std::optional<store::RecordTimes> times = {};  // for the time index; without it, lookups read the batch
   std::size_t items() const { return frame_ends.empty() ? AppendIds{hashes}.count() : frame_ends.size(); }
   // weight() is the size that is compared with PushCommand::batch_bytes_max.
   static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
@@ -29,7 +31,7 @@ struct PushBatch {
     return bytes + hashes.size() + items() * kItemWeight + kWeight;
   }
 };
-BOOST_DESCRIBE_STRUCT(PushBatch, (), (queue, partition, hashes, frames, frame_ends, encrypted, stored))
+BOOST_DESCRIBE_STRUCT(PushBatch, (), (queue, partition, hashes, frames, frame_ends, encrypted, stored, times))
 
 struct PushCommand {
   static constexpr std::size_t kCommandId = 0;

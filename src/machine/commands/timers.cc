@@ -130,6 +130,7 @@ class TimerFirePlanner {
     batch.queue = from.queue;
     batch.partition = from.partition;
     batch.encrypted = true;  // encryption was checked when the timer was scheduled
+    batch.times = from.times;
     std::uint32_t begin = 0;
     Bytes hashes, frames;
     for (std::size_t i = 0; i < selected.size(); ++i) {

@@ -52,6 +52,7 @@ BOOST_DESCRIBE_STRUCT(TopicSet, (), (tenant, queue, row))
 BOOST_DESCRIBE_STRUCT(SequenceSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(TransactorSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(StagedInsert, (), (key, row))
+BOOST_DESCRIBE_STRUCT(TimeRangeSet, (), (pid, range))
 BOOST_DESCRIBE_STRUCT(MembershipSet, (), (membership, data_version))
 BOOST_DESCRIBE_STRUCT(TenantPurge, (), (tenant, limit))
 

@@ -302,13 +302,20 @@ struct StagedInsert {
   store::StagedRow row;
 };
 
+// Replaces the ranges that begin within this one. Ignored if the partition does not exist.
+struct TimeRangeSet {
+  static constexpr EffectKind kKind{56, {kKafkaStorageVersion}};
+  Pid pid;
+  store::TimeRange range;
+};
+
 using Effect = std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate,
                             PartitionDelete, Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark,
                             KvPut, KvDelete, GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert,
                             TimerDelete, TimerBackoff, StreamsQueryUpsert, StreamsStatePut,
                             StreamsStateDelete, FlagSet, QuotaSet, EphemeralConfigSet, EphemeralConfigDelete,
                             MembershipSet, TenantPurge, RedriveSet, RedrivenInsert, RedrivenDelete, TopicSet,
-                            SequenceSet, TransactorSet, StagedInsert, TraceDelete, ErasureSet>;
+                            SequenceSet, TransactorSet, StagedInsert, TraceDelete, ErasureSet, TimeRangeSet>;
 
 // Returns the id of the effect's kind.
 std::uint16_t kind_of(const Effect& effect);

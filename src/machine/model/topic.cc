@@ -176,10 +176,15 @@ std::optional<RequestError> check_partition_is_entity(const store::View& view, s
                   queue, partition)};
 }
 
+std::optional<std::int32_t> partition_number(std::string_view name) {
+  const auto number = name.size() <= 5 ? to_number<std::uint16_t>(name) : std::nullopt;
+  if (!number || *number >= kTopicPartitionsMax || name != std::to_string(*number)) return std::nullopt;
+  return *number;
+}
+
 bool is_numbered_partition(const store::View& view, const store::Queue& queue, Pid pid) {
-  const std::string_view name = view.partition_name(pid);
-  const auto number = to_number<std::uint16_t>(name);
-  if (!number || name != std::to_string(*number)) return false;
+  const auto number = partition_number(view.partition_name(pid));
+  if (!number) return false;
   if (const auto row = topic_row(view, queue)) return !row->keyed && *number < row->partitions;
   bool committed = false;
   view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow&) {

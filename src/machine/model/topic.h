@@ -17,6 +17,9 @@ inline constexpr std::string_view kPartitioningConfig = "queen.partitioning",
 // Clients expect this topic. It is always empty, because offsets are cursors, and it is not a queue.
 inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";
 
+// Holds the log time from which on the appends to numbered partitions are in the time index, as an i64 row.
+inline constexpr std::string_view kTimeIndexFlag = "time_index";
+
 // Every queue with a valid topic name is a topic. Until a Kafka client creates it, alters it or produces to
 // it, it is not declared: it is then numbered, up to the highest of its partitions "0" to "63" and those that
 // follow without a gap.
@@ -38,6 +41,8 @@ struct Topic : store::TopicRow {
 // Kafka's rule: 1 to 249 of A-Z a-z 0-9 . _ -, other than ".", ".." and kOffsetsTopic.
 bool is_topic_name(std::string_view name);
 std::optional<Topic> find_topic(const store::View& view, std::string_view tenant, std::string_view name);
+// Returns the number that a partition of this name has if its queue is a numbered topic.
+std::optional<std::int32_t> partition_number(std::string_view name);
 // Returns whether the partition is one of the numbers of a declared topic, or has an offset of a Kafka group.
 // Its offsets must then never restart.
 bool is_numbered_partition(const store::View& view, const store::Queue& queue, Pid pid);

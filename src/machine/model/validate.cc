@@ -164,6 +164,7 @@ struct WellFormedCheck {
     return non_empty(effect.key.tenant, effect.row.topic) &&
            (effect.key.group.empty() ? effect.row.offsets.empty() : effect.row.appends.empty());
   }
+  bool operator()(const TimeRangeSet& effect) const { return effect.pid.value != 0 && effect.range.valid(); }
   bool operator()(const MembershipSet& effect) const {
     return !effect.membership.empty() && effect.data_version > 0;
   }

@@ -90,6 +90,7 @@ struct NewMessages {
   std::string_view partition;
   SharedBytes hashes;
   StoredPayload payload;
+  std::optional<store::RecordTimes> times = {};
 };
 // Returns all frames of the batch, in log form if it has that.
 StoredPayload stored_payload(const PushBatch& batch);

@@ -4,6 +4,7 @@
 
 #include "machine/model/mirrors.h"
 #include "machine/plan/consume/appends.h"
+#include "machine/plan/time_index.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -84,6 +85,7 @@ bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
     return false;
   cycle.dedup.removed(pid, mark.rows_start - old.rows_start);
   cycle.emit(mark);
+  if (mark.log_start > old.log_start) trim_time_index(cycle, pid, old.log_start);
   return true;
 }
 

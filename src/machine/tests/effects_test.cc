@@ -101,6 +101,14 @@ TEST(EntryCodec, EncodesAStoredBatchExactlyAsGolden) {
   for (const Effect& effect : entry.effects) EXPECT_EQ(data_version_of(effect), kKafkaStorageVersion);
 }
 
+TEST(EntryCodec, EncodesATimeRangeExactlyAsGolden) {
+  Entry entry;
+  entry.effects = {TimeRangeSet{Pid{1}, {2, 3, 4, 5}}};
+  entry.commands = {{numbered_uuid(1), 0, 1}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_time_range.hex"));
+  EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));
+}
+
 TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
   const store::ErasureRow row{
       "p", 1, 2, 3, 4, {5, 6, 7, 8, 9}, true, {store::LakeErasureState::erased, 10, 11}, 12};

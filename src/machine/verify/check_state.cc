@@ -59,6 +59,7 @@ class StateCheck {
     each(store::kCursors, &StateCheck::cursor);
     each(store::kRedriven, &StateCheck::redriven);
     each(store::kErasures, &StateCheck::erasure);
+    each(store::kTimeIndex, &StateCheck::time_range);
     producers();
     append_rows();
     each(store::kDlq, &StateCheck::dead_letter);
@@ -145,6 +146,12 @@ class StateCheck {
       owner.read(queue.queue);
       expect(store::kQueues.contains(view_, queue), "its queue does not exist");
     });
+  }
+
+  void time_range(const store::TimeRangeKey& key, const store::TimeRange& range) {
+    const auto partition = view_.partition(key.pid);
+    expect(key.negated_first == -range.first, "it begins at another offset than its key");
+    expect(!partition || range.end <= partition->last_offset + 1, "it ends after its partition");
   }
 
   void term_starts() {

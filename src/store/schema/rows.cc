@@ -358,6 +358,7 @@ template struct RowCodec<TraceRow>;
 template struct RowCodec<QuotaRow>;
 template struct RowCodec<GarbageRow>;
 template struct RowCodec<TopicRow>;
+template struct RowCodec<TimeRange>;
 template struct RowCodec<SequenceRow>;
 template struct RowCodec<TransactorRow>;
 template struct RowCodec<StagedRow>;

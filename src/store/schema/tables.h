@@ -55,13 +55,20 @@ inline constexpr Table<ProducerExpiryKey, EmptyRow> kProducerExpiry{Keyspace::pr
                                                                     OnErase::follows};
 inline constexpr Table<ErasureKey, ErasureRow> kErasures{Keyspace::erasures, Owner::tenant,
                                                          OnErase::reported};
+inline constexpr Table<TimeRangeKey, TimeRange> kTimeIndex{Keyspace::time_index, Owner::partition,
+                                                           OnErase::removed};
 
 // In the order of their numbers, which is also the order in which apply deletes their rows.
 inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kTxns, kDlq, kDlqByPos, kKv, kKvExpiry,
                            kTimers, kTimersDue, kCounters, kStreamsQueries, kStreamsState, kFlags, kQuotas,
                            kEphConfig, kTraces, kTraceNames, kTraceExpiry, kGarbage, kRedrives, kRedriven,
-                           kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures>
+                           kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures, kTimeIndex>
     kTables{};
+
+// Visits the partition's ranges that begin below the offset `end`, newest first, until `visit` returns false.
+void each_time_range(const View& view, Pid pid, std::int64_t end, const auto& visit) {
+  kTimeIndex.each(view, kTimeIndex.prefix(pid), kTimeIndex.key(pid, 1 - end), visit);
+}
 
 // Returns whether `handled`, a list of anything with a member `keyspace`, has each table for
 // which `needs` is true. For a static_assert beside code that treats those tables one by one.

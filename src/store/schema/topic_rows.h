@@ -2,6 +2,7 @@
 // They are encoded and decoded as those of keys.h and rows.h are. Times are microseconds since the epoch.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -35,6 +36,43 @@ struct TopicRow {
   bool valid() const { return partitions > 0; }
 };
 BOOST_DESCRIBE_STRUCT(TopicRow, (), (keyed, partitions, configs))
+
+// The timestamps of the records of an append, in ms since the epoch.
+struct RecordTimes {
+  std::int64_t max_ms = -1;  // -1 if no record has one
+  bool untimed = false;      // a record has none
+
+  void add(std::optional<std::int64_t> timestamp_ms) {
+    max_ms = std::max(max_ms, timestamp_ms.value_or(-1));
+    untimed = untimed || !timestamp_ms;
+  }
+  bool operator==(const RecordTimes&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(RecordTimes, (), (max_ms, untimed))
+
+// Consecutive offsets of a numbered partition, and a bound on the times of their records.
+struct TimeRange {
+  static constexpr std::string_view kRowName = "time range";
+  static constexpr std::int64_t kUnknown = INT64_MAX;
+  std::int64_t first = 0, end = 0;  // `end` is exclusive
+  std::int64_t max_ms = kUnknown;   // no record is later
+  std::uint64_t bytes = 0;          // about the size of the records
+
+  // `earlier` ends at `first`.
+  void prepend(const TimeRange& earlier) {
+    *this = {earlier.first, end, std::max(max_ms, earlier.max_ms), bytes + earlier.bytes};
+  }
+  bool operator==(const TimeRange&) const = default;
+  bool valid() const { return first >= 0 && first < end; }
+};
+BOOST_DESCRIBE_STRUCT(TimeRange, (), (first, end, max_ms, bytes))
+
+// Scans only go forward, and each append needs the newest range.
+struct TimeRangeKey {
+  Pid pid;
+  std::int64_t negated_first = 0;
+};
+BOOST_DESCRIBE_STRUCT(TimeRangeKey, (), (pid, negated_first))
 
 struct Producer {
   std::int64_t id = -1;  // negative = none

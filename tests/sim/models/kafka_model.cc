@@ -8,6 +8,28 @@ namespace {
 
 using FoundRecords = std::set<const KafkaModel::Record*>;
 
+using RecordsByOffset = std::map<std::int64_t, const KafkaModel::Record*>;
+
+// `records` lacks those that were deleted without having been acknowledged.
+void check_lookup(const KafkaModel::Lookup& lookup, const RecordsByOffset& records, Trace& trace) {
+  const bool highest = lookup.wanted_ms == KafkaModel::Lookup::kMaxTimestamp;
+  const auto found = records.find(lookup.offset);
+  bool right = lookup.offset < 0 || (lookup.offset >= lookup.start.min && lookup.time_ms >= lookup.wanted_ms);
+  if (lookup.offset >= lookup.start.max) right = right && found != records.end();
+  if (found != records.end()) right = right && found->second->time_ms == lookup.time_ms;
+  for (const auto& [offset, record] : records) {
+    if (offset < lookup.start.max) continue;
+    const bool existed = offset < lookup.end_min;
+    if (lookup.offset < 0 ? existed : offset < lookup.offset)
+      right = right && record->time_ms < (highest ? lookup.time_ms : lookup.wanted_ms);
+    if (highest && existed) right = right && record->time_ms <= lookup.time_ms;
+  }
+  if (!right)
+    trace.violate("ListOffsets goes by the time of records", "{}/{} at {}: offset {} with time {}",
+                  lookup.where.queue, lookup.where.partition, lookup.wanted_ms, lookup.offset,
+                  lookup.time_ms);
+}
+
 void check_kafka_log(const KafkaModel& model, const PartitionName& where, const PartitionRead& log,
                      FoundRecords& found, Trace& trace) {
   const KafkaModel::Start& start = model.partitions.at(where);
@@ -15,6 +37,10 @@ void check_kafka_log(const KafkaModel& model, const PartitionName& where, const 
     trace.violate("DeleteRecords is exact", "{}/{} starts at {}", where.queue, where.partition,
                   log.log_start);
   std::map<std::uint32_t, std::size_t> last;  // by producer
+  std::map<std::size_t, std::int64_t> told;   // by unit
+  RecordsByOffset by_offset;
+  for (const auto& [payload, record] : model.records)
+    if (record.where == where && record.offset >= 0) by_offset[record.offset] = &record;
   for (const LogRecord& stored : log.records) {
     const std::string at = fmt::format("{}/{} offset {}", where.queue, where.partition, stored.offset);
     const auto known = model.records.find(stored.payload);
@@ -26,7 +52,15 @@ void check_kafka_log(const KafkaModel& model, const PartitionName& where, const 
       return trace.violate("records are stored in order", "{}", at);
     if (record.offset >= 0 && std::cmp_not_equal(record.offset, stored.offset))
       return trace.violate("Produce returns the offset", "{}, not {}", at, record.offset);
+    const std::int64_t before =
+        std::exchange(told.try_emplace(record.unit, -1).first->second, record.offset_min);
+    if (std::cmp_greater(record.offset_min, stored.offset) || (before >= 0 && before >= record.offset_min))
+      return trace.violate("a transaction's offsets are rising lower bounds", "{} was {}", at,
+                           record.offset_min);
+    by_offset[static_cast<std::int64_t>(stored.offset)] = &record;
   }
+  for (const KafkaModel::Lookup& lookup : model.lookups)
+    if (lookup.where == where) check_lookup(lookup, by_offset, trace);
 }
 
 std::int64_t committed_offset(SimNode& node, const std::string& group) {

@@ -81,12 +81,12 @@ class KafkaProducer {
       const std::string key = fmt::format("k{}-{}", partition, rng().below(3));
       MessageContent content = MessageContent::of(payload);
       content.key = key;
-      content.timestamp_ms = static_cast<std::int64_t>(number);
+      content.timestamp_ms = static_cast<std::int64_t>(number) + rng().between(0, 20);
       writer.add(i, 0, content);
       const PartitionName where{topic, topic == "keyed" ? key : std::to_string(partition)};
       model_.partitions[where];
-      batch.records.push_back(
-          &(model_.records[content.encode()] = {where, unit_, client_->endpoint(), number}));
+      batch.records.push_back(&(model_.records[content.encode()] = {where, unit_, client_->endpoint(), number,
+                                                                    *content.timestamp_ms}));
     }
     writer.finish(any_compression(rng()));
     kafka::ProduceRequest request{name_, -1, 30'000};
@@ -118,14 +118,29 @@ class KafkaProducer {
       }
     }
     if (last.where.queue == kTrimmedTopic) co_await delete_before(last);
+    if (last.where.queue != "keyed" && rng().chance(50)) co_await look_up(last);
     co_return true;
   }
 
   void acknowledge(const Batch& batch, std::int64_t offset) {
-    if (name_) return;
-    model_.units[batch.records[0]->unit].fate = Fate::stored;
+    if (!name_) model_.units[batch.records[0]->unit].fate = Fate::stored;
     for (KafkaModel::Record* record : batch.records)
-      if (offset >= 0) record->offset = offset++;
+      if (offset >= 0) (name_ ? record->offset_min : record->offset) = offset++;
+  }
+
+  Task<void> look_up(const KafkaModel::Record& record) {
+    const std::int64_t wanted_ms = rng().chance(30)
+                                       ? KafkaModel::Lookup::kMaxTimestamp
+                                       : std::max<std::int64_t>(record.time_ms + rng().between(-30, 10), 0);
+    const KafkaModel::Start& start = model_.partitions[record.where];
+    const std::int64_t start_min = start.min;
+    kafka::ListOffsetsRequest request;
+    request.topics.push_back({record.where.queue, {{std::stoi(record.where.partition), -1, wanted_ms}}});
+    const auto response = co_await connection_.ask(request);
+    if (!succeeded(code_of(response), Code::none)) co_return;
+    const auto& found = response.topics[0].partitions[0];
+    model_.lookups.push_back(
+        {record.where, wanted_ms, record.offset + 1, {start_min, start.max}, found.offset, found.timestamp});
   }
 
   Task<void> delete_before(const KafkaModel::Record& record) {

@@ -35,6 +35,9 @@ inline kafka::Code code_of(const kafka::IncrementalAlterConfigsResponse& respons
 inline kafka::Code code_of(const kafka::DeleteRecordsResponse& response) {
   return response.topics.at(0).partitions.at(0).error_code;
 }
+inline kafka::Code code_of(const kafka::ListOffsetsResponse& response) {
+  return response.topics.at(0).partitions.at(0).error_code;
+}
 inline kafka::Code code_of(const kafka::OffsetCommitResponse& response) {
   return response.topics.at(0).partitions.at(0).error_code;
 }

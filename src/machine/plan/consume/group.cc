@@ -30,6 +30,16 @@ void resolve_names(const View& view, PopTarget& target) {
 bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row) {
   if (!register_group(cycle, {target.queue->tenant, target.queue->name, target.pop.group, row})) return false;
   resolve_names(cycle.view, target);
+  const std::vector<std::int64_t>& starts = target.pop.starts;
+  if (!starts.empty() && cycle.reject(cycle.budget->reserve_cursors(starts.size()))) return false;
+  for (std::size_t number = 0; number < starts.size(); ++number) {
+    const auto pid = cycle.view.find_partition(target.queue->id, std::to_string(number));
+    if (!pid || cycle.view.cursor(*pid, target.group_id())) continue;
+    const store::Partition partition = cycle.view.partition(*pid).value();
+    const std::int64_t start = std::clamp(starts[number], store::first_readable(*target.queue, partition),
+                                          partition.last_offset + 1);
+    cycle.emit(target.set_cursor(*pid, moved_to(std::nullopt, start - 1, cycle.now)));
+  }
   return true;
 }
 

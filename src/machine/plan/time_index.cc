@@ -1,0 +1,94 @@
+#include "machine/plan/time_index.h"
+
+#include <algorithm>
+
+#include "machine/model/topic.h"
+
+namespace queen::machine::detail {
+namespace {
+
+// A range ends once it has this size, so a lookup reads about that much.
+constexpr std::uint64_t kTimeRangeBytes = 1 << 20;
+// Records without a timestamp need no row. A few of them join one all the same, with this assumed size, or
+// alternating writers would make a row for each append.
+constexpr std::uint64_t kUntimedRecordBytes = 1 << 10;
+// The lake and a compacted base outlast any retention, so below the start each range may grow to this
+// fraction of all.
+constexpr std::uint64_t kHistoryRanges = 1024;
+
+std::optional<store::TimeRange> last_range_below(const View& view, Pid pid, std::int64_t end) {
+  std::optional<store::TimeRange> found;
+  store::each_time_range(view, pid, end, [&](const store::TimeRange& range) {
+    found = range;
+    return false;
+  });
+  return found;
+}
+
+std::optional<Topic> topic_of(const View& view, Pid pid) {
+  const store::Queue& queue = *view.queue(view.partition(pid).value().queue);
+  return find_topic(view, queue.tenant, queue.name);
+}
+
+}  // namespace
+
+void index_times(Cycle& cycle, const Append& append, std::string_view name, const store::Partition& before,
+                 const std::optional<store::RecordTimes>& times) {
+  if (!partition_number(name)) return;
+  if (!store::kFlags.contains(cycle.view, kTimeIndexFlag)) {
+    if (data_version(cycle.view) < kKafkaStorageVersion) return;
+    cycle.emit(FlagSet{std::string(kTimeIndexFlag), store::encode_i64_row(cycle.now)});
+  }
+  if (times && times->max_ms < 0) return;
+  const auto base = static_cast<std::int64_t>(append.base_offset);
+  store::TimeRange range{base, base + append.count, times ? times->max_ms : store::TimeRange::kUnknown,
+                         append.payload_bytes};
+  if (times && times->untimed) range.max_ms = std::max(range.max_ms, append.created_at / kMsUs);
+  if (const auto last = last_range_below(cycle.view, append.pid, base)) {
+    const std::uint64_t untimed = static_cast<std::uint64_t>(base - last->end) * kUntimedRecordBytes;
+    if (untimed > 0 && untimed < kTimeRangeBytes)
+      range.prepend({last->end, base, before.last_created_at / kMsUs, untimed});
+    if (last->bytes + untimed < kTimeRangeBytes) range.prepend(*last);
+  } else if (const auto topic = topic_of(cycle.view, append.pid); !topic || topic->keyed) {
+    return;
+  }
+  cycle.emit(TimeRangeSet{append.pid, range});
+}
+
+void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
+  if (!partition_number(cycle.view.partition_name(pid))) return;
+  const store::Partition partition = cycle.view.partition(pid).value();
+  std::vector<store::TimeRange> passed;  // newest first
+  std::uint64_t bytes = 0;
+  store::each_time_range(cycle.view, pid, partition.log_start, [&](const store::TimeRange& range) {
+    if (range.end > partition.log_start) return true;
+    if (passed.empty() && range.end <= old_start) return false;
+    passed.push_back(range);
+    bytes += range.bytes;
+    return true;
+  });
+  if (passed.empty()) return;
+  const auto topic = topic_of(cycle.view, pid);
+  const bool compacted = topic && topic->config(kCleanupConfig).value_or("delete") != "delete";
+  if (!compacted && store::first_readable(cycle.view, partition) > 0)
+    return forget_times(cycle, pid, passed.front().end);
+  for (auto next = passed.begin(); next != passed.end();) {
+    const auto newest = next++;
+    store::TimeRange range = *newest;
+    while (next != passed.end() && next->end == range.first &&
+           next->bytes + range.bytes <= bytes / kHistoryRanges)
+      range.prepend(*next++);
+    if (range != *newest) cycle.emit(TimeRangeSet{pid, range});
+  }
+}
+
+// A row stays, because offsets without one stand for records without a timestamp, and readBeyondRetention may
+// later make these readable again.
+void forget_times(Cycle& cycle, Pid pid, std::int64_t end) {
+  const auto last = last_range_below(cycle.view, pid, end);
+  if (!last) return;
+  const store::TimeRange all{0, last->end, store::TimeRange::kUnknown, kTimeRangeBytes};
+  if (*last != all) cycle.emit(TimeRangeSet{pid, all});
+}
+
+}  // namespace queen::machine::detail
