@@ -56,6 +56,7 @@ class SequenceCheck {
       row_ = store::SequenceRow{.topic_id = batch_.topic_id, .epoch = batch_.producer.epoch};
     if (row_->batches.size() >= store::SequenceRow::kBatchesMax) row_->batches.erase(row_->batches.begin());
     row_->batches.push_back({batch_.sequence, last_, base_offset});
+    if (data_version(cycle_.view) >= kKafkaStorageVersion) row_->written_at = cycle_.now;
     constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;  // so that few batches change the expiry index
     if (row_->expires_at < cycle_.now + kSequenceExpiryUs)
       row_->expires_at = cycle_.now + kSequenceExpiryUs + kSlackUs;

@@ -144,6 +144,8 @@ std::uint16_t version_of(const Effect& effect) {
   if (const auto* group = std::get_if<GroupUpsert>(&effect)) return group->row.version();
   if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
   if (const auto* redriven = std::get_if<RedrivenInsert>(&effect)) return redriven->row.version();
+  if (const auto* sequence = std::get_if<SequenceSet>(&effect))
+    return sequence->row ? sequence->row->version() : 1;
   if (const auto* erasure = std::get_if<ErasureSet>(&effect))
     return erasure->row ? erasure->row->version() : 1;
   return std::holds_alternative<Watermark>(effect) ? 2 : 1;

@@ -284,7 +284,7 @@ struct TopicSet {
 
 // Without a row it is deleted.
 struct SequenceSet {
-  static constexpr EffectKind kKind{51, {12}};
+  static constexpr EffectKind kKind{51, {12, 14}};
   store::SequenceKey key;
   std::optional<store::SequenceRow> row;
 };

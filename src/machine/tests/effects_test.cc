@@ -106,6 +106,14 @@ TEST(EntryCodec, EncodesATimeRangeExactlyAsGolden) {
   entry.effects = {TimeRangeSet{Pid{1}, {2, 3, 4, 5}}};
   entry.commands = {{numbered_uuid(1), 0, 1}};
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_time_range.hex"));
+}
+
+TEST(EntryCodec, EncodesTheTimeOfASequenceExactlyAsGolden) {
+  Entry entry;
+  entry.effects = {
+      SequenceSet{{kTenant, 1, "q", 2}, store::SequenceRow{3, numbered_uuid(2), 4, {{5, 6, 7}}, 8}}};
+  entry.commands = {{numbered_uuid(1), 0, 1}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_sequence.hex"));
   EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));
 }
 

@@ -80,6 +80,14 @@ void row_layout(auto& io, Is<GroupRow> auto& row) {
   io.require(version == row.version());
 }
 
+void row_layout(auto& io, Is<SequenceRow> auto& row) {
+  constexpr std::size_t kFieldsOfVersion1 = 4;
+  std::uint8_t version = row.version();
+  io(version);
+  first_fields(io, row, version == 1 ? kFieldsOfVersion1 : SIZE_MAX);
+  io.require(version == row.version());
+}
+
 void row_layout(auto& io, Is<ErasureRow> auto& row) {
   std::uint8_t version = row.version();
   io(version);

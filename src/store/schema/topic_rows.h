@@ -104,10 +104,12 @@ struct SequenceRow {
   Uuid topic_id = {};
   std::int16_t epoch = 0;
   std::vector<SequencedBatch> batches = {};  // oldest first; at least one
+  std::int64_t written_at = 0;               // version 2: when the last one was stored or staged; 0 = unknown
 
   bool valid() const { return !batches.empty(); }
+  std::uint8_t version() const { return written_at != 0 ? 2 : 1; }
 };
-BOOST_DESCRIBE_STRUCT(SequenceRow, (), (expires_at, topic_id, epoch, batches))
+BOOST_DESCRIBE_STRUCT(SequenceRow, (), (expires_at, topic_id, epoch, batches, written_at))
 
 struct TransactorKey {
   std::string tenant, transactional_id;
