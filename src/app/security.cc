@@ -54,6 +54,8 @@ Task<RequestResult<api::Grant>> Security::admit(std::string token, auth::Permiss
   const auth::Identity& identity = **verified;
   if (!identity.roles.allow(permission.access))
     co_return RequestError{ErrorCode::forbidden, "the roles of the token do not allow this request"};
+  if (permission.scope == auth::Scope::node && !identity.tenant.empty())
+    co_return RequestError{ErrorCode::forbidden, "a token of one tenant may not inspect the node"};
   api::Grant grant{*verified, "token:" + identity.subject};
   if (const auto seconds = identity.lifetime.expires)
     grant.expires_wall_us = static_cast<std::int64_t>(std::min(*seconds * 1e6, 1e18));

@@ -1,11 +1,14 @@
 queen_add_module(kafka
   call.cc
+  cluster_admin.cc
   fetch.cc
   list_offsets.cc
   metadata.cc
   metrics.cc
   node_directory.cc
+  pattern.cc
   produce.cc
+  producer_admin.cc
   sasl.cc
   service.cc
   session.cc

@@ -14,6 +14,7 @@ Code retriable_code(const Api& api, ErrorCode cause) {
   switch (api.info.key) {
     case ProduceRequest::kApi.key:
       return moved ? Code::not_leader_or_follower : Code::request_timed_out;
+    case DescribeProducersRequest::kApi.key:
     case ShareFetchRequest::kApi.key:
     case ShareAcknowledgeRequest::kApi.key:
       return Code::not_leader_or_follower;
@@ -23,6 +24,8 @@ Code retriable_code(const Api& api, ErrorCode cause) {
     case InitProducerIdRequest::kApi.key:
     case ListGroupsRequest::kApi.key:
       return Code::coordinator_not_available;
+    case ListTransactionsRequest::kApi.key:
+      return Code::coordinator_load_in_progress;
     default:
       break;
   }
@@ -34,9 +37,12 @@ Code retriable_code(const Api& api, ErrorCode cause) {
 Code forbidden_code(const Api& api) {
   if (api.target == Target::group_coordinator) return Code::group_authorization_failed;
   if (api.target == Target::transaction_coordinator) return Code::transactional_id_authorization_failed;
-  const bool has_topics =
-      api.info.key != InitProducerIdRequest::kApi.key && api.info.key != ListGroupsRequest::kApi.key;
-  return has_topics ? Code::topic_authorization_failed : Code::cluster_authorization_failed;
+  constexpr std::array kOfCluster{
+      InitProducerIdRequest::kApi.key,   ListGroupsRequest::kApi.key,
+      ListTransactionsRequest::kApi.key, DescribeLogDirsRequest::kApi.key,
+      DescribeQuorumRequest::kApi.key,   ListPartitionReassignmentsRequest::kApi.key};
+  return std::ranges::count(kOfCluster, api.info.key) > 0 ? Code::cluster_authorization_failed
+                                                          : Code::topic_authorization_failed;
 }
 
 Code code_for(const Api& api, ErrorCode cause) {

@@ -288,6 +288,8 @@ std::vector<Api> list_offsets_apis();
 std::vector<Api> topic_apis();
 std::vector<Api> config_apis();
 std::vector<Api> transaction_apis();
+std::vector<Api> producer_admin_apis();
+std::vector<Api> cluster_admin_apis();
 std::vector<Api> membership_apis();
 std::vector<Api> offset_apis();
 std::vector<Api> group_admin_apis();

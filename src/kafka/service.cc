@@ -11,7 +11,7 @@ std::vector<Api> all_apis() {
   std::vector<Api> all;
   for (const auto family : {produce_apis, fetch_apis, list_offsets_apis, metadata_apis, membership_apis,
                             offset_apis, group_admin_apis, share_apis, share_offset_apis, transaction_apis,
-                            topic_apis, config_apis, login_apis})
+                            producer_admin_apis, cluster_admin_apis, topic_apis, config_apis, login_apis})
     std::ranges::copy(family(), std::back_inserter(all));
   std::ranges::sort(all, {}, [](const Api& api) { return api.info.key; });
   return all;

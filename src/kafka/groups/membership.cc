@@ -1,12 +1,12 @@
 // The APIs with which a client finds its coordinator, joins a group, stays in it and leaves it.
 #include <fmt/format.h>
-#include <re2/re2.h>
 
 #include "base/text.h"
 #include "broker/consume/consumers.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/groups/coordinator.h"
 #include "kafka/groups/group_config.h"
+#include "kafka/pattern.h"
 #include "kafka/topics/topics.h"
 
 namespace queen::kafka {
@@ -122,30 +122,16 @@ Task<Reply<LeaveGroupResponse>> leave_group(Call& call, const LeaveGroupRequest&
 // Leaves keyed topics out, so that creating one does not stop the consumers of a pattern.
 // It takes turns on the parsers, because all tenants share the coordinator's.
 Task<Reply<std::vector<broker::Topic>>> matching_topics(Call& call, const std::string& regex) {
-  // RE2's memory limit applies only after it has expanded repetitions and Unicode classes.
-  constexpr int kBytesMax = 1024, kRepetitionsMax = 8, kInstructionsMax = 1200;
-  const Failure too_complex{Code::invalid_regular_expression,
-                            fmt::format("SubscribedTopicRegex may have {} bytes, {} counted repetitions and "
-                                        "{} compiled instructions, and no Unicode class; simplify it",
-                                        kBytesMax, kRepetitionsMax, kInstructionsMax)};
-  if (std::ssize(regex) > kBytesMax || std::ranges::count(regex, '{') > kRepetitionsMax ||
-      regex.find("\\p") != std::string::npos || regex.find("\\P") != std::string::npos)
-    co_return too_complex;
+  // Topic names are ASCII.
+  const auto pattern =
+      co_await compile_pattern(call, "SubscribedTopicRegex", regex, RE2::Options::EncodingLatin1);
+  if (!pattern) co_return pattern.error();
   std::vector<broker::Topic> all = co_await all_topics(call);
   std::vector<broker::Topic> out;
   Turns turns(call);
-  if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-  RE2::Options options(RE2::Quiet);
-  options.set_max_mem(256 << 10);
-  options.set_encoding(RE2::Options::EncodingLatin1);  // topic names are ASCII
-  const RE2 pattern(regex, options);
-  if (!pattern.ok())
-    co_return Failure{Code::invalid_regular_expression,
-                      "SubscribedTopicRegex: " + to_valid_utf8(pattern.error())};
-  if (pattern.ProgramSize() > kInstructionsMax) co_return too_complex;
   for (broker::Topic& topic : all) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    if (!topic.keyed && RE2::FullMatch(topic.name, pattern)) out.push_back(std::move(topic));
+    if (!topic.keyed && RE2::FullMatch(topic.name, **pattern)) out.push_back(std::move(topic));
   }
   co_return out;
 }

@@ -99,6 +99,10 @@ void Codec::operator()(std::int16_t& value) {
   integer(value);
 }
 
+void Codec::operator()(std::uint16_t& value) {
+  integer(value);
+}
+
 void Codec::operator()(std::int32_t& value) {
   integer(value);
 }

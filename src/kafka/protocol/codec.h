@@ -74,6 +74,7 @@ class Codec {
   void operator()(bool& value);
   void operator()(std::int8_t& value);
   void operator()(std::int16_t& value);
+  void operator()(std::uint16_t& value);
   void operator()(std::int32_t& value);
   void operator()(std::int64_t& value);
   void operator()(Code& value);

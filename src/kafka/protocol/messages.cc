@@ -1928,6 +1928,289 @@ DeleteShareGroupOffsetsResponse rejection([[maybe_unused]] const DeleteShareGrou
   return out0;
 }
 
+namespace describe_log_dirs_request {
+void visit(Codec& codec, DescribableLogDirTopic& m) {
+  codec(m.topic);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeLogDirsRequest& m) {
+  codec(m.topics, 1);
+  codec.tagged_fields();
+}
+namespace describe_log_dirs_response {
+void visit(Codec& codec, DescribeLogDirsPartition& m) {
+  codec(m.partition_index);
+  codec(m.partition_size);
+  codec(m.offset_lag);
+  codec(m.is_future_key);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, DescribeLogDirsTopic& m) {
+  codec(m.name);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, DescribeLogDirsResult& m) {
+  codec(m.error_code);
+  codec(m.log_dir);
+  codec(m.topics);
+  if (codec.version >= 4) codec(m.total_bytes);
+  if (codec.version >= 4) codec(m.usable_bytes);
+  if (codec.version >= 5) codec(m.is_cordoned);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeLogDirsResponse& m) {
+  codec(m.throttle_time_ms);
+  if (codec.version >= 3) codec(m.error_code);
+  codec(m.results);
+  codec.tagged_fields();
+}
+DescribeLogDirsResponse rejection([[maybe_unused]] const DescribeLogDirsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DescribeLogDirsResponse out0;
+  out0.error_code = failure.code;
+  if (in0.topics) out0.results.reserve(memory, in0.topics->size());
+  if (in0.topics) for ([[maybe_unused]] const auto& in1 : *in0.topics) {
+    describe_log_dirs_response::DescribeLogDirsResult out1;
+    out1.error_code = failure.code;
+    out0.results.add(memory, std::move(out1));
+  }
+  return out0;
+}
+
+namespace list_partition_reassignments_request {
+void visit(Codec& codec, ListPartitionReassignmentsTopics& m) {
+  codec(m.name);
+  codec(m.partition_indexes);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, ListPartitionReassignmentsRequest& m) {
+  codec(m.timeout_ms);
+  codec(m.topics, 0);
+  codec.tagged_fields();
+}
+namespace list_partition_reassignments_response {
+void visit(Codec& codec, OngoingPartitionReassignment& m) {
+  codec(m.partition_index);
+  codec(m.replicas);
+  codec(m.adding_replicas);
+  codec(m.removing_replicas);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, OngoingTopicReassignment& m) {
+  codec(m.name);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, ListPartitionReassignmentsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec(m.topics);
+  codec.tagged_fields();
+}
+ListPartitionReassignmentsResponse rejection([[maybe_unused]] const ListPartitionReassignmentsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  ListPartitionReassignmentsResponse out0;
+  out0.error_code = failure.code;
+  out0.error_message = memory.explain(failure.message);
+  return out0;
+}
+
+namespace describe_quorum_request {
+void visit(Codec& codec, PartitionData& m) {
+  codec(m.partition_index);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, TopicData& m) {
+  codec(m.topic_name);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeQuorumRequest& m) {
+  codec(m.topics);
+  codec.tagged_fields();
+}
+namespace describe_quorum_response {
+void visit(Codec& codec, ReplicaState& m) {
+  codec(m.replica_id);
+  if (codec.version >= 2) codec(m.replica_directory_id);
+  codec(m.log_end_offset);
+  if (codec.version >= 1) codec(m.last_fetch_timestamp);
+  if (codec.version >= 1) codec(m.last_caught_up_timestamp);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, PartitionData& m) {
+  codec(m.partition_index);
+  codec(m.error_code);
+  if (codec.version >= 2) codec(m.error_message, 2);
+  codec(m.leader_id);
+  codec(m.leader_epoch);
+  codec(m.high_watermark);
+  codec(m.current_voters);
+  codec(m.observers);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, TopicData& m) {
+  codec(m.topic_name);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, Listener& m) {
+  if (codec.version >= 2) codec(m.name);
+  if (codec.version >= 2) codec(m.host);
+  if (codec.version >= 2) codec(m.port);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, Node& m) {
+  if (codec.version >= 2) codec(m.node_id);
+  if (codec.version >= 2) codec(m.listeners);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeQuorumResponse& m) {
+  codec(m.error_code);
+  if (codec.version >= 2) codec(m.error_message, 2);
+  codec(m.topics);
+  if (codec.version >= 2) codec(m.nodes);
+  codec.tagged_fields();
+}
+DescribeQuorumResponse rejection([[maybe_unused]] const DescribeQuorumRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DescribeQuorumResponse out0;
+  out0.error_code = failure.code;
+  out0.error_message = memory.explain(failure.message);
+  return out0;
+}
+
+namespace describe_producers_request {
+void visit(Codec& codec, TopicRequest& m) {
+  codec(m.name);
+  codec(m.partition_indexes);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeProducersRequest& m) {
+  codec(m.topics);
+  codec.tagged_fields();
+}
+namespace describe_producers_response {
+void visit(Codec& codec, ProducerState& m) {
+  codec(m.producer_id);
+  codec(m.producer_epoch);
+  codec(m.last_sequence);
+  codec(m.last_timestamp);
+  codec(m.coordinator_epoch);
+  codec(m.current_txn_start_offset);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, PartitionResponse& m) {
+  codec(m.partition_index);
+  codec(m.error_code);
+  codec(m.error_message, 0);
+  codec(m.active_producers);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, TopicResponse& m) {
+  codec(m.name);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeProducersResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.topics);
+  codec.tagged_fields();
+}
+DescribeProducersResponse rejection([[maybe_unused]] const DescribeProducersRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DescribeProducersResponse out0;
+  out0.topics.reserve(memory, in0.topics.size());
+  for (const auto& in1 : in0.topics) {
+    describe_producers_response::TopicResponse out1;
+    out1.name = in1.name;
+    out1.partitions.reserve(memory, in1.partition_indexes.size());
+    for (const auto& in2 : in1.partition_indexes) {
+      describe_producers_response::PartitionResponse out2;
+      out2.partition_index = in2;
+      out2.error_code = failure.code;
+      out2.error_message = memory.explain(failure.message);
+      out1.partitions.add(memory, std::move(out2));
+    }
+    out0.topics.add(memory, std::move(out1));
+  }
+  return out0;
+}
+
+void visit(Codec& codec, DescribeTransactionsRequest& m) {
+  codec(m.transactional_ids);
+  codec.tagged_fields();
+}
+namespace describe_transactions_response {
+void visit(Codec& codec, TopicData& m) {
+  codec(m.topic);
+  codec(m.partitions);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, TransactionState& m) {
+  codec(m.error_code);
+  codec(m.transactional_id);
+  codec(m.transaction_state);
+  codec(m.transaction_timeout_ms);
+  codec(m.transaction_start_time_ms);
+  codec(m.producer_id);
+  codec(m.producer_epoch);
+  codec(m.topics);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeTransactionsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.transaction_states);
+  codec.tagged_fields();
+}
+DescribeTransactionsResponse rejection([[maybe_unused]] const DescribeTransactionsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DescribeTransactionsResponse out0;
+  out0.transaction_states.reserve(memory, in0.transactional_ids.size());
+  for (const auto& in1 : in0.transactional_ids) {
+    describe_transactions_response::TransactionState out1;
+    out1.error_code = failure.code;
+    out1.transactional_id = in1;
+    out0.transaction_states.add(memory, std::move(out1));
+  }
+  return out0;
+}
+
+void visit(Codec& codec, ListTransactionsRequest& m) {
+  codec(m.state_filters);
+  codec(m.producer_id_filters);
+  if (codec.version >= 1) codec(m.duration_filter);
+  if (codec.version >= 2) codec(m.transactional_id_pattern, 2);
+  codec.tagged_fields();
+}
+namespace list_transactions_response {
+void visit(Codec& codec, TransactionState& m) {
+  codec(m.transactional_id);
+  codec(m.producer_id);
+  codec(m.transaction_state);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, ListTransactionsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.error_code);
+  codec(m.unknown_state_filters);
+  codec(m.transaction_states);
+  codec.tagged_fields();
+}
+ListTransactionsResponse rejection([[maybe_unused]] const ListTransactionsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  ListTransactionsResponse out0;
+  out0.error_code = failure.code;
+  return out0;
+}
+
 namespace consumer_protocol_subscription {
 void visit(Codec& codec, TopicPartition& m) {
   if (codec.version >= 1) codec(m.topic);

@@ -1603,6 +1603,250 @@ struct DeleteShareGroupOffsetsRequest {
 void visit(Codec& codec, DeleteShareGroupOffsetsRequest& m);
 DeleteShareGroupOffsetsResponse rejection(const DeleteShareGroupOffsetsRequest& in0, const Failure& failure, RequestMemory& memory);
 
+namespace describe_log_dirs_response {
+struct DescribeLogDirsPartition {
+  std::int32_t partition_index{};
+  std::int64_t partition_size{};
+  std::int64_t offset_lag{};
+  bool is_future_key{};
+};
+void visit(Codec& codec, DescribeLogDirsPartition& m);
+struct DescribeLogDirsTopic {
+  std::string name{};
+  ResponseArray<DescribeLogDirsPartition> partitions{};
+};
+void visit(Codec& codec, DescribeLogDirsTopic& m);
+struct DescribeLogDirsResult {
+  Code error_code{};
+  std::string log_dir{};
+  ResponseArray<DescribeLogDirsTopic> topics{};
+  std::int64_t total_bytes{-1};  // version >= 4
+  std::int64_t usable_bytes{-1};  // version >= 4
+  bool is_cordoned{false};  // version >= 5
+};
+void visit(Codec& codec, DescribeLogDirsResult& m);
+}
+struct DescribeLogDirsResponse {
+  std::int32_t throttle_time_ms{};
+  Code error_code{};  // version >= 3
+  ResponseArray<describe_log_dirs_response::DescribeLogDirsResult> results{};
+};
+void visit(Codec& codec, DescribeLogDirsResponse& m);
+namespace describe_log_dirs_request {
+struct DescribableLogDirTopic {
+  std::string topic{};
+  std::vector<std::int32_t> partitions{};
+};
+void visit(Codec& codec, DescribableLogDirTopic& m);
+}
+struct DescribeLogDirsRequest {
+  static constexpr ApiInfo kApi{"DescribeLogDirs", 35, 1, 5, 2};
+  using Response = DescribeLogDirsResponse;
+  std::optional<std::vector<describe_log_dirs_request::DescribableLogDirTopic>> topics{};
+};
+void visit(Codec& codec, DescribeLogDirsRequest& m);
+DescribeLogDirsResponse rejection(const DescribeLogDirsRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace list_partition_reassignments_response {
+struct OngoingPartitionReassignment {
+  std::int32_t partition_index{};
+  std::vector<std::int32_t> replicas{};
+  std::vector<std::int32_t> adding_replicas{};
+  std::vector<std::int32_t> removing_replicas{};
+};
+void visit(Codec& codec, OngoingPartitionReassignment& m);
+struct OngoingTopicReassignment {
+  std::string name{};
+  ResponseArray<OngoingPartitionReassignment> partitions{};
+};
+void visit(Codec& codec, OngoingTopicReassignment& m);
+}
+struct ListPartitionReassignmentsResponse {
+  std::int32_t throttle_time_ms{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+  ResponseArray<list_partition_reassignments_response::OngoingTopicReassignment> topics{};
+};
+void visit(Codec& codec, ListPartitionReassignmentsResponse& m);
+namespace list_partition_reassignments_request {
+struct ListPartitionReassignmentsTopics {
+  std::string name{};
+  std::vector<std::int32_t> partition_indexes{};
+};
+void visit(Codec& codec, ListPartitionReassignmentsTopics& m);
+}
+struct ListPartitionReassignmentsRequest {
+  static constexpr ApiInfo kApi{"ListPartitionReassignments", 46, 0, 0, 0};
+  using Response = ListPartitionReassignmentsResponse;
+  std::int32_t timeout_ms{60000};
+  std::optional<std::vector<list_partition_reassignments_request::ListPartitionReassignmentsTopics>> topics{};
+};
+void visit(Codec& codec, ListPartitionReassignmentsRequest& m);
+ListPartitionReassignmentsResponse rejection(const ListPartitionReassignmentsRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace describe_quorum_response {
+struct ReplicaState {
+  std::int32_t replica_id{};
+  Uuid replica_directory_id{};  // version >= 2
+  std::int64_t log_end_offset{};
+  std::int64_t last_fetch_timestamp{-1};  // version >= 1
+  std::int64_t last_caught_up_timestamp{-1};  // version >= 1
+};
+void visit(Codec& codec, ReplicaState& m);
+struct PartitionData {
+  std::int32_t partition_index{};
+  Code error_code{};
+  std::optional<std::string> error_message{};  // version >= 2
+  std::int32_t leader_id{};
+  std::int32_t leader_epoch{};
+  std::int64_t high_watermark{};
+  std::vector<ReplicaState> current_voters{};
+  std::vector<ReplicaState> observers{};
+};
+void visit(Codec& codec, PartitionData& m);
+struct TopicData {
+  std::string topic_name{};
+  ResponseArray<PartitionData> partitions{};
+};
+void visit(Codec& codec, TopicData& m);
+struct Listener {
+  std::string name{};  // version >= 2
+  std::string host{};  // version >= 2
+  std::uint16_t port{};  // version >= 2
+};
+void visit(Codec& codec, Listener& m);
+struct Node {
+  std::int32_t node_id{};  // version >= 2
+  std::vector<Listener> listeners{};  // version >= 2
+};
+void visit(Codec& codec, Node& m);
+}
+struct DescribeQuorumResponse {
+  Code error_code{};
+  std::optional<std::string> error_message{};  // version >= 2
+  ResponseArray<describe_quorum_response::TopicData> topics{};
+  std::vector<describe_quorum_response::Node> nodes{};  // version >= 2
+};
+void visit(Codec& codec, DescribeQuorumResponse& m);
+namespace describe_quorum_request {
+struct PartitionData {
+  std::int32_t partition_index{};
+};
+void visit(Codec& codec, PartitionData& m);
+struct TopicData {
+  std::string topic_name{};
+  std::vector<PartitionData> partitions{};
+};
+void visit(Codec& codec, TopicData& m);
+}
+struct DescribeQuorumRequest {
+  static constexpr ApiInfo kApi{"DescribeQuorum", 55, 0, 2, 0};
+  using Response = DescribeQuorumResponse;
+  std::vector<describe_quorum_request::TopicData> topics{};
+};
+void visit(Codec& codec, DescribeQuorumRequest& m);
+DescribeQuorumResponse rejection(const DescribeQuorumRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace describe_producers_response {
+struct ProducerState {
+  std::int64_t producer_id{};
+  std::int32_t producer_epoch{};
+  std::int32_t last_sequence{-1};
+  std::int64_t last_timestamp{-1};
+  std::int32_t coordinator_epoch{};
+  std::int64_t current_txn_start_offset{-1};
+};
+void visit(Codec& codec, ProducerState& m);
+struct PartitionResponse {
+  std::int32_t partition_index{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+  ResponseArray<ProducerState> active_producers{};
+};
+void visit(Codec& codec, PartitionResponse& m);
+struct TopicResponse {
+  std::string name{};
+  ResponseArray<PartitionResponse> partitions{};
+};
+void visit(Codec& codec, TopicResponse& m);
+}
+struct DescribeProducersResponse {
+  std::int32_t throttle_time_ms{};
+  ResponseArray<describe_producers_response::TopicResponse> topics{};
+};
+void visit(Codec& codec, DescribeProducersResponse& m);
+namespace describe_producers_request {
+struct TopicRequest {
+  std::string name{};
+  std::vector<std::int32_t> partition_indexes{};
+};
+void visit(Codec& codec, TopicRequest& m);
+}
+struct DescribeProducersRequest {
+  static constexpr ApiInfo kApi{"DescribeProducers", 61, 0, 0, 0};
+  using Response = DescribeProducersResponse;
+  std::vector<describe_producers_request::TopicRequest> topics{};
+};
+void visit(Codec& codec, DescribeProducersRequest& m);
+DescribeProducersResponse rejection(const DescribeProducersRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace describe_transactions_response {
+struct TopicData {
+  std::string topic{};
+  std::vector<std::int32_t> partitions{};
+};
+void visit(Codec& codec, TopicData& m);
+struct TransactionState {
+  Code error_code{};
+  std::string transactional_id{};
+  std::string transaction_state{};
+  std::int32_t transaction_timeout_ms{};
+  std::int64_t transaction_start_time_ms{};
+  std::int64_t producer_id{};
+  std::int16_t producer_epoch{};
+  ResponseArray<TopicData> topics{};
+};
+void visit(Codec& codec, TransactionState& m);
+}
+struct DescribeTransactionsResponse {
+  std::int32_t throttle_time_ms{};
+  ResponseArray<describe_transactions_response::TransactionState> transaction_states{};
+};
+void visit(Codec& codec, DescribeTransactionsResponse& m);
+struct DescribeTransactionsRequest {
+  static constexpr ApiInfo kApi{"DescribeTransactions", 65, 0, 0, 0};
+  using Response = DescribeTransactionsResponse;
+  std::vector<std::string> transactional_ids{};
+};
+void visit(Codec& codec, DescribeTransactionsRequest& m);
+DescribeTransactionsResponse rejection(const DescribeTransactionsRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace list_transactions_response {
+struct TransactionState {
+  std::string transactional_id{};
+  std::int64_t producer_id{};
+  std::string transaction_state{};
+};
+void visit(Codec& codec, TransactionState& m);
+}
+struct ListTransactionsResponse {
+  std::int32_t throttle_time_ms{};
+  Code error_code{};
+  std::vector<std::string> unknown_state_filters{};
+  ResponseArray<list_transactions_response::TransactionState> transaction_states{};
+};
+void visit(Codec& codec, ListTransactionsResponse& m);
+struct ListTransactionsRequest {
+  static constexpr ApiInfo kApi{"ListTransactions", 66, 0, 2, 0};
+  using Response = ListTransactionsResponse;
+  std::vector<std::string> state_filters{};
+  std::vector<std::int64_t> producer_id_filters{};
+  std::int64_t duration_filter{-1};  // version >= 1
+  std::optional<std::string> transactional_id_pattern{};  // version >= 2
+};
+void visit(Codec& codec, ListTransactionsRequest& m);
+ListTransactionsResponse rejection(const ListTransactionsRequest& in0, const Failure& failure, RequestMemory& memory);
+
 namespace consumer_protocol_subscription {
 struct TopicPartition {
   std::string topic{};  // version >= 1

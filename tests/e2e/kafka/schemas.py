@@ -10,7 +10,7 @@ import struct
 
 from harness import ROOT
 
-INTEGERS = {"bool": "?", "int8_t": "b", "int16_t": "h", "Code": "h", "int32_t": "i", "int64_t": "q"}
+INTEGERS = {"bool": "?", "int8_t": "b", "int16_t": "h", "uint16_t": "H", "Code": "h", "int32_t": "i", "int64_t": "q"}
 
 
 @dataclasses.dataclass

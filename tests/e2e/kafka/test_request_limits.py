@@ -97,7 +97,8 @@ class State:
         committed_metadata=b"m" * 4096, records=batch(record()), protocol_type=b"consumer", protocol_name=b"range", value=b"60000",
         metadata=b"\0\0\0\0\0\1\0\1t\0\0\0\0", assignment=b"a", mechanism=b"PLAIN", committed=True, include_synonyms=True, require_stable=True,
         configuration_keys=b"retention.ms", acknowledge_types=1, server_assignor=b"uniform", states_filter=b"Stable", types_filter=b"classic",
-        subscribed_topic_regex=b"t.*", share_session_epoch=2, group_instance_id=None, instance_id=None)
+        subscribed_topic_regex=b"t.*", share_session_epoch=2, group_instance_id=None, instance_id=None, state_filters=b"Ongoing",
+        transactional_id_pattern=b"id.*")
 
     def __init__(self, connection: Connection, tenant, api: str):
         self.connection, self.key, self.api, self.id = connection, tenant.key, api, b"id%d" % next(self.numbers)
@@ -165,6 +166,12 @@ class State:
             return self.member[1]
         if name in ("producer_id", "producer_epoch"):
             return self.producer[name]
+        if name == "producer_id_filters":
+            return self.producer["producer_id"]
+        if name == "transactional_ids":
+            return self.producer and self.id
+        if (self.api, name) == ("DescribeQuorum", "topic_name"):
+            return b"__cluster_metadata"
         if name in ("first_offset", "last_offset"):
             return self.delivery
         if name == "auth_bytes":
