@@ -11,6 +11,7 @@
 #include "kafka/offset_commit_watch.h"
 #include "kafka/settings.h"
 #include "kafka/time_search.h"
+#include "kafka/topic_compression.h"
 #include "qlog/format/compressor_pool.h"
 
 namespace queen::crypto {
@@ -36,6 +37,7 @@ struct Context {
   OffsetCommitWatch offset_commits{deadlines};
   qlog::CompressorPool compressors{};
   ScannedTimes scanned_times{};
+  TopicCompression compression{};
   std::shared_ptr<NodeDirectory> nodes{};
   std::shared_ptr<Coordinator> coordinator{};  // use it only on `executor`
   FairPool* parsers = nullptr;                 // decodes large requests; may be null

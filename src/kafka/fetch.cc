@@ -2,7 +2,7 @@
 // records, so both isolation levels read the same.
 #include "base/time_units.h"
 #include "kafka/partition_reads.h"
-#include "kafka/topic_compression.h"
+#include "kafka/protocol/record_batch.h"
 #include "kafka/wakeup.h"
 
 namespace queen::kafka {
@@ -73,8 +73,7 @@ class FetchJob {
              static_cast<std::uint64_t>(partition.fetch_offset),
              static_cast<std::uint64_t>(std::clamp(partition.partition_max_bytes, 1, 8 << 20))});
         results_.push_back(&result);
-        const Compression compression = compression_of(*topic).value_or(Compression::none);
-        compressions_.push_back(client_reads(compression) ? compression : Compression::none);
+        compressions_.push_back(TopicCompression::setting_of(*topic));
       }
     }
     co_return call_.check_memory();
@@ -83,6 +82,11 @@ class FetchJob {
   bool client_reads(Compression compression) const {
     constexpr std::int16_t kZstdFrom = 10;  // KIP-110
     return compression != Compression::zstd || call_.version >= kZstdFrom;
+  }
+
+  Compression compression_of(const TopicCompression::Setting& setting) const {
+    const Compression compression = call_.context.compression.of(setting);
+    return client_reads(compression) ? compression : Compression::none;
   }
 
   // Partitions are read by name, so a wait must end if a topic has been created again.
@@ -120,13 +124,13 @@ class FetchJob {
     if (bytes_ > 0) charge_ = budget.charge(static_cast<std::uint64_t>(bytes_));
   }
 
-  Task<Code> read_one(broker::FetchEntry& entry, Compression compression,
+  Task<Code> read_one(broker::FetchEntry& entry, const TopicCompression::Setting& setting,
                       fetch_response::PartitionData& result) {
     const std::int64_t room = std::min(
         static_cast<std::int64_t>(entry.bytes_max) - std::ssize(result.records), bytes_max_ - bytes_);
     broker::FetchEntry part = entry;
     part.bytes_max = static_cast<std::uint64_t>(std::max<std::int64_t>(room, 1));
-    part.whole_appends = compression != Compression::none;
+    part.whole_appends = compression_of(setting) != Compression::none;
     part.stored_batches = true;
     part.bounds_only = room <= 0 && bytes_ > 0;
     auto read = co_await read_partition(call_, part);
@@ -150,7 +154,7 @@ class FetchJob {
     result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read->high_watermark);
     result.log_start_offset = static_cast<std::int64_t>(read->first_readable);
     result.aborted_transactions.emplace();
-    append_records(read->messages.messages, room, compression, entry, result.records);
+    append_records(read->messages.messages, room, compression_of(setting), entry, result.records);
     full_ = full_ || (bytes_ > 0 && entry.offset < read->high_watermark);
     co_return Code::none;
   }
@@ -217,7 +221,7 @@ class FetchJob {
   FetchResponse response_;
   std::vector<broker::FetchEntry> entries_;              // with the next offset to read
   std::vector<fetch_response::PartitionData*> results_;  // of each entry
-  std::vector<Compression> compressions_;                // of the batches that are built for it
+  std::vector<TopicCompression::Setting> compressions_;  // of the batches that are built for it
   std::vector<Uuid> topic_ids_;
   std::int64_t bytes_ = 0, bytes_max_ = 0;
   ResponseBudget::Charge charge_;

@@ -10,7 +10,6 @@
 #include "base/time_units.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
-#include "kafka/topic_compression.h"
 
 namespace queen::kafka {
 namespace {
@@ -172,11 +171,13 @@ class ProduceJob {
     } else {
       read_items(*batch, records, out);
     }
+    call_.context.compression.received(topic.id, batch->compression);
     return Decoded::yes;
   }
 
   bool keeps_batches(const broker::Topic& topic) const {
-    return has_stored_batches_ && !topic.keyed && !topic.encrypted && !compression_of(topic);
+    return has_stored_batches_ && !topic.keyed && !topic.encrypted &&
+           !TopicCompression::setting_of(topic).fixed;
   }
 
   // Returns whether every consumer reads the batch as the messages that it is decoded to. A record without a

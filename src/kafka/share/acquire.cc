@@ -1,8 +1,8 @@
 // Turns a ShareFetch into pops, and their messages into records.
 #include "broker/query/state/topic_reads.h"
 #include "kafka/groups/group_config.h"
+#include "kafka/protocol/record_batch.h"
 #include "kafka/share/share_call.h"
-#include "kafka/topic_compression.h"
 
 namespace queen::kafka {
 namespace share_pops {
@@ -14,7 +14,7 @@ constexpr std::int64_t kWaitUsMin = 100 * kMsUs, kWaitUsMax = 30 * kSecondUs;
 // The pop of one topic.
 struct Source {
   machine::PopCommand command;
-  Compression compression;
+  TopicCompression::Setting compression;
   std::int32_t partitions_to_search = 0;  // for the records at which a new group starts
   broker::PopResponse popped{};
   bool failed = false;
@@ -62,8 +62,8 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
     // A topic that is new to the group goes first, because its first pop decides where the group starts.
     const bool is_new = !reads.kind(share.group, topic->name);
     summary.needs_storage |= is_new;
-    const auto added = out.insert(is_new ? out.begin() : out.end(),
-                                  Source{command, compression_of(*topic).value_or(Compression::none)});
+    const auto added =
+        out.insert(is_new ? out.begin() : out.end(), Source{command, TopicCompression::setting_of(*topic)});
     if (is_new && !topic->keyed && command.subscription.mode == machine::Subscription::Mode::timestamp)
       added->partitions_to_search = topic->partitions;
   }
@@ -183,7 +183,7 @@ void write_records(const Call& call, const Source& source, std::int64_t number,
       range = &out.acquired_records.add(call.memory, {number, number, attempt});
     range->last_offset = number++;
   }
-  batch.finish(source.compression);
+  batch.finish(call.context.compression.of(source.compression));
 }
 
 }  // namespace

@@ -30,8 +30,9 @@ class BatchBuilder {
   // Adds nothing on failure. Errors: corrupt, unavailable.
   Status add(const FileKey& file, const IndexRecord& at) {
     const bool keeps_batch = at.base_offset >= limits_.batches_from && at.end <= limits_.end_offset;
-    // A batch is not split, so one that cannot fit is not read.
-    if (at.base_offset >= limits_.end_offset || (keeps_batch && exceeds_limit(at.length))) {
+    // A record that may be a batch, which is never split, is not read unless it fits.
+    if (at.base_offset >= limits_.end_offset ||
+        (keeps_batch && !empty() && bytes_ + at.length > limits_.payload_bytes_max)) {
       full_ = true;
       return {};
     }
