@@ -95,6 +95,10 @@ class RowPrinter {
   std::string json(const std::optional<T>& value) const {
     return value ? json(*value) : "null";
   }
+  template <class T, std::size_t N>
+  std::string json(const SmallVector<T, N>& values) const {
+    return json(std::vector<T>(values.begin(), values.end()));
+  }
   template <class T>
   std::string json(const std::vector<T>& values) const {
     std::string list;

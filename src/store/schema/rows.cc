@@ -66,6 +66,16 @@ void row_layout(auto& io, Is<QueueRow> auto& row) {
   io.require(version == row.version());
 }
 
+void row_layout(auto& io, Is<SequenceRow> auto& row) {
+  auto count = static_cast<std::uint32_t>(row.batches.size());
+  io.constant(std::uint8_t{1});
+  io(row.expires_at, row.topic_id, row.epoch, count);
+  io.require(count <= SequenceRow::kBatchesMax);
+  if constexpr (!std::is_const_v<std::remove_reference_t<decltype(row)>>)
+    row.batches.resize(std::min<std::size_t>(count, SequenceRow::kBatchesMax));
+  for (auto& batch : row.batches) io(batch);
+}
+
 void row_layout(auto& io, Is<StagedRow> auto& row) {
   std::uint8_t version = row.version();
   io(version, row);
@@ -426,6 +436,10 @@ std::uint8_t CursorRow::version() const {
 }
 
 [[gnu::flatten]] void AppendRowView::append_to(Bytes& out) const {
+  append_row(out, *this);
+}
+
+void SequenceRow::append_to(Bytes& out) const {
   append_row(out, *this);
 }
 

@@ -11,6 +11,7 @@
 #include "base/append_ids.h"
 #include "base/result.h"
 #include "base/shared_bytes.h"
+#include "base/small_vector.h"
 #include "store/schema/key_codec.h"
 #include "store/schema/keyspace.h"
 
@@ -105,7 +106,9 @@ struct SequenceRow {
   std::int16_t epoch = 0;
   std::vector<SequencedBatch> batches = {};  // oldest first; at least one
   std::int64_t written_at = 0;               // version 2: when the last one was stored or staged; 0 = unknown
+  SmallVector<SequencedBatch, kBatchesMax> batches = {};  // oldest first; at least one
 
+  void append_to(Bytes& out) const;
   bool valid() const { return !batches.empty(); }
   std::uint8_t version() const { return written_at != 0 ? 2 : 1; }
 };
