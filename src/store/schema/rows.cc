@@ -21,6 +21,16 @@ struct RowFormat {
     in.require(parsed.has_value());
     if (parsed) lease = *parsed;
   }
+
+  using Batches = decltype(SequenceRow::batches);
+  static void write(auto& out, const Batches& batches) {
+    out(static_cast<std::uint32_t>(batches.size()));
+    for (const SequencedBatch& batch : batches) out(batch);
+  }
+  static void read(auto& in, Batches& batches) {
+    for (auto left = in.template next<std::uint32_t>(); left > 0 && in.ok(); --left)
+      in(batches.emplace_back());
+  }
 };
 using RowWriter = wire::BinaryWriter<RowFormat>;
 using RowReader = wire::BinaryReader<RowFormat>;
@@ -64,16 +74,6 @@ void row_layout(auto& io, Is<QueueRow> auto& row) {
                : version == 4 ? kFieldsOfVersion4
                               : SIZE_MAX);
   io.require(version == row.version());
-}
-
-void row_layout(auto& io, Is<SequenceRow> auto& row) {
-  auto count = static_cast<std::uint32_t>(row.batches.size());
-  io.constant(std::uint8_t{1});
-  io(row.expires_at, row.topic_id, row.epoch, count);
-  io.require(count <= SequenceRow::kBatchesMax);
-  if constexpr (!std::is_const_v<std::remove_reference_t<decltype(row)>>)
-    row.batches.resize(std::min<std::size_t>(count, SequenceRow::kBatchesMax));
-  for (auto& batch : row.batches) io(batch);
 }
 
 void row_layout(auto& io, Is<StagedRow> auto& row) {

@@ -104,9 +104,8 @@ struct SequenceRow {
   std::int64_t expires_at = 0;
   Uuid topic_id = {};
   std::int16_t epoch = 0;
-  std::vector<SequencedBatch> batches = {};  // oldest first; at least one
-  std::int64_t written_at = 0;               // version 2: when the last one was stored or staged; 0 = unknown
   SmallVector<SequencedBatch, kBatchesMax> batches = {};  // oldest first; at least one
+  std::int64_t written_at = 0;  // version 2: when the last one was stored or staged; 0 = unknown
 
   void append_to(Bytes& out) const;
   bool valid() const { return !batches.empty(); }
