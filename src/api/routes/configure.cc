@@ -1,11 +1,9 @@
 // Creates, changes and deletes queues.
-#include <boost/mp11/algorithm.hpp>
 #include <cmath>
 
 #include "api/routes/views.h"
 #include "broker/history/history.h"
 #include "broker/query/state/state_reads.h"
-#include "machine/model/sink_keys.h"
 #include "wire/client_forms.h"
 
 namespace queen::api::configure_routes {
@@ -13,66 +11,6 @@ namespace {
 
 // Labels are part of the queue's row, which every push and pop decodes.
 constexpr std::size_t kLabelBytesMax = 512;
-constexpr std::int32_t kMinPopWaitMsMax = 60'000;
-constexpr std::string_view kUnused = "Stored for compatibility, without effect.";
-
-constexpr wire::Rule integer(std::string_view member, std::string_view description) {
-  return field(member, description)
-      .range(INT32_MIN, INT32_MAX)
-      .literal()
-      .expected("an integer within 32 bits");
-}
-
-// A null restores the default.
-template <class T>
-using Option = Omitted<std::optional<T>>;
-
-struct OptionChanges {
-  Option<std::int32_t> lease_time, retry_limit, dedup_window_seconds, delayed_processing, window_buffer,
-      window_buffer_max_seconds, retention_seconds, completed_retention_seconds, max_wait_time_seconds,
-      retention_sink_hold_max_seconds, priority, retry_delay, max_deliveries, ttl, max_queue_size, max_size,
-      min_pop_wait_time, retry_delay_max;
-  Option<double> retry_multiplier, retry_jitter;
-  Option<bool> dead_letter_queue, dlq_after_max_retries, retention_enabled, encryption_enabled,
-      read_beyond_retention;
-  Option<std::string> namespace_, task, retention_sink_hold;
-  static constexpr ErrorCode kCode = ErrorCode::bad_request;
-  static constexpr std::array kFields{
-      integer("lease_time", "Seconds that a consumer has to acknowledge a pop."),
-      integer("retry_limit", "Redeliveries after `failed` acks."),
-      integer("retry_delay", "Milliseconds for which a `failed` ack holds the partition for that group."),
-      field("retry_multiplier", "Multiplies that delay after each further failure; 1 to 100."),
-      integer("retry_delay_max", "The longest such delay, in milliseconds; 0 is no limit."),
-      field("retry_jitter", "Shortens each delay at random by up to this fraction; 0 to 1."),
-      integer("max_deliveries", "Expired leases after which a message is dead-lettered; 0 is off."),
-      integer("dedup_window_seconds", "How long a partition remembers a `transactionId`."),
-      integer("delayed_processing", "Seconds from a push until its messages can be popped."),
-      integer("window_buffer", "Seconds for which a partition collects messages before it delivers them."),
-      integer("window_buffer_max_seconds", "Longest wait of the oldest message while pushes keep arriving."),
-      field("retention_enabled", "Enables `retentionSeconds` and `completedRetentionSeconds`."),
-      integer("retention_seconds", "Removes messages of this age, consumed or not; 0 is off."),
-      integer("completed_retention_seconds", "Removes consumed messages of this age; 0 is off."),
-      integer("max_wait_time_seconds", "Removes messages of this age in any case; 0 is off."),
-      field("retention_sink_hold", "A sink that must commit a message before retention removes it."),
-      integer("retention_sink_hold_max_seconds", "The age at which that hold ends; 60 to 31,536,000."),
-      field("read_beyond_retention",
-            "Reads what retention has removed from the lake. Sets the hold, without an end."),
-      field("dead_letter_queue", "Keeps a message that exceeds `retryLimit`, as `dlqAfterMaxRetries` does."),
-      field("encryption_enabled", "Encrypts new payloads with QUEEN_ENCRYPTION_KEY."),
-      integer("priority", kUnused),
-      integer("ttl", kUnused),
-      integer("max_size", kUnused),
-      integer("max_queue_size", "An older name of `maxSize`."),
-      integer("min_pop_wait_time", kUnused)};
-};
-BOOST_DESCRIBE_STRUCT(OptionChanges, (),
-                      (lease_time, retry_limit, dedup_window_seconds, delayed_processing, window_buffer,
-                       window_buffer_max_seconds, retention_seconds, completed_retention_seconds,
-                       max_wait_time_seconds, retention_sink_hold_max_seconds, priority, retry_delay,
-                       max_deliveries, ttl, max_queue_size, max_size, min_pop_wait_time, dead_letter_queue,
-                       dlq_after_max_retries, retention_enabled, encryption_enabled, namespace_, task,
-                       retention_sink_hold, retry_multiplier, retry_delay_max, retry_jitter,
-                       read_beyond_retention))
 
 BOOST_DEFINE_ENUM_CLASS(Mode, merge, replace)
 
@@ -96,8 +34,7 @@ RequestResult<OptionChanges> read_options(const Request& request, const Configur
   if (in.options.is_null()) {
     // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
     if (auto error = read_body(request.http.body, out)) return *error;
-    out.namespace_.reset();
-    out.task.reset();
+    for (const char* label : {"namespace", "task"}) out.at<std::string>(label).reset();
   } else {
     const JsonValue options = wire::as_object(in.options);
     if (options.kind != JsonKind::object) return bad_request("options must be an object");
@@ -105,38 +42,26 @@ RequestResult<OptionChanges> read_options(const Request& request, const Configur
     // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
     if (auto error = wire::read(options, out)) return *error;
   }
-  if (!out.namespace_ && !in.namespace_.empty()) out.namespace_.emplace(in.namespace_);
-  if (!out.task && !in.task.empty()) out.task.emplace(in.task);
-  if (!out.max_size) out.max_size = out.max_queue_size;
-  out.max_queue_size.reset();
-  if (auto& wait = out.min_pop_wait_time; wait && *wait) **wait = std::clamp(**wait, 0, kMinPopWaitMsMax);
+  for (const auto& [name, label] : {std::pair("namespace", &in.namespace_), std::pair("task", &in.task)})
+    if (auto& given = out.at<std::string>(name); !given && !label->empty()) given.emplace(*label);
+  const auto older = std::exchange(out.at<std::int64_t>("maxQueueSize"), {});
+  if (auto& size = out.at<std::int64_t>("maxSize"); !size) size = older;
   return out;
-}
-
-std::optional<RequestError> check_backoff(const OptionChanges& options) {
-  const auto given = [](const auto& option, double otherwise) -> double {
-    return option && *option ? **option : otherwise;
-  };
-  const double multiplier = given(options.retry_multiplier, 1), jitter = given(options.retry_jitter, 0);
-  const double max_ms = given(options.retry_delay_max, 0);
-  if (multiplier < 1 || multiplier > 100) return bad_request("retryMultiplier must be within 1..100");
-  if (jitter < 0 || jitter > 1) return bad_request("retryJitter must be within 0..1");
-  if (max_ms < 0) return bad_request("retryDelayMax must be within 0..2147483647");
-  return std::nullopt;
 }
 
 // Points the hold at the sink that will serve the reads.
 Task<std::optional<RequestError>> hold_for_history(Request& request, std::string queue,
                                                    OptionChanges& options) {
-  if (!options.read_beyond_retention || *options.read_beyond_retention != true) co_return std::nullopt;
+  if (const auto& on = options.at<bool>("readBeyondRetention"); !on || *on != true) co_return std::nullopt;
   broker::QueryService& queries = request.broker().queries();
   if (queries.history() == nullptr) co_return broker::no_maintained_lake();
   const auto sink = queries.history()->sink_of(request.tenant, queue);
   if (!sink) co_return sink.error();
-  if (const auto& hold = options.retention_sink_hold; hold && !hold->value_or("").empty() && **hold != *sink)
+  auto& hold = options.at<std::string>("retentionSinkHold");
+  if (hold && !hold->value_or("").empty() && **hold != *sink)
     co_return bad_request(
         fmt::format("with readBeyondRetention, retentionSinkHold must be {}; leave it out", *sink));
-  options.retention_sink_hold.emplace(*sink);
+  hold.emplace(*sink);
   auto complete = co_await request.scan();
   if (complete)
     complete = co_await request.wait(queries.history()->check_nothing_skipped(request.tenant, queue, *sink));
@@ -144,41 +69,36 @@ Task<std::optional<RequestError>> hold_for_history(Request& request, std::string
   co_return std::nullopt;
 }
 
-// The command has each option under its name in JSON.
-void add_options(machine::ConfigureCommand& command, const OptionChanges& options) {
-  using Members = boost::describe::describe_members<OptionChanges, boost::describe::mod_public>;
-  auto described = wire::kShape<OptionChanges, wire::Use::read>.fields.begin();
-  boost::mp11::mp_for_each<Members>([&](auto member) {
-    const std::string_view name = (described++)->name;
-    const auto& option = options.*member.pointer;
-    if (!option) return;
-    if constexpr (std::is_same_v<decltype(**option), const std::string&>)
-      command.texts.emplace(name, *option);
-    else if constexpr (std::is_same_v<decltype(**option), const double&>)
-      command.integers.emplace(
-          name, only_if(option->has_value(), std::lround(option->value_or(0) * store::QueueRow::kPermille)));
-    else
-      command.integers.emplace(name, *option);
-  });
+// A fraction beyond a limit stays invalid, even if it rounds to the limit.
+std::int64_t thousandths(const machine::QueueOption& option, double fraction) {
+  const double scaled = fraction * store::QueueRow::kPermille;
+  const bool valid = scaled >= static_cast<double>(option.min) && scaled <= static_cast<double>(option.max);
+  return valid ? std::lround(scaled) : option.max + 1;
 }
 
-std::optional<RequestError> check_limits(const machine::ConfigureCommand& command) {
-  for (const auto& [name, value] : command.integers) {
-    if (!value) continue;
-    if (name == "maxDeliveries" && *value < 0)
-      return bad_request("maxDeliveries must be within 0..2147483647");
-    if (name == "retentionSinkHoldMaxSeconds" && (*value < 60 || *value > 31'536'000))
-      return bad_request("retentionSinkHoldMaxSeconds must be within 60..31536000");
+// The leader checks the options too, but it may be of an older version.
+std::optional<RequestError> add_options(Request& request, machine::ConfigureCommand& command,
+                                        OptionChanges& options) {
+  for (const machine::QueueOption& option : machine::kQueueOptions) {
+    const std::string name(option.name);
+    if (const auto& text = options.at<std::string>(option.name)) {
+      if (const std::size_t bytes = text->value_or("").size();
+          bytes > kLabelBytesMax && option.is<machine::QueueOption::Label>())
+        return bad_request(
+            fmt::format("{} has {} bytes; shorten it to at most {}", name, bytes, kLabelBytesMax));
+      command.texts[name] = *text;
+    }
+    if (const auto& flag = options.at<bool>(option.name)) command.integers[name] = *flag;
+    if (const auto& integer = options.at<std::int64_t>(option.name)) command.integers[name] = *integer;
+    if (const auto& fraction = options.at<double>(option.name))
+      command.integers[name] = only_if(fraction->has_value(), thousandths(option, fraction->value_or(0)));
+    if (const auto given = command.integers.find(name);
+        given != command.integers.end() && given->second.value_or(0) != 0)
+      if (auto error = request.broker().queries().state().require_data_version(name, option.data_version))
+        return error;
   }
-  for (const auto& [name, text] : command.texts) {
-    if (!text) continue;
-    if (name == "retentionSinkHold" && !machine::is_sink_hold_name(*text))
-      return bad_request("retentionSinkHold must be at most 64 characters of A-Z a-z 0-9 . _ -");
-    if (text->size() > kLabelBytesMax)
-      return bad_request(
-          fmt::format("{} has {} bytes; shorten it to at most {}", name, text->size(), kLabelBytesMax));
-  }
-  return std::nullopt;
+  store::QueueRow checked;
+  return machine::set_options(checked, command);
 }
 
 template <class T>
@@ -206,10 +126,11 @@ std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
   if (nested)
     for (const std::string_view name : nested->names())
       if (!has_field<OptionChanges>(name)) warn(name, "is not a queue option and was ignored");
-  for (const char* name : {"priority", "ttl", "maxSize", "minPopWaitTime"}) {
-    const auto given = command.integers.find(name);
-    if (given != command.integers.end() && given->second.value_or(0) != 0)
-      warn(name, "is stored for compatibility and has no effect");
+  for (const machine::QueueOption& option : machine::kQueueOptions) {
+    const auto given = command.integers.find(std::string(option.name));
+    if (option.flag.empty() && given != command.integers.end() &&
+        std::clamp(given->second.value_or(0), option.min, option.max) != 0)
+      warn(option.name, "is stored for compatibility and has no effect");
   }
   return warnings;
 }
@@ -244,11 +165,9 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (!names_fit(request.tenant, in.queue, {})) co_return name_too_long();
   auto options = read_options(request, in);
   if (!options) co_return options.error();
-  if (auto error = check_backoff(*options)) co_return *error;
   if (auto error = co_await hold_for_history(request, in.queue, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
-  add_options(command, *options);
-  if (auto error = check_limits(command)) co_return *error;
+  if (auto error = add_options(request, command, *options)) co_return *error;
   if (auto rejection = request.check_content(command)) co_return *std::move(rejection);
   const auto warnings = warnings_of(request.http.body, in, command);
   const auto stored = co_await request.submit(std::move(command));

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "api/route.h"
+#include "api/routes/queue_options.h"
 #include "broker/metrics/time_buckets.h"
 #include "broker/query/page_range.h"
 
@@ -45,38 +46,6 @@ BOOST_DESCRIBE_STRUCT(Failure, (), (success, result, error, code, message))
 
 // How the operator's routes report bad_body. The errors of their fields are bad_request.
 inline constexpr std::string_view kNotAnObject = "the body must be a JSON object";
-
-struct QueueOptions {
-  static constexpr std::int32_t kSinkHoldSecondsDefault = 604'800;
-  const store::QueueRow& row;
-  std::int32_t priority = row.priority, lease_time = row.lease_time;
-  std::int32_t retry_limit = row.retry_limit, retry_delay = row.retry_delay;
-  double retry_multiplier = row.retry_multiplier_permille / double{store::QueueRow::kPermille};
-  double retry_jitter = row.retry_jitter_permille / double{store::QueueRow::kPermille};
-  std::int32_t retry_delay_max = row.retry_delay_max, max_deliveries = row.max_deliveries;
-  std::int32_t max_size = row.max_queue_size, max_queue_size = max_size, ttl = row.ttl;
-  bool read_beyond_retention = row.read_beyond_retention;
-  bool dead_letter_queue = row.dead_letter_queue, dlq_after_max_retries = row.dlq_after_max_retries;
-  std::int32_t delayed_processing = row.delayed_processing;
-  std::int32_t window_buffer = row.window_buffer, window_buffer_max_seconds = row.window_buffer_max_seconds;
-  std::int32_t retention_seconds = row.retention_seconds;
-  std::int32_t completed_retention_seconds = row.completed_retention_seconds;
-  bool retention_enabled = row.retention_enabled, encryption_enabled = row.encryption_enabled;
-  std::int32_t max_wait_time_seconds = row.max_wait_time_seconds, min_pop_wait_time = row.min_pop_wait_time;
-  std::int32_t dedup_window_seconds = row.dedup_window_seconds;
-  std::string_view retention_sink_hold = row.retention_sink_hold;
-  std::int32_t retention_sink_hold_max_seconds = row.retention_sink_hold_max_seconds == 0
-                                                     ? kSinkHoldSecondsDefault
-                                                     : row.retention_sink_hold_max_seconds;
-};
-BOOST_DESCRIBE_STRUCT(QueueOptions, (),
-                      (priority, lease_time, retry_limit, retry_delay, max_deliveries, max_size,
-                       max_queue_size, ttl, dead_letter_queue, dlq_after_max_retries, delayed_processing,
-                       window_buffer, window_buffer_max_seconds, retention_seconds,
-                       completed_retention_seconds, retention_enabled, encryption_enabled,
-                       max_wait_time_seconds, min_pop_wait_time, dedup_window_seconds, retention_sink_hold,
-                       retention_sink_hold_max_seconds, retry_multiplier, retry_delay_max, retry_jitter,
-                       read_beyond_retention))
 
 template <std::size_t LimitDefault>
 struct PageQuery {

@@ -1,10 +1,14 @@
 // `queenctl queue` and `partition`.
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <deque>
+
 #include "cli/commands/groups.h"
 #include "cli/commands/seek.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/json_view.h"
+#include "machine/model/queue_options.h"
 
 namespace queen::cli {
 namespace {
@@ -90,46 +94,28 @@ Outcome describe_partition(Invocation& in) {
   return {};
 }
 
+Type type_of(const machine::QueueOption& option) {
+  using enum machine::QueueOption::Unit;
+  if (option.unit == seconds) return Type::seconds;
+  if (option.unit == milliseconds) return Type::duration;
+  if (option.unit == thousandths) return Type::json;
+  if (option.is<bool>()) return Type::flag;
+  return option.is<std::int32_t>() || option.is<std::int64_t>() ? Type::integer : Type::text;
+}
+
 }  // namespace
 
 const std::vector<Option>& queue_options() {
-  static const std::vector<Option> options = {
-      {"--namespace", Type::text, "A label by which a pop can select queues", "options.namespace"},
-      {"--task", Type::text, "A second such label", "options.task"},
-      {"--lease-time", Type::seconds, "How long a consumer has to acknowledge", "options.leaseTime"},
-      {"--retry-limit", Type::integer, "Redeliveries after failures", "options.retryLimit"},
-      {"--retry-delay", Type::duration, "The pause after a failure", "options.retryDelay"},
-      {"--retry-multiplier", Type::json, "Multiplies it after each further failure; 1 to 100",
-       "options.retryMultiplier"},
-      {"--retry-delay-max", Type::duration, "The longest such pause", "options.retryDelayMax"},
-      {"--retry-jitter", Type::json, "Shortens each at random by up to this fraction; 0 to 1",
-       "options.retryJitter"},
-      {"--max-deliveries", Type::integer, "Expired leases after which a message is dead-lettered",
-       "options.maxDeliveries"},
-      {"--dead-letter-queue", Type::flag, "Dead-letter a message that exceeds the retry limit",
-       "options.deadLetterQueue"},
-      {"--dlq-after-max-retries", Type::flag, "The same; set both to false to turn it off",
-       "options.dlqAfterMaxRetries"},
-      {"--delayed-processing", Type::seconds, "The time from a push until delivery",
-       "options.delayedProcessing"},
-      {"--window-buffer", Type::seconds, "How long a partition collects messages", "options.windowBuffer"},
-      {"--window-buffer-max", Type::seconds, "The longest such wait", "options.windowBufferMaxSeconds"},
-      {"--dedup-window", Type::seconds, "How long a transaction id is remembered",
-       "options.dedupWindowSeconds"},
-      {"--retention-enabled", Type::flag, "Apply the next two options", "options.retentionEnabled"},
-      {"--retention", Type::seconds, "Remove messages of this age", "options.retentionSeconds"},
-      {"--completed-retention", Type::seconds, "Remove acknowledged messages of this age",
-       "options.completedRetentionSeconds"},
-      {"--read-beyond-retention", Type::flag, "Read removed messages from the lake",
-       "options.readBeyondRetention"},
-      {"--sink-hold", Type::text, "Keep messages until this sink has copied them",
-       "options.retentionSinkHold"},
-      {"--sink-hold-max", Type::seconds, "The age at which that hold ends",
-       "options.retentionSinkHoldMaxSeconds"},
-      {"--max-wait-time", Type::seconds, "Remove messages of this age in any case",
-       "options.maxWaitTimeSeconds"},
-      {"--encryption", Type::flag, "Encrypt new payloads", "options.encryptionEnabled"},
-  };
+  static std::deque<std::string> fields;
+  static const std::vector<Option> options = [] {
+    std::vector<Option> all;
+    for (const machine::QueueOption& option : machine::kQueueOptions)
+      if (!option.flag.empty())
+        all.push_back({option.flag, type_of(option), option.help,
+                       fields.emplace_back(fmt::format("options.{}", option.name))});
+    std::ranges::sort(all, {}, &Option::spelling);
+    return all;
+  }();
   return options;
 }
 

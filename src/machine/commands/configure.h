@@ -28,6 +28,10 @@ struct ConfigureOutcome {
 };
 BOOST_DESCRIBE_STRUCT(ConfigureOutcome, (), (row))
 
+// Sets the options of the command that kQueueOptions has, and ignores others. Errors: bad_request, for a
+// value that the option cannot have; `row` may then be partly changed. It does not check combinations.
+std::optional<RequestError> set_options(store::QueueRow& row, const ConfigureCommand& configure);
+
 using ConfigureFamily = Family<ConfigureCommand>;
 
 namespace detail {
