@@ -151,6 +151,7 @@ void advise_on_share_group(const QueueFacts& queue, const std::string& group, Ad
 void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
   const broker::QueueSummaryView& summary = queue.summary;
   if (queue.mirrored || (summary.row.retention_enabled && summary.row.retention_seconds > 0)) return;
+  if (summary.row.retention_messages > 0 || summary.row.retention_bytes > 0) return;
   if (const auto age_us = overdue_us(queue, summary.counts->backlog))
     out.add({Rule::no_consumer, Severity::warning, Subject{summary.name},
              fmt::format("{} has no consumer, and its oldest message has waited {}", summary.name,

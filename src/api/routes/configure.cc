@@ -142,7 +142,9 @@ void audit(const Request& request, std::string_view queue, const store::QueueRow
                                 {"encryption_enabled", row.encryption_enabled},
                                 {"retention_enabled", row.retention_enabled},
                                 {"retention_seconds", row.retention_seconds},
-                                {"completed_retention_seconds", row.completed_retention_seconds}});
+                                {"completed_retention_seconds", row.completed_retention_seconds},
+                                {"retention_messages", row.retention_messages},
+                                {"retention_bytes", row.retention_bytes}});
 }
 
 struct Configured {

@@ -95,7 +95,7 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
            [this] { return pipeline_.memory().closed(); },
            [this] { return pipeline_.watermark().closed(); }}),
       retention_(
-          node.store, node.logs, node.clock, node.random, node.settings.retention, submit_,
+          node.store, breaches_, node.logs, node.clock, node.random, node.settings.retention, submit_,
           [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
           [this] { return pipeline_.sequencer().clock_lead_us(); }, node.log),
       timers_(submit_,
@@ -119,11 +119,13 @@ void NodeJobs::stop() {
 
 void NodeJobs::before_apply(const machine::Entry& entry) {
   releases_.before_apply(entry);
+  breaches_.before_apply(entry);
   if (!std::ranges::all_of(entry.effects, is_background_write)) jobs_.pacer().note_client_write();
 }
 
 void NodeJobs::after_apply(const machine::Applied& applied) {
   releases_.after_apply();
+  breaches_.after_apply(applied, jobs_.leading());
   if (applied.timer_due && jobs_.leading()) timers_.scheduled(*applied.timer_due);
 }
 

@@ -60,6 +60,7 @@ class NodeJobs {
   Compactor compactor_;
   Eraser eraser_{node_, pipeline_, compactor_};
   RowEvictor evictor_;
+  LimitBreaches breaches_{node_.writer_store};
   RetentionScanner retention_;
   TimerFiring timers_;
   StateSampler sampler_;

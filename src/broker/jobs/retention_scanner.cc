@@ -17,6 +17,8 @@ using machine::Cutoffs;
 
 // Limits how long the scan holds the store lock, which delays apply and the planner.
 constexpr std::size_t kPartitionsPerLock = 256;
+// A healthy sink holds messages over a limit until its window closes, which is not worth reporting.
+constexpr std::int64_t kLimitsHoldReportedUs = 10 * kMinuteUs;
 
 }  // namespace
 
@@ -28,6 +30,13 @@ struct RetentionScanner::Policy {
   std::string sink;  // the sink of the retention hold; empty = none
   Cutoffs without_hold;
   std::optional<machine::SinkProgress> sink_progress = {};
+  machine::RetentionLimits limits;
+  machine::LimitsHold limits_hold;
+
+  // Such a partition stays due, because no push may follow the sink's commit.
+  bool held_over_limit(const store::Partition& partition) const {
+    return limits.exceeded_by(partition) && partition.oldest_live_at >= limits_hold.from_us;
+  }
 };
 
 // A partition that appears to have expired data.
@@ -39,6 +48,9 @@ struct RetentionScanner::Candidate {
   Cutoffs cutoffs;
   Completion completion;
   std::optional<machine::SinkProgress> sink_progress;
+  machine::RetentionLimits limits;
+  std::int64_t limits_held_from_us = 0;
+  bool held_over_limit = false;
   bool log = false, txns = false, rows = false, remove = false;
 };
 
@@ -46,13 +58,15 @@ struct RetentionScanner::Candidate {
 struct RetentionScanner::Held {
   std::string tenant, queue, sink;
   Candidate candidate;
+  std::optional<std::uint64_t> bytes = {};  // of one that is over a limit, which then has no candidate
 };
 
-RetentionScanner::RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock,
-                                   Random& random, RetentionSettings settings, Submit submit,
-                                   std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us,
-                                   Logger log)
+RetentionScanner::RetentionScanner(const store::SharedStore& store, LimitBreaches& breaches,
+                                   qlog::QueueLogs& logs, Clock& clock, Random& random,
+                                   RetentionSettings settings, Submit submit, std::function<bool()> stopped,
+                                   std::function<std::int64_t()> clock_lead_us, Logger log)
     : store_(store),
+      breaches_(breaches),
       logs_(logs),
       clock_(clock),
       random_(random),
@@ -82,7 +96,7 @@ Task<void> RetentionScanner::run(Job& job) {
     } else {
       if (!std::exchange(in_round, true)) {
         round_at_us = clock_.mono_us() + settings_.interval_us;
-        schedule_->begin_round(log_time_us());
+        schedule_->begin_round(log_time_us(), breaches_.take());
         if (backlog_.empty()) ++settled_rounds_;
       }
       const std::vector<Pid> due = schedule_->next_due(log_time_us(), kPartitionsPerStep);
@@ -113,7 +127,7 @@ Task<std::vector<RetentionScanner::Held>> RetentionScanner::visit(Job& job, std:
       const Policy* policy = partition ? policy_of(view, partition->queue, cache) : nullptr;
       if (auto found = policy ? examine(view, pid, *partition, *policy) : std::nullopt)
         candidates.push_back(std::move(*found));
-      else
+      else if (policy == nullptr || !policy->held_over_limit(*partition))
         schedule_->postpone(view, pid, now_us);
       if (auto kept = policy ? examine_hold(view, pid, *partition, *policy) : std::nullopt)
         held.push_back(std::move(*kept));
@@ -137,6 +151,8 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::View& v
   policy.sink = queue.row->retention_sink_hold;
   if (end) policy.sink_progress = machine::SinkProgress{policy.sink, *end};
   if (policy.cutoffs.completed != Cutoffs::kNever) policy.groups = machine::registered_groups(view, queue);
+  policy.limits = machine::RetentionLimits(*queue.row);
+  if (policy.limits.any()) policy.limits_hold = machine::limits_hold(view, queue, policy.now_us);
   return &policy;
 }
 
@@ -160,6 +176,12 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
       out.completion = machine::completion_of(view, pid, partition.log_start, policy.groups);
     out.log = machine::message_due(cutoffs, out.completion, partition.log_start, *partition.oldest_live_at);
   }
+  out.held_over_limit = policy.held_over_limit(partition);
+  if (policy.limits.exceeded_by(partition) && !out.held_over_limit) {
+    out.log = true;
+    out.limits = policy.limits;
+    out.limits_held_from_us = policy.limits_hold.from_us;
+  }
   const auto first_row = view.next_append(pid, partition.rows_start);
   out.rows = settings_.rows_window && first_row && first_row->created_at < cutoffs.rows;
   // Evicted rows are old enough, unless they were evicted to save memory; make_proposal() checks.
@@ -177,11 +199,24 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
 std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store::View& view, Pid pid,
                                                                      const store::Partition& partition,
                                                                      const Policy& policy) const {
+  const store::Queue& queue = *view.queue(partition.queue);
+  if (policy.held_over_limit(partition) && partition.oldest_live_at < policy.now_us - kLimitsHoldReportedUs) {
+    const auto share = [](std::int64_t limit, std::int64_t all) {
+      return limit > 0 ? static_cast<double>(limit) / static_cast<double>(all) : 1;
+    };
+    const double kept =
+        std::min(share(policy.limits.messages, partition.last_offset + 1 - partition.log_start),
+                 share(policy.limits.bytes, partition.retained_bytes));
+    return Held{queue.tenant,
+                queue.name,
+                policy.limits_hold.sink,
+                {},
+                static_cast<std::uint64_t>((1 - kept) * static_cast<double>(partition.retained_bytes))};
+  }
   if (policy.sink.empty() || !partition.oldest_live_at) return std::nullopt;
   const bool due = partition.log_start <= partition.last_offset &&
                    *partition.oldest_live_at < policy.without_hold.furthest();
   if (!due) return std::nullopt;
-  const store::Queue& queue = *view.queue(partition.queue);
   Held out{.tenant = queue.tenant, .queue = queue.name, .sink = policy.sink, .candidate = {}};
   Candidate& at = out.candidate;
   at.pid = pid;
@@ -198,6 +233,7 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store
 
 // Timestamps increase with offsets, so a binary search finds the first message that has not expired.
 void RetentionScanner::count_held(const Held& held) {
+  if (held.bytes) return holds_.add(held.tenant, held.queue, held.sink, *held.bytes);
   const Candidate& at = held.candidate;
   std::int64_t low = at.log_start, high = at.last_offset + 1;
   while (low < high) {
@@ -235,7 +271,8 @@ Task<void> RetentionScanner::propose(Job& job, const std::vector<Candidate>& can
     }
     const machine::RetentionMove& move = proposal->move;
     if (!move.remove && move.log_timestamp == 0 && move.txns_timestamp == 0 && move.rows_timestamp == 0) {
-      schedule_->postpone(store_.read(), candidate.pid, log_time_us(), proposal->hashes_at);
+      if (!candidate.held_over_limit)
+        schedule_->postpone(store_.read(), candidate.pid, log_time_us(), proposal->hashes_at);
       continue;
     }
     appends +=
@@ -251,45 +288,60 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
   move.remove = at.remove;
   if (at.remove) return out;
   move.sink_progress = at.sink_progress;
-  const std::size_t max_count = settings_.batch_appends + 1;  // one extra, to detect a backlog
   move.log_start_from = move.log_start = at.log_start;
   if (at.log) {
-    const auto appends = appends_from(at, at.log_start, max_count);
-    if (!appends) return appends.error();
-    const Walk log = walk(*appends, at.log_start, [&](const Append& append) {
-      return machine::message_due(at.cutoffs, at.completion, append.end, append.created_at);
-    });
-    const auto bytes = bytes_of(at, std::span(*appends).first(log.appends));
+    const auto log = walk_messages(at);
+    if (!log) return log.error();
+    const auto bytes = bytes_of(at, log->appends);
     if (!bytes) return bytes.error();
-    move.log_start = log.start;
-    move.log_timestamp = log.timestamp;
+    move.log_start = log->start;
+    move.log_timestamp = log->timestamp;
     move.retained_bytes = *bytes;
-    move.oldest_live_at = log.next_timestamp;
-    out.more = log.more;
+    move.oldest_live_at = log->next_timestamp;
+    out.more = log->more;
   }
   if (at.txns) {
-    const auto due = [&](const Append& append) {
+    const auto txns = walk(at, at.txns_start, [&](Append& append) -> Result<bool> {
       return append.created_at < at.cutoffs.txns && append.end < move.log_start;
-    };
-    // examine() cannot tell the age of evicted rows, and each further append may be in another file's index.
-    auto appends = appends_from(at, at.txns_start, 1);
-    if (appends && !appends->empty() && due(appends->front()))
-      appends = appends_from(at, at.txns_start, max_count);
-    if (!appends) return appends.error();
-    const Walk txns = walk(*appends, at.txns_start, due);
-    move.txns_start = txns.start;
-    move.txns_timestamp = txns.timestamp;
-    out.hashes_at = txns.next_timestamp;
-    out.more = out.more || txns.more;
+    });
+    if (!txns) return txns.error();
+    move.txns_start = txns->start;
+    move.txns_timestamp = txns->timestamp;
+    out.hashes_at = txns->next_timestamp;
+    out.more = out.more || txns->more;
   }
   if (at.rows) {
-    const auto appends = appends_from(at, at.rows_start, max_count);
-    if (!appends) return appends.error();
-    const Walk rows = walk(*appends, at.rows_start,
-                           [&](const Append& append) { return append.created_at < at.cutoffs.rows; });
-    move.rows_start = rows.start;
-    move.rows_timestamp = rows.timestamp;
-    out.more = out.more || rows.more;
+    const auto rows = walk(at, at.rows_start, [&](Append& append) -> Result<bool> {
+      return append.created_at < at.cutoffs.rows;
+    });
+    if (!rows) return rows.error();
+    move.rows_start = rows->start;
+    move.rows_timestamp = rows->timestamp;
+    out.more = out.more || rows->more;
+  }
+  return out;
+}
+
+// Passes the messages that have expired or are beyond a limit.
+Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& at) const {
+  std::int64_t bytes_kept = at.retained_bytes;
+  auto out = walk(at, at.log_start, [&](Append& append) -> Result<bool> {
+    if (at.limits.bytes > 0) {
+      const auto bytes = bytes_of(at, std::span(&append, 1));
+      if (!bytes) return bytes.error();
+      append = {append.base, append.end, append.created_at, static_cast<std::uint32_t>(*bytes)};
+      bytes_kept -= append.bytes;
+    }
+    return machine::message_due(at.cutoffs, at.completion, append.end, append.created_at) ||
+           (append.created_at < at.limits_held_from_us &&
+            at.limits.reached_by(at.last_offset - append.end, bytes_kept));
+  });
+  // The count may end inside the first append that stays.
+  const std::int64_t first_kept = at.last_offset + 1 - at.limits.messages;
+  if (out && !out->more && at.limits.messages > 0 && first_kept > out->start && out->next_timestamp &&
+      *out->next_timestamp < at.limits_held_from_us) {
+    out->start = first_kept;
+    out->timestamp = *out->next_timestamp;
   }
   return out;
 }
@@ -322,29 +374,37 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   return out;
 }
 
-// Advances over whole appends and stops at the first that is not due.
-RetentionScanner::Walk RetentionScanner::walk(const std::vector<Append>& appends, std::int64_t from,
-                                              FunctionRef<bool(const Append&)> due) const {
+// Advances over whole appends and stops at the first that is not due. Most walks are short, and each further
+// append may be in another file's index, so it looks up few at first.
+Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::int64_t from,
+                                                      FunctionRef<Result<bool>(Append&)> due) const {
+  constexpr std::size_t kGrowth = 16;
   Walk out;
   out.start = from;
-  for (const Append& append : appends) {
-    const bool is_due = due(append);
-    out.more = is_due && out.appends == settings_.batch_appends;
-    if (!is_due || out.more) {
-      out.next_timestamp = append.created_at;
-      break;
+  for (std::size_t count = 1;;
+       count = std::min(count * kGrowth, settings_.batch_appends + 1 - out.appends.size())) {
+    auto appends = appends_from(at, out.start, count);
+    if (!appends) return appends.error();
+    for (Append& append : *appends) {
+      const auto is_due = due(append);
+      if (!is_due) return is_due.error();
+      out.more = *is_due && out.appends.size() == settings_.batch_appends;
+      if (!*is_due || out.more) {
+        out.next_timestamp = append.created_at;
+        return out;
+      }
+      out.appends.push_back(append);
+      out.start = append.end + 1;
+      out.timestamp = append.created_at;
     }
-    ++out.appends;
-    out.start = append.end + 1;
-    out.timestamp = append.created_at;
+    if (appends->size() < count) return out;
   }
-  return out;
 }
 
-// Returns what the partition is charged for its first `appends`. Each evicted one costs a read of the log,
+// Returns what the partition is charged for consecutive `appends`. Each evicted one costs a read of the log,
 // unless they are all that the partition has.
 Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<const Append> appends) const {
-  if (!appends.empty() && appends.back().end == at.last_offset)
+  if (!appends.empty() && appends.front().base <= at.log_start && appends.back().end == at.last_offset)
     return static_cast<std::uint64_t>(at.retained_bytes);
   const LogId log = logs_.layout().of_partition(LogId{at.queue_id}, at.pid);
   std::uint64_t sum = 0;

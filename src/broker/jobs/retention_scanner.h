@@ -64,9 +64,9 @@ class RetentionScanner {
   static constexpr std::int64_t kCatchUpUs = 40'000;
 
   // The scan ends once `stopped` returns true. `clock_lead_us` returns log time minus wall time.
-  RetentionScanner(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock, Random& random,
-                   RetentionSettings settings, Submit submit, std::function<bool()> stopped,
-                   std::function<std::int64_t()> clock_lead_us, Logger log);
+  RetentionScanner(const store::SharedStore& store, LimitBreaches& breaches, qlog::QueueLogs& logs,
+                   Clock& clock, Random& random, RetentionSettings settings, Submit submit,
+                   std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us, Logger log);
 
   // Thread-safe.
   const RetentionHolds& holds() const { return holds_; }
@@ -90,7 +90,7 @@ class RetentionScanner {
   };
   struct Walk {
     std::int64_t start = 0, timestamp = 0;  // the new watermark, and the time of the last append below it
-    std::size_t appends = 0;                // how many it has passed
+    std::vector<Append> appends;            // that it has passed
     std::optional<std::int64_t> next_timestamp;
     bool more = false;  // more is due than fits in one step
   };
@@ -114,12 +114,14 @@ class RetentionScanner {
   Result<Proposal> make_proposal(const Candidate& candidate) const;
   Result<std::vector<Append>> appends_from(const Candidate& candidate, std::int64_t from,
                                            std::size_t max_count) const;
-  Walk walk(const std::vector<Append>& appends, std::int64_t from,
-            FunctionRef<bool(const Append&)> due) const;
+  Result<Walk> walk(const Candidate& candidate, std::int64_t from,
+                    FunctionRef<Result<bool>(Append&)> due) const;
+  Result<Walk> walk_messages(const Candidate& candidate) const;
   Result<std::uint64_t> bytes_of(const Candidate& candidate, std::span<const Append> appends) const;
   Task<void> send(Job& job);
 
   const store::SharedStore& store_;
+  LimitBreaches& breaches_;
   qlog::QueueLogs& logs_;
   Clock& clock_;
   Random& random_;

@@ -14,18 +14,47 @@ std::uint32_t schedule_seconds(std::int64_t time_us) {
 
 }  // namespace
 
-void RetentionSchedule::begin_round(std::int64_t now_us) {
+void LimitBreaches::before_apply(const machine::Entry& entry) {
+  for (const machine::Effect& effect : entry.effects) {
+    const auto* upsert = std::get_if<machine::QueueUpsert>(&effect);
+    if (upsert == nullptr || !machine::RetentionLimits(upsert->row).any()) continue;
+    const store::Queue* queue = store_.find_queue(upsert->tenant, upsert->queue);
+    if (queue != nullptr &&
+        (!queue->row || machine::RetentionLimits(*queue->row) != machine::RetentionLimits(upsert->row)))
+      applying_.push_back(queue->id);
+  }
+}
+
+void LimitBreaches::after_apply(const machine::Applied& applied, bool leading) {
+  if (leading && (!applying_.empty() || !applied.over_limit.empty())) {
+    const MutexLock lock(mutex_);
+    applied_.queues.insert(applying_.begin(), applying_.end());
+    for (const Pid pid : applied.over_limit) applied_.pids[pid.value / 64].set(pid.value % 64);
+  }
+  applying_.clear();
+}
+
+LimitBreaches::Taken LimitBreaches::take() {
+  const MutexLock lock(mutex_);
+  return std::exchange(applied_, {});
+}
+
+void RetentionSchedule::begin_round(std::int64_t now_us, LimitBreaches::Taken breaches) {
   next_ = {};
   if (now_us < latest_us_ - kSecondUs) {
     blocks_.clear();
     unseen_ = {};
     latest_us_ = 0;
   }
-  const auto make_due = [this](Pid pid, const store::Partition&) {
+  const auto make_due = [this](Pid pid, const auto&...) {
     if (pid < unseen_) set(pid, 0);
     return pid < unseen_;
   };
-  for (const store::QueueId queue : take_changed_queues()) PartitionScan(store_, queue).run(make_due);
+  for (const auto& [block, bits] : breaches.pids)
+    for (std::size_t i = 0; i < bits.size(); ++i)
+      if (bits[i]) make_due(Pid{block * bits.size() + i});
+  for (const store::QueueId queue : take_changed_queues()) breaches.queues.insert(queue);
+  for (const store::QueueId queue : breaches.queues) PartitionScan(store_, queue).run(make_due);
 }
 
 std::vector<store::QueueId> RetentionSchedule::take_changed_queues() {

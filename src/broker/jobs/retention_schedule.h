@@ -1,22 +1,53 @@
 // When the retention scanner next has to visit each partition.
 //
-// The write path reports nothing to it, so there is no event that could be lost. A visit computes the
-// earliest time at which anything in the partition can expire, and later pushes and acks cannot make that
-// time earlier. Two things can, and begin_round() looks for both: new options of the queue, and a clock that
-// was set back.
+// For retention by age, the write path reports nothing. A visit computes the earliest time at which anything
+// in the partition can expire, and later pushes and acks cannot make that time earlier. Two things can, and
+// begin_round() looks for both: new options of the queue, and a clock that was set back.
+//
+// Any push can take a partition over a limit of count or size, so apply reports those to LimitBreaches. A new
+// leader has no such reports, and needs none, because it first visits every partition.
 #pragma once
 
 #include <array>
+#include <bitset>
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/time_units.h"
 #include "broker/settings.h"
+#include "machine/apply/apply.h"
 #include "store/store.h"
 
 namespace queen::broker {
+
+// The partitions that may have come to exceed machine::RetentionLimits since the last round. Takes at most
+// one map node per 64 pids, and nothing for queues without limits.
+class LimitBreaches {
+ public:
+  struct Taken {
+    std::map<std::uint64_t, std::bitset<64>> pids;  // by pid / 64
+    std::set<store::QueueId> queues;                // that have new limits
+  };
+
+  // `store` outlives it.
+  explicit LimitBreaches(const store::Store& store) : store_(store) {}
+
+  // Call both for each entry, on the apply thread and without the store lock.
+  void before_apply(const machine::Entry& entry);
+  void after_apply(const machine::Applied& applied, bool leading);
+  // Thread-safe.
+  Taken take();
+
+ private:
+  const store::Store& store_;
+  std::vector<store::QueueId> applying_;
+  Mutex mutex_;
+  Taken applied_ GUARDED_BY(mutex_);
+};
 
 // Takes 5 bytes per pid, in blocks of 64 that are freed with their last partition. Times are log time. Not
 // thread-safe.
@@ -30,7 +61,7 @@ class RetentionSchedule {
       : store_(store), settings_(settings) {}
 
   // These two take the store's read lock, for a batch of rows at a time.
-  void begin_round(std::int64_t now_us);
+  void begin_round(std::int64_t now_us, LimitBreaches::Taken breaches);
   // Returns the round's next partitions that are due or new, in pid order; fewer than `count` at its end.
   // Each is due in every round until it is postponed.
   std::vector<Pid> next_due(std::int64_t now_us, std::size_t count);

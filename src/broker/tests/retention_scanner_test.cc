@@ -7,6 +7,7 @@
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"
 #include "machine/apply/apply.h"
+#include "machine/model/sink_keys.h"
 #include "machine/plan/planner.h"
 #include "store/schema/tables.h"
 #include "support/manual_jobs.h"
@@ -35,7 +36,7 @@ class RetentionScan : public ::testing::Test {
   }
   void begin() {
     scanner_.emplace(
-        store_, *logs_, clock_, random_, settings_,
+        store_, breaches_, *logs_, clock_, random_, settings_,
         submit_to([this](machine::Command submitted, Callback<machine::Outcome> done) {
           auto command = std::get<machine::RetentionCommand>(submitted.body);
           commands_.push_back(command);
@@ -57,8 +58,10 @@ class RetentionScan : public ::testing::Test {
     const machine::Command* pointer = &command;
     auto cycle = planner_.plan({&pointer, 1}, EntryIndex{index_}, clock_.wall_us() + clock_lead_us_);
     if (!cycle.entry) return;
+    breaches_.before_apply(*cycle.entry);
     const auto applied = machine::apply_entry(store_, EntryIndex{index_}, 0, *cycle.entry);
     ASSERT_TRUE(applied) << applied.error().what;
+    breaches_.after_apply(*applied, scanner_.has_value());
     planner_.applied(EntryIndex{index_++});
   }
   void configure(std::map<std::string, std::optional<std::int64_t>> options) {
@@ -67,15 +70,20 @@ class RetentionScan : public ::testing::Test {
     configure.integers = std::move(options);
     run(std::move(configure));
   }
-  void push(const std::vector<std::string>& partitions) {
+  void push(const std::vector<std::string>& partitions, std::uint32_t messages = 1) {
     machine::PushCommand push;
     for (const std::string& partition : partitions) {
       machine::PushBatch batch;
       batch.queue = "q";
       batch.partition = partition;
-      batch.hashes = xxh3_128(std::to_string(pushed_++)).view();
-      batch.frames = "0123456789";
-      batch.frame_ends.push_back(10);
+      Bytes hashes, frames;
+      for (std::uint32_t i = 1; i <= messages; ++i) {
+        hashes += xxh3_128(std::to_string(pushed_++)).view();
+        frames += "0123456789";
+        batch.frame_ends.push_back(10 * i);
+      }
+      batch.hashes = BytesView(hashes);
+      batch.frames = BytesView(frames);
       push.batches.push_back(std::move(batch));
     }
     run(std::move(push));
@@ -88,6 +96,14 @@ class RetentionScan : public ::testing::Test {
         push(std::exchange(names, {}));  // the limit of one command
     }
   }
+  void put_sink_row(const std::string& key, const std::string& value) {
+    store::KvRow row;
+    row.value = value;
+    const auto store_lock = store_.write_lock();
+    store_.put(store::Keyspace::kv, store::kKv.key(kDefaultTenant, machine::kSinkNamespace, key),
+               store::encode_row(row));
+  }
+  void round() { executor_.run_for(settings_.interval_us); }
   store::Partition partition(std::uint64_t pid) { return store_.partition(Pid{pid}).value(); }
   std::uint64_t visits_in(std::int64_t duration_us) {
     const std::uint64_t before = scanner_->visits();
@@ -109,6 +125,7 @@ class RetentionScan : public ::testing::Test {
   SeededRandom random_{1};
   store::Store store_;
   machine::Planner planner_{store_};
+  LimitBreaches breaches_{store_};
   RetentionSettings settings_;
   std::optional<RetentionScanner> scanner_;
   std::vector<machine::RetentionCommand> commands_;
@@ -413,6 +430,110 @@ TEST_F(RetentionScan, ReportsBytesHeldForSink) {
   executor_.run_for(3 * settings_.interval_us);
   EXPECT_EQ(partition(1).log_start, 3) << "without the hold they go";
   EXPECT_TRUE(scanner_->holds().list().empty());
+}
+
+TEST_F(RetentionScan, TheCountIsExactInsideAnAppend) {
+  configure({{"retentionMessages", 3}});
+  push({"a"}, 10);
+  begin();
+  round();
+  EXPECT_EQ(partition(1).log_start, 7);
+  EXPECT_EQ(partition(1).retained_bytes, 100) << "an append is charged until its last message goes";
+  push({"a"}, 2);
+  round();
+  EXPECT_EQ(partition(1).log_start, 9);
+  push({"a"}, 2);
+  round();
+  EXPECT_EQ(partition(1).log_start, 11);
+  EXPECT_EQ(store_.counters(partition(1).queue).retained_bytes, 40);
+}
+
+TEST_F(RetentionScan, TheSizeKeepsTheFewestWholeAppendsThatReachIt) {
+  configure({{"retentionBytes", 50}});
+  for (const std::uint32_t messages : {4U, 1U, 2U, 3U}) push({"a"}, messages);
+  begin();
+  round();
+  EXPECT_EQ(partition(1).log_start, 5);
+  push({"a"});
+  round();
+  EXPECT_EQ(partition(1).log_start, 5) << "only 40 bytes would stay";
+  EXPECT_EQ(visits_in(100 * kSecond), 0U);
+  push({"a"}, 9);
+  round();
+  EXPECT_EQ(partition(1).log_start, 11);
+  EXPECT_EQ(partition(1).retained_bytes, 90);
+}
+
+TEST_F(RetentionScan, ALimitCostsVisitsOnlyOfPartitionsThatExceedIt) {
+  configure({{"retentionMessages", 2}});
+  push_numbered(3'000);
+  begin();
+  EXPECT_EQ(visits_in(10 * kSecond), 3'000U);
+  push_numbered(100);
+  configure({{"leaseTime", 7}});
+  EXPECT_EQ(visits_in(100 * kSecond), 0U);
+  push_numbered(10);
+  EXPECT_EQ(visits_in(100 * kSecond), 20U) << "once to remove, and once to schedule it again";
+  EXPECT_EQ(moves(), 10U);
+}
+
+TEST_F(RetentionScan, ALimitThatWasOffBetweenTwoRoundsAppliesInTheNext) {
+  configure({{"retentionMessages", 2}});
+  push({"a"});
+  begin();
+  round();
+  configure({{"retentionMessages", 0}});
+  push({"a"}, 4);
+  configure({{"retentionMessages", 2}});
+  round();
+  EXPECT_EQ(partition(1).log_start, 3);
+}
+
+TEST_F(RetentionScan, AProposalDoesNotOutliveTheLimitThatItWasMadeFor) {
+  configure({{"retentionMessages", 2}});
+  push({"a"}, 10);
+  defer_responses_ = true;
+  begin();
+  round();
+  const machine::RetentionCommand proposal = held_.at(0).first;
+  configure({{"retentionMessages", 3}});
+  run(proposal);
+  configure({{"retentionMessages", 0}, {"retentionBytes", 50}});
+  run(proposal);
+  EXPECT_EQ(partition(1).log_start, 0);
+  configure({{"retentionMessages", 1}});
+  run(proposal);
+  EXPECT_EQ(partition(1).log_start, 8);
+}
+
+TEST_F(RetentionScan, ALongPartitionComesDownToItsLimitWithinARound) {
+  settings_.batch_appends = 20;
+  for (int i = 0; i < 200; ++i) push({"a"});
+  configure({{"retentionMessages", 5}});
+  begin();
+  executor_.run_for(settings_.interval_us + kSecond);
+  EXPECT_EQ(partition(1).log_start, 195);
+}
+
+TEST_F(RetentionScan, ALimitWaitsForASinkThatMirrorsTheQueueUntilTheHoldEnds) {
+  configure({{"retentionMessages", 1}, {"retentionSinkHoldMaxSeconds", 2'000}});
+  put_sink_row(std::string(machine::kMirrorAllPrefix) + "lake", "1");
+  push({"a"}, 2);
+  clock_.advance(kSecond);
+  const std::int64_t between = clock_.wall_us();
+  push({"a"}, 4);
+  begin();
+  executor_.run_for(100 * kSecond);
+  EXPECT_EQ(partition(1).log_start, 0);
+  EXPECT_TRUE(scanner_->holds().list().empty());
+  put_sink_row("s3:lake:q:committed", R"({"tEnd":")" + iso_micros(between) + R"("})");
+  round();
+  EXPECT_EQ(partition(1).log_start, 2);
+  executor_.run_for(1'000 * kSecond);
+  EXPECT_EQ(partition(1).log_start, 2);
+  EXPECT_EQ(scanner_->holds().list().at(0).bytes, 30U);
+  executor_.run_for(1'000 * kSecond);
+  EXPECT_EQ(partition(1).log_start, 5);
 }
 
 }  // namespace

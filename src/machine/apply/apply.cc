@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/prefetch.h"
 #include "machine/model/control_entry.h"
+#include "machine/model/retention_policy.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/planner.h"
 
@@ -56,7 +57,12 @@ class WakeUpCollector {
   void operator()(const QueueDelete& effect) { out_.queues.push_back({effect.tenant, effect.queue}); }
   void operator()(const GroupUpsert& effect) { out_.queues.push_back({effect.tenant, effect.queue}); }
   void operator()(const GroupDelete& effect) { out_.queues.push_back({effect.tenant, effect.queue}); }
-  void operator()(const Append& append) { add_if_unread(append.pid, -1); }
+  void operator()(const Append& append) {
+    const auto partition = add_if_unread(append.pid, -1);
+    const store::Queue* queue = partition ? store_.queue(partition->queue) : nullptr;
+    if (queue != nullptr && queue->row && RetentionLimits(*queue->row).exceeded_by(*partition))
+      out_.over_limit.push_back(append.pid);
+  }
   void operator()(const CursorDelete& cursor) { add_if_unread(cursor.pid, -1); }
   void operator()(const CursorSet& cursor) {
     if (!cursor.row.worker) add_if_unread(cursor.pid, cursor.row.redrive ? -1 : cursor.row.committed);
@@ -85,11 +91,13 @@ class WakeUpCollector {
     list.erase(std::unique(list.begin(), list.end()), list.end());
   }
 
-  void add_if_unread(Pid pid, std::int64_t committed) {
-    const auto partition = store_.partition(pid);
-    if (!partition || partition->last_offset <= committed) return;
+  // Returns the partition, if it exists.
+  std::optional<store::Partition> add_if_unread(Pid pid, std::int64_t committed) {
+    auto partition = store_.partition(pid);
+    if (!partition || partition->last_offset <= committed) return partition;
     const store::Store::ReadyChange now{partition->queue, 0};
     if (by_id_.empty() || by_id_.back() != now) by_id_.push_back(now);
+    return partition;
   }
 
   const store::Store& store_;
@@ -204,7 +212,7 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
   const auto store_lock = store.write_lock();
   const auto applied = meta_number(store, store::kMetaAppliedIndex, 0);
   if (!applied) return applied.error();
-  if (index.value <= *applied) return Applied{{}, {}, std::nullopt, true};
+  if (index.value <= *applied) return Applied{{}, {}, std::nullopt, {}, true};
   if (index.value != *applied + 1)
     return apply_error(index, fmt::format("the last applied index is {}", *applied));
 

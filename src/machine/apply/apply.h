@@ -29,6 +29,8 @@ struct Applied {
   std::vector<ScheduledWakeUp> later;  // distinct, sorted
   // The earliest due time of the timers that the entry scheduled, in µs since the epoch.
   std::optional<std::int64_t> timer_due;
+  // Partitions that an append has left above `retentionMessages` or `retentionBytes`; they may repeat.
+  std::vector<Pid> over_limit;
   bool skipped = false;  // at or below the applied index: nothing was changed
 };
 

@@ -45,6 +45,8 @@ std::string_view conflict_of(const store::QueueRow& row) {
     return "readBeyondRetention needs retentionSinkHold; turn both off, or neither";
   if (row.read_beyond_retention && row.max_wait_time_seconds > 0)
     return "maxWaitTimeSeconds discards messages, and readBeyondRetention keeps them; use retentionSeconds";
+  if (row.read_beyond_retention && RetentionLimits(row).any())
+    return "readBeyondRetention needs retention by age; set retentionMessages and retentionBytes to 0";
   return {};
 }
 

@@ -85,9 +85,28 @@ class RetentionPlanner {
     return append && append->end == end - 1 && append->created_at == timestamp;
   }
 
+  // Returns whether the messages that stay reach a limit, and no sink waits for the others.
+  bool beyond_limits(const RetentionMove& move, const store::Partition& partition,
+                     const store::Queue& queue) {
+    const RetentionLimits limits(*queue.row);
+    if (!limits.any() || move.log_start > partition.last_offset) return false;
+    // Each append has its own timestamp. One that is cut stays charged in full, which must not count as kept.
+    const bool cuts = move.oldest_live_at == move.log_timestamp;
+    const std::int64_t bytes =
+        cuts ? 0 : partition.retained_bytes - static_cast<std::int64_t>(move.retained_bytes);
+    if (!limits.reached_by(partition.last_offset + 1 - move.log_start, bytes)) return false;
+    const auto last = store::append_at(cycle_.view, move.pid, move.log_start - 1);
+    if (last && (last->created_at != move.log_timestamp || cuts == (last->end < move.log_start)))
+      return false;
+    const auto [held_from, fresh] = held_from_.try_emplace(queue.id);
+    if (fresh) held_from->second = limits_hold(cycle_.view, queue, cycle_.now).from_us;
+    return move.log_timestamp < held_from->second;
+  }
+
   bool log_moves(const RetentionMove& move, const store::Partition& partition, const store::Queue& queue) {
     if (move.log_timestamp == 0 || move.log_start <= partition.log_start) return false;
     if (move.log_start_from != partition.log_start) return false;
+    if (beyond_limits(move, partition, queue)) return true;
     if (!ends_append(move.pid, partition, move.log_start, move.log_timestamp)) return false;
     const Cutoffs cutoffs = cutoffs_for(move, *queue.row);
     Completion completion;
@@ -124,8 +143,9 @@ class RetentionPlanner {
   Cycle& cycle_;
   const RetentionCommand& command_;
   std::unordered_map<store::QueueId, std::vector<RegisteredGroup>> groups_;
-  std::map<Bytes, std::vector<store::PartitionRow>> removed_;  // by queue
-  std::unordered_set<std::uint64_t> moved_;                    // a partition moves at most once per entry
+  std::unordered_map<store::QueueId, std::int64_t> held_from_;  // see LimitsHold
+  std::map<Bytes, std::vector<store::PartitionRow>> removed_;   // by queue
+  std::unordered_set<std::uint64_t> moved_;                     // a partition moves at most once per entry
 };
 
 // Plans the eviction of append rows inside the deduplication window, to keep them within their budget.

@@ -18,8 +18,9 @@ struct RetentionMove {
   Pid pid;
   // The log_start at the time of the scan. If it has changed since, the proposed log_start is ignored.
   std::int64_t log_start_from = 0;
-  std::int64_t log_start = 0, txns_start = 0, rows_start = 0;  // proposed; on append boundaries
-  // created_at of the last append below each watermark; 0 = not proposed.
+  // Proposed; on append boundaries, except that `retentionMessages` may put log_start inside an append.
+  std::int64_t log_start = 0, txns_start = 0, rows_start = 0;
+  // The timestamp of the last message below each watermark; 0 = not proposed.
   std::int64_t log_timestamp = 0, txns_timestamp = 0, rows_timestamp = 0;
   std::uint64_t retained_bytes = 0;  // uncompressed, of the appends that end in [log_start_from, log_start)
   std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append

@@ -29,13 +29,15 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   return {};
 }
 
-KafkaOutcome set_configs(const Cycle& cycle, Topic& topic, const TopicCommand& body) {
+KafkaOutcome set_configs(const Cycle& cycle, const std::string& tenant, Topic& topic,
+                         const TopicCommand& body) {
   // The queue's retention may have been set over HTTP.
   auto changes = body.configs;
   if (body.mode == TopicCommand::Mode::replace)
     topic.configs.clear();
   else if (changes.contains(std::string(kCleanupConfig)))
-    changes.emplace(kRetentionConfig, topic_config_value(topic, kRetentionConfig));
+    for (const std::string_view name : {kRetentionConfig, kRetentionBytesConfig})
+      changes.emplace(name, topic_config_value(topic, name));
   for (auto& [name, value] : changes) {
     const TopicConfigRule* rule = find_topic_config_rule(name);
     if (rule == nullptr)
@@ -60,20 +62,30 @@ KafkaOutcome set_configs(const Cycle& cycle, Topic& topic, const TopicCommand& b
     return {KafkaCode::invalid_config, "min.compaction.lag.ms cannot exceed max.compaction.lag.ms"};
   if (body.mode == TopicCommand::Mode::replace || changes.contains(std::string(kRetentionConfig)))
     topic.retention_seconds = configured_retention_seconds(topic);
+  if (body.mode == TopicCommand::Mode::replace || changes.contains(std::string(kRetentionBytesConfig)))
+    topic.retention_bytes = configured_retention_bytes(topic);
+  if (const store::QueueRow* queue = queue_row(cycle.view, tenant, topic.name);
+      topic.retention_bytes > 0 && queue != nullptr && queue->read_beyond_retention)
+    return {KafkaCode::invalid_config,
+            "a queue with readBeyondRetention cannot have retention.bytes; use retention.ms"};
   return {};
 }
 
 // Clients create their topics at every start, with whatever configs they prefer. That must not make a queue
 // that was created over HTTP lose messages.
-KafkaOutcome check_keeps_messages(const Topic& topic, std::int32_t queue_retention_seconds) {
-  const bool shortens = topic.retention_seconds > 0 &&
-                        (queue_retention_seconds == 0 || topic.retention_seconds < queue_retention_seconds);
-  const bool compacts = topic.config(kCleanupConfig).value_or("delete") != "delete";
-  if (!shortens && !compacts) return {};
+KafkaOutcome check_keeps_messages(const Topic& topic, const Topic& queue) {
+  const auto lowers = [](std::int64_t limit, std::int64_t old) {
+    return limit > 0 && (old == 0 || limit < old);
+  };
+  std::string_view loss;
+  if (topic.config(kCleanupConfig).value_or("delete") != "delete") loss = "cleanup.policy would compact it";
+  if (lowers(topic.retention_bytes, queue.retention_bytes)) loss = "retention.bytes would lower its limit";
+  if (lowers(topic.retention_seconds, queue.retention_seconds))
+    loss = "retention.ms would shorten its retention";
+  if (loss.empty()) return {};
   return {KafkaCode::topic_already_exists,
-          fmt::format(
-              "Topic '{}' already exists as a queue, and {}; leave that config out, or alter it", topic.name,
-              shortens ? "retention.ms would shorten its retention" : "cleanup.policy would compact it")};
+          fmt::format("Topic '{}' already exists as a queue, and {}; leave that config out, or alter it",
+                      topic.name, loss)};
 }
 
 void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
@@ -84,6 +96,7 @@ void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
     row.completed_retention_seconds = 0;  // it had no effect so far
   }
   if (row.retention_enabled) row.retention_seconds = topic.retention_seconds;
+  row.retention_bytes = topic.retention_bytes;
   if (old != nullptr) keep_history_times(row, *old, cycle.now);
   if (old == nullptr || *old != row) cycle.emit(QueueUpsert{command.tenant, topic.name, std::move(row)});
 }
@@ -112,12 +125,12 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const TopicCommand& body
   if (creates && topic && topic->declared)
     return {KafkaCode::topic_already_exists, fmt::format("Topic '{}' already exists.", body.topic)};
   if (!creates && !topic) return unknown_topic(body.topic);
-  const auto adopted_retention = creates && topic ? std::optional(topic->retention_seconds) : std::nullopt;
+  const std::optional<Topic> adopted = creates ? topic : std::nullopt;
   if (!topic) topic = Topic{{}, body.topic, derived_uuid(command.request_id, "topic", 0)};
   if (KafkaOutcome set = set_partitions(cycle, command.tenant, *topic, body); !set.ok()) return set;
-  if (KafkaOutcome set = set_configs(cycle, *topic, body); !set.ok()) return set;
-  if (adopted_retention)
-    if (KafkaOutcome keeps = check_keeps_messages(*topic, *adopted_retention); !keeps.ok()) return keeps;
+  if (KafkaOutcome set = set_configs(cycle, command.tenant, *topic, body); !set.ok()) return set;
+  if (adopted)
+    if (KafkaOutcome keeps = check_keeps_messages(*topic, *adopted); !keeps.ok()) return keeps;
   if (body.validate_only) return {};
   write_queue_of(cycle, command, *topic);
   declare_topic(cycle, command, *topic);

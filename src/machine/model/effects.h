@@ -43,7 +43,7 @@ struct Noop {
   static constexpr EffectKind kKind{0, {1}};
 };
 struct QueueUpsert {
-  static constexpr EffectKind kKind{1, {1, 3, 5, 11, 12}};
+  static constexpr EffectKind kKind{1, {1, 3, 5, 11, 12, 14}};
   std::string tenant, queue;
   store::QueueRow row;
 };

@@ -100,6 +100,14 @@ inline constexpr auto kQueueOptions = [] {
           .within(0, 1000),
       {"readBeyondRetention", &Row::read_beyond_retention, "--read-beyond-retention",
        "Reads what retention has removed from the lake. Sets the sink's hold, without an end"},
+      Option{"retentionMessages", &Row::retention_messages, "--retention-messages",
+             "How many of its newest messages each partition keeps; 0 is no limit"}
+          .within(0, INT64_MAX)
+          .since(kKafkaStorageVersion),
+      Option{"retentionBytes", &Row::retention_bytes, "--retention-bytes",
+             "How many bytes of its newest messages each partition keeps, uncompressed; 0 is no limit"}
+          .within(0, INT64_MAX)
+          .since(kKafkaStorageVersion),
       {"namespace", &Row::namespace_name, "--namespace", "A label by which a pop can select queues"},
       {"task", &Row::task, "--task", "A second label by which a pop can select queues"},
   });

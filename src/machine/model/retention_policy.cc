@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
 
+#include "machine/model/mirrors.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
 #include "store/typed/lookups.h"
@@ -22,14 +23,17 @@ std::int64_t ago(std::int64_t now_us, std::int64_t seconds) {
   return now_us - seconds * kSecondUs;
 }
 
+// Older messages are not held for a sink.
+std::int64_t hold_cap(const store::QueueRow& queue, std::int64_t now_us) {
+  const std::int64_t seconds = queue.retention_sink_hold_max_seconds;
+  return ago(now_us, seconds == 0 ? kHoldSecondsDefault : std::max(seconds, kHoldSecondsMin));
+}
+
 // Returns the timestamp from which the sink hold protects messages from retention.
 std::int64_t hold_floor(const store::QueueRow& queue, std::int64_t now_us,
                         std::optional<std::int64_t> sink_end) {
   if (queue.read_beyond_retention) return sink_end.value_or(Cutoffs::kNever);
-  const std::int64_t seconds = queue.retention_sink_hold_max_seconds == 0
-                                   ? kHoldSecondsDefault
-                                   : queue.retention_sink_hold_max_seconds;
-  const std::int64_t cap = ago(now_us, std::max(seconds, kHoldSecondsMin));
+  const std::int64_t cap = hold_cap(queue, now_us);
   return sink_end ? std::max(*sink_end - kHoldBackUs, cap) : cap;
 }
 
@@ -64,6 +68,19 @@ Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
   const std::int64_t window = std::max({queue.dedup_window_seconds, queue.completed_retention_seconds, 0});
   out.txns = now_us - std::max(window * kSecondUs, txn_window_min_us);
   out.rows = std::min(out.txns, rows_needed_from(queue, now_us));
+  return out;
+}
+
+LimitsHold limits_hold(const View& view, const store::Queue& queue, std::int64_t now_us) {
+  std::set<std::string> sinks = sinks_mirroring(view, queue.tenant, queue.name);
+  if (!queue.row->retention_sink_hold.empty()) sinks.insert(queue.row->retention_sink_hold);
+  LimitsHold out;
+  for (const std::string& sink : sinks) {
+    auto end = mirrored_before_us(view, queue.tenant, queue.name, sink, now_us);
+    if (!end) end = mirrored_from_us(view, queue.tenant, queue.name, sink);
+    const std::int64_t from_us = std::max(end.value_or(Cutoffs::kNever), hold_cap(*queue.row, now_us));
+    if (from_us < out.from_us) out = {from_us, sink};
+  }
   return out;
 }
 

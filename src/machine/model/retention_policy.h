@@ -38,6 +38,36 @@ Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optio
 Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
                              std::int64_t txn_window_min_us);
 
+// `retentionMessages` and `retentionBytes`; 0 = no limit. The oldest messages of a partition are removed for
+// as long as the others still reach one of the limits. The count is exact. The size is that of whole appends,
+// uncompressed, so the newest append always stays.
+struct RetentionLimits {
+  std::int64_t messages = 0, bytes = 0;
+
+  RetentionLimits() = default;
+  explicit RetentionLimits(const store::QueueRow& queue)
+      : messages(queue.retention_messages), bytes(queue.retention_bytes) {}
+  bool operator==(const RetentionLimits&) const = default;
+  bool any() const { return messages > 0 || bytes > 0; }
+  bool reached_by(std::int64_t kept_messages, std::int64_t kept_bytes) const {
+    return (messages > 0 && kept_messages >= messages) || (bytes > 0 && kept_bytes >= bytes);
+  }
+  // If true for the size only, it may be that the first append cannot be spared.
+  bool exceeded_by(const store::Partition& partition) const {
+    return reached_by(partition.last_offset - partition.log_start, partition.retained_bytes - 1);
+  }
+};
+
+// The limits remove no message with a timestamp from `from_us` on, because `sink` has yet to commit it.
+struct LimitsHold {
+  std::int64_t from_us = std::numeric_limits<std::int64_t>::max();
+  std::string sink = {};
+};
+// A limit can be exceeded long before a sink's window closes. So unlike retention by age, the limits wait for
+// every sink that mirrors the queue, as well as that of the retention hold, for as long as that hold may
+// last. The queue must have options.
+LimitsHold limits_hold(const store::View& view, const store::Queue& queue, std::int64_t now_us);
+
 // For a queue that is read beyond retention: returns a time after which no message has left the log by age.
 std::int64_t removed_before_us(const store::QueueRow& queue, std::int64_t now_us);
 // Carries that time, and that of the last purge, over to the options that replace `old`.

@@ -69,7 +69,7 @@ constexpr auto kTopicConfigRules = [] {
       no_effect(one_of("remote.log.copy.disable", boolean, "false", "false|true")),
       no_effect(one_of("remote.log.delete.on.disable", boolean, "false", "false|true")),
       only_default("remote.storage.enable", boolean, "false"),
-      only_default("retention.bytes", int64, "-1"),
+      since(kKafkaStorageVersion, {kRetentionBytesConfig, int64, "-1", INT64_MIN}),
       {kRetentionConfig, int64, "-1", -1},
       {kSegmentBytesConfig, int32, "1073741824", 1 << 20},
       no_effect({"segment.index.bytes", int32, "10485760", 4}),
@@ -161,7 +161,8 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
                queue->row->uuid,
                declared,
                queue->row->retention_enabled ? std::max(queue->row->retention_seconds, 0) : 0,
-               queue->row->encryption_enabled};
+               queue->row->encryption_enabled,
+               queue->row->retention_bytes};
 }
 
 std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,
@@ -224,11 +225,19 @@ std::optional<std::string> topic_config_value(const Topic& topic, std::string_vi
   if (name == kPartitioningConfig && topic.keyed) return "key";
   if (name == kRetentionConfig && configured_retention_seconds(topic) != topic.retention_seconds)
     return std::to_string(topic.retention_seconds == 0 ? -1 : topic.retention_seconds * 1000LL);
+  if (name == kRetentionBytesConfig && configured_retention_bytes(topic) != topic.retention_bytes)
+    return std::to_string(topic.retention_bytes == 0 ? -1 : topic.retention_bytes);
   return std::optional<std::string>(topic.config(name));
 }
 
 std::int64_t configured_limit(const store::TopicRow& topic, std::string_view name) {
   return to_number<std::int64_t>(topic.config(name).value_or(kInt64Max)).value_or(INT64_MAX);
+}
+
+std::int64_t configured_retention_bytes(const Topic& topic) {
+  const std::int64_t bytes =
+      to_number<std::int64_t>(topic.config(kRetentionBytesConfig).value_or("")).value_or(-1);
+  return !topic.deletes() || bytes < 0 ? 0 : std::max<std::int64_t>(bytes, 1);
 }
 
 std::int32_t configured_retention_seconds(const Topic& topic) {

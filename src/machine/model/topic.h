@@ -11,8 +11,10 @@ namespace queen::machine {
 
 inline constexpr std::int32_t kTopicPartitionsMax = 10'000;
 inline constexpr std::string_view kPartitioningConfig = "queen.partitioning",
-                                  kRetentionConfig = "retention.ms", kCleanupConfig = "cleanup.policy",
-                                  kSegmentBytesConfig = "segment.bytes", kSegmentMsConfig = "segment.ms";
+                                  kRetentionConfig = "retention.ms",
+                                  kRetentionBytesConfig = "retention.bytes",
+                                  kCleanupConfig = "cleanup.policy", kSegmentBytesConfig = "segment.bytes",
+                                  kSegmentMsConfig = "segment.ms";
 
 // Clients expect this topic. It is always empty, because offsets are cursors, and it is not a queue.
 inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";
@@ -29,6 +31,7 @@ struct Topic : store::TopicRow {
   bool declared = false;
   std::int32_t retention_seconds = 0;  // the queue's; 0 = off
   bool encrypted = false;
+  std::int64_t retention_bytes = 0;  // the queue's; 0 = no limit
 
   bool is_internal() const { return name == kOffsetsTopic; }
   bool has_partition(std::int32_t number) const { return number >= 0 && number < partitions; }
@@ -69,12 +72,14 @@ const TopicConfigRule* find_topic_config_rule(std::string_view name);
 tl::expected<std::string, std::string> parse_topic_config(const store::View& view,
                                                           const TopicConfigRule& rule,
                                                           std::string_view value);
-// Returns the value in effect, or nullopt for the default. `retention.ms` follows the queue's options.
+// Returns the value in effect, or nullopt for the default. `retention.*` follow the queue's options.
 std::optional<std::string> topic_config_value(const Topic& topic, std::string_view name);
 // Returns the value of a config that is an upper limit, or INT64_MAX if it is not set.
 std::int64_t configured_limit(const store::TopicRow& topic, std::string_view name);
 // Returns the retention that the topic's configs ask for, rounded up; 0 = off.
 std::int32_t configured_retention_seconds(const Topic& topic);
+// Likewise for `retention.bytes`. Its 0 becomes 1, which keeps the last append.
+std::int64_t configured_retention_bytes(const Topic& topic);
 
 // Returns the error for erasing `partition` as if it were one entity, if the queue is a numbered topic.
 std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,

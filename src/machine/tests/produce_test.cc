@@ -204,6 +204,19 @@ TEST_F(Kafka, CompactionSuspendsRetention) {
   EXPECT_EQ(topic_config_value(topic(), "retention.ms"), "9000");
 }
 
+TEST_F(Kafka, RetentionBytesIsTheOptionOfTheQueue) {
+  EXPECT_EQ(alter("retention.bytes", "0"), none);
+  EXPECT_EQ(topic().retention_bytes, 1);
+  node.configure({{"retentionBytes", 900}});
+  alter("cleanup.policy", "compact");
+  EXPECT_EQ(topic().retention_bytes, 0);
+  EXPECT_EQ(topic_config_value(topic(), "retention.bytes"), "900");
+  alter("cleanup.policy", "compact, delete");
+  EXPECT_EQ(topic().retention_bytes, 900);
+  EXPECT_EQ(alter("retention.bytes", "-5"), none);
+  EXPECT_EQ(topic().retention_bytes, 0);
+}
+
 TEST_F(Kafka, IdleCleanupSparesNumberedPartitions) {
   TransactionCommand other;
   other.positions.push_back(kafka_position("q", 2, "g", 0, ""));

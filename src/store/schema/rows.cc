@@ -66,12 +66,13 @@ void row_layout(auto& io, auto& row) {
 
 void row_layout(auto& io, Is<QueueRow> auto& row) {
   constexpr std::size_t kFieldsOfVersion1 = 23;  // versions 2 and 3 add one each
-  constexpr std::size_t kFieldsOfVersion4 = 29;
+  constexpr std::size_t kFieldsOfVersion4 = 29, kFieldsOfVersion5 = 32;
   std::uint8_t version = row.version();
   io(version);
   first_fields(io, row,
                version < 4    ? kFieldsOfVersion1 + version - 1
                : version == 4 ? kFieldsOfVersion4
+               : version == 5 ? kFieldsOfVersion5
                               : SIZE_MAX);
   io.require(version == row.version());
 }
@@ -405,6 +406,7 @@ QueueRow QueueRow::configure_defaults() {
 }
 
 std::uint8_t QueueRow::version() const {
+  if (retention_messages != 0 || retention_bytes != 0) return 6;
   if (read_beyond_retention || purged_before != 0 || removed_before != 0) return 5;
   if (retry_multiplier_permille != kPermille || retry_delay_max != 0 || retry_jitter_permille != 0 ||
       pauses != Pauses{})

@@ -109,6 +109,8 @@ struct QueueRow {
   bool read_beyond_retention = false;
   std::int64_t purged_before = 0;   // older messages are not read from the lake
   std::int64_t removed_before = 0;  // what left the log under earlier options is older
+  // Version 6. What each partition keeps; 0 = no limit.
+  std::int64_t retention_messages = 0, retention_bytes = 0;
 
   // Returns how long the window buffer may delay a message when no others are waiting.
   std::int32_t window_hold_seconds() const {
@@ -129,7 +131,8 @@ BOOST_DESCRIBE_STRUCT(QueueRow, (),
                        max_wait_time_seconds, max_queue_size, min_pop_wait_time, dedup_window_seconds,
                        retention_sink_hold, retention_sink_hold_max_seconds, created_at,
                        window_buffer_max_seconds, max_deliveries, retry_multiplier_permille, retry_delay_max,
-                       retry_jitter_permille, pauses, read_beyond_retention, purged_before, removed_before))
+                       retry_jitter_permille, pauses, read_beyond_retention, purged_before, removed_before,
+                       retention_messages, retention_bytes))
 
 enum class GroupMode : std::uint8_t { all = 0, from_now = 1, timestamp = 2 };
 BOOST_DESCRIBE_ENUM(GroupMode, all, from_now, timestamp)

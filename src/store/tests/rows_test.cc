@@ -36,6 +36,12 @@ QueueRow sample_queue_v2() {
   row.window_buffer_max_seconds = 30;
   return row;
 }
+QueueRow sample_queue_v6() {
+  QueueRow row = sample_queue();
+  row.retention_messages = 3;
+  row.retention_bytes = std::int64_t{1} << 32;
+  return row;
+}
 GroupRow sample_group() {
   return {uuid_from(16), "", "acme", "", GroupMode::timestamp, 5, true, false, 1'000'001, 42, 3};
 }
@@ -176,6 +182,7 @@ std::vector<Kind> kinds() {
           kind("row-queue-v2", sample_queue_v2()),
           kind("row-queue-v3", sample_queue_v3()),
           kind("row-queue-v4", sample_queue_v4()),
+          kind("row-queue-v6", sample_queue_v6()),
           kind("row-group", sample_group()),
           kind("row-partition", sample_partition()),
           kind("row-partition-tenant", sample_partition_of_tenant()),

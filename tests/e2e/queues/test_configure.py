@@ -7,7 +7,8 @@ INTEGERS = {"leaseTime": 300, "retryLimit": 3, "dedupWindowSeconds": 3600, "dela
             "completedRetentionSeconds": 0, "maxWaitTimeSeconds": 0, "retentionSinkHoldMaxSeconds": 604800, "priority": 0, "retryDelay": 1000,
             "maxDeliveries": 0, "ttl": 3600, "maxSize": 0, "minPopWaitTime": 0}
 BOOLEANS = {"deadLetterQueue": True, "dlqAfterMaxRetries": True, "retentionEnabled": False, "encryptionEnabled": False}
-OTHERS = {"maxQueueSize": 0, "retentionSinkHold": "", "retryMultiplier": 1, "retryDelayMax": 0, "retryJitter": 0, "readBeyondRetention": False}
+OTHERS = {"maxQueueSize": 0, "retentionSinkHold": "", "retryMultiplier": 1, "retryDelayMax": 0, "retryJitter": 0, "readBeyondRetention": False,
+          "retentionMessages": 0, "retentionBytes": 0}
 
 
 def item(queue="q", **more):

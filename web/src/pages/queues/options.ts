@@ -46,6 +46,18 @@ export const SECTIONS: Record<string, Option[]> = {
       hint: 'Removes messages despite any hold; 0 is off',
       deletes: true,
     },
+    {
+      name: 'retentionMessages',
+      type: 'number',
+      hint: 'Newest messages that each partition keeps; 0 is all',
+      deletes: true,
+    },
+    {
+      name: 'retentionBytes',
+      type: 'number',
+      hint: 'Newest bytes that each partition keeps; 0 is all',
+      deletes: true,
+    },
     { name: 'retentionSinkHold', type: 'text', hint: 'The sink that retention waits for', deletes: true },
     {
       name: 'retentionSinkHoldMaxSeconds',
