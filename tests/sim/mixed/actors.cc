@@ -494,10 +494,15 @@ Task<void> configure_retention(Turn turn, RetentionRules rules) {
                    {"retentionSeconds", rules.all_us / kSecondUs},
                    {"completedRetentionSeconds", rules.completed_us / kSecondUs},
                    {"readBeyondRetention", rules.history},
+                   {"retentionMessages", rules.messages},
+                   {"retentionBytes", rules.bytes},
                    {"dedupWindowSeconds", turn.rng().chance(80) ? 1 : 3600}};
   body.texts["retentionSinkHold"] = rules.history ? kMixedSink : "";
   turn.client.trace().note("client", "{} keeps messages for {} us, completed ones for {} us, and {} history",
                            body.queue, rules.all_us, rules.completed_us, rules.history ? "its" : "no");
+  if (rules.messages > 0 || rules.bytes > 0)
+    turn.client.trace().note("client", "its partitions keep {} messages and {} bytes", rules.messages,
+                             rules.bytes);
   const Request request{.kind = Request::Kind::configure, .where = {body.queue, ""}, .retention = rules};
   co_await order(turn, request, std::move(body));
 }
@@ -506,6 +511,14 @@ Task<void> set_retention(Turn turn) {
   Rng& rng = turn.rng();
   return configure_retention(turn,
                              {rng.pick({0, 1, 1}) * kSecondUs, rng.pick({0, 1}) * kSecondUs, rng.chance(40)});
+}
+
+Task<void> set_limit(Turn turn) {
+  Rng& rng = turn.rng();
+  RetentionRules rules{rng.pick({0, 0, 0, 1}) * kSecondUs, rng.pick({0, 0, 1}) * kSecondUs};
+  rules.messages = rng.pick({0, 0, 1, 2, 5});
+  if (rules.messages == 0 || rng.chance(30)) rules.bytes = rng.pick({1, 300, 1'500, 30'000});
+  return configure_retention(turn, rules);
 }
 
 Task<void> toggle_encryption(Turn turn) {
@@ -648,6 +661,7 @@ constexpr Actor kActors[] = {
     {"force-purge", 1, purge<true>},
     {"erase", 1, erase},
     {"set-retention", 2, set_retention},
+    {"set-limit", 2, set_limit},
     {"keep-history", 2, [](Turn turn) { return configure_retention(turn, {kSecondUs, 0, true}); }},
     {"expire-log", 0, [](Turn turn) { return configure_retention(turn, {kSecondUs, 0, false}); }},
     {"keep-all", 0, [](Turn turn) { return configure_retention(turn, {}); }},

@@ -263,10 +263,11 @@ void MixedModel::check_removal(const Change& change, std::int64_t offset) {
     if ((is_older(rules.all_us) || (completed && is_older(rules.completed_us))) &&
         (mirrored || !rules.history))
       return count(MixedEvent::expired);
+  const bool limited = is_beyond_limit(change, offset, ts_us);
 
   const bool trimmed =
       is_open(trim, where, [offset](const Request& request) { return offset <= request.last; });
-  if (!trimmed && !is_open(purge, where))
+  if (!limited && !trimmed && !is_open(purge, where))
     return harness_->trace.violate("a message leaves the log only through a removal that covers it", "{}",
                                    name_of(where, offset));
   if (!mirrored)
@@ -278,6 +279,36 @@ void MixedModel::check_removal(const Change& change, std::int64_t offset) {
   count(MixedEvent::trim);
   if (change.now.start < change.now.end && messages(where).at(change.now.start).ts_us == ts_us)
     count(MixedEvent::trim_inside_append);
+}
+
+// Returns whether what the partition has kept reaches a limit, so that it did not need the removed message.
+bool MixedModel::is_beyond_limit(const Change& change, std::int64_t offset, std::int64_t ts_us) {
+  const PartitionState& now = change.now;
+  if (now.start == now.end) return false;
+  const bool cuts_append = messages(change.where).at(now.start).ts_us == ts_us;
+  for (const RetentionRules& rules : change.rules) {
+    const bool by_count = rules.messages > 0 && now.end - now.start >= rules.messages;
+    if (!by_count && (rules.bytes == 0 || now.bytes < rules.bytes || cuts_append)) continue;
+    if (offset + 1 == now.start) {
+      count(by_count ? MixedEvent::over_count : MixedEvent::over_size);
+      if (cuts_append) count(MixedEvent::over_count_inside_append);
+      if (change.queue.mirrored) count(MixedEvent::limit_after_sink);
+    }
+    return true;
+  }
+  return false;
+}
+
+bool MixedModel::exceeds_limit(const PartitionName& where) const {
+  const RetentionRules& rules = state_.queues.at(where.queue).retention;
+  const PartitionState& now = state_.at(where);
+  if (rules.messages > 0 && now.end - now.start > rules.messages) return true;
+  if (rules.bytes == 0 || now.start == now.end) return false;
+  std::int64_t later_bytes = 0;
+  for (const auto& [offset, message] : messages(where))
+    if (message.ts_us > messages(where).at(now.start).ts_us && offset < now.end)
+      later_bytes += message.frame_bytes;
+  return later_bytes >= rules.bytes;
 }
 
 bool MixedModel::may_settle(const Change& change, const std::string& group, const Debt& old,

@@ -97,6 +97,8 @@ class MixedModel {
   const Messages& messages(const PartitionName& where) const { return partitions_.at(where).messages; }
   // Returns the first offset from `from` on that a fetch must return, or the partition's end.
   std::int64_t next_readable(const PartitionName& where, std::int64_t from) const;
+  // Returns whether `retentionMessages` or `retentionBytes` has more to remove from the partition.
+  bool exceeds_limit(const PartitionName& where) const;
   // Returns the id of a record that occurs in `text` and that `erasure` covers; empty if there is none.
   std::string erased_id_in(BytesView text, const PartitionName& where,
                            const store::ErasureRow& erasure) const;
@@ -138,6 +140,7 @@ class MixedModel {
   void check_queue(const std::string& name, const QueueState& queue, std::int64_t time_us);
   void check_erasure(const Change& change);
   void check_removal(const Change& change, std::int64_t offset);
+  bool is_beyond_limit(const Change& change, std::int64_t offset, std::int64_t ts_us);
   void check_debt(const Change& change, const std::string& group);
   bool may_settle(const Change& change, const std::string& group, const Debt& old, std::int64_t offset) const;
   void check_bytes(const Change& change);

@@ -31,6 +31,8 @@ Story draw_story(Rng& rng) {
        true},
       // An erasure meets what is not yet a message.
       {{"timer", "trace", "kafka-transaction", "back-up", "erase"}},
+      // Pushes exceed a limit after the partition was within it, while the sink is behind.
+      {{"set-limit", "produce-many", "await-mirror", "wait", "stop-sink", "produce-many", "push"}},
       // A range is missing from the lake.
       {{"push", "await-mirror", "stop-sink", "push", "force-purge", "push", "keep-history"}},
   });
@@ -74,7 +76,8 @@ MixedPlan draw_mixed(Rng& rng, const Story& story) {
     MixedPlan::Script script = draw_script(rng, plan, swarm, rng.pick({4, 8, 14}));
     script.insert(script.begin(), draw_step(rng, plan, rng.pick({"push", "produce"}), 0));
     if (rng.chance(60))
-      script.insert(script.begin(), draw_step(rng, plan, rng.pick({"set-retention", "keep-history"}), 0));
+      script.insert(script.begin(),
+                    draw_step(rng, plan, rng.pick({"set-retention", "keep-history", "set-limit"}), 0));
     plan.scripts.push_back(std::move(script));
   }
   if (has_story) {

@@ -61,7 +61,7 @@ QueueState read_queue(const store::Store& rows, const std::string& name, const Q
   const store::QueueRow& options = *queue->row;
   const std::int64_t unit_us = options.retention_enabled ? kSecondUs : 0;
   out.retention = {options.retention_seconds * unit_us, options.completed_retention_seconds * unit_us,
-                   options.read_beyond_retention};
+                   options.read_beyond_retention, options.retention_messages, options.retention_bytes};
   out.id = options.uuid;
   out.encrypted = options.encryption_enabled;
   out.purged_before_us = options.purged_before;

@@ -12,6 +12,7 @@ namespace queen::sim {
 struct RetentionRules {
   std::int64_t all_us = 0, completed_us = 0;  // ages; 0 = off
   bool history = false;                       // readBeyondRetention
+  std::int64_t messages = 0, bytes = 0;       // what each partition keeps; 0 = all
 };
 
 // The messages of a partition that a group has yet to settle.

@@ -126,6 +126,7 @@ class MixedRun {
       if (queue.mirrored && now.start < now.end &&
           stage_.model.messages(where).at(now.end - 1).ts_us >= queue.pointer.t_end)
         return "the sink in " + where.partition;
+      if (stage_.model.exceeds_limit(where)) return "retention by count or size in " + where.partition;
     }
     return stage_.plan.disks_return ? auditor_.unpurged_file() : "";
   }
