@@ -167,6 +167,12 @@ def test_keys(ctl, queue):
     ctl("kv", "delete", queue, "a/b", "-y", status=4)
 
 
+def test_the_limits_of_a_partition_are_configured_and_applied(ctl, queue):
+    ctl("queue", "configure", queue, "--retention-messages", 3, "--retention-bytes", 2**40)
+    manifest = f"{{kind: Queue, name: {queue}, options: {{retentionMessages: 5, retentionBytes: {2**40}}}}}"
+    assert ctl.json("apply", "-f", "-", stdin=manifest)[0]["detail"] == "retentionMessages: 3 -> 5"
+
+
 def test_apply_changes_only_what_differs(ctl, node, queue):
     def manifests(lease: int) -> str:
         return (f"kind: ConsumerGroup\nname: all\nqueue: {queue}\nfrom: beginning\n---\n"

@@ -115,6 +115,8 @@ def upgrade(cluster, node, load: Load) -> None:
     if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
         refused = node.post("/api/v1/resources/queues/none/partitions/0/erasure?wholePartition=true", {})
         assert refused.status_code == 503 and "data version 13" in refused.text
+        refused = node.post("/api/v1/configure", {"queue": "none", "options": {"retentionMessages": 1}})
+        assert refused.status_code == 503 and "data version 14" in refused.text
         # Whoever led so far, a new leader now serves an old follower.
         while (former := cluster.leader()) not in upgraded:
             assert former.terminate() == 0
@@ -166,6 +168,8 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
         wait_until(lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3, explain=cluster.log_tails)
         options = {"readBeyondRetention": True, "retentionEnabled": True, "retentionSeconds": 1}
         assert cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": options}).ok
+        refused = cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": {"retentionBytes": 1}})
+        assert refused.status_code == 400 and "readBeyondRetention needs retention by age" in refused.text
         load.wait_progress()
         load.drain()
 

@@ -4,7 +4,7 @@ import os
 import subprocess
 
 import pytest
-from confluent_kafka import OFFSET_BEGINNING, TopicCollection, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Producer, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
 from kafka import KafkaProducer
 
@@ -133,6 +133,26 @@ def test_retention_removes_what_delete_records_left_and_spares_a_compacted_topic
         assert consumer.get_watermark_offsets(TopicPartition(kept, 0), 60) == (0, 3)
 
 
+@pytest.mark.parametrize("by", ["client", pytest.param("tool", marks=pytest.mark.full)])
+def test_retention_bytes_advances_the_earliest_offset(make_broker, by):
+    kafka = Kafka(bootstrap_of(make_broker(**kafka_env(RETENTION_INTERVAL="100")).start()))
+    kept, limited = kafka.topic(config={"cleanup.policy": "compact", "retention.bytes": "1"}), kafka.topic()
+    producer = Producer({**kafka.options, "compression.type": "zstd"})
+    for n in range(10):
+        for topic in (kept, limited):
+            producer.produce(topic, key=str(n), value=bytes(10_000))
+        assert producer.flush(60) == 0
+    if by == "client":
+        assert alter(AdminClient(kafka.options), limited, "retention.bytes", "25000") is None
+    else:
+        subprocess.check_call(java("kafka.admin.ConfigCommand", "--bootstrap-server", kafka.bootstrap, "--alter", "--topic", limited,
+                                   "--add-config", "retention.bytes=25000"))
+    with kafka.consumer() as consumer:
+        wait_until(lambda: consumer.get_watermark_offsets(TopicPartition(limited, 0), 60), lambda found: found == (7, 10))
+        assert consumer.get_watermark_offsets(TopicPartition(kept, 0), 60) == (0, 10)
+    assert [record.key() for record in kafka.read(limited, 3, offset=OFFSET_BEGINNING)] == [b"7", b"8", b"9"]
+
+
 @pytest.mark.full
 def test_the_kafka_topics_tool(kafka):
     def tool(*options: str) -> str:
@@ -182,7 +202,7 @@ def test_creating_a_topic_never_makes_a_queue_lose_messages(queen_kafka):
     broker.push([{"queue": "jobs", "payload": "unread"}])
     broker.post("/api/v1/configure", {"queue": "hourly", "options": {"retentionEnabled": True, "retentionSeconds": 3600}}).raise_for_status()
     for name, config in [("jobs", {"retention.ms": "1000"}), ("jobs", {"retention.ms": "604800000"}), ("hourly", {"retention.ms": "3599000"}),
-                         ("jobs", {"cleanup.policy": "compact"}), ("hourly", {"cleanup.policy": "compact,delete"})]:
+                         ("jobs", {"retention.bytes": "1000000"}), ("jobs", {"cleanup.policy": "compact"}), ("hourly", {"cleanup.policy": "compact,delete"})]:
         for validate_only in (True, False):
             assert result(admin.create_topics([NewTopic(name, 1, config=config)], validate_only=validate_only)) == "TOPIC_ALREADY_EXISTS", (name, config)
     assert [configs(admin, name)["retention.ms"] for name in ("jobs", "hourly")] == ["-1", "3600000"]

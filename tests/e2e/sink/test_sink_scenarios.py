@@ -184,6 +184,25 @@ def test_the_hold_keeps_what_the_sink_has_not_committed(make_broker, bucket):
     assert_lake_valid(bucket.objects(), LakeLocation("held", align="none"), held.records)
 
 
+def test_a_limit_of_count_waits_for_the_sink_without_a_hold(make_broker, bucket):
+    broker = make_broker(**{**bucket.settings("last"), **FAST, "RETENTION_INTERVAL": "50"}).start()
+    last, unmirrored = PushRecorder("last"), PushRecorder("unmirrored")
+    for queue in ("last", "unmirrored"):
+        configure(broker, queue, retentionMessages=2)
+    last.push_generated(broker, 1, 1)
+    broker.wait_sink("last", lambda row: row["records"] == 1)
+    assert broker.terminate() == 0
+    broker.start(QUEEN_S3_EMBEDDED="false")
+    last.push_generated(broker, 9, 1)
+    unmirrored.push_generated(broker, 10, 1)
+    wait_until(lambda: log_start(broker, "unmirrored", "p 0") == 8)
+    assert log_start(broker, "last", "p 0") <= 1
+    assert broker.terminate() == 0
+    broker.start()
+    wait_until(lambda: log_start(broker, "last", "p 0") == 8)
+    assert_lake_valid(bucket.objects(), LakeLocation("last", align="none"), last.records)
+
+
 @alternate_servers("layout,codec", [("merged", "zstd"), ("per-partition", "snappy")])
 def test_parquet_holds_every_record_once(make_broker, bucket, layout, codec):
     """Uses payloads that JSONL would have to alter."""
