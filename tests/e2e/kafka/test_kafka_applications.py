@@ -1,10 +1,11 @@
-"""Kafka Streams, and Debezium on Kafka Connect, while the leader is killed. Against Apache Kafka, no broker is killed."""
+"""Flink, Kafka Streams, and Debezium on Kafka Connect. The last two run while the leader is killed, unless that is Apache Kafka."""
 
 import collections
 import contextlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -16,14 +17,13 @@ from confluent_kafka import Producer, TopicPartition
 from cluster import Cluster
 from harness import ROOT, new_session
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg
-from kafka_support import AGAINST_APACHE, JARS, Kafka, bootstrap_of, java, kafka_env
+from kafka_support import AGAINST_APACHE, Kafka, application, bootstrap_of, class_path, java, kafka_env
 from ports import free_port
 from requirements import require
 from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.long]
 
-MORE_JARS = ROOT / ".toolchain/kafka-applications"
 POSTGRES = ROOT / ".toolchain/postgresql/usr/lib/postgresql/15/bin"
 CHANGES = "shop.public.orders"
 
@@ -46,20 +46,6 @@ def servers(request, work, bucket):
             node.settings.update(kafka_env())
         yield Kafka(bootstrap_of(*cluster.start()), cluster[1]), kill_leader
         assert not cluster.crashes()
-
-
-@contextlib.contextmanager
-def application(directory: pathlib.Path, main, *arguments):
-    """Runs a JVM, kills it at the end, and yields a function that returns the end of its log."""
-    require(MORE_JARS.exists(), "Kafka Streams and Debezium (scripts/setup full)")
-    command = [f"{word}:{MORE_JARS}/*" if word == f"{JARS}/*" else word for word in java(main, *arguments)]
-    command.insert(1, f"-Djava.io.tmpdir={directory}")
-    path = directory / "java.log"
-    with path.open("a") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
-        try:
-            yield lambda: path.read_text()[-6000:]
-        finally:
-            process.kill()
 
 
 def read_until(consumer, messages: list, done, explain) -> None:
@@ -95,6 +81,16 @@ def test_a_streams_count_is_exact_across_kills_of_the_leader_and_the_application
                     seen += consumer.consume(1000, 2)
     for word, count in sent.items():
         assert [int(one.value()) for one in seen if one.key() == word.encode()] == list(range(1, count + 1))
+
+
+def test_flink_aborts_and_resumes_its_pooled_transactions(kafka, tmp_path):
+    topic = kafka.topic()
+    subprocess.run(["javac", "-proc:none", "-cp", class_path(["flink"]), "-d", tmp_path, pathlib.Path(__file__).with_name("flink") / "Numbers.java"], check=True)
+    job = subprocess.run(java("Numbers", kafka.bootstrap, topic, tmp_path, jars=["flink"]), cwd=tmp_path, capture_output=True, text=True, timeout=400)
+    assert job.returncode == 0, job.stderr[-6000:]
+    assert "Attempting to resume transaction" in job.stderr and len(re.findall("Found [1-9] open transactions", job.stderr)) == 2
+    kafka.produce(topic, [{"value": "300"}])
+    assert [int(record.value()) for record in kafka.read(topic, 301)] == list(range(301))
 
 
 @pytest.fixture

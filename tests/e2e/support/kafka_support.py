@@ -10,6 +10,7 @@ import secrets
 import shutil
 import socket
 import subprocess
+from collections.abc import Sequence
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
@@ -32,10 +33,28 @@ def bootstrap_of(*brokers: Broker) -> str:
     return ",".join(f"127.0.0.1:{broker.settings['QUEEN_KAFKA_PORT']}" for broker in brokers)
 
 
-def java(main, *arguments) -> list[str]:
-    """The command that runs a class or a source file with Kafka's jars."""
-    require(JARS.exists() and shutil.which("java"), "Java and Kafka's jars (scripts/setup full)")
-    return ["java", "-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{JARS}/*", str(main), *map(str, arguments)]
+def class_path(jars: Sequence[str]) -> str:
+    """`jars` are directories of .toolchain."""
+    require(shutil.which("java") and all((JARS.parent / name).exists() for name in jars), f"Java and the jars of {', '.join(jars)} (scripts/setup full)")
+    return ":".join([*(f"{JARS.parent / name}/*" for name in jars), "."])
+
+
+def java(main, *arguments, jars: Sequence[str] = ("kafka",)) -> list[str]:
+    """The command that runs a class or a source file."""
+    return ["java", "-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", class_path(jars), str(main), *map(str, arguments)]
+
+
+@contextlib.contextmanager
+def application(directory: pathlib.Path, main, *arguments, jars: Sequence[str] = ("kafka", "kafka-applications")):
+    """Runs a JVM, kills it at the end, and yields a function that returns the end of its log, which is java.log."""
+    command = java(main, *arguments, jars=jars)
+    command.insert(1, f"-Djava.io.tmpdir={directory}")
+    path = directory / "java.log"
+    with path.open("a") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        try:
+            yield lambda: path.read_text()[-6000:]
+        finally:
+            process.kill()
 
 
 class Kafka:
