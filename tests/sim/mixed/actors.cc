@@ -761,9 +761,10 @@ Task<std::string> drain_by_kafka(Turn turn) {
     std::int64_t offset = batch.base_offset;
     if (offset > next || offset + batch.count <= next || (offset < next && !is_first))
       turn.client.trace().violate("delivered in order", "offset {} instead of {}", offset, next);
+    if (offset < response.responses[0].partitions[0].log_start_offset)
+      turn.client.trace().violate("removed records are not sent", "a batch begins at offset {}", offset);
     const auto decoded =
         kafka::read_records(batch, uncompressed_records(batch), [&](const MessageContent& content) {
-          // The model checks those before `next` too: they must not have been removed.
           model.read(turn.where, offset++, content.value, began_us);
           turn.count(MixedEvent::kafka_fetched);
         });
