@@ -43,6 +43,11 @@ class FetchJob {
   }
 
  private:
+  // Of the batches that are built for a partition.
+  struct Format {
+    TopicCompression::Setting compression;
+    bool append_time;
+  };
   // At most, beyond the payloads.
   static constexpr std::int64_t kBatchBytes = record_batch::kHeaderBytes, kRecordBytes = 24;
 
@@ -73,7 +78,7 @@ class FetchJob {
              static_cast<std::uint64_t>(partition.fetch_offset),
              static_cast<std::uint64_t>(std::clamp(partition.partition_max_bytes, 1, 8 << 20))});
         results_.push_back(&result);
-        compressions_.push_back(TopicCompression::setting_of(*topic));
+        formats_.push_back({TopicCompression::setting_of(*topic), topic->uses_append_time()});
       }
     }
     co_return call_.check_memory();
@@ -118,19 +123,19 @@ class FetchJob {
       const Reply<void> turn = co_await turns_.next();
       if (bytes_ > 0 && call_.context.clock.mono_us() >= enough_us) bytes_max_ = 0;
       Code code = turn ? Code::none : turn.error().code;
-      if (turn) code = co_await read_one(entries_[i], compressions_[i], *results_[i]);
+      if (turn) code = co_await read_one(entries_[i], formats_[i], *results_[i]);
       if (code != Code::none) fail(*results_[i], code);
     }
     if (bytes_ > 0) charge_ = budget.charge(static_cast<std::uint64_t>(bytes_));
   }
 
-  Task<Code> read_one(broker::FetchEntry& entry, const TopicCompression::Setting& setting,
+  Task<Code> read_one(broker::FetchEntry& entry, const Format& format,
                       fetch_response::PartitionData& result) {
     const std::int64_t room = std::min(
         static_cast<std::int64_t>(entry.bytes_max) - std::ssize(result.records), bytes_max_ - bytes_);
     broker::FetchEntry part = entry;
     part.bytes_max = static_cast<std::uint64_t>(std::max<std::int64_t>(room, 1));
-    part.whole_appends = compression_of(setting) != Compression::none;
+    part.whole_appends = compression_of(format.compression) != Compression::none;
     part.stored_batches = true;
     part.bounds_only = room <= 0 && bytes_ > 0;
     auto read = co_await read_partition(call_, part);
@@ -154,7 +159,7 @@ class FetchJob {
     result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read->high_watermark);
     result.log_start_offset = static_cast<std::int64_t>(read->first_readable);
     result.aborted_transactions.emplace();
-    append_records(read->messages.messages, room, compression_of(setting), entry, result.records);
+    append_records(read->messages.messages, room, format, entry, result.records);
     full_ = full_ || (bytes_ > 0 && entry.offset < read->high_watermark);
     co_return Code::none;
   }
@@ -162,16 +167,17 @@ class FetchJob {
   // The first record or stored batch of a partition may exceed its limit, and the first of the response any
   // limit (KIP-74). For batches that are built here, limits apply before compression, so then the whole first
   // append may, as the producer's batch would in Kafka.
-  void append_records(std::span<const broker::Message> messages, std::int64_t room, Compression compression,
+  void append_records(std::span<const broker::Message> messages, std::int64_t room, const Format& format,
                       broker::FetchEntry& entry, Bytes& out) {
+    const bool compresses = compression_of(format.compression) != Compression::none;
     std::int64_t bytes = 0;
     std::size_t count = 0;
     for (; count < messages.size(); ++count) {
       std::int64_t with_next = bytes + std::ssize(messages[count].payload);
-      if (messages[count].batch_records == 0)
-        with_next += kRecordBytes + (count == 0 || messages[count - 1].batch_records > 0 ? kBatchBytes : 0);
-      const bool leads =
-          count == 0 || (compression != Compression::none && messages[count].ts_us == messages[0].ts_us);
+      const bool begins_batch = count == 0 || messages[count - 1].batch_records > 0 ||
+                                (format.append_time && messages[count].ts_us != messages[count - 1].ts_us);
+      if (messages[count].batch_records == 0) with_next += kRecordBytes + (begins_batch ? kBatchBytes : 0);
+      const bool leads = count == 0 || (compresses && messages[count].ts_us == messages[0].ts_us);
       const bool fits = bytes_ == 0 && count == 0
                             ? call_.context.responses->admits(static_cast<std::uint64_t>(with_next))
                             : with_next <= (leads ? bytes_max_ - bytes_ : room);
@@ -184,14 +190,14 @@ class FetchJob {
     }
     out.reserve(out.size() + static_cast<std::size_t>(bytes));
     for (auto rest = messages.first(count); !rest.empty();)
-      rest = rest.subspan(append_batch(rest, compression, out));
+      rest = rest.subspan(append_batch(rest, format, out));
     for (const broker::Message& message : messages.first(count))
       call_.report.records += message.end_offset() - std::max(entry.offset, message.offset);
     entry.offset = messages[count - 1].end_offset();
   }
 
   // Appends a stored batch, or builds one of the messages up to the next. Returns how many it has taken.
-  std::size_t append_batch(std::span<const broker::Message> messages, Compression compression, Bytes& out) {
+  std::size_t append_batch(std::span<const broker::Message> messages, const Format& format, Bytes& out) {
     const auto epoch = static_cast<std::int32_t>(call_.term);
     if (const broker::Message& stored = messages.front(); stored.batch_records > 0) {
       record_batch::append_stored(out, stored.payload, static_cast<std::int64_t>(stored.offset), epoch);
@@ -199,7 +205,9 @@ class FetchJob {
       return 1;
     }
     bytes_ -= std::ssize(out);
+    const Compression compression = compression_of(format.compression);
     BatchWriter batch(out, epoch);
+    if (format.append_time) batch.use_append_time(compression);
     std::size_t count = 0;
     for (; count < messages.size() && messages[count].batch_records == 0; ++count)
       batch.add(static_cast<std::int64_t>(messages[count].offset), messages[count].ts_us / kMsUs,
@@ -221,7 +229,7 @@ class FetchJob {
   FetchResponse response_;
   std::vector<broker::FetchEntry> entries_;              // with the next offset to read
   std::vector<fetch_response::PartitionData*> results_;  // of each entry
-  std::vector<TopicCompression::Setting> compressions_;  // of the batches that are built for it
+  std::vector<Format> formats_;                          // the same
   std::vector<Uuid> topic_ids_;
   std::int64_t bytes_ = 0, bytes_max_ = 0;
   ResponseBudget::Charge charge_;

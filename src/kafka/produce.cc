@@ -38,6 +38,24 @@ void append_partition_name(Bytes& out, BytesView key, std::size_t bytes_max) {
   }
 }
 
+// KIP-937. Records without a timestamp pass.
+Reply<void> check_times(const broker::Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
+  const auto check = [&](std::string_view config, std::int64_t time_ms,
+                         std::int64_t distance_ms) -> Reply<void> {
+    const std::int64_t limit_ms = machine::configured_limit(topic, config);
+    if (distance_ms <= limit_ms) return {};
+    return Failure{Code::invalid_timestamp,
+                   fmt::format("the timestamp {} is {} ms from the broker's clock; correct it, or raise the "
+                               "topic's {} ({})",
+                               time_ms, distance_ms, config, limit_ms)};
+  };
+  if (summary.time_ms_max < 0) return {};
+  const Reply<void> past =
+      check(machine::kTimestampBeforeConfig, summary.time_ms_min, now_ms - summary.time_ms_min);
+  return past ? check(machine::kTimestampAfterConfig, summary.time_ms_max, summary.time_ms_max - now_ms)
+              : past;
+}
+
 // A valid batch: as it is stored, or else as the items of a push.
 struct DecodedBatch {
   machine::ProduceBatch head;
@@ -135,7 +153,8 @@ class ProduceJob {
     if (!call_.large && bytes.size() > kInline.bytes) return Decoded::needs_parsers;
     auto batch = read_batch(bytes);
     if (!batch) return failure_of(batch.error());
-    batch->append_time_ms.reset();  // only the broker sets it
+    const std::int64_t now_ms = call_.context.clock.wall_us() / kMsUs;
+    batch->append_time_ms = topic.uses_append_time() ? std::optional(now_ms) : std::nullopt;
     const bool compressed = batch->compression != Compression::none;
     if (!call_.large && std::cmp_greater(batch->count, kInline.records)) return Decoded::needs_parsers;
     // The time for decompression is bounded by its output.
@@ -153,6 +172,7 @@ class ProduceJob {
       return taken.error();
     const auto summary = summarize(*batch, records);
     if (!summary) return failure_of(summary.error());
+    if (const auto timely = check_times(topic, *summary, now_ms); !timely) return timely.error();
 
     const BatchProducer& producer = batch->producer;
     batches_.push_back({{topic.name,
@@ -165,6 +185,7 @@ class ProduceJob {
                         result,
                         *summary});
     DecodedBatch& out = batches_.back();
+    out.head.append_time_ms = batch->append_time_ms.value_or(-1);
     if (keeps_batches(topic) && is_regular(*batch, *summary, records.size())) {
       out.stored =
           broker::BatchToStore{out.head.topic, out.number, *batch, records.size(), summary->time_ms_max};
@@ -336,6 +357,7 @@ class ProduceJob {
       const machine::KafkaOutcome& batch = outcome.batches.at(i);
       set_result(*submitted_[i].first, {static_cast<Code>(batch.code), batch.error}, batch.offset);
       if (batch.ok()) call_.report.records += submitted_[i].second;
+      submitted_[i].first->log_append_time_ms = batch.append_time_ms;
     }
     return std::move(response_);
   }

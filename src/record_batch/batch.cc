@@ -231,10 +231,12 @@ Compression compression_of_stored(BytesView stored) {
 void BatchWriter::add(std::int64_t offset, std::int64_t log_time_ms, const MessageContent& content,
                       std::span<const MessageHeader> extra) {
   const std::int64_t time_ms = content.timestamp_ms.value_or(log_time_ms);
+  if (append_time_ && time_ms != first_time_ms_) finish(*append_time_);
   if (count_++ == 0) {
+    begin_ = out_.size();
     out_.append(kHeaderBytes, '\0');
     first_offset_ = offset;
-    first_time_ms_ = time_ms;
+    first_time_ms_ = max_time_ms_ = time_ms;
   }
   last_offset_ = offset;
   max_time_ms_ = std::max(max_time_ms_, time_ms);
@@ -273,16 +275,18 @@ void BatchWriter::finish(Compression compression) {
   const std::size_t records_at = begin_ + kHeaderBytes;
   const auto compressed = compress(compression, BytesView(out_).substr(records_at));
   if (compressed) out_.replace(records_at, Bytes::npos, *compressed);
-  write_header(std::span(out_).subspan(begin_),
-               {.base_offset = first_offset_,
-                .leader_epoch = leader_epoch_,
-                .attributes = producer_.transactional ? BatchHeader::kTransactional : std::int16_t{0},
-                .last_offset_delta = static_cast<std::int32_t>(last_offset_ - first_offset_),
-                .base_time_ms = first_time_ms_,
-                .max_time_ms = max_time_ms_,
-                .producer = producer_,
-                .count = count_},
-               compressed ? compression : Compression::none);
+  write_header(
+      std::span(out_).subspan(begin_),
+      {.base_offset = first_offset_,
+       .leader_epoch = leader_epoch_,
+       .attributes = static_cast<std::int16_t>((producer_.transactional ? BatchHeader::kTransactional : 0) |
+                                               (append_time_ ? BatchHeader::kAppendTime : 0)),
+       .last_offset_delta = static_cast<std::int32_t>(last_offset_ - first_offset_),
+       .base_time_ms = first_time_ms_,
+       .max_time_ms = max_time_ms_,
+       .producer = producer_,
+       .count = std::exchange(count_, 0)},
+      compressed ? compression : Compression::none);
 }
 
 }  // namespace queen::record_batch

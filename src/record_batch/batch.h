@@ -98,8 +98,11 @@ Compression compression_of_stored(BytesView stored);
 class BatchWriter {
  public:
   explicit BatchWriter(Bytes& out, std::int32_t leader_epoch = -1, BatchProducer producer = {})
-      : out_(out), begin_(out.size()), leader_epoch_(leader_epoch), producer_(producer) {}
+      : out_(out), leader_epoch_(leader_epoch), producer_(producer) {}
 
+  // Marks the times as LogAppendTime. Such a batch has one time, so add() finishes it, with `compression`, at
+  // a record with another, and begins the next.
+  void use_append_time(Compression compression) { append_time_ = compression; }
   // Offsets must ascend, and span less than 2^31. The record's time is `log_time_ms` if `content` has none.
   // `extra` follows the headers of `content`.
   void add(std::int64_t offset, std::int64_t log_time_ms, const MessageContent& content,
@@ -109,9 +112,10 @@ class BatchWriter {
 
  private:
   Bytes& out_;
-  const std::size_t begin_;
+  std::size_t begin_ = 0;
   const std::int32_t leader_epoch_;
   const BatchProducer producer_;
+  std::optional<Compression> append_time_;
   std::int32_t count_ = 0;
   std::int64_t first_offset_ = 0, last_offset_ = 0, first_time_ms_ = 0, max_time_ms_ = 0;
 };

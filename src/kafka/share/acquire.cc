@@ -15,6 +15,7 @@ constexpr std::int64_t kWaitUsMin = 100 * kMsUs, kWaitUsMax = 30 * kSecondUs;
 struct Source {
   machine::PopCommand command;
   TopicCompression::Setting compression;
+  bool append_time = false;
   std::int32_t partitions_to_search = 0;  // for the records at which a new group starts
   broker::PopResponse popped{};
   bool failed = false;
@@ -63,7 +64,8 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
     const bool is_new = !reads.kind(share.group, topic->name);
     summary.needs_storage |= is_new;
     const auto added =
-        out.insert(is_new ? out.begin() : out.end(), Source{command, TopicCompression::setting_of(*topic)});
+        out.insert(is_new ? out.begin() : out.end(),
+                   Source{command, TopicCompression::setting_of(*topic), topic->uses_append_time()});
     if (is_new && !topic->keyed && command.subscription.mode == machine::Subscription::Mode::timestamp)
       added->partitions_to_search = topic->partitions;
   }
@@ -170,6 +172,8 @@ std::size_t remember(ShareCall& share, const Source& source, std::int64_t bytes_
 void write_records(const Call& call, const Source& source, std::int64_t number,
                    share_fetch_response::PartitionData& out) {
   BatchWriter batch(out.records);
+  const Compression compression = call.context.compression.of(source.compression);
+  if (source.append_time) batch.use_append_time(compression);
   share_fetch_response::AcquiredRecords* range = nullptr;
   for (const broker::PopPart& part : source.popped.parts) {
     const broker::Message& message = part.messages.front();
@@ -183,7 +187,7 @@ void write_records(const Call& call, const Source& source, std::int64_t number,
       range = &out.acquired_records.add(call.memory, {number, number, attempt});
     range->last_offset = number++;
   }
-  batch.finish(call.context.compression.of(source.compression));
+  batch.finish(compression);
 }
 
 }  // namespace

@@ -244,7 +244,15 @@ class EraseStep {
       return false;
     };
     store::kTransactors.each(cycle_.view, store::kTransactors.prefix(command_.tenant), from, visit);
-    for (StagedInsert& rewrite : rewrites) cycle_.emit(std::move(rewrite));
+    for (StagedInsert& rewrite : rewrites) {
+      // The offsets that Produce returns for later records must remain lower bounds.
+      store::SequenceKey key{command_.tenant, rewrite.key.producer_id, body_.queue,
+                             partition_number(body_.partition).value_or(-1)};
+      if (auto row = store::kSequences.get(cycle_.view, key); row && std::exchange(row->staged, 0) > 0)
+        cycle_.emit(SequenceSet{std::move(key), std::move(row)});
+      rewrite.row.times.reset();
+      cycle_.emit(std::move(rewrite));
+    }
   }
 
   // Adds the row without the partition's records to `rewrites`, if it has some. Returns the cost in bytes.

@@ -40,9 +40,13 @@ class SequenceCheck {
                                                                          row_->epoch, batch_.producer.epoch)};
     std::int32_t expected = 0;
     if (continues_row()) {
-      for (const store::SequencedBatch& stored : row_->batches)
+      const auto& times = row_->append_times_ms;
+      for (std::size_t age = 0; age < row_->batches.size(); ++age) {
+        const store::SequencedBatch& stored = row_->batches[row_->batches.size() - 1 - age];
         if (stored.first == batch_.sequence && stored.last == last_)
-          return KafkaOutcome{.offset = stored.base_offset};
+          return KafkaOutcome{.offset = stored.base_offset,
+                              .append_time_ms = age < times.size() ? times[times.size() - 1 - age] : -1};
+      }
       expected = sequence_after(row_->batches.back().last, 1);
     }
     if (batch_.sequence == expected) return std::nullopt;
@@ -51,12 +55,25 @@ class SequenceCheck {
         fmt::format("the batch has sequence number {}, and the next is {}", batch_.sequence, expected)};
   }
 
-  void record(std::int64_t base_offset) && {
+  // Returns how many records the transaction that began then has staged for the partition. A batch in the
+  // very entry of its beginning is not counted, because it may be of the transaction before.
+  std::int64_t staged_since(std::int64_t began_at) const {
+    return continues_row() && row_->written_at > began_at ? row_->staged : 0;
+  }
+
+  void record(std::int64_t base_offset, std::int64_t staged) && {
     if (!continues_row())
       row_ = store::SequenceRow{.topic_id = batch_.topic_id, .epoch = batch_.producer.epoch};
     if (row_->batches.size() >= store::SequenceRow::kBatchesMax) row_->batches.erase(row_->batches.begin());
     row_->batches.push_back({batch_.sequence, last_, base_offset});
-    if (data_version(cycle_.view) >= kKafkaStorageVersion) row_->written_at = cycle_.now;
+    if (data_version(cycle_.view) >= kKafkaStorageVersion) {
+      row_->written_at = cycle_.now;
+      row_->staged = staged;
+      auto& times = row_->append_times_ms;
+      if (batch_.append_time_ms >= 0) times.push_back(batch_.append_time_ms);
+      if (times.size() > row_->batches.size()) times.erase(times.begin());
+      if (batch_.append_time_ms < 0) times.clear();
+    }
     constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;  // so that few batches change the expiry index
     if (row_->expires_at < cycle_.now + kSequenceExpiryUs)
       row_->expires_at = cycle_.now + kSequenceExpiryUs + kSlackUs;
@@ -113,9 +130,27 @@ class ProducePlanner {
 
     KafkaOutcome stored = transactor ? stage(*transactor, batch, cost) : append(batch, records);
     if (!stored.ok()) return stored;
-    if (sequence) std::move(*sequence).record(stored.offset);
+    stored.append_time_ms = batch.append_time_ms;
+    std::int64_t staged = 0;
+    if (transactor && sequence && tracks_staged(batch)) {
+      staged = sequence->staged_since(transactor->began_at());
+      stored.offset = end_of(batch) + staged;
+      staged += static_cast<std::int64_t>(records);
+    }
+    if (sequence) std::move(*sequence).record(stored.offset, staged);
     if (!std::exchange(topic_->declared, true)) declare_topic(cycle_, command_, *topic_);
     return stored;
+  }
+
+  // Older builds cannot read the rows that count a transaction's records and keep their times.
+  bool tracks_staged(const ProduceBatch& batch) const {
+    return !batch.keyed && data_version(cycle_.view) >= kKafkaStorageVersion;
+  }
+
+  std::int64_t end_of(const ProduceBatch& batch) const {
+    const auto pid =
+        store::pid_of(cycle_.view, command_.tenant, batch.topic, std::to_string(batch.partition));
+    return pid ? cycle_.view.partition(*pid).value().last_offset + 1 : 0;
   }
 
   CommitCost cost_of(const ProduceBatch& batch) const {
@@ -147,12 +182,13 @@ class ProducePlanner {
     const store::Queue& queue = *cycle_.view.find_queue(command_.tenant, batch.topic);
     std::int64_t offset = -1;
     for (const PushBatch& part : batch.push.batches)
-      offset = append_unchecked(cycle_, command_, queue, {part.partition, part.hashes, stored_payload(part)});
+      offset = append_unchecked(cycle_, command_, queue,
+                                {part.partition, part.hashes, stored_payload(part), part.times});
     count_appended(out_.appended, batch.topic, records);
     return {.offset = batch.keyed ? -1 : offset};
   }
 
-  static KafkaOutcome stage(Transactor& transactor, const ProduceBatch& batch, CommitCost cost) {
+  KafkaOutcome stage(Transactor& transactor, const ProduceBatch& batch, CommitCost cost) const {
     store::StagedRow row{batch.topic, batch.topic_id};
     row.appends.reserve(batch.push.batches.size());
     for (const PushBatch& part : batch.push.batches) {
@@ -160,6 +196,7 @@ class ProducePlanner {
       row.appends.push_back({part.partition.str(), part.hashes, std::move(payload.bytes), payload.compressed,
                              payload.raw_bytes});
     }
+    if (batch.push.batches.size() == 1 && tracks_staged(batch)) row.times = batch.push.batches[0].times;
     return transactor.stage({}, {&row, 1}, cost, batch.push.batch_bytes_max);
   }
 

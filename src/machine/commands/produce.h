@@ -9,6 +9,7 @@ namespace queen::machine {
 
 // A Kafka record batch. It is stored whole or not at all, and its transactionIds are not deduplicated.
 struct ProduceBatch {
+  static constexpr std::size_t kOriginalFields = 8;
   std::string topic;
   Uuid topic_id;       // of the topic for which the records were assigned to partitions
   bool keyed = false;  // the same
@@ -19,9 +20,11 @@ struct ProduceBatch {
   // Its records: one batch for a numbered topic, and one or more for each key otherwise. `batch_bytes_max`
   // also limits their sum, and the whole transaction.
   PushCommand push = {};
+  std::int64_t append_time_ms = -1;  // the timestamp that the broker has given its records, if any
 };
 BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
-                      (topic, topic_id, keyed, partition, producer, sequence, transactional, push))
+                      (topic, topic_id, keyed, partition, producer, sequence, transactional, push,
+                       append_time_ms))
 
 // Batches succeed or fail independently, except that the command can be rejected as a push can.
 struct ProduceCommand {
@@ -48,8 +51,9 @@ BOOST_DESCRIBE_STRUCT(AppendedCount, (), (queue, messages))
 
 struct ProduceOutcome {
   static constexpr std::size_t kOutcomeId = 34;
-  // In the command's order. The offset is that of the first record, also for a batch that was stored before.
-  // It is -1 in a keyed topic and in a transaction.
+  // In the command's order. A repeated batch gets the offset and the append time of its first copy. The
+  // offset is that of the first record, and -1 in a keyed topic. In a transaction it is a lower bound, from
+  // kKafkaStorageVersion on: the offset that the commit assigns unless another writer comes first.
   std::vector<KafkaOutcome> batches = {};
   std::vector<AppendedCount> appended = {};
 };

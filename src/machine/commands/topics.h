@@ -45,10 +45,11 @@ struct KafkaOutcome {
   std::int64_t offset = -1;               // see the command
   bool more = false;                      // the command needs another step
   std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
+  std::int64_t append_time_ms = -1;       // see ProduceOutcome
 
   bool ok() const { return code == KafkaCode::none; }
 };
-BOOST_DESCRIBE_STRUCT(KafkaOutcome, (), (code, error, offset, more, cold_reads))
+BOOST_DESCRIBE_STRUCT(KafkaOutcome, (), (code, error, offset, more, cold_reads, append_time_ms))
 
 struct TopicCommand {
   static constexpr std::size_t kCommandId = 37;

@@ -92,9 +92,10 @@ struct EffectFormat {
 
   // A row is nested as the store encodes it.
   static void write(auto& out, const StoreRow auto& row) { out(store::encode_row(row)); }
-  // Every claim and ack has a cursor, and every Kafka batch a sequence, so they are encoded in place.
+  // Every claim and ack has a cursor, and every Kafka batch the other two, so they are encoded in place.
   static void write(auto& out, const store::CursorRow& row) { write_in_place(out, row); }
   static void write(auto& out, const store::SequenceRow& row) { write_in_place(out, row); }
+  static void write(auto& out, const store::TimeRange& row) { write_in_place(out, row); }
   static void write_in_place(auto& out, const auto& row) {
     out(std::uint32_t{0});
     Bytes& bytes = out.bytes();

@@ -297,7 +297,7 @@ struct TransactorSet {
 };
 
 struct StagedInsert {
-  static constexpr EffectKind kKind{53, {12, 14}};
+  static constexpr EffectKind kKind{53, {12, 14, 14}};
   store::StagedKey key;
   store::StagedRow row;
 };

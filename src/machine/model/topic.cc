@@ -15,6 +15,7 @@ namespace {
 
 constexpr std::string_view kInt64Max = "9223372036854775807";
 constexpr std::string_view kBatchBytesConfig = "max.message.bytes", kBatchBytesDefault = "1048588";
+constexpr std::string_view kTimestampTypeConfig = "message.timestamp.type";
 constexpr std::size_t kConfigValueBytesMax = 1024;
 
 constexpr TopicConfigRule one_of(std::string_view name, ConfigType type, std::string_view default_value,
@@ -56,9 +57,10 @@ constexpr auto kTopicConfigRules = [] {
       {"max.compaction.lag.ms", int64, kInt64Max, 1},
       only_default("max.decompressed.message.bytes", int32, "2147483639"),
       {kBatchBytesConfig, int32, kBatchBytesDefault},
-      since(kKafkaStorageVersion, only_default("message.timestamp.after.max.ms", int64, kInt64Max)),
-      since(kKafkaStorageVersion, only_default("message.timestamp.before.max.ms", int64, kInt64Max)),
-      since(kKafkaStorageVersion, only_default("message.timestamp.type", string, "CreateTime")),
+      since(kKafkaStorageVersion, {kTimestampAfterConfig, int64, kInt64Max}),
+      since(kKafkaStorageVersion, {kTimestampBeforeConfig, int64, kInt64Max}),
+      since(kKafkaStorageVersion,
+            one_of(kTimestampTypeConfig, string, "CreateTime", "CreateTime|LogAppendTime")),
       {"min.cleanable.dirty.ratio", real, "0.5", 0, 1},
       {"min.compaction.lag.ms", int64, "0"},
       {"min.insync.replicas", int32, "1", 1},  // the listener compares it with the majority
@@ -136,6 +138,10 @@ std::int32_t count_numbers(const store::View& view, store::QueueId queue) {
 
 std::int64_t Topic::batch_bytes_max() const {
   return to_number<std::int64_t>(config(kBatchBytesConfig).value_or(kBatchBytesDefault)).value_or(0);
+}
+
+bool Topic::uses_append_time() const {
+  return config(kTimestampTypeConfig) == "LogAppendTime";
 }
 
 bool Topic::deletes() const {

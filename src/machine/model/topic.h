@@ -14,7 +14,9 @@ inline constexpr std::string_view kPartitioningConfig = "queen.partitioning",
                                   kRetentionConfig = "retention.ms",
                                   kRetentionBytesConfig = "retention.bytes",
                                   kCleanupConfig = "cleanup.policy", kSegmentBytesConfig = "segment.bytes",
-                                  kSegmentMsConfig = "segment.ms";
+                                  kSegmentMsConfig = "segment.ms",
+                                  kTimestampAfterConfig = "message.timestamp.after.max.ms",
+                                  kTimestampBeforeConfig = "message.timestamp.before.max.ms";
 
 // Clients expect this topic. It is always empty, because offsets are cursors, and it is not a queue.
 inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";
@@ -37,6 +39,8 @@ struct Topic : store::TopicRow {
   bool has_partition(std::int32_t number) const { return number >= 0 && number < partitions; }
   // Returns `max.message.bytes`, which limits a record batch as it is sent.
   std::int64_t batch_bytes_max() const;
+  // Returns whether Produce replaces the timestamps of records by the broker's time (KIP-32).
+  bool uses_append_time() const;
   // Returns whether `cleanup.policy` allows records to be deleted.
   bool deletes() const;
 };

@@ -178,7 +178,8 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
       append_unchecked(cycle_, command, *queue,
                        {append.partition,
                         std::move(append.hashes),
-                        {std::move(append.frames), append.compressed, true, append.raw_bytes}});
+                        {std::move(append.frames), append.compressed, true, append.raw_bytes},
+                        staged.times});
       note_derived(cycle_, key_.tenant, staged.topic, append.partition,
                    {after, row_->began_at(), row_->began_at()});
     }

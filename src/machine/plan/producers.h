@@ -31,6 +31,8 @@ class Transactor {
   ProducerOutcome commit(const Command& command, const store::Producer& client);
   // Fails unless `client` has the current epoch and an open transaction.
   KafkaOutcome check_open(const store::Producer& client) const;
+  // Of the open transaction.
+  std::int64_t began_at() const { return row_.value().began_at(); }
   // Adds the rows to the open transaction, or none if it could then not be committed. Records have no
   // `group`.
   KafkaOutcome stage(const std::string& group, std::span<store::StagedRow> rows, CommitCost cost,

@@ -103,15 +103,17 @@ TEST(EntryCodec, EncodesAStoredBatchExactlyAsGolden) {
 
 TEST(EntryCodec, EncodesATimeRangeExactlyAsGolden) {
   Entry entry;
-  entry.effects = {TimeRangeSet{Pid{1}, {2, 3, 4, 5}}};
-  entry.commands = {{numbered_uuid(1), 0, 1}};
+  entry.effects = {
+      TimeRangeSet{Pid{1}, {2, 3, 4, 5}},
+      StagedInsert{{"t", "", 1, 2}, {"q", numbered_uuid(2), {}, {}, store::RecordTimes{6, true}}}};
+  entry.commands = {{numbered_uuid(1), 0, 2}};
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_time_range.hex"));
 }
 
 TEST(EntryCodec, EncodesTheTimeOfASequenceExactlyAsGolden) {
   Entry entry;
   entry.effects = {
-      SequenceSet{{kTenant, 1, "q", 2}, store::SequenceRow{3, numbered_uuid(2), 4, {{5, 6, 7}}, 8}}};
+      SequenceSet{{kTenant, 1, "q", 2}, store::SequenceRow{3, numbered_uuid(2), 4, {{5, 6, 7}}, 8, 9, {10}}}};
   entry.commands = {{numbered_uuid(1), 0, 1}};
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_sequence.hex"));
   EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));

@@ -124,6 +124,31 @@ TEST_F(Kafka, AKeyedBatchIsOneEntryOrNothing) {
   EXPECT_EQ(stored(), 4'200);
 }
 
+TEST_F(Kafka, AStagedBatchGetsTheOffsetOfItsCommitUnlessAnotherWriterComesFirst) {
+  begin();
+  for (const int sequence : {0, 2, 0, 4}) EXPECT_EQ(produce(sequence).offset, sequence);
+  step(Step::abort);
+  step(Step::begin);
+  EXPECT_EQ(produce(6).offset, 0);
+  node.push("0", {"x"});
+  EXPECT_EQ(produce(6).offset, 0);
+  EXPECT_EQ(produce(8).offset, 3);
+  step(Step::commit);
+  step(Step::begin);
+  EXPECT_EQ(produce(10).offset, 5);
+}
+
+TEST_F(Kafka, StagedRecordsThatWereErasedDoNotCountTowardsAnOffset) {
+  begin();
+  produce(0);
+  EraseCommand erase;
+  erase.queue = "q";
+  erase.partition = "0";
+  erase.whole_partition = true;
+  node.one<EraseOutcome>(erase);
+  EXPECT_EQ(produce(2).offset, 0);
+}
+
 TEST_F(Kafka, RecordsAndOffsetsAppearAtTheCommitWhichMayBeRepeated) {
   begin();
   for (const int sequence : {0, 0, 2}) EXPECT_EQ(produce(sequence).code, none);

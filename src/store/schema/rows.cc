@@ -79,7 +79,8 @@ void row_layout(auto& io, Is<QueueRow> auto& row) {
 
 void row_layout(auto& io, Is<StagedRow> auto& row) {
   std::uint8_t version = row.version();
-  io(version, row);
+  io(version);
+  first_fields(io, row, version < 3 ? StagedRow::kOriginalFields : SIZE_MAX);
   io.require(version == row.version());
 }
 
@@ -441,11 +442,16 @@ std::uint8_t CursorRow::version() const {
   append_row(out, *this);
 }
 
+void TimeRange::append_to(Bytes& out) const {
+  append_row(out, *this);
+}
+
 void SequenceRow::append_to(Bytes& out) const {
   append_row(out, *this);
 }
 
 std::uint8_t StagedRow::version() const {
+  if (times) return 3;
   const auto is_batch = [](const StagedAppend& append) { return AppendIds{append.hashes}.is_batch(); };
   return std::ranges::any_of(appends, is_batch) ? 2 : 1;
 }

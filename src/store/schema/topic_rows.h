@@ -63,6 +63,7 @@ struct TimeRange {
   void prepend(const TimeRange& earlier) {
     *this = {earlier.first, end, std::max(max_ms, earlier.max_ms), bytes + earlier.bytes};
   }
+  void append_to(Bytes& out) const;
   bool operator==(const TimeRange&) const = default;
   bool valid() const { return first >= 0 && first < end; }
 };
@@ -106,12 +107,15 @@ struct SequenceRow {
   std::int16_t epoch = 0;
   SmallVector<SequencedBatch, kBatchesMax> batches = {};  // oldest first; at least one
   std::int64_t written_at = 0;  // version 2: when the last one was stored or staged; 0 = unknown
+  std::int64_t staged = 0;      // records that the transaction of the last one has staged for the partition
+  std::vector<std::int64_t> append_times_ms = {};  // of the last batches that were given one; oldest first
 
   void append_to(Bytes& out) const;
   bool valid() const { return !batches.empty(); }
   std::uint8_t version() const { return written_at != 0 ? 2 : 1; }
 };
-BOOST_DESCRIBE_STRUCT(SequenceRow, (), (expires_at, topic_id, epoch, batches, written_at))
+BOOST_DESCRIBE_STRUCT(SequenceRow, (),
+                      (expires_at, topic_id, epoch, batches, written_at, staged, append_times_ms))
 
 struct TransactorKey {
   std::string tenant, transactional_id;
@@ -173,15 +177,17 @@ BOOST_DESCRIBE_STRUCT(StagedOffset, (), (partition, offset, metadata))
 // A record batch, or offsets of a group, that an open transaction will commit to one topic.
 struct StagedRow {
   static constexpr std::string_view kRowName = "staged";
+  static constexpr std::size_t kOriginalFields = 4;
   std::string topic;
   Uuid topic_id;
   std::vector<StagedAppend> appends = {};
   std::vector<StagedOffset> offsets = {};
+  std::optional<RecordTimes> times = {};  // of the append to a numbered topic
 
-  std::uint8_t version() const;  // 2 if it has a stored batch
+  std::uint8_t version() const;  // 3 if it has times, or else 2 if it has a stored batch
   bool valid() const { return !topic.empty(); }
 };
-BOOST_DESCRIBE_STRUCT(StagedRow, (), (topic, topic_id, appends, offsets))
+BOOST_DESCRIBE_STRUCT(StagedRow, (), (topic, topic_id, appends, offsets, times))
 
 // Orders the rows of `sequences` and `transactors` by their `expires_at`.
 struct ProducerExpiryKey {

@@ -9,8 +9,6 @@ import pytest
 
 from harness import GO_ENVIRONMENT, ROOT
 
-# TestTxnEtl asserts that produced offsets rise, but in a transaction they are -1. Its other assertions must hold.
-OFFSETS_DO_NOT_RISE = "produced offsets out of order, got -1"
 
 
 @pytest.mark.full
@@ -28,8 +26,5 @@ def test_the_suite_of_franz_go_passes(kafka):
     print(collections.Counter(result for name, result in results.items() if "/" not in name))
 
     assert results.get("TestGroupETL") == "pass", output[None]
-    if kafka.queen:
-        assert results.pop("TestTxnEtl") == "fail"
-        assert [line for line in output["TestTxnEtl"] if "_test.go:" in line and OFFSETS_DO_NOT_RISE not in line and "NOT DELETING" not in line] == []
     assert {name: output[name][-10:] for name, result in results.items() if result not in ("pass", "skip")} == {}
     assert [name for name, result in results.items() if result == "skip" and "Auth" not in name and "BrokerTooOld" not in name] == []

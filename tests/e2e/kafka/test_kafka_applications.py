@@ -93,6 +93,19 @@ def test_flink_aborts_and_resumes_its_pooled_transactions(kafka, tmp_path):
     assert [int(record.value()) for record in kafka.read(topic, 301)] == list(range(301))
 
 
+def test_streams_restores_nothing_after_a_clean_restart(kafka, tmp_path):
+    topic = kafka.topic()
+    for life in (1, 2):
+        kafka.produce(topic, [{"key": f"key-{n}", "value": "1"} for n in range(1000)])
+        with application(tmp_path, pathlib.Path(__file__).with_name("applications") / "Restart.java",
+                         kafka.bootstrap, topic, tmp_path / "state", 1000) as log:
+            wait_until(lambda: log().endswith("\nclosed\n"), seconds=180, interval=0.2, explain=log)
+        lines = (tmp_path / "java.log").read_text().splitlines()
+        (tmp_path / "java.log").unlink()
+        assert [line for line in lines if line.startswith(("restored", "counted"))] == ["restored 0"] + [f"counted {life}"] * 1000
+        assert [line for line in lines if " WARN " in line or " ERROR " in line] == []
+
+
 @pytest.fixture
 def postgres():
     """Its port, and a function that runs SQL."""

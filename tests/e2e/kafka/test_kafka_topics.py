@@ -71,7 +71,7 @@ def test_configs_are_set_appended_deleted_and_replaced(kafka):
 def test_a_config_that_queen_cannot_honour_is_refused(queen_kafka):
     admin, topic = AdminClient(queen_kafka.options), queen_kafka.topic()
     before = configs(admin, topic)
-    for name, value in {"unclean.leader.election.enable": "true", "message.timestamp.type": "LogAppendTime", "compression.type": "brotli",
+    for name, value in {"unclean.leader.election.enable": "true", "message.timestamp.type": "EventTime", "compression.type": "brotli",
                         "min.insync.replicas": "2", "queen.partitioning": "key", "remote.storage.enable": "true"}.items():
         assert alter(admin, topic, name, value) == "INVALID_CONFIG", name
     assert configs(admin, queen_kafka.topic(config=before)) == configs(admin, topic) == before

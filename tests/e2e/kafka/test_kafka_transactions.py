@@ -41,6 +41,27 @@ def test_records_and_offsets_commit_or_abort_together(kafka):
     assert values(kafka, topic, 2) == ["2", "4"]
 
 
+def test_produce_returns_the_offset_that_a_record_gets_unless_another_writer_comes_first(queen_kafka):
+    topic, told = queen_kafka.topic(), []
+
+    def send(*batches: str) -> None:
+        for value in batches:
+            producer.produce(topic, value, on_delivery=lambda _, sent: told.append(sent.offset()))
+            producer.flush()
+
+    producer = begin(queen_kafka, topic, "aborted", "aborted")
+    producer.abort_transaction(60)
+    producer.begin_transaction()
+    send("a", "b")
+    producer.commit_transaction(60)
+    producer.begin_transaction()
+    send("c")
+    assert queen_kafka.produce(topic, [{"value": "first"}]) == [2]
+    send("d")
+    producer.commit_transaction(60)
+    assert told == [0, 1, 2, 4] and values(queen_kafka, topic, 5) == ["a", "b", "first", "c", "d"]
+
+
 def test_a_new_producer_fences_the_old_one(kafka):
     topic = kafka.topic()
     old, new = begin(kafka, topic, "old"), begin(kafka, topic, "new")
