@@ -28,13 +28,17 @@ Status run(const EffectContext& context, const TopicSet& effect) {
 
 Status run(const EffectContext& context, const TimeRangeSet& effect) {
   if (!context.view.partition(effect.pid)) return {};
-  std::vector<std::int64_t> replaced;
-  store::each_time_range(context.view, effect.pid, effect.range.end, [&](const store::TimeRange& range) {
-    if (range.first > effect.range.first) replaced.push_back(range.first);
-    return range.first > effect.range.first;
-  });
-  for (const std::int64_t first : replaced) store::kTimeIndex.erase(context.view, {effect.pid, -first});
-  context.put(store::kTimeIndex, {effect.pid, -effect.range.first}, effect.range);
+  const auto& [pid, range] = effect;
+  std::vector<Bytes> replaced;
+  const auto visit = [&, end = range.end](const store::Stored<store::TimeRangeKey, store::TimeRange>& row) {
+    if (row.key().first >= end) return false;
+    replaced.emplace_back(row.encoded_key);
+    return true;
+  };
+  const auto& index = store::kTimeIndex;
+  index.each(context.view, index.prefix(pid), index.key(pid, range.first + 1), visit);
+  index.erase_all(context.view, replaced);
+  context.put(index, {pid, range.first}, range);
   return {};
 }
 

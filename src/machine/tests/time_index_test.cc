@@ -44,7 +44,7 @@ class TimeIndex : public ::testing::Test {
   }
   std::vector<TimeRange> ranges() const {
     std::vector<TimeRange> out;
-    store::kTimeIndex.each(node.store, {}, [&](const TimeRange& range) { out.insert(out.begin(), range); });
+    store::kTimeIndex.each(node.store, {}, [&](const TimeRange& range) { out.push_back(range); });
     return out;
   }
 

@@ -150,7 +150,7 @@ class StateCheck {
 
   void time_range(const store::TimeRangeKey& key, const store::TimeRange& range) {
     const auto partition = view_.partition(key.pid);
-    expect(key.negated_first == -range.first, "it begins at another offset than its key");
+    expect(key.first == range.first, "it begins at another offset than its key");
     expect(!partition || range.end <= partition->last_offset + 1, "it ends after its partition");
   }
 

@@ -67,7 +67,13 @@ inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kTxns, kDlq,
 
 // Visits the partition's ranges that begin below the offset `end`, newest first, until `visit` returns false.
 void each_time_range(const View& view, Pid pid, std::int64_t end, const auto& visit) {
-  kTimeIndex.each(view, kTimeIndex.prefix(pid), kTimeIndex.key(pid, 1 - end), visit);
+  while (end > 0) {
+    const auto row =
+        view.last_at_or_below(kTimeIndex.keyspace, kTimeIndex.prefix(pid), kTimeIndex.key(pid, end - 1));
+    if (!row) return;
+    const TimeRange range = kTimeIndex.row_of(row->value);
+    end = visit(range) ? range.first : 0;
+  }
 }
 
 // Returns whether `handled`, a list of anything with a member `keyspace`, has each table for

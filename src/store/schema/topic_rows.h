@@ -69,12 +69,13 @@ struct TimeRange {
 };
 BOOST_DESCRIBE_STRUCT(TimeRange, (), (first, end, max_ms, bytes))
 
-// Scans only go forward, and each append needs the newest range.
 struct TimeRangeKey {
   Pid pid;
-  std::int64_t negated_first = 0;
+  std::int64_t first = 0;
 };
-BOOST_DESCRIBE_STRUCT(TimeRangeKey, (), (pid, negated_first))
+BOOST_DESCRIBE_STRUCT(TimeRangeKey, (), (pid, first))
+template <>
+inline constexpr KeyEncoding kKeyEncoding<&TimeRangeKey::first> = KeyEncoding::count;
 
 struct Producer {
   std::int64_t id = -1;  // negative = none
