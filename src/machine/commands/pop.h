@@ -11,6 +11,7 @@ struct Subscription {
   Mode mode = Mode::fresh;
   std::int64_t from_us = 0;  // start time for Mode::timestamp; from_now uses the entry's instead
   bool from_now = false;
+  bool operator==(const Subscription&) const = default;
 };
 BOOST_DESCRIBE_ENUM(Subscription::Mode, all, fresh, timestamp)
 BOOST_DESCRIBE_STRUCT(Subscription, (), (mode, from_us, from_now))
