@@ -10,6 +10,7 @@ queen_add_module(machine
   apply/traces.cc
   commands/ack.cc
   commands/admin.cc
+  commands/cleaning.cc
   commands/configure.cc
   commands/controls.cc
   commands/dead_letters.cc
@@ -30,6 +31,7 @@ queen_add_module(machine
   commands/transaction.cc
   model/command_codec.cc
   model/commands.cc
+  model/compaction.cc
   model/control_entry.cc
   model/decimal.cc
   model/effects.cc

@@ -30,10 +30,12 @@ struct LogOf {
   template <class E>
   LogId operator()(const E& effect) const {
     using namespace machine;
-    if constexpr (AnyEffectOf<E, Append, CursorSet, RedrivenInsert, RedrivenDelete>) {
+    if constexpr (AnyEffectOf<E, Append, BlockAppend, CursorSet, RedrivenInsert, RedrivenDelete>) {
       return of_pid(effect.pid, effect.queue_id);
     } else if constexpr (AnyEffectOf<E, PartitionDelete, CursorDelete, Watermark>) {
       return existing_or_system(of_pid(effect.pid, effect.queue_id));
+    } else if constexpr (AnyEffectOf<E, BaseSet>) {
+      return existing_or_system(of_pid(effect.pid, 0));
     } else if constexpr (AnyEffectOf<E, PartitionCreate>) {
       return layout.of_partition(qlog::Layout::queue_id(effect.tenant, effect.queue), effect.pid);
     } else if constexpr (AnyEffectOf<E, QueueUpsert, GroupUpsert, DlqInsert, TopicSet>) {
@@ -95,6 +97,12 @@ std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::
   proposal->messages.reserve(static_cast<std::size_t>(std::ranges::count_if(
       entry->effects, [](const auto& effect) { return std::holds_alternative<Append>(effect); })));
   for (const machine::Effect& effect : entry->effects) {
+    if (const auto* block = std::get_if<machine::BlockAppend>(&effect)) {
+      static const Hash128 kHash = xxh3_128(machine::BlockAppend::kTransactionId);
+      proposal->messages.push_back({log_of(*block), block->chain, block->offset, 1, entry->now_us,
+                                    kHash.view(), block->payload, block->compressed});
+      proposal->bytes += kHash.view().size() + block->payload.size();
+    }
     const auto* append = std::get_if<Append>(&effect);
     if (append == nullptr) continue;
     INVARIANT(append->payload.has_value(), "append to {} without its payload", append->pid.value);

@@ -37,7 +37,7 @@ Status check_against(const LogState& state, EntryIndex index, const Entry& entry
 void advance(LogState& state, const Entry& entry) {
   state.last_now_us = entry.now_us;
   for (const Effect& effect : entry.effects) {
-    if (std::holds_alternative<PartitionCreate>(effect)) ++state.next_pid;
+    if (allocated_pid(effect)) ++state.next_pid;
     if (std::holds_alternative<KvPut>(effect)) ++state.kv_version_next;
     if (const auto* append = std::get_if<Append>(&effect))
       state.max_created_at_us = std::max(state.max_created_at_us, append->created_at);

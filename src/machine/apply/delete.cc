@@ -57,6 +57,7 @@ std::size_t erase_appends(View& view, Pid pid, std::size_t limit) {
 
 // Leaves its cursors and appends.
 void erase_partition(View& view, Pid pid) {
+  set_base(view, pid, std::nullopt);
   const store::Partition partition = view.partition(pid).value();
   add_to_counter(view, partition.queue, &store::QueueCounters::retained_bytes, -partition.retained_bytes);
   add_to_counter(view, partition.queue, &store::QueueCounters::partitions, -1);
@@ -195,8 +196,8 @@ Status run(const EffectContext& context, const PartitionDelete& effect) {
   if (Status status = erase_dead_letters(context, partition->queue, effect.pid, {-1, INT64_MAX}, kAll);
       !status)
     return status;
-  erase_rows_of(context.view, effect.pid, kAll, [](const AnyTable&) { return true; });
   erase_partition(context.view, effect.pid);
+  erase_rows_of(context.view, effect.pid, kAll, [](const AnyTable&) { return true; });
   erase_cursors(context.view, effect.pid, kAll);
   erase_appends(context.view, effect.pid, kAll);
   return {};

@@ -1,4 +1,4 @@
-// Applies Watermark effects.
+// Applies the effects that remove messages: watermarks, and the bases of compacted topics.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -33,6 +33,31 @@ Status run(const EffectContext& context, const Watermark& effect) {
   if (!deletes_messages || effect.dead_letters_max == 0) return {};
   return erase_dead_letters(context, partition.queue, effect.pid, {0, partition.log_start},
                             effect.dead_letters_max);
+}
+
+void set_base(View& view, Pid pid, const std::optional<store::BaseRow>& row) {
+  const auto old = store::kBases.get(view, pid);
+  if (old == row) return;
+  const store::BaseRow from = old.value_or(store::BaseRow()), to = row.value_or(store::BaseRow());
+  for (const Pid chain : {from.blocks.pid, from.pass.pid})
+    if (chain.value != 0 && !to.names(chain)) store::kBaseOwners.erase(view, {chain.value, pid});
+  for (const Pid chain : {to.blocks.pid, to.pass.pid})
+    if (chain.value != 0 && !from.names(chain)) store::kBaseOwners.put(view, {chain.value, pid}, {});
+  if (row)
+    store::kBases.put(view, pid, *row);
+  else
+    store::kBases.erase(view, pid);
+  add_to_counter(view, view.partition(pid).value().queue, &store::QueueCounters::retained_bytes,
+                 to.blocks.bytes - from.blocks.bytes);
+}
+
+Status run(const EffectContext& context, const BaseSet& effect) {
+  if (context.view.partition(effect.pid)) set_base(context.view, effect.pid, effect.row);
+  return {};
+}
+
+Status run(const EffectContext&, const BlockAppend&) {
+  return {};
 }
 
 }  // namespace queen::machine::detail

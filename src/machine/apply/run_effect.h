@@ -55,6 +55,9 @@ void add_to_counter(View& view, store::QueueId queue, std::int64_t store::QueueC
 // Erases up to `limit` of the partition's dead letters whose offsets are in the half-open range.
 Status erase_dead_letters(const EffectContext& context, store::QueueId queue, Pid pid,
                           std::pair<std::int64_t, std::int64_t> offsets, std::size_t limit);
+// Writes or erases the base of a partition that exists, with its rows in `base_owners` and its share of the
+// queue's retained bytes.
+void set_base(View& view, Pid pid, const std::optional<store::BaseRow>& row);
 // Erases a trace event and its entries in `trace_names` and `trace_expiry`.
 Status erase_trace(View& view, BytesView key);
 
@@ -87,6 +90,8 @@ Status run(const EffectContext& context, const TopicSet& effect);
 Status run(const EffectContext& context, const SequenceSet& effect);
 Status run(const EffectContext& context, const TransactorSet& effect);
 Status run(const EffectContext& context, const StagedInsert& effect);
+Status run(const EffectContext& context, const BaseSet& effect);
+Status run(const EffectContext& context, const BlockAppend& effect);
 Status run(const EffectContext& context, const TimeRangeSet& effect);
 Status run(const EffectContext& context, const MembershipSet& effect);
 Status run(const EffectContext& context, const TenantPurge& effect);

@@ -68,6 +68,14 @@ RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
         return *std::move(error);
   if (const std::string_view conflict = conflict_of(row); !conflict.empty())
     return RequestError{ErrorCode::bad_request, std::string(conflict)};
+  if (old && row.read_beyond_retention && !old->read_beyond_retention) {
+    const store::Queue& queue = *cycle.view.find_queue(command.tenant, configure.queue);
+    if (cleaning_policy(cycle.view, queue).compacts || !bases_of(cycle.view, queue).empty())
+      return RequestError{
+          ErrorCode::bad_request,
+          "readBeyondRetention cannot be set on a topic that is compacted or has compacted "
+          "records; set cleanup.policy=delete, and let retention or DeleteRecords remove them"};
+  }
   if (old) keep_history_times(row, *old, cycle.now);
   if (!old || *old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});
   return ConfigureOutcome{std::move(row)};

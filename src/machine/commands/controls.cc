@@ -165,8 +165,9 @@ std::int64_t empty_partition(Cycle& cycle, const store::Queue& queue, Pid pid) {
     return true;
   });
   for (CursorSet& move : moves) cycle.emit(std::move(move));
+  const std::int64_t compacted = base_records(cycle.view, pid);
   advance_start(cycle, pid, {removal_of_all(row)});
-  return row.last_offset + 1 - row.log_start;
+  return compacted + row.last_offset + 1 - row.log_start;
 }
 
 // Returns false if `rows_left` has run out, so that the partition may have more.

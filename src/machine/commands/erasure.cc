@@ -50,10 +50,10 @@ void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   cycle.emit(ErasureSet{std::move(key), std::move(row)});
 }
 
-// delete_messages() does it for the partition's cursors and appends.
+// delete_messages() does it for the partition's cursors, appends and base.
 constexpr bool needs_erasing_step(const store::AnyTable& table) {
   return table.on_erase == store::OnErase::removed && table.keyspace != Keyspace::cursors &&
-         table.keyspace != Keyspace::txns;
+         table.keyspace != Keyspace::txns && table.keyspace != Keyspace::bases;
 }
 
 // The messages go last, because a timer, a staged record or a dead letter that is left can become one.
@@ -85,7 +85,9 @@ class EraseStep {
       return EraseOutcome{out_.cursor, earlier};
     if (auto error = check()) return *error;
     if (body_.before && writes_row_2_) extend_repetition(earlier);
-    if (!find_messages() || !measure_messages()) return out_;
+    if (!find_messages()) return out_;
+    if (auto base = base_to_split()) return await_cleaner(*base);
+    if (!measure_messages()) return out_;
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
     // Garbage may be of a deleted partition that had this name.
@@ -179,6 +181,28 @@ class EraseStep {
     if (!first) out_.cold_reads.push_back(cold_read);
     end_ = first.value_or(0);
     return first.has_value();
+  }
+
+  // A repetition can end below log_start. Returns the base if it has both erased and later records, and
+  // otherwise sets `end_` by it.
+  std::optional<store::BaseRow> base_to_split() {
+    if (!pid_ || end_ > partition_.log_start) return std::nullopt;
+    const auto base = store::kBases.get(cycle_.view, *pid_);
+    if (!base || base->blocks.records == 0 || covers(base->blocks.newest_at)) return std::nullopt;
+    if (covers(base->blocks.oldest_at)) return base;
+    end_ = std::max(base->start, base->blocks.first_offset);
+    return std::nullopt;
+  }
+
+  // The records are hidden at once. The erasure goes on when a pass has removed them, so that the purge of
+  // files finds their blocks dead.
+  RequestResult<EraseOutcome> await_cleaner(store::BaseRow base) {
+    if (base.erased_before >= *before_)
+      return RequestError{ErrorCode::retry, "the log cleaner is removing the erased records; retry"};
+    base.erased_before = *before_;
+    base.pass = {};
+    cycle_.emit(BaseSet{*pid_, base});
+    return out_;
   }
 
   // Returns false if that needs a cold read, or if there are too many for one step, which then removes some.
@@ -344,6 +368,9 @@ class EraseStep {
 
   void remove_measured(StartAdvance advance) {
     advance.messages = removal_;
+    const std::int64_t compacted = base_records(cycle_.view, *pid_);
+    trim_base(cycle_, *pid_, end_);
+    removed().messages += static_cast<std::uint64_t>(compacted - base_records(cycle_.view, *pid_));
     removed().messages += static_cast<std::uint64_t>(removal_.end - partition_.log_start);
     advance_start(cycle_, *pid_, advance);
   }

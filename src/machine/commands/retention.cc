@@ -106,6 +106,8 @@ class RetentionPlanner {
   bool log_moves(const RetentionMove& move, const store::Partition& partition, const store::Queue& queue) {
     if (move.log_timestamp == 0 || move.log_start <= partition.log_start) return false;
     if (move.log_start_from != partition.log_start) return false;
+    // It would end the pass, and under steady retention no long pass would ever finish.
+    if (store::kBases.get(cycle_.view, move.pid).value_or(store::BaseRow()).pass.pid.value != 0) return false;
     if (beyond_limits(move, partition, queue)) return true;
     if (!ends_append(move.pid, partition, move.log_start, move.log_timestamp)) return false;
     const Cutoffs cutoffs = cutoffs_for(move, *queue.row);

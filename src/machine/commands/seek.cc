@@ -45,6 +45,29 @@ bool register_share_group(Cycle& cycle, const Command& command, const SeekComman
   return register_group(cycle, {command.tenant, seek.queue, seek.group, std::move(row)});
 }
 
+// Returns the cursor's new position if the seek is to a record of the partition's base. Only a Kafka consumer
+// group can read there, and the planner does not know the times of single records.
+RequestResult<std::optional<std::int64_t>> seek_in_base(const Cycle& cycle, const SeekCommand& seek, Pid pid,
+                                                        const store::Partition& partition) {
+  const std::optional<std::int64_t> elsewhere;
+  const auto base = store::kBases.get(cycle.view, pid);
+  if (!base ||
+      (seek.offset ? *seek.offset < base->start || *seek.offset >= partition.log_start : !seek.since_us))
+    return elsewhere;
+  const GroupStart start = seek.offset ? GroupStart{*seek.offset, 0} : GroupStart{0, *seek.since_us};
+  const auto error = check_starts_in_log(cycle.view, pid, seek.group, start);
+  const store::Group* group = cycle.view.find_group(partition.queue, seek.group);
+  if (error && (group == nullptr || !group->commits_offsets())) return *error;
+  if (seek.offset) return std::optional(*seek.offset - 1);
+  if (!error) return elsewhere;
+  if (*seek.since_us <= base->blocks.oldest_at) return std::optional(base->start - 1);
+  return RequestError{
+      ErrorCode::conflict,
+      fmt::format("the time is among the compacted records of {}/{}; seek to an offset, which "
+                  "/api/v1/fetch/offsets finds by time",
+                  seek.queue, cycle.view.partition_name(pid))};
+}
+
 }  // namespace
 
 RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const SeekCommand& seek) {
@@ -62,7 +85,11 @@ RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const Seek
     INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, seek.queue);
     std::int64_t committed = partition->last_offset;
     const std::int64_t oldest = store::first_readable(cycle.view, *partition);
-    if (seek.offset) {
+    const auto in_base = seek_in_base(cycle, seek, pid, *partition);
+    if (!in_base) return in_base.error();
+    if (*in_base) {
+      committed = **in_base;
+    } else if (seek.offset) {
       if (*seek.offset < oldest || *seek.offset > committed + 1)
         return RequestError{ErrorCode::bad_request,
                             fmt::format("offset is {}, outside {} (the oldest message) to {} (the end)",

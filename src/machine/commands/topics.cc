@@ -78,7 +78,7 @@ KafkaOutcome check_keeps_messages(const Topic& topic, const Topic& queue) {
     return limit > 0 && (old == 0 || limit < old);
   };
   std::string_view loss;
-  if (topic.config(kCleanupConfig).value_or("delete") != "delete") loss = "cleanup.policy would compact it";
+  if (asks_for_compaction(topic)) loss = "cleanup.policy would compact it";
   if (lowers(topic.retention_bytes, queue.retention_bytes)) loss = "retention.bytes would lower its limit";
   if (lowers(topic.retention_seconds, queue.retention_seconds))
     loss = "retention.ms would shorten its retention";
@@ -86,6 +86,17 @@ KafkaOutcome check_keeps_messages(const Topic& topic, const Topic& queue) {
   return {KafkaCode::topic_already_exists,
           fmt::format("Topic '{}' already exists as a queue, and {}; leave that config out, or alter it",
                       topic.name, loss)};
+}
+
+KafkaOutcome check_can_compact(const Cycle& cycle, const Command& command, const Topic& topic) {
+  if (!asks_for_compaction(topic)) return {};
+  if (topic.keyed)
+    return {KafkaCode::invalid_config,
+            "a keyed topic cannot be compacted; set its queue's retentionMessages to 1 instead"};
+  if (const auto* queue = queue_row(cycle.view, command.tenant, topic.name);
+      queue && queue->read_beyond_retention)
+    return {KafkaCode::invalid_config, "a topic with readBeyondRetention cannot be compacted; turn that off"};
+  return {};
 }
 
 void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
@@ -129,6 +140,8 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const TopicCommand& body
   if (!topic) topic = Topic{{}, body.topic, derived_uuid(command.request_id, "topic", 0)};
   if (KafkaOutcome set = set_partitions(cycle, command.tenant, *topic, body); !set.ok()) return set;
   if (KafkaOutcome set = set_configs(cycle, command.tenant, *topic, body); !set.ok()) return set;
+  if (body.configs.contains(std::string(kCleanupConfig)))
+    if (KafkaOutcome can = check_can_compact(cycle, command, *topic); !can.ok()) return can;
   if (adopted)
     if (KafkaOutcome keeps = check_keeps_messages(*topic, *adopted); !keeps.ok()) return keeps;
   if (body.validate_only) return {};
@@ -152,6 +165,9 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   const std::int64_t end = row.last_offset + 1, before = body.before == -1 ? end : body.before;
   if (before < 0 || before > end)
     return {KafkaCode::offset_out_of_range, fmt::format("offset {} is outside 0 to {}", before, end)};
+  trim_base(cycle, pid, std::min(before, row.log_start));
+  if (const auto base = store::kBases.get(cycle.view, pid); base && before <= row.log_start)
+    return {.offset = base->start};
   if (before <= row.log_start) return {.offset = row.log_start};
   const std::int64_t start = std::min(before, mirrored_end(cycle, pid));
   ColdRead cold_read;

@@ -6,6 +6,7 @@
 
 #include "machine/commands/ack.h"
 #include "machine/commands/admin.h"
+#include "machine/commands/cleaning.h"
 #include "machine/commands/configure.h"
 #include "machine/commands/controls.h"
 #include "machine/commands/dead_letters.h"
@@ -30,10 +31,10 @@ namespace queen::machine {
 namespace detail {
 
 using AllCommands =
-    boost::mp11::mp_append<AckFamily, AdminFamily, ConfigureFamily, ControlFamily, DeadLetterFamily,
-                           DeletionFamily, ErasureFamily, KvFamily, LeaseFamily, PopFamily, ProduceFamily,
-                           PushFamily, RedriveFamily, RetentionFamily, SeekFamily, StreamsFamily, TimerFamily,
-                           TopicFamily, TraceFamily, TransactionFamily>;
+    boost::mp11::mp_append<AckFamily, AdminFamily, CleaningFamily, ConfigureFamily, ControlFamily,
+                           DeadLetterFamily, DeletionFamily, ErasureFamily, KvFamily, LeaseFamily, PopFamily,
+                           ProduceFamily, PushFamily, RedriveFamily, RetentionFamily, SeekFamily,
+                           StreamsFamily, TimerFamily, TopicFamily, TraceFamily, TransactionFamily>;
 
 template <class Body>
 using OutcomeOf = typename Body::Outcome;

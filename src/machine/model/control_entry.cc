@@ -30,7 +30,7 @@ std::optional<Bytes> membership_in(BytesView entry) {
 Bytes encode_skip_marker(const Entry& skipped) {
   Entry marker{skipped.now_us, 0, 1, {}, {}};
   for (const Effect& effect : skipped.effects) {
-    if (std::holds_alternative<PartitionCreate>(effect)) ++marker.pid_base;
+    if (allocated_pid(effect)) ++marker.pid_base;
     if (std::holds_alternative<KvPut>(effect)) ++marker.kv_version_base;
   }
   return encode_entry(marker);

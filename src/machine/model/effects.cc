@@ -52,6 +52,8 @@ BOOST_DESCRIBE_STRUCT(TopicSet, (), (tenant, queue, row))
 BOOST_DESCRIBE_STRUCT(SequenceSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(TransactorSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(StagedInsert, (), (key, row))
+BOOST_DESCRIBE_STRUCT(BaseSet, (), (pid, row, allocates))
+BOOST_DESCRIBE_STRUCT(BlockAppend, (), (chain, offset, pid))
 BOOST_DESCRIBE_STRUCT(TimeRangeSet, (), (pid, range))
 BOOST_DESCRIBE_STRUCT(MembershipSet, (), (membership, data_version))
 BOOST_DESCRIBE_STRUCT(TenantPurge, (), (tenant, limit))
@@ -387,11 +389,13 @@ Result<std::vector<AppendRef>> appends_of(BytesView bytes) {
   Entry head;
   std::vector<AppendRef> appends;
   const Status status = read_entry(bytes, Commands::skipped, head, [&appends](const EffectBytes& effect) {
-    if (effect.kind != Append::kKind.id) return true;
+    if (effect.kind != Append::kKind.id && effect.kind != BlockAppend::kKind.id) return true;
     AppendRef& append = appends.emplace_back();
     std::uint16_t bucket = 0;
     EntryReader in(effect.body);
-    in(append.pid, bucket, append.base_offset);
+    in(append.pid);
+    if (effect.kind == Append::kKind.id) in(bucket);
+    in(append.base_offset);
     return in.ok();
   });
   if (!status) return status.error();

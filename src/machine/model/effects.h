@@ -16,6 +16,7 @@
 #include "base/result.h"
 #include "base/shared_bytes.h"
 #include "machine/model/data_version.h"
+#include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
@@ -302,6 +303,26 @@ struct StagedInsert {
   store::StagedRow row;
 };
 
+// Replaces the base of a partition, or deletes it without a row. Ignored if the partition does not exist.
+struct BaseSet {
+  static constexpr EffectKind kKind{54, {kKafkaStorageVersion}};
+  Pid pid;
+  std::optional<store::BaseRow> row;
+  bool allocates = false;  // the pid of the row's pass is new
+};
+
+// Writes a block to the log of the partition `pid`, as a record of one message. It changes no row.
+struct BlockAppend {
+  static constexpr EffectKind kKind{55, {kKafkaStorageVersion}};
+  static constexpr std::string_view kTransactionId = "block";  // of that message
+  Pid chain;                                                   // the record's pid
+  std::uint64_t offset = 0;                                    // the record's, and the last one in the block
+  Pid pid;
+  SharedBytes payload = {};  // this and the following are not encoded
+  bool compressed = false;
+  std::uint64_t queue_id = 0;
+};
+
 // Replaces the ranges that begin within this one. Ignored if the partition does not exist.
 struct TimeRangeSet {
   static constexpr EffectKind kKind{56, {kKafkaStorageVersion}};
@@ -309,13 +330,22 @@ struct TimeRangeSet {
   store::TimeRange range;
 };
 
-using Effect = std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate,
-                            PartitionDelete, Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark,
-                            KvPut, KvDelete, GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert,
-                            TimerDelete, TimerBackoff, StreamsQueryUpsert, StreamsStatePut,
-                            StreamsStateDelete, FlagSet, QuotaSet, EphemeralConfigSet, EphemeralConfigDelete,
-                            MembershipSet, TenantPurge, RedriveSet, RedrivenInsert, RedrivenDelete, TopicSet,
-                            SequenceSet, TransactorSet, StagedInsert, TraceDelete, ErasureSet, TimeRangeSet>;
+using Effect =
+    std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
+                 Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark, KvPut, KvDelete,
+                 GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert, TimerDelete, TimerBackoff,
+                 StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
+                 EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge, RedriveSet,
+                 RedrivenInsert, RedrivenDelete, TopicSet, SequenceSet, TransactorSet, StagedInsert,
+                 TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet>;
+
+// Returns the pid that the effect takes from the allocator, if it takes one.
+inline std::optional<Pid> allocated_pid(const Effect& effect) {
+  if (const auto* create = std::get_if<PartitionCreate>(&effect)) return create->pid;
+  const auto* base = std::get_if<BaseSet>(&effect);
+  if (base != nullptr && base->allocates && base->row) return base->row->pass.pid;
+  return std::nullopt;
+}
 
 // Returns the id of the effect's kind.
 std::uint16_t kind_of(const Effect& effect);
@@ -354,7 +384,8 @@ Bytes encode_entry(const Entry& entry);
 // support, in which case the node must stop. Allocation is proportional to the input size.
 // The SharedBytes of all effects are slices of one copy of `bytes`.
 Result<Entry> decode_entry(BytesView bytes);
-// For recovery, appends_of() decodes only the position of each append. It fails like decode_entry().
+// For recovery, appends_of() decodes only the position of each append and block. It fails like
+// decode_entry().
 struct AppendRef {
   Pid pid;
   std::uint64_t base_offset = 0;

@@ -45,6 +45,11 @@ struct Topic : store::TopicRow {
   bool deletes() const;
 };
 
+// Returns whether `cleanup.policy` has `compact`.
+inline bool asks_for_compaction(const store::TopicRow& topic) {
+  return topic.config(kCleanupConfig).value_or("delete") != "delete";
+}
+
 // Kafka's rule: 1 to 249 of A-Z a-z 0-9 . _ -, other than ".", ".." and kOffsetsTopic.
 bool is_topic_name(std::string_view name);
 std::optional<Topic> find_topic(const store::View& view, std::string_view tenant, std::string_view name);

@@ -56,7 +56,7 @@ Status check_numbers(const Entry& entry) {
   SmallVector<std::uint64_t, kSortedInline> pids;
   std::uint64_t kv_version = entry.kv_version_base;
   for (const Effect& effect : entry.effects) {
-    if (const auto* create = std::get_if<PartitionCreate>(&effect)) pids.push_back(create->pid.value);
+    if (const auto pid = allocated_pid(effect)) pids.push_back(pid->value);
     const auto* put = std::get_if<KvPut>(&effect);
     if (put != nullptr && put->row.version != kv_version++)
       return invalid_entry(fmt::format("KV version {}, expected {}", put->row.version, kv_version - 1));
@@ -163,6 +163,14 @@ struct WellFormedCheck {
   bool operator()(const StagedInsert& effect) const {
     return non_empty(effect.key.tenant, effect.row.topic) &&
            (effect.key.group.empty() ? effect.row.offsets.empty() : effect.row.appends.empty());
+  }
+  bool operator()(const BaseSet& effect) const {
+    if (!effect.row) return effect.pid.value != 0 && !effect.allocates;
+    const store::BaseRow& row = *effect.row;
+    return effect.pid.value != 0 && row.start >= 0 && (row.blocks.pid.value != 0) == (row.blocks.records > 0);
+  }
+  bool operator()(const BlockAppend& effect) const {
+    return effect.pid.value != 0 && effect.chain.value != 0 && effect.offset < kOffsetMax;
   }
   bool operator()(const TimeRangeSet& effect) const { return effect.pid.value != 0 && effect.range.valid(); }
   bool operator()(const MembershipSet& effect) const {

@@ -77,6 +77,7 @@ bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
     mark.retained_bytes = removal.bytes;
     mark.oldest_live_at = removal.oldest_live_at;
     mark.dead_letters_max = advance.dead_letters_max;
+    if (!advance.cleaned) trim_base(cycle, pid, removal.end);
   }
   mark.txns_start = std::max(old.txns_start, std::min(advance.txns_start, mark.log_start));
   mark.rows_start = std::max({old.rows_start, advance.rows_start, mark.txns_start});
@@ -87,6 +88,20 @@ bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
   cycle.emit(mark);
   if (mark.log_start > old.log_start) trim_time_index(cycle, pid, old.log_start);
   return true;
+}
+
+void trim_base(Cycle& cycle, Pid pid, std::int64_t end) {
+  auto base = store::kBases.get(cycle.view, pid);
+  if (!base || end <= base->start) return;
+  base->start = end;
+  base->pass = {};
+  if (end > base->blocks.last_offset) base->blocks = {};
+  if (end >= cycle.view.partition(pid).value().log_start) base.reset();
+  cycle.emit(BaseSet{pid, base});
+}
+
+std::int64_t base_records(const View& view, Pid pid) {
+  return store::kBases.get(view, pid).value_or(store::BaseRow()).blocks.records;
 }
 
 std::int64_t mirrored_end(const Cycle& cycle, Pid pid) {

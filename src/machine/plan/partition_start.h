@@ -1,6 +1,6 @@
-// Moves the start of a partition, for retention, purges, erasures, Kafka's DeleteRecords and the eviction of
-// append rows. No other code emits a Watermark, so there is one rule for the retained bytes: an append is
-// charged in full until its last message is removed, and is then subtracted once.
+// Moves the start of a partition, for retention, purges, erasures, Kafka's DeleteRecords, the log cleaner and
+// the eviction of append rows. No other code emits a Watermark, so there is one rule for the retained bytes:
+// an append is charged in full until its last message is removed, and is then subtracted once.
 #pragma once
 
 #include "machine/plan/cycle.h"
@@ -31,10 +31,19 @@ struct StartAdvance {
   std::int64_t txns_start = 0;         // forgets transaction ids, but never those of retained messages
   std::int64_t rows_start = 0;         // evicts append rows; those of forgotten ids always go
   std::uint32_t dead_letters_max = 0;  // how many dead letters of removed messages to delete
+  // The survivors of the messages are now in the base. Any other removal of messages drops the base, whose
+  // records are all older.
+  bool cleaned = false;
 };
 
 // The partition must exist. Returns false if nothing had to change.
 bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance);
+
+// Removes the records of the partition's base that are below `end`, and ends a pass in progress. Their blocks
+// stay until the next pass, unless no record is left.
+void trim_base(Cycle& cycle, Pid pid, std::int64_t end);
+// Returns the number of records in the partition's base.
+std::int64_t base_records(const View& view, Pid pid);
 
 // Returns an offset below which every sink of the queue has committed the partition's messages.
 std::int64_t mirrored_end(const Cycle& cycle, Pid pid);

@@ -166,7 +166,7 @@ std::optional<RequestError> check_effect(const Effect& effect, const Status& ran
 void assert_complete(const Entry& entry, const LogState& after) {
   std::uint64_t partitions = 0, kv_puts = 0;
   for (const Effect& effect : entry.effects) {
-    partitions += std::holds_alternative<PartitionCreate>(effect) ? 1 : 0;
+    partitions += allocated_pid(effect) ? 1 : 0;
     kv_puts += std::holds_alternative<KvPut>(effect) ? 1 : 0;
   }
   INVARIANT(after.next_pid == entry.pid_base + partitions, "{} pids were allocated for {} partitions",

@@ -41,6 +41,8 @@ SumsByQueue sums_of(const View& view) {
     const store::Queue& queue = *view.queue(partition->queue);
     Sums& sums = out[{queue.tenant, queue.name}];
     sums.retained_bytes += partition->retained_bytes;
+    if (const auto base = store::kBases.try_get(view, *pid); base && *base)
+      sums.retained_bytes += (*base)->blocks.bytes;
     sums.last_push_us = std::max(sums.last_push_us, partition->last_created_at);
   }
   return out;
@@ -59,6 +61,8 @@ class StateCheck {
     each(store::kCursors, &StateCheck::cursor);
     each(store::kRedriven, &StateCheck::redriven);
     each(store::kErasures, &StateCheck::erasure);
+    each(store::kBases, &StateCheck::base);
+    each(store::kBaseOwners, &StateCheck::base_owner);
     each(store::kTimeIndex, &StateCheck::time_range);
     producers();
     append_rows();
@@ -222,6 +226,23 @@ class StateCheck {
   void erasure(const store::ErasureKey& name, const store::ErasureRow& row) {
     expect(name.stage == row.stage() && name.partition_hash == erasure_hash(row.partition),
            "its key does not match its row");
+  }
+
+  void base(const store::PidKey& name, const store::BaseRow& row) {
+    const store::Partition partition = view_.partition(name.pid).value_or(store::Partition());
+    expect(row.start <= partition.log_start && row.blocks.last_offset < partition.log_start &&
+               partition.log_start <= partition.last_offset,
+           fmt::format("it has offsets {} to {}, and the log {} to {}", row.start, row.blocks.last_offset,
+                       partition.log_start, partition.last_offset));
+    for (const Pid chain : {row.blocks.pid, row.pass.pid})
+      expect(chain.value == 0 || (chain.value < next_pid_ && !view_.partition(chain) &&
+                                  store::kBaseOwners.contains(view_, {chain.value, name.pid})),
+             fmt::format("pid {} is not allocated to it", chain.value));
+  }
+
+  void base_owner(const store::BaseOwnerKey& name, store::EmptyRow) {
+    if (const auto found = store::kBases.try_get(view_, name.pid))
+      expect(*found && (*found)->names(Pid{name.chain}), "the partition's base does not have this pid");
   }
 
   template <class Key, class Row>

@@ -2,6 +2,7 @@
 
 #include "base/invariant.h"
 #include "base/varint.h"
+#include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
 #include "store/schema/topic_rows.h"
 #include "wire/binary.h"
@@ -383,6 +384,7 @@ template struct RowCodec<SequenceRow>;
 template struct RowCodec<TransactorRow>;
 template struct RowCodec<StagedRow>;
 template struct RowCodec<ErasureRow>;
+template struct RowCodec<BaseRow>;
 template struct RowCodec<std::int64_t>;
 template struct RowCodec<Bytes>;
 template struct RowCodec<std::vector<Uuid>>;

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <bitset>
 
+#include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
 #include "store/schema/table.h"
@@ -55,6 +56,9 @@ inline constexpr Table<ProducerExpiryKey, EmptyRow> kProducerExpiry{Keyspace::pr
                                                                     OnErase::follows};
 inline constexpr Table<ErasureKey, ErasureRow> kErasures{Keyspace::erasures, Owner::tenant,
                                                          OnErase::reported};
+inline constexpr Table<PidKey, BaseRow> kBases{Keyspace::bases, Owner::partition, OnErase::removed};
+inline constexpr Table<BaseOwnerKey, EmptyRow> kBaseOwners{Keyspace::base_owners, Owner::row,
+                                                           OnErase::follows};
 inline constexpr Table<TimeRangeKey, TimeRange> kTimeIndex{Keyspace::time_index, Owner::partition,
                                                            OnErase::removed};
 
@@ -62,7 +66,8 @@ inline constexpr Table<TimeRangeKey, TimeRange> kTimeIndex{Keyspace::time_index,
 inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kTxns, kDlq, kDlqByPos, kKv, kKvExpiry,
                            kTimers, kTimersDue, kCounters, kStreamsQueries, kStreamsState, kFlags, kQuotas,
                            kEphConfig, kTraces, kTraceNames, kTraceExpiry, kGarbage, kRedrives, kRedriven,
-                           kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures, kTimeIndex>
+                           kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures, kBases,
+                           kBaseOwners, kTimeIndex>
     kTables{};
 
 // Visits the partition's ranges that begin below the offset `end`, newest first, until `visit` returns false.

@@ -20,7 +20,7 @@ TEST(Tables, KeepTheirNumbers) {
                   "meta queues groups partitions - - cursors - - txns - dlq dlq_by_pos kv kv_expiry timers "
                   "timers_due - - counters streams_queries streams_state flags quotas eph_config traces "
                   "trace_names trace_expiry garbage - - - redrives redriven topics sequences transactors "
-                  "staged producer_expiry erasures "));
+                  "staged producer_expiry erasures bases base_owners "));
   EXPECT_FALSE(keyspace_named(""));
 }
 

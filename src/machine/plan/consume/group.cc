@@ -140,10 +140,25 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
                              implicit_queue(pop.queue, pop.queue_uuid, cycle.now)});
       resolve_names(cycle.view, target);
     }
-    if (!target.registration) register_target(cycle, target, registration(cycle, target));
+    if (!target.registration) {
+      for (const auto& [pid, base] : bases_of(cycle.view, *target.queue))
+        if (auto error = check_next_in_log(cycle, target, pid, cycle.view.cursor(pid, target.group_id())))
+          return error;
+      register_target(cycle, target, registration(cycle, target));
+    }
   }
   decide_policy(target, out);
   return std::nullopt;
+}
+
+std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
+                                              const std::optional<store::CursorRow>& cursor) {
+  if (!store::kBases.contains(cycle.view, pid)) return std::nullopt;
+  GroupStart start{cursor ? cursor->committed + 1 : 0};
+  if (!cursor)
+    start.since_us = store::subscription_start_us(target.registration ? *target.registration
+                                                                      : registration(cycle, target));
+  return check_starts_in_log(cycle.view, pid, target.pop.group, start);
 }
 
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,

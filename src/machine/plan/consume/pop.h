@@ -32,6 +32,10 @@ struct PopTarget {
 // Returns why the group cannot pop from this queue, if so.
 std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
+// Returns why the group, with this cursor or none, cannot pop from a compacted partition.
+std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
+                                              const std::optional<store::CursorRow>& cursor);
+
 // Returns the group's initial cursor in a partition, without writing it. Returns nullopt and sets `cold_read`
 // if the start must be looked up in the log.
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,

@@ -277,6 +277,9 @@ void try_claim(PopContext& pop, Pid pid) {
   const bool has_history = oldest < candidate.partition.log_start;
   if (has_history && pop.target.pop.cold.unreadable(pid)) return;
   if (has_history) oldest = std::min(pop.target.pop.cold.history_start(pid), candidate.partition.log_start);
+  if ((candidate.cursor ? candidate.cursor->committed + 1 : 0) < candidate.partition.log_start &&
+      pop.cycle.reject(check_next_in_log(pop.cycle, pop.target, pid, candidate.cursor)))
+    return;
   const bool is_new_cursor = !candidate.cursor;
   if (is_new_cursor) {
     ColdRead cold_read;

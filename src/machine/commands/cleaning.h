@@ -1,0 +1,60 @@
+// The steps of a pass of the log cleaner (docs/internals/compaction.md).
+#pragma once
+
+#include "machine/commands/command.h"
+#include "machine/model/compaction.h"
+
+namespace queen::machine {
+
+// The records that a pass has taken from the log, and what it took for granted.
+struct CleanedRange {
+  std::int64_t end = 0;             // the new log_start
+  std::int64_t mapped_end = 0;      // the records below this have superseded earlier ones; at least `end`
+  std::int64_t moved_at = 0;        // the timestamp of the record before `end`; 0 if log_start stays
+  std::int64_t oldest_live_at = 0;  // that of the record at `end`
+  std::uint64_t bytes = 0;          // uncompressed, of the appends that end in the range
+  std::int64_t start = 0;           // retention and erasure have removed the records below this
+  CleaningPolicy policy = {};
+};
+BOOST_DESCRIBE_STRUCT(CleanedRange, (), (end, mapped_end, moved_at, oldest_live_at, bytes, start, policy))
+
+// A step does nothing unless the partition still has `log_start` and `base`. So a pass ends when anything
+// else removes records, and a step that is repeated has no effect.
+struct CleanCommand {
+  static constexpr std::size_t kCommandId = 43;
+  using Outcome = struct CleanOutcome;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
+  // `begin` and `discard` drop the blocks of an unfinished pass. `finish` replaces the base.
+  enum class Step : std::uint8_t { begin, write, finish, discard };
+
+  Pid pid;
+  Step step = Step::begin;
+  std::int64_t log_start = 0;
+  std::optional<store::BaseRow> base = {};
+  // For `write` and `finish`: the next block as a record's payload, which may be empty, and the pass with it.
+  SharedBytes block = {};
+  bool compressed = false;
+  store::BlockChain pass = {};
+  CleanedRange range = {};  // for `finish`
+
+  void check(CommandRules& rules) const;
+  std::uint64_t estimated_bytes() const { return 2 * kCommandBytes + block.size(); }
+  bool grows() const { return false; }  // a full disk may depend on it
+};
+BOOST_DESCRIBE_ENUM(CleanCommand::Step, begin, write, finish, discard)
+BOOST_DESCRIBE_STRUCT(CleanCommand, (), (pid, step, log_start, base, block, compressed, pass, range))
+
+struct CleanOutcome {
+  static constexpr std::size_t kOutcomeId = 37;
+  bool done = false;
+  std::optional<store::BaseRow> base = {};  // after the step, if it was done
+};
+BOOST_DESCRIBE_STRUCT(CleanOutcome, (), (done, base))
+
+using CleaningFamily = Family<CleanCommand>;
+
+namespace detail {
+CleanOutcome plan(Cycle&, const Command&, const CleanCommand&);
+}  // namespace detail
+
+}  // namespace queen::machine

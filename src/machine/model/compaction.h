@@ -1,0 +1,46 @@
+// The rules of compacted topics, shared by the log cleaner, which writes bases, and the planner, which
+// rechecks its work. See docs/internals/compaction.md. Times are log times in µs.
+#pragma once
+
+#include "base/request_error.h"
+#include "store/schema/base_rows.h"
+#include "store/view.h"
+
+namespace queen::machine {
+
+// What a queue's options and topic configs ask of the cleaner.
+struct CleaningPolicy {
+  bool compacts = false;  // otherwise a pass only applies retention to a base that is left
+  std::int64_t lag_us_min = 0, lag_us_max = 0, tombstone_us = 0, segment_us = 0;
+  std::int64_t dirty_ppm_min = 0;                                              // min.cleanable.dirty.ratio
+  std::int64_t retention_us = 0, retention_messages = 0, retention_bytes = 0;  // 0 = off
+
+  bool operator==(const CleaningPolicy&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(CleaningPolicy, (),
+                      (compacts, lag_us_min, lag_us_max, tombstone_us, segment_us, dirty_ppm_min,
+                       retention_us, retention_messages, retention_bytes))
+// A keyed topic, and one that is read beyond retention, is never compacted.
+CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queue);
+
+// A record may leave the log for the base if it is below `end` and older than `before_us`. Sinks and groups
+// that take leases read only the log, and the last record stays so that consumers reach the end offset.
+struct CleaningLimit {
+  std::int64_t end = 0, before_us = 0;
+};
+// The partition must exist.
+CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPolicy& policy,
+                             std::int64_t now_us);
+
+// Where a group that takes leases would begin: at the first record from both the offset and the time on.
+struct GroupStart {
+  std::int64_t offset = 0, since_us = 0;
+};
+// Returns a conflict if the group would miss records of the partition's base.
+std::optional<RequestError> check_starts_in_log(const store::View& view, Pid pid, std::string_view group,
+                                                GroupStart start);
+
+// Returns the partitions of the queue that have records in a base. At most kTopicPartitionsMax are examined.
+std::vector<std::pair<Pid, store::BaseRow>> bases_of(const store::View& view, const store::Queue& queue);
+
+}  // namespace queen::machine
