@@ -25,9 +25,11 @@ queen_add_module(broker
   history/cold_lake.cc
   history/history.cc
   history/replay_order.cc
+  jobs/cleaning_pass.cc
   jobs/compactor.cc
   jobs/eraser.cc
   jobs/jobs.cc
+  jobs/log_cleaner.cc
   jobs/log_scrub.cc
   jobs/redrive_runner.cc
   jobs/release_tracker.cc
@@ -90,13 +92,15 @@ queen_add_module(broker
   quota/settings.cc
   quota/tenant_footprint.cc
   quota/tenant_limiter.cc
+  read/base.cc
+  read/base_block.cc
   read/cold_log.cc
   read/fetch.cc
   read/locate.cc
   read/reader.cc)
 target_link_libraries(queen_broker
   PUBLIC queen_crypto queen_ephemeral queen_machine queen_qlog queen_replica queen_store
-  PRIVATE queen_config queen_json simdjson::simdjson)
+  PRIVATE queen_config queen_json PkgConfig::sodium simdjson::simdjson)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(broker

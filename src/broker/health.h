@@ -20,6 +20,12 @@ struct RetentionHold {
   std::uint64_t bytes = 0;
 };
 
+// The totals are since the process started.
+struct CleanerStatus {
+  std::uint64_t passes = 0, records_removed = 0, bytes_written = 0;
+  std::uint64_t partitions_due = 0;  // including those in a pass; 0 on a follower
+};
+
 struct Health {
   bool ready = false;
   replica::Role role = replica::Role::leader;
@@ -45,6 +51,7 @@ struct Health {
   };
   std::vector<ExpiredLeases> expired_leases;
   std::vector<RetentionHold> retention_holds;  // as of the last retention round
+  CleanerStatus cleaner;
   // An entry that could not be applied. `error_class` is `deterministic` (every node would fail) or `node`.
   struct ApplyFailure {
     std::uint64_t index = 0, term = 0;

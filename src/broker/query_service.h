@@ -35,6 +35,7 @@ struct FetchEntryResponse {
   std::uint64_t first_readable = 0;       // no lower offset can be read; the next ones may have expired too
   std::optional<Uuid> partition_id = {};  // empty if the partition does not exist
   std::string detail = {};
+  bool compacted = false;  // it has a base from `first_readable` to `log_start`, where offsets have gaps
 
   // An empty payload counts as 1.
   std::uint64_t payload_bytes() const {
@@ -55,7 +56,7 @@ struct FetchLimits {
   bool strict = false;
   std::uint64_t response_bytes_max =
       UINT64_MAX;                    // of rendered_bytes(); once it is spent, entries return nothing
-  bool log_only = false;             // ignores the queue option readBeyondRetention
+  bool log_only = false;             // reads neither the lake nor the base of a compacted partition
   ResponseBudget* budget = nullptr;  // is charged for the messages that wait while the lake is read
   // If set, the remaining entries return nothing once the reads have used kCpuUsMax of its processor time.
   // Few bytes can take long to read, if they are parts of large appends.
@@ -106,7 +107,7 @@ class QueryService {
  public:
   virtual ~QueryService() = default;
 
-  // Consecutive, decrypted messages by offset, and offsets by time, from the lake and the log. They read the
+  // Decrypted messages by offset, and offsets by time, from the lake, the base and the log. They read the
   // disk on the calling thread: call them through post(). If they wait for the lake, they continue there.
   // The arguments are borrowed until the task ends. Errors: internal (the log cannot be read); for read(),
   // encryption_key_missing if all entries are of one queue; lake_unavailable or lake_range_lost, for read()

@@ -146,6 +146,8 @@ void read_retention_settings(config::Reader& in, Settings& out) {
   bool cleanup = true;
   in.boolean(cleanup, "QUEEN_PARTITION_CLEANUP_ENABLED", "Delete idle, empty partitions.");
   if (!cleanup) out.retention.cleanup_us = 0;
+  in.integer(out.cleaner.bytes_per_second, "QUEEN_LOG_CLEANER_MB_PER_S", {1, 1 << 20, {"MiB/s", 1 << 20}},
+             "Rate at which the surviving records of compacted topics are rewritten, in each Raft group.");
   in.integer(out.traces.retention_us, "QUEEN_RAFT_TRACE_RETENTION_S", {1, 1'000'000'000, kSecondsAsUs},
              "Age at which traces are dropped.");
   in.integer(out.traces.trim_limit, "QUEEN_RAFT_TRACE_TRIM_LIMIT", {1, 4096, "traces"},
@@ -203,6 +205,9 @@ Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size
   read_store_settings(in, out);
   read_log_settings(in, out);
   read_retention_settings(in, out);
+  if (const std::uint64_t limit = out.memory.limit_bytes; limit > 0)
+    out.cleaner.keys_max =
+        std::min(out.cleaner.keys_max, limit / 16 / groups / CleanerSettings::kBytesPerKey);
   read_timer_settings(in, out.timers);
   read_metrics_settings(in, out.metrics);
   in.section("Cluster");

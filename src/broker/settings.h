@@ -37,6 +37,15 @@ struct RetentionSettings {
   bool rows_window = true;  // evict append rows from RAM when their dedup window ends
 };
 
+struct CleanerSettings {
+  static constexpr std::uint64_t kBytesPerKey = 96;   // at most, in the map of a pass while its table grows
+  std::int64_t interval_us = 1'000'000;               // between searches for partitions that are due
+  std::size_t keys_max = (128 << 20) / kBytesPerKey;  // in the maps of all passes
+  std::size_t block_bytes = 256 << 10;
+  std::int64_t dirty_bytes_min = 1 << 20;      // less waits for segment.ms or max.compaction.lag.ms
+  std::int64_t bytes_per_second = 32LL << 20;  // of blocks written, before compression
+};
+
 struct DedupSettings {
   static constexpr std::uint64_t kBytesDefault = 384ULL << 20;
   std::uint64_t bytes_max = kBytesDefault;  // for append rows, the planner's index of them, and filters
@@ -95,6 +104,7 @@ struct Settings {
   std::int64_t admit_hold_us = 15'000'000;
   bool wall_clock = false;  // log time follows only the wall clock (QUEEN_RAFT_CLOCK)
   RetentionSettings retention;
+  CleanerSettings cleaner;
   DedupSettings dedup;
   MemorySettings memory;
   std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for pops; never null

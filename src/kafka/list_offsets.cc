@@ -20,7 +20,9 @@ Task<Reply<FoundOffset>> find_offset(Call& call, Turns& turns, std::string topic
       .queue = topic, .partition = std::to_string(partition), .bytes_max = 1, .bounds_only = true};
   const auto read = co_await read_partition(call, entry);
   if (!read) co_return read.error();
-  if (timestamp == kEarliestLocalOffset) co_return FoundOffset{static_cast<std::int64_t>(read->log_start)};
+  if (timestamp == kEarliestLocalOffset)
+    co_return FoundOffset{
+        static_cast<std::int64_t>(read->compacted ? read->first_readable : read->log_start)};
   if (timestamp < kEarliestLocalOffset) co_return FoundOffset();
   if (timestamp == kLatestOffset || read->first_readable == read->high_watermark)
     co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};

@@ -172,6 +172,9 @@ class ProduceJob {
       return taken.error();
     const auto summary = summarize(*batch, records);
     if (!summary) return failure_of(summary.error());
+    if (summary->keyless && !topic.keyed && machine::asks_for_compaction(topic))
+      return Failure{Code::invalid_record,
+                     fmt::format("the compacted topic {} takes no record without a key", topic.name)};
     if (const auto timely = check_times(topic, *summary, now_ms); !timely) return timely.error();
 
     const BatchProducer& producer = batch->producer;

@@ -48,7 +48,12 @@ Compactor::Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Che
 std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(const store::View& view,
                                                                        Pid pid) const {
   const auto row = view.partition(pid);
-  if (!row) return std::nullopt;
+  if (!row) {
+    // The blocks of a base, and of a pass in progress, are live as long as a row names their pid.
+    const auto owner = store::kBaseOwners.first(view, store::kBaseOwners.prefix(pid.value));
+    const auto partition = owner ? partition_of(view, owner->pid) : std::nullopt;
+    return partition ? std::optional(Partition{.log = partition->log}) : std::nullopt;
+  }
   INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
   const LogId queue{view.queue(row->queue)->hash};
   return Partition{.log = logs_.layout().of_partition(queue, pid),

@@ -15,10 +15,12 @@ Task<void> repeat(std::int64_t interval_us, std::function<void()> work, Job& job
   }
 }
 
-// Retention and the sink write on an idle node too, which must not slow them down.
+// Retention, the log cleaner and the sink write on an idle node too, which must not slow them down.
 bool is_background_write(const machine::Effect& effect) {
   const auto* put = std::get_if<machine::KvPut>(&effect);
   return std::holds_alternative<machine::Watermark>(effect) ||
+         std::holds_alternative<machine::BaseSet>(effect) ||
+         std::holds_alternative<machine::BlockAppend>(effect) ||
          (put != nullptr && put->ns == machine::kSinkNamespace);
 }
 
@@ -61,6 +63,7 @@ void NodeJobs::start(NodeMetrics* metrics) {
 
   // A step of these may take long.
   jobs_.add("retention", on_the_leader, scans, Pace::reclaim, &RetentionScanner::run, &retention_);
+  jobs_.add("log-cleaner", on_the_leader, scans, Pace::reclaim, &LogCleaner::run, &cleaner_);
   jobs_.add("redrives", on_the_leader, scans, Pace::normal, &RedriveRunner::run, redrives);
   jobs_.add("erasure-purge", on_every_node, files, Pace::normal, &Eraser::purge, &eraser_);
   jobs_.add("erasure-report", on_every_node, files, Pace::normal, &Eraser::report, &eraser_);
@@ -132,7 +135,11 @@ void NodeJobs::after_apply(const machine::Applied& applied) {
 void NodeJobs::describe(Health& out) const {
   out.jobs = jobs_.status();
   out.erasures_running = eraser_.running();
-  if (!jobs_.leading()) return;
+  out.cleaner = cleaner_.status();
+  if (!jobs_.leading()) {
+    out.cleaner.partitions_due = 0;
+    return;
+  }
   out.retention_holds = retention_.holds().list();
   out.retention_rounds = retention_.settled_rounds();
   if (auto hold = hold_warning()) out.warnings.emplace_back("retention_hold", std::move(*hold));

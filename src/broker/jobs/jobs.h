@@ -3,6 +3,7 @@
 
 #include "broker/jobs/compactor.h"
 #include "broker/jobs/eraser.h"
+#include "broker/jobs/log_cleaner.h"
 #include "broker/jobs/retention_scanner.h"
 #include "broker/jobs/row_evictor.h"
 #include "broker/jobs/state_sampler.h"
@@ -62,6 +63,7 @@ class NodeJobs {
   RowEvictor evictor_;
   LimitBreaches breaches_{node_.writer_store};
   RetentionScanner retention_;
+  LogCleaner cleaner_{node_, submit_};
   TimerFiring timers_;
   StateSampler sampler_;
 };

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
@@ -23,6 +24,10 @@ void ReleaseTracker::before_apply(const machine::Entry& entry) {
   for (const machine::Effect& effect : entry.effects) {
     if (const auto* mark = std::get_if<machine::Watermark>(&effect)) {
       if (mark->txns_start > 0) add(mark->pid, static_cast<std::uint64_t>(mark->txns_start));
+    } else if (const auto* base = std::get_if<machine::BaseSet>(&effect)) {
+      const store::BaseRow old = store::kBases.get(store_, base->pid).value_or(store::BaseRow());
+      for (const Pid chain : {old.blocks.pid, old.pass.pid})
+        if (chain.value != 0 && !(base->row && base->row->names(chain))) add_deleted(base->pid);
     } else if (const auto* partition = std::get_if<machine::PartitionDelete>(&effect)) {
       add_deleted(partition->pid);
     } else if (const auto* garbage = std::get_if<machine::GarbageAdd>(&effect)) {

@@ -26,7 +26,7 @@ class Queries final : public QueryService {
   Task<RequestResult<std::vector<OffsetEntryResponse>>> offsets(
       const std::string& tenant, std::span<const OffsetEntry> entries) override;
   RequestResult<FetchResults> fetch(const std::string& tenant, std::span<const FetchEntry> entries) override {
-    return reader_.fetch(tenant, entries);
+    return reader_.fetch(tenant, entries, {.log_only = true});
   }
   ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) override;
   History* history() override { return &history_; }

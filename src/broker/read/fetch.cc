@@ -59,21 +59,24 @@ void take_from_lake(RequestResult<LakeMessages> found, const FetchEntry& entry, 
 void Reader::describe(const std::optional<Bounds>& at, const FetchEntry& entry, FetchEntryResponse& result) {
   result = {};
   if (at) result = {"", {}, at->end, at->log_start, at->first_readable, at->id};
-  if (entry.offset < result.log_start || entry.offset > result.high_watermark)
+  result.compacted = at && at->base;
+  if (entry.offset < (result.compacted ? result.first_readable : result.log_start) ||
+      entry.offset > result.high_watermark)
     result.error = "OFFSET_OUT_OF_RANGE";
 }
 
 RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntry& entry,
-                                      std::uint64_t bytes_max, std::optional<Bounds> at,
-                                      FetchEntryResponse& result) const {
-  auto batch = read_log(at, entry.offset,
-                        {at->end, kMessagesMax, bytes_max, entry.whole_appends,
-                         entry.stored_batches ? at->log_start : UINT64_MAX});
+                                      std::uint64_t bytes_max, const FetchLimits& limits,
+                                      std::optional<Bounds> at, FetchEntryResponse& result) const {
+  const qlog::ReadLimits most{at->end, kMessagesMax, bytes_max, entry.whole_appends,
+                              entry.stored_batches ? at->log_start : UINT64_MAX};
+  auto batch = limits.log_only ? read_log(at, entry.offset, most) : read_with_base(at, entry.offset, most);
   if (!batch) return log_error(batch.error());
   if (!*batch) {
     describe(at, entry, result);
     return {};
   }
+  result.high_watermark = at->end;
   append_messages(result.messages, std::move(**batch));
   decryptor_.decrypt(tenant, result.messages);
   if (result.messages.key_error) return *std::exchange(result.messages, {}).key_error;
@@ -94,6 +97,7 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
         continue;
       }
       bounds[i] = bounds_in(view, view->find_partition(queue->id, entries[i].partition));
+      if (!limits.log_only) bounds[i] = with_base(view, std::move(bounds[i]));
       describe(bounds[i], entries[i], out[i]);
     }
   }
@@ -107,7 +111,7 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
     if (!out[i].error.empty() || entry.bounds_only || entry.offset == out[i].high_watermark) continue;
     const std::uint64_t bytes_max =
         std::max<std::uint64_t>(std::min({left, response_left, entry.bytes_max}), 1);
-    if (const auto fetched = fetch_one(tenant, entry, bytes_max, bounds[i], out[i]); !fetched) {
+    if (const auto fetched = fetch_one(tenant, entry, bytes_max, limits, bounds[i], out[i]); !fetched) {
       // A fetch of one queue fails as a whole, which sends the client to a node that may have the key.
       const auto same_queue = [&entry](const FetchEntry& other) { return other.queue == entry.queue; };
       if (fetched.error().code != ErrorCode::encryption_key_missing ||
@@ -151,6 +155,7 @@ Task<RequestResult<FetchResults>> Reader::read(const std::string& tenant, std::s
   for (std::size_t i = 0; i < entries.size(); ++i) {
     const FetchEntry& entry = entries[i];
     FetchEntryResponse& result = (*out)[i];
+    if (result.compacted) continue;
     if (limits.log_only || history_ == nullptr) result.first_readable = result.log_start;
     if (entry.offset < result.first_readable || entry.offset >= result.log_start) continue;
     if (entry.bounds_only) {
@@ -194,17 +199,19 @@ Task<RequestResult<OffsetEntryResponse>> Reader::offset_of(const std::string& te
     const auto view = store_.read();
     const store::Queue* queue = view->find_queue(tenant, entry.queue);
     if (queue != nullptr && queue->row)
-      at = bounds_in(view, view->find_partition(queue->id, entry.partition));
+      at = with_base(view, bounds_in(view, view->find_partition(queue->id, entry.partition)));
     else
       out.error = kUnknownQueue;
   }
   if (!at) co_return out;
   out.high_watermark = at->end;
-  out.log_start = at->log_start;
+  out.log_start = at->base ? at->first_readable : at->log_start;
   const auto history = history_of(at->pid);
   if (entry.start_only && !history) co_return out;
-  const auto found = co_await first_at_or_after(at->pid, 0, entry.since_us, resume);
-  if (!found) co_return found.error();
+  const auto in_log = co_await first_at_or_after(at->pid, 0, entry.since_us, resume);
+  if (!in_log) co_return in_log.error();
+  const auto found = earlier_in_base(at, entry.since_us, *in_log);
+  if (!found) co_return log_error(found.error());
   // Only a search from the beginning shows where the history starts.
   if (history)
     out.log_start =

@@ -1,5 +1,6 @@
 // Reads messages wherever they are: in this node's log or, for a queue with readBeyondRetention, in its lake.
-// Callers name offsets and times, and do not learn which of the two had a message.
+// Callers name offsets and times, and do not learn which of the two had a message. Fetches and offsets by
+// time also cover the base of a compacted partition.
 //
 // Retention moves a partition's start at any time, and compaction then removes the records. So the log is
 // always read first, and the lake is asked for what has left the log by then. See docs/internals/history.md.
@@ -17,6 +18,7 @@
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query_service.h"
 #include "qlog/queue_logs.h"
+#include "store/schema/base_rows.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -139,6 +141,7 @@ class Reader {
     Uuid id;
     std::uint64_t queue_id = 0;
     std::uint64_t first_readable = 0, log_start = 0, end = 0;  // `end` is exclusive
+    std::shared_ptr<const store::BaseRow> base = {};           // only after with_base()
   };
   struct AppendStart {
     std::int64_t base = 0, created_at = 0;
@@ -164,13 +167,19 @@ class Reader {
   std::optional<Bounds> bounds_of(Pid pid) const;
   Result<std::optional<qlog::ReadBatch>> read_log(std::optional<Bounds>& at, std::uint64_t from,
                                                   const qlog::ReadLimits& limits) const;
+  static std::optional<Bounds> with_base(const store::View& view, std::optional<Bounds> at);
+  bool renew(std::optional<Bounds>& at) const;
+  Result<Position> earlier_in_base(std::optional<Bounds> at, std::int64_t time_us, Position in_log) const;
+  Result<std::optional<qlog::ReadBatch>> read_with_base(std::optional<Bounds>& at, std::uint64_t from,
+                                                        qlog::ReadLimits limits) const;
   Result<std::optional<AppendStart>> append_at(Pid pid, std::uint64_t queue_id, std::int64_t offset) const;
   Scanned visit_batch(const std::string& tenant, std::uint64_t from, const qlog::ReadBatch& batch,
                       Visit visit) const;
 
   static void describe(const std::optional<Bounds>& at, const FetchEntry& entry, FetchEntryResponse& result);
   RequestResult<void> fetch_one(const std::string& tenant, const FetchEntry& entry, std::uint64_t bytes_max,
-                                std::optional<Bounds> at, FetchEntryResponse& result) const;
+                                const FetchLimits& limits, std::optional<Bounds> at,
+                                FetchEntryResponse& result) const;
   void continue_in_log(const std::string& tenant, FetchEntry entry, FetchEntryResponse& result,
                        std::uint64_t& left) const;
   RequestResult<std::optional<std::int64_t>> find_in_log(const Bounds& at, std::string_view transaction_id,

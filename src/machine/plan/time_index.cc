@@ -68,9 +68,7 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
     return true;
   });
   if (passed.empty()) return;
-  const auto topic = topic_of(cycle.view, pid);
-  const bool compacted = topic && topic->config(kCleanupConfig).value_or("delete") != "delete";
-  if (!compacted && store::first_readable(cycle.view, partition) > 0)
+  if (!store::kBases.contains(cycle.view, pid) && store::first_readable(cycle.view, partition) > 0)
     return forget_times(cycle, pid, passed.front().end);
   for (auto next = passed.begin(); next != passed.end();) {
     const auto newest = next++;

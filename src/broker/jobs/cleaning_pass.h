@@ -1,0 +1,82 @@
+// One pass of the log cleaner over one partition (docs/internals/compaction.md). It finds the newest offset
+// of each key in a range of the log, and then copies the records of the base and of that range that survive.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+
+#include "broker/node_context.h"
+#include "broker/read/base_block.h"
+#include "broker/read/reader.h"
+#include "machine/commands/cleaning.h"
+
+namespace queen::broker {
+
+// A partition as a pass finds it.
+struct CleaningJob {
+  Pid pid;
+  std::string tenant;
+  std::uint64_t queue_id = 0;
+  store::Partition partition;
+  std::optional<store::BaseRow> base;
+  machine::CleaningPolicy policy;
+  std::int64_t now_us = 0;  // log time
+  // The records below `end` leave the log. Those below `mapped_end`, which may be one more, supersede others.
+  std::int64_t end = 0, mapped_end = 0;
+  std::int64_t before_us = 0;  // see machine::CleaningLimit
+};
+
+// Its methods read the log, and must not be called with the store lock.
+class CleaningPass {
+ public:
+  // The references outlive it.
+  CleaningPass(const NodeContext& node, const Reader& reader, CleaningJob job);
+
+  // Does about one block's worth of work, and returns the command that is due, if one is. accept() must
+  // follow a command. The range ends early if the map reaches `keys_max`. Errors: corrupt, unavailable (also
+  // if a record's encryption key is missing).
+  Result<std::optional<machine::CleanCommand>> step(std::size_t keys_max);
+  // Takes the outcome of a command that was done.
+  void accept(const machine::CleanOutcome& outcome);
+  // Returns a command of this pass without a block.
+  machine::CleanCommand command(machine::CleanCommand::Step step) const;
+
+  const CleaningJob& job() const { return job_; }
+  std::size_t keys() const { return newest_.size(); }
+  std::uint64_t removed() const { return removed_; }
+
+ private:
+  struct Parsed {
+    std::optional<Hash128> key;
+    bool tombstone = false;
+  };
+  struct PrefixHash {
+    std::size_t operator()(const Hash128& hash) const { return hash.prefix(); }
+  };
+
+  Result<Parsed> parse(const qlog::MessageFrame& frame) const;
+  Result<qlog::ReadBatch> read_log(std::int64_t from, std::int64_t end) const;
+  Status map_keys(std::size_t keys_max);
+  Status load();
+  Status measure(std::int64_t from, std::int64_t end);
+  Result<bool> survives(Survivor& record);
+  bool has_expired(const Survivor& record);
+  Result<std::optional<machine::CleanCommand>> write(machine::CleanCommand::Step step);
+
+  const NodeContext& node_;
+  const Reader& reader_;
+  CleaningJob job_;
+  const store::BaseRow old_;  // empty if there was no base
+  const LogId log_;
+  std::array<unsigned char, 16> secret_{};  // so that a producer cannot choose keys with the same hash
+  boost::unordered_flat_map<Hash128, std::int64_t, PrefixHash> newest_;
+  std::int64_t mapped_ = 0, loaded_ = 0;  // the next offsets to map and to load
+  Block input_;
+  std::size_t taken_ = 0;                     // of its survivors
+  std::int64_t later_records_, later_bytes_;  // that the partition has after those taken from the base
+  std::optional<BlockWriter> out_;            // once the pass has begun
+  qlog::PayloadCompressor compressor_;
+  machine::CleanedRange range_;
+  std::uint64_t removed_ = 0;
+};
+
+}  // namespace queen::broker

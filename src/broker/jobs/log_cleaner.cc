@@ -1,0 +1,237 @@
+#include "broker/jobs/log_cleaner.h"
+
+#include <fmt/format.h>
+
+#include "broker/pipeline/log_clock.h"
+#include "broker/query/store_scan.h"
+#include "machine/model/row_lookup.h"
+#include "machine/model/topic.h"
+
+namespace queen::broker {
+namespace {
+
+using CleanerStep = machine::CleanCommand::Step;
+
+// A search for due partitions is followed by a pause of this many times its duration.
+constexpr std::int64_t kCleanerRestFactor = 50;
+constexpr std::int64_t kCleanerRetryIntervals = 30;  // after an error
+
+// A pass rewrites the whole base, so it waits until retention would remove a quarter of it.
+bool needs_expiry(const CleaningJob& job, const store::BlockChain& blocks) {
+  const machine::CleaningPolicy& policy = job.policy;
+  const auto exceeds = [](std::int64_t limit, std::int64_t in_log, std::int64_t in_base, std::int64_t first) {
+    return limit > 0 && in_log + in_base - std::max(in_base / 4, first) >= limit;
+  };
+  const std::int64_t quarter_at = blocks.oldest_at + (blocks.newest_at - blocks.oldest_at) / 4;
+  const store::Partition& log = job.partition;
+  return (policy.retention_us > 0 && quarter_at < job.now_us - policy.retention_us) ||
+         exceeds(policy.retention_messages, log.last_offset + 1 - log.log_start, blocks.records, 1) ||
+         exceeds(policy.retention_bytes, log.retained_bytes, blocks.bytes, blocks.first_bytes);
+}
+
+// Each pass dates some tombstones, so without the second condition each would cause another, for ever.
+bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) {
+  return job.policy.compacts && base.blocks.tombstones_at != 0 &&
+         base.blocks.tombstones_at + job.policy.tombstone_us <= job.now_us &&
+         base.cleaned_at + job.policy.tombstone_us / 2 <= job.now_us;
+}
+
+}  // namespace
+
+Task<void> LogCleaner::run(Job& job) {
+  const CleanerSettings& settings = node_.settings.cleaner;
+  Term term;
+  for (std::int64_t search_at_us = node_.clock.mono_us() + settings.interval_us, step_at_us = 0;;) {
+    const bool idle = term.passes.empty() && term.waiting.empty();
+    co_await job.rest_until(idle ? search_at_us : step_at_us);
+    if (const std::int64_t began_us = node_.clock.mono_us(); began_us >= search_at_us) {
+      find_due(term);
+      const std::int64_t now_us = node_.clock.mono_us();
+      search_at_us = now_us + std::max(settings.interval_us, kCleanerRestFactor * (now_us - began_us));
+    }
+    if (term.passes.size() < kPassesMax) begin_pass(job, term);
+    if (term.passes.empty()) continue;
+    const std::int64_t began_us = node_.clock.mono_us();
+    const std::uint64_t written = written_;
+    const bool goes_on = co_await advance(job, term, term.passes.front());
+    if (goes_on)
+      term.passes.splice(term.passes.end(), term.passes, term.passes.begin());
+    else
+      term.passes.pop_front();
+    step_at_us =
+        began_us + static_cast<std::int64_t>(written_ - written) * kSecondUs / settings.bytes_per_second;
+  }
+}
+
+// A tenant's list is renewed only when it is empty, so that every partition gets its turn.
+void LogCleaner::find_due(Term& term) {
+  if (machine::detail::data_version(node_.store.read()) < machine::kKafkaStorageVersion) return;
+  std::erase_if(term.failed_until, [this](const auto& one) { return one.second <= node_.clock.mono_us(); });
+  std::map<std::string, std::deque<Pid>> found;
+  std::uint64_t count = 0;
+  std::pair<store::QueueId, machine::CleaningPolicy> cached;
+  const auto visit = [&](const store::View& view, Pid pid, bool compacted) {
+    const store::Queue& queue = *queue_of_partition(view, pid);
+    if (cached.first != queue.id) cached = {queue.id, machine::cleaning_policy(view, queue)};
+    if (cached.second.compacts != compacted || !examine(view, pid, cached.second)) return;
+    ++count;
+    if (!term.failed_until.contains(pid)) found[queue.tenant].push_back(pid);
+  };
+  std::vector<store::QueueKey> topics;
+  each_row(node_.store, store::kTopics, {}, [&](store::QueueKey name, const store::TopicRow& topic) {
+    if (machine::asks_for_compaction(topic) && !topic.keyed) topics.push_back(std::move(name));
+  });
+  for (const store::QueueKey& topic : topics)
+    each_partition(
+        node_.store, topic.tenant, topic.queue,
+        [&](const store::View& view, Pid pid, const store::Partition&) { visit(view, pid, true); });
+  // Topics that are no longer compacted keep their bases.
+  each_row(node_.store, store::kBases, {},
+           [&](const store::View& view, const store::PidKey& key) { visit(view, key.pid, false); });
+  term.waiting.merge(found);
+  due_ = count;
+}
+
+// Returns the partition if it seems due. Its range may still be too long, because limits by time need the
+// log's index.
+std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
+                                               const machine::CleaningPolicy& policy) const {
+  const store::Partition partition = view.partition(pid).value();
+  const store::Queue& queue = *view.queue(partition.queue);
+  if (partition.log_start > partition.last_offset) return std::nullopt;
+  CleaningJob job{pid,
+                  {},
+                  queue.hash,
+                  partition,
+                  store::kBases.get(view, pid),
+                  policy,
+                  log_time_us(view, node_.clock),
+                  partition.log_start,
+                  partition.log_start};
+  if (policy.compacts) {
+    job.end = partition.last_offset;
+    job.mapped_end = job.end + 1;
+  }
+  if (!is_due(job)) return std::nullopt;
+  if (policy.compacts) {
+    const machine::CleaningLimit limit = machine::cleaning_limit(view, pid, policy, job.now_us);
+    const bool held =
+        partition.oldest_live_at >= limit.before_us || !machine::is_numbered_partition(view, queue, pid);
+    job.end = held ? partition.log_start : std::max(limit.end, partition.log_start);
+    if (held || job.end < partition.last_offset) job.mapped_end = job.end;
+    job.before_us = limit.before_us;
+  }
+  job.tenant = queue.tenant;
+  return is_due(job) ? std::optional(std::move(job)) : std::nullopt;
+}
+
+bool LogCleaner::is_due(const CleaningJob& job) const {
+  const store::BaseRow base = job.base.value_or(store::BaseRow());
+  const store::BlockChain& blocks = base.blocks;
+  if (base.pass.pid.value != 0) return true;  // it may have been abandoned
+  if (blocks.records > 0 && (base.hides(blocks.first_offset, blocks.oldest_at) || needs_expiry(job, blocks) ||
+                             has_expired_tombstones(job, base)))
+    return true;
+  const store::Partition& partition = job.partition;
+  const std::int64_t mapped = job.mapped_end - partition.log_start;
+  if (mapped == 0 || job.mapped_end <= base.cleaned_end || blocks.records + mapped < 2) return false;
+  // A pass starts ahead of the deadline, to end by then.
+  const machine::CleaningPolicy& policy = job.policy;
+  const std::int64_t age_us = job.now_us - partition.oldest_live_at.value_or(job.now_us);
+  if (age_us >= policy.lag_us_max - std::min(policy.lag_us_max / 2, kMinuteUs)) return true;
+  const double dirty = static_cast<double>(partition.retained_bytes) * static_cast<double>(mapped) /
+                       static_cast<double>(partition.last_offset + 1 - partition.log_start);
+  return dirty * 1e6 >=
+             static_cast<double>(policy.dirty_ppm_min) * (dirty + static_cast<double>(blocks.bytes)) &&
+         (dirty >= static_cast<double>(node_.settings.cleaner.dirty_bytes_min) ||
+          age_us >= policy.segment_us);
+}
+
+// Returns nullopt if the partition is not due.
+Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
+  std::optional<CleaningJob> job;
+  if (const auto view = node_.store.read(); const store::Queue* queue = queue_of_partition(view, pid))
+    job = examine(view, pid, machine::cleaning_policy(view, *queue));
+  if (!job) return job;
+  if (job->mapped_end > job->partition.log_start && job->partition.last_created_at >= job->before_us) {
+    const auto held =
+        reader_.first_in_log(pid, job->queue_id, job->partition.log_start, job->mapped_end, job->before_us);
+    if (!held) return held.error();
+    job->mapped_end = *held;
+    job->end = std::min(job->end, *held);
+    if (!is_due(*job)) return std::optional<CleaningJob>();
+  }
+  // The old base stays until the new one is complete, and a full volume would fail the writes of clients too.
+  // An abandoned pass must be replaced in any case.
+  const std::int64_t bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
+  if (const auto volume = node_.disk.volume(node_.settings.directory);
+      volume && std::cmp_less(volume->free_bytes, bytes))
+    return Error{Errc::full, fmt::format("a pass needs up to {} bytes of disk, and {} are free", bytes,
+                                         volume->free_bytes)};
+  return job;
+}
+
+// Tries the next partition of the next tenant that has no pass.
+void LogCleaner::begin_pass(Job& job, Term& term) {
+  auto next = term.waiting.upper_bound(term.last_tenant);
+  for (std::size_t left = term.waiting.size(); left > 0; --left, ++next) {
+    if (next == term.waiting.end()) next = term.waiting.begin();
+    const auto is_its = [&](const CleaningPass& pass) { return pass.job().tenant == next->first; };
+    if (std::ranges::any_of(term.passes, is_its)) continue;
+    const Pid pid = next->second.front();
+    term.last_tenant = next->first;
+    next->second.pop_front();
+    if (next->second.empty()) term.waiting.erase(next);
+    auto prepared = term.failed_until.contains(pid) ? std::optional<CleaningJob>() : prepare(pid);
+    if (!prepared) return fail(job, term, pid, prepared.error());
+    if (*prepared) term.passes.emplace_back(node_, reader_, **std::move(prepared));
+    return;
+  }
+}
+
+// Returns false when the pass has ended.
+Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
+  // A pass gets what the others leave of the memory, but always an eighth.
+  const std::size_t keys_max = node_.settings.cleaner.keys_max;
+  std::size_t others = 0;
+  for (const CleaningPass& other : term.passes) others += &other == &pass ? 0 : other.keys();
+  auto command = pass.step(std::max(keys_max - std::min(keys_max, others), keys_max / 8 + 1));
+  if (command && !*command) co_return true;
+  if (command) {
+    const CleanerStep step = (*command)->step;
+    const std::int64_t bytes =
+        (*command)->block.empty() ? 0 : (*command)->pass.bytes - pass.job().base->pass.bytes;
+    const auto outcome = co_await send(job, **std::move(command));
+    if (outcome && outcome->done) {
+      written_ += static_cast<std::uint64_t>(bytes);
+      pass.accept(*outcome);
+      if (step != CleanerStep::finish) co_return true;
+      ++passes_;
+      removed_ += pass.removed();
+      co_return false;
+    }
+    if (!outcome)
+      term.failed_until[pass.job().pid] = node_.clock.mono_us() + node_.settings.cleaner.interval_us;
+  }
+  // A read also fails if its records have been removed. The discard is then not done either.
+  const auto discarded = co_await send(job, pass.command(CleanerStep::discard));
+  if (!command && discarded && discarded->done) fail(job, term, pass.job().pid, command.error());
+  co_return false;
+}
+
+// Returns nullopt if the command failed.
+Task<std::optional<machine::CleanOutcome>> LogCleaner::send(Job& job, machine::CleanCommand command) {
+  const auto result =
+      co_await submit_for(job, submit_(internal_command(std::move(command), node_.clock, node_.random)));
+  if (failure_of(result)) co_return std::nullopt;
+  co_return std::get<machine::CleanOutcome>(result->body);
+}
+
+void LogCleaner::fail(Job& job, Term& term, Pid pid, const Error& error) const {
+  term.failed_until[pid] =
+      node_.clock.mono_us() + kCleanerRetryIntervals * node_.settings.cleaner.interval_us;
+  Logger(node_.log).warn("cleaning_failed", {{"partition", pid.value}, {"reason", error.what}});
+  job.fail(error.what);
+}
+
+}  // namespace queen::broker
