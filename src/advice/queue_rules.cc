@@ -147,11 +147,38 @@ void advise_on_share_group(const QueueFacts& queue, const std::string& group, Ad
        "parallel. Or add partitions, and spread the records over them."});
 }
 
-// A queue that is mirrored, or whose messages expire, may be meant to be read without a group.
+// Sinks and groups that take leases cannot read compacted records, so the log cleaner waits for them.
+void advise_on_compaction(const QueueFacts& queue, AdviceList& out) {
+  const std::string& name = queue.summary.name;
+  const broker::QueueCounts& counts = *queue.summary.counts;
+  const auto title = [&](const std::string& who, std::int64_t age_us) {
+    return fmt::format("The compaction of {} waits for {}, which is {} behind", name, who,
+                       duration_of(age_us));
+  };
+  for (const auto& [group, backlog] : counts.groups) {
+    const auto kind = counts.kafka_groups.find(group);
+    if (kind != counts.kafka_groups.end() && kind->second == store::GroupKind::kafka) continue;
+    if (const auto age_us = overdue_us(queue, backlog))
+      out.add(
+          {Rule::compaction_held, Severity::warning, Subject{name, group}, title(group_label(group), *age_us),
+           "The topic grows until the group has caught up. Start its consumers, or delete the group if it "
+           "is no longer used.",
+           queenctl("cg consumers", {group})});
+  }
+  for (const auto& [sink, backlog] : counts.sinks)
+    if (const auto age_us = overdue_us(queue, backlog))
+      out.add({Rule::compaction_held, Severity::warning, Subject{name}, title("sink " + sink, *age_us),
+               "The topic grows until the sink has caught up. Repair the sink, or retire it if it is no "
+               "longer used.",
+               "queenctl s3 status"});
+}
+
+// A queue that is mirrored or compacted, or whose messages expire, may be meant to be read without a group.
 void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
   const broker::QueueSummaryView& summary = queue.summary;
   if (queue.mirrored || (summary.row.retention_enabled && summary.row.retention_seconds > 0)) return;
   if (summary.row.retention_messages > 0 || summary.row.retention_bytes > 0) return;
+  if (summary.counts->compacted) return;
   if (const auto age_us = overdue_us(queue, summary.counts->backlog))
     out.add({Rule::no_consumer, Severity::warning, Subject{summary.name},
              fmt::format("{} has no consumer, and its oldest message has waited {}", summary.name,
@@ -171,6 +198,7 @@ void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
              "Fix the cause of the errors, then redrive or purge them.",
              queenctl("dlq redrive", {summary.name})});
   if (!summary.counts) out.complete = false;
+  if (summary.counts && summary.counts->compacted) advise_on_compaction(queue, out);
   if (!summary.counts || summary.row.pauses.queue) return;
   if (summary.counts->groups.empty()) advise_on_unread(queue, out);
   for (const auto& [group, flow] : summary.counts->flows) {

@@ -3,10 +3,12 @@
 
 #include "api/routes/cluster.h"
 #include "broker/cluster_service.h"
+#include "broker/query/state/state_reads.h"
 #include "catalog/catalog.h"
 #include "catalog/lake.h"
 #include "catalog/node_report.h"
 #include "iceberg/file_names.h"
+#include "machine/model/compaction.h"
 
 namespace queen::catalog {
 namespace {
@@ -158,11 +160,22 @@ struct LakeQueue {
   std::optional<TableMaintenance> maintenance{};
   std::uint32_t retention_seconds = 0;
   Omitted<std::vector<AbandonedRecords>> abandoned{};
+  Omitted<bool> lacks_compacted{};
 };
 BOOST_DESCRIBE_STRUCT(LakeQueue, (),
                       (name, state, healthy, owner_node, lag_seconds, last_window, records_lost,
                        records_skipped, loss_unknown, misfits, table_error, location, last_error, contents,
-                       maintenance, retention_seconds, abandoned))
+                       maintenance, retention_seconds, abandoned, lacks_compacted))
+
+// The log cleaner waits for a sink's commit pointer, so only a base that is older has records that it missed.
+bool lacks_compacted(const Request& request, const Lake& lake, const std::string& name) {
+  const auto pointer = lake.pointer(name).value_or(std::nullopt);
+  const auto view = request.broker().queries().state().rows().read();
+  const store::Queue* queue = view->find_queue(request.tenant, name);
+  return queue != nullptr && std::ranges::any_of(machine::bases_of(view, *queue), [&](const auto& base) {
+           return !pointer || base.second.created_at < pointer->created_us;
+         });
+}
 
 LakeQueue describe_queue(const Request& request, const Lake& lake, const std::string& name,
                          const QueueStatus& status) {
@@ -178,6 +191,7 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   }
   out.records_lost = report.records_lost;
   out.records_skipped = status.records_skipped;
+  if (lacks_compacted(request, lake, name)) out.lacks_compacted = true;
   out.loss_unknown = report.loss_unknown;
   out.misfits = report.misfits;
   out.table_error = unless_empty(report.table_error);

@@ -81,6 +81,14 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
             health.recent_message_bytes);
   out.gauge("queen_erasures_running", "Erasures that wait for the files of a node or for the lake.",
             health.erasures_running);
+  out.counter("queen_log_cleaner_passes_total", "Passes over compacted partitions that were completed.",
+              health.cleaner.passes);
+  out.counter("queen_log_cleaner_removed_records_total", "Records that those passes removed.",
+              health.cleaner.records_removed);
+  out.counter("queen_log_cleaner_written_bytes_total", "Bytes of surviving records that passes wrote.",
+              health.cleaner.bytes_written);
+  out.gauge("queen_log_cleaner_due_partitions", "Partitions that are in a pass or wait for one.",
+            health.cleaner.partitions_due);
   out.gauge("queen_clock_lead_milliseconds", "How far log time is ahead of the wall clock.",
             static_cast<double>(health.clock_lead_us) / 1000);
 }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -12,6 +13,7 @@
 #include "broker/backup/restore.h"
 #include "broker/boot.h"
 #include "broker/pipeline/placement.h"
+#include "broker/read/base_block.h"
 #include "broker/tenant_groups.h"
 #include "cli/data/directory.h"
 #include "machine/model/effects.h"
@@ -37,8 +39,8 @@ struct CoverageInput {
 };
 
 // Cross-checks the logs and the store: each retained message must be in exactly one record, each append row
-// must match its record, each partition must be charged the size of its records, and the message of each dead
-// letter must exist.
+// must match its record, each partition must be charged the size of its records, the message of each dead
+// letter must exist, and each base must have all of its blocks.
 class Coverage final : public qlog::RecordReader {
  public:
   Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {
@@ -53,12 +55,17 @@ class Coverage final : public qlog::RecordReader {
                             if (!row.has_copy && input_.store.partition(at.pid))
                               pinned_.emplace(at.pid, at.offset);
                           });
+    store::kBases.each(input_.store, {}, [this](const store::PidKey& key, const store::BaseRow& row) {
+      if (row.blocks.records > 0) bases_.emplace(row.blocks.pid, Base{key.pid, row.blocks});
+    });
   }
 
   void message(const qlog::RecordLocation& place, const qlog::Record& record) override {
     // Records past the checkpoint have no rows yet. Recovery validates them against their entries.
     if (!input_.store_known || record.seq > input_.durable.durable_index) return;
     const Pid pid{record.pid};
+    if (const auto found = bases_.find(pid); found != bases_.end())
+      return add_block(place, record, found->second);
     Partition& partition = partition_of(pid);
     const auto base = static_cast<std::int64_t>(record.base_offset);
     const std::int64_t end = base + record.count;  // exclusive
@@ -98,6 +105,13 @@ class Coverage final : public qlog::RecordReader {
         gap(*pid, partition, partition.next, partition.last_offset);
       if (partition.bytes && input_.store_complete) compare_bytes(*pid, *partition.bytes);
     }
+    for (const auto& [chain, base] : bases_)
+      if (base.found.chain() != base.expected)
+        add_finding(
+            Severity::damage, FindingKind::message_coverage, base.pid, input_.directory,
+            fmt::format("the base of partition {} has {} records in {} bytes, but its blocks have {} in {}",
+                        base.pid.value, base.expected.records, base.expected.bytes,
+                        base.found.chain().records, base.found.chain().bytes));
     // The retained ones have been reported as gaps.
     for (const auto& [pid, offset] : pinned_) {
       const Partition& partition = partition_of(pid);
@@ -119,6 +133,28 @@ class Coverage final : public qlog::RecordReader {
     std::optional<std::uint64_t> bytes = 0;  // of its retained records; unknown after a gap
     bool known = false;
   };
+
+  struct Base {
+    Pid pid;  // of its partition
+    store::BlockChain expected;
+    broker::BlockWriter found{expected.pid};  // computes the totals
+  };
+
+  // A damaged payload is reported by the check of the record.
+  void add_block(const qlog::RecordLocation& place, const qlog::Record& record, Base& base) {
+    const Bytes raw =
+        record.compressed ? qlog::decompress_payload(record.payload()).value_or("") : Bytes(record.payload());
+    const auto frames = qlog::decode_frames(raw, 1);
+    if (!frames) return;
+    const auto block = broker::decode_block(frames->front().payload);
+    if (!block) return add_finding(FindingKind::message_coverage, place, block.error().what);
+    if (block->previous != base.found.chain().last_offset)
+      add_finding(FindingKind::message_coverage, place,
+                  fmt::format("the base of partition {} lacks the block that ends at offset {}",
+                              base.pid.value, block->previous));
+    for (const broker::Survivor& survivor : block->survivors) base.found.add(survivor);
+    base.found.take();
+  }
 
   Partition& partition_of(Pid pid) {
     const auto [found, made] = partitions_.try_emplace(pid);
@@ -184,6 +220,7 @@ class Coverage final : public qlog::RecordReader {
   const CoverageInput input_;
   Findings& findings_;
   std::unordered_map<Pid, Partition> partitions_;
+  std::map<Pid, Base> bases_;                      // by the pid of their blocks
   std::set<std::pair<Pid, std::int64_t>> pinned_;  // the offsets of dead letters, until their record is seen
 };
 

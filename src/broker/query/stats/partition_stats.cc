@@ -76,7 +76,14 @@ const CursorStates& CursorReader::read(const store::View& view, Pid pid, const s
     return true;
   });
   std::for_each(next, registered_.end(), imply);
-  for (CursorState& cursor : cursors_) cursor.beyond_log = oldest < partition.log_start;
+  for (CursorState& cursor : cursors_) {
+    cursor.beyond_log = oldest < partition.log_start;
+    // As in Kafka, the lag of a group inside the base counts offsets, including those of removed records.
+    if (const auto base = cursor.committed + 1 < oldest ? store::kBases.get(view, pid) : std::nullopt) {
+      cursor.committed = std::max(cursor.committed, base->start - 1);
+      cursor.beyond_log = true;
+    }
+  }
   return cursors_;
 }
 

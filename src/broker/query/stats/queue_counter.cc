@@ -5,6 +5,8 @@
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/stalls.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/compaction.h"
+#include "machine/model/mirrors.h"
 
 namespace queen::broker {
 
@@ -25,6 +27,14 @@ QueueCounter::QueueCounter(const store::SharedStore& store, const Reader& reader
     if (group.row->mode != store::GroupMode::all)
       registrations_.back().since_us = store::subscription_start_us(*group.row);
   });
+  const auto view = store_.read();
+  const store::Queue* counted = view->find_queue(tenant_, queue_);
+  counts_.compacted = counted != nullptr && machine::cleaning_policy(view, *counted).compacts;
+  if (!counts_.compacted) return;
+  for (const std::string& sink : machine::sinks_mirroring(view, tenant_, queue_))
+    sinks_.push_back({{},
+                      &counts_.sinks[sink],
+                      machine::mirrored_before_us(view, tenant_, queue_, sink, clock_.wall_us())});
 }
 
 Backlog& QueueCounter::backlog_of(std::string_view group) {
@@ -64,6 +74,8 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
     add_backlog(view, backlog, pid, row, first, cursor.backlog(row));
     if (cursor.backlog(row) > 0) add_flow(view, pid, row, cursor);
   }
+  for (const Registration& sink : sinks_)
+    if (row.last_created_at >= sink.since_us) add_unread(view, *sink.backlog, sink, pid, row);
   for (const Registration& registration : registrations_) {
     const store::Group* group = view.group(registration.group);
     if (group == nullptr || find_cursor(cursors, group->name) != nullptr) continue;

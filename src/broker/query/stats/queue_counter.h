@@ -53,7 +53,7 @@ class QueueCounter {
   const std::string tenant_, queue_;
   const std::uint64_t queue_id_;
   CursorScan scan_;
-  std::vector<Registration> registrations_;
+  std::vector<Registration> registrations_, sinks_;
   std::vector<Deferred> deferred_;
   QueueCounts counts_;
 };

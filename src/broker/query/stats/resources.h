@@ -54,6 +54,8 @@ struct QueueCounts {
   std::map<std::string, Backlog, std::less<>> groups;     // as Resources::depth()
   std::map<std::string, GroupFlow, std::less<>> flows{};  // of the groups that have a backlog
   std::map<std::string, store::GroupKind, std::less<>> kafka_groups{};
+  bool compacted = false;
+  std::map<std::string, Backlog> sinks{};  // if it is compacted: what each sink has yet to commit
 };
 
 // Messages per second between two passes, over all nodes.
