@@ -121,6 +121,7 @@ if(BUILD_TESTING)
     tests/id_index_test.cc
     tests/id_run_test.cc
     tests/kv_reads_test.cc
+    tests/log_cleaner_test.cc
     tests/log_clock_test.cc
     tests/log_scrub_test.cc
     tests/memory_watermark_test.cc

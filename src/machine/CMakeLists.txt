@@ -70,6 +70,7 @@ if(BUILD_TESTING)
   queen_add_unit_tests(machine
     tests/ack_test.cc
     tests/check_state_test.cc
+    tests/cleaning_test.cc
     tests/cluster_planner_test.cc
     tests/cold_test.cc
     tests/command_budget_test.cc

@@ -134,6 +134,15 @@ TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_13_erasure.hex"));
 }
 
+TEST(EntryCodec, EncodesABaseExactlyAsGolden) {
+  const store::BaseRow row{1, 2, 3, 4, 5, {Pid{42}, 6, 7, 8, 9, 10, 11, 12, 13}, {Pid{43}}};
+  Entry entry;
+  entry.effects = {BlockAppend{Pid{42}, 7, Pid{41}}, BaseSet{Pid{41}, row, true}};
+  entry.commands = {{numbered_uuid(1), 0, 2}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_base.hex"));
+  EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));
+}
+
 TEST(EntryCodec, EncodesARedriveExactlyAsGolden) {
   const store::RedriveRow row{
       {"g", "p", "timeout", "no <n>", 1, 2, {numbered_uuid(3)}}, 4, 5, 6, 7, 8, 9, 10};

@@ -152,6 +152,29 @@ class Node {
     configure.queue_uuid = numbered_uuid(next_uuid++);
     return one<ConfigureOutcome>(std::move(configure));
   }
+  // Begins a pass of the log cleaner, and returns its last step. That moves log_start to `end`, and keeps
+  // the records at `offsets` in one block of 100 bytes.
+  CleanCommand begin_pass(Pid pid, std::int64_t end, const std::vector<std::int64_t>& offsets) {
+    const store::Partition row = store.partition(pid).value();
+    CleanCommand step{pid, CleanCommand::Step::begin, row.log_start, store::kBases.get(store, pid)};
+    step.base = one<CleanOutcome>(step).base;
+    step.step = CleanCommand::Step::finish;
+    step.pass = step.base.value().pass;
+    const auto time_of = [&](std::int64_t offset) {
+      return store::append_at(store, pid, offset).value().created_at;
+    };
+    if (!offsets.empty()) {
+      step.block = std::string_view("block");
+      step.pass = {step.pass.pid, offsets.front(),          offsets.back(),         std::ssize(offsets),
+                   100,           time_of(offsets.front()), time_of(offsets.back())};
+    }
+    step.range = {
+        end, end, time_of(end - 1), time_of(end), 0, 0, cleaning_policy(store, *store.queue(row.queue))};
+    return step;
+  }
+  bool clean(Pid pid, std::int64_t end, const std::vector<std::int64_t>& offsets) {
+    return one<CleanOutcome>(begin_pass(pid, end, offsets)).done;
+  }
   std::optional<store::CursorRow> cursor(Pid pid, const std::string& group = std::string(kQueueMode)) {
     return store::cursor_of(store, pid, group);
   }

@@ -117,7 +117,7 @@ TEST_F(TimeIndex, KeepsOneRowForAllThatWasRemoved) {
 TEST_F(TimeIndex, GetsCoarserBelowTheStartOfACompactedTopic) {
   create({{"cleanup.policy", "compact,delete"}});
   for (int i = 0; i < 3073; ++i) push_at(i, kMiB);
-  delete_before(3072);
+  node.clean(Pid{1}, 3072, {});
   const auto rows = ranges();
   ASSERT_EQ(rows.size(), 1025U);
   for (std::int64_t i = 0; i < 1024; ++i)
