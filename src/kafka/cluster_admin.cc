@@ -5,6 +5,7 @@
 #include "base/time_units.h"
 #include "kafka/node_directory.h"
 #include "kafka/topics/topics.h"
+#include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 
 namespace queen::kafka {
@@ -22,7 +23,8 @@ std::vector<std::int64_t> partition_bytes(const Call& call, const broker::Topic&
   for (std::size_t number = 1; !topic.keyed && number < bytes.size(); ++number) {
     const auto pid = store::pid_of(view, call.tenant, topic.name, std::to_string(number));
     if (const auto partition = pid ? view->partition(*pid) : std::nullopt)
-      bytes[0] -= bytes[number] = partition->retained_bytes;
+      bytes[0] -= bytes[number] =
+          partition->retained_bytes + store::kBases.get(view, *pid).value_or(store::BaseRow()).blocks.bytes;
   }
   return bytes;
 }

@@ -15,8 +15,8 @@ CleaningPass::CleaningPass(const NodeContext& node, const Reader& reader, Cleani
       log_(node.logs.layout().of_partition(LogId{job_.queue_id}, job_.pid)),
       mapped_(job_.partition.log_start),
       later_records_(old_.blocks.records + job_.partition.last_offset + 1 - job_.partition.log_start),
-      later_bytes_(old_.blocks.bytes + job_.partition.retained_bytes),
-      range_{.policy = job_.policy} {
+      later_bytes_(old_.blocks.bytes + job_.partition.retained_bytes - old_.cut_bytes),
+      range_{.policy = job_.policy, .cut_bytes = old_.cut_bytes} {
   static_assert(sizeof secret_ == crypto_shorthash_siphashx24_KEYBYTES);
   randombytes_buf(secret_.data(), secret_.size());
 }
@@ -135,10 +135,12 @@ Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
     if (!appends) return appends.error();
     if (appends->empty()) return Error{Errc::corrupt, "the index of the log lacks a record"};
     for (const qlog::AppendInfo& append : *appends) {
-      if (std::cmp_greater(append.end, end)) return {};
+      if (std::cmp_greater_equal(append.base_offset, end)) return {};
       const auto bytes = node_.logs.raw_bytes_of(log_, job_.pid, append);
       if (!bytes) return bytes.error();
-      range_.bytes += *bytes;
+      const bool cut = std::cmp_greater(append.end, end);
+      range_.bytes += cut ? 0 : *bytes;
+      range_.cut_bytes = cut ? *bytes : 0;
     }
     next = appends->back().end;
   }

@@ -17,7 +17,8 @@ constexpr std::int64_t kCleanerRestFactor = 50;
 constexpr std::int64_t kCleanerRetryIntervals = 30;  // after an error
 
 // A pass rewrites the whole base, so it waits until retention would remove a quarter of it.
-bool needs_expiry(const CleaningJob& job, const store::BlockChain& blocks) {
+bool needs_expiry(const CleaningJob& job, const store::BaseRow& base) {
+  const store::BlockChain& blocks = base.blocks;
   const machine::CleaningPolicy& policy = job.policy;
   const auto exceeds = [](std::int64_t limit, std::int64_t in_log, std::int64_t in_base, std::int64_t first) {
     return limit > 0 && in_log + in_base - std::max(in_base / 4, first) >= limit;
@@ -26,7 +27,8 @@ bool needs_expiry(const CleaningJob& job, const store::BlockChain& blocks) {
   const store::Partition& log = job.partition;
   return (policy.retention_us > 0 && quarter_at < job.now_us - policy.retention_us) ||
          exceeds(policy.retention_messages, log.last_offset + 1 - log.log_start, blocks.records, 1) ||
-         exceeds(policy.retention_bytes, log.retained_bytes, blocks.bytes, blocks.first_bytes);
+         exceeds(policy.retention_bytes, log.retained_bytes - base.cut_bytes, blocks.bytes,
+                 blocks.first_bytes);
 }
 
 // Each pass dates some tombstones, so without the second condition each would cause another, for ever.
@@ -129,7 +131,7 @@ bool LogCleaner::is_due(const CleaningJob& job) const {
   const store::BaseRow base = job.base.value_or(store::BaseRow());
   const store::BlockChain& blocks = base.blocks;
   if (base.pass.pid.value != 0) return true;  // it may have been abandoned
-  if (blocks.records > 0 && (base.hides(blocks.first_offset, blocks.oldest_at) || needs_expiry(job, blocks) ||
+  if (blocks.records > 0 && (base.hides(blocks.first_offset, blocks.oldest_at) || needs_expiry(job, base) ||
                              has_expired_tombstones(job, base)))
     return true;
   const store::Partition& partition = job.partition;

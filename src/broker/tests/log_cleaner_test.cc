@@ -238,6 +238,26 @@ TEST_F(LogCleanerTest, AppliesRetentionToTheBaseAlsoAfterCompactionIsTurnedOff) 
   EXPECT_EQ(fetch(2), "c2 d3 c4 ");
 }
 
+TEST_F(LogCleanerTest, LimitsOfSizeAndCountCoverTheBaseButNotACutAppend) {
+  create({{"cleanup.policy", "compact,delete"}});
+  push("abcdefgh");
+  wait(2);
+  const auto limit = [this](const char* option, std::int64_t value) {
+    machine::ConfigureCommand configure;
+    configure.queue = "q";
+    configure.integers[option] = value;
+    submit(configure);
+    wait(5);
+  };
+  limit("retentionBytes", base().blocks.bytes);
+  EXPECT_EQ(base().blocks.records, 7);
+  limit("retentionMessages", 6);
+  EXPECT_EQ(fetch(2), "c2 d3 e4 f5 g6 h7 ");
+  limit("retentionBytes", base().blocks.bytes / 2);
+  EXPECT_LT(base().blocks.records, 5);
+  EXPECT_EQ(cleaner_.status().passes, 3U);
+}
+
 TEST_F(LogCleanerTest, HidesDeletedRecordsAtOnceAndThenFreesThem) {
   create({{"cleanup.policy", "compact,delete"}});
   push("abcd");

@@ -22,6 +22,7 @@ void finish_pass(store::BaseRow& row, const CleanedRange& range, std::int64_t no
   row.pass = {};
   row.start = std::max(row.start, range.start);
   row.cleaned_end = std::max(row.cleaned_end, range.mapped_end);
+  row.cut_bytes = range.cut_bytes;
   row.cleaned_at = now_us;
   if (row.created_at == 0) row.created_at = now_us;
 }
@@ -61,8 +62,9 @@ void CleanCommand::check(CommandRules& rules) const {
   if (base)
     rules.require(block.empty() ? pass == base->pass : pass.last_offset > base->pass.last_offset,
                   "the block does not continue its pass");
-  for (const std::int64_t number : {log_start, pass.records, pass.bytes, pass.oldest_at, pass.newest_at,
-                                    pass.tombstones_at, static_cast<std::int64_t>(range.bytes)})
+  for (const std::int64_t number :
+       {log_start, pass.records, pass.bytes, pass.oldest_at, pass.newest_at, pass.tombstones_at,
+        pass.first_bytes, range.cut_bytes, static_cast<std::int64_t>(range.bytes)})
     rules.within("a size or time of a pass", number, 0);
   if (step != Step::finish) return;
   rules.within("end", range.end, std::max({log_start, range.start, pass.last_offset}));

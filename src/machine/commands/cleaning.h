@@ -15,8 +15,10 @@ struct CleanedRange {
   std::uint64_t bytes = 0;          // uncompressed, of the appends that end in the range
   std::int64_t start = 0;           // retention and erasure have removed the records below this
   CleaningPolicy policy = {};
+  std::int64_t cut_bytes = 0;  // see store::BaseRow
 };
-BOOST_DESCRIBE_STRUCT(CleanedRange, (), (end, mapped_end, moved_at, oldest_live_at, bytes, start, policy))
+BOOST_DESCRIBE_STRUCT(CleanedRange, (),
+                      (end, mapped_end, moved_at, oldest_live_at, bytes, start, policy, cut_bytes))
 
 // A step does nothing unless the partition still has `log_start` and `base`. So a pass ends when anything
 // else removes records, and a step that is repeated has no effect.

@@ -82,6 +82,9 @@ struct Unblocker {
   }
 
   RequestResult<UnblockOutcome> settle_head() {
+    const GroupStart start =
+        cursor ? GroupStart{cursor->committed + 1} : GroupStart{0, store::subscription_start_us(*group.row)};
+    if (auto error = check_starts_in_log(cycle.view, out.pid, body.group, start)) return *error;
     if (!cursor && !start_cursor()) return out;
     if (auto error = find_head()) return *error;
     if (body.action == UnblockCommand::Action::dead_letter) {

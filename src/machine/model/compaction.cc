@@ -31,6 +31,8 @@ CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queu
   out.segment_us = duration_us(kSegmentMsConfig);
   out.dirty_ppm_min =
       static_cast<std::int64_t>(to_number<double>(text("min.cleanable.dirty.ratio")).value_or(1) * 1e6);
+  out.retention_messages = queue.row->retention_messages;
+  out.retention_bytes = queue.row->retention_bytes;
   const Cutoffs at_zero = cutoffs_without_hold(*queue.row, 0, 0);
   if (const std::int64_t cutoff = std::max(at_zero.all, at_zero.wait); cutoff != Cutoffs::kNever)
     out.retention_us = -cutoff;

@@ -123,7 +123,7 @@ TEST_F(Cleaning, AGroupThatTakesLeasesCannotStartInTheBase) {
     EXPECT_THAT(refused.error, HasSubstr("fetch"));
   }
   EXPECT_EQ(counters().groups, 0);
-  EXPECT_TRUE(submit(pop_of("new", Subscription::Mode::from_now)).ok());
+  EXPECT_TRUE(submit(pop_of("new", Subscription::Mode::fresh)).ok());
   EXPECT_TRUE(seek("g", time_of(4), {}).ok());
   EXPECT_EQ(one<PopOutcome>(pop_of("g", Subscription::Mode::all)).claims.at(0).first, 5U);
   commit("position", 2, false);

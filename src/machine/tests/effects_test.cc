@@ -135,7 +135,7 @@ TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
 }
 
 TEST(EntryCodec, EncodesABaseExactlyAsGolden) {
-  const store::BaseRow row{1, 2, 3, 4, 5, {Pid{42}, 6, 7, 8, 9, 10, 11, 12, 13}, {Pid{43}}};
+  const store::BaseRow row{1, 2, 3, 4, 5, 14, {Pid{42}, 6, 7, 8, 9, 10, 11, 12, 13}, {Pid{43}}};
   Entry entry;
   entry.effects = {BlockAppend{Pid{42}, 7, Pid{41}}, BaseSet{Pid{41}, row, true}};
   entry.commands = {{numbered_uuid(1), 0, 2}};

@@ -30,6 +30,7 @@ struct BaseRow {
   std::int64_t created_at = 0;     // when the first pass ended; 0 until then
   std::int64_t cleaned_at = 0;     // when the last one did
   std::int64_t erased_before = 0;  // older records are erased
+  std::int64_t cut_bytes = 0;      // of the append that log_start cuts, which is still charged in full
   BlockChain blocks = {};          // may also have records that `start` or `erased_before` hide
   BlockChain pass = {};            // what a pass in progress has written
 
@@ -39,7 +40,8 @@ struct BaseRow {
   }
   bool operator==(const BaseRow&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(BaseRow, (), (start, cleaned_end, created_at, cleaned_at, erased_before, blocks, pass))
+BOOST_DESCRIBE_STRUCT(BaseRow, (),
+                      (start, cleaned_end, created_at, cleaned_at, erased_before, cut_bytes, blocks, pass))
 
 // Finds the partition of a BlockChain.
 struct BaseOwnerKey {
