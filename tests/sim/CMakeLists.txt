@@ -34,6 +34,7 @@ target_link_libraries(sim_lifecycle PRIVATE crash_support sim_checkers sim_sched
 add_library(sim_mixed OBJECT
   mixed/actors.cc
   mixed/auditor.cc
+  mixed/compaction.cc
   mixed/model.cc
   mixed/plan.cc
   mixed/state.cc

@@ -1,5 +1,6 @@
 #include "sim/mixed/actors.h"
 
+#include "base/varint.h"
 #include "broker/backup/snapshot_source.h"
 #include "kafka/protocol/record_batch.h"
 #include "kafka/share/share_session.h"
@@ -123,7 +124,17 @@ Bytes produce_frame(const Turn& turn, const Ids& ids, const store::Producer& pro
   kafka::BatchWriter writer(records, -1, {producer.id, producer.epoch, 0, transaction.has_value()});
   for (std::int64_t i = 0; const std::string& id : ids) {
     const Bytes payload = payload_of(id);
-    writer.add(i++, 0, {.value = payload, .key = turn.where.partition});
+    MessageContent content{.value = payload, .key = turn.where.partition};
+    const std::uint64_t number = turn.rng().below(4);
+    const std::string key = std::to_string(number);
+    Bytes headers;
+    if (!turn.keyed()) {
+      const bool tombstone = turn.rng().chance(15);
+      turn.model().keyed(id, number, tombstone);
+      if (tombstone) append_header(headers, {"id", payload});
+      content = {.value = tombstone ? BytesView() : BytesView(payload), .key = key, .headers = {headers}};
+    }
+    writer.add(i++, 0, content);
   }
   writer.finish(any_compression(turn.rng()));
   kafka::ProduceRequest request{transaction, -1, 30'000};
@@ -203,17 +214,55 @@ Task<void> delete_records(Turn turn) {
   const PartitionState& partition = turn.partition();
   if (turn.keyed() || partition.start == partition.end) co_return;
   const std::int64_t before =
-      turn.rng().pick({turn.rng().between(partition.start, partition.end), partition.end - 1});
+      turn.rng().pick({turn.rng().between(partition.fetch_start(), partition.end), partition.end - 1});
   turn.model().began({.kind = Request::Kind::trim, .where = turn.where, .last = before - 1});
   KafkaClient connection(turn.stage.harness, turn.client);
   kafka::DeleteRecordsRequest request;
   request.topics.push_back({turn.where.queue, {{kafka_partition(turn), before}}});
   const auto response = co_await connection.ask(request);
-  kafka_succeeded(turn, code_of(response), kafka::Code::policy_violation);  // with readBeyondRetention
+  kafka_succeeded(turn, code_of(response),
+                  kafka::Code::policy_violation);  // with readBeyondRetention, or compact
 }
 
 Task<void> kafka_consume(Turn turn) {
   if (!turn.keyed()) co_await drain_by_kafka(turn);
+}
+
+// Tells the model that a fetch has left out [from, end), unless a node is ahead of the model. That happens
+// while its log is damaged.
+void skip_offsets(const Turn& turn, std::int64_t from, std::int64_t end) {
+  if (from >= end) return;
+  for (SimNode* node : turn.stage.harness.clients.nodes())
+    if (*node->alive() && node->up() && applied_index_of(*node) > turn.model().state().index) return;
+  turn.model().skipped(turn.where, from, end);
+}
+
+// Reads a zigzag varint, with 0 for a negative one.
+std::size_t take_size(ByteReader& in) {
+  const std::uint64_t zigzag = take_varint(in);
+  return zigzag % 2 == 0 ? zigzag / 2 : 0;
+}
+
+// Reads a batch whose offsets have gaps, which read_batch() would refuse from a producer. Returns false,
+// having visited nothing, if it has none.
+bool read_compacted(BytesView bytes, FunctionRef<void(std::int64_t offset, BytesView value)> visit) {
+  const auto base = static_cast<std::int64_t>(load_be<std::uint64_t>(bytes.data()));
+  const auto last_delta = load_be<std::uint32_t>(&bytes[23]), count = load_be<std::uint32_t>(&bytes[57]);
+  if (last_delta + 1 == count) return false;
+  kafka::RecordBatch batch;
+  batch.compression = static_cast<kafka::Compression>(bytes[22] & 7);
+  batch.records = bytes.substr(record_batch::kHeaderBytes);
+  const Bytes records = uncompressed_records(batch);
+  const auto sized = [](ByteReader& in) { return in.take(take_size(in)); };
+  for (ByteReader in(records); in.ok() && !in.done();) {
+    ByteReader record(sized(in));
+    record.take(1);
+    take_size(record);
+    const auto delta = static_cast<std::int64_t>(take_size(record));
+    sized(record);
+    visit(base + delta, sized(record));
+  }
+  return true;
 }
 
 // Share consumers. They join the groups that pop, whose configs exist before their topic does, so that a node
@@ -407,7 +456,7 @@ Task<void> transact(Turn turn) {
 }
 
 Task<void> fetch(Turn turn) {
-  const std::int64_t from = turn.rng().between(0, turn.partition().end / 2);
+  const std::int64_t from = turn.rng().between(0, turn.partition().end / (turn.partition().base ? 1 : 2));
   co_await fetch_from(turn, from);
 }
 
@@ -519,6 +568,27 @@ Task<void> set_limit(Turn turn) {
   rules.messages = rng.pick({0, 0, 1, 2, 5});
   if (rules.messages == 0 || rng.chance(30)) rules.bytes = rng.pick({1, 300, 1'500, 30'000});
   return configure_retention(turn, rules);
+}
+
+Task<void> set_cleanup(Turn turn, std::string policy, std::int64_t retention_ms) {
+  if (turn.keyed()) co_return;
+  RetentionRules rules = turn.queue().retention;
+  rules.all_us = policy == "compact" ? 0 : std::max<std::int64_t>(retention_ms, 0) * kMsUs;
+  rules.compacts = policy != "delete";
+  rules.lag_us = turn.rng().pick({0, 0, 300}) * kMsUs;
+  rules.tombstone_us = turn.rng().pick({0, 400, 60'000}) * kMsUs;
+  machine::TopicCommand body{turn.where.queue, machine::TopicCommand::Mode::alter};
+  body.configs = {
+      {"cleanup.policy", policy},       {"retention.ms", std::to_string(retention_ms)},
+      {"retention.bytes", "-1"},        {"min.compaction.lag.ms", std::to_string(rules.lag_us / kMsUs)},
+      {"max.compaction.lag.ms", "300"}, {"delete.retention.ms", std::to_string(rules.tombstone_us / kMsUs)}};
+  const Request request{.kind = Request::Kind::configure, .where = {body.topic, ""}, .retention = rules};
+  co_await order(turn, request, std::move(body));
+}
+
+Task<void> set_any_cleanup(Turn turn) {
+  const char* policy = turn.rng().pick({"compact", "compact,delete", "compact,delete", "delete"});
+  return set_cleanup(turn, policy, turn.rng().pick({-1, -1, 2000}));
 }
 
 Task<void> toggle_encryption(Turn turn) {
@@ -633,6 +703,17 @@ Task<void> await_compaction(Turn turn) {
   return await_state(turn, [turn, end = turn.partition().end] { return turn.partition().ids_start >= end; });
 }
 
+Task<void> await_base(Turn turn) {
+  return await_state(turn, [turn, end = turn.partition().end] { return turn.partition().start + 1 >= end; });
+}
+
+Task<void> await_pass(Turn turn) {
+  for (int polls = 0; polls < 1'000; ++polls) {
+    if (turn.partition().base && turn.partition().base->pass.records > 0) co_return;
+    co_await turn.client.sleep(2 * kMsUs);
+  }
+}
+
 Task<void> await_expiry(Turn turn) {
   return await_state(turn,
                      [turn] { return !turn.queue().mirrored || turn.queue().pointer.expired_before > 0; });
@@ -662,6 +743,8 @@ constexpr Actor kActors[] = {
     {"erase", 1, erase},
     {"set-retention", 2, set_retention},
     {"set-limit", 2, set_limit},
+    {"set-cleanup", 3, set_any_cleanup},
+    {"compact", 0, [](Turn turn) { return set_cleanup(turn, "compact,delete", -1); }},
     {"keep-history", 2, [](Turn turn) { return configure_retention(turn, {kSecondUs, 0, true}); }},
     {"expire-log", 0, [](Turn turn) { return configure_retention(turn, {kSecondUs, 0, false}); }},
     {"keep-all", 0, [](Turn turn) { return configure_retention(turn, {}); }},
@@ -674,6 +757,8 @@ constexpr Actor kActors[] = {
     {"await-mirror", 0, await_mirror},
     {"await-removal", 0, await_removal},
     {"await-compaction", 0, await_compaction},
+    {"await-base", 0, await_base},
+    {"await-pass", 0, await_pass},
     {"await-expiry", 0, await_expiry},
 };
 
@@ -714,16 +799,18 @@ Task<void> continue_lake(Turn turn) {
   return put_sink_row(turn, sink::continue_key(kMixedSink, turn.where.queue), "null");
 }
 
-// The error of a lost range tells the operator to seek past it.
+// The errors of a lost range and of a base tell the operator to seek past it.
 Task<std::string> drain_by_pop(Turn turn) {
   machine::PopCommand pop = pop_command(turn.client, turn.where.queue, turn.group);
   pop.partition = turn.where.partition;
   const auto error = co_await pop_and_react(turn, std::move(pop), Reaction());
   if (!error) co_return "";
   const std::int64_t unread = turn.partition().debt_of(turn.group).committed + 1;
-  const std::int64_t readable = turn.model().next_readable(turn.where, unread);
-  if (error->code == ErrorCode::lake_range_lost && readable > unread) {
-    turn.count(MixedEvent::seek_past_loss);
+  const bool in_base = error->code == ErrorCode::conflict && turn.partition().base;
+  const std::int64_t readable =
+      in_base ? turn.partition().start : turn.model().next_readable(turn.where, unread);
+  if ((in_base || error->code == ErrorCode::lake_range_lost) && readable > unread) {
+    turn.count(in_base ? MixedEvent::base_refused : MixedEvent::seek_past_loss);
     machine::SeekCommand body;
     body.partition = turn.where.partition;
     body.offset = readable;
@@ -755,11 +842,20 @@ Task<std::string> drain_by_kafka(Turn turn) {
   const Bytes& records = response.responses[0].partitions[0].records;
   if (records.empty()) co_return "";
   for (ByteReader in(records); !in.done();) {
-    const kafka::RecordBatch batch = kafka::read_batch(record_batch::take_batch(in)).value();
+    const BytesView bytes = record_batch::take_batch(in);
+    const auto take_survivor = [&](std::int64_t offset, BytesView value) {
+      if (offset < next)
+        turn.client.trace().violate("delivered in order", "offset {} after {}", offset, next);
+      skip_offsets(turn, std::exchange(next, offset + 1), offset);
+      model.read(turn.where, offset, value, began_us);
+    };
+    if (read_compacted(bytes, take_survivor)) continue;
+    const kafka::RecordBatch batch = kafka::read_batch(bytes).value();
     // Only the first may begin earlier, if it was stored as it arrived.
     const bool is_first = in.left() + record_batch::kHeaderBytes + batch.records.size() == records.size();
     std::int64_t offset = batch.base_offset;
-    if (offset > next || offset + batch.count <= next || (offset < next && !is_first))
+    skip_offsets(turn, next, offset);
+    if (offset + batch.count <= next || (offset < next && !is_first))
       turn.client.trace().violate("delivered in order", "offset {} instead of {}", offset, next);
     if (offset < response.responses[0].partitions[0].log_start_offset)
       turn.client.trace().violate("removed records are not sent", "a batch begins at offset {}", offset);
@@ -798,8 +894,13 @@ Task<std::int64_t> fetch_from(Turn turn, std::int64_t from) {
     co_return from;
   }
   if (reply->value->error == "OFFSET_OUT_OF_RANGE") turn.model().denied(turn.where, from, began_us);
-  for (const broker::Message& message : reply->value->messages.messages)
-    turn.model().read(turn.where, from++, message.payload, began_us);
+  if (reply->value->compacted && from < turn.partition().start) turn.count(MixedEvent::base_fetched);
+  for (const broker::Message& message : reply->value->messages.messages) {
+    const auto offset = static_cast<std::int64_t>(message.offset);
+    if (offset < from) turn.client.trace().violate("delivered in order", "offset {} after {}", offset, from);
+    skip_offsets(turn, std::exchange(from, offset + 1), offset);
+    turn.model().read(turn.where, offset, message.payload, began_us);
+  }
   co_return from;
 }
 

@@ -10,7 +10,6 @@
 namespace queen::sim {
 
 inline constexpr std::array kPoppingGroups{"ship", "bill"};
-inline constexpr const char* kKafkaGroup = "report";
 
 struct MixedBackup {
   MixedModel began;          // a copy from when the backup began

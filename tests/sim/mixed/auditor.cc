@@ -41,16 +41,55 @@ bool Auditor::read_log(SimNode& node, const PartitionName& where) {
   return true;
 }
 
+// Returns the offsets of the base's records, or nullopt if the node has yet to repair them.
+std::optional<std::set<std::int64_t>> Auditor::read_base(SimNode& node, const PartitionName& where,
+                                                         const PartitionState& state) {
+  const std::string tenant(kDefaultTenant);
+  const broker::FetchLimits limits;
+  std::set<std::int64_t> offsets;
+  for (std::int64_t next = state.fetch_start(); next < state.start;) {
+    const broker::FetchEntry entry{where.queue, where.partition, static_cast<std::uint64_t>(next), 3'000};
+    RequestResult<broker::FetchResults> read = RequestError{ErrorCode::internal, "the read has not ended"};
+    queen::start(node.broker().queries().read(tenant, std::span(&entry, 1), limits),
+                 [&read](RequestResult<broker::FetchResults> result) { read = std::move(result); });
+    if (!read || read->front().messages.messages.empty()) {
+      if (node.broker().cluster() == nullptr || node.broker().admin().health().damaged.empty())
+        harness_.trace.violate("a base can be read", "{}/{} at {}: {}", where.queue, where.partition, next,
+                               read ? read->front().error : read.error().error);
+      return std::nullopt;
+    }
+    for (const broker::Message& message : read->front().messages.messages) {
+      const auto offset = static_cast<std::int64_t>(message.offset);
+      if (offset < std::exchange(next, offset + 1))
+        harness_.trace.violate("delivered in order", "offset {} of a base", offset);
+      if (offset >= state.start) break;
+      offsets.insert(offset);
+      model_.appended(where, {message.offset, message.ts_us, std::string(message.transaction_id),
+                              std::string(message.payload), true, message.encrypted});
+      model_.read(where, offset, message.payload, INT64_MAX);
+      if (const auto known = model_.messages(where).find(offset);
+          known != model_.messages(where).end() && known->second.ts_us != message.ts_us)
+        harness_.trace.violate("a message keeps its timestamp", "offset {} of a base", offset);
+    }
+  }
+  return offsets;
+}
+
 void Auditor::observe(SimNode& node) {
   if (harness_.trace.failed() || !is_running(node) || applied_index_of(node) <= model_.state().index) return;
   NodeState next = read_state(node, model_.state());
   std::vector<std::string> committed;
-  for (const auto& [name, queue] : next.queues) {
+  for (auto& [name, queue] : next.queues) {
     // The first pointer of a restored node names files that may have been replaced since.
     if (model_.state().index > 0 && queue.pointer.table != model_.state().queues.at(name).pointer.table)
       committed.push_back(name);
-    for (const auto& [partition, now] : queue.partitions) {
+    for (auto& [partition, now] : queue.partitions) {
       const PartitionName where{name, partition};
+      const PartitionState& old = model_.state().at(where);
+      const bool same_base = now.base == old.base && now.start == old.start;
+      const auto survivors = same_base ? old.survivors : read_base(node, where, now);
+      if (!survivors) return;
+      now.survivors = *survivors;
       if (now.end > model_.state().at(where).end && !read_log(node, where)) return;
       for (std::int64_t offset = std::max(now.start, model_.state().at(where).end); offset < now.end;
            ++offset)
@@ -88,6 +127,8 @@ void Auditor::read_all() {
     for (const auto& [name, queue] : model_.state().queues) {
       for (const auto& [partition, now] : queue.partitions) {
         const PartitionName where{name, partition};
+        if (read_base(*node, where, now).value_or(now.survivors) != now.survivors)
+          harness_.trace.violate("every node has the same base", "{}/{}", name, partition);
         const auto log = now.start < now.end ? harness_.messages.read(*node, where) : std::nullopt;
         if (!log) continue;
         if (std::ssize(log->records) != now.end - now.start)

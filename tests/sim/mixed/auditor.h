@@ -24,6 +24,8 @@ class Auditor {
  private:
   void observe(SimNode& node);
   bool read_log(SimNode& node, const PartitionName& where);
+  std::optional<std::set<std::int64_t>> read_base(SimNode& node, const PartitionName& where,
+                                                  const PartitionState& state);
   void read_dead_letters(SimNode& node);
   void check_table(const std::string& queue);
   void check_receipt(SimNode& node, const PartitionName& where, const store::ErasureRow& receipt);

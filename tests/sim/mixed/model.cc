@@ -107,12 +107,20 @@ bool MixedModel::is_open(Request::Kind kind, const PartitionName& where,
       requests_, [&](const Request& request) { return is_open(request, kind, where) && matches(request); });
 }
 
-// Returns null after a violation.
+// Returns null after a violation, and for a tombstone that no node has shown.
 MixedModel::Record* MixedModel::identify(const PartitionName& where, std::int64_t offset, BytesView payload) {
-  const BytesView value = MessageContent::of(payload).value;
+  const MessageContent content = MessageContent::of(payload);
+  BytesView value = content.value;
+  if (value.empty() && !content.headers.empty()) value = (*content.headers.begin()).value.value_or("");
+  if (value.empty()) {  // the reader has only the value of a tombstone
+    const auto known = messages(where).find(offset);
+    if (known == messages(where).end()) return nullptr;
+    if (records_[known->second.record].tombstone) return &records_[known->second.record];
+  }
   const std::size_t at = value.find(kIdPrefix);
   const Record* found = at == value.npos ? nullptr : find_record(value.substr(at));
-  if (found == nullptr || found->where != where || value != payload_of(found->id)) {
+  if (found == nullptr || found->where != where || value != payload_of(found->id) ||
+      found->tombstone != content.value.empty()) {
     harness_->trace.violate("payloads are as sent", "{}: {:.80}", name_of(where, offset), value);
     return nullptr;
   }
@@ -166,17 +174,18 @@ bool MixedModel::left_history(const PartitionName& where, const QueueState& queu
 
 std::int64_t MixedModel::next_readable(const PartitionName& where, std::int64_t from) const {
   const QueueState& queue = state_.queues.at(where.queue);
+  if (state_.at(where).base) return std::max(from, state_.at(where).fetch_start());
   while (from < state_.at(where).start && (!queue.retention.history || left_history(where, queue, from)))
     ++from;
   return from;
 }
 
 void MixedModel::advance(NodeState next) {
-  for (const auto& [name, queue] : next.queues) check_queue(name, queue, next.time_us);
+  for (const auto& [name, queue] : next.queues) check_queue(name, queue, next);
   state_ = std::move(next);
 }
 
-void MixedModel::check_queue(const std::string& name, const QueueState& queue, std::int64_t time_us) {
+void MixedModel::check_queue(const std::string& name, const QueueState& queue, const NodeState& next) {
   using enum Request::Kind;
   Trace& trace = harness_->trace;
   const QueueState& old = state_.queues.at(name);
@@ -196,18 +205,23 @@ void MixedModel::check_queue(const std::string& name, const QueueState& queue, s
 
   std::int64_t bytes = 0;
   for (const auto& [partition, now] : queue.partitions) {
-    const Change change{{name, partition}, old, queue, old.partitions.at(partition), now, rules, time_us};
+    const Change change{{name, partition}, old,       queue, old.partitions.at(partition), now, rules,
+                        next.time_us,      next.index};
     if (now.start < change.old.start || now.end < change.old.end)
       trace.violate("offsets only grow", "{}/{} has [{}, {}) after [{}, {})", name, partition, now.start,
                     now.end, change.old.start, change.old.end);
     if (now.rows_start > std::max(change.old.rows_start, now.start)) count(MixedEvent::rows_evicted);
     check_erasure(change);
-    for (std::int64_t offset = change.old.start; offset < now.start; ++offset) check_removal(change, offset);
+    check_base(change);
+    for (std::int64_t offset = change.old.fetch_start(); offset < now.start; ++offset)
+      if ((offset >= change.old.start || change.old.has(offset)) && !now.has(offset) &&
+          !was_cleaned(change, offset))
+        check_removal(change, offset);
     for (const auto& group : now.groups) check_debt(change, group.first);
     for (const auto& group : change.old.groups)
       if (!now.groups.contains(group.first)) check_debt(change, group.first);
     check_bytes(change);
-    bytes += now.bytes;
+    bytes += now.bytes + (now.base ? now.base->blocks.bytes : 0);
   }
   if (queue.bytes != bytes)
     trace.violate("byte counters equal the retained appends", "{} counts {}, and its partitions {}", name,
@@ -324,7 +338,8 @@ bool MixedModel::may_settle(const Change& change, const std::string& group, cons
   const bool purged = is_open(purge, where) || is_open(forced_purge, where);
   if (old.dead.contains(offset)) return purged && (state_.redriving || is_open(redrive, where));
   if (purged || old.redriven.contains(offset)) return purged;
-  if (offset < change.now.start && (lacks_history(change.rules) || left_history(where, change.queue, offset)))
+  if (offset < change.now.start && !change.now.has(offset) &&
+      (lacks_history(change.rules) || left_history(where, change.queue, offset)))
     return true;
   // The cursor moves only with the ack, when the queue may have a history again.
   const auto& passed = partitions_.at(where).passed;

@@ -10,6 +10,7 @@
 namespace queen::sim {
 
 inline constexpr int kShareDeliveryLimit = 2;
+inline constexpr const char* kKafkaGroup = "report";
 
 class MixedModel {
  public:
@@ -24,7 +25,9 @@ class MixedModel {
     std::int64_t accepted_us = INT64_MAX;  // a log time by which the broker had it
     Fate fate = Fate::unknown;
     std::optional<std::int64_t> offset = {};
-    bool lost = false;  // it left the log before the sink had committed it
+    bool lost = false;                      // it left the log before the sink had committed it
+    std::optional<std::uint64_t> key = {};  // of a Kafka record in a numbered topic
+    bool tombstone = false;                 // its value is null, and a header has the payload instead
   };
   // A request that can remove or return messages. One without a response may take effect at any later time.
   struct Request {
@@ -63,6 +66,10 @@ class MixedModel {
 
   // Returns the id of a new record whose payload has `padding` more bytes than the least.
   std::string sending(const PartitionName& where, Record::Kind kind, std::size_t padding);
+  void keyed(const std::string& id, std::uint64_t key, bool tombstone) {
+    record_of(id).key = key;
+    record_of(id).tombstone = tombstone;
+  }
   void accepted(const std::string& id) { record_of(id).accepted_us = log_time_us(); }
   // The record is, or will be, a message.
   void stored(const std::string& id, std::optional<std::int64_t> offset = {});
@@ -86,6 +93,8 @@ class MixedModel {
   // The same for a share fetch, which gave the record this delivery count.
   void acquired(const PartitionName& where, const std::string& group, std::int64_t offset, BytesView payload,
                 int deliveries, std::int64_t began_us);
+  // A fetch left out the offsets [from, end).
+  void skipped(const PartitionName& where, std::int64_t from, std::int64_t end);
   // Such a read was told that the offset is out of range, or that its range never reached the lake.
   void denied(const PartitionName& where, std::int64_t offset, std::int64_t began_us);
   void reported_lost(const std::string& queue, std::string_view error);
@@ -99,6 +108,8 @@ class MixedModel {
   std::int64_t next_readable(const PartitionName& where, std::int64_t from) const;
   // Returns whether `retentionMessages` or `retentionBytes` has more to remove from the partition.
   bool exceeds_limit(const PartitionName& where) const;
+  // Returns whether the partition is compacted, and still has two records with one key.
+  bool awaits_compaction(const PartitionName& where) const;
   // Returns the id of a record that occurs in `text` and that `erasure` covers; empty if there is none.
   std::string erased_id_in(BytesView text, const PartitionName& where,
                            const store::ErasureRow& erasure) const;
@@ -115,6 +126,7 @@ class MixedModel {
     // By group: a pop passed the removed messages below this offset while the queue had no history.
     std::map<std::string, std::int64_t> passed;
     std::set<std::tuple<std::string, std::int64_t, int>> acquired;  // group, offset and delivery count
+    bool had_base = false;
   };
   // One partition, before and after some entries.
   struct Change {
@@ -123,6 +135,7 @@ class MixedModel {
     const PartitionState &old, &now;
     std::vector<RetentionRules> rules;  // all that may have been in force
     std::int64_t time_us = 0;
+    std::uint64_t index = 0;  // of the last entry
   };
 
   std::int64_t log_time_us() const { return state_.time_us; }
@@ -137,10 +150,14 @@ class MixedModel {
   bool covers(const store::ErasureRow& erasure, const Record& record) const;
   bool left_history(const PartitionName& where, const QueueState& queue, std::int64_t offset) const;
 
-  void check_queue(const std::string& name, const QueueState& queue, std::int64_t time_us);
+  void check_queue(const std::string& name, const QueueState& queue, const NodeState& next);
   void check_erasure(const Change& change);
   void check_removal(const Change& change, std::int64_t offset);
   bool is_beyond_limit(const Change& change, std::int64_t offset, std::int64_t ts_us);
+  // These three are in compaction.cc.
+  void check_base(const Change& change);
+  void check_moved(const Change& change, std::int64_t offset);
+  bool was_cleaned(const Change& change, std::int64_t offset);
   void check_debt(const Change& change, const std::string& group);
   bool may_settle(const Change& change, const std::string& group, const Debt& old, std::int64_t offset) const;
   void check_bytes(const Change& change);

@@ -33,6 +33,17 @@ Story draw_story(Rng& rng) {
       {{"timer", "trace", "kafka-transaction", "back-up", "erase"}},
       // Pushes exceed a limit after the partition was within it, while the sink is behind.
       {{"set-limit", "produce-many", "await-mirror", "wait", "stop-sink", "produce-many", "push"}},
+      // A base is read, cleaned again, cut and backed up.
+      {{"compact", "produce-many", "push", "await-base", "kafka-consume", "produce-many", "fetch",
+        "await-base", "back-up", "trim", "fetch", "produce"},
+       true},
+      // An erasure meets a base and a pass.
+      {{"compact", "produce-many", "await-base", "back-up", "produce-many", "await-pass", "erase",
+        "produce-many"},
+       true},
+      // A group and the sink are behind.
+      {{"produce-many", "consume", "compact", "await-mirror", "stop-sink", "produce-many", "consume", "wait"},
+       true},
       // A range is missing from the lake.
       {{"push", "await-mirror", "stop-sink", "push", "force-purge", "push", "keep-history"}},
   });
@@ -76,8 +87,9 @@ MixedPlan draw_mixed(Rng& rng, const Story& story) {
     MixedPlan::Script script = draw_script(rng, plan, swarm, rng.pick({4, 8, 14}));
     script.insert(script.begin(), draw_step(rng, plan, rng.pick({"push", "produce"}), 0));
     if (rng.chance(60))
-      script.insert(script.begin(),
-                    draw_step(rng, plan, rng.pick({"set-retention", "keep-history", "set-limit"}), 0));
+      script.insert(
+          script.begin(),
+          draw_step(rng, plan, rng.pick({"set-retention", "keep-history", "set-limit", "set-cleanup"}), 0));
     plan.scripts.push_back(std::move(script));
   }
   if (has_story) {
@@ -101,6 +113,12 @@ void draw_log_settings(std::uint64_t seed, Rng& rng, HistoryPlan& plan) {
   broker.durable_every_us = rng.pick({200 * kMsUs, 500 * kMsUs});
   broker.retention.interval_us = 250 * kMsUs;
   broker.timers.tick_us = 400 * kMsUs;
+  broker.cleaner.interval_us = 200 * kMsUs;
+  broker.cleaner.block_bytes = rng.pick<std::size_t>({1, 1, 600, 1 << 18});
+  if (rng.chance(25))
+    broker.cleaner.keys_max = 3;
+  else if (rng.chance(60))
+    broker.cleaner.bytes_per_second = 50'000;  // so that faults and removals happen during a pass
   if (!plan.cluster) draw_eviction(seed, plan);
 }
 

@@ -2,6 +2,7 @@
 
 #include "broker/query/state/state_reads.h"
 #include "machine/apply/apply.h"
+#include "machine/model/compaction.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
 #include "machine/verify/check_state.h"
@@ -28,6 +29,7 @@ PartitionState read_partition(const store::Store& rows, const PartitionName& whe
   out.ids_start = row.txns_start;
   out.rows_start = row.rows_start;
   out.bytes = row.retained_bytes;
+  out.base = store::kBases.get(rows, *out.pid);
   rows.each_cursor(*out.pid, [&](const store::Group& group, const store::CursorRow& cursor) {
     out.groups[group.name.str()].committed = cursor.committed;
     return true;
@@ -62,6 +64,10 @@ QueueState read_queue(const store::Store& rows, const std::string& name, const Q
   const std::int64_t unit_us = options.retention_enabled ? kSecondUs : 0;
   out.retention = {options.retention_seconds * unit_us, options.completed_retention_seconds * unit_us,
                    options.read_beyond_retention, options.retention_messages, options.retention_bytes};
+  const machine::CleaningPolicy cleaning = machine::cleaning_policy(rows, *queue);
+  out.retention.compacts = cleaning.compacts;
+  out.retention.lag_us = cleaning.lag_us_min;
+  out.retention.tombstone_us = cleaning.tombstone_us;
   out.id = options.uuid;
   out.encrypted = options.encryption_enabled;
   out.purged_before_us = options.purged_before;

@@ -4,6 +4,7 @@
 
 #include "sim/mixed/plan.h"
 #include "sink/format/documents.h"
+#include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
 
 namespace queen::sim {
@@ -13,6 +14,8 @@ struct RetentionRules {
   std::int64_t all_us = 0, completed_us = 0;  // ages; 0 = off
   bool history = false;                       // readBeyondRetention
   std::int64_t messages = 0, bytes = 0;       // what each partition keeps; 0 = all
+  bool compacts = false;
+  std::int64_t lag_us = 0, tombstone_us = 0;  // min.compaction.lag.ms and delete.retention.ms
 };
 
 // The messages of a partition that a group has yet to settle.
@@ -35,6 +38,11 @@ struct PartitionState {
   std::int64_t bytes = 0;
   std::map<std::string, Debt> groups;  // those with a cursor
   std::optional<store::ErasureRow> erasure;
+  std::optional<store::BaseRow> base;
+  std::set<std::int64_t> survivors;  // the offsets that a fetch returns below `start`; the auditor reads them
+
+  std::int64_t fetch_start() const { return base ? base->start : start; }
+  bool has(std::int64_t offset) const { return offset < start ? survivors.contains(offset) : offset < end; }
 
   Debt debt_of(const std::string& group) const { return groups.contains(group) ? groups.at(group) : Debt(); }
 };

@@ -184,6 +184,11 @@ class MixedRun {
       if (!turn_for(where).keyed()) co_await drain_group(where, kKafkaGroup);
       co_await fetch_all(where);
     }
+    for (const PartitionName& where : partitions_) {
+      const std::string what = "the compaction of " + where.partition;
+      while (stage_.model.awaits_compaction(where)) co_await wait_for("progress", what);
+      if (state().at(where).base) co_await fetch_all(where);
+    }
   }
 
   Stage stage_;
