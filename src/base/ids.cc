@@ -70,12 +70,14 @@ std::optional<Uuid> Uuid::parse(std::string_view text) {
 
 std::uint64_t SystemRandom::next() {
   // Per thread, so that request threads never contend for a generator.
-  thread_local std::uint64_t state = [] {
-    std::uint64_t seed = 0;
-    if (getrandom(&seed, sizeof seed, 0) != sizeof seed) std::abort();
-    return seed;
-  }();
+  thread_local std::uint64_t state = secret();
   return split_mix(state);
+}
+
+std::uint64_t SystemRandom::secret() {
+  std::uint64_t value = 0;
+  if (getrandom(&value, sizeof value, 0) != sizeof value) std::abort();
+  return value;
 }
 
 std::uint64_t SeededRandom::next() {

@@ -46,12 +46,15 @@ class Random {
  public:
   virtual ~Random() = default;
   virtual std::uint64_t next() = 0;
+  // Returns a number that no client may be able to predict from the other results. Slower than next().
+  virtual std::uint64_t secret() { return next(); }
 };
 
-// A per-thread generator seeded by getrandom(2). Thread-safe, but not cryptographically secure.
+// A per-thread generator seeded by getrandom(2). Thread-safe. Only secret() is cryptographically secure.
 class SystemRandom final : public Random {
  public:
   std::uint64_t next() override;
+  std::uint64_t secret() override;
 };
 
 // SplitMix64 of a seed. Not thread-safe.
