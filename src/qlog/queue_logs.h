@@ -69,8 +69,11 @@ struct Options {
   // Set it only if other nodes have them.
   bool may_cut_synced = false;
   // The term of the checkpoint's entry. Set it if the cuts are read by a repair (see qlog/repair/tail.h).
-  // Each then has a base, and recovery fails instead of removing synced entries that it cannot keep.
+  // Each then has a base, and recovery fails instead of removing records that it cannot keep.
   std::optional<std::uint64_t> checkpoint_term = std::nullopt;
+  bool keeps_all_cuts = false;  // otherwise a new cut removes the oldest ones
+  // If not 0, what follows unreadable bytes counts as a record only with this Stamp::marker.
+  std::uint64_t marker = 0;
 };
 
 // The state of the logs as recorded by the last store checkpoint.
@@ -134,6 +137,7 @@ struct EntryToWrite {
   BytesView entry;                           // payload-free bytes
   std::span<const MessageToWrite> messages;  // in effect order
   std::span<const LogId> touched;            // ascending, distinct, not empty; holds every messages[].log
+  Stamp stamp = {};                          // of all its records; every node must give the same
 };
 
 // A whole entry with its message records, as it is sent to another node.
@@ -146,7 +150,9 @@ struct StoredEntry {
   std::vector<LogId> touched;                       // ascending
   std::vector<std::shared_ptr<const Bytes>> owned;  // buffers that `messages` point into
 
-  EntryToWrite to_write() const { return {index, term, now_us, entry, messages, touched}; }
+  EntryToWrite to_write(Stamp stamp = {}) const {
+    return {index, term, now_us, entry, messages, touched, stamp};
+  }
 };
 
 // A group that is written but not yet durable. Pass it to sync().
@@ -185,7 +191,7 @@ struct AppendInfo {
   std::uint64_t end = 0;  // exclusive
   std::int64_t created_at = 0;
   std::uint32_t count = 0;
-  std::uint32_t stored_bytes = 0;  // payload section as stored, compressed or not; less for a stored batch
+  std::uint32_t stored_bytes = 0;  // payload section as stored, and any stamp; less for a stored batch
 };
 // The transaction id hashes of an append, read from its record.
 struct AppendHashes {

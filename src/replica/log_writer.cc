@@ -116,7 +116,7 @@ Result<qlog::WrittenGroup> LogWriter::write(const std::vector<EntryPtr>& entries
   }
   SmallVector<qlog::EntryToWrite, 8> group;
   group.reserve(entries.size());
-  for (const auto& entry : entries) group.push_back(entry->to_write());
+  for (const auto& entry : entries) group.push_back(entry->to_write(entry->stamp));
   return parts_.logs.write_group({group.data(), group.size()});
 }
 

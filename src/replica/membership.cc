@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "machine/model/data_version.h"
 #include "wire/binary.h"
 
 namespace queen::replica {
@@ -14,6 +15,7 @@ struct MembershipFormat {
     io.constant(kMembershipVersion);
     io(membership.index, membership.cluster_id, membership.data_version);
     io.template sized<std::uint8_t>(membership.members);
+    if (membership.data_version >= machine::kKafkaStorageVersion) io(membership.marker);
   }
   static void layout(auto& io, wire::Is<Member> auto& member) {
     io(member.id, member.voter, member.directory_id);

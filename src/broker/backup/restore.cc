@@ -49,7 +49,11 @@ class GroupRestore {
     const EntryIndex index = next_index();
     const replica::NodeState state{peer.id, parts_.random.next() | 1, {term, peer.id, index}};
     const replica::Member self{peer.id, true, *raft_address, peer.http_address, state.directory_id};
-    const replica::Membership membership{index, parts_.random.next() | 1, machine::kDataVersion, {self}};
+    const replica::Membership membership{index,
+                                         parts_.random.next() | 1,
+                                         machine::kDataVersion,
+                                         {self},
+                                         qlog::marker_from(parts_.random.secret())};
 
     Status done = append_last(*replica::make_membership_entry(membership, term, now_us()));
     if (done) done = parts_.disk.make_dirs(settings_.directory + "/raft");

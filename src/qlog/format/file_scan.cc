@@ -20,7 +20,14 @@ bool may_be_record(const char* fixed, std::uint64_t remaining, std::uint64_t seq
   return seq >= 1 && seq <= seq_max;
 }
 
-Result<std::optional<ValidRecord>> verify_at(disk::File& file, std::uint64_t position, std::uint32_t length) {
+Result<std::optional<ValidRecord>> verify_at(disk::File& file, std::uint64_t position, std::uint32_t length,
+                                             std::uint64_t marker) {
+  if (marker != 0) {
+    char last[sizeof marker] = {};
+    if (const auto read = file.pread(position + sizeof length + length - sizeof last, last); !read)
+      return read.error();
+    if (load_le<std::uint64_t>(last) != marker) return std::optional<ValidRecord>{};
+  }
   Bytes bytes(std::size_t{length} + sizeof length, '\0');
   const auto got = file.pread(position, bytes);
   if (!got) return got.error();
@@ -94,7 +101,7 @@ Result<FileHeader> read_file_header(disk::File& file) {
 }
 
 Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
-                                                     std::uint64_t seq_max) {
+                                                     std::uint64_t seq_max, std::uint64_t marker) {
   Bytes chunk;
   while (from < size && size - from >= kRecordFixedBytes) {
     chunk.resize(std::min(kChunkBytes, size - from));
@@ -104,7 +111,7 @@ Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint
     const std::uint64_t starts = *got - kRecordFixedBytes + 1;
     for (std::uint64_t i = 0; i < starts; ++i) {
       if (!may_be_record(chunk.data() + i, size - from - i, seq_max)) continue;
-      const auto good = verify_at(file, from + i, load_le<std::uint32_t>(chunk.data() + i));
+      const auto good = verify_at(file, from + i, load_le<std::uint32_t>(chunk.data() + i), marker);
       if (!good || *good) return good;
     }
     from += starts;
@@ -130,7 +137,8 @@ Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t 
 
 Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
                        const std::function<bool(std::uint64_t, const ScanResult&)>& record,
-                       const std::function<void(std::uint64_t, std::uint64_t)>& unreadable) {
+                       const std::function<void(std::uint64_t, std::uint64_t)>& unreadable,
+                       std::uint64_t marker) {
   FileScanner scanner(file, size, from);
   while (scanner.position() < size) {
     const std::uint64_t position = scanner.position();
@@ -140,7 +148,7 @@ Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
       if (!record(position, *found)) break;
       continue;
     }
-    const auto good = find_valid_record(file, size, position + 1, kAnySeq);
+    const auto good = find_valid_record(file, size, position + 1, kAnySeq, marker);
     if (!good) return good.error();
     scanner.seek(*good ? (*good)->position : size);
     unreadable(position, scanner.position());

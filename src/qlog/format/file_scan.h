@@ -58,20 +58,22 @@ struct ValidRecord {
   std::uint64_t position = 0;
   std::uint64_t seq = 0;
 };
-// Searches byte by byte from `from` for the first valid record whose seq is in [1, seq_max].
+// Searches byte by byte from `from` for the first valid record whose seq is in [1, seq_max]. It may be
+// part of a payload, unless `marker` is given, which its stamp must then have.
 Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
-                                                     std::uint64_t seq_max);
+                                                     std::uint64_t seq_max, std::uint64_t marker = 0);
 
 // Returns whether the invalid record at `position` is the last one: only zeros follow its length, and that
 // length is not what is wrong with it. Anything inside it that looks like a record is then part of a payload.
 Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t position);
 
 // Visits the valid records from `from` on until `record` returns false, and passes the start and the end of
-// each range without a valid record to `unreadable`. Zeros at the end are such a range too. Errors:
-// unavailable.
+// each range without a valid record to `unreadable`. Zeros at the end are such a range too. It ends at
+// the record that find_valid_record() finds with `marker`. Errors: unavailable.
 Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
                        const std::function<bool(std::uint64_t position, const ScanResult&)>& record,
-                       const std::function<void(std::uint64_t begin, std::uint64_t end)>& unreadable);
+                       const std::function<void(std::uint64_t begin, std::uint64_t end)>& unreadable,
+                       std::uint64_t marker = 0);
 
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes);
 

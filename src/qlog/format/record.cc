@@ -14,7 +14,7 @@ constexpr int kSealedLengthBits = 40;
 constexpr std::size_t kCheckAt = 4;
 constexpr std::size_t kCheckedFrom = 12;
 constexpr std::size_t kStubBodyBytes = 12;
-constexpr std::uint8_t kCompressedBit = 0x80, kBatchBit = 0x40;
+constexpr std::uint8_t kCompressedBit = 0x80, kBatchBit = 0x40, kStampedBit = 0x20;
 static_assert(kRecordFixedBytes == kRecordLengthMin + sizeof(std::uint32_t));
 static_assert(kStubBytes == kRecordFixedBytes + kStubBodyBytes);
 
@@ -91,7 +91,7 @@ Result<FileHeader> decode_file_header(BytesView bytes) {
 
 void append_record(Bytes& to, const Record& record, BytesView body_front, BytesView body_back) {
   const std::size_t at = to.size();
-  const std::size_t length = kRecordLengthMin + body_front.size() + body_back.size();
+  const std::size_t length = kRecordLengthMin + body_front.size() + body_back.size() + record.stamp.bytes();
   char fixed[kRecordFixedBytes] = {};
   store_le(fixed, static_cast<std::uint32_t>(length));
   store_le(fixed + 12, record.seq);
@@ -100,10 +100,14 @@ void append_record(Bytes& to, const Record& record, BytesView body_front, BytesV
   store_le(fixed + 36, record.count);
   store_le(fixed + 40, record.created_at);
   fixed[48] = static_cast<char>(static_cast<std::uint8_t>(record.kind) |
-                                (record.compressed ? kCompressedBit : 0) | (record.batch ? kBatchBit : 0));
+                                (record.compressed ? kCompressedBit : 0) | (record.batch ? kBatchBit : 0) | (record.stamp.marker != 0 ? kStampedBit : 0));
   to.append(fixed, sizeof fixed);
   to.append(body_front);
   to.append(body_back);
+  if (record.stamp.marker != 0) {
+    append_le(to, record.stamp.previous_term);
+    append_le(to, record.stamp.marker);
+  }
   store_le(to.data() + at + kCheckAt, xxh3_64(BytesView(to).substr(at + kCheckedFrom)));
 }
 
@@ -135,9 +139,20 @@ ScanResult scan_record(BytesView bytes) {
       xxh3_64(bytes.substr(kCheckedFrom, total - kCheckedFrom)))
     return kTorn;
 
-  const Record record = peek_record(bytes.substr(0, total));
-  const auto kind_byte = static_cast<std::uint8_t>(bytes[kRecordFixedBytes - 1]);
+  const std::size_t stamp_at = total - stamp_bytes(bytes);
+  if (stamp_at < kRecordFixedBytes) return kTorn;
+  Record record = peek_record(bytes.substr(0, stamp_at));
+  if (stamp_at < total) {
+    ByteReader stamp(bytes.substr(stamp_at));
+    record.stamp = {stamp.le<std::uint64_t>(), stamp.le<std::uint64_t>()};
+    if (record.stamp.marker == 0) return kTorn;
+  }
+  const auto kind_byte = static_cast<std::uint8_t>(bytes[kRecordFixedBytes - 1] & ~kStampedBit);
   return valid_for_kind(kind_byte, record) ? ScanResult{Scan::record, record, total} : kTorn;
+}
+
+std::size_t stamp_bytes(BytesView bytes) {
+  return (bytes[kRecordFixedBytes - 1] & kStampedBit) != 0 ? sizeof(Stamp) : 0;
 }
 
 Record peek_record(BytesView bytes) {
@@ -148,7 +163,7 @@ Record peek_record(BytesView bytes) {
   record.base_offset = reader.le<std::uint64_t>();
   record.count = reader.le<std::uint32_t>();
   record.created_at = reader.le<std::int64_t>();
-  const auto kind_byte = reader.le<std::uint8_t>();
+  const auto kind_byte = static_cast<std::uint8_t>(reader.le<std::uint8_t>() & ~kStampedBit);
   record.compressed = (kind_byte & kCompressedBit) != 0;
   record.batch = (kind_byte & kBatchBit) != 0;
   record.kind = static_cast<RecordKind>(kind_byte & ~(kCompressedBit | kBatchBit));

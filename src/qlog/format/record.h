@@ -44,6 +44,17 @@ Bytes encode_file_header(const FileHeader& header);
 // (`magic`, `file id`, `reserved`).
 Result<FileHeader> decode_file_header(BytesView bytes);
 
+// Ends the records of a cluster, so that each one shows by itself which entry it belongs to.
+struct Stamp {
+  std::uint64_t previous_term = 0;  // of the entry before; for a message record, also that of its own entry
+  std::uint64_t marker = 0;  // unknown to clients, so no payload can imitate a record; 0 = there is no stamp
+  std::size_t bytes() const { return marker == 0 ? 0 : 2 * sizeof marker; }
+};
+// Returns a marker whose last byte is not zero, because copies of files are kept without trailing zeros.
+inline std::uint64_t marker_from(std::uint64_t secret) {
+  return secret | 1ULL << 63;
+}
+
 // A decoded record; `body` borrows from the input. An entry has one "part" in every log it touches: either
 // the full entry record or a stub that holds its checksum.
 struct Record {
@@ -56,6 +67,7 @@ struct Record {
   std::int64_t created_at = 0;    // message: timestamp in µs; entry parts: now_us
   BytesView body;                 // message: hashes then payload section; entry: its bytes; stub: 12 bytes
   bool batch = false;             // message records: the payload section is a stored batch
+  Stamp stamp = {};
 
   std::size_t hash_bytes() const { return batch ? AppendIds::kBatchBytes : sizeof(Hash128) * count; }
   BytesView hashes() const { return body.substr(0, hash_bytes()); }  // see AppendIds
@@ -96,6 +108,8 @@ ScanResult scan_record(BytesView bytes);
 // Decodes the fields of the record that `bytes` begins with, and takes the rest as its body. Verifies
 // nothing. `bytes` has at least kRecordFixedBytes.
 Record peek_record(BytesView bytes);
+// Returns how many of the last bytes of that record are its stamp.
+std::size_t stamp_bytes(BytesView bytes);
 
 // One message of a record's payload section (docs/formats/qlog.md "Message frame").
 struct MessageFrame {

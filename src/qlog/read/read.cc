@@ -256,10 +256,10 @@ Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const
   const Record record = peek_record(**head);
   if (record.pid != at.pid || record.base_offset != at.base_offset)
     return damaged(run->file, at.position, "the record differs from its index");
-  if (kRecordFixedBytes + record.hash_bytes() + (record.batch ? 4 : 0) > at.length)
+  if (kRecordFixedBytes + record.hash_bytes() + (record.batch ? 4 : 0) + stamp_bytes(**head) > at.length)
     return damaged(run->file, at.position, "the record is too short");
   const auto stored = static_cast<std::uint32_t>(at.length - kRecordFixedBytes - record.hash_bytes());
-  if (!record.compressed && !record.batch) return stored;
+  if (!record.compressed && !record.batch) return stored - static_cast<std::uint32_t>(stamp_bytes(**head));
   const auto frame =
       read_bytes(shared, run->file, at.position + at.length - stored, std::min(stored, kZstdHeaderBytesMax));
   if (!frame) return frame.error();

@@ -218,7 +218,8 @@ class Inspection {
       note_evidence(found.record);
       return true;
     };
-    return salvage_records(opened, file.bytes, position, note, [](std::uint64_t, std::uint64_t) {});
+    return salvage_records(
+        opened, file.bytes, position, note, [](std::uint64_t, std::uint64_t) {}, context_.options.marker);
   }
 
   void count(std::uint64_t position, std::uint64_t& counted) const {
@@ -284,7 +285,7 @@ class Inspection {
     if (tail != context_.durable.tails.end() && tail->second >= file.first_seq &&
         image_.complete_seq < tail->second)
       return false;
-    const auto earlier = find_valid_record(opened, file.bytes, position + 1, seq);
+    const auto earlier = find_valid_record(opened, file.bytes, position + 1, seq, context_.options.marker);
     if (!earlier) return earlier.error();
     return !earlier->has_value();
   }
@@ -372,7 +373,8 @@ class Inspection {
     if (!*garbage) return std::optional<ValidRecord>{};
     const auto last = is_last_record(opened, file.bytes, end);
     if (!last) return last.error();
-    const auto good = find_valid_record(opened, file.bytes, *last ? file.bytes : end + 1, durable);
+    const auto good =
+        find_valid_record(opened, file.bytes, *last ? file.bytes : end + 1, durable, context_.options.marker);
     if (!good) return good.error();
     if (!*good) {
       context_.policy.report(

@@ -53,8 +53,7 @@ class Recovery {
         analyse(directory->logs, *drop_from, shared_->options.may_cut_synced && !durable_.store_missing);
     if (!found) return std::move(found).error();
 
-    if (auto done = found->cuts_synced() ? request_cut(directory->logs, *found) : record_cut(*found, false);
-        !done)
+    if (auto done = found->cuts_synced() ? request_cut(directory->logs, *found) : record_cut(*found); !done)
       return std::move(done).error();
     if (auto done = prepare_root(*directory); !done) return std::move(done).error();
     report(found->images, found->merged);
@@ -98,7 +97,7 @@ class Recovery {
     auto requested = analyse(logs, found.merged.truncate_from, false);
     if (!requested) return std::move(requested).error();
     found = std::move(*requested);
-    if (auto done = record_cut(found, shared_->options.checkpoint_term.has_value()); !done) return done;
+    if (auto done = record_cut(found); !done) return done;
     return request_truncation(disk(), root(), EntryIndex{found.drop_from});
   }
 
@@ -116,18 +115,19 @@ class Recovery {
     return bytes;
   }
 
-  // Unless the copy is `needed`, a failure is only logged, so that a node with a full volume can start.
-  Status keep_cut(const Analysis& found, const std::vector<CutBytes>& cuts, bool needed) {
+  // Unless a repair may need the copy, a failure is only logged, so that a node with a full volume can start.
+  Status keep_cut(const Analysis& found, const std::vector<CutBytes>& cuts) {
     const Options& options = shared_->options;
     // A base alone tells a repair that the earlier cuts are not what was lost last.
     const Bytes base = base_of_cut(found);
     if ((cuts.empty() && base.empty()) || options.cut_directory.empty()) return {};
     const auto kept = keep_cut_bytes(disk(), options, cuts, base);
-    if (!kept && needed && !cuts.empty())
-      return Error{kept.error().code,
-                   fmt::format("entry {} is damaged, and the records after it, which other members may need, "
-                               "cannot be copied to {}: {}; free space on the volume",
-                               found.merged.truncate_from, options.cut_directory, kept.error().what)};
+    if (!kept && options.checkpoint_term && !cuts.empty())
+      return Error{
+          kept.error().code,
+          fmt::format("entry {} is incomplete, and the records after it, which other members may need, "
+                      "cannot be copied to {}: {}; free space on the volume",
+                      found.merged.truncate_from, options.cut_directory, kept.error().what)};
     log_cut_bytes(options, cuts, found.merged, kept, shared_->log);
     if (kept && found.merged.lost_files.empty())
       recovered_.report.cut =
@@ -135,7 +135,7 @@ class Recovery {
     return {};
   }
 
-  Status record_cut(const Analysis& found, bool copy_needed) {
+  Status record_cut(const Analysis& found) {
     INVARIANT(found.merged.truncate_from <= found.drop_from,
               "entry {} is kept despite the truncation from {}", found.merged.truncate_from - 1,
               found.drop_from);
@@ -148,7 +148,7 @@ class Recovery {
     if (cuts->empty() && found.merged.lost_files.empty() && std::ranges::none_of(found.images, is_ahead))
       return {};
     if (auto done = announce_cut(found.merged); !done) return done;
-    if (auto done = keep_cut(found, *cuts, copy_needed); !done) return done;
+    if (auto done = keep_cut(found, *cuts); !done) return done;
     for (const FileKey& file : found.merged.lost_files)
       shared_->log.warn("log_file_missing", {{"file", record_file(root(), file.log, file.file_id)},
                                              {"last_index", found.merged.truncate_from - 1}});

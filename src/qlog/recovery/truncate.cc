@@ -70,11 +70,12 @@ SealedDirectories load_directories(disk::Disk& disk, const std::string& root, co
 }
 
 // Removes the oldest directories, and returns the number of a new one.
-Result<std::uint64_t> make_cut_directory(disk::Disk& disk, const std::string& parent) {
+Result<std::uint64_t> make_cut_directory(disk::Disk& disk, const Options& options) {
+  const std::string& parent = options.cut_directory;
   if (auto made = disk.make_dirs(parent); !made) return std::move(made).error();
   const auto numbers = list_cuts(disk, parent);
   if (!numbers) return numbers.error();
-  for (std::size_t i = 0; i + kCutsKept <= numbers->size(); ++i)
+  for (std::size_t i = 0; !options.keeps_all_cuts && i + kCutsKept <= numbers->size(); ++i)
     ignore(sweep_dead(disk, cut_directory(parent, (*numbers)[i])), "the next cut tries again");
   const std::uint64_t number = numbers->empty() ? 1 : numbers->back() + 1;
   Status done = disk.make_dirs(cut_directory(parent, number));
@@ -229,7 +230,7 @@ Result<std::vector<CutBytes>> find_cut_bytes(disk::Disk& disk, const std::string
 
 Result<std::uint64_t> keep_cut_bytes(disk::Disk& disk, const Options& options,
                                      const std::vector<CutBytes>& cuts, const Bytes& base) {
-  auto number = make_cut_directory(disk, options.cut_directory);
+  auto number = make_cut_directory(disk, options);
   if (!number) return number;
   const std::string directory = cut_directory(options.cut_directory, *number);
   Status done =

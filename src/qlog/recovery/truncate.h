@@ -46,7 +46,8 @@ Result<std::vector<CutBytes>> find_cut_bytes(disk::Disk& disk, const std::string
                                              std::uint64_t truncate_from);
 
 // Durably copies `cuts`, and `base` unless it is empty, to a new directory in Options::cut_directory, which
-// keeps the newest kCutsKept. Returns its number. Errors, after which it is removed: full, busy, unavailable.
+// keeps at least the newest kCutsKept. Returns its number. Errors, after which it is removed: full, busy,
+// unavailable.
 inline constexpr std::size_t kCutsKept = 16;
 Result<std::uint64_t> keep_cut_bytes(disk::Disk& disk, const Options& options,
                                      const std::vector<CutBytes>& cuts, const Bytes& base);

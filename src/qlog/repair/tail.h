@@ -29,15 +29,13 @@ struct TailCursor {
 };
 BOOST_DESCRIBE_STRUCT(TailCursor, (), (file, position))
 
-// Valid records of one file, in order.
+// Intact records of one file, in order.
 struct TailRun {
   TailFile file;
-  // The run follows unreadable bytes of unknown extent, so it may be part of a client's payload. An empty one
-  // means that the file ends with unreadable bytes. Otherwise it begins the file or continues the last run.
-  bool searched = false;
+  bool ends_unreadable = false;  // the file ends with unreadable bytes
   Bytes records;
 };
-BOOST_DESCRIBE_STRUCT(TailRun, (), (file, searched, records))
+BOOST_DESCRIBE_STRUCT(TailRun, (), (file, ends_unreadable, records))
 
 struct TailPage {
   std::vector<TailRun> runs;
@@ -50,8 +48,9 @@ struct TailQuery {
   std::uint64_t first_seq = 0;
   std::uint64_t last_seq = 0;  // applies only to the logs
   TailCursor from = {};
+  std::uint64_t marker = 0;  // the Stamp::marker of the records that are wanted; a base needs none
 };
-BOOST_DESCRIBE_STRUCT(TailQuery, (), (first_seq, last_seq, from))
+BOOST_DESCRIBE_STRUCT(TailQuery, (), (first_seq, last_seq, from, marker))
 
 // Where the files are; see Options.
 struct TailDirectories {

@@ -69,6 +69,20 @@ Bytes sample_message() {
   return message_record(frame);
 }
 
+TEST(RecordCodec, AStampFollowsTheBodyAsGolden) {
+  const Bytes plain = entry_record("the entry");
+  Record record = scan_record(plain).record;
+  record.stamp = {2, 0x8877'6655'4433'2211};
+  Bytes bytes;
+  append_record(bytes, record, record.body);
+  EXPECT_EQ(hex_lower(bytes), hex_lower(golden("qlog/stamped.hex")));
+  const ScanResult found = scan_record(bytes);
+  EXPECT_EQ(found.record.kind, RecordKind::entry);
+  EXPECT_EQ(found.record.body, "the entry");
+  EXPECT_EQ(found.record.stamp.previous_term, 2U);
+  EXPECT_EQ(found.record.stamp.marker, record.stamp.marker);
+}
+
 TEST(RecordCodec, SizesMatchTheFormat) {
   EXPECT_EQ(encode_file_header({1, 1}).size(), 32u);
   EXPECT_EQ(entry_record("").size(), 49u);

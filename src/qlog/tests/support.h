@@ -44,6 +44,7 @@ struct TestEntry {
   std::vector<LogId> touched;  // in addition to the logs of the messages
   std::string note;
   std::uint64_t term = 0;
+  Stamp stamp = {};
 };
 
 // Encodes a test entry: a u32 append count, (pid, base) for each append, then the note.
@@ -111,7 +112,7 @@ class TestGroup {
     }
     if (touched.empty()) touched.insert(kSystemLog);
     out.touched.assign(touched.begin(), touched.end());
-    entries_.push_back(out.to_write());
+    entries_.push_back(out.to_write(entry.stamp));
   }
   MessageToWrite records_of(const TestMessages& messages, std::int64_t now_us) {
     if (messages.batch) {

@@ -6,6 +6,8 @@
 namespace queen::qlog::tail_test {
 namespace {
 
+constexpr std::uint64_t kMarker = 0x8877'6655'4433'2211;
+
 class Tail : public ::testing::Test {
  protected:
   Tail() {
@@ -13,25 +15,30 @@ class Tail : public ::testing::Test {
     node_.options.prealloc_bytes = 0;
     node_.options.may_cut_synced = true;
     node_.options.checkpoint_term = 1;
+    node_.options.marker = kMarker;
     node_.must_start();
   }
   // Returns where the entry begins.
   std::size_t write(const Bytes& payload) {
     const std::size_t start = written_ == 0 ? kFileHeaderBytes : node_.bytes_of(file()).size();
-    EXPECT_TRUE(node_.append(5, 1, written_++, {payload}));
+    TestEntry entry = push(written_ + 1, 5, 1, written_, {payload});
+    entry.stamp = {1, kMarker};
+    entry.note = note_;
+    EXPECT_TRUE(node_.write({entry}));
+    ++written_;
     return start;
   }
   std::string file() { return node_.file(5, 1); }
-  // Returns `m` and the seq for a message, `p` for an entry part, `b` for a base, and `?` for a search.
+  // Returns `m` and the seq for a message, `p` for an entry part, `b` for a base, and `?` for an unreadable
+  // end.
   std::string read(std::uint64_t first_seq, std::uint64_t last_seq) {
     std::string text;
     for (TailPage page{{}, true}; page.more; ++pages_) {
-      auto next =
-          read_tail({node_.disk, node_.options.directory, "/data/cut"}, {first_seq, last_seq, page.next});
+      auto next = read_tail({node_.disk, node_.options.directory, "/data/cut"},
+                            {first_seq, last_seq, page.next, kMarker});
       if (!next) return "error";
       page = std::move(*next);
       for (const TailRun& run : page.runs) {
-        if (run.searched) text += "? ";
         for (BytesView bytes = run.records; !bytes.empty();) {
           const ScanResult found = scan_record(bytes);
           if (found.outcome != Scan::record) return "invalid";
@@ -39,12 +46,14 @@ class Tail : public ::testing::Test {
           text += std::to_string(found.record.seq) + " ";
           bytes.remove_prefix(found.bytes);
         }
+        if (run.ends_unreadable) text += "? ";
       }
     }
     return text;
   }
 
   CompactionNode node_;
+  Bytes note_;
   std::uint64_t written_ = 0, pages_ = 0;
 };
 
@@ -69,20 +78,73 @@ TEST_F(Tail, AFlippedBitCostsAtMostItsRecord) {
       all[second + bit / 8] = static_cast<char>(all[second + bit / 8] ^ (1 << bit % 8));
     };
     node_.disk.damage(file(), flip);
-    EXPECT_EQ(read(2, 3), bit < 32 ? "m2 p2 m3 p3 " : "p2 m3 p3 ") << bit;
+    EXPECT_EQ(read(2, 3), "p2 m3 p3 ") << bit;
     node_.disk.damage(file(), flip);
   }
 }
 
-TEST_F(Tail, MarksWhatMayBeInsideAPayloadAndAnUnreadableEnd) {
+// The last forged record claims that entry 2 had been synced, and the first is below the checkpoint.
+TEST_F(Tail, BehindAnOverwrittenRangeItFindsEveryRecordAndNoneThatAPayloadImitates) {
   Bytes forged;
-  append_record(forged, {.kind = RecordKind::entry, .seq = 2, .body = {}}, "forged");
+  for (const Stamp stamp : {Stamp{}, Stamp{1, kMarker ^ 1}})
+    for (const std::uint64_t seq : {1U, 9U})
+      append_record(forged, {.kind = RecordKind::entry, .seq = seq, .count = 1, .body = {}, .stamp = stamp},
+                    "x");
   write("a");
+  node_.durable.durable_index = 1;
   const std::size_t second = write(forged);
-  node_.flip(file(), node_.bytes_of(file()).size() - 1);
-  EXPECT_EQ(read(2, 2), "m2 ? ");
+  ASSERT_NE(node_.bytes_of(file()).find(forged), Bytes::npos);
   node_.disk.damage(file(), [&](Bytes& all) { all.replace(second, 16, 16, '\0'); });
-  EXPECT_EQ(read(2, 2), "? p2 ? ");
+  EXPECT_EQ(read(1, 9), "m1 p1 p2 ");
+  EntryIndex synced{9};
+  node_.options.before_cut = [&](const TailCut& cut) {
+    synced = cut.synced;
+    return Status();
+  };
+  node_.must_open();
+  EXPECT_EQ(synced.value, 1U);
+  EXPECT_EQ(read(2, 0), "b1 p2 ");
+}
+
+TEST_F(Tail, AWrongLengthHidesNoLaterRecord) {
+  write("a");
+  const std::size_t second = write("b");
+  const std::size_t third = write("c");
+  node_.disk.damage(
+      file(), [&](Bytes& all) { store_le(&all[second], static_cast<std::uint32_t>(third - second + 60)); });
+  EXPECT_EQ(read(2, 3), "p2 m3 p3 ");
+}
+
+TEST_F(Tail, MarksAnUnreadableEnd) {
+  write("a");
+  node_.flip(file(), node_.bytes_of(file()).size() - 1);
+  EXPECT_EQ(read(1, 1), "m1 ? ");
+}
+
+TEST_F(Tail, ACutKeepsALastRecordWhoseBodyEndsWithZeros) {
+  write("a");
+  note_ = Bytes(10'000, '\0');
+  node_.flip(file(), write("b") + 60);
+  node_.must_open();
+  EXPECT_EQ(read(2, 0), "b1 p2 ");
+}
+
+TEST_F(Tail, AStampIsNoPartOfTheMessages) {
+  write("a");
+  EXPECT_EQ(node_.texts({5}, {1}), std::vector<std::string>{"a"});
+  const AppendInfo append = node_.logs->locate({5}, {1}, 0, 1)->front();
+  EXPECT_EQ(node_.logs->raw_bytes_of({5}, {1}, append).value(),
+            node_.logs->hashes_at({5}, {1}, 0)->value().raw_bytes);
+}
+
+TEST_F(Tail, NoCutIsRemovedWhileAllAreNeeded) {
+  node_.options.keeps_all_cuts = true;
+  write("a");
+  for (int i = 0; i < 20; ++i, --written_) {
+    node_.flip(file(), write("b") + 60);
+    node_.must_open();
+  }
+  EXPECT_EQ(node_.disk.list("/data/cut")->size(), 20U);
 }
 
 TEST_F(Tail, ContinuesOnTheNextPage) {
@@ -126,10 +188,9 @@ TEST_F(Tail, WhatTheDiskRepeatedlyFailsToReadIsDamage) {
   node_.disk.crash();
 }
 
-TEST_F(Tail, SyncedEntriesAreNotCutUnlessTheyCanBeKept) {
+TEST_F(Tail, RecordsAreNotCutUnlessTheyCanBeKept) {
   write("a");
-  const std::size_t second = write("b");
-  write(Bytes(400, 'c'));
+  const std::size_t second = write(Bytes(400, 'b'));
   node_.flip(file(), second + 60);
   const Bytes before = node_.bytes_of(file());
   node_.disk.set_free_bytes(200);

@@ -40,19 +40,19 @@ bool is_recoverable(const Error& error) {
   return error.code == Errc::full || error.code == Errc::busy;
 }
 
-std::size_t record_bytes(const MessageToWrite& message) {
-  return kRecordFixedBytes + message.hashes.size() + message.payload.size();
+std::size_t record_bytes(const EntryToWrite& entry, const MessageToWrite& message) {
+  return kRecordFixedBytes + message.hashes.size() + message.payload.size() + entry.stamp.bytes();
 }
 
 // Returns the room that the entry needs in each log, or nothing if the entry is small.
 std::map<LogId, std::size_t> large_writes(const EntryToWrite& entry) {
   std::size_t total = 0;
-  for (const auto& message : entry.messages) total += record_bytes(message);
+  for (const auto& message : entry.messages) total += record_bytes(entry, message);
   std::map<LogId, std::size_t> bytes;
   if (total <= kBufferKeptBytes) return bytes;
   for (const LogId log : entry.touched) bytes[log] = 2 * kRecordFixedBytes;  // fits a stub
   bytes[entry.touched.front()] += entry.entry.size();
-  for (const auto& message : entry.messages) bytes[message.log] += record_bytes(message);
+  for (const auto& message : entry.messages) bytes[message.log] += record_bytes(entry, message);
   return bytes;
 }
 
@@ -135,15 +135,15 @@ Status QueueLogsImpl::check_group(std::span<const EntryToWrite> group) const {
     INVARIANT(!entry.touched.empty(), "entry {} touches no log", index);
     INVARIANT(std::ranges::adjacent_find(entry.touched, std::greater_equal{}) == entry.touched.end(),
               "entry {}: touched logs do not ascend", index);
-    if (kRecordLengthMin + entry.entry.size() > kRecordBytesMax)
+    if (kRecordLengthMin + entry.entry.size() + entry.stamp.bytes() > kRecordBytesMax)
       return too_long(entry.index, "entry", entry.entry.size());
     for (const auto& message : entry.messages) {
       INVARIANT(std::ranges::binary_search(entry.touched, message.log),
                 "entry {}: log {} is not in its touched list", index, message.log.value);
       INVARIANT(AppendIds{message.hashes}.has_count(message.count), "entry {}: {} bytes of hashes for {}",
                 index, message.hashes.size(), message.count);
-      if (record_bytes(message) - sizeof(std::uint32_t) > kRecordBytesMax)
-        return too_long(entry.index, "message", record_bytes(message));
+      if (record_bytes(entry, message) - sizeof(std::uint32_t) > kRecordBytesMax)
+        return too_long(entry.index, "message", record_bytes(entry, message));
     }
   }
   return {};
@@ -209,8 +209,9 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
                       .count = message.count,
                       .created_at = message.created_at,
                       .body = {},
-                      .batch = AppendIds{message.hashes}.is_batch()};
-  batch.index.push_back(index_record_of(record, batch.bytes.size(), record_bytes(message)));
+                      .batch = AppendIds{message.hashes}.is_batch(),
+ .stamp = entry.stamp};
+  batch.index.push_back(index_record_of(record, batch.bytes.size(), record_bytes(entry, message)));
   append_record(batch.bytes, record, message.hashes, message.payload);
 }
 
@@ -237,7 +238,8 @@ void QueueLogsImpl::encode(const EntryToWrite& entry) {
                 .base_offset = entry.term,
                 .count = 0,
                 .created_at = entry.now_us,
-                .body = {}};
+                .body = {},
+                .stamp = entry.stamp};
   encode_part(entry.touched.front(), record, entry.entry);
   if (entry.touched.size() == 1) return;
   const bool copies = shared_->options.entry_copies;

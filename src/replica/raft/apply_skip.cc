@@ -68,11 +68,29 @@ Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::
   return Error{Errc::corrupt, fmt::format("{} is damaged or does not match the log", path)};
 }
 
+// Advances `stamp` from that of an entry to that of the next.
+void pass_entry(qlog::Stamp& stamp, std::uint64_t term, BytesView entry) {
+  stamp.previous_term = term;
+  if (const auto bytes = machine::membership_in(entry))
+    stamp.marker = decode_membership(*bytes).value_or(Membership{}).marker;
+}
+
 // Can be repeated after a crash at any step, because the journal is removed last.
-Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, qlog::QueueLogs& logs) {
+Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, const store::View& store,
+                      qlog::QueueLogs& logs) {
+  qlog::Stamp stamp{applied_term_at(store, checkpoint_of(logs.recovery())),
+                    checkpoint_membership(store).marker};
+  auto replayed = logs.replay([&](const qlog::RecoveredEntry& kept) {
+    if (kept.index < suffix.front()->index) pass_entry(stamp, kept.term, kept.entry);
+    return Status();
+  });
+  if (!replayed) return replayed;
   if (auto truncated = logs.truncate(suffix.front()->index); !truncated) return truncated;
   std::vector<qlog::EntryToWrite> group;
-  for (const EntryPtr& entry : suffix) group.push_back(entry->to_write());
+  for (const EntryPtr& entry : suffix) {
+    group.push_back(entry->to_write(stamp));
+    pass_entry(stamp, entry->term, entry->entry);
+  }
   const auto written = logs.write_group(group);
   if (!written) return written.error();
   if (auto synced = logs.sync(*written); !synced) return synced;
@@ -198,7 +216,7 @@ Result<LogRewritten> skip_entries(RaftDirectory directory, const store::View& st
   if (suffix && suffix->empty()) suffix = begin_skip(directory, store, logs);
   if (!suffix) return std::move(suffix).error();
   if (suffix->empty()) return LogRewritten::no;
-  if (auto rewritten = rewrite_suffix(directory, *suffix, logs); !rewritten)
+  if (auto rewritten = rewrite_suffix(directory, *suffix, store, logs); !rewritten)
     return std::move(rewritten).error();
   return LogRewritten::yes;
 }

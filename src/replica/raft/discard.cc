@@ -46,7 +46,7 @@ Status discard_if_requested(RaftDirectory directory, Random& random) {
   if (!*requested) return {};
   auto state = claim_directory(directory, HasData::yes, random);
   if (!state) return std::move(state).error();
-  state->directory_id = random.next() | 1;
+  state->directory_id = random.secret() | 1;
   state->hard = {state->hard.term, state->hard.vote, {}};
   Status done = remove_data(disk, directory.path);
   if (done) done = save_state(disk, directory.path, *state);

@@ -277,7 +277,10 @@ void RaftNode::on_durable(std::uint64_t number) {
 
 void RaftNode::found_cluster() {
   auto membership = discovery_.take_founding_membership();
-  if (!membership || !save({std::max<std::uint64_t>(state_.hard.term, 1), state_.hard.vote, {}})) return;
+  if (!membership) return;
+  // Nothing is acknowledged in term 1, so a torn first entry leaves no doubt.
+  const Doubt doubt = state_.hard.doubt.term > 1 ? state_.hard.doubt : Doubt{};
+  if (!save({std::max<std::uint64_t>(state_.hard.term, 1), state_.hard.vote, {}, doubt})) return;
   founding_ = std::move(membership);
   log_.write(0, {make_membership_entry(*founding_, 1, context_.thread.clock().wall_us())});
 }
@@ -285,7 +288,7 @@ void RaftNode::found_cluster() {
 void RaftNode::on_founded() {
   const Membership membership = *std::exchange(founding_, std::nullopt);
   const EntryIndex first = membership.index;
-  if (!save({state_.hard.term, state_.hard.vote, first})) return fail(*save_error_);
+  if (!save({state_.hard.term, state_.hard.vote, first, state_.hard.doubt})) return fail(*save_error_);
   context_.consensus = make_consensus({state_.hard, first, first, first, {{first, 1}}, membership, {}});
   discovery_.founded();
   on_membership(membership);

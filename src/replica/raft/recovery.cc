@@ -117,7 +117,8 @@ Membership sole_voter_membership(const RaftSettings& settings, const NodeState& 
     self.raft_address = peer->raft_address;
     self.http_address = peer->http_address;
   }
-  Membership next{EntryIndex{log.last.value + 1}, before.cluster_id, before.data_version, {self}};
+  Membership next{
+      EntryIndex{log.last.value + 1}, before.cluster_id, before.data_version, {self}, before.marker};
   next.cluster_id = xxh3_64(encode_membership(next), state.hard.term) | 1;
   return next;
 }
@@ -131,10 +132,11 @@ std::string describe_loss(const RaftDirectory& directory, const RecoveredRaft& r
   if (doubt.term == 0) return text;
   TailPool cut(directory.settings.self, kept + 1, 0);
   for (qlog::TailPage page{{}, true, {{.cut = 1, .log = {}}}}; page.more;) {
-    auto next = TailReader{directory.disk, directory.path}.read({0, {kept + 1, 0, page.next}}, 1);
+    auto next = TailReader{directory.disk, directory.path}.read(
+        {0, {kept + 1, 0, page.next, latest_membership(raft.log).marker}}, 1);
     if (!next) break;
     page = std::move(next->page);
-    cut.add(directory.settings.self, 1, page);
+    cut.add(directory.settings.self, page);
   }
   const std::uint64_t last = std::max(cut.last_cut_index(), doubt.synced.value);
   return text +
@@ -166,7 +168,7 @@ Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueL
   const auto entry = make_membership_entry(sole_voter_membership(directory.settings, raft.state, raft.log),
                                            raft.state.hard.term, clock.wall_us());
   if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved) return saved;
-  const qlog::EntryToWrite record = entry->to_write();
+  const qlog::EntryToWrite record = entry->to_write({raft.log.terms.back().term, before.marker});
   const auto written = logs.write_group({&record, 1});
   if (!written) return written.error();
   if (auto synced = logs.sync(*written); !synced) return synced;
@@ -195,7 +197,7 @@ Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_da
                     "QUEEN_RAFT_REPLICATOR=local, and convert it with a backup and a restore; if it was a "
                     "member that has lost the file, replace the node",
                     directory.path)};
-  const NodeState state{self, random.next() | 1, {}};
+  const NodeState state{self, random.secret() | 1, {}};
   Status created = directory.disk.make_dirs(directory.path + "/raft");
   if (created) created = directory.disk.sync_dir(directory.path);
   if (created) created = save_state(directory.disk, directory.path, state);
@@ -220,9 +222,11 @@ qlog::Options member_log_options(const RaftDirectory& directory, NodeState& stat
   const std::size_t voters = membership.members.empty() ? settings.peers.size() : membership.voters();
   options.may_cut_synced = voters > 1 || settings.force_recover;
   // Before its first checkpoint a node cannot tell the data version.
-  const bool repairs_tail = membership.members.empty() || membership.data_version >= kTailRepairDataVersion;
+  const bool repairs_tail = membership.members.empty() || membership.marker != 0;
   if (voters > 1 && !settings.force_recover && repairs_tail)
     options.checkpoint_term = applied_term_at(store, machine::applied_index(store));
+  options.keeps_all_cuts = state.hard.doubt.term != 0;
+  options.marker = membership.marker;
   options.before_cut = [&directory, &state](const qlog::TailCut& cut) {
     return record_doubt(directory, state, cut.synced < cut.first ? EntryIndex{} : cut.synced);
   };

@@ -59,8 +59,8 @@ std::vector<PeerMessage::Body> samples() {
       Trouble{true, false},
       RecordRequest{0x1D, LogId{4}, 7, 9},
       RecordResponse{0x1D, 7, EntryIndex{12}, {"records", true, 8}},
-      TailRequest{0x1D, {7, 9, {{2, LogId{4}, 3}, 61}}},
-      TailResponse{0x1D, 0x7E, {{{{2, LogId{4}, 3}, true, "records"}}, true, {{2, LogId{4}, 3}, 61}}, 5}};
+      TailRequest{0x1D, {7, 9, {{2, LogId{4}, 3}, 61}, 5}},
+      TailResponse{0x1D, 0x7E, {{{{2, LogId{4}, 3}, true, "records"}}, true, {{2, LogId{4}, 3}, 61}}}};
 }
 
 Bytes encode(PeerMessage::Body body) {

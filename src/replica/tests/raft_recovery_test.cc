@@ -60,13 +60,14 @@ TEST(RaftRecovery, RequiresACopyOfACutOnlyAtADataVersionThatRepairsFromIt) {
   const RaftSettings settings;
   const RaftDirectory directory{disk, "/data", settings, Logger(null_log(), "test")};
   NodeState state{NodeId{1}, 7, {}};
-  for (const std::uint32_t version : {12U, 13U}) {
+  for (const std::uint32_t version : {12U, 14U}) {
     store::Store store;
     store.put(store::Keyspace::meta, store::kMetaMembership,
-              encode_membership({{1}, 1, version, {{{1}, true, "", "", 7}, {{2}, true, "", "", 8}}}));
+              encode_membership({{1}, 1, version, {{{1}, true, "", "", 7}, {{2}, true, "", "", 8}}, 9}));
     const qlog::Options options = member_log_options(directory, state, store, {});
     EXPECT_TRUE(options.may_cut_synced);
-    EXPECT_EQ(options.checkpoint_term.has_value(), version == 13);
+    EXPECT_EQ(options.checkpoint_term.has_value(), version == 14);
+    EXPECT_EQ(options.marker, version == 14 ? 9U : 0U);
   }
 }
 

@@ -26,46 +26,54 @@ Bytes push_at(std::uint64_t index) {
   return machine::encode_entry({1000, 6, 1, {{Uuid{}, 0, 1}}, {append}});
 }
 
-Bytes part_of(qlog::RecordKind kind, std::uint64_t index, std::uint64_t term, std::uint64_t copies,
+constexpr std::uint64_t kMarker = 77;
+
+Bytes part_of(qlog::RecordKind kind, EntryId id, std::uint64_t previous_term, std::uint64_t copies,
               const Bytes& body) {
   Bytes out;
-  qlog::append_record(out, {.kind = kind, .seq = index, .pid = copies, .base_offset = term, .body = {}},
+  qlog::append_record(out,
+                      {.kind = kind,
+                       .seq = id.index,
+                       .pid = copies,
+                       .base_offset = id.term,
+                       .body = {},
+                       .stamp = {previous_term, kMarker}},
                       body);
   return out;
 }
 Bytes part(std::uint64_t index, std::uint64_t term, std::uint64_t copies = 1) {
-  return part_of(qlog::RecordKind::entry, index, term, copies, push_at(index));
+  return part_of(qlog::RecordKind::entry, {term, index}, term, copies, push_at(index));
 }
 Bytes stub(std::uint64_t index, std::uint64_t term) {
-  return part_of(qlog::RecordKind::entry_stub, index, term, 2, qlog::encode_stub_body(push_at(index)));
+  return part_of(qlog::RecordKind::entry_stub, {term, index}, term, 2,
+                 qlog::encode_stub_body(push_at(index)));
 }
-Bytes blank(std::uint64_t index, std::uint64_t term) {
-  return part_of(qlog::RecordKind::entry, index, term, 1, machine::encode_blank_entry());
+Bytes blank(std::uint64_t index, std::uint64_t term, std::uint64_t previous_term = 1) {
+  return part_of(qlog::RecordKind::entry, {term, index}, previous_term, 1, machine::encode_blank_entry());
 }
-Bytes message(std::uint64_t index, BytesView payload = "x") {
+Bytes message(std::uint64_t index, std::uint64_t term = 1, BytesView payload = "x") {
   Bytes out;
-  qlog::append_record(out, {.seq = index, .pid = 5, .base_offset = index, .count = 1, .body = {}}, kHash,
-                      payload);
+  qlog::append_record(
+      out, {.seq = index, .pid = 5, .base_offset = index, .count = 1, .body = {}, .stamp = {term, kMarker}},
+      kHash, payload);
   return out;
 }
 Bytes entry(std::uint64_t index, std::uint64_t term) {
-  return message(index) + part(index, term);
+  return message(index, term) + part(index, term);
 }
 
 class TailPoolTest : public ::testing::Test {
  protected:
-  // Begins cut 1 of `node`, after entry 4 of term 1.
+  static constexpr EntryId kLast{1, 4};
+  // Begins cut 1 of `node`, after kLast.
   void cut(std::uint64_t node, const Bytes& records) {
-    pool_.add({node}, 1, {{{{1, {}, 0}, false, stub(4, 1)}}});
+    pool_.add({node}, {{{{1, {}, 0}, false, stub(4, 1)}}});
     add(node, records);
   }
   void add(std::uint64_t node, const Bytes& records, std::uint64_t log = 0) {
-    pool_.add({node}, 1, {{{{1, {log}, 1}, false, records}}});
+    pool_.add({node}, {{{{1, {log}, 1}, false, records}}});
   }
-  void add_searched(std::uint64_t node, const Bytes& records) {
-    pool_.add({node}, 1, {{{{1, {}, 1}, true, records}}});
-  }
-  std::vector<EntryPtr> restored() const { return pool_.entries_after({1, 4}, pool_.newest_own()); }
+  std::vector<EntryPtr> restored() const { return pool_.entries_after(kLast, pool_.newest_own(kLast)); }
 
   TailPool pool_{NodeId{1}, 5, UINT64_MAX};
 };
@@ -73,7 +81,7 @@ class TailPoolTest : public ::testing::Test {
 TEST_F(TailPoolTest, TakesEachRecordFromANodeThatHasIt) {
   cut(1, part(5, 1) + message(6) + entry(7, 1));
   EXPECT_TRUE(restored().empty());
-  cut(2, message(5, "five"));
+  cut(2, message(5, 1, "five"));
   ASSERT_EQ(restored().size(), 1U);
   EXPECT_EQ(restored()[0]->messages.at(0).payload, "five");
   cut(3, part(6, 1));
@@ -84,32 +92,39 @@ TEST_F(TailPoolTest, IgnoresAnotherEntryAtTheSameIndex) {
   cut(1, blank(5, 2) + part(6, 2));
   cut(2, entry(5, 1) + entry(6, 1));
   EXPECT_EQ(restored().size(), 1U);
-  EXPECT_TRUE(pool_.entries_after({1, 5}, pool_.newest()).empty());
+  EXPECT_TRUE(pool_.entries_after({1, 5}, {2, 6}).empty());
+  EXPECT_EQ(pool_.newest({1, 5}), (EntryId{1, 6}));
 }
 
-TEST_F(TailPoolTest, TheLastEntryOfATermNeedsProofIfATermMayLieBetween) {
-  cut(1, blank(6, 3));
+// No node has two records of different terms, nor one next to the base of its cut.
+TEST_F(TailPoolTest, RestoresElectionsOfWhichNoNodeHasBothSides) {
+  cut(1, part(7, 3));
+  cut(2, entry(5, 1) + message(7, 1, "overwritten"));
+  cut(3, blank(6, 3));
+  cut(4, message(7, 3, "acknowledged"));
+  cut(5, blank(8, 9, 3));
+  const auto entries = pool_.entries_after(kLast, pool_.newest(kLast));
+  ASSERT_EQ(entries.size(), 4U);
+  EXPECT_EQ(entries[2]->messages.at(0).payload, "acknowledged");
+  EXPECT_EQ(entries[3]->term, 9U);
+  EXPECT_EQ(pool_.own_term_at(5), 1U);
+  EXPECT_EQ(pool_.own_term_at(6), 3U);
+}
+
+TEST_F(TailPoolTest, AFirstEntryContinuesOnlyTheTermThatItNames) {
+  cut(1, blank(6, 3, 2));
   cut(2, entry(5, 1));
   EXPECT_TRUE(restored().empty());
-  cut(3, part(5, 1) + blank(6, 3));
-  EXPECT_EQ(restored().size(), 2U);
-}
-
-TEST_F(TailPoolTest, ATermEndsWhereTheNextOneBegins) {
-  cut(1, blank(6, 2));
-  cut(2, entry(5, 1) + entry(6, 1));
+  cut(3, blank(5, 2));
   ASSERT_EQ(restored().size(), 2U);
-  EXPECT_EQ(restored()[1]->term, 2U);
-  EXPECT_EQ(pool_.term_at(5, pool_.newest_own()), 1U);
+  EXPECT_EQ(restored()[0]->term, 2U);
 }
 
-TEST_F(TailPoolTest, ANodeThatKnewNoLaterTermHasNoEntryOfOne) {
-  cut(1, entry(5, 1) + part(6, 1));
-  const qlog::TailPage only_message{{{{1, {}, 0}, false, stub(4, 1)}, {{1, {}, 1}, false, message(6)}}};
-  pool_.add({2}, 1, only_message, 2);
+TEST_F(TailPoolTest, ATermWithoutItsFirstEntryHidesNoEarlierOne) {
+  cut(1, part(5, 1) + entry(8, 2));
+  cut(2, message(5) + entry(6, 1));
   EXPECT_EQ(restored().size(), 1U);
-  pool_.add({3}, 1, only_message, 1);
-  EXPECT_EQ(restored().size(), 2U);
+  EXPECT_EQ(pool_.newest(kLast), (EntryId{1, 6}));
 }
 
 TEST_F(TailPoolTest, AnEntryNeedsAllItsLogs) {
@@ -121,49 +136,33 @@ TEST_F(TailPoolTest, AnEntryNeedsAllItsLogs) {
   EXPECT_FALSE(pool_.proven_end(1));  // log 9 has lost its end, and with it perhaps further entries
 }
 
-TEST_F(TailPoolTest, RecordsFoundByASearchCountOnceAnUnpredictablePartConfirmsThem) {
-  cut(1, entry(5, 1));
-  add_searched(1, part(5, 1) + entry(6, 1) + entry(7, 1));
-  cut(2, entry(5, 1));
-  EXPECT_EQ(restored().size(), 1U);
-  add(2, entry(6, 1));
-  EXPECT_EQ(restored().size(), 3U);
-}
-
 TEST_F(TailPoolTest, ProvesTheEndOnlyOfACutThatIsRestoredAndEndsIntact) {
   cut(1, part(5, 1) + entry(6, 1));
   EXPECT_FALSE(pool_.proven_end(1));
   cut(2, entry(5, 1));
   EXPECT_EQ(pool_.proven_end(1), (EntryId{1, 6}));
-  add_searched(1, "");
+  pool_.add({1}, {{{{1, {}, 1}, true, ""}}});
   EXPECT_FALSE(pool_.proven_end(1));
-}
-
-TEST_F(TailPoolTest, NeitherABlankEntryNorAPartOfAnotherLogConfirmsASearch) {
-  cut(1, entry(5, 1));
-  add_searched(1, stub(6, 1) + blank(7, 2) + entry(8, 2));
-  cut(2, entry(5, 1) + blank(7, 2));
-  add(2, part(6, 1, 2), 9);
-  EXPECT_EQ(pool_.newest_own(), (EntryId{1, 5}));
 }
 
 TEST_F(TailPoolTest, RejectsAnEntryThatTheLogsCouldNotHold) {
   Bytes records;
-  qlog::append_record(records, {.seq = 5, .pid = 5, .base_offset = 5, .count = 0, .body = {}}, "x");
+  qlog::append_record(
+      records, {.seq = 5, .pid = 5, .base_offset = 5, .count = 0, .body = {}, .stamp = {1, kMarker}}, "x");
   cut(1, records + part(5, 1));
   EXPECT_TRUE(restored().empty());
 }
 
 TEST(TailPoolWindow, HoldsRecordsWithinItsBudgetAndKnowsTheTermsBeyond) {
   TailPool pool(NodeId{1}, 5, 35'000);
-  pool.add({1}, 1, {{{{1, {}, 0}, false, stub(4, 1)}}});
+  pool.add({1}, {{{{1, {}, 0}, false, stub(4, 1)}}});
   for (std::uint64_t index = 5; index < 100; ++index)
-    pool.add({1}, 1, {{{{1, {}, 1}, false, message(index, Bytes(10'000, 'x')) + part(index, 1)}}});
-  pool.add({1}, 1, {{{{1, {}, 1}, false, blank(100, 3) + message(101)}}});
+    pool.add({1}, {{{{1, {}, 1}, false, message(index, 1, Bytes(10'000, 'x')) + part(index, 1)}}});
+  pool.add({1}, {{{{1, {}, 1}, false, blank(100, 3) + message(101, 3)}}});
   EXPECT_EQ(pool.window_end(), 7U);
-  EXPECT_EQ(pool.newest_own(), (EntryId{3, 101}));
+  EXPECT_EQ(pool.newest_own({1, 4}), (EntryId{3, 101}));
   EXPECT_EQ(pool.last_cut_index(), 101U);
-  EXPECT_EQ(pool.entries_after({1, 4}, pool.newest_own()).size(), 3U);
+  EXPECT_EQ(pool.entries_after({1, 4}, {3, 101}).size(), 3U);
   EXPECT_FALSE(pool.proven_end(1));
 }
 
@@ -172,7 +171,7 @@ class TailRepairTest : public RaftContextFixture {
  protected:
   TailRepairTest() {
     const EntryIndex last{4};
-    Membership membership{last, 1, kTailRepairDataVersion, {}};
+    Membership membership{last, 1, machine::kDataVersion, {}, kMarker};
     for (const std::uint64_t id : {1U, 2U, 3U}) membership.members.push_back({{id}, true, "", "", id});
     restart_with({{4, {}, last, doubt_}, last, last, last, {{last, 1}}, membership, {}});
     peers_.emplace(context_);
@@ -219,16 +218,28 @@ TEST_F(TailRepairTest, RestoresItsLastCutAndNotAnOverwrittenOneOfAHigherTerm) {
   EXPECT_EQ(context_.consensus->term_at({6}), 1U);
 }
 
-TEST_F(TailRepairTest, ContinuesWithAnEarlierCutOnlyAfterTheNewestLog) {
+TEST_F(TailRepairTest, ContinuesWithAnEarlierCutOnlyOnceAllHaveResponded) {
   cut(1, stub(4, 1), entry(5, 1) + entry(6, 1));
   cut(2, stub(4, 1), entry(5, 1));
-  run({{2, blank(9, 4)}});
+  run({{2, blank(9, 4, 3)}});
   EXPECT_EQ(last().value, 5U);
   EXPECT_EQ(repair_->progress(),
             "this node is repairing the end of its log, and waits for the records of node 3");
-  run({{2, blank(9, 4)}, {3, ""}});
+  run({{2, blank(9, 4, 3)}, {3, ""}});
   EXPECT_EQ(last().value, 6U);
   EXPECT_EQ(repair_->progress(), std::nullopt);
+}
+
+TEST_F(TailRepairTest, TakesNothingThatAPayloadImitatesBehindAnOverwrittenRange) {
+  qlog::Record imitation{
+      .seq = 5, .pid = 5, .base_offset = 5, .count = 1, .body = {}, .stamp = {1, kMarker + 1}};
+  Bytes forged;
+  qlog::append_record(forged, imitation, kHash, "forged");
+  cut(1, stub(4, 1), message(5, 1, forged).replace(0, 16, 16, '\0') + part(5, 1) + entry(6, 1));
+  run({{2, ""}});
+  EXPECT_EQ(last().value, 4U);
+  run({{3, message(5, 1, forged)}});
+  EXPECT_EQ(last().value, 6U);
 }
 
 TEST_F(TailRepairTest, RestoresATailThatDoesNotFitInMemoryInSeveralRounds) {

@@ -7,12 +7,15 @@ import pathlib
 import random
 import shutil
 import subprocess
+import time
 
 import pytest
 
+import qlog_file
 from campaign.host import Host, build_library
 from campaign.runner import wait_for_lake
 from cluster import Cluster, Node
+from erasures import erase, files_of, populate, wait_erasure
 from harness import QUEENCTL
 from lake_check import check_lake
 from ledger import SHORT_DEADLINES, Ledger, elect, try_push, wait_log, wait_problem
@@ -169,6 +172,60 @@ def test_damaged_tails_are_repaired_from_each_other(make_cluster, damaged):
     ledger.push(cluster[1], 2)
     ledger.check(cluster)
     assert [node.snapshots_loaded for node in cluster] == [0, 0, 0]
+
+
+def test_a_last_write_is_restored_from_behind_overwritten_ranges_although_two_nodes_lack_the_first_entry(make_cluster):
+    cluster, ledger = cluster_with_damaged_tails(make_cluster, [])
+    for node, name in zip(cluster, ["q-1", "q-3", "q-7"]):
+        path = file_of_message(node, name)
+        [record] = [record for record in qlog_file.records(path) if payload_of(name) in record.body]
+        qlog_file.write_over(path, record.position, bytes(record.length))
+    for node in (cluster[1], cluster[2]):
+        qlog_file.flip(node.directory / "qlog/q0/r00000001.qlog", 100)
+        flip_message(node, "q-8")
+    cluster.start()
+    ledger.check(cluster)
+    assert [node.snapshots_loaded for node in cluster] == [0, 0, 0]
+
+
+@pytest.mark.full
+def test_an_erasure_leaves_the_cuts_until_the_doubt_has_ended(make_cluster, work):
+    cluster = make_cluster(**NO_CHECKPOINTS).start()
+    node = cluster[1]
+    populate(cluster.leader(), "cust-7")
+    cluster.wait_applied()
+    node.kill9()
+    [path] = [path for path in node.directory.glob("qlog/*/*.qlog") if any(record.kind == qlog_file.MESSAGE for record in qlog_file.records(path))]
+    qlog_file.flip(path, qlog_file.records(path)[0].position + 12)
+    node.start()
+    shutil.copytree(node.directory / "cut", work / "cut")
+    for each in cluster:
+        each.terminate()
+        each.settings["QUEEN_RAFT_DURABLE_EVERY_MS"] = "100"
+    cluster.start()
+    erase(node, "cust-7")
+    wait_erasure(node, "cust-7")
+    assert files_of(node, "cust-7") == []
+
+    def start_alone_before_the_last_steps(torn: bytes) -> None:
+        for each in cluster:
+            each.kill9()
+        shutil.copytree(work / "cut", node.directory / "cut", dirs_exist_ok=True)
+        (node.directory / "store/PURGED").unlink()
+        with max(node.directory.glob("qlog/q0/*.qlog"), key=lambda path: (qlog_file.first_seq(path) != qlog_file.UNUSED, path)).open("ab") as file:
+            file.write(torn)
+        assert files_of(node, "cust-7") != []
+        node.spawn()
+
+    start_alone_before_the_last_steps(b"")
+    wait_until(lambda: (node.directory / "store/PURGED").exists(), explain=node.log_tail)
+    start_alone_before_the_last_steps(b"a torn write")
+    wait_problem(node, "log_in_doubt")
+    time.sleep(3)
+    assert files_of(node, "cust-7") != [] and not (node.directory / "store/PURGED").exists()
+    cluster.start()
+    wait_until(lambda: (node.directory / "store/PURGED").exists(), explain=node.log_tail)
+    assert files_of(node, "cust-7") == []
 
 
 @pytest.mark.full

@@ -11,6 +11,7 @@ FIXED = struct.Struct("<QQQIqB")  # seq, pid, base_offset, count, created_at, ki
 MAGIC = b"QNQLOG1\0"
 UNUSED = 0xFFFFFFFFFFFFFFFF
 MESSAGE, ENTRY, STUB = 0, 2, 3
+STAMPED, STAMP_BYTES = 0x20, 16
 
 
 @dataclass(frozen=True)
@@ -24,9 +25,11 @@ class Record:
     body: bytes
     position: int = -1
     length: int = 0
+    stamp: bytes = b""
 
     def encode(self) -> bytes:
-        covered = FIXED.pack(self.seq, self.pid, self.base_offset, self.count, self.created_at, self.kind) + self.body
+        kind = self.kind | (STAMPED if self.stamp else 0)
+        covered = FIXED.pack(self.seq, self.pid, self.base_offset, self.count, self.created_at, kind) + self.body + self.stamp
         return struct.pack("<IQ", 8 + len(covered), xxhash.xxh3_64_intdigest(covered)) + covered
 
     def stub_of(self) -> "Record":
@@ -53,7 +56,9 @@ def records(path: pathlib.Path) -> list[Record]:
             break
         check, covered = data[at + 4:at + 12], data[at + 12:at + 4 + length]
         assert struct.unpack("<Q", check)[0] == xxhash.xxh3_64_intdigest(covered), f"{path} byte {at}"
-        found.append(Record(*FIXED.unpack_from(covered), covered[FIXED.size:], at, 4 + length))
+        *fields, kind = FIXED.unpack_from(covered)
+        end = len(covered) - (STAMP_BYTES if kind & STAMPED else 0)
+        found.append(Record(*fields, kind & ~STAMPED, covered[FIXED.size:end], at, 4 + length, covered[end:]))
         at += 4 + length
     return found
 

@@ -69,6 +69,11 @@ const Membership& LogIndex::last_membership() const {
   return unapplied_.empty() ? membership_ : unapplied_.back();
 }
 
+qlog::Stamp LogIndex::stamp_at(EntryIndex index) const {
+  const auto later = std::ranges::lower_bound(unapplied_, index, {}, &Membership::index);
+  return {term_at({index.value - 1}), (later == unapplied_.begin() ? membership_ : *std::prev(later)).marker};
+}
+
 void LogIndex::append(std::uint64_t term, const Membership* membership) {
   ++last_.value;
   if (terms_.empty() || terms_.back().term != term) terms_.push_back({last_, term});
@@ -218,6 +223,7 @@ std::optional<RaftCore::Ready> RaftCore::take_ready() {
   for (EntryPtr& entry : ready.entries) {
     ++index.value;
     if (entry == nullptr) entry = host_.make_blank(index, log_.term_at(index));
+    entry->stamp = log_.stamp_at(index);
   }
   return ready;
 }

@@ -33,6 +33,8 @@ class LogIndex {
   // Returns the index of the first membership entry above applied(), or 0 if there is none.
   EntryIndex next_membership() const;
   const Membership& last_membership() const;  // applied or not
+  // Returns the stamp for the records of an entry above applied().
+  qlog::Stamp stamp_at(EntryIndex index) const;
 
   // Adds an entry after last(). `membership` is null unless it is a membership entry.
   void append(std::uint64_t term, const Membership* membership);

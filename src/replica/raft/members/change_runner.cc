@@ -244,6 +244,8 @@ void ChangeRunner::raise_data_version() {
   if (version <= context_.membership().data_version) return;
   Membership next = context_.membership();
   next.data_version = version;
+  if (version >= machine::kKafkaStorageVersion && next.marker == 0)
+    next.marker = qlog::marker_from(context_.random.secret());
   propose(std::move(next));
 }
 

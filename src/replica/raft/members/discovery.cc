@@ -33,7 +33,10 @@ Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlo
     : context_(context) {
   if (!context.membership().members.empty()) return;
   // Founders are in term 1 until their first entry is durable. A later term was seen in an existing cluster.
-  if (context.settings.join || context.consensus->status().term > 1) {
+  // If recovery has cut that entry, the node gets it again as a late founder does, and can then repair its
+  // tail.
+  if (const auto status = context.consensus->status();
+      context.settings.join || (status.term > 1 && !status.in_doubt)) {
     context.log.info("this fresh node joins an existing cluster");
     return;
   }
@@ -111,7 +114,11 @@ Membership Discovery::founding_membership() const {
     out.members.push_back({peer.id, true, peer.raft_address, peer.http_address, founder.directory_id});
     out.data_version = std::min(out.data_version, founder.data_version_max);
   }
-  out.cluster_id = xxh3_64(encode_membership(out)) | 1;
+  const Bytes bytes = encode_membership(out);
+  out.cluster_id = xxh3_64(bytes) | 1;
+  // Clients see the cluster id. It cannot reveal several directory ids, but it might reveal a single one.
+  if (out.data_version >= machine::kKafkaStorageVersion)
+    out.marker = qlog::marker_from(out.members.size() == 1 ? context_.random.secret() : xxh3_64(bytes, 1));
   return out;
 }
 

@@ -99,9 +99,8 @@ struct TailResponse {
   std::uint64_t id = 0;
   std::uint64_t version = 0;  // not 0; changes when the sender restarts or writes entries
   qlog::TailPage page;
-  std::uint64_t doubt_term = 0;  // the sender's; unless it is 0, no entry of its cuts has a later term
 };
-BOOST_DESCRIBE_STRUCT(TailResponse, (), (id, version, page, doubt_term))
+BOOST_DESCRIBE_STRUCT(TailResponse, (), (id, version, page))
 
 // How far a node has got in shutting down.
 enum class Phase : std::uint8_t {

@@ -23,8 +23,14 @@ std::uint64_t TailRepair::on_asked() {
   return version_;
 }
 
+// Without a marker the records have no stamps, and a member may not know the messages of a repair.
 bool TailRepair::is_enabled() const {
-  return context_.consensus->last_membership().data_version >= kTailRepairDataVersion;
+  return context_.consensus->last_membership().marker != 0;
+}
+
+EntryId TailRepair::last_entry() const {
+  const EntryIndex last = context_.consensus->status().last;
+  return {context_.consensus->term_at(last), last.value};
 }
 
 bool TailRepair::writing() const {
@@ -106,7 +112,9 @@ bool TailRepair::download_from(NodeId member) {
   download.repeat_us = context_.now_us() + context_.settings.election_us / 4;
   const bool own = member == context_.self();
   const std::uint64_t last_seq = std::max(round_->first_seq, own ? 0 : round_->pool.last_cut_index());
-  const TailRequest request{download.id, {round_->first_seq, last_seq, download.from}};
+  const TailRequest request{
+      download.id,
+      {round_->first_seq, last_seq, download.from, context_.consensus->last_membership().marker}};
   if (own) {
     read_own(request);
   } else {
@@ -130,12 +138,12 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
   if (!round_ || !round_->downloads.contains(from)) return;
   Download& download = round_->downloads.at(from);
   if (download.id == 0 || download.id != response.id) return;
-  // Pages of different versions may be of different logs, so the download starts again.
+  // Records may have moved between two versions, so the download starts again.
   if (download.version != 0 && download.version != response.version) {
     download = {};
     return;
   }
-  round_->pool.add(from, response.version, response.page, response.doubt_term);
+  round_->pool.add(from, response.page);
   round_->unused_records = true;
   round_->patient_until_us = context_.now_us() + context_.settings.election_us / 4;
   download = {.version = response.version, .from = response.page.next, .done = !response.page.more};
@@ -147,29 +155,25 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
 void TailRepair::restore(const Doubt& doubt, bool all_responded) {
   const TailPool& pool = round_->pool;
   if (doubt.term != 0) {
-    append(pool.newest_own());
-    if (const std::uint64_t term = pool.term_at(doubt.synced.value, pool.longest_own()))
-      tail_.synced_term = term;
+    append(pool.newest_own(last_entry()));
+    if (const std::uint64_t term = pool.own_term_at(doubt.synced.value)) tail_.synced_term = term;
     const auto end = parts_.cut ? pool.proven_end(parts_.cut->number) : std::nullopt;
     if (end && end->index >= parts_.cut->last.value) {
       tail_.end = EntryIndex{end->index};
       tail_.end_term = end->term;
     }
   }
-  if (!all_responded) return;
-  append(pool.newest());
-  if (doubt.term != 0) append(pool.longest_own());
+  if (all_responded) append(pool.newest(last_entry()));
 }
 
 void TailRepair::append(EntryId goal) {
-  Consensus& consensus = *context_.consensus;
-  const EntryIndex last = consensus.status().last;
-  auto entries = round_->pool.entries_after({consensus.term_at(last), last.value}, goal);
+  const EntryId last = last_entry();
+  auto entries = round_->pool.entries_after(last, goal);
   if (entries.empty()) return;
   const EntryId end{entries.back()->term, entries.back()->index.value};
-  if (!consensus.restore(std::move(entries))) return;
+  if (!context_.consensus->restore(std::move(entries))) return;
   restored_ = end;
-  context_.log.warn("log_tail_repaired", {{"first_index", last.value + 1}, {"last_index", end.index}});
+  context_.log.warn("log_tail_repaired", {{"first_index", last.index + 1}, {"last_index", end.index}});
 }
 
 void TailRepair::report(const Doubt& doubt) {

@@ -63,6 +63,7 @@ class TailRepair {
     std::int64_t patient_until_us = 0;  // then it does what it can without the silent members
   };
   bool is_enabled() const;
+  EntryId last_entry() const;
   void advance(const Doubt& doubt);
   bool download_from(NodeId member);
   void read_own(const TailRequest& request);
