@@ -83,6 +83,8 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes);
 HistoryPlan make_cluster_plan(std::uint64_t seed);
 // A cluster whose nodes all crash and have damage after their checkpoints.
 HistoryPlan make_tails_plan(std::uint64_t seed);
+// Sometimes adds that to the plan of a cluster, unless it has other faults in which nodes lose data.
+void draw_damaged_tails(std::uint64_t seed, HistoryPlan& plan);
 
 // Parts of both kinds of plan.
 broker::Settings broker_settings(Rng& rng);

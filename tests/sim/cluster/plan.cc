@@ -368,7 +368,25 @@ void draw_damaged_tails(Rng& rng, HistoryPlan& plan, Kind kind, std::int64_t at_
   plan.active_us = std::max(plan.active_us, at_us + fault.us + 600 * kMsUs);
 }
 
+// It limits the records that one round of a repair holds. A round for each entry would take too long.
+void enlarge_entry_cache(HistoryPlan& plan) {
+  std::uint64_t& bytes = plan.node.broker.raft->cache_bytes_max;
+  bytes = std::max<std::uint64_t>(16 * bytes, 256 << 10);
+}
+
 }  // namespace
+
+void draw_damaged_tails(std::uint64_t seed, HistoryPlan& plan) {
+  Rng rng(seed, "damaged tails");
+  const auto loses_data = [](const ClusterFault& fault) {
+    return fault.kind == Kind::disk_full || fault.kind >= Kind::upgrade ||
+           (fault.kind >= Kind::small_volume && fault.kind <= Kind::lost_tail);
+  };
+  if (!rng.chance(50) || std::ranges::any_of(plan.cluster->faults, loses_data)) return;
+  plan.node.broker.scrub_bytes_per_second = 1ULL << 20;
+  enlarge_entry_cache(plan);
+  draw_damaged_tails(rng, plan, Kind::damaged_tails, rng.between(450 * kMsUs, plan.active_us));
+}
 
 HistoryPlan make_tails_plan(std::uint64_t seed) {
   Rng rng(seed, "tails");
@@ -379,9 +397,7 @@ HistoryPlan make_tails_plan(std::uint64_t seed) {
   if (!out.cluster->counters) add_busy_counters(out);
   expect_damage(rng, out);
   out.node.broker.durable_every_us = rng.pick({300 * kMsUs, kSecondUs, 5 * kSecondUs});
-  // It limits the records that one round of a repair holds. A round for each entry would take too long.
-  out.node.broker.raft->cache_bytes_max =
-      std::max<std::uint64_t>(16 * out.node.broker.raft->cache_bytes_max, 256 << 10);
+  enlarge_entry_cache(out);
   const std::int64_t at_us = rng.between(450 * kMsUs, std::min(out.active_us, 1500 * kMsUs));
   const Kind kind = rng.chance(8) ? Kind::lost_record : Kind::damaged_tails;
   draw_damaged_tails(rng, out, kind, at_us);

@@ -177,10 +177,11 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
     if (rng.chance(45) || (mirrored.empty() && !story.steps.empty())) mirrored.push_back(queue.name);
   if (mirrored.empty()) plan.lake.sink.reset();
 
+  if (plan.cluster) draw_damaged_tails(seed, plan);
   mixed.disks_return = disks_return(plan);
   mixed.disks_rot =
       plan.cluster && std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {
-        return fault.kind >= ClusterFault::Kind::rot && fault.kind <= ClusterFault::Kind::lost_tail;
+        return fault.kind >= ClusterFault::Kind::rot && fault.kind <= ClusterFault::Kind::damaged_tails;
       });
   plan.mixed = std::move(mixed);
   return plan;
