@@ -99,8 +99,9 @@ void append_record(Bytes& to, const Record& record, BytesView body_front, BytesV
   store_le(fixed + 28, record.base_offset);
   store_le(fixed + 36, record.count);
   store_le(fixed + 40, record.created_at);
-  fixed[48] = static_cast<char>(static_cast<std::uint8_t>(record.kind) |
-                                (record.compressed ? kCompressedBit : 0) | (record.batch ? kBatchBit : 0) | (record.stamp.marker != 0 ? kStampedBit : 0));
+  fixed[48] =
+      static_cast<char>(static_cast<std::uint8_t>(record.kind) | (record.compressed ? kCompressedBit : 0) |
+                        (record.batch ? kBatchBit : 0) | (record.stamp.marker != 0 ? kStampedBit : 0));
   to.append(fixed, sizeof fixed);
   to.append(body_front);
   to.append(body_back);

@@ -210,7 +210,7 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
                       .created_at = message.created_at,
                       .body = {},
                       .batch = AppendIds{message.hashes}.is_batch(),
- .stamp = entry.stamp};
+                      .stamp = entry.stamp};
   batch.index.push_back(index_record_of(record, batch.bytes.size(), record_bytes(entry, message)));
   append_record(batch.bytes, record, message.hashes, message.payload);
 }
