@@ -13,8 +13,10 @@ import tempfile
 import pytest
 import requests
 from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 from cluster import Cluster
+from compacted import read_to_end, set_configs
 from harness import ROOT, new_session
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg
 from kafka_support import AGAINST_APACHE, Kafka, application, bootstrap_of, class_path, java, kafka_env
@@ -83,6 +85,32 @@ def test_a_streams_count_is_exact_across_kills_of_the_leader_and_the_application
         assert [int(one.value()) for one in seen if one.key() == word.encode()] == list(range(1, count + 1))
 
 
+def clean(kafka: Kafka, topic: str) -> int:
+    """Has a topic compacted. Returns how many records it has lost."""
+    set_configs(kafka, topic, {"max.compaction.lag.ms": "500"})
+    admin, removed = AdminClient(kafka.options), 0
+    for partition in admin.list_topics(topic, 60).topics[topic].partitions:
+        records = wait_until(lambda one=partition: read_to_end(kafka, topic, one), lambda found: len({one.key() for one in found}) == len(found), interval=0.5)
+        removed += records[-1].offset() + 1 - len(records) if records else 0
+    return removed
+
+
+def test_streams_restores_a_deleted_state_directory_from_a_cleaned_changelog(queen_kafka, tmp_path):
+    topic = queen_kafka.topic()
+    for life, rounds in ((1, 3), (2, 1)):
+        queen_kafka.produce(topic, [{"key": f"key-{n}", "value": "1"} for n in range(1000)] * rounds)
+        with application(tmp_path, pathlib.Path(__file__).with_name("applications") / "Restart.java",
+                         queen_kafka.bootstrap, topic, tmp_path / f"state{life}", 1000 * rounds) as log:
+            wait_until(lambda: log().endswith("\nclosed\n"), seconds=180, interval=0.2, explain=log)
+        lines = (tmp_path / "java.log").read_text().splitlines()
+        (tmp_path / "java.log").unlink()
+        if life == 1:
+            admin = AdminClient(queen_kafka.options)
+            [changelog] = [name for name in admin.list_topics(timeout=60).topics if name.endswith("-changelog")]
+            assert clean(queen_kafka, changelog) == 2000
+    assert [line for line in lines if line.startswith(("restored", "counted"))] == ["restored 1000"] + ["counted 4"] * 1000
+
+
 def test_flink_aborts_and_resumes_its_pooled_transactions(kafka, tmp_path):
     topic = kafka.topic()
     subprocess.run(["javac", "-proc:none", "-cp", class_path(["flink"]), "-d", tmp_path, pathlib.Path(__file__).with_name("flink") / "Numbers.java"], check=True)
@@ -136,6 +164,14 @@ def connect_worker(kafka: Kafka, url: str, directory: pathlib.Path):
     return application(directory, "org.apache.kafka.connect.cli.ConnectDistributed", path)
 
 
+def put_connector(url: str, port: int, batch: int = 10) -> bool:
+    with contextlib.suppress(requests.ConnectionError):
+        return new_session().put(f"{url}/connectors/shop/config", timeout=120, json={
+            "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
+            "database.hostname": "127.0.0.1", "database.port": port, "database.user": "postgres", "database.dbname": "postgres",
+            "exactly.once.support": "required", "tombstones.on.delete": False, "max.batch.size": batch}).ok
+
+
 def change_of(event) -> tuple:
     change = json.loads(event)
     return change["op"], (change["after"] or change["before"])["id"], (change["after"] or {}).get("total")
@@ -147,15 +183,8 @@ def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postg
     expected, seen = [("r", n, 0) for n in range(100)], []
     kafka.topic(name=CHANGES)
 
-    def add_connector() -> bool:
-        with contextlib.suppress(requests.ConnectionError):
-            return new_session().put(f"{url}/connectors/shop/config", timeout=120, json={
-                "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
-                "database.hostname": "127.0.0.1", "database.port": port, "database.user": "postgres", "database.dbname": "postgres",
-                "exactly.once.support": "required", "tombstones.on.delete": False, "max.batch.size": 10}).ok
-
     with connect_worker(kafka, url, tmp_path) as log, kafka.consumer() as consumer:
-        wait_until(add_connector, seconds=180, interval=1, explain=log)
+        wait_until(lambda: put_connector(url, port), seconds=180, interval=1, explain=log)
         consumer.assign([TopicPartition(CHANGES, 0, 0)])
         read_until(consumer, seen, lambda: len(seen) >= len(expected), log)
         for first in (1000, 2000):
@@ -173,3 +202,29 @@ def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postg
         rows = wait_until(lambda one=reader: one.rows(CHANGES, ["offset", "_key", "payload"]) if one.tables() else [],
                           lambda found: len(found) >= len(seen), interval=1)
         assert rows == [(one.offset(), one.key(), one.value().decode()) for one in seen]
+
+
+def test_connect_restarts_from_cleaned_topics(queen_kafka, postgres, tmp_path):
+    kafka, (port, sql), url = queen_kafka, postgres, f"http://127.0.0.1:{free_port()}"
+    sql("CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders VALUES (0, 0)")
+    kafka.topic(name=CHANGES)
+    seen = []
+
+    def insert(number: int, log) -> None:
+        sql(f"INSERT INTO orders VALUES ({number}, 1)")
+        read_until(consumer, seen, lambda: change_of(seen[-1].value())[1] == number, log)
+
+    with kafka.consumer() as consumer:
+        consumer.assign([TopicPartition(CHANGES, 0, 0)])
+        with connect_worker(kafka, url, tmp_path) as log:
+            wait_until(lambda: put_connector(url, port), seconds=180, interval=1, explain=log)
+            read_until(consumer, seen, lambda: seen, log)
+            insert(1, log)
+            wait_until(lambda: put_connector(url, port, batch=11), seconds=180, interval=1, explain=log)
+            insert(2, log)
+            insert(3, log)
+        assert all([clean(kafka, f"connect-{part}") > 0 for part in ("config", "offset", "status")])
+        with connect_worker(kafka, url, tmp_path) as log:
+            insert(4, log)
+            assert new_session().get(f"{url}/connectors/shop/config", timeout=60).json()["max.batch.size"] == "11"
+    assert [change_of(one.value()) for one in seen] == [("r", 0, 0)] + [("c", number, 1) for number in range(1, 5)]
