@@ -12,7 +12,7 @@ namespace {
 
 using CleanerStep = machine::CleanCommand::Step;
 
-// A search for due partitions is followed by a pause of this many times its duration.
+// A search for due partitions is followed by a pause of this many times its processor time.
 constexpr std::int64_t kCleanerRestFactor = 50;
 constexpr std::int64_t kCleanerRetryIntervals = 30;  // after an error
 
@@ -46,10 +46,12 @@ Task<void> LogCleaner::run(Job& job) {
   for (std::int64_t search_at_us = node_.clock.mono_us() + settings.interval_us, step_at_us = 0;;) {
     const bool idle = term.passes.empty() && term.waiting.empty();
     co_await job.rest_until(idle ? search_at_us : step_at_us);
-    if (const std::int64_t began_us = node_.clock.mono_us(); began_us >= search_at_us) {
+    if (node_.clock.mono_us() >= search_at_us) {
+      const std::int64_t cpu_us = node_.clock.thread_cpu_us();
       find_due(term);
-      const std::int64_t now_us = node_.clock.mono_us();
-      search_at_us = now_us + std::max(settings.interval_us, kCleanerRestFactor * (now_us - began_us));
+      search_at_us =
+          node_.clock.mono_us() +
+          std::max(settings.interval_us, kCleanerRestFactor * (node_.clock.thread_cpu_us() - cpu_us));
     }
     if (term.passes.size() < kPassesMax) begin_pass(job, term);
     if (term.passes.empty()) continue;
@@ -165,9 +167,9 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   }
   // The old base stays until the new one is complete, and a full volume would fail the writes of clients too.
   // An abandoned pass must be replaced in any case.
-  const std::int64_t bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
-  if (const auto volume = node_.disk.volume(node_.settings.directory);
-      volume && std::cmp_less(volume->free_bytes, bytes))
+  const std::int64_t raw_bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
+  const std::uint64_t bytes = std::min(static_cast<std::uint64_t>(raw_bytes), node_.logs.bytes_on_disk());
+  if (const auto volume = node_.disk.volume(node_.settings.directory); volume && volume->free_bytes < bytes)
     return Error{Errc::full, fmt::format("a pass needs up to {} bytes of disk, and {} are free", bytes,
                                          volume->free_bytes)};
   return job;
