@@ -15,6 +15,7 @@ from cluster import Cluster
 from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
+from test_kafka_transactions import begin
 from waiting import wait_until
 
 VALUES = [None, b"", b"null", b' {"a": 1}\n', b"\x00\xff", b"\x02", b'"' + b"x" * 300_000 + b'"']
@@ -96,6 +97,20 @@ def test_an_encrypted_queue_stores_no_plaintext(make_broker):
         assert server.produce(topic, [{"value": f"{topic}-value", "key": f"{topic}-key"}]) == [0]
     assert server.read("secret", 1)[0].value() == b"secret-value"
     assert [bool(broker.files_with("qlog", text)) for text in ("open-value", "secret-value", "secret-key")] == [True, False, False]
+
+
+@pytest.mark.full
+def test_a_transaction_spreads_records_without_a_key_and_the_table_has_no_key_for_them(make_broker, bucket):
+    settings = bucket.settings("*", **ICEBERG)
+    broker = make_broker(**kafka_env(**settings)).start()
+    kafka = Kafka(bootstrap_of(broker))
+    producer = begin(kafka, kafka.topic(name="jobs", config={"queen.partitioning": "key"}), options={"linger.ms": 10_000})
+    for number in range(70):
+        producer.produce("jobs", str(number))
+    producer.commit_transaction(60)
+    wait_committed(broker, "jobs", 70)
+    rows = DuckDb(broker.url(""), settings).rows("jobs", ["partition", "_key"])
+    assert len(rows) == 70 and {tuple(row) for row in rows} == {(f"queen-keyless:{number}", None) for number in range(64)}
 
 
 def test_the_table_has_the_bytes_of_every_value(make_broker, bucket):
