@@ -100,7 +100,7 @@ def dead_letters(kafka: Kafka, topic: str) -> list[str]:
     return [one["errorMessage"] for one in kafka.queen.get("/api/v1/dlq", queue=topic).json()["messages"]]
 
 
-@pytest.mark.parametrize("options, limit", [pytest.param({}, 5, marks=pytest.mark.full), ({"maxDeliveries": 2}, 2)])
+@pytest.mark.parametrize("options, limit", [({}, 5), ({"maxDeliveries": 2}, 2)])
 def test_a_record_that_consumers_close_on_becomes_a_dead_letter_at_the_limit(queen_kafka, options, limit):
     topic, got = keyed_topic(queen_kafka, "a0 a1", **options), []
     for _ in range(limit + 1):
