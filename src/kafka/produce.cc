@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <list>
+#include <memory_resource>
 
 #include "api/names.h"
 #include "base/hash.h"
@@ -381,7 +382,8 @@ class ProduceJob {
   const bool has_stored_batches_ =
       !call_.state().require_data_version("a stored batch", machine::kKafkaStorageVersion);
   compression::Decompressor decompressor_;
-  std::list<DecodedBatch> batches_;                                // their items refer to them
+  std::pmr::monotonic_buffer_resource batch_memory_{16 * sizeof(DecodedBatch)};
+  std::pmr::list<DecodedBatch> batches_{&batch_memory_};           // their items refer to them
   std::vector<std::pair<ProduceResult*, std::size_t>> submitted_;  // with the numbers of their records
 };
 

@@ -1,5 +1,6 @@
 // Applies the effects for Kafka topics, producers and their transactions.
 #include "machine/apply/run_effect.h"
+#include "store/schema/scratch.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -8,10 +9,15 @@ namespace {
 template <class Key, class Row>
 Result<std::optional<Row>> replace_expiring(const EffectContext& context, const store::Table<Key, Row>& table,
                                             const Key& name, const std::optional<Row>& row) {
-  const store::KeyOf<Key> key(name);
+  const store::KeyOf<Key> key(store::scratch_key(name));
   auto old = table.try_get(context.view, key);
   if (!old) return old;
-  context.set(table, key, row);
+  if (!row)
+    table.erase(context.view, key);
+  else if constexpr (std::is_same_v<Row, store::SequenceRow>)
+    context.put(table.keyspace, key.bytes(), store::scratch_row(*row));
+  else
+    context.put(table, key, *row);
   if (*old && row && (*old)->expires_at == row->expires_at) return old;
   if (*old) store::kProducerExpiry.erase(context.view, {table.keyspace, (*old)->expires_at, key.bytes()});
   if (row) context.put(store::kProducerExpiry, {table.keyspace, row->expires_at, key.bytes()}, {});
@@ -38,7 +44,7 @@ Status run(const EffectContext& context, const TimeRangeSet& effect) {
   const auto& index = store::kTimeIndex;
   index.each(context.view, index.prefix(pid), index.key(pid, range.first + 1), visit);
   index.erase_all(context.view, replaced);
-  context.put(index, {pid, range.first}, range);
+  context.put(index.keyspace, index.key(pid, range.first), store::scratch_row(range));
   return {};
 }
 

@@ -7,6 +7,7 @@
 
 #include "machine/plan/producers.h"
 #include "machine/plan/tentative_cycle.h"
+#include "store/schema/scratch.h"
 
 namespace queen::machine {
 namespace detail {
@@ -24,7 +25,7 @@ class SequenceCheck {
         batch_(batch),
         key_{tenant, batch.producer.id, batch.topic, batch.partition},
         last_(sequence_after(batch.sequence, records - 1)),
-        row_(store::kSequences.get(cycle.view, key_)) {}
+        row_(store::kSequences.get(cycle.view, store::scratch_key(key_))) {}
 
   // Returns the outcome of a batch that must not be stored: an error, or the offset of its first copy.
   std::optional<KafkaOutcome> refusal() const {

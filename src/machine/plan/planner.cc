@@ -40,6 +40,9 @@ std::size_t expected_effects(std::span<const Command* const> commands) {
     count += push != nullptr ? push->batches.size() : 1;
     if (const auto* pop = std::get_if<PopCommand>(&command->body)) count += pop->partitions_max;
     if (const auto* ack = std::get_if<AckCommand>(&command->body)) count += ack->items.size();
+    // Beside its appends, a batch has a sequence and a range of record times.
+    if (const auto* produce = std::get_if<ProduceCommand>(&command->body))
+      for (const ProduceBatch& batch : produce->batches) count += batch.push.batches.size() + 2;
   }
   return std::min(count, kExpectedMax);
 }
