@@ -131,7 +131,9 @@ def test_streams_restores_nothing_after_a_clean_restart(kafka, tmp_path):
         lines = (tmp_path / "java.log").read_text().splitlines()
         (tmp_path / "java.log").unlink()
         assert [line for line in lines if line.startswith(("restored", "counted"))] == ["restored 0"] + [f"counted {life}"] * 1000
-        assert [line for line in lines if " WARN " in line or " ERROR " in line] == []
+        # The main thread warns of settings, such as a state directory that is temporary.
+        warnings = [line for line in lines if " ERROR " in line or (" WARN " in line and not line.startswith("[main]"))]
+        assert not warnings, "\n".join(warnings[:10])
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
+import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.processor.StateRestoreListener;
 
 /**
@@ -15,7 +16,7 @@ public class Restart {
   public static void main(String[] args) throws InterruptedException {
     var left = new CountDownLatch(Integer.parseInt(args[3]));
     var builder = new StreamsBuilder();
-    builder.<String, String>stream(args[1]).groupByKey().count().toStream().foreach((key, count) -> {
+    builder.<String, String>stream(args[1]).groupByKey().count(Materialized.as("counts")).toStream().foreach((key, count) -> {
       System.out.println("counted " + count);
       left.countDown();
     });
