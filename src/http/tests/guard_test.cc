@@ -202,7 +202,7 @@ TEST(CallbackResponder, RunsFiltersAndReportsADroppedRequest) {
   {
     Responder responder = Responder::to_callback([&](Response response) { received = std::move(response); });
     responder.add_filter(appending("|filtered"));
-    EXPECT_TRUE(responder.reserve({}, 1ULL << 40));
+    EXPECT_TRUE(responder.reserve({}, 1ULL << 40, 0));
     responder.on_disconnect([] { FAIL(); });
   }
   EXPECT_EQ(received.status, 500);

@@ -64,7 +64,8 @@ def test_a_produce_of_tiny_zstd_batches_is_rejected_and_stores_nothing(node):
     assert [result["base_offset"] for result in topic["partition_responses"]] == list(range(1000))
 
 
-@pytest.mark.parametrize("batches, megabytes, stored", [(16, 1, range(3, 16)), (1, 3, [1]), (1, 7, [1]), (1, 16, [0])])
+@pytest.mark.parametrize("batches, megabytes, stored", [(16, 1, range(3, 16)), (1, 3, [1]),
+                                                        pytest.param(1, 7, [1], marks=pytest.mark.full), pytest.param(1, 16, [0], marks=pytest.mark.full)])
 def test_a_produce_stores_only_the_batches_whose_copies_fit(node, batches, megabytes, stored):
     """The values compress just enough to be stored that way, which takes the most copies."""
     builder = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 30)
