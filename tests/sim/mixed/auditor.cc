@@ -1,8 +1,10 @@
 #include "sim/mixed/auditor.h"
 
+#include "base/varint.h"
 #include "broker/query/browse/dead_letters.h"
 #include "iceberg/file_names.h"
 #include "iceberg/table_metadata.h"
+#include "sim/workloads/kafka_client.h"
 
 namespace queen::sim {
 namespace {
@@ -17,6 +19,29 @@ void each_receipt(const NodeState& state, const auto& visit) {
   for (const auto& [name, queue] : state.queues)
     for (const auto& [partition, now] : queue.partitions)
       if (now.erasure && now.erasure->completed_at != 0) visit(PartitionName{name, partition}, *now.erasure);
+}
+
+// Returns what a message adds to the size of its stored batch, or nullopt if it is not in one. The first has
+// the header too.
+std::optional<std::int64_t> bytes_in_batch(SimNode& node, const PartitionName& where, std::uint64_t offset) {
+  const broker::FetchEntry entry{.queue = where.queue,
+                                 .partition = where.partition,
+                                 .offset = offset,
+                                 .bytes_max = 1,
+                                 .stored_batches = true};
+  const auto read = node.broker().queries().fetch(std::string(kDefaultTenant), std::span(&entry, 1));
+  if (!read || read->front().messages.messages.empty()) return std::nullopt;
+  const broker::Message& stored = read->front().messages.messages.front();
+  if (stored.batch_records == 0) return std::nullopt;
+  const Bytes records = uncompressed_records(kafka::read_batch(stored.payload).value());
+  ByteReader in(records);
+  std::size_t before = 0;
+  for (std::uint64_t at = stored.offset; at <= offset; ++at) {
+    before = in.left();
+    in.take(take_varint(in) / 2);
+  }
+  return static_cast<std::int64_t>(before - in.left() +
+                                   (offset == stored.offset ? record_batch::kHeaderBytes : 0));
 }
 
 }  // namespace
@@ -37,7 +62,10 @@ Auditor::~Auditor() {
 bool Auditor::read_log(SimNode& node, const PartitionName& where) {
   const auto log = harness_.messages.read(node, where);
   if (!log) return false;
-  for (const LogRecord& record : log->records) model_.appended(where, record);
+  for (const LogRecord& record : log->records) {
+    const bool known = model_.messages(where).contains(static_cast<std::int64_t>(record.offset));
+    model_.appended(where, record, known ? std::nullopt : bytes_in_batch(node, where, record.offset));
+  }
   return true;
 }
 

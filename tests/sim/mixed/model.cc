@@ -129,7 +129,8 @@ MixedModel::Record* MixedModel::identify(const PartitionName& where, std::int64_
   return &record;
 }
 
-void MixedModel::appended(const PartitionName& where, const LogRecord& record) {
+void MixedModel::appended(const PartitionName& where, const LogRecord& record,
+                          std::optional<std::int64_t> bytes_in_batch) {
   const auto offset = static_cast<std::int64_t>(record.offset);
   const Record* sent = identify(where, offset, record.payload);
   if (sent == nullptr || messages(where).contains(offset)) return;
@@ -140,8 +141,9 @@ void MixedModel::appended(const PartitionName& where, const LogRecord& record) {
   qlog::MessageFrame frame;
   frame.transaction_id = record.transaction_id;
   frame.payload = stored;
-  partitions_.at(where).messages[offset] = {static_cast<std::size_t>(sent - records_.data()), record.ts_us,
-                                            static_cast<std::int64_t>(qlog::encoded_bytes(frame))};
+  partitions_.at(where).messages[offset] = {
+      static_cast<std::size_t>(sent - records_.data()), record.ts_us,
+      bytes_in_batch.value_or(static_cast<std::int64_t>(qlog::encoded_bytes(frame)))};
   harness_->trace.note("model", "{} is {}", name_of(where, offset), sent->id);
   count(MixedEvent::stored);
   if (record.encrypted) count(MixedEvent::stored_encrypted);

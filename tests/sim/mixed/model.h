@@ -52,8 +52,8 @@ class MixedModel {
   struct Message {
     std::size_t record = 0;
     std::int64_t ts_us = 0;
-    std::int64_t frame_bytes = 0;
-    bool copied = false;  // into a dead letter, which has the time of the failure instead
+    std::int64_t frame_bytes = 0;  // or its part of a stored batch
+    bool copied = false;           // into a dead letter, which has the time of the failure instead
   };
   // A message that was removed before any node could read it is missing.
   using Messages = std::map<std::int64_t, Message>;
@@ -80,7 +80,8 @@ class MixedModel {
   std::size_t requests() const { return requests_.size(); }
 
   // Call this with each new record of a log, before advance().
-  void appended(const PartitionName& where, const LogRecord& record);
+  void appended(const PartitionName& where, const LogRecord& record,
+                std::optional<std::int64_t> bytes_in_batch = {});
   // Checks the change from state() to `next`.
   void advance(NodeState next);
   const NodeState& state() const { return state_; }
