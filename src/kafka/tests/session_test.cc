@@ -237,7 +237,7 @@ TEST_F(KafkaSession, ARequestReadsEachPartitionOnce) {
   EXPECT_EQ(node_.call(request).responses.at(1).partitions.at(0).error_code, Code::invalid_request);
   const auto listed =
       node_.call(ListOffsetsRequest{.topics = {{"t", {{.timestamp = -3}, {.timestamp = -3}}}}});
-  EXPECT_EQ(listed.topics.at(0).partitions.at(0).offset, 1);
+  EXPECT_EQ(listed.topics.at(0).partitions.at(0).offset, 0);  // the first of two with the same time
   EXPECT_EQ(listed.topics.at(0).partitions.at(1).error_code, Code::invalid_request);
 }
 

@@ -70,6 +70,8 @@ class Budget : public ::testing::Test {
 
 TEST_F(Budget, EveryRowOfATenantIsChargedToItUntilItIsPurged) {
   ASSERT_EQ(code_of(kv(KvKind::put, "of the operator"), kTenant), ErrorCode::none);
+  // The first push to a numbered partition sets a flag, which is the operator's.
+  ASSERT_EQ(code_of(push_to(1), kTenant), ErrorCode::none);
   const std::int64_t others = node.store.memory_of(kTenant);
   TraceCommand trace{std::nullopt, "m", {}};
   trace.row.event_type = "info";

@@ -118,6 +118,7 @@ class TenantPurgeTest : public ::testing::Test {
     node_.one<TimersOutcome>(TimersCommand{{timer}}, tenant);
     trace(tenant, pid);
     trace(tenant, std::nullopt);
+    node_.one<PushOutcome>(PushCommand{{batch_of("numbered", "0", {"a"})}}, tenant);
     stage(tenant);
     stream(tenant, pid);
     node_.one<EraseOutcome>(EraseCommand{"q", "erased"}, tenant);
@@ -157,7 +158,7 @@ TEST_F(TenantPurgeTest, RestoresEveryKeyspaceToItsStateBeforeTheTenantExisted) {
   const TenantPurgeOutcome outcome = purge();
 
   EXPECT_TRUE(outcome.found);
-  EXPECT_EQ(outcome.partitions, 1U);
+  EXPECT_EQ(outcome.partitions, 2U);
   for (const auto& [keyspace, rows] : rows_by_keyspace(node_.store))
     EXPECT_EQ(rows, before.at(keyspace)) << store::name_of(keyspace);
   EXPECT_FALSE(purge().found);
