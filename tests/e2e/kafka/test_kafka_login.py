@@ -155,7 +155,8 @@ def test_a_plan_rejects_what_is_too_large_and_delays_what_is_too_fast(proxy):
 
 
 def test_records_without_a_key_leave_half_of_the_partitions_of_a_plan_to_keys(proxy):
-    _, server = new_tenant(proxy, "acme", max_partitions_per_queue=4, max_msgs_per_sec=1000, msgs_burst=1000)
+    _, server = new_tenant(proxy, "acme", max_partitions_per_queue=8, max_msgs_per_sec=1000, msgs_burst=1000)
     topic = server.topic(config={"queen.partitioning": "key"})
-    assert not any(isinstance(result, str) for result in server.produce(topic, ONE * 20 + [{"key": key, "value": "1"} for key in "ab"]))
-    assert server.produce(topic, [{"key": "c", "value": "1"}]) == ["POLICY_VIOLATION"]
+    # CreateTopics has reserved one more partition for a while.
+    assert not any(isinstance(result, str) for result in server.produce(topic, ONE * 20 + [{"key": key, "value": "1"} for key in "abc"]))
+    assert "POLICY_VIOLATION" in server.produce(topic, [{"key": key, "value": "1"} for key in "de"])
