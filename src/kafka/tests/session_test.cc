@@ -103,7 +103,7 @@ TEST_F(KafkaSession, AResponseThatCanNeverFitIsRejectedWithTheLimit) {
 // Whatever the limit, the client hears of exactly the topics that exist, or the request has had no effect.
 TEST_F(KafkaSession, NoLimitOfMemoryHidesAWrite) {
   std::set<std::string> outcomes;
-  for (std::uint64_t limit = 0; limit < 1'000'000; limit += 1000 + limit / 4) {
+  for (std::uint64_t limit = 0; limit < 2'000'000; limit += 1000 + limit / 4) {
     CreateTopicsRequest request;
     for (int i = 0; i < 100; ++i)
       request.topics.push_back(
