@@ -145,7 +145,7 @@ def test_retention_bytes_advances_the_earliest_offset(make_broker, by):
     if by == "client":
         assert alter(AdminClient(kafka.options), limited, "retention.bytes", "25000") is None
     else:
-        subprocess.check_call(java("kafka.admin.ConfigCommand", "--bootstrap-server", kafka.bootstrap, "--alter", "--topic", limited,
+        subprocess.check_call(java("org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", kafka.bootstrap, "--alter", "--topic", limited,
                                    "--add-config", "retention.bytes=25000"))
     with kafka.consumer() as consumer:
         wait_until(lambda: consumer.get_watermark_offsets(TopicPartition(limited, 0), 60), lambda found: found == (7, 10))
