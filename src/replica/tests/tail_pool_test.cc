@@ -208,12 +208,12 @@ class TailRepairTest : public RaftContextFixture {
   std::uint64_t last_id_ = 0;
 };
 
-// The leader of term 4 overwrote cut 1, and committed entry 6 with its blank entry, which is damaged in
-// cut 2.
+// The leader of term 4 overwrote cut 1, and committed entry 6 with its blank entry, of which no copy
+// is left.
 TEST_F(TailRepairTest, RestoresItsLastCutAndNotAnOverwrittenOneOfAHigherTerm) {
   cut(1, stub(4, 1), entry(5, 1) + blank(6, 3) + entry(7, 3));
   cut(2, stub(4, 1), part(5, 1) + entry(6, 1));
-  run({{2, entry(5, 1) + blank(7, 4)}, {3, ""}});
+  run({{2, entry(5, 1)}, {3, ""}});
   EXPECT_EQ(last().value, 6U);
   EXPECT_EQ(context_.consensus->term_at({6}), 1U);
 }
