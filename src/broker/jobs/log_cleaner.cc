@@ -139,10 +139,12 @@ bool LogCleaner::is_due(const CleaningJob& job) const {
   const store::Partition& partition = job.partition;
   const std::int64_t mapped = job.mapped_end - partition.log_start;
   if (mapped == 0 || job.mapped_end <= base.cleaned_end || blocks.records + mapped < 2) return false;
-  // A pass starts ahead of the deadline, to end by then.
+  // A pass starts ahead of the deadline, to end by then, and the next search may be too late for that.
   const machine::CleaningPolicy& policy = job.policy;
   const std::int64_t age_us = job.now_us - partition.oldest_live_at.value_or(job.now_us);
-  if (age_us >= policy.lag_us_max - std::min(policy.lag_us_max / 2, kMinuteUs)) return true;
+  const std::int64_t ahead_us =
+      std::min(policy.lag_us_max / 2, kMinuteUs) + node_.settings.cleaner.interval_us;
+  if (age_us >= policy.lag_us_max - ahead_us) return true;
   const double dirty = static_cast<double>(partition.retained_bytes) * static_cast<double>(mapped) /
                        static_cast<double>(partition.last_offset + 1 - partition.log_start);
   return dirty * 1e6 >=
