@@ -290,24 +290,25 @@ std::vector<kafka::AckBatch> receive_shared(const Turn& turn,
   if (data.records.empty()) return acks;
   const kafka::RecordBatch batch = kafka::read_batch(data.records).value();
   std::int64_t number = batch.base_offset;
-  const auto decoded = kafka::read_records(batch, batch.records, [&](const MessageContent& content) {
-    PartitionName where = turn.where;
-    std::int64_t offset = -1;
-    for (const MessageHeader header : content.headers) {
-      if (header.name == "queen-partition") where.partition = header.value.value();
-      if (header.name == "queen-offset") offset = std::stoll(std::string(header.value.value()));
-    }
-    const auto range = std::ranges::find_if(data.acquired_records,
-                                            [&](const auto& one) { return number <= one.last_offset; });
-    turn.client.trace().note("client", "{} acquired {} offset {}, delivery {}", turn.group, where.partition,
-                             offset, range->delivery_count);
-    turn.model().acquired(where, turn.group, offset, content.value, range->delivery_count, began_us);
-    const kafka::AckType type = turn.rng().pick({accept, release, release, reject, gap, gap});
-    turn.model().began(
-        {Request::Kind::settle, where, turn.group, offset, type == accept ? offset : offset - 1});
-    if (type != gap) acks.push_back({number, number, {static_cast<std::int8_t>(type)}});
-    ++number;
-  });
+  const auto decoded =
+      kafka::read_records(batch, uncompressed_records(batch), [&](const MessageContent& content) {
+        PartitionName where = turn.where;
+        std::int64_t offset = -1;
+        for (const MessageHeader header : content.headers) {
+          if (header.name == "queen-partition") where.partition = header.value.value();
+          if (header.name == "queen-offset") offset = std::stoll(std::string(header.value.value()));
+        }
+        const auto range = std::ranges::find_if(data.acquired_records,
+                                                [&](const auto& one) { return number <= one.last_offset; });
+        turn.client.trace().note("client", "{} acquired {} offset {}, delivery {}", turn.group,
+                                 where.partition, offset, range->delivery_count);
+        turn.model().acquired(where, turn.group, offset, content.value, range->delivery_count, began_us);
+        const kafka::AckType type = turn.rng().pick({accept, release, release, reject, gap, gap});
+        turn.model().began(
+            {Request::Kind::settle, where, turn.group, offset, type == accept ? offset : offset - 1});
+        if (type != gap) acks.push_back({number, number, {static_cast<std::int8_t>(type)}});
+        ++number;
+      });
   if (!decoded) turn.client.trace().violate("payloads are as sent", "a malformed batch in a share fetch");
   return acks;
 }
