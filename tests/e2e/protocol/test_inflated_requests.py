@@ -278,7 +278,17 @@ def repeated(path: str, field: str, element: dict, count: int) -> tuple[str, byt
     return path, f'{{"{field}":{array_of(json.dumps(element), count)}}}'.encode()
 
 
-@pytest.mark.parametrize("kind", [pytest.param("bodies", marks=pytest.mark.full), "results"])
+def test_the_results_of_a_kv_batch_stay_within_the_limit(work):
+    """With this size, a response that doubled its buffer would do so just before its end."""
+    with small_node(work / "data") as node:
+        assert node.tenants[0].post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": "x" * 60_000, "forever": True}]}).ok
+        with node.watch("push") as load:
+            assert node.tenants[0].post(*repeated("/api/v1/kv", "operations", {"op": "get", "ns": "n", "key": "k"}, 256)).ok
+        assert load.peak_mib - load.start_mib <= REQUEST_MIB_MAX
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind", ["bodies", "results"])
 def test_tenants_that_read_no_responses_fail_no_push_of_another(work, kind):
     if kind == "bodies":  # each response repeats its request
         requests = [repeated("/api/v1/ack/batch", "acknowledgments", {"transactionId": "x" * 16_000, "partitionId": "1"}, 300)] * 4
