@@ -65,7 +65,7 @@ def test_topics_configs_and_groups_move_and_consumers_continue(make_broker, tmp_
     broker = make_broker(**kafka_env()).start()
     queen = Kafka(bootstrap_of(broker), broker)
     with apache_kafka(tmp_path) as address:
-        kafka = Kafka(address)
+        kafka = Kafka(address, options={"log_level": 0})  # some clients outlive it
         admin = AdminClient(kafka.options)
         kafka.topic(3, {"retention.ms": str(3 * DAY_MS)}, "orders")
         kafka.topic(2, {"cleanup.policy": "compact", "min.compaction.lag.ms": str(2 * DAY_MS)}, "prices")
@@ -91,7 +91,7 @@ def test_topics_configs_and_groups_move_and_consumers_continue(make_broker, tmp_
                 wait_until(read, lambda found: found == expected, seconds=240, interval=1, explain=log)
 
             eventually(lambda: len(contents(queen, "orders")), 600)
-            assert configs(queen, "orders")["retention.ms"] == str(3 * DAY_MS)
+            assert [configs(queen, topic)["retention.ms"] for topic in ("orders", "plain")] == [str(3 * DAY_MS), str(7 * DAY_MS)]
             resource = ConfigResource("topic", "orders", incremental_configs=[
                 ConfigEntry("retention.ms", str(30 * DAY_MS), incremental_operation=AlterConfigOpType.SET)])
             admin.incremental_alter_configs([resource])[resource].result(60)

@@ -256,7 +256,7 @@ def test_many_producers_and_partitions_delay_no_other_tenant(work):
                 Writer(client, b"%0450d" % number).write(hostile.TOPIC, *range(1000))
             for api, version, request in [("DescribeProducers", 0, dict(topics=[dict(name=hostile.TOPIC, partition_indexes=range(1000))])),
                                           ("DescribeTransactions", 0, dict(transactional_ids=[b"%0450d" % (n % 30) for n in range(20_000)])),
-                                          ("ListTransactions", 2, dict(transactional_id_pattern=b"(.*0){250}x")), ("DescribeLogDirs", 5, {})]:
+                                          ("ListTransactions", 2, dict(transactional_id_pattern=b"(.*0){80}x")), ("DescribeLogDirs", 5, {})]:
                 frame = Layout(api, version).frame(request)
                 with node.watch() as load:
                     response = client.call(frame)

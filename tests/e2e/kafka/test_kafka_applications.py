@@ -5,14 +5,13 @@ import contextlib
 import json
 import os
 import pathlib
-import re
 import shutil
 import subprocess
 import tempfile
 
 import pytest
 import requests
-from confluent_kafka import Producer, TopicPartition
+from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from cluster import Cluster
@@ -22,6 +21,7 @@ from iceberg_readers import ICEBERG, DuckDb, PyIceberg
 from kafka_support import AGAINST_APACHE, Kafka, application, bootstrap_of, class_path, java, kafka_env
 from ports import free_port
 from requirements import require
+from test_kafka_transactions import begin
 from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.long]
@@ -113,10 +113,14 @@ def test_streams_restores_a_deleted_state_directory_from_a_cleaned_changelog(que
 
 def test_flink_aborts_and_resumes_its_pooled_transactions(kafka, tmp_path):
     topic = kafka.topic()
+    # What a task that was killed leaves behind. The job never uses this id itself.
+    lingering = begin(kafka, topic, "-1", options={"transactional.id": f"{topic}-0-99", "transaction.timeout.ms": 900_000})
     subprocess.run(["javac", "-proc:none", "-cp", class_path(["flink"]), "-d", tmp_path, pathlib.Path(__file__).with_name("flink") / "Numbers.java"], check=True)
     job = subprocess.run(java("Numbers", kafka.bootstrap, topic, tmp_path, jars=["flink"]), cwd=tmp_path, capture_output=True, text=True, timeout=400)
     assert job.returncode == 0, job.stderr[-6000:]
-    assert "Attempting to resume transaction" in job.stderr and len(re.findall("Found [1-9] open transactions", job.stderr)) == 2
+    assert "Attempting to resume transaction" in job.stderr
+    with pytest.raises(KafkaException, match="FENCED"):
+        lingering.commit_transaction(60)
     kafka.produce(topic, [{"value": "300"}])
     assert [int(record.value()) for record in kafka.read(topic, 301)] == list(range(301))
 

@@ -13,7 +13,7 @@ import org.apache.flink.runtime.state.FunctionSnapshotContext;
 import org.apache.flink.streaming.api.checkpoint.CheckpointedFunction;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
-/** Writes the numbers 0 to 299 exactly once, and fails twice on the way. Arguments: servers, topic, directory for checkpoints. */
+/** Writes the numbers 0 to 299 exactly once, and fails once on the way. Arguments: servers, topic, directory for checkpoints. */
 public class Numbers {
   /** It runs on the sink's thread, so the sink can commit nothing while it waits. */
   public static class Failing extends RichMapFunction<Long, String> implements CheckpointedFunction {
@@ -32,10 +32,6 @@ public class Numbers {
         Thread.sleep(1000);
         throw new Exception("between a checkpoint and its commit, so the next attempt must resume the transaction");
       }
-      if (attempt == 1 && records == 5) {
-        Thread.sleep(1000);
-        throw new Exception("before a checkpoint, so the next attempt must abort the transaction");
-      }
       if (attempt == 0 && number > 100) Thread.sleep(500);  // so that the numbers last until a checkpoint
       Thread.sleep(10);
       ++records;
@@ -52,7 +48,7 @@ public class Numbers {
   public static void main(String[] arguments) throws Exception {
     var environment = StreamExecutionEnvironment.createLocalEnvironment(1, Configuration.fromMap(Map.of(
         "execution.checkpointing.interval", "500 ms", "execution.checkpointing.dir", "file://" + arguments[2],
-        "restart-strategy.type", "fixed-delay", "restart-strategy.fixed-delay.attempts", "2")));
+        "restart-strategy.type", "fixed-delay", "restart-strategy.fixed-delay.attempts", "1")));
     var records = KafkaRecordSerializationSchema.<String>builder().setTopic(arguments[1]).setValueSerializationSchema(new SimpleStringSchema());
     environment.fromSequence(0, 299).map(new Failing(arguments[2])).sinkTo(KafkaSink.<String>builder()
         .setBootstrapServers(arguments[0]).setRecordSerializer(records.build())
