@@ -1,6 +1,7 @@
 // The accounts of memory, and the limits of a planning step.
 #include <gmock/gmock.h>
 
+#include "machine/model/topic.h"
 #include "machine/tests/harness.h"
 #include "support/store_digest.h"
 
@@ -70,8 +71,8 @@ class Budget : public ::testing::Test {
 
 TEST_F(Budget, EveryRowOfATenantIsChargedToItUntilItIsPurged) {
   ASSERT_EQ(code_of(kv(KvKind::put, "of the operator"), kTenant), ErrorCode::none);
-  // The first push to a numbered partition sets a flag, which is the operator's.
-  ASSERT_EQ(code_of(push_to(1), kTenant), ErrorCode::none);
+  // Otherwise the guest's first push would set this flag, which is the operator's.
+  store::kFlags.put(node.store, kTimeIndexFlag, store::encode_i64_row(node.now));
   const std::int64_t others = node.store.memory_of(kTenant);
   TraceCommand trace{std::nullopt, "m", {}};
   trace.row.event_type = "info";
