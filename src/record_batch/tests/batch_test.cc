@@ -105,7 +105,7 @@ TEST(BatchCompression, OnlyWhatEveryClientReadsIsPortable) {
   for (const auto codec : {Compression::gzip, Compression::snappy, Compression::lz4, Compression::zstd})
     EXPECT_TRUE(is_portable(codec, compress(codec, text).value()));
 
-  Bytes linked(text.size(), '\0');
+  Bytes linked(2 * text.size(), '\0');
   linked.resize(LZ4F_compressFrame(linked.data(), linked.size(), text.data(), text.size(), nullptr));
   EXPECT_FALSE(is_portable(Compression::lz4, linked));
   Bytes empty_block = compress(Compression::lz4, text).value();
