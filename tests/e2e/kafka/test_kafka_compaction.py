@@ -108,6 +108,7 @@ def test_a_group_that_pops_holds_compaction_back_and_a_new_one_is_refused(queen_
     assert broker.pop(topic, consumerGroup="late", subscriptionMode="new") is None
 
 
+@pytest.mark.full
 def test_an_encrypted_topic_is_compacted_across_a_rotation_and_waits_for_a_missing_key(make_broker):
     first, second = "ab" * 32, "cd" * 32
     kafka = start(make_broker, QUEEN_ENCRYPTION_KEY=first)
@@ -160,12 +161,13 @@ def test_after_an_erasure_during_a_pass_no_file_has_the_erased_bytes(make_broker
     send(range(2000))
     wait_until(lambda: cleaner_metric(broker, "written_bytes_total") > written + 400_000)
     passes = cleaner_metric(broker, "passes_total")
-    assert files_of(broker, "0") and broker.post(erasure_path("0"), {"wholePartition": True}).ok
+    assert files_of(broker, "0") and broker.post(erasure_path("0") + "?wholePartition=true", {}).ok
     wait_erasure(broker, "0")
     assert files_of(broker, "0") == [] and cleaner_metric(broker, "passes_total") == passes
     assert fetch(kafka, topic)["logStartOffset"] == 2010
 
 
+@pytest.mark.full
 def test_the_table_has_every_record_and_a_later_sink_says_what_it_lacks(make_broker, bucket):
     kafka = start(make_broker)
     early, broker = Updates(kafka, kafka.topic(name="early", config=PROMPT), 5), kafka.queen
