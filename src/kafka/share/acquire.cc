@@ -43,8 +43,9 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
   if (command.batch == 0) return {};
   command.subscription = share_start(call, share.group);
   const std::int32_t lock_ms = group_config_number(call, share.group, kShareLockMs);
-  const bool can_limit = !call.state().require_data_version("", machine::kKafkaStorageVersion);
-  const std::int32_t limit = can_limit ? group_config_number(call, share.group, kShareDeliveryLimit) : 0;
+  // A follower forwards the pop, and an older leader cannot decode one that has a limit or starts.
+  const bool upgraded = !call.state().require_data_version("", machine::kKafkaStorageVersion);
+  const std::int32_t limit = upgraded ? group_config_number(call, share.group, kShareDeliveryLimit) : 0;
   const broker::OffsetReads reads(call.state(), call.tenant);
   api::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};
   std::vector<Source> out;
@@ -66,7 +67,8 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
     const auto added =
         out.insert(is_new ? out.begin() : out.end(),
                    Source{command, TopicCompression::setting_of(*topic), topic->uses_append_time()});
-    if (is_new && !topic->keyed && command.subscription.mode == machine::Subscription::Mode::timestamp)
+    if (upgraded && is_new && !topic->keyed &&
+        command.subscription.mode == machine::Subscription::Mode::timestamp)
       added->partitions_to_search = topic->partitions;
   }
   const auto allowed = call.check_policy(summary);

@@ -9,6 +9,7 @@ from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer, Topi
 
 import history
 from cluster import Cluster
+from harness import BASELINE, BINARY
 from kafka_support import AGAINST_APACHE, Kafka, bootstrap_of, kafka_env
 from requirements import require
 from schemas import call, error_codes
@@ -250,6 +251,33 @@ def test_a_group_can_forbid_renewals(queen_kafka):
     for epoch, (enable, errors) in enumerate([("true", set()), ("false", {INVALID_RECORD_STATE})], 1):
         queen_kafka.configure_group(topic, {"share.renew.acknowledge.enable": enable})
         assert error_codes(ask(queen_kafka, "ShareAcknowledge", 2, **member, share_session_epoch=epoch, is_renew_ack=True, topics=renewal)) == errors
+
+
+@pytest.mark.full
+def test_a_group_starts_by_duration_on_an_upgraded_follower_of_an_older_leader(work):
+    require(not AGAINST_APACHE, "Queen, because QUEEN_TEST_KAFKA is apache")
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    with contextlib.closing(Cluster(work)) as cluster:
+        for node in cluster:
+            node.binary = BASELINE / "queen"
+            node.settings |= kafka_env()
+        leader, follower, _ = cluster.start().roles()
+        old = Kafka(bootstrap_of(leader))
+        topic = old.topic()
+        old.produce(topic, [{"value": "1"}])
+        old.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT1H"})
+        assert follower.terminate() == 0
+        follower.binary = BINARY
+        follower.start()
+        cluster.wait_applied()
+        assert cluster.leader() is leader
+
+        new = Kafka(bootstrap_of(follower))
+        topic_id = ask(new, "Metadata", 12, topics=[dict(name=topic.encode())])["topics"][0]["topic_id"]
+        fetched = ask(new, "ShareFetch", 2, group_id=topic.encode(), member_id=b"m", max_records=1, max_bytes=1000,
+                      topics=[dict(topic_id=topic_id, partitions=[{}])])
+        assert not error_codes(fetched)
+        assert len(fetched["responses"][0]["partitions"][0]["acquired_records"]) == 1
 
 
 def described(kafka: Kafka, group: str) -> dict[tuple[str, int], tuple[int, int]]:
