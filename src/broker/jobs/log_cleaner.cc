@@ -38,6 +38,18 @@ bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) 
          base.cleaned_at + job.policy.tombstone_us / 2 <= job.now_us;
 }
 
+// A pass writes above the disk watermark too, since it may be what frees space. Its size is not known in
+// advance, so it gives up before the volume is full.
+Status check_room_for_block(const NodeContext& node, std::uint64_t block_bytes) {
+  constexpr std::uint64_t kReserveDivisor = 50, kReserveBytesMax = 1ULL << 30;
+  const auto volume = node.disk.volume(node.settings.directory);
+  if (!volume) return {};
+  const std::uint64_t reserve = std::min(volume->total_bytes / kReserveDivisor, kReserveBytesMax);
+  if (volume->free_bytes >= reserve + block_bytes) return {};
+  return Error{Errc::full, fmt::format("a pass leaves {} bytes of disk free, and only {} are; add disk space",
+                                       reserve, volume->free_bytes)};
+}
+
 }  // namespace
 
 Task<void> LogCleaner::run(Job& job) {
@@ -203,6 +215,9 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
   for (const CleaningPass& other : term.passes) others += &other == &pass ? 0 : other.keys();
   auto command = pass.step(std::max(keys_max - std::min(keys_max, others), keys_max / 8 + 1));
   if (command && !*command) co_return true;
+  if (command && !(*command)->block.empty())
+    if (const Status room = check_room_for_block(node_, (*command)->block.size()); !room)
+      command = room.error();
   if (command) {
     const CleanerStep step = (*command)->step;
     const std::int64_t bytes =

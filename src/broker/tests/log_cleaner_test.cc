@@ -323,6 +323,22 @@ TEST_F(LogCleanerTest, ALostBlockIsAnErrorForReadsAndStopsCleaning) {
   }
 }
 
+TEST_F(LogCleanerTest, GivesUpBeforeTheVolumeIsFull) {
+  constexpr std::size_t kOtherBytes = 4 << 20;
+  const auto other = disk_.open("/other", disk::Open::create).value();
+  ASSERT_TRUE(other->pwrite(0, Bytes(kOtherBytes, 'x')));
+  create();
+  push("aabc");
+  disk_.set_free_bytes(kOtherBytes / 100);
+  wait(3);
+  EXPECT_EQ(fetch(), "a0 a1 b2 c3 ");
+  EXPECT_FALSE(store::kBases.contains(store_, kPid));
+  EXPECT_EQ(jobs_.jobs.status().at(0).errors, 1U);
+  disk_.set_free_bytes(std::nullopt);
+  wait(35);
+  EXPECT_EQ(fetch(), "a1 b2 c3 ");
+}
+
 // The rows are first those of a base that lacks a block, as if its files had been reclaimed.
 TEST_F(LogCleanerTest, AReadStartsAgainIfTheBaseIsReplaced) {
   create();
