@@ -44,6 +44,9 @@ CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPol
   const store::Partition partition = view.partition(pid).value();
   const store::Queue& queue = *view.queue(partition.queue);
   CleaningLimit out{partition.last_offset, now_us - policy.lag_us_min + 1};
+  // The sink of the retention hold may not have started yet.
+  if (queue.row && !queue.row->retention_sink_hold.empty())
+    out.before_us = std::min(out.before_us, limits_hold(view, queue, now_us).from_us);
   for (const std::string& sink : sinks_mirroring(view, queue.tenant, queue.name))
     out.before_us =
         std::min(out.before_us, mirrored_before_us(view, queue.tenant, queue.name, sink, now_us).value_or(0));

@@ -113,6 +113,17 @@ TEST_F(Cleaning, ALastStepRechecksTheSinks) {
   EXPECT_FALSE(one<CleanOutcome>(finish).done);
 }
 
+TEST_F(Cleaning, TheRetentionHoldOfASinkThatHasNotStartedDelaysAPass) {
+  ConfigureCommand hold;
+  hold.queue = "q";
+  hold.texts["retentionSinkHold"] = "lake";
+  hold.integers["retentionSinkHoldMaxSeconds"] = 60;
+  ASSERT_TRUE(submit(hold).ok());
+  EXPECT_FALSE(clean(kPid, 3, {1}));
+  now += 60 * kSecond;
+  EXPECT_TRUE(clean(kPid, 3, {1}));
+}
+
 TEST_F(Cleaning, AGroupThatTakesLeasesCannotStartInTheBase) {
   ASSERT_TRUE(clean(kPid, 5, {1, 3}));
   PopCommand pinned = pop_of("all", Subscription::Mode::all);
