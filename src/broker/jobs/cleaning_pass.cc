@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <sodium.h>
 
+#include "base/text.h"
+
 namespace queen::broker {
 
 using CleanStep = machine::CleanCommand::Step;
@@ -55,7 +57,8 @@ Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys
   return none;
 }
 
-// The key is inside the payload. A payload whose encryption key is recorded as lost has none, and so is kept.
+// The key is inside the payload. Keeping a record that cannot be decrypted would let it outlive its
+// tombstone, so even an encryption key that is recorded as lost stops the pass.
 Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame) const {
   Bytes buffer;
   BytesView payload = frame.payload;
@@ -64,6 +67,10 @@ Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame
   if (frame.encrypted && !frame.null_payload) {
     auto plaintext = reader_.decryptor().decrypt(job_.tenant, payload);
     if (!plaintext) return Error{Errc::unavailable, plaintext.error().error};
+    if (plaintext->starts_with('"') && *plaintext == json_string(payload))
+      return Error{Errc::unavailable,
+                   "the encryption key of a record is recorded as lost; supply the key, or add `delete` to "
+                   "cleanup.policy and remove the records with DeleteRecords"};
     payload = buffer = *std::move(plaintext);
   }
   const MessageContent content = MessageContent::of(payload);

@@ -130,6 +130,12 @@ def test_an_encrypted_topic_is_compacted_across_a_rotation_and_waits_for_a_missi
     wait_until(lambda: "cleaning_failed" in broker.log())
     assert cleaner_metric(broker, "passes_total") == 0
 
+    assert broker.post("/api/v1/system/encryption-keys", {"keyId": key_id, "state": "lost"}).ok
+    broker.terminate()
+    broker.start(QUEEN_ENCRYPTION_KEY=second)
+    wait_until(lambda: "the encryption key of a record is recorded as lost" in broker.log())
+    assert cleaner_metric(broker, "passes_total") == 0
+
     broker.terminate()
     broker.start(QUEEN_ENCRYPTION_KEY=second, QUEEN_ENCRYPTION_OLD_KEYS=first)
     updates.wait_compacted()
