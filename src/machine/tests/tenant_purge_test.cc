@@ -118,7 +118,9 @@ class TenantPurgeTest : public ::testing::Test {
     node_.one<TimersOutcome>(TimersCommand{{timer}}, tenant);
     trace(tenant, pid);
     trace(tenant, std::nullopt);
-    node_.one<PushOutcome>(PushCommand{{batch_of("numbered", "0", {"a"})}}, tenant);
+    const PushCommand numbered{{batch_of("numbered", "0", {"a"})}};
+    const Pid cleaned = node_.one<PushOutcome>(numbered, tenant).batches.at(0).pid;
+    node_.one<CleanOutcome>(CleanCommand{cleaned, CleanCommand::Step::begin, 0, std::nullopt});
     stage(tenant);
     stream(tenant, pid);
     node_.one<EraseOutcome>(EraseCommand{"q", "erased"}, tenant);
