@@ -74,9 +74,13 @@ def test_compressed_timers_cannot_fill_the_node(proxy, path):
     payload = base64.b64encode(zstandard.compress(json.dumps("x" * 250_000).encode())).decode()
     timers = [{"op": "schedule", "queue": "q", "timerKey": str(key), "delayMs": 10**6, "txn": "t", "payload": payload, "payloadZstd": True}
               for key in range(30)]
-    body = json.dumps(timers if path == "timers" else {"timers": timers})
+
+    def schedule(some):
+        return hostile.through(proxy).post(f"/api/v1/{path}", json.dumps(some if path == "timers" else {"timers": some}))
+
+    assert outcome(schedule(timers)) == (413, "body_too_large"), "with its copies, it is above the limit of one request"
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
-        responses = list(pool.map(lambda _: hostile.through(proxy).post(f"/api/v1/{path}", body), range(50)))
+        responses = list(pool.map(schedule, [timers[:18]] * 50))
     assert {response.status_code for response in responses} <= {200, 429} and any(response.ok for response in responses)
     assert peak_resident_mib(proxy.broker) < 200
 
