@@ -156,6 +156,18 @@ Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
   return {};
 }
 
+Result<std::uint64_t> last_marker(disk::File& file, std::uint64_t size) {
+  std::uint64_t marker = 0;
+  const auto note = [&](std::uint64_t, const ScanResult& found) {
+    if (found.record.kind != RecordKind::padding) marker = found.record.stamp.marker;
+    return true;
+  };
+  const Status done =
+      salvage_records(file, size, kFileHeaderBytes, note, [](std::uint64_t, std::uint64_t) {});
+  if (!done) return done.error();
+  return marker;
+}
+
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes) {
   return {.pid = record.pid,
           .base_offset = record.base_offset,

@@ -75,6 +75,10 @@ Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
                        const std::function<void(std::uint64_t begin, std::uint64_t end)>& unreadable,
                        std::uint64_t marker = 0);
 
+// Returns the marker of the file's last valid record, or 0. A search behind damage takes its marker from the
+// record before it, and from here if there is none. Reads the whole file. Errors: unavailable.
+Result<std::uint64_t> last_marker(disk::File& file, std::uint64_t size);
+
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes);
 
 // Reads an index and checks that it matches the file's id and size. Errors: corrupt, not_found, unavailable.

@@ -72,7 +72,10 @@ class HoleSearch {
         return Error{Errc::corrupt,
                      fmt::format("{} byte {}: {}", hole_.path, hole_.begin, good.error().what)};
       if (record.seq != hole_.seq_before) hole_.before.clear();
-      if (record.kind != RecordKind::padding) hole_.before.push_back(key_of(record));
+      if (record.kind != RecordKind::padding) {
+        hole_.before.push_back(key_of(record));
+        marker_ = record.stamp.marker;
+      }
       hole_.seq_before = record.seq;
       hole_.first_seq = record.seq + (record.is_part() ? 1 : 0);
       complete_seq_ = record.seq - (record.kind == RecordKind::message ? 1 : 0);
@@ -81,7 +84,13 @@ class HoleSearch {
 
   // Returns false if nothing shows that committed records are missing.
   Result<bool> find_end() {
-    const auto next = find_valid_record(*hole_.file, readable_, hole_.begin + 1, extent_.committed.value);
+    if (!marker_) {
+      const auto last = last_marker(*hole_.file, readable_);
+      if (!last) return last.error();
+      marker_ = *last;
+    }
+    const auto next =
+        find_valid_record(*hole_.file, readable_, hole_.begin + 1, extent_.committed.value, *marker_);
     if (!next) return next.error();
     if (*next) {
       hole_.end = (*next)->position;
@@ -103,7 +112,8 @@ class HoleSearch {
       if (found.record.kind != RecordKind::padding) hole_.after.push_back(key_of(found.record));
       return true;
     };
-    return salvage_records(*hole_.file, readable_, *hole_.end, collect, [](std::uint64_t, std::uint64_t) {});
+    return salvage_records(
+        *hole_.file, readable_, *hole_.end, collect, [](std::uint64_t, std::uint64_t) {}, *marker_);
   }
 
   void read_index() {
@@ -123,6 +133,7 @@ class HoleSearch {
   Hole hole_;
   std::uint64_t end_ = 0, readable_ = 0;  // where the records should end, and how much of that exists
   std::uint64_t complete_seq_ = 0;        // as in LogImage, for the records before the hole
+  std::optional<std::uint64_t> marker_;   // which tells a record behind the hole from a part of a payload
 };
 
 // Lets the inspection go on after damaged records.

@@ -23,9 +23,24 @@ class RangeReader {
     const auto size = file.size();
     if (!size) return size.error();
     seq_ = header.first_seq;
-    auto done = salvage_records(
-        file, *size, kFileHeaderBytes, [this](std::uint64_t, const ScanResult& found) { return add(found); },
-        [this](std::uint64_t, std::uint64_t) { lost_ = true; });
+    Result<std::uint64_t> marker = 0;
+    bool has_marker = false;
+    const auto record = [&](std::uint64_t, const ScanResult& found) {
+      if (!marker) return false;
+      // Behind damage, what lacks the marker may be a part of a payload.
+      if (lost_ && *marker != 0 && found.record.stamp.marker != *marker) return true;
+      if (found.record.kind != RecordKind::padding) {
+        marker = found.record.stamp.marker;
+        has_marker = true;
+      }
+      return add(found);
+    };
+    const auto unreadable = [&](std::uint64_t, std::uint64_t) {
+      lost_ = true;
+      if (!std::exchange(has_marker, true)) marker = last_marker(file, *size);
+    };
+    auto done = salvage_records(file, *size, kFileHeaderBytes, record, unreadable);
+    if (!marker) return marker.error();
     if (!done || finished_) return done;
     // An active file has no recorded length, so its end proves nothing.
     lost_ = lost_ || *size < header.sealed_bytes || (!next_first_seq && !known_empty);
