@@ -139,6 +139,34 @@ TEST_F(Repair, UsesAPeerThatIsDamagedInTheNextRecord) {
   EXPECT_EQ(own_.texts(kLog, {1}), texts_);
 }
 
+TEST_F(Repair, TakesNoPartOfAPayloadForARecord) {
+  constexpr Stamp kStamp{1, 0xABCD};
+  Bytes forged;
+  append_record(forged, {.kind = RecordKind::entry, .seq = kEntries + 2, .body = {}, .stamp = {1, 0xF0F0}},
+                "x");
+  for (CompactionNode* node : {&own_, &peer_}) {
+    for (std::uint64_t i = kEntries; const std::string& text : {Bytes("before"), forged, Bytes("after")}) {
+      ASSERT_TRUE(node->put({{i + 1, {{kLog, {1}, i, {text}}}, {}, "", 1, kStamp}}));
+      ++i;
+    }
+    node->checkpoint();
+  }
+  peer_committed_ = {kEntries + 3};
+  const auto has_it = [&](const std::string& path) {
+    return own_.bytes_of(path).find(forged) != Bytes::npos;
+  };
+  const auto paths = own_files();
+  const std::string path = *std::ranges::find_if(paths, has_it);
+  const Bytes good = own_.bytes_of(path);
+  own_.flip(path, good.find(forged) - 1);
+
+  const auto range = own_.logs->read_record_range(kLog, kEntries + 2, kEntries + 2).value();
+  EXPECT_EQ(range.records.find(forged), Bytes::npos);
+  EXPECT_FALSE(range.intact);
+  ASSERT_TRUE(repair_closed_logs());
+  EXPECT_EQ(own_.bytes_of(path), good);
+}
+
 TEST_F(Repair, NeverPadsARecordThatThePeerHasLostToo) {
   damage_second_message(own_);
   const std::string path = peer_.file(kLog.value, 1);
