@@ -27,7 +27,7 @@ namespace queen::machine {
 struct EffectKind {
   std::uint16_t id = 0;  // never changes and is never reused
   // For each version of the effect from 1, the data version that added it; 0 if there is no such version.
-  std::array<std::uint32_t, 6> added_in = {};
+  std::array<std::uint32_t, 8> added_in = {};
 };
 
 inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
@@ -44,7 +44,7 @@ struct Noop {
   static constexpr EffectKind kKind{0, {1}};
 };
 struct QueueUpsert {
-  static constexpr EffectKind kKind{1, {1, 3, 5, 11, 12, 14}};
+  static constexpr EffectKind kKind{1, {1, 3, 5, 11, 12, 14, kPacedDeliveryVersion}};
   std::string tenant, queue;
   store::QueueRow row;
 };

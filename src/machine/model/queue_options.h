@@ -47,7 +47,7 @@ inline constexpr auto kQueueOptions = [] {
   using Option = QueueOption;
   using Row = store::QueueRow;
   return std::to_array<Option>({
-      {"priority", &Row::priority},
+      {"priority", &Row::inactive_priority},
       {"leaseTime", &Row::lease_time, "--lease-time", "How long a consumer has to acknowledge a pop",
        seconds},
       {"retryLimit", &Row::retry_limit, "--retry-limit", "Redeliveries after failed acks"},
@@ -56,8 +56,8 @@ inline constexpr auto kQueueOptions = [] {
       Option{"maxDeliveries", &Row::max_deliveries, "--max-deliveries",
              "Expired leases after which a message is dead-lettered; 0 is off"}
           .within(0),
-      {"maxSize", &Row::max_queue_size},
-      {"maxQueueSize", &Row::max_queue_size, {}, "An older name of maxSize"},
+      {"maxSize", &Row::inactive_max_size},
+      {"maxQueueSize", &Row::inactive_max_size, {}, "An older name of maxSize"},
       {"ttl", &Row::ttl},
       {"deadLetterQueue", &Row::dead_letter_queue, "--dead-letter-queue",
        "Dead-letters a message that exceeds the retry limit"},

@@ -66,15 +66,10 @@ void row_layout(auto& io, auto& row) {
 }
 
 void row_layout(auto& io, Is<QueueRow> auto& row) {
-  constexpr std::size_t kFieldsOfVersion1 = 23;  // versions 2 and 3 add one each
-  constexpr std::size_t kFieldsOfVersion4 = 29, kFieldsOfVersion5 = 32;
+  constexpr auto kFieldsOfVersion = std::to_array<std::size_t>({0, 23, 24, 25, 29, 32, 34});
   std::uint8_t version = row.version();
   io(version);
-  first_fields(io, row,
-               version < 4    ? kFieldsOfVersion1 + version - 1
-               : version == 4 ? kFieldsOfVersion4
-               : version == 5 ? kFieldsOfVersion5
-                              : SIZE_MAX);
+  first_fields(io, row, version < kFieldsOfVersion.size() ? kFieldsOfVersion[version] : SIZE_MAX);
   io.require(version == row.version());
 }
 
@@ -408,7 +403,30 @@ QueueRow QueueRow::configure_defaults() {
   return row;
 }
 
+bool RateLimit::valid() const {
+  const auto within = [](std::int32_t value, std::int32_t max) { return value >= 1 && value <= max; };
+  return *this == RateLimit{} ||
+         (within(messages, kMessagesMax) && within(period_ms, kPeriodMsMax) && within(burst, kBurstMax));
+}
+
+const GroupLimits* QueueRow::own_limits_of(std::string_view group) const {
+  const auto found = std::ranges::lower_bound(group_limits, group, {}, &GroupLimits::group);
+  return found != group_limits.end() && found->group == group ? &*found : nullptr;
+}
+
+bool QueueRow::valid() const {
+  return rate_limit.valid() && partition_rate_limit.valid() &&
+         std::ranges::all_of(group_limits, [](const GroupLimits& own) {
+           return own.rate_limit.value_or(RateLimit{}).valid() &&
+                  own.partition_rate_limit.value_or(RateLimit{}).valid();
+         });
+}
+
 std::uint8_t QueueRow::version() const {
+  if (priority != 0 || max_size != 0 || max_concurrency != 0 || rate_limit != RateLimit{} ||
+      partition_rate_limit != RateLimit{} || !group_limits.empty() || on_exhausted != OnExhausted::advance ||
+      dead_letter_retention_seconds != 0 || max_dead_letters != 0)
+    return 7;
   if (retention_messages != 0 || retention_bytes != 0) return 6;
   if (read_beyond_retention || purged_before != 0 || removed_before != 0) return 5;
   if (retry_multiplier_permille != kPermille || retry_delay_max != 0 || retry_jitter_permille != 0 ||

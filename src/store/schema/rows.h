@@ -67,6 +67,44 @@ struct Pauses {
 };
 BOOST_DESCRIBE_STRUCT(Pauses, (), (queue, groups, partitions))
 
+// At most `messages` deliveries per period on average, and `burst` at once. Either all members are 0, which
+// is no limit, or each is from 1 to its maximum. Then `burst * period_us()` is below 2^60.
+struct RateLimit {
+  static constexpr std::int32_t kMessagesMax = 1'000'000, kBurstMax = 1'000'000;
+  static constexpr std::int32_t kPeriodMsMax = 604'800'000;  // a week
+  std::int32_t messages = 0, period_ms = 0, burst = 0;
+
+  bool on() const { return messages > 0; }
+  std::int64_t period_us() const { return std::int64_t{period_ms} * 1000; }
+  bool valid() const;
+  bool operator==(const RateLimit&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(RateLimit, (), (messages, period_ms, burst))
+
+// What paces the deliveries to one group; see QueueRow::limits_of().
+struct DeliveryLimits {
+  std::int32_t max_concurrency = 0;  // partitions leased at once; 0 = no limit
+  RateLimit rate_limit = {}, partition_rate_limit = {};
+
+  bool any() const { return max_concurrency > 0 || rate_limit.on() || partition_rate_limit.on(); }
+  bool operator==(const DeliveryLimits&) const = default;
+};
+
+// The limits that one group has in place of the queue's. An absent one is inherited, and a zero one is off.
+// Like a pause, it is part of the queue's row, so that the group needs no registration.
+struct GroupLimits {
+  static constexpr std::size_t kGroupsMax = 100;
+  std::string group;
+  std::optional<std::int32_t> max_concurrency = {};
+  std::optional<RateLimit> rate_limit = {}, partition_rate_limit = {};
+  bool operator==(const GroupLimits&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(GroupLimits, (), (group, max_concurrency, rate_limit, partition_rate_limit))
+
+// What a group does after a message's last attempt. With `advance`, the message is dead-lettered or dropped.
+enum class OnExhausted : std::uint8_t { advance = 0, hold = 1 };
+BOOST_DESCRIBE_ENUM(OnExhausted, advance, hold)
+
 // The defaults apply to a queue created implicitly by a push or timer.
 struct QueueRow {
   static constexpr std::string_view kRowName = "queue config";
@@ -76,8 +114,8 @@ struct QueueRow {
   Uuid uuid;
   std::optional<std::string> namespace_name;
   std::optional<std::string> task;
-  std::int32_t priority = 0;
-  std::int32_t lease_time = 60;  // s
+  std::int32_t inactive_priority = 0;  // set before data version 15; no effect
+  std::int32_t lease_time = 60;        // s
   std::int32_t retry_limit = 3;
   std::int32_t retry_delay = 1000;  // ms before redelivery after a `failed` ack
   std::int32_t ttl = 3600;          // s; stored and echoed only
@@ -90,7 +128,7 @@ struct QueueRow {
   bool retention_enabled = false;
   bool encryption_enabled = false;
   std::int32_t max_wait_time_seconds = 0;  // 0 = off
-  std::int32_t max_queue_size = 0;         // stored and echoed only
+  std::int32_t inactive_max_size = 0;      // set before data version 15; no effect
   std::int32_t min_pop_wait_time = 0;      // ms; stored and echoed only
   std::int32_t dedup_window_seconds = 3600;
   std::string retention_sink_hold;                   // sink name, empty = off
@@ -111,7 +149,25 @@ struct QueueRow {
   std::int64_t removed_before = 0;  // what left the log under earlier options is older
   // Version 6. What each partition keeps; 0 = no limit.
   std::int64_t retention_messages = 0, retention_bytes = 0;
+  // Version 7. Each limit is off at 0.
+  std::int32_t priority = 0;         // a pop by label serves higher ones first
+  std::int64_t max_size = 0;         // messages in the backlog
+  std::int32_t max_concurrency = 0;  // read this and the next three with limits_of()
+  RateLimit rate_limit = {}, partition_rate_limit = {};
+  std::vector<GroupLimits> group_limits = {};  // sorted by name
+  OnExhausted on_exhausted = OnExhausted::advance;
+  std::int32_t dead_letter_retention_seconds = 0;
+  std::int64_t max_dead_letters = 0;  // of all groups together
 
+  // Returns null if the group inherits every limit.
+  const GroupLimits* own_limits_of(std::string_view group) const;
+  // Returns the limits in effect for the group, which need not be registered.
+  DeliveryLimits limits_of(std::string_view group) const {
+    const GroupLimits* own = group_limits.empty() ? nullptr : own_limits_of(group);
+    if (own == nullptr) return {max_concurrency, rate_limit, partition_rate_limit};
+    return {own->max_concurrency.value_or(max_concurrency), own->rate_limit.value_or(rate_limit),
+            own->partition_rate_limit.value_or(partition_rate_limit)};
+  }
   // Returns how long the window buffer may delay a message when no others are waiting.
   std::int32_t window_hold_seconds() const {
     if (window_buffer_max_seconds <= 0) return window_buffer;
@@ -123,16 +179,19 @@ struct QueueRow {
   bool operator==(const QueueRow&) const = default;
   // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
+  bool valid() const;
 };
 BOOST_DESCRIBE_STRUCT(QueueRow, (),
-                      (uuid, namespace_name, task, priority, lease_time, retry_limit, retry_delay, ttl,
-                       dead_letter_queue, dlq_after_max_retries, delayed_processing, window_buffer,
+                      (uuid, namespace_name, task, inactive_priority, lease_time, retry_limit, retry_delay,
+                       ttl, dead_letter_queue, dlq_after_max_retries, delayed_processing, window_buffer,
                        retention_seconds, completed_retention_seconds, retention_enabled, encryption_enabled,
-                       max_wait_time_seconds, max_queue_size, min_pop_wait_time, dedup_window_seconds,
+                       max_wait_time_seconds, inactive_max_size, min_pop_wait_time, dedup_window_seconds,
                        retention_sink_hold, retention_sink_hold_max_seconds, created_at,
                        window_buffer_max_seconds, max_deliveries, retry_multiplier_permille, retry_delay_max,
                        retry_jitter_permille, pauses, read_beyond_retention, purged_before, removed_before,
-                       retention_messages, retention_bytes))
+                       retention_messages, retention_bytes, priority, max_size, max_concurrency, rate_limit,
+                       partition_rate_limit, group_limits, on_exhausted, dead_letter_retention_seconds,
+                       max_dead_letters))
 
 enum class GroupMode : std::uint8_t { all = 0, from_now = 1, timestamp = 2 };
 BOOST_DESCRIBE_ENUM(GroupMode, all, from_now, timestamp)
