@@ -324,6 +324,11 @@ struct CursorRow {
 
   // Returns whether the lease and retry state refer to redriven messages instead of unread ones.
   bool on_redriven() const { return redrive && redrive->head >= 0; }
+  // A hold (OnExhausted::hold) is a retry delay without an end. A held cursor has no lease, and its `failure`
+  // is that of the held message, which retention may have removed since.
+  static constexpr std::int64_t kHeld = INT64_MAX;
+  bool held() const { return retry_at == kHeld; }
+  std::int64_t held_offset() const { return on_redriven() ? redrive->head : committed + 1; }
   bool operator==(const CursorRow&) const = default;
   // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
