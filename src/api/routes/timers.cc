@@ -280,10 +280,10 @@ Task<Reply<PendingTimer, NoTimer>> peek(Request& request) {
   Bytes& payload = timer->row.payload;
   if (out.encrypted) {
     auto text =
-        broker::PayloadDecryptor(request.settings().cipher, state.rows()).decrypt(request.tenant, payload);
+        broker::PayloadDecryptor(request.settings().cipher, state.rows()).plaintext(request.tenant, payload);
     if (!text) co_return text.error();
-    out.encrypted = *text == payload || *text == json_string(payload);  // it can never be decrypted
-    if (!out.encrypted) payload = *std::move(text);
+    out.encrypted = !*text;
+    if (*text) payload = **std::move(text);
   }
   out.found = true;
   if (timer->row.raw || !is_extended_payload(payload)) {

@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 #include <sodium.h>
 
-#include "base/text.h"
-
 namespace queen::broker {
 
 using CleanStep = machine::CleanCommand::Step;
@@ -65,13 +63,13 @@ Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame
   if (frame.payload_zstd)
     if (auto raw = qlog::decompress_payload(payload)) payload = buffer = *std::move(raw);
   if (frame.encrypted && !frame.null_payload) {
-    auto plaintext = reader_.decryptor().decrypt(job_.tenant, payload);
+    auto plaintext = reader_.decryptor().plaintext(job_.tenant, payload);
     if (!plaintext) return Error{Errc::unavailable, plaintext.error().error};
-    if (plaintext->starts_with('"') && *plaintext == json_string(payload))
+    if (!*plaintext)
       return Error{Errc::unavailable,
                    "the encryption key of a record is recorded as lost; supply the key, or add `delete` to "
                    "cleanup.policy and remove the records with DeleteRecords"};
-    payload = buffer = *std::move(plaintext);
+    payload = buffer = **std::move(plaintext);
   }
   const MessageContent content = MessageContent::of(payload);
   Parsed out{std::nullopt, content.key && content.is_null()};

@@ -6,17 +6,24 @@
 
 namespace queen::broker {
 
-RequestResult<Bytes> PayloadDecryptor::decrypt(std::string_view tenant, BytesView stored) const {
+RequestResult<std::optional<Bytes>> PayloadDecryptor::plaintext(std::string_view tenant,
+                                                                BytesView stored) const {
   if (const crypto::PayloadCipher* cipher = keys_.cipher()) {
-    if (auto text = cipher->decrypt({crypto::Purpose::payload, tenant}, stored)) return *std::move(text);
+    if (auto text = cipher->decrypt({crypto::Purpose::payload, tenant}, stored)) return text;
   }
   const auto envelope = crypto::read_envelope(stored);
   if (!envelope)
     return RequestError{
         ErrorCode::encryption_key_missing,
         "a payload is marked as encrypted but names no key; move the group past it, or purge it"};
-  if (keys_.state_of(envelope->key_id) == KeyState::lost) return json_string(stored);
+  if (keys_.state_of(envelope->key_id) == KeyState::lost) return std::optional<Bytes>();
   return key_missing_error(envelope->key_id);
+}
+
+RequestResult<Bytes> PayloadDecryptor::decrypt(std::string_view tenant, BytesView stored) const {
+  auto text = plaintext(tenant, stored);
+  if (!text) return std::move(text).error();
+  return *text ? **std::move(text) : json_string(stored);
 }
 
 void PayloadDecryptor::decrypt(std::string_view tenant, Messages& messages) const {

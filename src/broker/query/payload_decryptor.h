@@ -16,8 +16,10 @@ class PayloadDecryptor {
   PayloadDecryptor(const crypto::PayloadCipher* cipher, const store::SharedStore& store)
       : keys_(cipher, StateReads(store)) {}
 
-  // Returns the plaintext of a flagged payload or, if its key is recorded as lost, `stored` as a JSON string.
-  // Errors: encryption_key_missing.
+  // Returns the plaintext of a flagged payload, or nullopt if its key is recorded as lost. Errors:
+  // encryption_key_missing.
+  RequestResult<std::optional<Bytes>> plaintext(std::string_view tenant, BytesView stored) const;
+  // The same, but for a lost key it returns `stored` as a JSON string.
   RequestResult<Bytes> decrypt(std::string_view tenant, BytesView stored) const;
   // Decrypts the flagged messages; call it once. If a key is missing, removes the messages from that one on
   // and sets `key_error`.

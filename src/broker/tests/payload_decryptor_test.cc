@@ -2,8 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include "base/text.h"
 #include "broker/query/dead_letter_payload.h"
 #include "crypto/payload_cipher.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker::payload_decryptor_test {
 namespace {
@@ -53,6 +55,16 @@ TEST_F(PayloadDecryptorTest, StopsBeforeAMessageWhoseKeyIsMissing) {
   ASSERT_TRUE(messages.key_error);
   EXPECT_EQ(messages.key_error->code, ErrorCode::encryption_key_missing);
   EXPECT_NE(messages.key_error->error.find(other->current_key_id()), std::string::npos);
+}
+
+TEST_F(PayloadDecryptorTest, ReportsAKeyThatIsRecordedAsLost) {
+  const Bytes stored = other->encrypt(kPayload, "1");
+  EXPECT_FALSE(decryptor.plaintext("t", stored));
+  const auto [flag, value] = EncryptionKeys::set_state(other->current_key_id(), KeyState::lost);
+  store::kFlags.put(store, std::string_view(flag), value.value());
+  EXPECT_EQ(decryptor.plaintext("t", stored).value(), std::nullopt);
+  EXPECT_EQ(decryptor.decrypt("t", stored).value(), json_string(stored));
+  EXPECT_EQ(decryptor.plaintext("t", cipher->encrypt(kPayload, "2")).value(), "2");
 }
 
 TEST_F(PayloadDecryptorTest, RefusesAPayloadThatIsNotAnEnvelope) {
