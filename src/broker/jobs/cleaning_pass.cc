@@ -7,10 +7,11 @@ namespace queen::broker {
 
 using CleanStep = machine::CleanCommand::Step;
 
-CleaningPass::CleaningPass(const NodeContext& node, const Reader& reader, CleaningJob job)
+CleaningPass::CleaningPass(const NodeContext& node, const Reader& reader, HeldMemory& memory, CleaningJob job)
     : node_(node),
       reader_(reader),
       job_(std::move(job)),
+      account_(memory.account(job_.tenant)),
       old_(job_.base.value_or(store::BaseRow())),
       log_(node.logs.layout().of_partition(LogId{job_.queue_id}, job_.pid)),
       mapped_(job_.partition.log_start),
@@ -40,6 +41,7 @@ Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys
   if (taken_ == input_.survivors.size()) {
     if (loaded_ >= job_.end) return write(CleanStep::finish);
     if (Status loaded = load(); !loaded) return loaded.error();
+    charge_input();
   }
   const std::size_t bytes_max =
       std::min(node_.settings.cleaner.block_bytes, node_.settings.entry_bytes_max / 2);
@@ -130,6 +132,12 @@ Status CleaningPass::load() {
   input_.buffers = std::move(batch->buffers);
   range_.moved_at = input_.survivors.back().created_at;
   return measure(from, loaded_);
+}
+
+void CleaningPass::charge_input() {
+  auto bytes = static_cast<std::int64_t>(input_.survivors.capacity() * sizeof(Survivor));
+  for (const auto& buffer : input_.buffers) bytes += buffer ? std::ssize(*buffer) : 0;
+  account_->cleaner_bytes += bytes - std::exchange(charged_, bytes);
 }
 
 // Adds up what the partition is charged for the appends whose last record is in [from, end).

@@ -5,6 +5,7 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 
 #include "broker/node_context.h"
+#include "broker/quota/held_memory.h"
 #include "broker/read/base_block.h"
 #include "broker/read/reader.h"
 #include "machine/commands/cleaning.h"
@@ -28,8 +29,10 @@ struct CleaningJob {
 // Its methods read the log, and must not be called with the store lock.
 class CleaningPass {
  public:
-  // The references outlive it.
-  CleaningPass(const NodeContext& node, const Reader& reader, CleaningJob job);
+  // The references outlive it. The records that it keeps between steps count in the tenant's `memory`.
+  CleaningPass(const NodeContext& node, const Reader& reader, HeldMemory& memory, CleaningJob job);
+  CleaningPass(const CleaningPass&) = delete;
+  ~CleaningPass() { account_->cleaner_bytes -= charged_; }
 
   // Does about one block's worth of work, and returns the command that is due, if one is. accept() must
   // follow a command. The range ends early if the map reaches `keys_max`. Errors: corrupt, unavailable (also
@@ -57,6 +60,7 @@ class CleaningPass {
   Result<qlog::ReadBatch> read_log(std::int64_t from, std::int64_t end) const;
   Status map_keys(std::size_t keys_max);
   Status load();
+  void charge_input();
   Status measure(std::int64_t from, std::int64_t end);
   Result<bool> survives(Survivor& record);
   bool has_expired(const Survivor& record);
@@ -65,6 +69,8 @@ class CleaningPass {
   const NodeContext& node_;
   const Reader& reader_;
   CleaningJob job_;
+  const std::shared_ptr<HeldAccount> account_;
+  std::int64_t charged_ = 0;
   const store::BaseRow old_;  // empty if there was no base
   const LogId log_;
   std::array<unsigned char, 16> secret_{};  // so that a producer cannot choose keys with the same hash

@@ -63,7 +63,7 @@ class NodeJobs {
   RowEvictor evictor_;
   LimitBreaches breaches_{node_.writer_store};
   RetentionScanner retention_;
-  LogCleaner cleaner_{node_, submit_};
+  LogCleaner cleaner_{node_, pipeline_.held_memory(), submit_};
   TimerFiring timers_;
   StateSampler sampler_;
 };

@@ -202,7 +202,7 @@ void LogCleaner::begin_pass(Job& job, Term& term) {
     if (next->second.empty()) term.waiting.erase(next);
     auto prepared = term.failed_until.contains(pid) ? std::optional<CleaningJob>() : prepare(pid);
     if (!prepared) return fail(job, term, pid, prepared.error());
-    if (*prepared) term.passes.emplace_back(node_, reader_, **std::move(prepared));
+    if (*prepared) term.passes.emplace_back(node_, reader_, memory_, **std::move(prepared));
     return;
   }
 }

@@ -18,9 +18,12 @@ class LogCleaner {
  public:
   static constexpr std::size_t kPassesMax = 4;
 
-  // `node` outlives it.
-  LogCleaner(const NodeContext& node, Submit submit)
-      : node_(node), submit_(std::move(submit)), reader_(node.store, node.logs, node.settings.cipher) {}
+  // The references outlive it.
+  LogCleaner(const NodeContext& node, HeldMemory& memory, Submit submit)
+      : node_(node),
+        memory_(memory),
+        submit_(std::move(submit)),
+        reader_(node.store, node.logs, node.settings.cipher) {}
 
   Task<void> run(Job& job);
   // Thread-safe.
@@ -46,6 +49,7 @@ class LogCleaner {
   void fail(Job& job, Term& term, Pid pid, const Error& error) const;
 
   const NodeContext& node_;
+  HeldMemory& memory_;
   const Submit submit_;
   const Reader reader_;
   std::atomic<std::uint64_t> passes_{0}, removed_{0}, written_{0}, due_{0};

@@ -103,7 +103,7 @@ std::optional<std::int64_t> HeldMemory::ephemeral_bytes_max(std::string_view ten
   const std::int64_t rows = store_.read()->memory_of(tenant);
   const MutexLock lock(mutex_);
   const HeldAccount* found = find(tenant);
-  return limit - rows - (found != nullptr ? found->consumer_bytes.load() : 0);
+  return limit - rows - (found != nullptr ? found->consumer_bytes + found->cleaner_bytes : 0);
 }
 
 std::string HeldMemory::error_text(const HeldAccount& account, HeldLimit limit) const {

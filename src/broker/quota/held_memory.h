@@ -1,7 +1,7 @@
 // Counts what a node keeps for a tenant between requests, outside the store: the members of Kafka groups,
-// share sessions, the list of consumers, ephemeral queues, and what it has read from its lake. These bytes
-// and those of the tenant's rows (Store::memory_of()) are one account. They differ from node to node, so only
-// the planner sees them, and apply never does.
+// share sessions, the list of consumers, ephemeral queues, the records that the log cleaner is copying, and
+// what it has read from its lake. These bytes and those of the tenant's rows (Store::memory_of()) are one
+// account. They differ from node to node, so only the planner sees them, and apply never does.
 #pragma once
 
 #include <atomic>
@@ -27,11 +27,12 @@ struct HeldAccount {
   const std::string tenant;
   std::atomic<std::int64_t> consumer_bytes = 0;   // of its HeldCharges
   std::atomic<std::int64_t> ephemeral_bytes = 0;  // which have a budget of their own
+  std::atomic<std::int64_t> cleaner_bytes = 0;    // never refused, or a large append could stop compaction
   std::atomic<std::int64_t> lake_bytes = 0;       // cached or being read; see cache_bytes_max()
   std::atomic<std::uint64_t> purges = 0;          // when it rises, the tenant's state must be dropped
 
   // Leaves out the lake's cache, which gives way and so must refuse nothing.
-  std::int64_t bytes() const { return consumer_bytes + ephemeral_bytes; }
+  std::int64_t bytes() const { return consumer_bytes + ephemeral_bytes + cleaner_bytes; }
 };
 
 // The limit that refuses a charge.

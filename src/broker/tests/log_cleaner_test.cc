@@ -148,7 +148,9 @@ class LogCleanerTest : public testing::NodeContextFixture {
 
  protected:
   const Reader reader_{store_, *own_logs_};
-  LogCleaner cleaner_{own_node_, [this](machine::Command command) { return take_step(std::move(command)); }};
+  HeldMemory memory_{store_, {}};
+  LogCleaner cleaner_{own_node_, memory_,
+                      [this](machine::Command command) { return take_step(std::move(command)); }};
   ManualJobs jobs_{timers()};
 };
 
@@ -321,6 +323,20 @@ TEST_F(LogCleanerTest, ALostBlockIsAnErrorForReadsAndStopsCleaning) {
     submit(machine::PurgeCommand{"q"});
     wait(60);
   }
+}
+
+TEST_F(LogCleanerTest, ChargesTheAppendThatItCopiesToItsTenant) {
+  create({}, kOther);
+  push("ab" + std::string(500, 'c'), kOther);
+  std::int64_t charged = 0;
+  before_step_ = [&](const machine::CleanCommand& command) {
+    if (command.step == Step::write) charged = memory_.bytes_of(kOther);
+  };
+  const std::int64_t append_bytes = row().retained_bytes;
+  wait(2);
+  EXPECT_GT(charged, append_bytes);
+  EXPECT_EQ(cleaner_.status().passes, 1U);
+  EXPECT_EQ(memory_.bytes_of(kOther), 0);
 }
 
 TEST_F(LogCleanerTest, GivesUpBeforeTheVolumeIsFull) {
