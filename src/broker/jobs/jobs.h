@@ -63,7 +63,8 @@ class NodeJobs {
   RowEvictor evictor_;
   LimitBreaches breaches_{node_.writer_store};
   RetentionScanner retention_;
-  LogCleaner cleaner_{node_, pipeline_.held_memory(), submit_};
+  LogCleaner cleaner_{node_, pipeline_.held_memory(), submit_,
+                      [this] { return pipeline_.sequencer().replicator().majority_lacks_space(); }};
   TimerFiring timers_;
   StateSampler sampler_;
 };

@@ -39,9 +39,17 @@ bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) 
 }
 
 // A pass writes above the disk watermark too, since it may be what frees space. Its size is not known in
-// advance, so it gives up before the volume is full.
-Status check_room_for_block(const NodeContext& node, std::uint64_t block_bytes) {
+// advance, so it gives up before the volume is full. Of the other nodes, the leader knows only whether they
+// are above the watermark. They have the same logs, so when they passed a watermark of 85%, more than 15% of
+// the logs' size was free.
+Status check_room_for_block(const NodeContext& node, std::optional<std::uint64_t> full_at_bytes,
+                            std::uint64_t block_bytes) {
   constexpr std::uint64_t kReserveDivisor = 50, kReserveBytesMax = 1ULL << 30;
+  if (full_at_bytes && static_cast<double>(node.logs.bytes_on_disk() + block_bytes) >
+                           static_cast<double>(*full_at_bytes) * (2 - node.settings.disk_high_pct / 100))
+    return Error{
+        Errc::full,
+        "a pass could fill the volumes of a majority, which are above the high watermark; add disk space"};
   const auto volume = node.disk.volume(node.settings.directory);
   if (!volume) return {};
   const std::uint64_t reserve = std::min(volume->total_bytes / kReserveDivisor, kReserveBytesMax);
@@ -58,6 +66,10 @@ Task<void> LogCleaner::run(Job& job) {
   for (std::int64_t search_at_us = node_.clock.mono_us() + settings.interval_us, step_at_us = 0;;) {
     const bool idle = term.passes.empty() && term.waiting.empty();
     co_await job.rest_until(idle ? search_at_us : step_at_us);
+    if (!majority_lacks_space_())
+      term.full_at_bytes.reset();
+    else if (!term.full_at_bytes)
+      term.full_at_bytes = node_.logs.bytes_on_disk();
     if (node_.clock.mono_us() >= search_at_us) {
       const std::int64_t cpu_us = node_.clock.thread_cpu_us();
       find_due(term);
@@ -216,7 +228,7 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
   auto command = pass.step(std::max(keys_max - std::min(keys_max, others), keys_max / 8 + 1));
   if (command && !*command) co_return true;
   if (command && !(*command)->block.empty())
-    if (const Status room = check_room_for_block(node_, (*command)->block.size()); !room)
+    if (const Status room = check_room_for_block(node_, term.full_at_bytes, (*command)->block.size()); !room)
       command = room.error();
   if (command) {
     const CleanerStep step = (*command)->step;

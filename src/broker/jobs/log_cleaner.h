@@ -18,11 +18,13 @@ class LogCleaner {
  public:
   static constexpr std::size_t kPassesMax = 4;
 
-  // The references outlive it.
-  LogCleaner(const NodeContext& node, HeldMemory& memory, Submit submit)
+  // The references outlive it. For `majority_lacks_space`, see replica::Replicator.
+  LogCleaner(const NodeContext& node, HeldMemory& memory, Submit submit,
+             std::function<bool()> majority_lacks_space)
       : node_(node),
         memory_(memory),
         submit_(std::move(submit)),
+        majority_lacks_space_(std::move(majority_lacks_space)),
         reader_(node.store, node.logs, node.settings.cipher) {}
 
   Task<void> run(Job& job);
@@ -35,7 +37,8 @@ class LogCleaner {
     std::map<std::string, std::deque<Pid>> waiting;  // by tenant; no list is empty
     std::string last_tenant;                         // whose pass began last
     std::list<CleaningPass> passes;
-    std::map<Pid, std::int64_t> failed_until;  // monotonic
+    std::map<Pid, std::int64_t> failed_until;    // monotonic
+    std::optional<std::uint64_t> full_at_bytes;  // the size of the logs when a majority passed the watermark
   };
 
   void find_due(Term& term);
@@ -51,6 +54,7 @@ class LogCleaner {
   const NodeContext& node_;
   HeldMemory& memory_;
   const Submit submit_;
+  const std::function<bool()> majority_lacks_space_;
   const Reader reader_;
   std::atomic<std::uint64_t> passes_{0}, removed_{0}, written_{0}, due_{0};
 };

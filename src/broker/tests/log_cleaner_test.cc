@@ -123,7 +123,7 @@ class LogCleanerTest : public testing::NodeContextFixture {
 
   static constexpr Pid kPid{1};
   InterruptingClock log_clock_;
-  bool lose_next_record_ = false;
+  bool lose_next_record_ = false, majority_lacks_space_ = false;
   std::function<void(const machine::CleanCommand&)> before_step_ = [](const auto&) {};
 
  private:
@@ -150,7 +150,8 @@ class LogCleanerTest : public testing::NodeContextFixture {
   const Reader reader_{store_, *own_logs_};
   HeldMemory memory_{store_, {}};
   LogCleaner cleaner_{own_node_, memory_,
-                      [this](machine::Command command) { return take_step(std::move(command)); }};
+                      [this](machine::Command command) { return take_step(std::move(command)); },
+                      [this] { return majority_lacks_space_; }};
   ManualJobs jobs_{timers()};
 };
 
@@ -353,6 +354,25 @@ TEST_F(LogCleanerTest, GivesUpBeforeTheVolumeIsFull) {
   disk_.set_free_bytes(std::nullopt);
   wait(35);
   EXPECT_EQ(fetch(), "a1 b2 c3 ");
+}
+
+TEST_F(LogCleanerTest, GrowsTheLogsOnlyALittleWhileAMajorityLacksSpace) {
+  majority_lacks_space_ = true;
+  create();
+  push(std::string(1000, 'a') + "b");
+  wait(3);
+  EXPECT_EQ(fetch(), "a999 b1000 ");
+
+  majority_lacks_space_ = false;
+  wait(2);
+  majority_lacks_space_ = true;
+  push("a" + std::string(100, '-'));
+  wait(3);
+  EXPECT_TRUE(fetch().starts_with("a999 b1000 a1001 "));
+  EXPECT_EQ(jobs_.jobs.status().at(0).errors, 1U);
+  majority_lacks_space_ = false;
+  wait(35);
+  EXPECT_TRUE(fetch().starts_with("b1000 a1001 "));
 }
 
 // The rows are first those of a base that lacks a block, as if its files had been reclaimed.
