@@ -32,6 +32,14 @@ void fail(ShareCall& share, const Uuid& topic, const Failure& failure) {
   result.error_message = failure.message;
 }
 
+// A conflict lasts until the group is changed. After UNKNOWN_SERVER_ERROR, clients would silently try again.
+Failure failure_of_pop(const Call& call, const RequestError& error) {
+  if (error.code == ErrorCode::not_found) return {Code::unknown_topic_id};
+  Failure out = call.failure(error);
+  if (error.code == ErrorCode::conflict) out.code = Code::invalid_request;
+  return out;
+}
+
 std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& request) {
   Call& call = share.call;
   machine::PopCommand command;
@@ -108,10 +116,7 @@ Task<void> pop(ShareCall& share, Source& source, std::stop_source done,
                                                     std::move(client));
   co_await resume_on(call.context.executor);
   source.failed = !result && !(until_us && result.error().code == ErrorCode::timeout);
-  if (source.failed)
-    fail(share, source.command.queue_uuid,
-         result.error().code == ErrorCode::not_found ? Failure{Code::unknown_topic_id}
-                                                     : call.failure(result.error()));
+  if (source.failed) fail(share, source.command.queue_uuid, failure_of_pop(call, result.error()));
   if (result) source.popped = *std::move(result);
   if (source.has_records()) done.request_stop();
 }

@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import time
 
 import pytest
 from confluent_kafka import TopicPartition
@@ -15,7 +16,10 @@ from erasures import erasure_path, files_of, marker_of, wait_erasure
 from harness import GO_ENVIRONMENT, QUEENCTL, ROOT
 from iceberg_readers import ICEBERG, DuckDb
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from test_kafka_share_groups import ask, receive, worker
 from waiting import wait_until
+
+INVALID_REQUEST = 42
 
 
 def start(make_broker, name: str = "data", **settings: str) -> Kafka:
@@ -106,6 +110,24 @@ def test_a_group_that_pops_holds_compaction_back_and_a_new_one_is_refused(queen_
     refused = broker.get(f"/api/v1/pop/queue/{topic}", consumerGroup="late", subscriptionMode="all")
     assert refused.status_code == 409 and "fetch" in refused.text
     assert broker.pop(topic, consumerGroup="late", subscriptionMode="new") is None
+
+
+def test_a_share_group_that_would_start_among_compacted_records_is_told_the_remedy(queen_kafka):
+    topic, now_ms = queen_kafka.topic(config=PROMPT), int(time.time() * 1000)
+    queen_kafka.produce(topic, [{"key": key, "value": key, "timestamp": now_ms - minutes * 60_000} for key, minutes in (("a", 200), ("a", 90), ("b", 0))])
+    wait_until(lambda: fetch(queen_kafka, topic, 1, localOnly=True).get("error"), interval=0.1)
+    topic_id = ask(queen_kafka, "Metadata", 12, topics=[dict(name=topic.encode())])["topics"][0]["topic_id"]
+    for start in ("earliest", "by_duration:PT2H"):
+        queen_kafka.configure_group(topic, {"share.auto.offset.reset": start})
+        fetched = ask(queen_kafka, "ShareFetch", 2, group_id=topic.encode(), member_id=start.encode(), max_records=1, max_bytes=1000,
+                      topics=[dict(topic_id=topic_id, partitions=[{}])])
+        [refused] = fetched["responses"][0]["partitions"]
+        assert refused["error_code"] == INVALID_REQUEST and b"share.auto.offset.reset=latest" in refused["error_message"]
+
+    # The compacted record was stored within this hour too, but its timestamp is older.
+    queen_kafka.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT1H"})
+    with worker(queen_kafka, topic) as consumer:
+        assert [record.value() for record in receive(consumer)] == [b"b"]
 
 
 @pytest.mark.full

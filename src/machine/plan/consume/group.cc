@@ -1,6 +1,7 @@
 // Registers consumer groups and determines their conflation policy and starting offsets.
 #include <algorithm>
 
+#include "base/strings.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
 
@@ -158,7 +159,13 @@ std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarge
   if (!cursor)
     start.since_us = store::subscription_start_us(target.registration ? *target.registration
                                                                       : registration(cycle, target));
-  return check_starts_in_log(cycle.view, pid, target.pop.group, start);
+  if (const auto number = to_number<std::size_t>(cycle.view.partition_name(pid));
+      !cursor && !target.registration && number && *number < target.pop.starts.size())
+    start = {target.pop.starts[*number]};
+  auto error = check_starts_in_log(cycle.view, pid, target.pop.group, start);
+  if (error && target.pop.share)
+    error->error += ", with share.auto.offset.reset=latest or kafka-share-groups.sh --reset-offsets";
+  return error;
 }
 
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,
