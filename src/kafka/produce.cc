@@ -4,6 +4,7 @@
 
 #include <list>
 #include <memory_resource>
+#include <numeric>
 
 #include "api/names.h"
 #include "base/hash.h"
@@ -20,10 +21,23 @@ using ProduceResult = produce_response::PartitionProduceResponse;
 // With a number, it names a partition of the records without a key in a keyed topic. No key gets such a name.
 constexpr std::string_view kKeylessPrefix = "queen-keyless:";
 
-// Returns over how many partitions such records are spread. Half of a plan's quota is left for keys.
-std::uint64_t keyless_partitions(const api::RequestPolicy* policy) {
+// Returns the numbers of the partitions over which such records are spread; at least one. Half of a plan's
+// quota is left for keys, and a topic that is near the quota uses the partitions that it has.
+std::vector<std::uint64_t> keyless_partitions(const Call& call, std::string_view topic) {
   constexpr std::uint64_t kMax = 64;
-  return policy != nullptr ? std::clamp<std::uint64_t>(policy->partitions_max / 2, 1, kMax) : kMax;
+  const std::uint64_t quota = call.policy() != nullptr ? call.policy()->partitions_max : UINT64_MAX;
+  std::vector<std::uint64_t> out(std::clamp<std::uint64_t>(quota / 2, 1, kMax));
+  std::iota(out.begin(), out.end(), std::uint64_t{0});
+  const auto view = call.state().rows().read();
+  const store::Queue* queue = view->find_queue(call.tenant, topic);
+  if (queue == nullptr ||
+      static_cast<std::uint64_t>(view->counters(queue->id).partitions) + out.size() < quota)
+    return out;
+  out.clear();
+  for (std::uint64_t number = 0; number < kMax; ++number)
+    if (view->find_partition(queue->id, fmt::format("{}{}", kKeylessPrefix, number))) out.push_back(number);
+  if (out.empty()) out.push_back(0);
+  return out;
 }
 
 // Appends the name of the Queen partition of a key, with at most `bytes_max` bytes.
@@ -273,12 +287,14 @@ class ProduceJob {
         ends;  // of each name and payload; `bytes` may still move
     ends.reserve(count);
     // Any start will do: a repeated batch is recognized by its sequence number, wherever its records went.
-    const std::uint64_t spread = keyless_partitions(call_.policy());
-    std::uint64_t keyless = out.head.keyed ? call_.context.random.next() % spread : 0;
+    std::vector<std::uint64_t> spread;
+    if (out.head.keyed && out.summary.keyless) spread = keyless_partitions(call_, out.head.topic);
+    std::uint64_t keyless = spread.empty() ? 0 : call_.context.random.next() % spread.size();
     std::ignore = read_records(batch, records, [&](const MessageContent& content) {
       if (out.head.keyed && content.key) append_partition_name(out.bytes, *content.key, name_bytes_max);
       if (out.head.keyed && !content.key)
-        fmt::format_to(std::back_inserter(out.bytes), "{}{}", kKeylessPrefix, keyless++ % spread);
+        fmt::format_to(std::back_inserter(out.bytes), "{}{}", kKeylessPrefix,
+                       spread[keyless++ % spread.size()]);
       const std::size_t name_end = out.bytes.size();
       content.append_to(out.bytes);
       ends.emplace_back(name_end, out.bytes.size());

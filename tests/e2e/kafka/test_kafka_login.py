@@ -160,3 +160,11 @@ def test_records_without_a_key_leave_half_of_the_partitions_of_a_plan_to_keys(pr
     # CreateTopics has reserved one more partition for a while.
     assert not any(isinstance(result, str) for result in server.produce(topic, ONE * 20 + [{"key": key, "value": "1"} for key in "abc"]))
     assert "POLICY_VIOLATION" in server.produce(topic, [{"key": key, "value": "1"} for key in "de"])
+
+
+def test_a_topic_at_its_quota_of_partitions_puts_records_without_a_key_into_those_that_it_has(proxy):
+    acme, server = new_tenant(proxy, "acme", max_partitions_per_queue=8, max_msgs_per_sec=1000, msgs_burst=1000)
+    topic = server.topic(config={"queen.partitioning": "key"})
+    assert not any(isinstance(result, str) for result in server.produce(topic, ONE + [{"key": key, "value": "1"} for key in "abcdef"]))
+    assert not any(isinstance(result, str) for result in server.produce(topic, ONE * 20))
+    assert sorted(len(acme.fetch_all(topic, f"queen-keyless:{number}")) for number in range(4)) == [0, 0, 0, 21]
