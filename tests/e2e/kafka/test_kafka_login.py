@@ -1,13 +1,15 @@
 """TLS, SASL, roles, tenants and quotas on the Kafka port."""
 
+import re
 import time
 import uuid
 
 import pytest
-from confluent_kafka import KafkaException, Producer
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 
 from certificates import Authority
+from harness import ROOT
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from proxy import start_proxy
 from tokens import HMAC_SETTINGS, bearer, token
@@ -130,6 +132,28 @@ def test_an_api_key_reaches_only_its_tenant_and_its_scopes(proxy):
     assert "orders" not in AdminClient(as_other.options).list_topics(timeout=60).topics
     for scope, actions in {"read": "", "produce": "produce", "consume": "fetch join", "admin": "create delete"}.items():
         assert allowed_actions(logged_in(proxy.broker, acme.with_new_key([scope]).key), "orders") == set(actions.split()), scope
+
+
+def test_the_credentials_that_the_guide_names_allow_the_calls_of_mirror_maker(make_broker, proxy):
+    sentence = re.search("MirrorMaker needs .*", (ROOT / "docs/guides/moving-from-kafka.md").read_text())[0]
+    role, *scopes = re.findall("`(.*?)`", sentence)
+    broker = make_broker("tokens", **kafka_env(**HMAC_SETTINGS)).start()
+    for server in (logged_in(broker, token(role=role)), logged_in(proxy.broker, new_tenant(proxy, "acme")[0].with_new_key(scopes).key)):
+        topic, admin = server.topic(), AdminClient(server.options)
+        producer = Producer({**server.options, "transactional.id": "mirror"})
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        producer.produce(topic, b"1")
+        producer.commit_transaction(60)
+        config = ConfigResource("topic", topic, incremental_configs=[ConfigEntry("retention.ms", "60000", incremental_operation=AlterConfigOpType.SET)])
+        offsets = [ConsumerGroupTopicPartitions("billing", [TopicPartition(topic, 0, 1)])]
+        for call, argument in ((admin.create_partitions, [NewPartitions(topic, 2)]), (admin.incremental_alter_configs, [config]),
+                               (admin.describe_configs, [config]), (admin.alter_consumer_group_offsets, offsets),
+                               (admin.list_consumer_group_offsets, [ConsumerGroupTopicPartitions("billing")]), (admin.describe_consumer_groups, ["billing"])):
+            [future] = call(argument).values()
+            assert not any(one.error for one in getattr(future.result(60), "topic_partitions", ())), call
+        assert topic in admin.list_topics(timeout=60).topics
+        assert allowed_actions(server, topic) >= {"produce", "fetch", "join", "create"}
 
 
 def test_revoking_a_key_ends_its_open_connections(proxy):
