@@ -29,15 +29,15 @@ void scan_all(BytesView bytes) {
 
 // The checksum rejects most mutations, so also try the input as the body of a valid record.
 void scan_as_body(BytesView bytes) {
-  if (bytes.empty()) return;
+  if (bytes.size() < 2) return;
   const auto kind = static_cast<std::uint8_t>(bytes.front());
   queen::qlog::Record record;
   record.kind = static_cast<queen::qlog::RecordKind>(kind & 0x3F);
   record.batch = (kind & 0x40) != 0;
   record.compressed = (kind & 0x80) != 0;
-  record.count = kind >> 2 & 7;
+  record.count = static_cast<std::uint8_t>(bytes[1]);
   queen::Bytes whole;
-  append_record(whole, record, bytes.substr(1));
+  append_record(whole, record, bytes.substr(2));
   scan_all(whole);
 }
 
