@@ -6,6 +6,7 @@
 #include "advice/rules.h"
 #include "base/text.h"
 #include "machine/model/commands.h"
+#include "machine/model/retry_policy.h"
 
 namespace queen::advice {
 namespace {
@@ -186,11 +187,25 @@ void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
              "Start a consumer. If the queue is read only by offset, give it a retention time."});
 }
 
+// It ends once the queue keeps such messages, or a day after the last one.
+void advise_on_drops(const broker::QueueSummaryView& queue, AdviceList& out) {
+  if (queue.dropped == 0 || machine::keeps_dead_letters(queue.row) || machine::holds_exhausted(queue.row))
+    return;
+  if (!queue.counts || queue.counts->counted_at - queue.last_drop_us > 24 * kHourUs) return;
+  out.add({Rule::dropped_messages, Severity::warning, Subject{queue.name},
+           fmt::format("{} has dropped {} that failed", queue.name,
+                       counted(static_cast<std::uint64_t>(queue.dropped), "message")),
+           "It keeps no dead letters, so after a message's last retry the later ones of its partition are "
+           "delivered without it. Turn on deadLetterQueue, or set onExhausted to hold to keep the order.",
+           queenctl("queue configure --on-exhausted hold", {queue.name})});
+}
+
 }  // namespace
 
 void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
   const broker::QueueSummaryView& summary = queue.summary;
   advise_on_pauses(summary, out);
+  advise_on_drops(summary, out);
   if (summary.dead_letters > 0)
     out.add({Rule::dead_letters, Severity::warning, Subject{summary.name},
              fmt::format("{} has {}", summary.name,

@@ -18,7 +18,7 @@ BOOST_DEFINE_ENUM_CLASS(Rule, no_leader, node_unreachable, node_fault, node_disk
                         node_warning, even_voters, mixed_versions, lake_unavailable, lake_loss, lake_behind,
                         lake_error, lake_skipped, unreadable_message, crashing_message, held_lease,
                         failing_message, paused, no_consumer, serial_share_group, slow_consumers,
-                        compaction_held, dead_letters)
+                        compaction_held, dead_letters, dropped_messages)
 
 struct Subject {
   std::optional<std::string> queue{}, group{}, partition{};

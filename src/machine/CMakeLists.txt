@@ -78,6 +78,7 @@ if(BUILD_TESTING)
     tests/control_entry_test.cc
     tests/controls_property_test.cc
     tests/controls_test.cc
+    tests/holds_test.cc
     tests/partial_delivery_test.cc
     tests/partition_start_test.cc
     tests/decimal_test.cc

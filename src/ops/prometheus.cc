@@ -252,12 +252,13 @@ struct SeriesFamily {
   std::string_view name, help;
   double (*value)(const Series&);
   std::string name_label = "queue";
+  Type type = Type::Gauge;
 };
 
 // Each family has at most QUEEN_METRICS_SERIES_MAX named series, and one with the label `overflow="true"` for
 // all others.
 void write_series(MetricsPage& out, const broker::TopSeries& top, const SeriesFamily& family) {
-  out.family(family.name, Type::Gauge, family.help);
+  out.family(family.name, family.type, family.help);
   for (const Series& series : top.largest()) {
     MetricsPage::Labels labels{{family.name_label, series.name}};
     if (!series.group.empty()) labels.push_back({"group", series.group});
@@ -268,7 +269,8 @@ void write_series(MetricsPage& out, const broker::TopSeries& top, const SeriesFa
 
 void merge_sample(StateSample& sum, const StateSample& other) {
   for (const auto series : {&StateSample::queues, &StateSample::dead_letters, &StateSample::pauses,
-                            &StateSample::groups, &StateSample::timers, &StateSample::streams})
+                            &StateSample::groups, &StateSample::timers, &StateSample::streams,
+                            &StateSample::dropped, &StateSample::removed_dead_letters})
     (sum.*series).merge(other.*series);
   sum.queue_count += other.queue_count;
   sum.partitions += other.partitions;
@@ -284,6 +286,13 @@ void write_sample(MetricsPage& out, const StateSample& sample) {
   write_series(out, sample.queues,
                {"queen_queue_retained_bytes", "Size of a queue's messages before compression.", bytes_of});
   write_series(out, sample.dead_letters, {"queen_dlq_depth_by_queue", "Dead letters of a queue.", count_of});
+  write_series(out, sample.removed_dead_letters,
+               {"queen_dlq_removed_total", "Dead letters removed by a queue's bounds of age and count.",
+                count_of, "queue", Type::Counter});
+  write_series(
+      out, sample.dropped,
+      {"queen_queue_dropped_messages_total", "Messages that used up their retries and left no dead letter.",
+       count_of, "queue", Type::Counter});
   write_series(out, sample.pauses,
                {"queen_queue_pauses", "Pauses of a queue, its groups and its partitions.", count_of});
   write_series(

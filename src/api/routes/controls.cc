@@ -1,4 +1,4 @@
-// The operator's controls: pauses, freeing a stuck partition, and purging.
+// The operator's controls: pauses, holds, freeing a stuck partition, and purging.
 #include "api/route.h"
 #include "broker/query/state/state_reads.h"
 
@@ -59,6 +59,47 @@ Reply<PauseList> list_pauses(Request& request) {
   return out;
 }
 
+struct HoldsQuery {
+  std::optional<std::string> consumer_group;
+  std::size_t limit = 100;
+  static constexpr std::array kFields{field("limit", "The number of holds.").range(1, 1000)};
+};
+BOOST_DESCRIBE_STRUCT(HoldsQuery, (), (consumer_group, limit))
+struct Hold {
+  const broker::StateReads::Hold& source;
+  std::string_view partition = source.partition, consumer_group = source.group;
+  std::int64_t offset = source.offset, messages = source.messages;
+  bool retained = source.retained;
+  std::optional<Instant> held_at{};
+  std::optional<std::string_view> error{};
+  static constexpr std::array kFields{
+      field("offset", "Of the message that has used up its attempts."),
+      field("messages", "Those that wait, including that one."),
+      field("retained", "false if retention has removed it since. The partition can then only be released.")};
+};
+BOOST_DESCRIBE_STRUCT(Hold, (), (partition, consumer_group, offset, messages, retained, held_at, error))
+struct HoldList {
+  std::vector<Hold> holds;
+  std::uint64_t total = 0;
+  static constexpr std::array kFields{field("total", "Includes the holds beyond the limit.")};
+};
+BOOST_DESCRIBE_STRUCT(HoldList, (), (holds, total))
+
+Reply<HoldList> list_holds(Request& request, Query<HoldsQuery> in) {
+  if (auto error = request.check_path_names()) return *error;
+  const std::string& queue = request.param("queue");
+  const auto found =
+      request.broker().queries().state().holds(request.tenant, queue, in.consumer_group, in.limit);
+  if (!found) return RequestError{ErrorCode::not_found, "queue " + queue + " does not exist"};
+  HoldList out{{}, found->total};
+  for (const auto& one : found->first) {
+    Hold& hold = out.holds.emplace_back(Hold{one});
+    if (one.failure) hold.held_at = one.failure->at;
+    if (one.failure && !one.failure->error.empty()) hold.error = one.failure->error;
+  }
+  return out;
+}
+
 machine::UnblockCommand unblock_command(const Request& request, Action action) {
   return {request.param("queue"), request.param("partition"), request.param("group"), action};
 }
@@ -73,7 +114,7 @@ BOOST_DESCRIBE_STRUCT(ReleaseLease, (), (lease_id))
 struct LeaseReleased {
   std::string_view queue, partition, consumer_group;
   bool released;
-  static constexpr std::array kFields{field("released", "false if there was no lease and no retry delay.")};
+  static constexpr std::array kFields{field("released", "false if there was no lease, retry delay or hold.")};
 };
 BOOST_DESCRIBE_STRUCT(LeaseReleased, (), (queue, partition, consumer_group, released))
 
@@ -162,6 +203,11 @@ std::vector<Route> routes() {
           .consistent()
           .describe("listPauses", "List the pauses in a queue",
                     "One without a group and a partition is that of the queue."),
+      route<list_holds>(get, "/api/v1/resources/queues/:queue/holds", kRead, scan)
+          .consistent()
+          .describe("listHolds", "List the held partitions of a queue",
+                    "With `onExhausted: hold`, each waits until it is released, or its head message is "
+                    "skipped or dead-lettered."),
       route<set_paused<true>>(post, "/api/v1/resources/queues/:queue/pause", kConfigure, bounded)
           .describe("pauseQueue", "Pause a queue", kPause),
       route<set_paused<false>>(post, "/api/v1/resources/queues/:queue/resume", kConfigure, bounded)
@@ -181,8 +227,9 @@ std::vector<Route> routes() {
           .describe("resumeGroup", "Resume a group on a queue", kResume),
       route<release>(post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/release",
                      kConfigure, bounded)
-          .describe("releasePartition", "Release a lease",
-                    "Ends the lease or the retry delay. An ack with the former lease id is rejected.")
+          .describe("releasePartition", "Release a lease or a hold",
+                    "Ends the lease, retry delay or hold. An ack with the former lease id is rejected. A "
+                    "held message gets all its retries again.")
           .responds(409, "Another lease holds the partition."),
       route<skip>(post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/skip", kConfigure,
                   bounded)

@@ -437,6 +437,7 @@ struct QueueSummary {
   std::string_view name = source.name;
   std::optional<std::string_view> namespace_ = source.row.namespace_name, task = source.row.task;
   std::int64_t dead_letters = source.dead_letters, retained_bytes = source.retained_bytes;
+  std::int64_t dropped_messages = source.dropped, removed_dead_letters = source.removed_dead_letters;
   bool paused = source.row.pauses.queue.has_value();
   std::size_t paused_partitions = source.row.pauses.partitions.size();
   std::optional<QueueCounts> counts{};
@@ -444,12 +445,14 @@ struct QueueSummary {
   Omitted<QueueOptions> options{};
   Omitted<QueueTopic> topic{};
   static constexpr std::array kFields{
+      field("dropped_messages", "Those that used up their retries while the queue kept no dead letters."),
+      field("removed_dead_letters", "By deadLetterRetentionSeconds and maxDeadLetters."),
       field("topic", "Only if a Kafka client has created the queue or produced to it."),
       field("rates", "Messages per second on all nodes, between the last two counts.")};
 };
 BOOST_DESCRIBE_STRUCT(QueueSummary, (),
-                      (name, namespace_, task, dead_letters, retained_bytes, paused, paused_partitions,
-                       counts, rates, options, topic))
+                      (name, namespace_, task, dead_letters, retained_bytes, dropped_messages,
+                       removed_dead_letters, paused, paused_partitions, counts, rates, options, topic))
 struct QueueSummaries {
   std::vector<QueueSummary> queues;
 };

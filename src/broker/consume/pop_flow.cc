@@ -7,6 +7,7 @@
 
 #include "broker/consume/ack_flow.h"
 #include "machine/apply/apply.h"
+#include "machine/model/row_lookup.h"
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
@@ -326,7 +327,7 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
 }
 
 // One ack per message, because several dead letters together may exceed the entry limit. If an ack fails, the
-// lease expires and the next pop tries again.
+// lease expires and the next pop tries again. The planner may hold the partition instead (OnExhausted).
 Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, const PopCommand& body,
                                                          const PopResponse& response) {
   for (const PopPart& part : response.parts) {
@@ -339,6 +340,7 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
     item.transaction_id = part.messages.front().transaction_id;
     item.hash = xxh3_128(item.transaction_id);
     item.status = machine::AckStatus::dlq;
+    item.exhausted = machine::detail::data_version(reader_.store().read()) >= machine::kPacedDeliveryVersion;
     item.error = body.delivery_limit > 0
                      ? fmt::format("delivery limit of {} reached: not acknowledged by a share consumer",
                                    body.delivery_limit)

@@ -65,6 +65,8 @@ void NodeJobs::start(NodeMetrics* metrics) {
   jobs_.add("retention", on_the_leader, scans, Pace::reclaim, &RetentionScanner::run, &retention_);
   jobs_.add("log-cleaner", on_the_leader, scans, Pace::reclaim, &LogCleaner::run, &cleaner_);
   jobs_.add("redrives", on_the_leader, scans, Pace::normal, &RedriveRunner::run, redrives);
+  jobs_.add("dead-letter-bounds", on_the_leader, scans, Pace::reclaim, trim_dead_letters, std::cref(node_),
+            submit_);
   jobs_.add("erasure-purge", on_every_node, files, Pace::normal, &Eraser::purge, &eraser_);
   jobs_.add("erasure-report", on_every_node, files, Pace::normal, &Eraser::report, &eraser_);
   jobs_.add("log-seal", on_every_node, files, Pace::reclaim, &Compactor::seal, &compactor_);

@@ -25,6 +25,10 @@ struct Sweep {
   Task<void> run(Job& job) const;
 };
 
+// Removes the dead letters that are beyond their queue's bounds. It looks for them as often as retention
+// does.
+Task<void> trim_dead_letters(const NodeContext& node, const Submit& submit, Job& job);
+
 // Thread-safe, except where noted.
 class NodeJobs {
  public:

@@ -23,6 +23,9 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
   const store::QueueCounters stored = counters_of(store.read(), tenant, queue);
   sample.queues.add({tenant, queue, {}, counts.retained, stored.retained_bytes});
   if (stored.dead_letters > 0) sample.dead_letters.add({tenant, queue, {}, stored.dead_letters});
+  if (stored.dropped > 0) sample.dropped.add({tenant, queue, {}, stored.dropped});
+  if (stored.removed_dead_letters > 0)
+    sample.removed_dead_letters.add({tenant, queue, {}, stored.removed_dead_letters});
   if (const auto pauses = StateReads(store).pauses(tenant, queue); pauses && !pauses->empty())
     sample.pauses.add({tenant, queue, {}, std::ssize(*pauses)});
   for (const auto& [group, backlog] : counts.groups) {

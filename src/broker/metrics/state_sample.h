@@ -49,14 +49,17 @@ struct StateSample {
         pauses(series_max),
         groups(series_max),
         timers(series_max),
-        streams(series_max) {}
+        streams(series_max),
+        dropped(series_max),
+        removed_dead_letters(series_max) {}
 
-  TopSeries queues;        // retained messages and bytes
-  TopSeries dead_letters;  // of the queues that have any
-  TopSeries pauses;        // likewise
-  TopSeries groups;        // unacknowledged messages, and the age of the oldest
-  TopSeries timers;        // pending timers per queue
-  TopSeries streams;       // rows and bytes of state per query
+  TopSeries queues;                         // retained messages and bytes
+  TopSeries dead_letters;                   // of the queues that have any
+  TopSeries pauses;                         // likewise
+  TopSeries groups;                         // unacknowledged messages, and the age of the oldest
+  TopSeries timers;                         // pending timers per queue
+  TopSeries streams;                        // rows and bytes of state per query
+  TopSeries dropped, removed_dead_letters;  // of the queues that have any; see store::QueueCounters
   std::uint64_t queue_count = 0, partitions = 0;
   std::uint64_t timers_due = 0;
   std::int64_t timers_late_us = 0;  // of the timer that has been due longest

@@ -40,7 +40,7 @@ struct LogOf {
       return layout.of_partition(qlog::Layout::queue_id(effect.tenant, effect.queue), effect.pid);
     } else if constexpr (AnyEffectOf<E, QueueUpsert, GroupUpsert, DlqInsert, TopicSet>) {
       return layout.of_queue(effect.tenant, effect.queue);
-    } else if constexpr (AnyEffectOf<E, QueueDelete, GroupDelete, DlqDelete>) {
+    } else if constexpr (AnyEffectOf<E, QueueDelete, GroupDelete, DlqDelete, CountsAdd>) {
       return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
     } else if constexpr (AnyEffectOf<E, RedriveSet>) {
       return existing_or_system(layout.of_queue(effect.key.tenant, effect.key.queue));

@@ -23,7 +23,7 @@ machine::AckStatus status_of(AckType type) {
   return type == AckType::reject ? machine::AckStatus::dlq : machine::AckStatus::failed;
 }
 
-void add_item(const Context& context, const Delivery& delivery, machine::AckStatus status,
+void add_item(const Call& call, const Delivery& delivery, machine::AckStatus status,
               machine::AckCommand& out) {
   using enum machine::AckStatus;
   out.delivery_limited |= delivery.limit > 0;
@@ -34,12 +34,13 @@ void add_item(const Context& context, const Delivery& delivery, machine::AckStat
   item.hash = xxh3_128(delivery.transaction_id);
   item.status = status;
   if (status == completed || (status == retry && !delivery.is_last())) return;
-  item.dlq_id = context.new_id();
+  item.dlq_id = call.context.new_id();
   item.error = fmt::format("{} by a share consumer", status == dlq      ? "rejected"
                                                      : status == failed ? "released"
                                                                         : "not acknowledged");
   if (status == dlq || !delivery.is_last()) return;
   item.status = dlq;
+  item.exhausted = !call.state().require_data_version("", machine::kPacedDeliveryVersion);
   item.error = fmt::format("delivery limit of {} reached: {}", delivery.limit, *item.error);
 }
 
@@ -56,10 +57,9 @@ Task<Reply<typename Body::Outcome>> submit(const Call& call, Body body) {
 Task<void> settle(ShareCall& share, std::vector<AckedDelivery> acked, std::vector<Delivery> abandoned) {
   machine::AckCommand command;
   command.group = share.group;
-  for (const AckedDelivery& one : acked)
-    add_item(share.call.context, one.delivery, status_of(one.type), command);
+  for (const AckedDelivery& one : acked) add_item(share.call, one.delivery, status_of(one.type), command);
   for (const Delivery& delivery : abandoned)
-    add_item(share.call.context, delivery, machine::AckStatus::retry, command);
+    add_item(share.call, delivery, machine::AckStatus::retry, command);
   if (command.items.empty()) co_return;
   const auto outcome = co_await submit(share.call, std::move(command));
   for (std::size_t i = 0; i < acked.size(); ++i)

@@ -133,6 +133,17 @@ Status run(const EffectContext& context, const DlqInsert& effect) {
   return {};
 }
 
+Status run(const EffectContext& context, const CountsAdd& effect) {
+  const store::Queue* queue = context.view.find_queue(effect.tenant, effect.queue);
+  if (queue == nullptr) return {};
+  QueueCounters counters = context.view.counters(queue->id);
+  counters.dropped += effect.dropped;
+  counters.removed_dead_letters += effect.removed_dead_letters;
+  if (effect.dropped > 0) counters.last_drop_us = context.now_us;
+  context.view.put_counters(queue->id, counters);
+  return {};
+}
+
 Status drop_expiry(const EffectContext& context, const store::KeyOf<store::KvKey>& key) {
   const auto old = store::kKv.try_get(context.view, key);
   if (!old) return old.error();

@@ -21,6 +21,8 @@ constexpr std::string_view kSearchTooLong =
     "the request names too many messages that are far from their cursors; send this one in a smaller request";
 constexpr std::string_view kTooManyFailures =
     "it would complete more than 10000 dead letters of the group; acknowledge an earlier message first";
+constexpr std::string_view kPartitionHeld =
+    "the partition is held after a message's last attempt; release it, or skip or dead-letter that message";
 constexpr std::string_view kNoError = "Retries exhausted";
 // Leases held longer than this are excluded from the autopilot's throughput estimate.
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
@@ -187,6 +189,8 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
     return item->status == AckStatus::completed;
   });
   emit_head_cursor(context.cycle, std::move(set));
+  if (settlement.dropped > 0 && data_version(context.cycle.view) >= kPacedDeliveryVersion)
+    context.cycle.emit(CountsAdd{target.queue.tenant, target.queue.name, settlement.dropped, 0});
 }
 
 // Sets the item outcomes. Resolved items succeed, duplicates succeed as no-ops, and the rest fail.
@@ -260,6 +264,8 @@ void ack_target(const AckContext& context, AckTarget& target) {
   }
   const auto offsets = resolve_ahead(context, target, live);
   const PerItem<ResolvedAck> resolved = merge_by_offset(context, target, offsets);
+  // Otherwise a late ack without a lease, of this or a later message, would end the hold.
+  if (target.cursor.held() && !resolved.empty()) return context.fail(target.items, kPartitionHeld);
   Settlement settlement{target.cursor, {}, false, false, 0};
   if (!resolved.empty())
     settlement =

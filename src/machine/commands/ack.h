@@ -10,6 +10,7 @@ enum class AckStatus : std::uint8_t { completed, failed, retry, dlq };
 BOOST_DESCRIBE_ENUM(AckStatus, completed, failed, retry, dlq)
 
 struct AckItem {
+  static constexpr std::size_t kOriginalFields = 9;
   SharedBytes partition_id;  // as sent; decimal digits
   SharedBytes lease_id;      // as sent, empty = none
   Hash128 hash;              // xxh3_128 of the transactionId
@@ -20,12 +21,15 @@ struct AckItem {
   // The original message, if the item may be dead-lettered and only the lake has it.
   std::optional<Uuid> message_id;
   std::optional<Bytes> payload;
+  // With `dlq`: no consumer asked for that, but the message has used up its deliveries, so OnExhausted::hold
+  // applies. Needs kPacedDeliveryVersion.
+  bool exhausted = false;
 
   bool may_dead_letter() const { return status == AckStatus::failed || status == AckStatus::dlq; }
 };
 BOOST_DESCRIBE_STRUCT(AckItem, (),
                       (partition_id, lease_id, hash, transaction_id, status, error, dlq_id, message_id,
-                       payload))
+                       payload, exhausted))
 
 struct AckCommand {
   static constexpr std::size_t kCommandId = 3;

@@ -56,6 +56,7 @@ struct Unblocker {
   UnblockOutcome out;
   const store::Partition partition = cycle.view.partition(out.pid).value();
   std::optional<store::CursorRow> cursor = cycle.view.cursor(out.pid, group.id);
+  const bool held = cursor && cursor->held();
 
   RequestResult<UnblockOutcome> run() {
     const bool leased = cursor && lease_live(*cursor, cycle.now);
@@ -63,14 +64,22 @@ struct Unblocker {
       return RequestError{
           ErrorCode::conflict,
           fmt::format("leaseId {} has ended, and the partition has been leased again", body.lease_id->str())};
-    if (cursor && cursor->redrive && !leased && body.action != UnblockCommand::Action::release)
+    if (cursor && cursor->redrive && !leased && !held && body.action != UnblockCommand::Action::release)
       turn_to_redriven(cycle.view, out.pid, body.group, *cursor);
     else if (cursor)
       to_head_cursor(*cursor);
     if (body.action != UnblockCommand::Action::release) return settle_head();
+    if (held) return start_afresh();
     // An expired lease stays, so that the next pop counts it towards maxDeliveries.
     if (!leased && !(cursor && cursor->retry_at > cycle.now)) return out;
     cursor->retry_at.reset();
+    return end_lease();
+  }
+
+  // The head message gets all its attempts.
+  UnblockOutcome start_afresh() {
+    reset_retry_state(*cursor);
+    cursor->expiries.reset();
     return end_lease();
   }
 
@@ -101,9 +110,7 @@ struct Unblocker {
       add_dead_letter(std::move(row));
     }
     advance_cursor(*cursor, out.offset);
-    reset_retry_state(*cursor);
-    cursor->expiries.reset();
-    return end_lease();
+    return start_afresh();
   }
 
   // Puts the cursor where the group's first pop would. Returns false if that needs a cold read.
@@ -122,12 +129,18 @@ struct Unblocker {
     const bool redriven = cursor->on_redriven();
     const std::int64_t first =
         std::max(cursor->committed + 1, redriven ? 0 : store::first_readable(queue, partition));
+    if (held && first > cursor->held_offset())
+      return RequestError{ErrorCode::conflict,
+                          fmt::format("the held message at offset {} is no longer retained; release the "
+                                      "partition to continue without it",
+                                      cursor->held_offset())};
     if (first > partition.last_offset)
       return RequestError{ErrorCode::conflict,
                           fmt::format("consumer group {} has no unacknowledged message in partition {}",
                                       body.group, body.partition)};
     // A conflating group gets only the newest message, which changes with every push.
-    const std::int64_t last = group.row && group.row->conflation && !redriven ? partition.last_offset : first;
+    const bool conflates = group.row && group.row->conflation && !redriven && !held;
+    const std::int64_t last = conflates ? partition.last_offset : first;
     out.offset = std::clamp(body.offset.value_or(cursor->batch_end.value_or(last)), first, last);
     if (!body.offset || body.offset == out.offset) return std::nullopt;
     return RequestError{

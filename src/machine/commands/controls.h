@@ -28,9 +28,9 @@ struct PauseOutcome {
 };
 BOOST_DESCRIBE_STRUCT(PauseOutcome, (), (changed))
 
-// Ends a group's lease and retry delay in one partition, and may settle its head message, which is the one
-// that it would get next. Codes: conflict (there is no head message, or `offset` or `lease_id` is out of
-// date).
+// Ends a group's lease, retry delay or hold in one partition, and may settle its head message, which is the
+// held one or else the one that it would get next. Codes: conflict (there is no head message, or `offset` or
+// `lease_id` is out of date).
 struct UnblockCommand {
   static constexpr std::size_t kCommandId = 32;
   using Outcome = struct UnblockOutcome;

@@ -17,6 +17,16 @@ DeadLetterDeleteOutcome plan(Cycle& cycle, const Command& command, const DeadLet
   return out;
 }
 
+DeadLetterDeleteOutcome plan(Cycle& cycle, const Command& command, const DeadLetterTrimCommand& body) {
+  const store::Queue* queue = cycle.view.find_queue(command.tenant, body.queue);
+  if (queue == nullptr) return {};
+  const auto ids = excess_dead_letters(cycle.view, *queue, cycle.now, DeadLetterTrimCommand::kStep);
+  for (const Uuid& id : ids) cycle.emit(DlqDelete{command.tenant, body.queue, id});
+  if (!ids.empty())
+    cycle.emit(CountsAdd{command.tenant, body.queue, 0, static_cast<std::uint32_t>(ids.size())});
+  return {ids.size()};
+}
+
 // The caller prepared the copy earlier. Dead letters are immutable, so only their existence is rechecked.
 RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command,
                                             const DeadLetterReplayCommand& body) {
@@ -40,6 +50,30 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
 }
 
 }  // namespace detail
+
+std::vector<Uuid> excess_dead_letters(const store::View& view, const store::Queue& queue, std::int64_t now_us,
+                                      std::size_t limit) {
+  constexpr std::size_t kBytesMax = 1 << 20;  // a deletion decodes the row, which may hold a payload
+  if (!queue.row) return {};
+  const std::int64_t count_max = queue.row->max_dead_letters;
+  const std::int64_t age_us_max = queue.row->dead_letter_retention_seconds * kSecondUs;
+  if (count_max <= 0 && age_us_max <= 0) return {};
+  const Bytes running = store::kRedrives.prefix(store::RedriveState::running, queue.tenant, queue.name);
+  if (store::kRedrives.count(view, running, 1) > 0) return {};
+  const std::int64_t surplus = count_max > 0 ? view.counters(queue.id).dead_letters - count_max : 0;
+  std::vector<Uuid> ids;
+  std::size_t bytes = 0;
+  const auto take = [&](const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
+    const bool expired =
+        age_us_max > 0 && stored.row<store::DeadLetterHead>().failed_at <= now_us - age_us_max;
+    if (!expired && std::ssize(ids) >= surplus) return false;
+    ids.push_back(store::kDlq.parse_last(stored.encoded_key).value());
+    bytes += stored.value.size();
+    return ids.size() < limit && bytes < kBytesMax;
+  };
+  store::kDlq.each(view, store::kDlq.prefix(queue.tenant, queue.name), take);
+  return ids;
+}
 
 void DeadLetterReplayCommand::check(CommandRules& rules) const {
   rules.require(copy.batches.size() == 1 && copy.batches.front().items() == 1,

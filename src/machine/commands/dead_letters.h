@@ -1,8 +1,9 @@
-// Deleting and replaying dead letters.
+// Deleting and replaying dead letters, and keeping them within their queue's bounds.
 #pragma once
 
 #include "machine/commands/command.h"
 #include "machine/commands/push.h"
+#include "store/view.h"
 
 namespace queen::machine {
 
@@ -28,6 +29,25 @@ struct DeadLetterDeleteOutcome {
   std::uint64_t removed = 0;
 };
 BOOST_DESCRIBE_STRUCT(DeadLetterDeleteOutcome, (), (removed))
+
+// Deletes and counts up to kStep of the dead letters that excess_dead_letters() finds.
+struct DeadLetterTrimCommand {
+  static constexpr std::size_t kCommandId = 44;
+  using Outcome = DeadLetterDeleteOutcome;
+  static constexpr std::size_t kStep = 256;
+  std::string queue;
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const { return kCommandBytes + kStep * (kDeletionBytes + queue.size()); }
+  bool grows() const { return false; }
+};
+BOOST_DESCRIBE_STRUCT(DeadLetterTrimCommand, (), (queue))
+
+// Returns up to `limit` of the oldest dead letters that are beyond the queue's bounds of age and count, or
+// fewer if they are large. It reads one row more than it returns, because it goes by the time in their ids.
+// Returns none while a redrive of the queue runs, which is to deliver the oldest ones.
+std::vector<Uuid> excess_dead_letters(const store::View& view, const store::Queue& queue, std::int64_t now_us,
+                                      std::size_t limit);
 
 // Atomically appends a copy of a dead letter and deletes the original.
 struct DeadLetterReplayCommand {
@@ -57,10 +77,11 @@ struct DeadLetterReplayOutcome {
 BOOST_DESCRIBE_ENUM(DeadLetterReplayOutcome::Verdict, moved, duplicate, gone)
 BOOST_DESCRIBE_STRUCT(DeadLetterReplayOutcome, (), (verdict, offset))
 
-using DeadLetterFamily = Family<DeadLetterDeleteCommand, DeadLetterReplayCommand>;
+using DeadLetterFamily = Family<DeadLetterDeleteCommand, DeadLetterTrimCommand, DeadLetterReplayCommand>;
 
 namespace detail {
 DeadLetterDeleteOutcome plan(Cycle&, const Command&, const DeadLetterDeleteCommand&);
+DeadLetterDeleteOutcome plan(Cycle&, const Command&, const DeadLetterTrimCommand&);
 RequestResult<DeadLetterReplayOutcome> plan(Cycle&, const Command&, const DeadLetterReplayCommand&);
 }  // namespace detail
 

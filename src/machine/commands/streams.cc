@@ -66,8 +66,16 @@ void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
 }
 
 void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
-  row.failure = reported_failure(row.committed + 1, "a streams cycle failed", cycle.now);
-  // Cycles have no retry limit, and count only their attempts.
+  constexpr std::string_view kError = "a streams cycle failed";
+  // A cycle does not say which message failed, so none can become a dead letter. Unless the queue holds, it
+  // has no retry limit.
+  if (queue.row && holds_exhausted(*queue.row)) {
+    const std::int64_t first = std::max(row.committed + 1, row.attempt_offset.value_or(0));
+    if (retries_left(*queue.row, row) == 0)
+      return hold_at(row, row.lease_conflated ? *row.batch_end : first, kError, cycle.now);
+    ++row.batch_retry_count;
+  }
+  row.failure = reported_failure(row.committed + 1, kError, cycle.now);
   const std::uint32_t earlier = std::max(row.attempt_count, 1U) - 1;
   const std::int64_t delay_us = queue.row ? retry_delay_us(*queue.row, earlier, body.pid, cycle.now) : 0;
   if (delay_us > 0) row.retry_at = cycle.now + delay_us;
@@ -124,7 +132,7 @@ void StreamsCyclePlanner::state() {
 StreamsClaimOutcome::Status claim_status(const View& view, const store::Partition& partition,
                                          const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
   using Status = StreamsClaimOutcome::Status;
-  if (cursor && lease_live(*cursor, now_us)) return Status::busy;
+  if (cursor && (lease_live(*cursor, now_us) || cursor->held())) return Status::busy;
   if (cursor && cursor->redrive) return Status::backlog;
   const std::int64_t next = cursor ? cursor->committed + 1 : 0;
   if (std::max(next, store::first_readable(view, partition)) <= partition.last_offset) return Status::backlog;

@@ -330,6 +330,13 @@ struct TimeRangeSet {
   store::TimeRange range;
 };
 
+// Adds to the QueueCounters of what was discarded. Ignored if the queue does not exist.
+struct CountsAdd {
+  static constexpr EffectKind kKind{57, {kPacedDeliveryVersion}};
+  std::string tenant, queue;
+  std::uint32_t dropped = 0, removed_dead_letters = 0;
+};
+
 using Effect =
     std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
                  Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark, KvPut, KvDelete,
@@ -337,7 +344,7 @@ using Effect =
                  StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
                  EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge, RedriveSet,
                  RedrivenInsert, RedrivenDelete, TopicSet, SequenceSet, TransactorSet, StagedInsert,
-                 TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet>;
+                 TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet, CountsAdd>;
 
 // Returns the pid that the effect takes from the allocator, if it takes one.
 inline std::optional<Pid> allocated_pid(const Effect& effect) {

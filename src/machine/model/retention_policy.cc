@@ -162,7 +162,7 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
   if (is_numbered_partition(view, *view.queue(partition.queue), pid)) return false;
   bool idle = true;
   view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
-    idle = !cursor.redrive && cursor_idle(cursor, before);
+    idle = !cursor.redrive && !cursor.held() && cursor_idle(cursor, before);
     return idle;
   });
   // Streams state keeps the partition alive: open windows wait indefinitely for its next message.

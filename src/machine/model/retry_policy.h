@@ -13,7 +13,12 @@ inline std::int64_t retries_left(const store::QueueRow& queue, const store::Curs
   return left > 0 ? left : 0;
 }
 
-// Returns whether a message that fails with no retries left becomes a dead letter. If not, it is dropped.
+// Returns whether a message that fails with no retries left stops its partition until an operator acts.
+inline bool holds_exhausted(const store::QueueRow& queue) {
+  return queue.on_exhausted == store::OnExhausted::hold;
+}
+
+// Returns whether it otherwise becomes a dead letter. If not, it is dropped.
 inline bool keeps_dead_letters(const store::QueueRow& queue) {
   return queue.dead_letter_queue || queue.dlq_after_max_retries;
 }

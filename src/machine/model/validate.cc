@@ -173,6 +173,7 @@ struct WellFormedCheck {
     return effect.pid.value != 0 && effect.chain.value != 0 && effect.offset < kOffsetMax;
   }
   bool operator()(const TimeRangeSet& effect) const { return effect.pid.value != 0 && effect.range.valid(); }
+  bool operator()(const CountsAdd& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const MembershipSet& effect) const {
     return !effect.membership.empty() && effect.data_version > 0;
   }

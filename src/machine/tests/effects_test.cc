@@ -110,6 +110,13 @@ TEST(EntryCodec, EncodesATimeRangeExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_14_time_range.hex"));
 }
 
+TEST(EntryCodec, EncodesAddedCountsExactlyAsGolden) {
+  Entry entry;
+  entry.effects = {CountsAdd{"t", "q", 2, 3}};
+  entry.commands = {{numbered_uuid(1), 0, 1}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_15_counts.hex"));
+}
+
 TEST(EntryCodec, EncodesTheTimeOfASequenceExactlyAsGolden) {
   Entry entry;
   entry.effects = {

@@ -119,7 +119,8 @@ BOOST_DESCRIBE_STRUCT(TimerDueKey, (), (due, tenant, queue, timer))
 // The values of the enumerators in this file are stored, so add new ones at the end.
 BOOST_DEFINE_FIXED_ENUM_CLASS(CounterScope, std::uint8_t, partition, queue, tenant, group)
 BOOST_DEFINE_FIXED_ENUM_CLASS(Counter, std::uint16_t, pushed, pending, completed, failed, dlq_count,
-                              retained_bytes, last_push_us, last_pop_us, consumed)
+                              retained_bytes, last_push_us, last_pop_us, consumed, dropped, last_drop_us,
+                              removed_dead_letters)
 
 // `id` is the counter_id() of a pid, or of a tenant and as many of queue and group as the scope has.
 struct CounterKey {

@@ -34,11 +34,14 @@ struct Queue {
 
 struct QueueCounters {
   std::int64_t pushed = 0, retained_bytes = 0, dead_letters = 0, last_push_us = 0;
-  std::int64_t partitions = 0, groups = 0;  // groups that are registered; both are counted at boot
+  std::int64_t partitions = 0, groups = 0;     // groups that are registered; both are counted at boot
+  std::int64_t dropped = 0, last_drop_us = 0;  // messages that failed for good and left no dead letter
+  std::int64_t removed_dead_letters = 0;       // by the queue's bounds on them
   bool operator==(const QueueCounters&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(QueueCounters, (),
-                      (pushed, retained_bytes, dead_letters, last_push_us, partitions, groups))
+                      (pushed, retained_bytes, dead_letters, last_push_us, partitions, groups, dropped,
+                       last_drop_us, removed_dead_letters))
 
 // A consumer group of one queue. It exists while it is registered or has a cursor.
 struct Group {

@@ -13,11 +13,14 @@ namespace detail {
 namespace {
 
 // In key order.
-constexpr std::array<std::pair<Counter, std::int64_t QueueCounters::*>, 4> kStoredCounters = {{
+constexpr std::array<std::pair<Counter, std::int64_t QueueCounters::*>, 7> kStoredCounters = {{
     {Counter::pushed, &QueueCounters::pushed},
     {Counter::dlq_count, &QueueCounters::dead_letters},
     {Counter::retained_bytes, &QueueCounters::retained_bytes},
     {Counter::last_push_us, &QueueCounters::last_push_us},
+    {Counter::dropped, &QueueCounters::dropped},
+    {Counter::last_drop_us, &QueueCounters::last_drop_us},
+    {Counter::removed_dead_letters, &QueueCounters::removed_dead_letters},
 }};
 
 // Checksums cover the names of a queue through its hash.

@@ -110,6 +110,21 @@ def test_a_message_that_crashes_its_worker_is_dead_lettered(tab, node):
     expect(tab.open("dead-letters", queue="labels").card("Messages")).to_contain_text(re.compile(r"kills the printer\s*ship\s*ada\s*2"))
 
 
+def test_held_partitions_are_listed_and_each_action_ends_one(tab, node):
+    assert node.post("/api/v1/configure", {"queue": "ledger", "options": {"retryLimit": 0, "onExhausted": "hold"}}).ok
+    names = ("ada", "bob", "cyd")
+    node.push([{"queue": "ledger", "partition": name, "transactionId": f"{name}-{n}", "payload": n} for name in names for n in range(2)])
+    assert drain(node, "ledger", status="failed") == [f"{name}-0" for name in names]
+    tab.open("queues", queue="ledger", tab="holds")
+    expect(tab.row("cyd")).to_contain_text("ship")
+    assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
+    for name, action, notice in zip(names, ("Release", "Skip", "Dead-letter"), ("Released ada", "Skipped offset 0", "Dead-lettered offset 0")):
+        tab.button(action, tab.row(name)).click()
+        tab.confirm(action, notice)
+        expect(tab.row(name)).to_have_count(0)
+    assert sorted(drain(node, "ledger")) == ["ada-0", "ada-1", "bob-1", "cyd-1"]
+
+
 def test_a_redrive_reaches_only_the_group_that_failed_with_the_original_id(tab, node):
     push(node, "sales", 1)
     assert drain(node, "sales", "ship") == drain(node, "sales", "bill", "dlq") == ["order-0"]

@@ -124,6 +124,17 @@ def test_releases_end_at_the_lower_limit_and_drop_nothing(queen_kafka, options, 
         assert settle(consumer) == {"a0": 1}
 
 
+def test_the_delivery_limit_holds_a_key_but_a_rejection_does_not(queen_kafka):
+    topic, queen = keyed_topic(queen_kafka, "a0 a1", onExhausted="hold", maxDeliveries=2), queen_kafka.queen
+    with worker(queen_kafka, topic) as consumer:
+        assert [settle(consumer, a0=RELEASE) for _ in range(2)] == [{"a0": 1}, {"a0": 2}]
+        [hold] = queen.get(f"/api/v1/resources/queues/{topic}/holds").json()["holds"]
+        assert (hold["offset"], hold["error"]) == (0, "delivery limit of 2 reached: released by a share consumer")
+        assert queen.post(f"/api/v1/consumer-groups/{topic}/queues/{topic}/partitions/{hold['partition']}/release", {}).json()["released"]
+        assert [settle(consumer, a0=REJECT) for _ in range(2)] == [{"a0": 1}, {"a1": 1}]
+    assert dead_letters(queen_kafka, topic) == ["rejected by a share consumer"]
+
+
 @pytest.mark.full
 def test_the_count_of_deliveries_survives_expiries_and_a_crash_of_the_broker(make_broker):
     broker = make_broker(**kafka_env()).start()

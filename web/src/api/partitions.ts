@@ -45,6 +45,18 @@ export interface PartitionDetail {
   groupsTruncated: boolean;
 }
 
+/** A partition that waits for an operator, after a message's last attempt in one group. */
+export interface Hold {
+  partition: string;
+  consumerGroup: string;
+  offset: number;
+  messages: number;
+  /** False if retention has removed the message since. */
+  retained: boolean;
+  heldAt: string | null;
+  error: string | null;
+}
+
 /** The bodies. The broker refuses a `leaseId`, or the `offset` of a head message, that is no longer current. */
 interface Controls {
   release: { leaseId?: string };
@@ -58,11 +70,17 @@ const routeOf = (queue: string, name: string) => path`api/v1/resources/queues/${
 export const getPartition = (signal: AbortSignal, queue: string, name: string, group: string) =>
   request<PartitionDetail>('GET', routeOf(queue, name), { query: { group }, signal });
 
+export const getHolds = (signal: AbortSignal, queue: string, limit: number) =>
+  request<{ holds: Hold[]; total: number }>('GET', path`api/v1/resources/queues/${queue}/holds`, {
+    query: { limit },
+    signal,
+  });
+
 export const deletePartition = (queue: string, name: string, force: boolean) =>
   request('DELETE', routeOf(queue, name), { query: { force } });
 
 export const controlCursor = <Name extends keyof Controls>(
-  { queue, name }: PartitionDetail,
+  { queue, name }: Pick<PartitionDetail, 'queue' | 'name'>,
   group: string,
   control: Name,
   body: Controls[Name],

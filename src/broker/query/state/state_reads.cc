@@ -24,6 +24,28 @@ std::optional<std::vector<StateReads::Pause>> StateReads::pauses(std::string_vie
   return out;
 }
 
+std::optional<StateReads::Holds> StateReads::holds(std::string_view tenant, std::string_view queue,
+                                                   const std::optional<std::string>& group,
+                                                   std::size_t limit) const {
+  if (machine::detail::queue_row(store_.read(), tenant, queue) == nullptr) return std::nullopt;
+  Holds out;
+  each_partition(
+      store_, tenant, queue, [&](const store::View& view, Pid pid, const store::Partition& partition) {
+        view.each_cursor(pid, [&](const store::Group& owner, const store::CursorRow& cursor) {
+          if (!cursor.held() || (group && *group != owner.name.view()) || ++out.total > limit) return true;
+          const std::int64_t oldest = store::first_readable(view, partition);
+          const std::int64_t unread = partition.last_offset + 1 - std::max(cursor.committed + 1, oldest);
+          const auto redriven = static_cast<std::int64_t>(cursor.redrive ? cursor.redrive->waiting : 0);
+          out.first.push_back({owner.name.str(), std::string(view.partition_name(pid)), cursor.held_offset(),
+                               cursor.on_redriven() || cursor.held_offset() >= oldest,
+                               std::max<std::int64_t>(unread, 0) + redriven, cursor.failure});
+          return true;
+        });
+        return true;
+      });
+  return out;
+}
+
 std::string StateReads::queue_name(std::string_view tenant, const Uuid& id) const {
   return names_ != nullptr ? names_->find(store_, tenant, id) : QueueNames().find(store_, tenant, id);
 }

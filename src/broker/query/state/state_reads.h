@@ -52,6 +52,23 @@ class StateReads {
   // Returns nullopt if the queue does not exist.
   std::optional<std::vector<Pause>> pauses(std::string_view tenant, std::string_view queue) const;
 
+  // A partition that is held for a group.
+  struct Hold {
+    std::string group, partition;
+    std::int64_t offset = 0;    // of the held message
+    bool retained = true;       // false if that has been removed since
+    std::int64_t messages = 0;  // that wait, including it
+    std::optional<store::DeliveryFailure> failure;
+  };
+  struct Holds {
+    std::vector<Hold> first;  // by the creation of the partition, then by group
+    std::uint64_t total = 0;
+  };
+  // Scans the queue's partitions (store_scan.h), and keeps up to `limit` holds, of `group` if it is set.
+  // Returns nullopt if the queue does not exist.
+  std::optional<Holds> holds(std::string_view tenant, std::string_view queue,
+                             const std::optional<std::string>& group, std::size_t limit) const;
+
   // Declared in-memory queues.
   std::optional<store::EphemeralRow> ephemeral(std::string_view tenant, std::string_view queue) const;
   std::vector<std::pair<std::string, store::EphemeralRow>> ephemerals(std::string_view tenant) const;

@@ -72,6 +72,8 @@ struct QueueSummaryView {
   std::optional<std::string> paused_partition{};      // the name of the first in `row.pauses`
   std::int32_t topic_partitions = 0;                  // 0 unless it is a declared Kafka topic
   bool keyed = false;
+  std::int64_t dropped = 0, removed_dead_letters = 0;  // see store::QueueCounters
+  std::int64_t last_drop_us = 0;
 };
 
 // Message counts of one partition, or the sum over several.

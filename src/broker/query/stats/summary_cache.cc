@@ -105,6 +105,9 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
              }
              view.dead_letters = counters.dead_letters;
              view.retained_bytes = counters.retained_bytes;
+             view.dropped = counters.dropped;
+             view.last_drop_us = counters.last_drop_us;
+             view.removed_dead_letters = counters.removed_dead_letters;
              return true;
            });
   return views;

@@ -67,7 +67,8 @@ struct Settlement {
   std::vector<const ResolvedAck*> dead_lettered;  // sorted by offset
   bool released = false;
   bool changed = false;
-  std::uint32_t failed = 0;  // number of messages acked as `failed`
+  std::uint32_t failed = 0;   // number of messages acked as `failed`
+  std::uint32_t dropped = 0;  // those of them that were settled without a dead letter
 };
 // `resolved` must not be empty, and must be sorted by offset, without duplicates, and above the committed
 // offset.

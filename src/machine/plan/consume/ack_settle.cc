@@ -39,27 +39,39 @@ bool has_no_retries_left(const AckTarget& target) {
 struct BatchSettler {
   const AckTarget& target;
   const PerItem<ResolvedAck>& resolved;
-  bool retries_exhausted = false;  // evaluated before this ack
+  bool retries_exhausted = false;     // evaluated before this ack
+  const ResolvedAck* held = nullptr;  // set by settle_from()
 
   void add_dead_letter(Settlement& out, const ResolvedAck& message) const {
     if (message.status == AckStatus::dlq || target.command.delivery_limited ||
         keeps_dead_letters(target.options()))
       out.dead_lettered.push_back(&message);
+    else
+      ++out.dropped;
   }
 
-  // Settles consecutive messages after the one at index `head`, and returns the last settled offset.
-  std::int64_t settle_above(Settlement& out, std::size_t head) const {
+  bool holds(const ResolvedAck& message) const {
+    return holds_exhausted(target.options()) &&
+           (message.status == AckStatus::failed ? retries_exhausted : message.item->exhausted);
+  }
+
+  // Settles the message at index `head` and consecutive ones after it, and returns the last settled offset.
+  std::int64_t settle_from(Settlement& out, std::size_t head) {
     std::int64_t last_completed = -1;
     for (const ResolvedAck& message : resolved)
       if (message.status == AckStatus::completed) last_completed = message.offset;
-    std::int64_t settled = resolved[head].offset;
-    for (std::size_t i = head + 1; i < resolved.size(); ++i) {
+    std::int64_t settled = resolved[head].offset - 1;
+    for (std::size_t i = head; i < resolved.size(); ++i) {
       const ResolvedAck& message = resolved[i];
       // Messages in a gap are implicitly acked only if a later one is `completed`.
       if (message.offset > settled + 1 && last_completed < message.offset) return settled;
       settled = message.offset - 1;
       if (message.status == AckStatus::retry) return settled;
       if (message.status == AckStatus::failed && !retries_exhausted) return settled;
+      if (holds(message)) {
+        held = &message;
+        return settled;
+      }
       if (is_nack(message)) add_dead_letter(out, message);
       settled = message.offset;
     }
@@ -75,6 +87,12 @@ void advance_cursor(store::CursorRow& row, std::int64_t to) {
   row.committed = to;
   if (row.attempt_offset) row.attempt_offset = to + 1;
   if (row.failure && row.failure->offset <= to) row.failure.reset();
+}
+
+void hold_at(store::CursorRow& row, std::int64_t offset, std::string_view error, std::int64_t now_us) {
+  advance_cursor(row, offset - 1);
+  row.failure = reported_failure(offset, error, now_us);
+  row.retry_at = store::CursorRow::kHeld;
 }
 
 void reset_retry_state(store::CursorRow& row) {
@@ -93,7 +111,7 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
             *target.cursor.batch_end);
   Settlement out{target.cursor, {}, false, true, 0};
   const std::int64_t first = target.cursor.committed + 1;
-  const BatchSettler settler{target, resolved, has_no_retries_left(target)};
+  BatchSettler settler{target, resolved, has_no_retries_left(target)};
   for (const ResolvedAck& message : resolved) out.failed += message.status == AckStatus::failed ? 1 : 0;
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head != resolved.begin()) advance_cursor(out.cursor, std::prev(head)->offset);
@@ -120,10 +138,12 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
     release(out, first);
     return out;
   }
-  settler.add_dead_letter(out, *head);
-  advance_cursor(out.cursor, settler.settle_above(out, static_cast<std::size_t>(head - resolved.begin())));
+  advance_cursor(out.cursor, settler.settle_from(out, static_cast<std::size_t>(head - resolved.begin())));
   release(out, first);
-  reset_retry_state(out.cursor);
+  if (const ResolvedAck* held = settler.held)
+    hold_at(out.cursor, held->offset, held->item->error.value_or(""), now_us);
+  else
+    reset_retry_state(out.cursor);
   return out;
 }
 

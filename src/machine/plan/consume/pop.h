@@ -102,7 +102,9 @@ void try_claim(PopContext& pop, Pid pid);
 void clear_lease(store::CursorRow& row);
 // Settles the messages up to and including `to`, and moves the attempt marker to the next one.
 void advance_cursor(store::CursorRow& row, std::int64_t to);
-// Forgets the attempts and failures of the batch.
+// Settles the messages before `offset`, and holds the partition there. The caller must end the lease.
+void hold_at(store::CursorRow& row, std::int64_t offset, std::string_view error, std::int64_t now_us);
+// Forgets the attempts and failures of the batch, and ends a hold.
 void reset_retry_state(store::CursorRow& row);
 
 }  // namespace queen::machine::detail

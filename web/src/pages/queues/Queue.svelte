@@ -17,6 +17,7 @@
   import Attention from '../overview/Attention.svelte';
   import CountsAge from './CountsAge.svelte';
   import DeleteMessages from './DeleteMessages.svelte';
+  import Holds from './Holds.svelte';
   import Options from './Options.svelte';
   import Partitions from './Partitions.svelte';
   import Pause from './Pause.svelte';
@@ -28,6 +29,7 @@
   const TABS = {
     activity: 'Activity',
     partitions: 'Partitions',
+    holds: 'Holds',
     messages: 'Messages',
     search: 'Search',
     options: 'Options',
@@ -85,6 +87,8 @@
         <Tabs tabs={TABS} current={tab} link={(next) => href('queues', { queue: name, tab: next })} />
         {#if tab === 'partitions'}
           <Partitions queue={name} />
+        {:else if tab === 'holds'}
+          <Holds queue={name} />
         {:else if tab === 'messages'}
           <Messages queue={name} />
         {:else if tab === 'search'}
