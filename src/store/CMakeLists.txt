@@ -19,6 +19,7 @@ queen_add_module(store
   table/key_order.cc
   table/table.cc
   typed/append_chain.cc
+  typed/backlog.cc
   typed/lookups.cc
   typed/pid_schedule.cc
   typed/rows.cc

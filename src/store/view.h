@@ -31,6 +31,11 @@ class View : public TypedView {
     Bytes value;
   };
   virtual std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const = 0;
+
+  // Returns null unless the queue has a maxSize. The result is valid until the next write. The queue of a
+  // write must exist. store/typed/backlog.h computes the counters.
+  virtual const BacklogCounters* backlog_counters(QueueId id) const = 0;
+  virtual void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) = 0;
 };
 
 }  // namespace queen::store

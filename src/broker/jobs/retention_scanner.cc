@@ -8,6 +8,7 @@
 #include "broker/query/store_scan.h"
 #include "machine/model/mirrors.h"
 #include "store/schema/rows.h"
+#include "store/typed/backlog.h"
 
 namespace queen::broker {
 namespace {
@@ -168,6 +169,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
   out.rows_start = partition.rows_start;
   out.last_offset = partition.last_offset;
   out.cutoffs = cutoffs;
+  out.cutoffs.rows = std::min(cutoffs.rows, store::counted_from_us(view, pid, partition));
   if (settings_.cleanup_us > 0)
     out.remove = machine::partition_dead(view, pid, partition, policy.now_us, settings_.cleanup_us);
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
@@ -183,7 +185,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
     out.limits_held_from_us = policy.limits_hold.from_us;
   }
   const auto first_row = view.next_append(pid, partition.rows_start);
-  out.rows = settings_.rows_window && first_row && first_row->created_at < cutoffs.rows;
+  out.rows = settings_.rows_window && first_row && first_row->created_at < out.cutoffs.rows;
   // Evicted rows are old enough, unless they were evicted to save memory; make_proposal() checks.
   const bool old_list =
       partition.rows_start > partition.txns_start || (first_row && first_row->created_at < cutoffs.txns);

@@ -4,6 +4,7 @@
 #include "machine/apply/run_effect.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/tenant_rows.h"
+#include "store/typed/backlog.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -61,6 +62,7 @@ void erase_partition(View& view, Pid pid) {
   const store::Partition partition = view.partition(pid).value();
   add_to_counter(view, partition.queue, &store::QueueCounters::retained_bytes, -partition.retained_bytes);
   add_to_counter(view, partition.queue, &store::QueueCounters::partitions, -1);
+  const store::BacklogUpdate backlog(view, partition.queue, pid);
   view.erase_partition(pid);
 }
 
@@ -162,6 +164,7 @@ Status erase_dead_letters(const EffectContext& context, store::QueueId queue, Pi
 Status run(const EffectContext& context, const QueueDelete& effect) {
   const store::Queue* queue = context.view.find_queue(effect.tenant, effect.queue);
   if (queue == nullptr || !queue->row) return {};
+  context.view.put_backlog_counters(queue->id, std::nullopt);
   for (const Bytes& key : store::kGroups.keys_of_queue(context.view, effect.tenant, effect.queue)) {
     const GroupDelete deletion{effect.tenant, effect.queue, store::kGroups.parse_last(key).value_or("")};
     if (Status status = run(context, deletion); !status) return status;
@@ -185,6 +188,7 @@ Status run(const EffectContext& context, const GroupDelete& effect) {
   group.row.reset();
   store::kGroups.erase(context.view, {effect.tenant, effect.queue, effect.group});
   context.view.put_group(group);
+  store::recount_group(context.view, group);
   add_to_counter(context.view, group.queue, &store::QueueCounters::groups, -1);
   erase_group_if_unused(context.view, group.id);
   return {};
@@ -207,6 +211,7 @@ Status run(const EffectContext& context, const CursorDelete& effect) {
   const auto partition = context.view.partition(effect.pid);
   const store::Group* group = partition ? context.view.find_group(partition->queue, effect.group) : nullptr;
   if (group == nullptr || !context.view.cursor(effect.pid, group->id)) return {};
+  const store::BacklogUpdate backlog(context.view, partition->queue, effect.pid, group->id);
   context.view.erase_cursor(effect.pid, group->id);
   erase_group_if_unused(context.view, group->id);
   return {};

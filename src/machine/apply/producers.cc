@@ -1,6 +1,7 @@
 // Applies the effects for Kafka topics, producers and their transactions.
 #include "machine/apply/run_effect.h"
 #include "store/schema/scratch.h"
+#include "store/typed/backlog.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -22,6 +23,16 @@ Result<std::optional<Row>> replace_expiring(const EffectContext& context, const 
   if (*old) store::kProducerExpiry.erase(context.view, {table.keyspace, (*old)->expires_at, key.bytes()});
   if (row) context.put(store::kProducerExpiry, {table.keyspace, row->expires_at, key.bytes()}, {});
   return old;
+}
+
+// Calls `change(counters, queue)` if the topic has a maxSize.
+void update_staged(View& view, std::string_view tenant, std::string_view topic, const auto& change) {
+  const store::Queue* queue = view.find_queue(tenant, topic);
+  const store::BacklogCounters* current = queue != nullptr ? view.backlog_counters(queue->id) : nullptr;
+  if (current == nullptr) return;
+  store::BacklogCounters counters = *current;
+  change(counters, *queue);
+  if (counters != *current) view.put_backlog_counters(queue->id, std::move(counters));
 }
 
 }  // namespace
@@ -57,11 +68,23 @@ Status run(const EffectContext& context, const TransactorSet& effect) {
   const auto old = replace_expiring(context, store::kTransactors, effect.key, effect.row);
   if (!old) return old.error();
   if (!*old || (effect.row && effect.row->state == store::TransactorState::open)) return {};
-  store::kStaged.erase_all(context.view, staged_keys_of(context.view, effect.key.tenant, **old));
+  const std::vector<Bytes> keys = staged_keys_of(context.view, effect.key.tenant, **old);
+  for (const Bytes& key : keys)
+    update_staged(context.view, effect.key.tenant,
+                  store::staged_topic(context.view.find(Keyspace::staged, key).value()),
+                  [&](auto& counters, const store::Queue&) { counters.staged.erase((*old)->producer.id); });
+  store::kStaged.erase_all(context.view, keys);
   return {};
 }
 
 Status run(const EffectContext& context, const StagedInsert& effect) {
+  update_staged(context.view, effect.key.tenant, effect.row.topic,
+                [&](auto& counters, const store::Queue& queue) {
+                  // An erasure replaces rows.
+                  if (const auto old = store::kStaged.try_get(context.view, effect.key); old && *old)
+                    store::count_staged(counters, queue, effect.key.producer_id, **old, -1);
+                  store::count_staged(counters, queue, effect.key.producer_id, effect.row, 1);
+                });
   context.put(store::kStaged, effect.key, effect.row);
   return {};
 }

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "machine/apply/run_effect.h"
+#include "store/typed/backlog.h"
 
 namespace queen::machine::detail {
 
@@ -14,6 +15,7 @@ Status run(const EffectContext& context, const Watermark& effect) {
   if (effect.log_start > partition.last_offset + 1 || effect.rows_start > partition.last_offset + 1)
     return fatal(fmt::format("log_start {} or rows_start {} is past the end of partition {} (last offset {})",
                              effect.log_start, effect.rows_start, effect.pid.value, partition.last_offset));
+  const store::BacklogUpdate backlog(context.view, partition.queue, effect.pid);
   const bool deletes_messages = effect.log_start > partition.log_start;
   const bool evicts_rows = effect.rows_start > partition.rows_start;
   partition.log_start = std::max(partition.log_start, effect.log_start);

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "machine/plan/planner.h"
+#include "store/typed/backlog.h"
 
 namespace queen::machine {
 namespace {
@@ -43,7 +44,10 @@ Status run(const EffectContext& context, const QueueUpsert& effect) {
   context.put(store::kQueues, {effect.tenant, effect.queue}, effect.row);
   store::Queue queue = queue_named(context.view, effect.tenant, effect.queue);
   const store::QueueRow before = std::exchange(queue.row, effect.row).value_or(store::QueueRow{});
+  const store::QueueId id = queue.id;
   context.view.put_queue(std::move(queue));
+  if ((before.max_size > 0) != (effect.row.max_size > 0))
+    context.view.put_backlog_counters(id, store::count_backlog(context.view, *context.view.queue(id)));
   // Writing a partition updates the ready sets.
   for (const store::QueueRow* row : {&before, &effect.row})
     for (const store::PartitionPause& pause : row->pauses.partitions) {
@@ -63,7 +67,9 @@ Status run(const EffectContext& context, const GroupUpsert& effect) {
   const store::KeyOf<store::GroupKey> key{effect.tenant, effect.queue, effect.group};
   context.put(store::kGroups, key, *group.row);
   context.check_key(Keyspace::groups, key.bytes().size() + sizeof(Pid));
-  context.view.put_group(std::move(group));
+  const bool recounts = store::changes_readiness(context.view.group(group.id), group);
+  context.view.put_group(group);
+  if (recounts) store::recount_group(context.view, group);
   if (!old) add_to_counter(context.view, queue, &QueueCounters::groups, 1);
   return {};
 }
@@ -92,6 +98,7 @@ Status run(const EffectContext& context, const Append& effect) {
   if (effect.count == 0 || base != partition->last_offset + 1 || effect.payload_bytes == UINT32_MAX)
     return fatal(fmt::format("cannot append {} messages at offset {} to partition {} (last offset {})",
                              effect.count, base, effect.pid.value, partition->last_offset));
+  const store::BacklogUpdate backlog(context.view, partition->queue, effect.pid);
   partition->last_offset = base + effect.count - 1;
   partition->last_write_at = effect.created_at;
   partition->last_created_at = effect.created_at;
@@ -115,8 +122,9 @@ Status run(const EffectContext& context, const CursorSet& effect) {
   const std::size_t bytes = sizeof(Pid) + key_bytes({effect.group});
   if (effect.row.worker) context.check_key(Keyspace::cursors, kLeaseKeyBytes + bytes);
   context.check_key(Keyspace::cursors, bytes);
-  context.view.put_cursor(effect.pid, group_named(context.view, partition->queue, effect.group).id,
-                          effect.row);
+  const store::GroupId group = group_named(context.view, partition->queue, effect.group).id;
+  const store::BacklogUpdate backlog(context.view, partition->queue, effect.pid, group);
+  context.view.put_cursor(effect.pid, group, effect.row);
   return {};
 }
 

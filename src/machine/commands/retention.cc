@@ -9,6 +9,7 @@
 
 #include "machine/model/retention_policy.h"
 #include "machine/plan/partition_start.h"
+#include "store/typed/backlog.h"
 #include "store/typed/lookups.h"
 
 namespace queen::machine {
@@ -137,6 +138,7 @@ class RetentionPlanner {
         ends_append(move.pid, partition, move.txns_start, move.txns_timestamp))
       out.txns_start = move.txns_start;
     if (command_.rows_window && move.rows_timestamp != 0 && move.rows_timestamp < cutoffs.rows &&
+        move.rows_timestamp < store::counted_from_us(cycle_.view, move.pid, partition) &&
         ends_append(move.pid, partition, move.rows_start, move.rows_timestamp))
       out.rows_start = move.rows_start;
     return out;
@@ -175,7 +177,8 @@ class EvictionPlanner {
       return true;
     const store::Queue& queue = *cycle_.view.queue(partition->queue);
     if (!queue.row) return true;
-    const std::int64_t needed_from = rows_needed_from(*queue.row, cycle_.now);
+    const std::int64_t needed_from = std::min(rows_needed_from(*queue.row, cycle_.now),
+                                              store::counted_from_us(cycle_.view, pid, *partition));
     std::int64_t rows_start = partition->rows_start;
     bool finished = true;
     store::each_append(cycle_.view, pid, partition->rows_start, [&](const store::AppendView& append) {

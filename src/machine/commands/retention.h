@@ -75,7 +75,7 @@ BOOST_DESCRIBE_STRUCT(EvictRowsCommand, (), (before_us, rows_max, from_pid))
 
 struct EvictRowsOutcome {
   static constexpr std::size_t kOutcomeId = 27;
-  bool held = false;                         // a delay or window buffer needs some of the rows, which stay
+  bool held = false;                         // a delay, window buffer or maxSize needs rows, which stay
   std::optional<std::uint64_t> resume_from;  // from_pid of the next step
 };
 BOOST_DESCRIBE_STRUCT(EvictRowsOutcome, (), (held, resume_from))

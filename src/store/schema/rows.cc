@@ -470,6 +470,11 @@ void SequenceRow::append_to(Bytes& out) const {
   append_row(out, *this);
 }
 
+std::string_view staged_topic(BytesView row) {
+  if (row.size() < kBytesRowHeadBytes) return {};
+  return row.substr(kBytesRowHeadBytes, load_le<std::uint32_t>(row.data() + 1));
+}
+
 std::uint8_t StagedRow::version() const {
   if (times) return 3;
   const auto is_batch = [](const StagedAppend& append) { return AppendIds{append.hashes}.is_batch(); };

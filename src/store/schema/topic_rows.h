@@ -189,6 +189,8 @@ struct StagedRow {
   bool valid() const { return !topic.empty(); }
 };
 BOOST_DESCRIBE_STRUCT(StagedRow, (), (topic, topic_id, appends, offsets, times))
+// Returns the topic of an encoded StagedRow without decoding its records. Borrows from `row`.
+std::string_view staged_topic(BytesView row);
 
 // Orders the rows of `sequences` and `transactors` by their `expires_at`.
 struct ProducerExpiryKey {

@@ -5,8 +5,10 @@
 
 #include <cstring>
 #include <limits>
+#include <map>
 
 #include "base/shared_bytes.h"
+#include "base/small_vector.h"
 #include "store/schema/rows.h"
 
 namespace queen::store {
@@ -42,6 +44,16 @@ struct QueueCounters {
 BOOST_DESCRIBE_STRUCT(QueueCounters, (),
                       (pushed, retained_bytes, dead_letters, last_push_us, partitions, groups, dropped,
                        last_drop_us, removed_dead_letters))
+
+// The unsettled messages of a queue that has a maxSize; see store/typed/backlog.h.
+struct BacklogCounters {
+  SmallVector<std::pair<GroupId, std::int64_t>, 4> groups = {};  // of each registered group, sorted by id
+  // Groups that only pop partitions by name are not registered. They count as one, which in each partition is
+  // the slowest of them. If no group is registered, a partition without a cursor adds its retained messages.
+  std::int64_t unregistered = 0;
+  std::map<std::int64_t, std::int64_t> staged = {};  // records of open Kafka transactions, by producer id
+  bool operator==(const BacklogCounters&) const = default;
+};
 
 // A consumer group of one queue. It exists while it is registered or has a cursor.
 struct Group {

@@ -5,6 +5,7 @@
 #include "base/prefetch.h"
 #include "store/delta.h"
 #include "store/schema/tables.h"
+#include "store/typed/backlog.h"
 #include "store/typed/lookups.h"
 #include "store/typed/typed_state.h"
 
@@ -297,6 +298,7 @@ void TypedTables::end_typed_load() {
     return true;
   });
   typed_->rows.queues.each([&](std::uint64_t, const auto& slot) {
+    slot->backlog = count_backlog(*this, slot->queue);
     slot->counters.partitions = std::ssize(slot->partition_names);
     slot->counters.groups = std::ssize(slot->registered);
     slot->checksum = checksum_of(*slot);

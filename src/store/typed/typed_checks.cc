@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "store/schema/tables.h"
+#include "store/typed/backlog.h"
 #include "store/typed/lookups.h"
 #include "store/typed/typed_state.h"
 
@@ -104,6 +105,8 @@ class IndexCheck {
            "queue {} does not list exactly its {} partitions", queue.name, found.partitions);
     expect(std::ssize(slot.registered) == found.groups && slot.counters.groups == found.groups,
            "queue {} does not list exactly its {} groups", queue.name, found.groups);
+    expect(slot.backlog == count_backlog(tables_, queue), "the backlog of queue {} is miscounted",
+           queue.name);
   }
 
   const TypedTables& tables_;

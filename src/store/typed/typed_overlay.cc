@@ -143,6 +143,7 @@ using detail::SortedRows;
 struct TypedOverlay::Rows {
   Shadow<std::uint64_t, std::unique_ptr<const Queue>, HashedRows> queues;
   Shadow<std::uint64_t, QueueCounters, HashedRows> counters;
+  Shadow<std::uint64_t, std::optional<BacklogCounters>, HashedRows> backlogs;
   Shadow<std::uint64_t, std::unique_ptr<const Group>, HashedRows> groups;
   Shadow<std::uint64_t, std::int64_t, HashedRows> cursor_counts;
   Shadow<std::uint64_t, std::optional<Partition>, HashedRows> partitions;
@@ -159,9 +160,9 @@ struct TypedOverlay::Rows {
   Candidates touched;         // pids, by queue
 
   void each(const auto& visit) {
-    [&](auto&... table) { (visit(table), ...); }(queues, counters, groups, cursor_counts, partitions, names,
-                                                 cursors, appends, dropped_below, new_ids, new_partitions,
-                                                 new_cursors, new_claims, touched);
+    [&](auto&... table) { (visit(table), ...); }(queues, counters, backlogs, groups, cursor_counts,
+                                                 partitions, names, cursors, appends, dropped_below, new_ids,
+                                                 new_partitions, new_cursors, new_claims, touched);
   }
 };
 
@@ -436,6 +437,16 @@ void TypedOverlay::drop_appends(Pid pid, std::int64_t offset) {
     return true;
   });
   if (below > 0) rows_->dropped_below.write(pid.value, epoch_) = below;
+}
+
+const BacklogCounters* TypedOverlay::backlog_counters(QueueId id) const {
+  const auto* planned = rows_->backlogs.find(id.value);
+  if (planned == nullptr) return base_.backlog_counters(id);
+  return *planned ? &**planned : nullptr;
+}
+
+void TypedOverlay::put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) {
+  rows_->backlogs.write(id.value, epoch_) = std::move(row);
 }
 
 void TypedOverlay::prune_typed(std::uint64_t applied) {

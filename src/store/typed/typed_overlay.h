@@ -42,6 +42,8 @@ class TypedOverlay : public View {
   void erase_cursor(Pid pid, GroupId group) final;
   void add_append(Pid pid, const AppendView& append) final;
   void drop_appends(Pid pid, std::int64_t offset) final;
+  const BacklogCounters* backlog_counters(QueueId id) const final;
+  void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) final;
 
   // What changes add to the store's accounts of memory.
   struct Growth {

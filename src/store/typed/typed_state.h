@@ -70,6 +70,7 @@ struct QueueSlot {
   IdSet pids;
   NameIndex partition_names;
   std::vector<GroupSlot*> registered;
+  std::optional<BacklogCounters> backlog;
 };
 
 // The whole row of a cursor that is not idle. It is in the index of leases while it has one.

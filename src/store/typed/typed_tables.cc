@@ -346,6 +346,15 @@ void TypedTables::drop_appends(Pid pid, std::int64_t offset) {
   erase_if_unused(*typed_, pid, slot);
 }
 
+const BacklogCounters* TypedTables::backlog_counters(QueueId id) const {
+  const QueueSlot* slot = typed_->rows.queue(id);
+  return slot != nullptr && slot->backlog ? &*slot->backlog : nullptr;
+}
+
+void TypedTables::put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) {
+  typed_->rows.queue(id)->backlog = std::move(row);
+}
+
 std::vector<TypedTables::ReadyChange>& TypedTables::take_ready_changes() {
   typed_->taken_ready_changes.swap(typed_->ready_changes);
   typed_->ready_changes.clear();

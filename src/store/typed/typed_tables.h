@@ -57,6 +57,8 @@ class TypedTables : public View {
   void erase_cursor(Pid pid, GroupId group) final;
   void add_append(Pid pid, const AppendView& append) final;
   void drop_appends(Pid pid, std::int64_t offset) final;
+  const BacklogCounters* backlog_counters(QueueId id) const final;
+  void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) final;
 
   // Starts loading the partitions, their first cursors and their last appends into the cache, up to
   // kPrefetchedMax of them. They need not exist.
