@@ -11,6 +11,7 @@
 #include "broker/query/state/erasure_reads.h"
 #include "broker/query/store_scan.h"
 #include "qlog/format/record.h"
+#include "store/typed/backlog.h"
 
 namespace queen::broker {
 
@@ -22,6 +23,9 @@ TimerFiring::TimerFiring(Submit submit, Dependencies deps, TimerSettings setting
       entry_bytes_max_(entry_bytes_max) {}
 
 void TimerFiring::scheduled(std::int64_t due_us) {
+  std::int64_t earliest_us = scheduled_us_;
+  while (due_us < earliest_us && !scheduled_us_.compare_exchange_weak(earliest_us, due_us)) {
+  }
   if (Job* job = job_; job != nullptr && due_us <= now_us()) job->wake();
 }
 
@@ -38,13 +42,15 @@ Task<void> TimerFiring::run(Job& job) {
   holding_ = false;
   // Any start may be from a disk snapshot. The wait is short, so that timers do not depend on the bucket.
   const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
+  WaitingTimers waiting;
   // A step without progress read timers that have since been rescheduled; wait for the next tick.
   for (bool progressed = true;;) {
     if (!std::exchange(progressed, false)) co_await job.rest(settings_.tick_us);
     if (deps_.clock.mono_us() < retry_at_ || !deps_.state.on(kTimersFireSwitch)) continue;
     const bool starting = deps_.clock.mono_us() < erasures_until_us;
+    waiting.scheduled(scheduled_us_.exchange(store::kNever));
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
-                               starting ? deps_.node_started_at_us : 0);
+                               starting ? deps_.node_started_at_us : 0, &waiting);
     if (due.tenants.empty()) {
       constexpr std::int64_t kRestPerHeldTimerUs = 2;  // because every step reads them again
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
@@ -181,6 +187,71 @@ class Step {
   std::size_t count_ = 0;
 };
 
+// Fills one step: first from each waiting queue that has room again, then from all other queues.
+struct DueSearch {
+  using QueueName = WaitingTimers::QueueName;
+  // Decided once for a queue, so that its timers stay in order if the wait ends during the scan.
+  struct QueueState {
+    bool lacks_erasures = false;
+    std::int64_t room = 0;
+  };
+
+  const store::SharedStore& rows;
+  const std::int64_t now_us, restored_at;
+  WaitingTimers& waiting;
+  Step step;
+  std::map<QueueName, QueueState> states = {};
+  std::int64_t held = 0;
+
+  DueTimers run() {
+    // The clock may have been set back.
+    waiting.others_from_us = waiting.queues.empty() ? 0 : std::min(waiting.others_from_us, now_us);
+    for (auto at = waiting.queues.begin(); at != waiting.queues.end() && !step.full();) {
+      const bool has_room = state_of(rows.read(), at->first).room > 0;
+      at = has_room && !scan(at->second, &at->first) ? waiting.queues.erase(at) : std::next(at);
+    }
+    scan(waiting.others_from_us, nullptr);
+    return {step.take().tenants, held};
+  }
+
+  QueueState& state_of(const store::View& view, const QueueName& name) {
+    const auto [at, fresh] = states.try_emplace(name);
+    if (!fresh) return at->second;
+    const auto backlog = store::bounded_backlog(view, name.first, name.second);
+    return at->second = {may_lack_erasures(view, name.first, name.second, restored_at),
+                         backlog ? backlog->room() : INT64_MAX};
+  }
+
+  // Takes the due timers of `only`, or if that is null, of the queues that do not wait. Advances `from_us` to
+  // the first of them, which may yet fail to fire. Returns whether there is one.
+  bool scan(std::int64_t& from_us, const QueueName* only) {
+    bool found = false;
+    RowScan timers(rows, store::kTimersDue, {});
+    timers.start_at(store::kTimersDue.prefix(from_us));
+    timers.run([&](const store::View& view, store::TimerDueKey due) {
+      if (due.due > now_us || step.full()) return false;
+      if (!found) from_us = due.due;
+      QueueName queue{std::move(due.tenant), std::move(due.queue)};
+      if (only != nullptr ? queue != *only : waiting.queues.contains(queue)) return true;
+      found = true;
+      QueueState& state = state_of(view, queue);
+      if (state.lacks_erasures) {
+        ++held;
+        return true;
+      }
+      if (state.room-- <= 0) {
+        waiting.queues.try_emplace(queue, from_us);
+        return only == nullptr;
+      }
+      store::TimerKey name{std::move(queue.first), std::move(queue.second), std::move(due.timer)};
+      auto row = store::kTimers.get(view, name);
+      INVARIANT(row.has_value(), "a timers_due row has no timer");
+      return step.add(std::move(name), *std::move(row));
+    });
+    return found;
+  }
+};
+
 }  // namespace
 
 std::string timer_message(const store::TimerRow& row) {
@@ -191,26 +262,17 @@ std::string raw_message(BytesView payload) {
   return R"({"_raw_b64":")" + base64(payload) + "\"}";
 }
 
+void WaitingTimers::scheduled(std::int64_t due_us) {
+  others_from_us = std::min(others_from_us, due_us);
+  for (auto& [name, from_us] : queues) from_us = std::min(from_us, due_us);
+}
+
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max, std::int64_t restored_at) {
-  Step step(settings, entry_bytes_max);
-  // Decided once for a queue, so that its timers stay in order if the wait ends during the scan.
-  std::map<std::pair<std::string, std::string>, bool> waits;
-  std::int64_t held = 0;
-  each_row(store, store::kTimersDue, {}, [&](const store::View& view, store::TimerDueKey due) {
-    if (due.due > now_us || step.full()) return false;
-    const auto [queue, fresh] = waits.try_emplace({due.tenant, due.queue});
-    if (fresh) queue->second = may_lack_erasures(view, due.tenant, due.queue, restored_at);
-    if (queue->second) {
-      ++held;
-      return true;
-    }
-    store::TimerKey name{std::move(due.tenant), std::move(due.queue), std::move(due.timer)};
-    auto row = store::kTimers.get(view, name);
-    INVARIANT(row.has_value(), "a timers_due row has no timer");
-    return step.add(std::move(name), *std::move(row));
-  });
-  return {step.take().tenants, held};
+                     std::uint64_t entry_bytes_max, std::int64_t restored_at, WaitingTimers* waiting) {
+  WaitingTimers none;
+  return DueSearch{store, now_us, restored_at, waiting != nullptr ? *waiting : none,
+                   Step(settings, entry_bytes_max)}
+      .run();
 }
 
 }  // namespace queen::broker

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -25,12 +26,24 @@ struct DueTimers {
   std::int64_t held = 0;              // due timers that were passed over
 };
 
+// Where the searches for due timers resume, so that those of a full queue are not read again in every step.
+// Times are log times.
+struct WaitingTimers {
+  using QueueName = std::pair<std::string, std::string>;  // tenant and queue
+  std::map<QueueName, std::int64_t> queues;  // that have been full; none has a timer due before its time
+  std::int64_t others_from_us = 0;           // no other queue has a timer due before this
+
+  // Must be told the earliest due time of the timers that have been scheduled since the last search.
+  void scheduled(std::int64_t due_us);
+};
+
 // Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
 // `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
 // queues that may_lack_erasures() with `restored_at`, because the timer of an erased entity would be
-// delivered.
+// delivered. A queue with a maxSize gets as many timers as it has room for.
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max, std::int64_t restored_at = 0);
+                     std::uint64_t entry_bytes_max, std::int64_t restored_at = 0,
+                     WaitingTimers* waiting = nullptr);
 
 // Returns a timer's payload as JSON. A raw payload is wrapped as `{"_raw_b64":"…"}`.
 std::string timer_message(const store::TimerRow& row);
@@ -65,6 +78,7 @@ class TimerFiring {
   const std::uint64_t entry_bytes_max_;
   std::atomic<Job*> job_{nullptr};
   std::atomic<bool> holding_{false};
+  std::atomic<std::int64_t> scheduled_us_{store::kNever};  // the earliest due time since the last step
   std::int64_t retry_at_ = 0;
   ErrorCode last_error_ = ErrorCode::none;  // the error code last logged; cleared on success
 };

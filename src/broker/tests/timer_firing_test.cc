@@ -74,6 +74,42 @@ TEST_F(DueTimersTest, ReturnsDueTimersEarliestFirst) {
   EXPECT_TRUE(due(9).tenants.empty());
 }
 
+TEST_F(DueTimersTest, TimersOfAFullQueueAreNotReadAgainUntilItHasRoom) {
+  store::QueueRow options;
+  options.max_size = 2;
+  run_effect(store_, machine::QueueUpsert{kOwner, "q", options});
+  const auto set_backlog = [&](std::int64_t messages) {
+    store_.put_backlog_counters(store_.find_queue(kOwner, "q")->id,
+                                store::BacklogCounters{.unregistered = messages});
+  };
+  WaitingTimers waiting;
+  const auto fire = [&] {
+    const DueTimers step = due_timers(store_, 99, settings_, entry_bytes_max_, 0, &waiting);
+    if (step.tenants.empty()) return std::vector<std::string>();
+    for (const auto& timer : step.tenants.at(0).fire.timers)
+      run_effect(store_, machine::TimerDelete{kOwner, timer.queue, timer.key});
+    return keys_of(step.tenants.at(0).fire);
+  };
+  for (int i = 1; i <= 5; ++i) put(store_, {.key = std::to_string(i), .due = i});
+  put(store_, {.queue = "other", .key = "late", .due = 9});
+  EXPECT_THAT(fire(), ElementsAre("1", "2", "late"));
+  set_backlog(2);
+  EXPECT_THAT(fire(), ElementsAre());
+  EXPECT_EQ(waiting.others_from_us, 5);
+
+  put(store_, {.queue = "other", .key = "early", .due = 0});
+  put(store_, {.key = "0", .due = 0});
+  waiting.scheduled(0);
+  EXPECT_THAT(fire(), ElementsAre("early"));
+  set_backlog(1);
+  EXPECT_THAT(fire(), ElementsAre("0"));
+  set_backlog(0);
+  EXPECT_THAT(fire(), ElementsAre("3", "4"));
+  EXPECT_THAT(fire(), ElementsAre("5"));
+  EXPECT_THAT(fire(), ElementsAre());
+  EXPECT_TRUE(waiting.queues.empty());
+}
+
 TEST_F(DueTimersTest, StepRespectsCountAndByteLimits) {
   for (int i = 0; i < 5; ++i)
     put(store_, {.key = std::to_string(i), .payload = std::string(100, '1'), .due = i});
