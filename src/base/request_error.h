@@ -36,6 +36,8 @@ namespace queen {
   ROW(storage_quota_exceeded, 403, 0)                                                \
   ROW(too_many_groups, 403, 0)                                                       \
   ROW(rate_limited, 429, 0)                                                          \
+  /* A limit of the queue. */                                                        \
+  ROW(queue_full, 429, 1)                                                            \
   /* The node or the cluster. Two seconds give a full write budget time to drain. */ \
   ROW(overloaded, 429, 2)                                                            \
   ROW(internal, 500, 0)                                                              \
@@ -76,7 +78,6 @@ namespace queen {
   ROW(ephemeral_peer_only, 403, 0)                                                   \
   ROW(ephemeral_quota_exceeded, 403, 0)                                              \
   ROW(ephemeral_queue_not_found, 404, 0)                                             \
-  ROW(queue_full, 429, 0)                                                            \
   ROW(ephemeral_forward_failed, 503, 1)                                              \
   ROW(ephemeral_unavailable, 503, 1)                                                 \
   ROW(owner_moved, 503, 1)                                                           \

@@ -41,6 +41,7 @@ queen_add_module(machine
   model/row_lookup.cc
   model/topic.cc
   model/validate.cc
+  plan/backlog_limit.cc
   plan/command_budget.cc
   plan/consume/ack_resolve.cc
   plan/consume/ack_settle.cc
@@ -69,6 +70,7 @@ set_source_files_properties(model/command_codec.cc PROPERTIES
 if(BUILD_TESTING)
   queen_add_unit_tests(machine
     tests/ack_test.cc
+    tests/backlog_test.cc
     tests/check_state_test.cc
     tests/cleaning_test.cc
     tests/cluster_planner_test.cc

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "machine/plan/backlog_limit.h"
 #include "machine/plan/producers.h"
 #include "machine/plan/tentative_cycle.h"
 #include "store/schema/scratch.h"
@@ -32,10 +33,7 @@ class SequenceCheck {
     if (batch_.sequence < 0 || batch_.producer.epoch < 0)
       return KafkaOutcome{KafkaCode::invalid_record,
                           "a batch with a producer id needs an epoch and a sequence number"};
-    // A client goes on counting when its row has expired or its topic was recreated. A producer that is too
-    // young for the former must start at 0, or its second batch could overtake a first one that failed.
-    if (row_ ? row_->topic_id != batch_.topic_id : batch_.producer.id < cycle_.now - kSequenceExpiryUs)
-      return std::nullopt;
+    if (takes_any_sequence()) return std::nullopt;
     if (row_ && batch_.producer.epoch < row_->epoch)
       return KafkaOutcome{KafkaCode::invalid_producer_epoch, fmt::format("the producer's epoch is {}, not {}",
                                                                          row_->epoch, batch_.producer.epoch)};
@@ -81,7 +79,21 @@ class SequenceCheck {
     cycle_.emit(SequenceSet{std::move(key_), std::move(row_)});
   }
 
+  // Makes the batch, which is refused for now, the only one that can be stored next.
+  void keep_place() && {
+    if (!takes_any_sequence()) return;
+    // No batch begins at -1, so none is taken for a repetition of this one.
+    store::SequenceRow row{cycle_.now + kSequenceExpiryUs, batch_.topic_id, batch_.producer.epoch};
+    row.batches.push_back({-1, sequence_after(batch_.sequence, INT32_MAX), -1});
+    cycle_.emit(SequenceSet{std::move(key_), std::move(row)});
+  }
+
  private:
+  // A client goes on counting when its row has expired or its topic was recreated. A producer that is too
+  // young for the former must start at 0, or its second batch could overtake a first one that failed.
+  bool takes_any_sequence() const {
+    return row_ ? row_->topic_id != batch_.topic_id : batch_.producer.id < cycle_.now - kSequenceExpiryUs;
+  }
   bool continues_row() const {
     return row_ && row_->topic_id == batch_.topic_id && row_->epoch == batch_.producer.epoch;
   }
@@ -128,6 +140,10 @@ class ProducePlanner {
         return *std::move(refusal);
     const CommitCost cost = cost_of(batch);
     if (KafkaOutcome fits = admit(batch, cost); !fits.ok()) return fits;
+    if (KafkaOutcome room = check_room(batch, records); !room.ok()) {
+      if (sequence) std::move(*sequence).keep_place();
+      return room;
+    }
 
     KafkaOutcome stored = transactor ? stage(*transactor, batch, cost) : append(batch, records);
     if (!stored.ok()) return stored;
@@ -177,6 +193,23 @@ class ProducePlanner {
               "the request writes to too many partitions at once; retry this batch"};
     writes_ += cost.writes;
     return {};
+  }
+
+  // The last batch may exceed maxSize, because clients choose the size of a batch and not all can split one.
+  // Java and librdkafka repeat a batch after NOT_ENOUGH_REPLICAS, and know that it was not stored.
+  KafkaOutcome check_room(const ProduceBatch& batch, std::uint64_t records) const {
+    const store::QueueId queue = cycle_.view.find_queue(command_.tenant, batch.topic)->id;
+    auto backlog = store::bounded_backlog(cycle_.view, queue);
+    if (!backlog || !backlog->full()) return {};
+    const auto& staged = cycle_.view.backlog_counters(queue)->staged;
+    if (const auto own = staged.find(batch.producer.id);
+        own != staged.end() && own->second >= backlog->max_size)
+      return {
+          KafkaCode::record_list_too_large,
+          fmt::format("the transaction has {} records for topic {}, whose maxSize is {}; commit more often",
+                      own->second, batch.topic, backlog->max_size)};
+    backlog->messages += static_cast<std::int64_t>(records);
+    return {KafkaCode::not_enough_replicas, queue_full_error(batch.topic, *backlog)};
   }
 
   KafkaOutcome append(const ProduceBatch& batch, std::uint64_t records) {

@@ -5,6 +5,7 @@
 
 #include "machine/model/effects.h"
 #include "machine/plan/cycle.h"
+#include "store/typed/backlog.h"
 
 namespace queen::machine {
 namespace detail {
@@ -82,7 +83,8 @@ class TimerFirePlanner {
     std::size_t fan_out = 0;
     for (const TimerFireCommand::Timer& timer : fire_.timers) {
       auto row = store::kTimers.get(cycle_.view, {command_.tenant, timer.queue, timer.key});
-      if (!row || row->message_id != timer.message_id || row->due() > cycle_.now || fan_out > kFanOutMax) {
+      if (!row || row->message_id != timer.message_id || row->due() > cycle_.now || fan_out > kFanOutMax ||
+          !take_room(timer.queue)) {
         ++out_.skipped;
         continue;
       }
@@ -103,6 +105,12 @@ class TimerFirePlanner {
       due.item = item_at[due.batch][due.item];
       due.batch = batch_at[due.batch];
     }
+  }
+
+  // Returns false if the queue's maxSize leaves no room for another timer, which then stays as it is.
+  bool take_room(std::string_view queue) {
+    const auto backlog = store::bounded_backlog(cycle_.view, command_.tenant, queue);
+    return !backlog || taken_[queue]++ < backlog->room();
   }
 
   // A timer that fires frees its rows, but may add a partition to the ready set of each group. This is not an
@@ -216,7 +224,8 @@ class TimerFirePlanner {
   Cycle& cycle_;
   const Command& command_;
   const TimerFireCommand& fire_;
-  std::vector<DerivedMessages::Run> runs_;  // by batch of `push_`
+  std::vector<DerivedMessages::Run> runs_;          // by batch of `push_`
+  std::map<std::string_view, std::int64_t> taken_;  // timers, by queue that has a maxSize
   TimerFireOutcome out_;
   std::vector<Due> due_;
   PushCommand push_;

@@ -54,7 +54,7 @@ BOOST_DESCRIBE_STRUCT(TimersOutcome, (), (ops))
 
 // Fires due timers of one tenant, from messages that the broker has prepared. A timer whose push fails is
 // retried with backoff and finally dead-lettered. Timers that were cancelled or rescheduled since the broker
-// read them are skipped.
+// read them are skipped, and so are those for which maxSize leaves no room.
 struct TimerFireCommand {
   static constexpr std::size_t kCommandId = 21;
   using Outcome = struct TimerFireOutcome;

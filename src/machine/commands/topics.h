@@ -16,6 +16,7 @@ enum class KafkaCode : std::uint8_t {
   message_too_large = 10,
   invalid_topic = 17,
   record_list_too_large = 18,
+  not_enough_replicas = 19,
   invalid_commit_offset_size = 28,
   topic_already_exists = 36,
   invalid_partitions = 37,
@@ -31,10 +32,11 @@ enum class KafkaCode : std::uint8_t {
   producer_fenced = 90,
 };
 BOOST_DESCRIBE_ENUM(KafkaCode, none, offset_out_of_range, unknown_topic_or_partition, request_timed_out,
-                    message_too_large, invalid_topic, record_list_too_large, invalid_commit_offset_size,
-                    topic_already_exists, invalid_partitions, invalid_config, invalid_request,
-                    policy_violation, out_of_order_sequence_number, invalid_producer_epoch, invalid_txn_state,
-                    invalid_producer_id_mapping, invalid_transaction_timeout, invalid_record, producer_fenced)
+                    message_too_large, invalid_topic, record_list_too_large, not_enough_replicas,
+                    invalid_commit_offset_size, topic_already_exists, invalid_partitions, invalid_config,
+                    invalid_request, policy_violation, out_of_order_sequence_number, invalid_producer_epoch,
+                    invalid_txn_state, invalid_producer_id_mapping, invalid_transaction_timeout,
+                    invalid_record, producer_fenced)
 
 // Unless the code is `none`, nothing was changed; with request_timed_out a part may have been.
 struct KafkaOutcome {

@@ -9,6 +9,7 @@
 #include "base/response_budget.h"
 #include "machine/apply/run_effect.h"
 #include "machine/model/command_codec.h"
+#include "machine/plan/backlog_limit.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/prefetch.h"
 #include "store/overlay.h"
@@ -309,7 +310,12 @@ struct Planner::State {
     const std::size_t first = effects.size();
     const LogState log_before = cycle.log;
     overlay.savepoint();
+    const BacklogLimit backlog(overlay, command);
+    // Clients repeat a push to a full queue. Its ids are indexed only once it is accepted, because lookups of
+    // an id with many stale slots are slow.
+    cycle.mode = backlog.applies() ? CycleMode::tentative : CycleMode::final;
     Outcome outcome = plan_body(cycle, command);
+    cycle.reject(backlog.check());
     cycle.budget = nullptr;
     searched_ids += budget.searched_ids();
     auto lookups = push.evicted.take_lookups();
@@ -331,11 +337,14 @@ struct Planner::State {
       if (!rejection) {
         cycle.entry.commands.push_back(std::move(logged));
         charge_growth(cycle.index, command.tenant, budget.growth_bytes());
+        for (std::size_t i = first; backlog.applies() && i < effects.size(); ++i)
+          if (const auto* append = std::get_if<Append>(&effects[i]))
+            dedup.appended(append->pid, append->base_offset, append->hashes);
         return outcome;
       }
     }
     for (; effects.size() > first; effects.pop_back())
-      if (const auto* append = std::get_if<Append>(&effects.back()))
+      if (const auto* append = std::get_if<Append>(&effects.back()); append != nullptr && !backlog.applies())
         dedup.removed(append->pid, append->count);
     overlay.rollback();
     cycle.log = log_before;

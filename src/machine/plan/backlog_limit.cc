@@ -1,0 +1,52 @@
+#include "machine/plan/backlog_limit.h"
+
+#include <fmt/format.h>
+
+namespace queen::machine::detail {
+
+BacklogLimit::BacklogLimit(const store::View& view, const Command& command) : view_(view) {
+  const auto* replay = std::get_if<DeadLetterReplayCommand>(&command.body);
+  const PushCommand* push = replay != nullptr ? &replay->copy : client_push_of(command);
+  if (push == nullptr) return;
+  std::optional<std::string_view> name;
+  for (const PushBatch& batch : push->batches) {
+    if (std::exchange(name, batch.queue.view()) == batch.queue.view()) continue;
+    const store::Queue* queue = view.find_queue(command.tenant, *name);
+    if (queue == nullptr || view.backlog_counters(queue->id) == nullptr ||
+        std::ranges::find(queues_, queue->id, &Before::queue) != queues_.end())
+      continue;
+    queues_.push_back({queue->id, store::bounded_backlog(view, queue->id).value().messages,
+                       view.counters(queue->id).pushed});
+  }
+}
+
+// An error that a retry cannot overcome takes precedence.
+std::optional<RequestError> BacklogLimit::check() const {
+  std::optional<RequestError> full;
+  for (const Before& before : queues_) {
+    const std::int64_t added = view_.counters(before.queue).pushed - before.pushed;
+    const store::BoundedBacklog after = store::bounded_backlog(view_, before.queue).value();
+    if (added == 0 || after.messages <= std::max(after.max_size, before.backlog)) continue;
+    const std::string& name = view_.queue(before.queue)->name;
+    if (added > after.max_size)
+      return RequestError{
+          ErrorCode::too_large,
+          fmt::format("the request pushes {} messages to queue {}, whose maxSize is {}; split "
+                      "it into smaller requests, or raise maxSize",
+                      added, name, after.max_size)};
+    if (!full) full = RequestError{ErrorCode::queue_full, queue_full_error(name, after)};
+  }
+  return full;
+}
+
+std::string queue_full_error(std::string_view queue, const store::BoundedBacklog& backlog) {
+  const bool named = backlog.slowest != nullptr && backlog.slowest->name.view() != kQueueMode;
+  return fmt::format(
+      "queue {} is full: the backlog{} would be {} messages{}, and maxSize is {}; retry when some have been "
+      "consumed, or raise maxSize",
+      queue, named ? " of group " + backlog.slowest->name.str() : "", backlog.messages,
+      backlog.staged > 0 ? fmt::format(", {} of them in open Kafka transactions", backlog.staged) : "",
+      backlog.max_size);
+}
+
+}  // namespace queen::machine::detail

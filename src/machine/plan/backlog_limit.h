@@ -1,0 +1,34 @@
+// Applies maxSize to a command that pushes. The command is planned first and judged by its net change, so its
+// duplicates add nothing and its acks make room.
+#pragma once
+
+#include "machine/model/commands.h"
+#include "store/typed/backlog.h"
+
+namespace queen::machine::detail {
+
+class BacklogLimit {
+ public:
+  // Notes the backlogs of the queues that the command pushes to. Timers and Kafka's batches have rules of
+  // their own. `view` must outlive it.
+  BacklogLimit(const store::View& view, const Command& command);
+  // Returns whether one of them has a maxSize.
+  bool applies() const { return !queues_.empty(); }
+  // Fails if a queue has since got messages, and its backlog has grown and exceeds maxSize. Errors:
+  // queue_full, or too_large if those messages would not fit in the empty queue either.
+  std::optional<RequestError> check() const;
+
+ private:
+  struct Before {
+    store::QueueId queue;
+    std::int64_t backlog = 0, pushed = 0;
+  };
+
+  const store::View& view_;
+  SmallVector<Before, 4> queues_;
+};
+
+// Returns the error text for a queue that has no room.
+std::string queue_full_error(std::string_view queue, const store::BoundedBacklog& backlog);
+
+}  // namespace queen::machine::detail

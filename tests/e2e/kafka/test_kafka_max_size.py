@@ -1,0 +1,51 @@
+"""The queue option maxSize, with librdkafka."""
+
+from confluent_kafka import KafkaError, Producer, TopicPartition
+
+from kafka_support import poll
+from waiting import wait_until
+
+
+def bounded_topic(kafka, max_size: int) -> str:
+    topic = kafka.topic()
+    kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": max_size}}).raise_for_status()
+    return topic
+
+
+def test_an_idempotent_producer_waits_for_committed_offsets_and_keeps_its_order(queen_kafka):
+    topic, errors, received = bounded_topic(queen_kafka, 10), [], []
+    producer = Producer({**queen_kafka.options, "enable.idempotence": True, "batch.num.messages": 2, "linger.ms": 0,
+                         "retry.backoff.ms": 10, "retry.backoff.max.ms": 20})
+    for number in range(40):
+        producer.produce(topic, str(number), on_delivery=lambda error, _: errors.append(error))
+    with queen_kafka.consumer() as consumer:
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        for committed in range(0, 40, 10):
+            received += poll(consumer, 10)
+            assert consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[1] <= committed + 11  # the last batch may exceed it
+            assert queen_kafka.produce(topic, [{"value": "x"}], {"retries": 0}) == ["NOT_ENOUGH_REPLICAS"]
+            consumer.commit(offsets=[TopicPartition(topic, 0, committed + 10)], asynchronous=False)
+    assert producer.flush(60) == 0 and errors == [None] * 40
+    assert [int(message.value()) for message in received] == list(range(40))
+
+
+def test_a_transaction_is_judged_at_produce(queen_kafka):
+    topic, errors = bounded_topic(queen_kafka, 2), []
+    producer = Producer({**queen_kafka.options, "transactional.id": topic})
+    producer.list_topics(topic, 60)
+    producer.init_transactions(60)
+
+    def stage(*values: str) -> None:
+        producer.begin_transaction()
+        for value in values:
+            producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error and error.code()))
+            wait_until(lambda: producer.flush(1) == 0)
+
+    stage("a", "b", "more than maxSize")
+    assert errors == [None, None, KafkaError.RECORD_LIST_TOO_LARGE]
+    producer.abort_transaction(60)
+    stage("c", "d")
+    assert queen_kafka.queen.post("/api/v1/push", {"items": [{"queue": topic, "partition": "0", "payload": 1}]}).status_code == 429
+    queen_kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 1}}).raise_for_status()
+    producer.commit_transaction(60)
+    assert [message.value() for message in queen_kafka.read(topic, 2)] == [b"c", b"d"]

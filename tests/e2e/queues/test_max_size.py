@@ -1,0 +1,102 @@
+"""The queue option maxSize, over HTTP."""
+
+import asyncio
+import base64
+
+from published_client import with_client
+from test_retention import QUICK, bounds, configure, push
+from waiting import wait_until
+
+
+def try_push(broker, *ids):
+    return broker.post("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": one, "payload": 1} for one in ids]})
+
+
+def assert_full(response) -> None:
+    assert (response.status_code, response.json()["code"], response.headers["Retry-After"]) == (429, "queue_full", "1")
+
+
+def ids(popped) -> list[str]:
+    return [message["transactionId"] for message in popped["messages"]]
+
+
+def test_a_full_queue_takes_only_duplicates_until_its_slowest_group_acknowledges(make_broker):
+    broker = make_broker().start()
+    configure(broker, maxSize=3)
+    too_many = try_push(broker, *"abcd")
+    assert (too_many.status_code, too_many.json()["code"]) == (400, "too_large") and "maxSize is 3" in too_many.text
+    push(broker, *"abc")
+    leased = broker.pop("q", consumerGroup="slow", subscriptionMode="all", batch=2)
+    broker.ack_all(broker.pop("q", consumerGroup="fast", subscriptionMode="all", batch=3), "fast")
+    for restart in (broker.kill9, broker.terminate):
+        restart()
+        broker.start()
+        assert_full(try_push(broker, "d"))
+    assert push(broker, "c")[0]["status"] == "duplicate"
+    broker.ack_all(leased, "slow")
+    assert_full(try_push(broker, *"def"))
+    assert [one["offset"] for one in push(broker, *"de")] == [3, 4]
+
+
+def test_without_a_group_retention_makes_room(make_broker):
+    broker = make_broker(**QUICK).start()
+    configure(broker, maxSize=3)
+    push(broker, *"abc")
+    assert_full(try_push(broker, "d"))
+    configure(broker, retentionMessages=1)
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 2)
+    push(broker, *"de")
+
+
+def test_a_transaction_may_push_as_many_as_it_acknowledges(make_broker):
+    broker = make_broker().start()
+    configure(broker, maxSize=2)
+    push(broker, *"ab")
+    message = broker.pop("q", batch=1)["messages"][0]
+
+    def commit(*pushed):
+        ack = {"type": "ack", "status": "completed", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
+        items = [{"queue": "q", "partition": "p", "transactionId": one, "payload": 1} for one in pushed]
+        return broker.post("/api/v1/transaction", {"operations": [ack, {"type": "push", "items": items}]})
+
+    assert_full(commit("c", "d"))
+    assert commit("c").json()["success"]
+    assert ids(broker.pop("q", batch=10)) == ["b", "c"]
+
+
+def test_due_timers_wait_in_order_and_do_not_delay_those_of_other_queues(make_broker):
+    broker = make_broker().start()
+
+    def schedule(queue: str, keys: list[str]) -> None:
+        operations = [{"op": "schedule", "queue": queue, "timerKey": key, "txn": key, "delayMs": 0, "payload": base64.b64encode(b"1").decode()} for key in keys]
+        broker.post("/api/v1/timers", {"operations": operations}).raise_for_status()
+
+    configure(broker, maxSize=100)
+    keys = [f"{number:03}" for number in range(500)]  # more than one step takes
+    for first in range(0, len(keys), 50):
+        schedule("q", keys[first:first + 50])
+    schedule("other", ["late"])
+    assert ids(wait_until(lambda: broker.pop("other"))) == ["late"]
+    received = []
+    while len(received) < len(keys):
+        popped = wait_until(lambda: broker.pop("q", batch=500))
+        assert len(popped["messages"]) <= 100
+        received += ids(popped)
+        broker.ack_all(popped)
+    assert received == keys
+
+
+@with_client()
+async def test_the_published_client_repeats_a_push_until_there_is_room(client, broker):
+    queue = "bounded-for-the-client"
+    configure(broker, queue, maxSize=1)
+    push(broker, "a", queue=queue)
+    leased = broker.pop(queue)
+
+    async def send():
+        return await client.queue(queue).push([{"data": 1}])
+
+    pushing = asyncio.create_task(send())
+    assert not (await asyncio.wait([pushing], timeout=0.3))[0]
+    broker.ack_all(leased)
+    assert [result["status"] for result in await pushing] == ["queued"]
