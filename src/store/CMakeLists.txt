@@ -21,6 +21,7 @@ queen_add_module(store
   typed/append_chain.cc
   typed/backlog.cc
   typed/lookups.cc
+  typed/pacing.cc
   typed/pid_schedule.cc
   typed/rows.cc
   typed/typed_checkpoint.cc

@@ -42,7 +42,7 @@ struct LogOf {
       return layout.of_queue(effect.tenant, effect.queue);
     } else if constexpr (AnyEffectOf<E, QueueDelete, GroupDelete, DlqDelete, CountsAdd>) {
       return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
-    } else if constexpr (AnyEffectOf<E, RedriveSet>) {
+    } else if constexpr (AnyEffectOf<E, RedriveSet, GroupRateSet>) {
       return existing_or_system(layout.of_queue(effect.key.tenant, effect.key.queue));
     } else {
       static_assert(AnyEffectOf<E, Noop, GarbageAdd, DeleteChunk, KvPut, KvDelete, TraceAppend, TraceExpire,
@@ -67,6 +67,8 @@ std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout&
         std::holds_alternative<machine::TransactorSet>(effect) ||
         std::holds_alternative<machine::TimeRangeSet>(effect))
       continue;
+    // This one accompanies claims.
+    if (std::holds_alternative<machine::GroupRateSet>(effect)) continue;
     const LogId log = std::visit(log_of, effect);
     if (logs.empty() || logs.back() != log) logs.push_back(log);
   }

@@ -128,6 +128,11 @@ Status run(const EffectContext& context, const CursorSet& effect) {
   return {};
 }
 
+Status run(const EffectContext& context, const GroupRateSet& effect) {
+  context.set(store::kGroupRates, effect.key, effect.empty_at);
+  return {};
+}
+
 Status run(const EffectContext& context, const DlqInsert& effect) {
   context.put(store::kDlq, {effect.tenant, effect.queue, effect.dlq_id}, effect.row);
   const store::KeyOf<store::DlqByPosKey> key{effect.row.pid, effect.row.group, effect.row.offset};

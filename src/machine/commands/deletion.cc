@@ -143,7 +143,7 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
 // A group's deletion removes its rows from the first three. Its dead letters stay, and so do offsets that an
 // open transaction has staged for it, which end with that transaction.
 constexpr store::TableList<store::kGroups, store::kCursors, store::kRedriven, store::kDlqByPos,
-                           store::kStaged>
+                           store::kStaged, store::kGroupRates>
     kTablesOfGroups{};
 static_assert(store::handles_all(kTablesOfGroups,
                                  [](const store::AnyTable& table) { return table.has_group; }),
@@ -155,6 +155,9 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
   GroupDeleteOutcome out;
   const bool first = body.from_pid == 0;
   if (first && !body.keep_registration) end_pause(cycle, command, {body.queue, body.group, std::nullopt});
+  if (const store::GroupKey key{command.tenant, body.queue, body.group};
+      first && !body.keep_registration && store::kGroupRates.contains(cycle.view, key))
+    cycle.emit(GroupRateSet{key, std::nullopt});
   if (first && !body.keep_registration && group_row(cycle.view, command.tenant, body.queue, body.group)) {
     cycle.emit(GroupDelete{command.tenant, body.queue, body.group});
     out.registration_deleted = true;

@@ -91,7 +91,7 @@ struct Append {
 };
 
 struct CursorSet {
-  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5, 11}};
+  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5, 11, kPacedDeliveryVersion}};
   Pid pid;
   SharedBytes group;
   store::CursorRow row;
@@ -337,6 +337,13 @@ struct CountsAdd {
   std::uint32_t dropped = 0, removed_dead_letters = 0;
 };
 
+// Sets the timestamp of a group's rate limit (store/typed/pacing.h), or deletes it.
+struct GroupRateSet {
+  static constexpr EffectKind kKind{58, {kPacedDeliveryVersion}};
+  store::GroupKey key;
+  std::optional<std::int64_t> empty_at;
+};
+
 using Effect =
     std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
                  Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark, KvPut, KvDelete,
@@ -344,7 +351,7 @@ using Effect =
                  StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
                  EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge, RedriveSet,
                  RedrivenInsert, RedrivenDelete, TopicSet, SequenceSet, TransactorSet, StagedInsert,
-                 TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet, CountsAdd>;
+                 TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet, CountsAdd, GroupRateSet>;
 
 // Returns the pid that the effect takes from the allocator, if it takes one.
 inline std::optional<Pid> allocated_pid(const Effect& effect) {

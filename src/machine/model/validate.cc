@@ -174,6 +174,9 @@ struct WellFormedCheck {
   }
   bool operator()(const TimeRangeSet& effect) const { return effect.pid.value != 0 && effect.range.valid(); }
   bool operator()(const CountsAdd& effect) const { return non_empty(effect.tenant, effect.queue); }
+  bool operator()(const GroupRateSet& effect) const {
+    return non_empty(effect.key.tenant, effect.key.queue) && !effect.key.group.empty();
+  }
   bool operator()(const MembershipSet& effect) const {
     return !effect.membership.empty() && effect.data_version > 0;
   }

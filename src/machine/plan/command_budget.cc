@@ -42,7 +42,7 @@ bool is_exempt(const Command& command) {
 // A queue's options are among these, because they turn on retention.
 bool may_use_reserve(const Effect& effect) {
   return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, KvDelete,
-                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet, CountsAdd>(
+                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet, CountsAdd, GroupRateSet>(
       effect);
 }
 
@@ -52,7 +52,7 @@ bool only_moves_cursors(const Command& command, std::span<const Effect> effects,
   const auto* transaction = std::get_if<TransactionCommand>(&command.body);
   return (transaction == nullptr || transaction->positions.empty()) && !growth.adds_cursor &&
          std::ranges::all_of(effects, [](const Effect& effect) {
-           return is_one_of<CursorSet, RedrivenDelete, DlqDelete, CountsAdd>(effect);
+           return is_one_of<CursorSet, RedrivenDelete, DlqDelete, CountsAdd, GroupRateSet>(effect);
          });
 }
 

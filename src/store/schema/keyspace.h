@@ -46,11 +46,13 @@ enum class Keyspace : std::uint8_t {
   bases = 40,
   base_owners = 41,
   time_index = 42,
+  group_rates = 43,
 };
 BOOST_DESCRIBE_ENUM(Keyspace, meta, queues, groups, partitions, cursors, txns, dlq, dlq_by_pos, kv, kv_expiry,
                     timers, timers_due, counters, streams_queries, streams_state, flags, quotas, eph_config,
                     traces, trace_names, trace_expiry, garbage, redrives, redriven, topics, sequences,
-                    transactors, staged, producer_expiry, erasures, bases, base_owners, time_index)
+                    transactors, staged, producer_expiry, erasures, bases, base_owners, time_index,
+                    group_rates)
 
 template <template <class...> class List, class... Enumerator>
 constexpr auto keyspace_values(List<Enumerator...>) {

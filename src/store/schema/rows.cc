@@ -113,6 +113,7 @@ void row_layout(auto& io, Is<CursorRow> auto& row) {
   if (version == 4) io(row.released, present(row.batch_start));
   if (version >= 5) io(row.released, row.batch_start, row.retry_at, row.set_to_start, row.expiries);
   if (version >= 6) io(row.failure, row.redrive);
+  if (version >= 7) io(row.rate_empty_at);
   io.require(version == row.version());
 }
 
@@ -447,6 +448,7 @@ std::optional<LeaseId> LeaseId::parse(std::string_view text) {
 }
 
 std::uint8_t CursorRow::version() const {
+  if (rate_empty_at != 0) return 7;
   if (failure || redrive) return 6;
   if (retry_at || expiries || set_to_start) return 5;
   if (batch_start) return 4;

@@ -321,6 +321,8 @@ struct CursorRow {
   // Version 6.
   std::optional<DeliveryFailure> failure = {};  // read it with machine::last_failure()
   std::optional<RedriveCursor> redrive = {};
+  // Version 7. RateBucket::empty_at under partitionRateLimit. Only a claim changes it.
+  std::int64_t rate_empty_at = 0;
 
   // Returns whether the lease and retry state refer to redriven messages instead of unread ones.
   bool on_redriven() const { return redrive && redrive->head >= 0; }
@@ -337,7 +339,8 @@ struct CursorRow {
 BOOST_DESCRIBE_STRUCT(CursorRow, (),
                       (committed, batch_end, worker, lease_expires, lease_acquired, batch_retry_count,
                        attempt_offset, attempt_count, total_consumed, lease_conflated, delivered, created_at,
-                       metadata, released, batch_start, retry_at, expiries, set_to_start, failure, redrive))
+                       metadata, released, batch_start, retry_at, expiries, set_to_start, failure, redrive,
+                       rate_empty_at))
 
 // A row of `txns`: one append of a partition. The key has its first offset.
 struct AppendRow {

@@ -61,13 +61,16 @@ inline constexpr Table<BaseOwnerKey, EmptyRow> kBaseOwners{Keyspace::base_owners
                                                            OnErase::follows};
 inline constexpr Table<TimeRangeKey, TimeRange> kTimeIndex{Keyspace::time_index, Owner::partition,
                                                            OnErase::removed};
+// RateBucket::empty_at under rateLimit. The group need not be registered.
+inline constexpr Table<GroupKey, std::int64_t> kGroupRates{Keyspace::group_rates, Owner::queue,
+                                                           OnErase::unaffected};
 
 // In the order of their numbers, which is also the order in which apply deletes their rows.
 inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kTxns, kDlq, kDlqByPos, kKv, kKvExpiry,
                            kTimers, kTimersDue, kCounters, kStreamsQueries, kStreamsState, kFlags, kQuotas,
                            kEphConfig, kTraces, kTraceNames, kTraceExpiry, kGarbage, kRedrives, kRedriven,
                            kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures, kBases,
-                           kBaseOwners, kTimeIndex>
+                           kBaseOwners, kTimeIndex, kGroupRates>
     kTables{};
 
 // Visits the partition's ranges that begin below the offset `end`, newest first, until `visit` returns false.

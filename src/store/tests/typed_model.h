@@ -65,6 +65,13 @@ class TypedModel final : public TypedView {
         if (pid >= from && row.worker == lease) return Claim{pid, id};
     return std::nullopt;
   }
+  LiveLeases live_leases(GroupId id, std::int64_t now_us) const override {
+    LiveLeases out;
+    for (const auto& [pid, slot] : slots_)
+      if (const auto row = cursor(pid, id); row && row->lease_expires > now_us)
+        out = {out.count + 1, std::min(out.first_expiry_us, *row->lease_expires)};
+    return out;
+  }
   std::optional<AppendView> next_append(Pid pid, std::int64_t offset) const override {
     for (const auto& [append, hashes] : slot_of(pid).appends)
       if (append.end >= offset)
@@ -184,6 +191,8 @@ class RandomWrite {
     queue_.row = QueueRow{};
     queue_.row->delayed_processing = below(2) == 0 ? 0 : 20;
     queue_.row->window_buffer = below(2) == 0 ? 0 : 30;
+    if (below(2) == 0) queue_.row->partition_rate_limit = {1, 40'000, 1};
+    if (below(2) == 0) queue_.row->group_limits.push_back({"1", {}, {}, RateLimit{1, 25'000, 2}});
     mirror(Keyspace::queues, kQueues.key(queue_.tenant, queue_.name), queue_.row);
     view_.put_queue(queue_);
   }
@@ -283,6 +292,7 @@ class RandomWrite {
     row.created_at = now_us_;
     if (below(2) == 0) row.released = ReleasedLease{lease(number), 0, last};
     if (below(8) == 0) row.retry_at = now_us_ + below(50) * kTickUs;
+    if (below(3) == 0) row.rate_empty_at = now_us_;
     if (below(8) == 0) row.metadata = "metadata";
     if (below(2) == 0) {
       row.worker = lease(number + kGroupCount * below(kLeases / kGroupCount));  // groups do not share a lease

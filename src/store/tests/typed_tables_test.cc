@@ -91,6 +91,10 @@ class TypedProperty : public ::testing::TestWithParam<std::uint64_t> {
       EXPECT_EQ(found.pid, expected.pid);
       EXPECT_LE(found.later_us, expected.later_us);
       EXPECT_GT(found.later_us, now_us);
+      const LiveLeases leases = view.live_leases(id, now_us);
+      EXPECT_EQ(leases.count, model.live_leases(id, now_us).count);
+      EXPECT_LE(leases.first_expiry_us, model.live_leases(id, now_us).first_expiry_us);
+      EXPECT_GT(leases.first_expiry_us, now_us);
     }
     for (int lease = 0; lease < RandomWrite::kLeases; ++lease) {
       const auto claim_in = [&](const TypedView& one) {

@@ -4,6 +4,7 @@
 
 #include "base/invariant.h"
 #include "base/time_units.h"
+#include "store/typed/pacing.h"
 
 namespace queen::store {
 namespace {
@@ -41,6 +42,18 @@ Hold hold_of(const Queue* queue) {
     hold.window_max_us =
         row.window_buffer_max_seconds > 0 ? row.window_buffer_max_seconds * kSecondUs : hold.window_us;
   return hold;
+}
+
+bool changes_partition_rates(const Queue* before, const Queue& after) {
+  if (before == &after) return false;  // every pop asks, through the overlay
+  static const QueueRow kNoLimits;
+  const QueueRow& old = before != nullptr && before->row ? *before->row : kNoLimits;
+  const QueueRow& row = after.row ? *after.row : kNoLimits;
+  const auto differs = [&](const GroupLimits& own) {
+    return old.limits_of(own.group).partition_rate_limit != row.limits_of(own.group).partition_rate_limit;
+  };
+  return old.partition_rate_limit != row.partition_rate_limit ||
+         std::ranges::any_of(old.group_limits, differs) || std::ranges::any_of(row.group_limits, differs);
 }
 
 // Returns where a group without a cursor starts, or first_readable() if that may be among the evicted
@@ -158,8 +171,10 @@ std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group) {
   if (!is_behind(view, *group.row, *partition, cursor)) return kNever;
   const Queue* queue = view.queue(group.queue);
   if (queue->row && queue->row->pauses.stops(pid)) return kNever;
-  const std::int64_t free_at =
+  std::int64_t free_at =
       cursor ? std::max(cursor->lease_expires.value_or(0), cursor->retry_at.value_or(0)) : 0;
+  if (cursor && cursor->rate_empty_at != 0)
+    free_at = std::max(free_at, partition_bucket(*queue, group.name, *cursor).next_at());
   if (cursor && cursor->redrive) return free_at;
   const Hold hold = hold_of(queue);
   // If retention has deleted the unread messages, a pop only moves the cursor.
@@ -175,7 +190,8 @@ bool changes_readiness(const Queue* before, const Queue& after) {
     return queue != nullptr && queue->row && queue->row->read_beyond_retention ? queue->row->purged_before
                                                                                : kNever;
   };
-  return hold_of(before) != hold_of(&after) || history_from(before) != history_from(&after);
+  return hold_of(before) != hold_of(&after) || history_from(before) != history_from(&after) ||
+         changes_partition_rates(before, after);
 }
 
 bool changes_readiness(const Group* before, const Group& after) {

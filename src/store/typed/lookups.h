@@ -69,9 +69,10 @@ std::int64_t delayed_until(const TypedView& view, Pid pid, const Partition& part
 bool has_unread(const TypedView& view, Pid pid, const Group& group);
 
 // Returns when a pop by the group may next claim the partition: at the end of its lease, retry delay, delay
-// and window buffer, or 0 if it has none. Returns kNever if has_unread() is false or the partition is paused.
-// It may be too early only if the next message's append is evicted. The ready sets index this function. It
-// leaves the pause of a queue or group to the caller, so that pausing one takes constant time.
+// and window buffer and once its rate limit has a token, or 0 if it has none of them. Returns kNever if
+// has_unread() is false or the partition is paused. It may be too early only if the next message's append is
+// evicted. The ready sets index this function. It leaves to the caller what stops a whole queue or group, a
+// pause or a limit, so that these take constant time.
 std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group);
 
 // Return whether a change of the queue or group can change ready_at(). `before` may be null. A change

@@ -43,7 +43,7 @@ Partition partition_from(const PartitionRow& row, QueueId queue) {
 }
 
 bool is_idle(const CursorRow& cursor) {
-  static_assert(wire::detail::kFieldCount<CursorRow> == 20, "a new field belongs here or in CursorSlot");
+  static_assert(wire::detail::kFieldCount<CursorRow> == 21, "a new field belongs here or in CursorSlot");
   return !cursor.worker && !cursor.batch_start && !cursor.batch_end && !cursor.lease_expires &&
          !cursor.lease_acquired && !cursor.lease_conflated && cursor.delivered.empty() &&
          cursor.batch_retry_count == 0 && !cursor.attempt_offset && cursor.attempt_count == 0 &&

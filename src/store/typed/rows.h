@@ -116,7 +116,8 @@ std::int64_t charged_partition_bytes(std::string_view name);
 inline constexpr std::int64_t kReadyEntryBytes = 24;
 std::int64_t charged_bytes(const QueueCounters& counters);
 
-// Returns whether a cursor has only a position and its last released lease, as one that has caught up does.
+// Returns whether a cursor has only a position, its last released lease and the timestamp of its rate limit,
+// as one that has caught up does.
 bool is_idle(const CursorRow& cursor);
 
 }  // namespace queen::store

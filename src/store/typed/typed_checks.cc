@@ -49,6 +49,7 @@ class IndexCheck {
       ++cursors_[group];
       if (!cursor.active || !cursor.active->row.worker) continue;
       ++leases_;
+      ++leases_of_[group];
       const auto claim = tables_.next_claim(*cursor.active->row.worker, pid);
       expect(claim && claim->pid == pid, "the index of leases lacks partition {} of group {}", pid.value,
              cursor.name());
@@ -67,6 +68,8 @@ class IndexCheck {
     expect(tables_.find_group(group.queue, name) == &group, "group {} is not found by its name", name);
     expect(slot.cursors == cursors_[group.id], "group {} counts {} cursors and has {}", name, slot.cursors,
            cursors_[group.id]);
+    expect(slot.leases.size() == leases_of_[group.id], "group {} lists {} leases and has {}", name,
+           slot.leases.size(), leases_of_[group.id]);
     expect(group.row || slot.cursors > 0, "group {} has neither a registration nor a cursor", name);
     if (const Queue* queue = tables_.queue(group.queue))
       expect(is_copy_of(tables_, Keyspace::groups, kGroups.key(queue->tenant, queue->name, name), group.row),
@@ -112,7 +115,7 @@ class IndexCheck {
   const TypedTables& tables_;
   const TypedRows& rows_;
   std::map<QueueId, OfQueue> queues_;
-  std::map<GroupId, std::size_t> cursors_;
+  std::map<GroupId, std::size_t> cursors_, leases_of_;
   std::size_t leases_ = 0;
   std::vector<std::string> problems_;
 };

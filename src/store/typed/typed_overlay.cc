@@ -290,6 +290,24 @@ std::optional<TypedView::Claim> TypedOverlay::next_claim(const LeaseId& lease, P
   return found;
 }
 
+LiveLeases TypedOverlay::live_leases(GroupId id, std::int64_t now_us) const {
+  const Group* current = group(id);
+  if (current == nullptr) return {};
+  LiveLeases out = base_.live_leases(id, now_us);
+  const auto is_live = [&](const std::optional<CursorRow>& row) {
+    return row && row->worker && row->lease_expires > now_us;
+  };
+  rows_->touched.scan(current->queue.value, 0, [&](std::uint64_t pid, std::uint64_t) {
+    const auto* planned = rows_->cursors.find({pid, id.value});
+    if (planned == nullptr) return true;
+    ++operations_;
+    if (is_live(base_.cursor({pid}, id))) --out.count;
+    if (is_live(*planned)) out = {out.count + 1, std::min(out.first_expiry_us, *(*planned)->lease_expires)};
+    return true;
+  });
+  return out;
+}
+
 std::optional<AppendView> TypedOverlay::next_append(Pid pid, std::int64_t offset) const {
   ++operations_;
   if (const auto* dropped = rows_->dropped_below.find(pid.value)) offset = std::max(offset, *dropped);
@@ -419,7 +437,8 @@ void TypedOverlay::erase_cursor(Pid pid, GroupId group) {
   const auto count = static_cast<std::int64_t>(cursor_count(group));
   rows_->cursor_counts.write(group.value, epoch_) = count - 1;
   rows_->cursors.write({pid.value, group.value}, epoch_).reset();
-  touch(pid);
+  // Unlike touch(), also for a deleted partition, because live_leases() counts its cursors.
+  rows_->touched.write({this->group(group)->queue.value, pid.value}, epoch_);
 }
 
 void TypedOverlay::add_append(Pid pid, const AppendView& append) {

@@ -27,6 +27,7 @@ class TypedOverlay : public View {
   std::optional<CursorRow> cursor(Pid pid, GroupId group) const final;
   void each_cursor(Pid pid, VisitCursor visit) const final;
   std::optional<Claim> next_claim(const LeaseId& lease, Pid from) const final;
+  LiveLeases live_leases(GroupId group, std::int64_t now_us) const final;
   std::optional<AppendView> next_append(Pid pid, std::int64_t offset) const final;
   NextDue next_ready(GroupId group, Pid from, Pid end, std::int64_t now_us) const final;
   std::uint64_t next_id() const final;

@@ -74,7 +74,8 @@ CursorRow CursorSlot::row() const {
   out.committed = committed;
   out.total_consumed = total_consumed;
   out.created_at = created_at;
-  out.released = released;
+  out.released = has_released ? std::optional(released) : std::nullopt;
+  out.rate_empty_at = rate_empty_at;
   return out;
 }
 
@@ -178,13 +179,19 @@ void TypedRows::activate(Pid pid, CursorSlot& slot, const CursorRow& row) {
   slot.active->pid = pid;
   slot.active->group = slot.owner->group.id;
   slot.active->row = row;
-  if (row.worker) leases.insert(*slot.active);
+  if (!row.worker) return;
+  leases.insert(*slot.active);
+  // A new lease mostly expires last.
+  slot.owner->leases.insert(slot.owner->leases.end(), *slot.active);
 }
 
 void TypedRows::deactivate(CursorSlot& slot) {
   auto active = std::move(slot.active);
   if (!active) return;
-  if (active->is_linked()) leases.erase(leases.iterator_to(*active));
+  if (active->is_linked()) {
+    leases.erase(leases.iterator_to(*active));
+    slot.owner->leases.erase(slot.owner->leases.iterator_to(*active));
+  }
   if (spare_cursors_.size() < kSpareCursorsMax && active->row.metadata.empty())
     spare_cursors_.push_back(std::move(active));
 }
@@ -206,7 +213,9 @@ std::pair<CursorSlot&, std::int64_t> TypedRows::put_cursor(Pid pid, PartitionSlo
   at->committed = row.committed;
   at->total_consumed = row.total_consumed;
   at->created_at = row.created_at;
-  at->released = row.released;
+  at->has_released = row.released.has_value();
+  at->released = row.released.value_or(ReleasedLease{});
+  at->rate_empty_at = row.rate_empty_at;
   at->checksum = checksum_of(pid, at->name(), row);
   if (!is_idle(row)) activate(pid, *at, row);
   return {*at, resize(Keyspace::cursors, is_new ? 1 : 0, bytes)};

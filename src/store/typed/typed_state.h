@@ -56,10 +56,35 @@ class NameIndex {
   boost::unordered_flat_set<Entry, Hash, std::equal_to<>> entries_;
 };
 
+// The whole row of a cursor that is not idle. While it has a lease, it is in the index of leases by id, and
+// in that of its group by expiry.
+struct ActiveCursor : boost::intrusive::set_base_hook<boost::intrusive::optimize_size<true>> {
+  using ExpiryHook =
+      boost::intrusive::set_member_hook<boost::intrusive::optimize_size<true>,
+                                        boost::intrusive::link_mode<boost::intrusive::normal_link>>;
+  ExpiryHook by_expiry;
+  Pid pid;
+  GroupId group;
+  CursorRow row;
+
+  struct Key {
+    using type = std::pair<LeaseId, Pid>;
+    type operator()(const ActiveCursor& cursor) const { return {*cursor.row.worker, cursor.pid}; }
+  };
+  struct Expiry {
+    using type = std::int64_t;
+    type operator()(const ActiveCursor& cursor) const { return cursor.row.lease_expires.value_or(0); }
+  };
+};
+
 struct GroupSlot {
   Group group;
   std::size_t cursors = 0;
   PidSchedule ready;  // by ready_at()
+  boost::intrusive::multiset<
+      ActiveCursor, boost::intrusive::key_of_value<ActiveCursor::Expiry>,
+      boost::intrusive::member_hook<ActiveCursor, ActiveCursor::ExpiryHook, &ActiveCursor::by_expiry>>
+      leases;
 };
 
 struct QueueSlot {
@@ -73,31 +98,20 @@ struct QueueSlot {
   std::optional<BacklogCounters> backlog;
 };
 
-// The whole row of a cursor that is not idle. It is in the index of leases while it has one.
-struct ActiveCursor : boost::intrusive::set_base_hook<> {
-  Pid pid;
-  GroupId group;
-  CursorRow row;
-
-  struct Key {
-    using type = std::pair<LeaseId, Pid>;
-    type operator()(const ActiveCursor& cursor) const { return {*cursor.row.worker, cursor.pid}; }
-  };
-};
-
 // Nearly all cursors are idle (see is_idle()), so only their fields are in the slot.
 struct CursorSlot {
   GroupSlot* owner = nullptr;
-  std::int64_t committed = -1, created_at = 0;
+  std::int64_t committed = -1, created_at = 0, rate_empty_at = 0;
   std::uint64_t total_consumed = 0;
-  std::optional<ReleasedLease> released;
+  ReleasedLease released;  // as an optional it would take 8 more bytes
   std::unique_ptr<ActiveCursor> active;
   std::uint32_t checksum = 0;
-  bool dirty = false;
+  bool dirty = false, has_released = false;
 
   std::string_view name() const { return owner->group.name; }
   CursorRow row() const;
 };
+static_assert(sizeof(CursorSlot) <= 88, "every partition has one for each of its groups");
 
 // The changes between the starts of two deltas are a generation.
 enum class Generation : std::uint8_t { none, odd, even };
@@ -214,6 +228,8 @@ struct TypedState {
   // Adds the slot's changes of the previous generation, if any, to `delta`. Returns the number of rows.
   std::size_t collect(Pid pid, PartitionSlot& slot);
   void update_ready(const TypedView& view, Pid pid, GroupSlot& slot);
+  // Wakes the group's pops if it has fewer than `leases_before` and its concurrency is limited.
+  void report_ended_lease(const GroupSlot& slot, std::size_t leases_before);
   void build_ready(const TypedView& view, GroupSlot& slot);
 };
 

@@ -29,7 +29,7 @@ void verify_read(const TypedState& state, Pid pid, const CursorSlot& slot) {
   if (state.verify_reads == VerifyReads::yes) detail::RowEncoder().cursor(pid, slot, abort_unless_intact);
 }
 
-// Delays and windows change when partitions are ready, but not which have something to read.
+// Delays, windows and rate limits change when partitions are ready, but not which have something to read.
 void retime_ready(const TypedView& view, GroupSlot& slot) {
   for (Pid from; const auto pid = slot.ready.next(from, kPidEnd, kNever).pid; from = Pid{pid->value + 1})
     slot.ready.set(*pid, ready_at(view, *pid, slot.group));
@@ -46,6 +46,13 @@ void detail::TypedState::update_ready(const TypedView& view, Pid pid, GroupSlot&
   const TypedTables::ReadyChange ready{slot.group.queue, ready_at(view, pid, slot.group)};
   if (slot.ready.set(pid, ready.at_us) == ready.at_us || ready.at_us == kNever) return;
   if (ready_changes.empty() || ready_changes.back() != ready) ready_changes.push_back(ready);
+}
+
+void detail::TypedState::report_ended_lease(const GroupSlot& slot, std::size_t leases_before) {
+  const QueueSlot* owner = slot.leases.size() < leases_before ? rows.queue(slot.group.queue) : nullptr;
+  if (owner != nullptr && owner->queue.row &&
+      owner->queue.row->limits_of(slot.group.name).max_concurrency > 0)
+    ready_changes.push_back({slot.group.queue, 0});
 }
 
 // A pop that is woken now learns when the next partition is ready.
@@ -162,6 +169,18 @@ std::optional<TypedView::Claim> TypedTables::next_claim(const LeaseId& lease, Pi
   const auto found = typed_->rows.leases.lower_bound({lease, from});
   if (found == typed_->rows.leases.end() || found->row.worker != lease) return std::nullopt;
   return Claim{found->pid, found->group};
+}
+
+// Counts from both ends at once, until one reaches the first unexpired lease.
+LiveLeases TypedTables::live_leases(GroupId group, std::int64_t now_us) const {
+  const GroupSlot* slot = typed_->rows.group(group);
+  if (slot == nullptr) return {};
+  const auto first = slot->leases.upper_bound(now_us);
+  if (first == slot->leases.end()) return {};
+  std::size_t steps = 0;
+  auto expired = slot->leases.begin(), live = first;
+  for (; expired != first && live != slot->leases.end(); ++expired, ++live) ++steps;
+  return {expired == first ? slot->leases.size() - steps : steps, *first->row.lease_expires};
 }
 
 std::optional<AppendView> TypedTables::next_append(Pid pid, std::int64_t offset) const {
@@ -300,7 +319,7 @@ void TypedTables::erase_partition(Pid pid) {
 
 void TypedTables::put_cursor(Pid pid, GroupId group, const CursorRow& row) {
   GroupSlot& owner = *typed_->rows.group(group);
-  const std::size_t cursors_before = owner.cursors;
+  const std::size_t cursors_before = owner.cursors, leases_before = owner.leases.size();
   const auto [slot, bytes] = typed_->rows.put_cursor(pid, typed_->change(pid), owner, row);
   accounts().charge(pid, bytes);
   typed_->write_sum += slot.checksum;
@@ -310,12 +329,15 @@ void TypedTables::put_cursor(Pid pid, GroupId group, const CursorRow& row) {
   if (owner.cursors > cursors_before && !changes.erased_keys.empty())
     changes.erased_keys.erase({Keyspace::cursors, kCursors.key(pid, slot.name())});
   typed_->update_ready(*this, pid, owner);
+  typed_->report_ended_lease(owner, leases_before);
 }
 
 void TypedTables::erase_cursor(Pid pid, GroupId group) {
   PartitionSlot& slot = typed_->change(pid);
   GroupSlot& owner = *typed_->rows.group(group);
+  const std::size_t leases_before = owner.leases.size();
   accounts().charge(pid, typed_->rows.erase_cursor(slot, owner));
+  typed_->report_ended_lease(owner, leases_before);
   Bytes key = kCursors.key(pid, owner.group.name);
   typed_->write_sum -= xxh3_64(key);
   typed_->changes.count(key.size());

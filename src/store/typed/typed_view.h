@@ -22,6 +22,12 @@ struct NextDue {
   }
 };
 
+// The unexpired leases of a group, one for each partition.
+struct LiveLeases {
+  std::size_t count = 0;
+  std::int64_t first_expiry_us = kNever;  // in the future; none expires before it
+};
+
 // A Queue or Group is valid until it is replaced or erased, and borrowed bytes until any partition changes.
 // Both also end with the store's lock. A visitor returns false to stop, and must not change the view. Reads
 // accept any id or name.
@@ -56,6 +62,8 @@ class TypedView {
     GroupId group;
   };
   virtual std::optional<Claim> next_claim(const LeaseId& lease, Pid from) const = 0;
+  // Takes as many steps as the group has expired leases, or unexpired ones if those are fewer.
+  virtual LiveLeases live_leases(GroupId group, std::int64_t now_us) const = 0;
 
   // Returns the partition's first append that ends at or after `offset`.
   virtual std::optional<AppendView> next_append(Pid pid, std::int64_t offset) const = 0;
