@@ -1,6 +1,7 @@
 #include "store/typed/pid_schedule.h"
 
 #include <algorithm>
+#include <bit>
 
 namespace queen::store {
 namespace {
@@ -56,8 +57,10 @@ std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
   } else {
     at->due_us = due_us;
   }
+  const std::int64_t earliest_before = leaf.earliest_us;
   leaf.earliest_us = std::min(leaf.earliest_us, due_us);
   if (former_us == leaf.earliest_us) leaf.find_earliest(former_us);
+  if (leaf.earliest_us != earliest_before && !tree_.empty()) update_tree(index, index);
   if (leaf.entries.size() == kLeafMax) split(index, pid);
   if (due_us == kNever) {
     merge(index + 1);
@@ -78,6 +81,9 @@ void PidSchedule::split(std::size_t index, Pid added) {
   right.find_earliest(left.earliest_us);
   left.find_earliest(left.earliest_us);
   leaves_.insert(leaves_.begin() + static_cast<std::ptrdiff_t>(index) + 1, std::move(right));
+  const bool grows = 2 * leaves_.size() > tree_.size();
+  if (grows) tree_.assign(2 * std::bit_ceil(leaves_.size()), kNever);
+  update_tree(grows ? 0 : index, leaves_.size() - 1);
 }
 
 // Moves the leaf into its predecessor if that leaves room to spare.
@@ -88,17 +94,43 @@ void PidSchedule::merge(std::size_t index) {
   left.entries.insert(left.entries.end(), right.entries.begin(), right.entries.end());
   left.earliest_us = std::min(left.earliest_us, right.earliest_us);
   leaves_.erase(leaves_.begin() + static_cast<std::ptrdiff_t>(index));
+  update_tree(index - 1, leaves_.size());
+}
+
+void PidSchedule::update_tree(std::size_t first, std::size_t last) {
+  const std::size_t width = tree_.size() / 2;
+  for (std::size_t index = first; index <= last; ++index)
+    tree_[width + index] = index < leaves_.size() ? leaves_[index].earliest_us : kNever;
+  for (first = (width + first) / 2, last = (width + last) / 2; first > 0; first /= 2, last /= 2)
+    for (std::size_t node = first; node <= last; ++node)
+      tree_[node] = std::min(tree_[2 * node], tree_[2 * node + 1]);
+}
+
+std::size_t PidSchedule::next_due_leaf(std::size_t index, std::int64_t now_us, std::int64_t& later_us) const {
+  const auto waits = [&](std::int64_t earliest_us) {
+    if (earliest_us > now_us) later_us = std::min(later_us, earliest_us);
+    return earliest_us > now_us;
+  };
+  if (index >= leaves_.size()) return index;
+  if (tree_.empty()) return waits(leaves_[index].earliest_us) ? index + 1 : index;
+  const std::size_t width = tree_.size() / 2;
+  std::size_t node = width + index;
+  // Goes up and to the right until a subtree has a due leaf, and then down to the first such leaf.
+  for (; waits(tree_[node]); ++node) {
+    node >>= std::countr_one(node);
+    if (node == 0) return leaves_.size();
+  }
+  while (node < width) node = waits(tree_[2 * node]) ? 2 * node + 1 : 2 * node;
+  return node - width;
 }
 
 NextDue PidSchedule::next(Pid from, Pid end, std::int64_t now_us) const {
   NextDue out;
   if (size_ == 0 || from >= end) return out;
   for (std::size_t index = leaf_of(from); index < leaves_.size() && leaves_[index].from < end; ++index) {
+    index = next_due_leaf(index, now_us, out.later_us);
+    if (index >= leaves_.size()) break;
     const Leaf& leaf = leaves_[index];
-    if (leaf.earliest_us > now_us) {
-      out.later_us = std::min(out.later_us, leaf.earliest_us);
-      continue;
-    }
     auto at = entry_from(leaf.entries, from);
     for (; at != leaf.entries.end() && at->pid < end; ++at)
       if (out.take(at->pid, at->due_us, now_us)) return out;

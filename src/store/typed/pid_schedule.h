@@ -7,9 +7,9 @@
 
 namespace queen::store {
 
-// Keeps pid order, for round-robin. It is a two-level tree whose upper level has the earliest time of each
-// leaf, so a search skips a hundred waiting partitions at a time, and nothing changes as time passes. An
-// entry takes about 24 bytes. Not thread-safe.
+// Keeps pid order, for round-robin. Leaves of about a hundred entries are under a binary tree of their
+// earliest times, so a search skips any number of waiting partitions in logarithmic time, and nothing changes
+// as time passes. An entry takes about 24 bytes. Not thread-safe.
 class PidSchedule {
  public:
   // kNever removes the partition. Returns its former time, or kNever.
@@ -36,8 +36,16 @@ class PidSchedule {
   std::size_t leaf_of(Pid pid) const;
   void split(std::size_t index, Pid added);
   void merge(std::size_t index);
+  // Updates the tree for the leaves from `first` to `last`, inclusive. The last ones may be gone.
+  void update_tree(std::size_t first, std::size_t last);
+  // Returns the first leaf from `index` on that has a due entry, or at least leaves_.size(). Lowers
+  // `later_us` to the earliest time of those that it passes over.
+  std::size_t next_due_leaf(std::size_t index, std::int64_t now_us, std::int64_t& later_us) const;
 
   std::vector<Leaf> leaves_;
+  // Node n has the earlier time of nodes 2n and 2n + 1, and the second half has those of the leaves. Empty
+  // until the first split.
+  std::vector<std::int64_t> tree_;
   std::size_t size_ = 0;
 };
 
