@@ -16,6 +16,7 @@ constexpr std::uint32_t kPartitionsMax = 64;
 constexpr double kDrainSeconds = 0.2;
 constexpr double kBatchMin = 100;
 constexpr double kBatchMax = 1000;
+constexpr std::size_t kWorkersExpected = 64;  // among which autopilot divides maxConcurrency
 
 // Visits the group's ready partitions round-robin, starting where the previous pop stopped.
 void collect(PopContext& pop, GroupHint& hint) {
@@ -32,6 +33,7 @@ void collect(PopContext& pop, GroupHint& hint) {
     }
   }
   if (!pop.out.cold_reads.empty()) hint.next_pid = start;
+  end_claims(pop);
 }
 
 // Claims the partitions for which cold data was loaded. They go first so that others cannot starve them.
@@ -78,7 +80,10 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
     if (!pid) break;
     from = Pid{pid->value + 1};
   }
-  const std::size_t share = (ready + pops - 1) / pops;
+  std::size_t share = (ready + pops - 1) / pops;
+  // A worker that took all the partitions that its group may hold would leave the others idle.
+  const std::int32_t most = target.queue ? target.options().limits_of(command.group).max_concurrency : 0;
+  if (most > 0) share = std::min(share, static_cast<std::size_t>(most) / kWorkersExpected);
   out.partitions_max = std::clamp<std::uint32_t>(static_cast<std::uint32_t>(share), 1, kPartitionsMax);
 }
 
@@ -140,6 +145,7 @@ PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop
     collect(context, hint);
   } else if (target.pinned) {
     try_claim(context, *target.pinned);
+    end_claims(context);
   }
   return out;
 }

@@ -89,16 +89,21 @@ BOOST_DESCRIBE_STRUCT(PopClaim, (),
 
 struct PopOutcome {
   static constexpr std::size_t kOutcomeId = 2;
+  static constexpr std::size_t kOriginalFields = 7;
   std::vector<PopClaim> claims;
-  std::optional<std::int64_t> recheck_at;  // when a lease, delay or window next ends; for parked pops
+  std::optional<std::int64_t> recheck_at;  // when a lease, delay, window or limit next ends; for parked pops
   bool conflation = false;
   bool conflation_conflict = false;
   std::uint32_t batch = 0, partitions_max = 0;  // effective values
   std::vector<ColdRead> cold_reads;             // if not empty, nothing was claimed; read and resubmit
+  // These two tell a pop without claims how to wait. Limits need kPacedDeliveryVersion, so all nodes read
+  // them.
+  bool paced = false;      // the group has a limit
+  bool throttled = false;  // a pinned pop's partition is ready, and only a limit of the whole group stops it
 };
 BOOST_DESCRIBE_STRUCT(PopOutcome, (),
-                      (claims, recheck_at, conflation, conflation_conflict, batch, partitions_max,
-                       cold_reads))
+                      (claims, recheck_at, conflation, conflation_conflict, batch, partitions_max, cold_reads,
+                       paced, throttled))
 
 using PopFamily = Family<PopCommand>;
 

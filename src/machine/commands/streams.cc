@@ -202,6 +202,10 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
     result.status = claim_status(cycle.view, cycle.view.partition(pid).value(), cursor, cycle.now);
     if (queue->row && (queue->row->pauses.stops(group.view()) || queue->row->pauses.stops(pid)))
       result.status = StreamsClaimOutcome::Status::busy;
+    // It delivers no message, but holds the partition.
+    if (result.status == StreamsClaimOutcome::Status::claimed &&
+        store::allowance_of(cycle.view, *queue, group, cycle.now).partitions == 0)
+      result.status = StreamsClaimOutcome::Status::busy;
     if (result.status != StreamsClaimOutcome::Status::claimed) continue;
     clear_lease(*cursor);
     cursor->batch_end = cursor->committed;

@@ -7,6 +7,7 @@
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
 #include "store/typed/lookups.h"
+#include "store/typed/pacing.h"
 
 namespace queen::machine {
 
@@ -161,8 +162,10 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
     return false;
   if (is_numbered_partition(view, *view.queue(partition.queue), pid)) return false;
   bool idle = true;
-  view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
-    idle = !cursor.redrive && !cursor.held() && cursor_idle(cursor, before);
+  view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
+    // A new partition of the same name would start with a full burst.
+    idle = !cursor.redrive && !cursor.held() && cursor_idle(cursor, before) &&
+           store::partition_bucket(*view.queue(partition.queue), group.name, cursor).full_at() <= now_us;
     return idle;
   });
   // Streams state keeps the partition alive: open windows wait indefinitely for its next message.

@@ -42,8 +42,8 @@ bool is_exempt(const Command& command) {
 // A queue's options are among these, because they turn on retention.
 bool may_use_reserve(const Effect& effect) {
   return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, KvDelete,
-                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet, CountsAdd, GroupRateSet>(
-      effect);
+                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet, CountsAdd,
+                   GroupRateSet>(effect);
 }
 
 // Only the metadata of a position can make a cursor grow by more than a lease and an error.

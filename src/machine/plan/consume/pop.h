@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "machine/plan/cycle.h"
+#include "store/typed/pacing.h"
 
 namespace queen::machine::detail {
 
@@ -77,9 +78,13 @@ struct PopContext {
   const PopTarget& target;
   PopOutcome& out;
   PopBudget& budget;
+  // Claims count down its two numbers. end_claims() charges `delivered` to the group's rate.
+  store::Allowance allowance = store::allowance_of(cycle.view, *target.queue, target.pop.group, cycle.now);
+  std::uint64_t delivered = 0;
 
   bool full() const {
-    return budget.stopped_early || budget.messages == 0 || budget.bytes == 0 ||
+    return budget.stopped_early || budget.messages == 0 || budget.bytes == 0 || allowance.partitions == 0 ||
+           allowance.messages == 0 ||
            out.claims.size() + out.cold_reads.size() + budget.skipped >= out.partitions_max;
   }
   // Requests a cold read, or ends the pop early if it already has claims.
@@ -94,9 +99,11 @@ struct PopContext {
   }
 };
 
-// Leases the partition's available messages. If a lease, delay or window blocks the partition, schedules a
-// recheck for its end. The claim has no names yet.
+// Leases the partition's available messages. If a lease, delay, window or limit blocks the partition,
+// schedules a recheck for its end. The claim has no names yet.
 void try_claim(PopContext& pop, Pid pid);
+// Must follow the last try_claim() of a queue.
+void end_claims(PopContext& pop);
 
 // Clears the lease fields. The committed offset and retry state are unchanged.
 void clear_lease(store::CursorRow& row);

@@ -162,7 +162,32 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
                                  : within_bytes(pop, candidate, last);
 }
 
+store::RateBucket bucket_of(const PopContext& pop, const store::CursorRow& cursor) {
+  return {pop.allowance.limits.partition_rate_limit, cursor.rate_empty_at};
+}
+
+// Returns the highest offset up to `last` that both rate limits allow. Each has a token.
+std::int64_t within_rates(const PopContext& pop, const Candidate& candidate, std::int64_t last) {
+  const std::uint64_t tokens =
+      std::min(pop.allowance.messages, bucket_of(pop, *candidate.cursor).tokens(pop.cycle.now));
+  if (pop.target.conflation || std::cmp_less(last - candidate.first, tokens)) return last;
+  return candidate.first + static_cast<std::int64_t>(tokens) - 1;
+}
+
+// Tokens are never given back, not even for a claim that is released: its messages may have been sent.
+void charge_claim(PopContext& pop, store::CursorRow& cursor, std::uint64_t messages) {
+  cursor.rate_empty_at = bucket_of(pop, cursor).after_taking(messages, pop.cycle.now);
+  pop.budget.messages -= messages;
+  pop.allowance.messages -= messages;
+  --pop.allowance.partitions;
+  pop.delivered += messages;
+}
+
 void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
+  if (pop.allowance.throttle) {  // only a pinned pop gets this far
+    pop.out.throttled = true;
+    return;
+  }
   const bool conflating = pop.target.conflation;
   const std::int64_t head = conflating ? newest : candidate.first;
   const auto expiries = expiries_from(*candidate.cursor, head);
@@ -177,7 +202,8 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
     pop.budget.stopped_early = true;
     if (!pop.out.claims.empty()) return;
   }
-  const auto taken = last_to_claim(pop, candidate, isolating || pop.target.pop.share ? head : newest);
+  const auto taken = last_to_claim(
+      pop, candidate, isolating || pop.target.pop.share ? head : within_rates(pop, candidate, newest));
   if (!taken || *taken < candidate.first) return;
   const std::int64_t last = *taken;
   if (!pop.out.cold_reads.empty()) {
@@ -203,7 +229,7 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   out.expiries = expiries ? expiries->count : 0;
   out.exhausted =
       (at_limit && attempt > limit) || (isolating && expiries->alone && expiries->count >= max_deliveries);
-  pop.budget.messages -= conflating ? 1 : out.last - out.first + 1;
+  charge_claim(pop, row, out.last - out.deliver_from + 1);
   pop.out.claims.reserve(pop.out.partitions_max);
   pop.out.claims.push_back(std::move(out));
   emit_head_cursor(pop.cycle, pop.target.set_cursor(candidate.pid, row));
@@ -273,6 +299,9 @@ void try_claim(PopContext& pop, Pid pid) {
     return pop.schedule_recheck(*candidate.cursor->lease_expires);
   if (candidate.cursor && candidate.cursor->retry_at > pop.cycle.now)
     return pop.schedule_recheck(*candidate.cursor->retry_at);
+  if (const std::int64_t at = candidate.cursor ? bucket_of(pop, *candidate.cursor).next_at() : 0;
+      at > pop.cycle.now)
+    return pop.schedule_recheck(at);
   std::int64_t oldest = store::first_readable(*pop.target.queue, candidate.partition);
   const bool has_history = oldest < candidate.partition.log_start;
   if (has_history && pop.target.pop.cold.unreadable(pid)) return;
@@ -301,6 +330,17 @@ void try_claim(PopContext& pop, Pid pid) {
   if (!newest) return;
   if (*newest < candidate.first) return pop.schedule_recheck(due_at(pop, candidate));
   claim(pop, candidate, *newest);
+}
+
+void end_claims(PopContext& pop) {
+  const store::Allowance& allowance = pop.allowance;
+  const PopTarget& target = pop.target;
+  pop.out.paced = pop.out.claims.empty() && allowance.limits.any();
+  if (allowance.throttle && (!target.pop.partition || pop.out.throttled))
+    pop.schedule_recheck(allowance.throttle.until_us);
+  if (pop.delivered > 0 && allowance.rate.limit.on())
+    pop.cycle.emit(GroupRateSet{{target.queue->tenant, target.queue->name, target.pop.group},
+                                allowance.rate.after_taking(pop.delivered, pop.cycle.now)});
 }
 
 void clear_lease(store::CursorRow& row) {
