@@ -9,6 +9,7 @@
 #include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"
 #include "store/typed/lookups.h"
+#include "store/typed/pacing.h"
 
 namespace queen::broker {
 namespace {
@@ -16,6 +17,9 @@ namespace {
 using machine::PopCommand;
 using machine::PopOutcome;
 constexpr std::int64_t kWakeStepUs = 100'000;
+// How long after a recheck time a pop claims. With a burst of 1, what a paced pop is late is lost to its
+// rate.
+constexpr std::int64_t kMarginUs = 1000, kPacedMarginUs = 20;
 // The most pops of a group that are woken at a time. Each one that claims messages wakes another.
 constexpr std::size_t kWokenMax = 8;
 // What a response has for each message besides its payload, transaction id, partition and group.
@@ -24,20 +28,28 @@ constexpr std::uint64_t kMessageMetadataBytes = 300;
 struct ReadyPartitions {
   std::size_t count = 0;                // an upper bound, up to the limit that was asked for
   std::optional<std::int64_t> next_us;  // when the first of the others is ready, if there is one
+  bool paced = false;                   // the group has a limit
 };
 
-// Counts the partitions that are ready for the group by log time `by_us`. Returns `limit` if the group is not
-// registered. Takes the store's read lock.
+// Counts the partitions that are ready for the group at log time `now_us` or soon after, or, if it has
+// limits, those that it may claim at once. All count if the group is not registered. Takes the store's read
+// lock.
 ReadyPartitions ready_partitions(const store::SharedStore& store, const QueueName& name,
-                                 std::string_view group_name, std::int64_t by_us, std::size_t limit) {
+                                 std::string_view group_name, std::int64_t now_us, std::size_t limit) {
   const auto view = store.read();
-  const store::Group* group = store::group_of(view, name.tenant, name.queue, group_name);
-  if (group == nullptr || !group->row) return {limit, std::nullopt};
-  if (const auto& options = view->queue(group->queue)->row; options && options->pauses.stops(group_name))
-    return {};
+  const store::Queue* queue = view->find_queue(name.tenant, name.queue);
+  if (queue == nullptr) return {limit, std::nullopt};
   // The caller estimates log time from its own clock, which may be behind the leader's.
-  by_us = std::max(by_us, machine::safe_time_us(view));
-  ReadyPartitions out;
+  const std::int64_t applied_us = machine::safe_time_us(view);
+  const store::Allowance allowance =
+      store::allowance_of(view, *queue, group_name, std::max(now_us, applied_us));
+  if (allowance.throttle) return {0, allowance.throttle.until_us, true};
+  limit = std::min<std::uint64_t>({limit, allowance.partitions, allowance.messages});
+  ReadyPartitions out{0, std::nullopt, allowance.limits.any()};
+  const store::Group* group = view->find_group(queue->id, group_name);
+  if (group == nullptr || !group->row) return {limit, std::nullopt, out.paced};
+  if (queue->row && queue->row->pauses.stops(group_name)) return {};
+  const std::int64_t by_us = std::max(now_us + (out.paced ? 0 : 2 * kWakeStepUs), applied_us);
   for (Pid from; out.count < limit; ++out.count) {
     const store::NextDue next = view->next_ready(group->id, from, store::kPidEnd, by_us);
     if (next.later_us < out.next_us.value_or(store::kNever)) out.next_us = next.later_us;
@@ -129,8 +141,9 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
 // them for kWakeStepUs at most, because only the planner may decide that a response is empty.
 bool PopFlow::should_queue_up(const PopCall& pop) const {
   const bool has_time = pop.stop_claiming_at - node_.clock.mono_us() > 10 * kWakeStepUs;
-  return has_time && !pop.pinned && waiters_.has_parked(pop.name, pop.group) &&
-         ready_partitions(reader_.store(), pop.name, pop.group, soon_us(), 1).count == 0;
+  if (!has_time || pop.pinned || !waiters_.has_parked(pop.name, pop.group)) return false;
+  const ReadyPartitions ready = ready_partitions(reader_.store(), pop.name, pop.group, log_time_us(), 1);
+  return ready.count == 0 && !ready.paced;  // it would hold up a paced line
 }
 
 Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machine::Command& command,
@@ -159,21 +172,52 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
         co_return *std::move(response);
       continue;
     }
-    if (!wait || !may_claim(pop)) co_return empty_response(outcome);
+    if (!wait || (!may_claim(pop) && !outcome.paced)) co_return empty_response(outcome);
     body.cold = {};
-    if (auto response = co_await wait_for_messages(pop, wakes_before, outcome))
+    if (auto response = co_await wait_for_messages(pop, body, wakes_before, outcome))
       co_return *std::move(response);
   }
 }
 
-Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, std::uint64_t wakes_before,
+// Returns the log time until which this node's store shows that a paced pop would claim in vain, which may be
+// kNever, or nullopt if it should try.
+std::optional<std::int64_t> PopFlow::paced_until(const PopCall& pop, const PopCommand& body) const {
+  const std::int64_t now_us = log_time_us();
+  if (pop.in_line) {
+    const ReadyPartitions ready = ready_partitions(reader_.store(), pop.name, pop.group, now_us, 1);
+    return ready.paced && ready.count == 0 ? std::optional(ready.next_us.value_or(store::kNever))
+                                           : std::nullopt;
+  }
+  const auto view = reader_.store().read();
+  const store::Queue* queue = view->find_queue(pop.name.tenant, pop.name.queue);
+  const auto pid = queue != nullptr ? view->find_partition(queue->id, *body.partition) : std::nullopt;
+  const auto cursor = pid ? store::cursor_of(view, *pid, pop.group) : std::nullopt;
+  const std::int64_t at_us = cursor ? store::partition_bucket(*queue, pop.group, *cursor).next_at() : 0;
+  return at_us > std::max(now_us, machine::safe_time_us(view)) ? std::optional(at_us) : std::nullopt;
+}
+
+Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, const PopCommand& body,
+                                                            std::uint64_t wakes_before,
                                                             const PopOutcome& outcome) {
-  std::int64_t until = pop.stop_claiming_at;
-  if (outcome.recheck_at) until = std::min(until, mono_at(*outcome.recheck_at));
-  const PopWake why = co_await waiters_.park(pop, wakes_before, until);
+  pop.paced = outcome.paced;
+  if (std::exchange(pop.in_line, !pop.pinned || outcome.throttled) && !pop.in_line)
+    waiters_.wake_oldest(pop.name, pop.group, 1);
+  std::optional<std::int64_t> recheck_at = outcome.recheck_at.value_or(store::kNever);
+  PopWake why = PopWake::retry;
+  while (recheck_at) {
+    const std::int64_t at = mono_at(*recheck_at, pop.paced ? kPacedMarginUs : kMarginUs);
+    why = co_await waiters_.park(pop, wakes_before, at);
+    if (!pop.paced || (why != PopWake::retry && why != PopWake::timer)) break;
+    if (!may_claim(pop)) {
+      why = PopWake::timer;
+      break;
+    }
+    wakes_before = waiters_.wakes(pop.name);
+    recheck_at = paced_until(pop, body);
+  }
   if (why == PopWake::retry || (why == PopWake::timer && may_claim(pop))) co_return std::nullopt;
   // It may have held its group's only recheck timer.
-  if (why != PopWake::refused) waiters_.wake_oldest(pop.name, pop.group, 1);
+  if (why != PopWake::refused || pop.paced) waiters_.wake_oldest(pop.name, pop.group, 1);
   co_return why == PopWake::interrupted ? PopResponse{} : empty_response(outcome);
 }
 
@@ -186,21 +230,27 @@ void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
   }
 }
 
-// Converts log time to monotonic time, plus 1 ms to be sure that it has passed.
-std::int64_t PopFlow::mono_at(std::int64_t timestamp_us) const {
-  const std::int64_t log_time = node_.clock.wall_us() + log_time_offset_us_();
-  return node_.clock.mono_us() + std::max<std::int64_t>(timestamp_us - log_time, 0) + 1000;
+// Converts log time, which may be kNever, to monotonic time. The margin makes sure that it has passed.
+std::int64_t PopFlow::mono_at(std::int64_t timestamp_us, std::int64_t margin_us) const {
+  if (timestamp_us == store::kNever) return store::kNever;
+  const std::int64_t left_us = std::max<std::int64_t>(timestamp_us - log_time_us(), 0);
+  return node_.clock.mono_us() + left_us + margin_us;
 }
 
 // Parked pops have no timer for leases and delays that began after they were parked.
 void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   if (!waiters_.has_parked(name)) return;
   // Round up, so that a busy queue has a few timers instead of one per claim.
-  const std::int64_t at = (mono_at(timestamp_us) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
+  const std::int64_t at = (mono_at(timestamp_us, kMarginUs) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
   if (!waiters_.arm_wake(name, at)) return;
   node_.threads.timers->post_at(at, [this, name, at] {
     waiters_.disarm_wake(name, at);
-    for (const std::string& group : waiters_.count_wake(name)) waiters_.wake_oldest(name, group, kWokenMax);
+    for (const auto& [group, paced] : waiters_.count_wake(name)) {
+      if (paced)
+        wake_ready(name, group, kWokenMax);
+      else
+        waiters_.wake_oldest(name, group, kWokenMax);
+    }
     waiters_.wake_pinned(name);
   });
 }
@@ -355,22 +405,18 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
 // For a pop that could not claim. If it was woken, the messages may still be there, so the next pop of its
 // group is woken. The pause keeps a brief fault from failing them all.
 void PopFlow::pass_wake_on(const PopCall& pop) {
-  if (pop.ticket == 0 || pop.pinned) return;
+  if (pop.ticket == 0 || !pop.in_line) return;
   node_.threads.timers->post_after(
       kWakeStepUs, [this, name = pop.name, group = pop.group] { waiters_.wake_oldest(name, group, 1); });
-}
-
-// Returns the log time up to which a partition counts as ready.
-std::int64_t PopFlow::soon_us() const {
-  return node_.clock.wall_us() + log_time_offset_us_() + 2 * kWakeStepUs;
 }
 
 // Wakes a pop for each partition that is ready or soon will be; a pop that is too early sets an exact timer.
 // Entries that are not applied yet wake pops themselves.
 void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
-  const ReadyPartitions ready = ready_partitions(reader_.store(), name, group, soon_us(), count_max);
-  waiters_.wake_oldest(name, group, ready.count);
-  if (ready.next_us) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
+  const ReadyPartitions ready = ready_partitions(reader_.store(), name, group, log_time_us(), count_max);
+  // The oldest paced pop claims only if it may, and otherwise sets its timer again.
+  waiters_.wake_oldest(name, group, std::max<std::size_t>(ready.count, ready.paced ? 1 : 0));
+  if (ready.next_us && !ready.paced) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
 }
 
 void PopFlow::release(const std::string& tenant, const std::string& group, Uuid lease_id,
@@ -384,7 +430,7 @@ void PopFlow::release(const std::string& tenant, const std::string& group, Uuid 
 }
 
 void PopFlow::wake(const QueueName& name) {
-  for (const std::string& group : waiters_.count_wake(name)) wake_ready(name, group, kWokenMax);
+  for (const PopWaiters::Line& line : waiters_.count_wake(name)) wake_ready(name, line.group, kWokenMax);
   waiters_.wake_pinned(name);
 }
 
@@ -404,8 +450,8 @@ bool PopFlow::wake_for(std::span<const Pending> batch) {
   bool submitted = false;
   for (const auto& [queue, count] : partitions) {
     const QueueName name{std::string(queue.first), std::string(queue.second)};
-    for (const std::string& group : waiters_.count_wake(name))
-      submitted |= waiters_.wake_oldest(name, group, std::min(count, kWokenMax));
+    for (const auto& [group, paced] : waiters_.count_wake(name))
+      if (!paced) submitted |= waiters_.wake_oldest(name, group, std::min(count, kWokenMax));
   }
   return submitted;
 }

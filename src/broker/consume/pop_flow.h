@@ -80,7 +80,8 @@ class PopFlow {
  private:
   Task<RequestResult<PopResponse>> claim_and_deliver(PopCall& pop, machine::Command& command, bool wait);
   // These two return nullopt if the pop should claim again.
-  Task<std::optional<PopResponse>> wait_for_messages(PopCall& pop, std::uint64_t wakes_before,
+  Task<std::optional<PopResponse>> wait_for_messages(PopCall& pop, const machine::PopCommand& body,
+                                                     std::uint64_t wakes_before,
                                                      const machine::PopOutcome& outcome);
   Task<std::optional<RequestResult<PopResponse>>> deliver(const PopCall& pop, const machine::PopCommand& body,
                                                           machine::PopOutcome& outcome,
@@ -89,12 +90,13 @@ class PopFlow {
                           const RecentMessages::Copy& recent, ColdLake::Claimed from_lake);
   Task<PopResponse> read_messages(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);
   bool should_queue_up(const PopCall& pop) const;
-  std::int64_t soon_us() const;
+  std::optional<std::int64_t> paced_until(const PopCall& pop, const machine::PopCommand& body) const;
+  std::int64_t log_time_us() const { return node_.clock.wall_us() + log_time_offset_us_(); }
   Task<RequestResult<void>> dead_letter_exhausted(const PopCall& pop, const machine::PopCommand& body,
                                                   const PopResponse& response);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
   bool may_claim(const PopCall& pop) const { return node_.clock.mono_us() < pop.stop_claiming_at; }
-  std::int64_t mono_at(std::int64_t timestamp_us) const;
+  std::int64_t mono_at(std::int64_t timestamp_us, std::int64_t margin_us) const;
   void pass_wake_on(const PopCall& pop);
   void wake_ready(const QueueName& name, const std::string& group, std::size_t count_max);
 

@@ -23,7 +23,7 @@ std::uint64_t PopWaiters::wakes(const QueueName& name) const {
   return found == queues_.end() ? 0 : found->second.wakes;
 }
 
-Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::int64_t until_mono_us) {
+Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::int64_t recheck_mono_us) {
   const std::stop_callback on_cancel(pop.client.cancelled, [this, &pop] {
     MutexLock lock(mutex_);
     Resumer resume = wake({pop.ticket}, PopWake::interrupted);
@@ -36,11 +36,13 @@ Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::in
     Queue& queue = queues_[pop.name];
     if (queue.wakes != wakes_before) return resume(PopWake::retry);
     pop.resume = std::move(resume);
-    pop.ticket = ++last_ticket_;
+    if (!pop.paced || pop.ticket == 0) pop.ticket = ++last_ticket_;
     parked_.emplace(pop.ticket, &pop);
-    (pop.pinned ? queue.pinned : queue.groups[pop.group]).insert(pop.ticket);
-    pop.parked_until = until_mono_us;
-    timeouts_.emplace(until_mono_us, pop.ticket);
+    Tickets& tickets = pop.in_line ? queue.groups[pop.group] : queue.pinned;
+    tickets.insert(pop.ticket);
+    const bool follows = pop.paced && pop.in_line && *tickets.begin() != pop.ticket;
+    pop.parked_until = follows ? pop.stop_claiming_at : std::min(pop.stop_claiming_at, recheck_mono_us);
+    timeouts_.emplace(pop.parked_until, pop.ticket);
     set_timer();
   });
 }
@@ -73,10 +75,10 @@ Completer<PopWake> PopWaiters::unpark(std::uint64_t ticket) {
   if (parked.empty()) return {};
   PopCall& pop = *parked.mapped();
   Queue& queue = queues_[pop.name];
-  Tickets& tickets = pop.pinned ? queue.pinned : queue.groups[pop.group];
+  Tickets& tickets = pop.in_line ? queue.groups[pop.group] : queue.pinned;
   tickets.erase(ticket);
   timeouts_.erase({pop.parked_until, ticket});
-  if (!pop.pinned && tickets.empty()) queue.groups.erase(pop.group);
+  if (pop.in_line && tickets.empty()) queue.groups.erase(pop.group);
   return std::move(pop.resume);
 }
 
@@ -87,14 +89,15 @@ PopWaiters::Resumer PopWaiters::wake(const Woken& tickets, PopWake why) {
   return woken;
 }
 
-SmallVector<std::string, 2> PopWaiters::count_wake(const QueueName& name) {
-  SmallVector<std::string, 2> groups;
+SmallVector<PopWaiters::Line, 2> PopWaiters::count_wake(const QueueName& name) {
+  SmallVector<Line, 2> lines;
   MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
-  if (queue == queues_.end()) return groups;
+  if (queue == queues_.end()) return lines;
   ++queue->second.wakes;
-  for (const auto& [group, pops] : queue->second.groups) groups.push_back(group);
-  return groups;
+  for (const auto& [group, pops] : queue->second.groups)
+    lines.push_back({group, parked_.at(*pops.begin())->paced});
+  return lines;
 }
 
 void PopWaiters::wake_pinned(const QueueName& name) {

@@ -26,13 +26,18 @@ enum class PopWake : std::uint8_t {
   refused,      // the same, before it was parked
 };
 
-// A pop in progress. Only the last three fields change, under PopWaiters' mutex.
+// A pop in progress. `in_line` and `paced` change only while it is not parked, and the fields after them
+// under PopWaiters' mutex.
 struct PopCall {
   const QueueName name;
   const std::string group;
   const bool pinned;                    // to one partition
   const std::int64_t stop_claiming_at;  // monotonic µs
   const PopClient client;
+  // It waits in its group's line, of which the oldest is woken first. A pinned pop does so only while a limit
+  // of the whole group stops it.
+  bool in_line = !pinned;
+  bool paced = false;             // its group has a limit, so it keeps its ticket
   Completer<PopWake> resume{};    // set while it is parked
   std::uint64_t ticket = 0;       // of the last time that it was parked; 0 if it never was
   std::int64_t parked_until = 0;  // monotonic µs
@@ -49,16 +54,21 @@ class PopWaiters {
   void leave(const QueueName& name);
   // Returns the queue's wake-up count. Read it before attempting a claim, and pass it to park().
   std::uint64_t wakes(const QueueName& name) const;
-  // Waits for a wake-up, or until `until_mono_us`. Ends at once if the queue was woken since
-  // `wakes_before`.
-  Task<PopWake> park(PopCall& pop, std::uint64_t wakes_before, std::int64_t until_mono_us);
-  // Counts a wake-up of the queue, and returns the groups that have a parked pop without a partition.
-  SmallVector<std::string, 2> count_wake(const QueueName& name);
-  // Wakes the group's `count` oldest pops without a partition. Returns true if there was one.
+  // Waits for a wake-up, `recheck_mono_us` or the pop's `stop_claiming_at`. Ends at once if the queue was
+  // woken since `wakes_before`. In a line of paced pops only the oldest waits for `recheck_mono_us`, so a pop
+  // that leaves such a line must wake the next.
+  Task<PopWake> park(PopCall& pop, std::uint64_t wakes_before, std::int64_t recheck_mono_us);
+  struct Line {
+    std::string group;
+    bool paced = false;  // its oldest pop is
+  };
+  // Counts a wake-up of the queue, and returns its lines.
+  SmallVector<Line, 2> count_wake(const QueueName& name);
+  // Wakes the `count` oldest pops of the group's line. Returns true if there was one.
   bool wake_oldest(const QueueName& name, const std::string& group, std::size_t count);
-  void wake_pinned(const QueueName& name);
+  void wake_pinned(const QueueName& name);  // those that are in no line
   bool has_parked(const QueueName& name) const;
-  bool has_parked(const QueueName& name, const std::string& group) const;  // without a partition
+  bool has_parked(const QueueName& name, const std::string& group) const;  // in its line
   // parked() counts parked pops by queue; waiting() counts all registered pops.
   std::vector<ParkedPops> parked() const;
   std::size_t waiting() const;
