@@ -170,6 +170,8 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
     if (!outcome.claims.empty()) {
       if (auto response = co_await deliver(pop, body, outcome, unreadable_queues))
         co_return *std::move(response);
+      if (machine::detail::data_version(reader_.store().read()) >= machine::kPacedDeliveryVersion)
+        body.unreadable_queues.assign(unreadable_queues.begin(), unreadable_queues.end());
       continue;
     }
     if (!wait || (!may_claim(pop) && !outcome.paced)) co_return empty_response(outcome);
@@ -370,8 +372,7 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
   const std::size_t known = unreadable_queues.size();
   auto unreadable = remove_unread(response, unreadable_queues);
   if (!response.parts.empty() || !unreadable) co_return response;
-  // A pop by namespace or task starts after the queue of the last claim, so another attempt reaches the
-  // others.
+  // Another attempt of a pop by namespace or task tries the other queues first.
   if (unreadable_queues.size() > known && may_claim(pop)) co_return std::nullopt;
   co_return *std::move(unreadable);
 }

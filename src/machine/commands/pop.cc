@@ -87,16 +87,31 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
   out.partitions_max = std::clamp<std::uint32_t>(static_cast<std::uint32_t>(share), 1, kPartitionsMax);
 }
 
-// Returns the names of the tenant's queues that match `labels`, sorted and rotated to start at `from`.
-std::vector<std::string> labelled_queues(const Cycle& cycle, std::string_view tenant, const PopLabels& labels,
-                                         const std::string& from) {
-  std::vector<std::string> names;
-  const auto visit = [&](const store::Stored<store::QueueKey, store::QueueRow>& queue) {
-    if (labels.match(queue.row())) names.push_back(queue.key().queue);
+struct LabelledQueue {
+  std::string name;
+  std::int64_t priority = 0;
+};
+
+// Returns the tenant's queues that match the labels of the pop, highest priority first. Those of one priority
+// are ordered by name, starting with the one whose turn it is.
+std::vector<LabelledQueue> labelled_queues(Cycle& cycle, std::string_view tenant, const PopCommand& pop) {
+  std::vector<LabelledQueue> queues;
+  const auto visit = [&](const store::QueueKey& key, const store::QueueRow& row) {
+    if (!pop.labels->match(row)) return;
+    const bool unreadable =
+        std::ranges::binary_search(pop.unreadable_queues, store::queue_hash(tenant, key.queue));
+    queues.push_back({key.queue, unreadable ? INT64_MIN : std::int64_t{row.priority}});
   };
   store::kQueues.each(cycle.view, store::kQueues.prefix(tenant), visit);
-  std::rotate(names.begin(), std::lower_bound(names.begin(), names.end(), from), names.end());
-  return names;
+  std::ranges::stable_sort(queues, std::greater(), &LabelledQueue::priority);
+  for (auto first = queues.begin(); first != queues.end();) {
+    const auto end =
+        std::ranges::upper_bound(queues, first->priority, std::greater(), &LabelledQueue::priority);
+    const std::string& served = cycle.hints.last_queue(tenant, pop, first->priority);
+    std::rotate(first, std::ranges::upper_bound(first, end, served, {}, &LabelledQueue::name), end);
+    first = end;
+  }
+  return queues;
 }
 
 // Plans a discovery pop. The group is registered on every matching queue even after the pop is full;
@@ -105,12 +120,11 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
   PopOutcome out;
   out.batch = std::max<std::uint32_t>(pop.batch, 1);
   out.partitions_max = std::clamp<std::uint32_t>(pop.partitions_max, 1, kPartitionsMax);
-  const std::string from = cycle.hints.next_queue(command.tenant, pop.group);
   PopBudget budget{out.batch};
-  std::optional<std::string> last;  // the last queue that yielded a claim
+  std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
-  const auto names = labelled_queues(cycle, command.tenant, *pop.labels, from);
-  for (const std::string& name : names) {
+  const auto queues = labelled_queues(cycle, command.tenant, pop);
+  for (const auto& [name, priority] : queues) {
     PopTarget target{command.tenant, pop, name};
     if (prepare_target(cycle, target, out).has_value()) continue;
     PopContext context{cycle, target, out, budget};
@@ -119,15 +133,15 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
     collect_cold(context, hint);
     collect(context, hint);
     if (out.claims.size() == claims) continue;
-    last = name;
+    // Only the first queue of a priority has had its turn: the others got what was left of the batch.
+    if (std::exchange(served_priority, priority) != priority)
+      cycle.hints.last_queue(command.tenant, pop, priority) = name;
     for (const SharedBytes shared = name; claims < out.claims.size(); ++claims)
       out.claims[claims].queue = shared;
   }
   // If no queue matches, report the conflation setting that registration would store.
   const bool named = pop.group != kQueueMode;
-  if (names.empty()) out.conflation = named && pop.conflation.value_or(false);
-  // The next discovery pop starts after this queue.
-  if (last) cycle.hints.next_queue(command.tenant, pop.group) = *last + '\0';
+  if (queues.empty()) out.conflation = named && pop.conflation.value_or(false);
   return out;
 }
 

@@ -55,6 +55,9 @@ struct PopCommand {
   std::uint32_t delivery_limit = 0;
   // If the pop registers the group: the offsets at which it starts in the partitions "0", "1" and so on.
   std::vector<std::int64_t> starts = {};
+  // For a discovery pop: the ids, ascending, of the queues whose claims the node has failed to read. They are
+  // served last, whatever their priority. Needs kPacedDeliveryVersion.
+  std::vector<std::uint64_t> unreadable_queues = {};
 
   void check(CommandRules& rules) const {
     rules.cold_data(cold);
@@ -68,7 +71,8 @@ struct PopCommand {
 BOOST_DESCRIBE_STRUCT(PopCommand, (),
                       (queue, partition, labels, group, batch, partitions_max, lease_seconds,
                        commit_on_delivery, subscription, conflation, autopilot_batch, autopilot_partitions,
-                       lease_id, queue_uuid, group_uuid, cold, share, delivery_limit, starts))
+                       lease_id, queue_uuid, group_uuid, cold, share, delivery_limit, starts,
+                       unreadable_queues))
 
 struct PopClaim {
   Pid pid;

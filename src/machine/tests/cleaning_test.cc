@@ -141,6 +141,17 @@ TEST_F(Cleaning, AGroupThatTakesLeasesCannotStartInTheBase) {
   EXPECT_EQ(submit(pop_of("position", Subscription::Mode::all)).code, ErrorCode::conflict);
 }
 
+TEST_F(Cleaning, APopByNamespaceSkipsTheTopicOnlyWhileItsGroupWouldStartInTheBase) {
+  ASSERT_TRUE(clean(kPid, 5, {1, 3}));
+  PopCommand pop = pop_of("g", Subscription::Mode::all);
+  pop.queue.clear();
+  pop.labels = PopLabels{};
+  for (int i = 0; i < 2; ++i) EXPECT_TRUE(one<PopOutcome>(pop).claims.empty());
+  EXPECT_EQ(counters().groups, 0);
+  pop.subscription = {Subscription::Mode::timestamp, time_of(4)};
+  EXPECT_EQ(one<PopOutcome>(pop).claims.at(0).first, 5U);
+}
+
 TEST_F(Cleaning, AKafkaGroupSeeksInTheBase) {
   ASSERT_TRUE(clean(kPid, 5, {1, 3}));
   commit("kafka", 6, true);

@@ -26,7 +26,28 @@ class Discovery : public ::testing::Test {
     for (const PopClaim& claim : out.claims) names.insert(claim.queue.str());
     return names;
   }
+  // Gives the queue `partitions` partitions with `messages` messages each.
+  void fill(const std::string& queue, std::int64_t priority, int partitions, int messages = 1) {
+    ConfigureCommand configure;
+    configure.queue = queue;
+    configure.texts["namespace"] = queue.substr(0, queue.find('.'));
+    configure.integers["priority"] = priority;
+    configure.queue_uuid = numbered_uuid(node.next_uuid++);
+    node.one<ConfigureOutcome>(std::move(configure));
+    for (int i = 0; i < partitions; ++i) {
+      const std::string partition = std::to_string(next_partition++);
+      for (int n = 0; n < messages; ++n) node.push(partition, {std::to_string(n)}, queue);
+    }
+  }
+  // Returns the last letter of the queue of each claim, in their order.
+  std::string served(int pops, const PopCommand& pop) {
+    std::string out;
+    for (int i = 0; i < pops; ++i)
+      for (const PopClaim& claim : run(pop).claims) out += claim.queue.view().back();
+    return out;
+  }
   Node node;
+  int next_partition = 0;
 };
 
 TEST_F(Discovery, SelectsQueuesMatchingAllLabels) {
@@ -56,6 +77,60 @@ TEST_F(Discovery, ServesQueuesRoundRobin) {
   std::multiset<std::string> seen;
   for (int i = 0; i < 3; ++i) seen.merge(queues_of(run(by("ns"))));
   EXPECT_EQ(seen, (std::multiset<std::string>{"ns.a", "ns.b", "ns.c"}));
+}
+
+TEST_F(Discovery, ServesHigherPrioritiesFirst) {
+  fill("ns.a", -1, 1);
+  fill("ns.b", 0, 2);
+  fill("ns.c", 5, 2);
+  fill("ns.d", 5, 2);
+  fill("ns.e", 9, 0);
+  EXPECT_EQ(served(3, by("ns")), "cdc");
+  EXPECT_EQ(served(1, by("ns", std::nullopt, 200, 64)), "dbba");
+}
+
+TEST_F(Discovery, AHigherPriorityDoesNotResetTheTurnOfLowerOnes) {
+  fill("ns.a", 0, 3);
+  fill("ns.b", 0, 3);
+  std::string order;
+  for (int i = 0; i < 4; ++i) {
+    fill("ns.z", 1, 1);
+    order += served(2, by("ns"));
+  }
+  EXPECT_EQ(order, "zazbzazb");
+}
+
+TEST_F(Discovery, PopsWithOtherLabelsDoNotResetTheTurn) {
+  for (const char* queue : {"ns.a", "ns.b", "other.z"}) fill(queue, 0, 2);
+  std::string order;
+  for (const char* space : {"ns", "other", "ns", "other"}) order += served(1, by(space));
+  EXPECT_EQ(order, "azbz");
+}
+
+TEST_F(Discovery, TheRestOfABatchIsNotATurn) {
+  fill("ns.a", 0, 1, 3);
+  fill("ns.b", 0, 3, 4);
+  EXPECT_EQ(served(1, by("ns", std::nullopt, 4, 64)), "ab");
+  fill("ns.a", 0, 1, 4);
+  EXPECT_EQ(served(1, by("ns", std::nullopt, 4, 64)), "b");
+}
+
+TEST_F(Discovery, AThrottledQueueDoesNotBlockLowerPriorities) {
+  fill("ns.a", 0, 2);
+  fill("ns.b", 1, 2);
+  fill("ns.c", 2, 2);
+  node.configure({{"maxConcurrency", 1}}, "ns.b");
+  node.configure({{"rateLimit.messages", 1}, {"rateLimit.seconds", 3'600'000}}, "ns.c");
+  EXPECT_EQ(served(1, by("ns", std::nullopt, 200, 3)), "cba");
+  EXPECT_EQ(served(2, by("ns")), "a");
+}
+
+TEST_F(Discovery, AQueueThatTheNodeCannotReadIsServedLast) {
+  fill("ns.a", 1, 1);
+  fill("ns.b", -1, 1);
+  PopCommand pop = by("ns");
+  pop.unreadable_queues = {node.store.find_queue(kTenant, "ns.a")->hash};
+  EXPECT_EQ(served(2, pop), "ba");
 }
 
 // This includes queues reached after the pop is full, so that later pushes to them are not missed.

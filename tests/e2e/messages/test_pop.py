@@ -75,6 +75,16 @@ def test_discovery_serves_every_queue_in_turn(broker):
     assert sorted(sum((ids(discover(broker, namespace="ns")) for _ in range(3)), [])) == ["ns.a", "ns.b", "ns.c"]
 
 
+def test_discovery_serves_higher_priorities_first_unless_they_are_paused(broker):
+    for queue, priority in (("ns.a", -1), ("ns.b", 3), ("ns.c", 3), ("ns.d", 9)):
+        assert broker.post("/api/v1/configure", {"queue": queue, "namespace": "ns", "options": {"priority": priority}}).ok
+        for partition in ("p", "q"):
+            push(broker, queue, partition, queue)
+    assert ids(discover(broker, namespace="ns")) == ["ns.d"]
+    assert broker.post("/api/v1/resources/queues/ns.d/pause", {}).ok
+    assert sum((ids(discover(broker, namespace="ns")) for _ in range(5)), []) == ["ns.b", "ns.c", "ns.b", "ns.c", "ns.a"]
+
+
 @pytest.mark.serial
 def test_discovery_creates_no_queue_and_does_not_wait(broker):
     started = time.monotonic()

@@ -80,7 +80,7 @@ def test_a_missing_key_fails_no_read_of_other_queues(make_broker):
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
     for queue in ("vault", "open"):
-        broker.post("/api/v1/configure", {"queue": queue, "namespace": "both"})
+        broker.post("/api/v1/configure", {"queue": queue, "namespace": "both", "options": {"priority": int(queue == "vault")}})
         push(broker, queue, 1, 2, 3, 4)
         broker.ack_all(broker.pop(queue, "p", batch=1), status="dlq")
     restart(broker, OTHER)

@@ -87,6 +87,23 @@ std::optional<RequestError> check_target(const PopTarget& target) {
   return std::nullopt;
 }
 
+// Returns why the group cannot register on a compacted topic. Registering visits every partition once anyway,
+// but a refused group returns with each pop, so the partition that refused the last one is checked first.
+std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
+  const auto check = [&](Pid pid) {
+    return check_next_in_log(cycle, target, pid, cycle.view.cursor(pid, target.group_id()));
+  };
+  Pid& known = cycle.hints.compacted_partition(target.queue->hash);
+  if (tenants_queue_of(cycle.view, target.tenant, known) == target.queue)
+    if (auto error = check(known)) return error;
+  for (const auto& [pid, base] : bases_of(cycle.view, *target.queue))
+    if (auto error = check(pid)) {
+      known = pid;
+      return error;
+    }
+  return std::nullopt;
+}
+
 void decide_policy(PopTarget& target, PopOutcome& out) {
   const bool named = target.pop.group != kQueueMode;
   const bool requested = target.pop.conflation.value_or(false);
@@ -142,9 +159,7 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
       resolve_names(cycle.view, target);
     }
     if (!target.registration) {
-      for (const auto& [pid, base] : bases_of(cycle.view, *target.queue))
-        if (auto error = check_next_in_log(cycle, target, pid, cycle.view.cursor(pid, target.group_id())))
-          return error;
+      if (auto error = check_bases(cycle, target)) return error;
       register_target(cycle, target, registration(cycle, target));
     }
   }

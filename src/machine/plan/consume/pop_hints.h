@@ -1,11 +1,14 @@
-// What the planner remembers between pops. It affects the order in which they visit partitions, the
-// autopilot's batch size and the number of cold reads, but not correctness, so it may be dropped at any time.
+// What the planner remembers between pops. It affects the order in which they visit queues and partitions,
+// the autopilot's batch size and the number of cold reads, but not correctness, so it may be dropped at any
+// time.
 #pragma once
 
 #include <map>
 #include <optional>
 #include <string>
+#include <tuple>
 
+#include "machine/commands/pop.h"
 #include "store/schema/tables.h"
 #include "store/typed/rows.h"
 
@@ -26,10 +29,13 @@ struct GroupHint {
 class PopHints {
  public:
   GroupHint& of(store::GroupId group) { return at(groups_, group); }
-  // The round-robin position of the group's next discovery pop.
-  std::string& next_queue(std::string_view tenant, std::string_view group) {
-    return at(next_queues_, store::kGroups.key(tenant, "", group));
+  // The queue of this priority that last had its turn in a discovery pop with the same group and labels.
+  std::string& last_queue(std::string_view tenant, const PopCommand& pop, std::int64_t priority) {
+    return at(last_queues_,
+              Rotation(tenant, pop.group, pop.labels->namespace_name, pop.labels->task, priority));
   }
+  // The partition of a compacted topic that last kept a group from registering, or Pid{}.
+  Pid& compacted_partition(std::uint64_t queue_hash) { return at(compacted_partitions_, queue_hash); }
   // The timestamp of a delayed message whose append is evicted, once a cold read has found it.
   std::optional<std::int64_t>& cold_timestamp(Pid pid, std::int64_t offset) {
     return at(cold_timestamps_, std::pair(pid, offset));
@@ -43,6 +49,9 @@ class PopHints {
  private:
   static constexpr std::size_t kHintsMax = 65'536;  // of one kind; then all of them are dropped
 
+  using Label = std::optional<std::string>;
+  using Rotation = std::tuple<std::string, std::string, Label, Label, std::int64_t>;
+
   template <class Key, class Hint>
   static Hint& at(std::map<Key, Hint>& hints, const Key& key) {
     if (hints.size() > kHintsMax) hints.clear();
@@ -50,7 +59,8 @@ class PopHints {
   }
 
   std::map<store::GroupId, GroupHint> groups_;
-  std::map<Bytes, std::string> next_queues_;
+  std::map<Rotation, std::string> last_queues_;
+  std::map<std::uint64_t, Pid> compacted_partitions_;
   std::map<std::pair<Pid, std::int64_t>, std::optional<std::int64_t>> cold_timestamps_;
 };
 
