@@ -155,12 +155,41 @@ groups:
   - name: queen-queues
     rules:
       - alert: QueenConsumerLag
-        expr: max by (cluster, tenant, queue, group, overflow) (queen_consumer_group_lag_seconds) > 600
+        expr: |-
+          max by (cluster, tenant, queue, group, overflow) (queen_consumer_group_lag_seconds) > 600
+          unless on (cluster, tenant, queue, group) max_over_time(queen_consumer_group_limited_messages{overflow=""}[10m])
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'Group {{ $labels.group }} of {{ or $labels.queue "(overflow)" }} is {{ $value | humanizeDuration }} behind.'
           runbook: docs/operations/runbook.md#queenconsumerlag
+
+      # Takes the place of QueenConsumerLag, because more consumers would not help.
+      - alert: QueenConsumerLimited
+        expr: |-
+          max by (cluster, tenant, queue, group) (queen_consumer_group_lag_seconds) > 600
+          and on (cluster, tenant, queue, group) max_over_time(queen_consumer_group_limited_messages{overflow=""}[10m])
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Group {{ $labels.group }} of {{ $labels.queue }} is {{ $value | humanizeDuration }} behind, and waits for a limit or a hold.'
+          runbook: docs/operations/runbook.md#queenconsumerlimited
+
+      - alert: QueenPartitionHeld
+        expr: max by (cluster, tenant, queue, group, overflow) (queen_consumer_group_held_partitions) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} partitions of {{ or $labels.queue "(overflow)" }} are held for group {{ $labels.group }}.'
+          runbook: docs/operations/runbook.md#queenpartitionheld
+
+      - alert: QueenQueueFull
+        expr: max by (cluster, tenant, queue, overflow) (queen_queue_backlog_messages / queen_queue_backlog_limit_messages) >= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backlog of {{ or $labels.queue "(overflow)" }} is at {{ $value | humanizePercentage }} of its maxSize.'
+          runbook: docs/operations/runbook.md#queenqueuefull
 
       # A queue without dead letters has no series, so a missing one counts as 0 if the leader was scraped then.
       - alert: QueenDeadLettersGrowing

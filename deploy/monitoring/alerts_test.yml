@@ -269,13 +269,45 @@ tests:
       - {series: 'queen_consumer_group_lag_seconds{cluster="a", instance="n1", queue="orders", group="billing"}', values: 0+60x20}
       - {series: 'queen_consumer_group_lag_seconds{cluster="a", instance="n2", queue="orders", group="billing"}', values: 0+60x20}
       - {series: 'queen_consumer_group_lag_seconds{cluster="a", instance="n1", queue="orders", group="audit"}', values: 30x20}
+      - {series: 'queen_consumer_group_lag_seconds{cluster="a", instance="n1", queue="orders", group="hooks"}', values: 0+60x20}
+      - {series: 'queen_consumer_group_limited_messages{cluster="a", instance="n1", queue="orders", group="hooks", limit="group_rate"}', values: 5x13 stale 5 stale}
     alert_rule_test:
       - {alertname: QueenConsumerLag, eval_time: 15m, exp_alerts: []}
+      - {alertname: QueenConsumerLimited, eval_time: 15m, exp_alerts: []}
     promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenConsumerLimited", alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{cluster="a", queue="orders", group="hooks"}', value: 1}
       - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenConsumerLag", alertstate="firing"})
         eval_time: 17m
         exp_samples:
           - {labels: '{cluster="a", queue="orders", group="billing"}', value: 1}
+
+  - name: QueenPartitionHeld
+    interval: 1m
+    input_series:
+      - {series: 'queen_consumer_group_held_partitions{cluster="a", instance="n1", queue="orders", group="billing"}', values: _x4 2x5}
+    alert_rule_test:
+      - {alertname: QueenPartitionHeld, eval_time: 3m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenPartitionHeld", alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{cluster="a", queue="orders", group="billing"}', value: 1}
+
+  - name: QueenQueueFull
+    interval: 1m
+    input_series:
+      - {series: 'queen_queue_backlog_messages{cluster="a", instance="n1", queue="orders"}', values: 0+10x10 95x10}
+      - {series: 'queen_queue_backlog_limit_messages{cluster="a", instance="n1", queue="orders"}', values: 100x21}
+    alert_rule_test:
+      - {alertname: QueenQueueFull, eval_time: 13m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenQueueFull", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{cluster="a", queue="orders"}', value: 1}
 
   - name: QueenDeadLettersGrowing
     interval: 1m

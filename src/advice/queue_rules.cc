@@ -1,4 +1,5 @@
-// Each partition with a backlog has one explanation: a pause, a stall, or else its group's consumers.
+// Each partition with a backlog has one explanation: a pause, a stall, a limit, or else its group's
+// consumers.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,6 +19,10 @@ std::string duration_of(std::int64_t us) {
 
 std::string group_label(const std::string& group) {
   return group == machine::kQueueMode ? "the default group" : "group " + group;
+}
+
+std::string rate_text(const store::RateLimit& limit) {
+  return fmt::format("{} per {} s", limit.messages, limit.period_ms / 1000.0);
 }
 
 std::string others_label(std::uint64_t partitions) {
@@ -60,6 +65,13 @@ void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& g
              stall.error.empty() ? std::nullopt : std::optional(stall.error)});
   };
   switch (stall.cause) {
+    case broker::StallCause::hold:
+      return add(
+          Rule::held_partition,
+          fmt::format("{} is held for {}, with {}", place, who, counted(stall.messages, "message")),
+          fmt::format("Its head message has used up its attempts, and no consumer gets the partition. Fix "
+                      "the cause and release it, or skip or dead-letter the message. `{}` lists all holds.",
+                      queenctl("queue holds", {queue.name})));
     case broker::StallCause::held_lease:
       return add(
           Rule::held_lease,
@@ -85,30 +97,98 @@ void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& g
   }
 }
 
+// Returns whether it gave advice.
+bool advise_on_unreadable(const QueueFacts& queue, const std::string& group, const std::string& partition,
+                          AdviceList& out) {
+  if (!queue.is_unreadable(group, partition)) return false;
+  const std::string& name = queue.summary.name;
+  out.add({Rule::unreadable_message, Severity::failure, Subject{name, group, partition},
+           fmt::format("The next message of {} in {}/{} cannot be read", group_label(group), name, partition),
+           "It stops its partition until it is repaired or skipped. /health lists the damaged files.",
+           queenctl("partition describe", {name, partition})});
+  return true;
+}
+
+// Returns whether it gave advice. A hold is reported as a stall.
+bool advise_on_limit(const QueueFacts& queue, const std::string& group, broker::Limit limit,
+                     const broker::Backlog& backlog, AdviceList& out) {
+  const auto age_us = overdue_us(queue, backlog);
+  if (!age_us || limit == broker::Limit::hold) return false;
+  if (advise_on_unreadable(queue, group, backlog.oldest_partition, out)) return true;
+  const std::string& name = queue.summary.name;
+  const store::DeliveryLimits limits = queue.summary.row.limits_of(group);
+  const auto add = [&](Rule rule, std::string_view option, const std::string& value, std::string_view other) {
+    out.add(
+        {rule, Severity::warning, Subject{name, group},
+         fmt::format("The {} of {} keeps {} {} behind on {}", option, value, group_label(group),
+                     duration_of(*age_us), name),
+         fmt::format("The backlog is in {}, and more consumers do not help. If this is not intended, raise "
+                     "the limit or {}.",
+                     counted(backlog.partitions, "partition"), other),
+         queenctl("queue limits", {name})});
+    return true;
+  };
+  // The counts may be older than the options.
+  if (limit == broker::Limit::concurrency)
+    return limits.max_concurrency > 0 &&
+           add(Rule::concurrency_limit, "maxConcurrency", std::to_string(limits.max_concurrency),
+               "make the consumers faster");
+  if (limit == broker::Limit::group_rate)
+    return limits.rate_limit.on() &&
+           add(Rule::rate_limit, "rateLimit", rate_text(limits.rate_limit), "push less");
+  return limits.partition_rate_limit.on() &&
+         add(Rule::partition_rate_limit, "partitionRateLimit", rate_text(limits.partition_rate_limit),
+             "push less to those partitions");
+}
+
+// The count may have fallen between an ack and the next pop, when no limit was reached. The consumers show it
+// nonetheless: they are as many as may work at once, or one waits although a partition has no holder.
+std::optional<broker::Limit> limit_shown_by(std::span<const broker::ActiveConsumer> consumers,
+                                            const store::DeliveryLimits& limits,
+                                            const broker::GroupFlow& flow) {
+  if (limits.max_concurrency > 0 && std::ssize(consumers) >= limits.max_concurrency &&
+      std::cmp_greater(flow.backlog.partitions, limits.max_concurrency))
+    return broker::Limit::concurrency;
+  const auto waits = [](const broker::ActiveConsumer& one) { return one.waiting_pops > 0; };
+  if (flow.backlog.partitions == flow.leased_partitions || std::ranges::none_of(consumers, waits))
+    return std::nullopt;
+  if (limits.rate_limit.on()) return broker::Limit::group_rate;
+  return limits.partition_rate_limit.on() ? std::optional(broker::Limit::partition_rate) : std::nullopt;
+}
+
 void advise_on_consumers(const QueueFacts& queue, const std::string& group, const broker::GroupFlow& flow,
                          AdviceList& out) {
-  const auto age_us = overdue_us(queue, flow.backlog);
-  const bool only_redriven = flow.backlog.messages > 0 && !flow.backlog.oldest_at;  // they have no age
+  const auto consumers = std::ranges::equal_range(queue.consumers, group, {}, &broker::ActiveConsumer::group);
+  const bool absent = consumers.empty() && flow.leased_partitions == 0;
+  const broker::Backlog* waiting = &flow.backlog;
+  bool reported = false, explained = false;
+  for (const auto& [limit, backlog] : flow.limited) {
+    // A slow rate counts as reached long after the consumers have stopped.
+    if (absent && limit != broker::Limit::hold && !overdue_us(queue, *waiting)) waiting = &backlog;
+    if (absent || !advise_on_limit(queue, group, limit, backlog, out)) continue;
+    reported = true;
+    // Some throttled partitions are always between their turn and the next pop.
+    explained |= limit != broker::Limit::partition_rate || backlog.partitions >= flow.backlog.partitions;
+  }
+  const auto age_us = overdue_us(queue, *waiting);
+  const bool only_redriven = waiting->messages > 0 && !waiting->oldest_at;  // they have no age
   if (!age_us && !only_redriven) return;
   const std::string& name = queue.summary.name;
-  if (const std::string& partition = flow.backlog.oldest_partition;
-      age_us && queue.is_unreadable(group, partition))
-    return out.add(
-        {Rule::unreadable_message, Severity::failure, Subject{name, group, partition},
-         fmt::format("The next message of {} in {}/{} cannot be read", group_label(group), name, partition),
-         "It stops its partition until it is repaired or skipped. /health lists the damaged files.",
-         queenctl("partition describe", {name, partition})});
-  const auto consumers = std::ranges::equal_range(queue.consumers, group, {}, &broker::ActiveConsumer::group);
-  if (consumers.empty() && flow.leased_partitions == 0)
+  if (age_us && advise_on_unreadable(queue, group, waiting->oldest_partition, out)) return;
+  if (absent)
     return out.add(
         {Rule::no_consumer, Severity::warning, Subject{name, group},
          fmt::format("{} has no consumer in {}, which is {} behind", name, group_label(group),
                      age_us ? duration_of(*age_us)
-                            : counted(static_cast<std::uint64_t>(flow.backlog.messages), "redriven message")),
+                            : counted(static_cast<std::uint64_t>(waiting->messages), "redriven message")),
          queue.consumers_complete
              ? "Start its consumers, or delete the group if it is no longer used."
              : "Check that its consumers run. They may be connected to a node that did not list them."});
-  if (!age_us) return;
+  if (!age_us || explained) return;
+  if (const auto limit = limit_shown_by(consumers, queue.summary.row.limits_of(group), flow)) {
+    if (!reported) advise_on_limit(queue, group, *limit, flow.backlog, out);
+    return;
+  }
   std::uint64_t partitions = flow.backlog.partitions;
   for (const broker::Stall& stall : flow.stalls) partitions += stall.partitions;
   // A partition is also without a lease between two pops of its consumer.
@@ -157,13 +237,16 @@ void advise_on_compaction(const QueueFacts& queue, AdviceList& out) {
                        duration_of(age_us));
   };
   for (const auto& [group, backlog] : counts.groups) {
+    const auto flow = counts.flows.find(group);
+    const bool limited = flow != counts.flows.end() && !flow->second.limited.empty();
     const auto kind = counts.kafka_groups.find(group);
     if (kind != counts.kafka_groups.end() && kind->second == store::GroupKind::kafka) continue;
     if (const auto age_us = overdue_us(queue, backlog))
       out.add(
           {Rule::compaction_held, Severity::warning, Subject{name, group}, title(group_label(group), *age_us),
-           "The topic grows until the group has caught up. Start its consumers, or delete the group if it "
-           "is no longer used.",
+           fmt::format("The topic grows until the group has caught up. {}, or delete the group if it is no "
+                       "longer used.",
+                       limited ? "Raise its limits or end its holds" : "Start its consumers"),
            queenctl("cg consumers", {group})});
   }
   for (const auto& [sink, backlog] : counts.sinks)
@@ -200,12 +283,25 @@ void advise_on_drops(const broker::QueueSummaryView& queue, AdviceList& out) {
            queenctl("queue configure --on-exhausted hold", {queue.name})});
 }
 
+void advise_on_size(const std::string& name, const broker::BoundedSize& size, AdviceList& out) {
+  if (!size.nearly_full()) return;
+  const bool full = size.messages >= size.max_size;
+  out.add({Rule::queue_full, full ? Severity::failure : Severity::warning, Subject{name},
+           fmt::format("{} is {}: its backlog is {}, and its maxSize {}", name, full ? "full" : "nearly full",
+                       size.messages, size.max_size),
+           fmt::format("Pushes that do not fit are refused, and due timers wait. {}, or raise maxSize.",
+                       size.slowest_group
+                           ? fmt::format("Find out why {} is behind", group_label(*size.slowest_group))
+                           : "Consume or remove its messages")});
+}
+
 }  // namespace
 
 void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
   const broker::QueueSummaryView& summary = queue.summary;
   advise_on_pauses(summary, out);
   advise_on_drops(summary, out);
+  if (summary.size) advise_on_size(summary.name, *summary.size, out);
   if (summary.dead_letters > 0)
     out.add({Rule::dead_letters, Severity::warning, Subject{summary.name},
              fmt::format("{} has {}", summary.name,
@@ -219,7 +315,7 @@ void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
   for (const auto& [group, flow] : summary.counts->flows) {
     if (summary.row.pauses.stops(group)) continue;
     for (const broker::Stall& stall : flow.stalls) advise_on_stall(summary, group, stall, out);
-    advise_on_share_group(queue, group, out);
+    if (flow.limited.empty()) advise_on_share_group(queue, group, out);
     advise_on_consumers(queue, group, flow, out);
   }
 }

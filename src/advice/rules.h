@@ -16,9 +16,10 @@ namespace queen::advice {
 BOOST_DEFINE_ENUM_CLASS(Severity, failure, warning)
 BOOST_DEFINE_ENUM_CLASS(Rule, no_leader, node_unreachable, node_fault, node_disk, node_damaged, node_behind,
                         node_warning, even_voters, mixed_versions, lake_unavailable, lake_loss, lake_behind,
-                        lake_error, lake_skipped, unreadable_message, crashing_message, held_lease,
-                        failing_message, paused, no_consumer, serial_share_group, slow_consumers,
-                        compaction_held, dead_letters, dropped_messages)
+                        lake_error, lake_skipped, unreadable_message, held_partition, crashing_message,
+                        held_lease, failing_message, paused, no_consumer, concurrency_limit, rate_limit,
+                        partition_rate_limit, serial_share_group, slow_consumers, queue_full, compaction_held,
+                        dead_letters, dropped_messages)
 
 struct Subject {
   std::optional<std::string> queue{}, group{}, partition{};

@@ -82,6 +82,7 @@ queen_add_module(broker
   query/state/timer_reads.cc
   query/state/topic_reads.cc
   query/stats/group_reads.cc
+  query/stats/limits.cc
   query/stats/partition_report.cc
   query/stats/partition_stats.cc
   query/stats/queue_counter.cc

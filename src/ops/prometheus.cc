@@ -27,6 +27,8 @@ void write_counters(MetricsPage& out, const broker::OpCounts& total) {
   out.counter("queen_process_push_messages_total", "Messages stored.", total[Op::push_messages]);
   out.counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
   out.counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
+  out.counter("queen_queue_full_total", "Requests that were refused because a queue was full.",
+              total[Op::queue_full]);
   out.counter("queen_timers_fired_total", "Timers that became messages.", total[Op::timers_fired]);
   out.counter("queen_timers_dlq_total", "Timers that became dead letters.", total[Op::timers_dead_lettered]);
   out.counter("queen_dlq_redriven_total", "Dead letters that were redriven.", total[Op::redriven]);
@@ -262,6 +264,7 @@ void write_series(MetricsPage& out, const broker::TopSeries& top, const SeriesFa
   for (const Series& series : top.largest()) {
     MetricsPage::Labels labels{{family.name_label, series.name}};
     if (!series.group.empty()) labels.push_back({"group", series.group});
+    if (!series.limit.empty()) labels.push_back({"limit", std::string(series.limit)});
     out.sample(tenant_labels(series.tenant, std::move(labels)), family.value(series));
   }
   if (top.overflow()) out.sample({{"overflow", "true"}}, family.value(*top.overflow()));
@@ -269,8 +272,9 @@ void write_series(MetricsPage& out, const broker::TopSeries& top, const SeriesFa
 
 void merge_sample(StateSample& sum, const StateSample& other) {
   for (const auto series : {&StateSample::queues, &StateSample::dead_letters, &StateSample::pauses,
-                            &StateSample::groups, &StateSample::timers, &StateSample::streams,
-                            &StateSample::dropped, &StateSample::removed_dead_letters})
+                            &StateSample::groups, &StateSample::limited, &StateSample::holds,
+                            &StateSample::sizes, &StateSample::waiting_timers, &StateSample::timers,
+                            &StateSample::streams, &StateSample::dropped, &StateSample::removed_dead_letters})
     (sum.*series).merge(other.*series);
   sum.queue_count += other.queue_count;
   sum.partitions += other.partitions;
@@ -301,6 +305,16 @@ void write_sample(MetricsPage& out, const StateSample& sample) {
   write_series(out, sample.groups,
                {"queen_consumer_group_lag_seconds",
                 "Age of the oldest message that a group has not acknowledged.", age_of});
+  write_series(out, sample.limited,
+               {"queen_consumer_group_limited_messages",
+                "Messages of a group that wait for a limit or a hold.", count_of});
+  write_series(out, sample.holds,
+               {"queen_consumer_group_held_partitions", "Partitions that are held for a group.", count_of});
+  write_series(out, sample.sizes,
+               {"queen_queue_backlog_messages", "The backlog that a queue's maxSize bounds.", count_of});
+  write_series(out, sample.sizes, {"queen_queue_backlog_limit_messages", "A queue's maxSize.", bytes_of});
+  write_series(out, sample.waiting_timers,
+               {"queen_timers_waiting", "Due timers that wait for room in their queue.", count_of});
   write_series(out, sample.timers, {"queen_timers_pending", "Timers that have not fired.", count_of});
   out.gauge("queen_timers_due", "Timers that are due and have not fired.", sample.timers_due);
   out.gauge("queen_timers_oldest_late_seconds", "How long the oldest due timer has been due.",

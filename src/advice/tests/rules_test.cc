@@ -69,6 +69,64 @@ TEST(Advice, ALossIsReportedEvenWithoutTheBucket) {
             (Rules{lake_unavailable, lake_loss, lake_behind}));
 }
 
+// Group g is behind in five partitions, and was counted while it held none of them.
+struct BehindGroup {
+  broker::QueueSummaryView queue;
+  std::vector<broker::ActiveConsumer> consumers = std::vector<broker::ActiveConsumer>(2);
+
+  BehindGroup() {
+    queue.counts = broker::QueueCounts{};
+    queue.counts->groups["g"] = flow().backlog = backlog(5);
+    for (broker::ActiveConsumer& consumer : consumers) consumer.group = "g";
+  }
+  static broker::Backlog backlog(std::uint64_t partitions) { return {100, 0, partitions, 0, "p"}; }
+  broker::GroupFlow& flow() { return queue.counts->flows["g"]; }
+  Rules rules() const {
+    AdviceList list;
+    const auto is_unreadable = [](const std::string&, const std::string&) { return false; };
+    advise_on_queue({queue, consumers, false, 0, true, is_unreadable}, list);
+    Rules out;
+    for (const Advice& one : list.advice) out.push_back(one.rule);
+    return out;
+  }
+};
+
+TEST(Advice, ConsumersAreNotAddedBeyondMaxConcurrency) {
+  BehindGroup group;
+  group.queue.row.max_concurrency = 3;
+  EXPECT_EQ(group.rules(), Rules{slow_consumers});
+  group.queue.row.max_concurrency = 2;
+  EXPECT_EQ(group.rules(), Rules{concurrency_limit});
+}
+
+TEST(Advice, AWaitingConsumerShowsThatARateIsReached) {
+  BehindGroup group;
+  group.queue.row.rate_limit = {1, 1000, 1};
+  EXPECT_EQ(group.rules(), Rules{slow_consumers});
+  group.consumers[1].waiting_pops = 1;
+  EXPECT_EQ(group.rules(), Rules{rate_limit});
+}
+
+TEST(Advice, AFewThrottledPartitionsHideNoOtherCause) {
+  BehindGroup group;
+  group.queue.row.partition_rate_limit = {1, 1000, 1};
+  group.flow().limited[broker::Limit::partition_rate] = BehindGroup::backlog(4);
+  EXPECT_EQ(group.rules(), (Rules{partition_rate_limit, slow_consumers}));
+  group.flow().limited[broker::Limit::partition_rate] = BehindGroup::backlog(5);
+  EXPECT_EQ(group.rules(), Rules{partition_rate_limit});
+  group.consumers.clear();
+  group.flow().backlog = {};
+  EXPECT_EQ(group.rules(), Rules{no_consumer});
+}
+
+TEST(Advice, AQueueIsNearlyFullFromNineTenths) {
+  BehindGroup group;
+  group.queue.size = broker::BoundedSize{89, 100};
+  EXPECT_EQ(group.rules(), Rules{slow_consumers});
+  group.queue.size->messages = 90;
+  EXPECT_EQ(group.rules(), (Rules{slow_consumers, queue_full}));
+}
+
 TEST(Advice, TheLimitKeepsTheMostSevere) {
   AdviceList list{1};
   list.add({dead_letters, Severity::warning, Subject{"q"}, "", ""});

@@ -64,6 +64,7 @@ struct GroupDelivery {
   std::string_view name = source.name;
   DeliveryState state = source.state;
   std::string reason{};
+  Omitted<broker::Limit> limited_by = source.limit;
   std::int64_t offset = source.offset, pending = source.pending, processing = source.processing,
                lag_seconds = 0;
   std::optional<Instant> ready_at = source.ready_at;
@@ -78,7 +79,7 @@ struct GroupDelivery {
       field("offset", "The next to read."),
       field("pending", "Unconsumed and not leased."),
       field("lag_seconds", "The age of the head."),
-      field("ready_at", "When the lease or delay ends."),
+      field("ready_at", "When the lease or delay ends, or a rate limit allows the next delivery."),
       field("head", "The first message that the group has not settled."),
       field("attempts", "Deliveries of the head."),
       field("failures", "Acks with the status `failed`, which count towards retryLimit."),
@@ -87,13 +88,23 @@ struct GroupDelivery {
       field("consumers", "The group's active consumers on the queue.")};
 };
 BOOST_DESCRIBE_STRUCT(GroupDelivery, (),
-                      (name, state, reason, offset, pending, processing, lag_seconds, ready_at, paused_by,
-                       head, attempts, failures, expired_leases, last_error, lease, consumers))
+                      (name, state, reason, limited_by, offset, pending, processing, lag_seconds, ready_at,
+                       paused_by, head, attempts, failures, expired_leases, last_error, lease, consumers))
 
 std::string explain(const GroupDelivery& group) {
   switch (group.state) {
     case DeliveryState::paused:
       return fmt::format("The {} is paused.", boost::describe::enum_to_string(group.paused_by.front(), ""));
+    case DeliveryState::held:
+      return "The head message has used up its attempts. It and later messages wait until it is released, "
+             "skipped or dead-lettered.";
+    case DeliveryState::throttled:
+      return fmt::format("{}. More consumers do not help.",
+                         group.source.limit == broker::Limit::concurrency
+                             ? "The group holds as many partitions as its maxConcurrency allows"
+                         : group.source.limit == broker::Limit::group_rate
+                             ? "The group has reached its rateLimit"
+                             : "The partition has reached the group's partitionRateLimit");
     case DeliveryState::caught_up:
       return "There is no message to deliver.";
     case DeliveryState::leased:

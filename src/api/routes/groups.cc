@@ -35,7 +35,9 @@ struct ConsumerGroup {
   std::optional<std::string_view> subscription_mode{};
   std::optional<Instant> subscription_timestamp{}, subscription_created_at{};
   bool conflation;
+  Omitted<broker::Limit> limited_by;
   static constexpr std::array kFields{
+      field("limited_by", "A limit that some of its messages wait for."),
       field("max_time_lag", "The age in seconds of the oldest message that it has not consumed."),
       field("state", "Lagging (by over 5 minutes), Dead (has consumed nothing) or Stable."),
       field("kind", "`kafka` for a Kafka consumer group, and `share` for a Kafka share group."),
@@ -44,7 +46,7 @@ struct ConsumerGroup {
 BOOST_DESCRIBE_STRUCT(ConsumerGroup, (),
                       (name, topics, queue_name, members, partition_cursors, partitions_with_lag, total_lag,
                        max_time_lag, state, storage, kind, subscription_mode, subscription_timestamp,
-                       subscription_created_at, conflation))
+                       subscription_created_at, conflation, limited_by))
 
 ConsumerGroup summarize(const broker::GroupOnQueue& group) {
   ConsumerGroup out{.name = group.group,
@@ -55,7 +57,8 @@ ConsumerGroup summarize(const broker::GroupOnQueue& group) {
                     .max_time_lag = group.lag_us_max / kSecondUs,
                     .state = group.consumed ? "Stable" : "Dead",
                     .kind = kind_of(group),
-                    .conflation = conflates(group)};
+                    .conflation = conflates(group),
+                    .limited_by = group.limit};
   if (out.max_time_lag > kLaggingSeconds) out.state = "Lagging";
   if (!group.registration || group.group == machine::kQueueMode) return out;
   const store::GroupRow& row = *group.registration;
@@ -86,11 +89,12 @@ struct GroupPartition {
   wire::Null last_consumed_at;
   std::uint64_t total_consumed, offset_lag;
   std::int64_t time_lag_seconds;
+  Omitted<broker::Limit> limited_by;
   bool lease_active = worker_id.has_value();
 };
 BOOST_DESCRIBE_STRUCT(GroupPartition, (),
                       (partition, worker_id, last_consumed_at, total_consumed, offset_lag, time_lag_seconds,
-                       lease_active))
+                       lease_active, limited_by))
 struct GroupQueue {
   bool conflation;
   store::GroupKind kind;
@@ -108,7 +112,7 @@ Reply<GroupByQueue> get_group(Request& request) {
         out.emplace_back(queue.queue, GroupQueue{conflates(queue), kind_of(queue)}).second.partitions;
     for (const broker::GroupCursor& at : queue.cursors)
       partitions.push_back(
-          {at.partition, lease_text(at), {}, at.total_consumed, at.lag, at.lag_us / kSecondUs});
+          {at.partition, lease_text(at), {}, at.total_consumed, at.lag, at.lag_us / kSecondUs, at.limit});
   }
   return out;
 }
@@ -133,12 +137,13 @@ struct LaggingCursor {
   std::int64_t time_lag_seconds;
   Hours lag_hours;
   wire::InstantMs oldest_unconsumed_at;
+  Omitted<broker::Limit> limited_by;
   wire::Null last_consumed_at{};
   static constexpr bool kSnakeCase = true;
 };
 BOOST_DESCRIBE_STRUCT(LaggingCursor, (),
                       (consumer_group, queue_name, partition_name, partition_id, worker_id, kind, offset_lag,
-                       time_lag_seconds, lag_hours, oldest_unconsumed_at, last_consumed_at))
+                       time_lag_seconds, lag_hours, oldest_unconsumed_at, last_consumed_at, limited_by))
 
 Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> in) {
   const auto all = request.broker().admin().groups().lagging(request.tenant, in.min_lag_seconds * kSecondUs);
@@ -146,7 +151,7 @@ Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> 
   out.reserve(all.size());
   for (const broker::GroupCursor& at : all)
     out.push_back({at.group, at.queue, at.partition, at.partition_id, lease_text(at), at.kind, at.lag,
-                   at.lag_us / kSecondUs, Hours{at.lag_us}, at.oldest_us});
+                   at.lag_us / kSecondUs, Hours{at.lag_us}, at.oldest_us, at.limit});
   return out;
 }
 

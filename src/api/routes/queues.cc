@@ -218,14 +218,16 @@ struct QueueDepth {
   std::int64_t pending = 0, processing = 0, ready = 0, partitions_pending = 0, partitions_ready = 0;
   bool conflation;
   std::int64_t effective_pending = 0, effective_ready = 0;
+  Omitted<std::int64_t> limited{};
   std::vector<PartitionDepth> partitions{};
   static constexpr std::array kFields{
+      field("limited", "Those of `ready` that wait for a limit of the group or a hold, if there are any."),
       field("ready", "Pending and not leased."),
       field("conflation", "The group receives one message per partition, so `effective*` count partitions.")};
 };
 BOOST_DESCRIBE_STRUCT(QueueDepth, (),
                       (queue, group, pending, processing, ready, partitions_pending, partitions_ready,
-                       conflation, effective_pending, effective_ready, partitions))
+                       conflation, effective_pending, effective_ready, limited, partitions))
 
 Task<Reply<QueueDepth>> depth(Request& request, Query<DepthQuery> in) {
   if (!is_utf8(in.group.value_or(""))) co_return query_error_response("group must be UTF-8");
@@ -246,6 +248,7 @@ Task<Reply<QueueDepth>> depth(Request& request, Query<DepthQuery> in) {
     out.partitions_pending += partition.pending > 0 ? 1 : 0;
     out.partitions_ready += partition.ready() > 0 ? 1 : 0;
   }
+  out.limited = only_if((*found)->limited > 0, (*found)->limited);
   out.effective_pending = out.conflation ? out.partitions_pending : out.pending;
   out.effective_ready = out.conflation ? out.partitions_ready : out.ready;
   co_return out;
@@ -407,10 +410,12 @@ struct GroupBacklog {
   Backlog backlog{group.second, counted_at};
   bool paused = false;
   Omitted<store::GroupKind> kind{};
+  Omitted<broker::Limit> limited_by{};
   static constexpr std::array kFields{field("kind", "Only for a Kafka consumer group or share group."),
+                                      field("limited_by", "A limit that some of its messages wait for."),
                                       field("backlog").flatten()};
 };
-BOOST_DESCRIBE_STRUCT(GroupBacklog, (), (name, paused, kind, backlog))
+BOOST_DESCRIBE_STRUCT(GroupBacklog, (), (name, paused, kind, limited_by, backlog))
 struct QueueCounts {
   const broker::QueueCounts& source;
   std::int64_t age_seconds;
@@ -444,15 +449,17 @@ struct QueueSummary {
   std::optional<QueueRates> rates{};
   Omitted<QueueOptions> options{};
   Omitted<QueueTopic> topic{};
+  Omitted<broker::BoundedSize> size = source.size;
   static constexpr std::array kFields{
       field("dropped_messages", "Those that used up their retries while the queue kept no dead letters."),
       field("removed_dead_letters", "By deadLetterRetentionSeconds and maxDeadLetters."),
+      field("size", "Only with maxSize: the backlog that is compared with it."),
       field("topic", "Only if a Kafka client has created the queue or produced to it."),
       field("rates", "Messages per second on all nodes, between the last two counts.")};
 };
 BOOST_DESCRIBE_STRUCT(QueueSummary, (),
                       (name, namespace_, task, dead_letters, retained_bytes, dropped_messages,
-                       removed_dead_letters, paused, paused_partitions, counts, rates, options, topic))
+                       removed_dead_letters, paused, paused_partitions, counts, rates, options, topic, size))
 struct QueueSummaries {
   std::vector<QueueSummary> queues;
 };
@@ -472,6 +479,9 @@ Reply<QueueSummaries> summary(Request& request, Query<SummaryQuery> in) {
         const auto& kinds = source.counts->kafka_groups;
         if (const auto found = kinds.find(group.name); found != kinds.end())
           group.kind.emplace(found->second);
+        const auto flow = source.counts->flows.find(group.name);
+        if (flow != source.counts->flows.end() && !flow->second.limited.empty())
+          group.limited_by.emplace(flow->second.limited.rbegin()->first);
       }
     if (source.topic_partitions > 0)
       queue.topic.emplace(QueueTopic{source.keyed ? "key" : "number", source.topic_partitions});

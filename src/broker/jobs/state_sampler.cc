@@ -1,10 +1,13 @@
 #include "broker/jobs/state_sampler.h"
 
 #include <algorithm>
+#include <boost/describe/enum_to_string.hpp>
+#include <map>
 #include <optional>
 #include <utility>
 
 #include "broker/query/state/state_reads.h"
+#include "broker/query/stats/limits.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/queue_counter.h"
 #include "broker/query/store_scan.h"
@@ -32,6 +35,15 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
     const std::int64_t age_us = counts.counted_at - backlog.oldest_at.value_or(counts.counted_at);
     sample.groups.add({tenant, queue, group, backlog.messages, 0, std::max<std::int64_t>(0, age_us)});
   }
+  for (const auto& [group, flow] : counts.flows)
+    for (const auto& [limit, backlog] : flow.limited) {
+      sample.limited.add(
+          {tenant, queue, group, backlog.messages, 0, 0, boost::describe::enum_to_string(limit, "")});
+      if (limit == Limit::hold)
+        sample.holds.add({tenant, queue, group, static_cast<std::int64_t>(backlog.partitions)});
+    }
+  if (const auto size = bounded_size(store.read(), tenant, queue))
+    sample.sizes.add({tenant, queue, {}, size->messages, size->max_size});
 }
 
 // Counts each queue and the lag of its consumer groups.
@@ -90,9 +102,20 @@ Task<void> sample_timers(const NodeContext& node, StateSample& sample, TimeSlice
   if (queue.count > 0) sample.timers.add(queue);
 
   const std::int64_t now_us = log_time_us(node.store.read(), node.clock);
-  const auto add_due = [&](const store::Stored<store::TimerDueKey, store::EmptyRow>& row) {
-    const std::int64_t late_us = now_us - store::KeyReader(row.encoded_key).i64();
+  // By tenant and queue. Empty unless the queue is nearly full: then its timers wait for room, and are not
+  // late.
+  std::map<std::pair<std::string, std::string>, std::optional<std::int64_t>> waiting;
+  const auto add_due = [&](const store::View& view, const store::TimerDueKey& timer) {
+    const std::int64_t late_us = now_us - timer.due;
     if (late_us < 0) return false;
+    const auto [at, fresh] = waiting.try_emplace({timer.tenant, timer.queue});
+    if (const auto size = fresh ? bounded_size(view, timer.tenant, timer.queue) : std::nullopt;
+        size && size->nearly_full())
+      at->second = 0;
+    if (at->second) {
+      ++*at->second;
+      return true;
+    }
     ++sample.timers_due;
     sample.timers_late_us = std::max(sample.timers_late_us, late_us);
     return true;
@@ -100,6 +123,8 @@ Task<void> sample_timers(const NodeContext& node, StateSample& sample, TimeSlice
   RowScan due(node.store, store::kTimersDue, {});
   while (due.step(add_due))
     if (slice.spent()) co_await slice.rest();
+  for (const auto& [name, count] : waiting)
+    if (count) sample.waiting_timers.add({name.first, name.second, {}, *count});
 }
 
 }  // namespace

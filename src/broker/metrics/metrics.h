@@ -49,8 +49,9 @@ enum class Op : std::uint8_t {
   stream_cycles,           // committed
   stream_cycles_rejected,  // such as those whose lease had ended
   redriven,
+  queue_full,  // requests that maxSize refused
 };
-inline constexpr std::size_t kOps = 23;
+inline constexpr std::size_t kOps = 24;
 
 // A summary of delays, such as the time from a message's creation to its delivery.
 struct LagSum {

@@ -16,8 +16,9 @@ using machine::AckStatus;
 constexpr std::array kNodeErrors = {
     ErrorCode::internal,        ErrorCode::retry,        ErrorCode::no_leader,       ErrorCode::timeout,
     ErrorCode::outcome_unknown, ErrorCode::storage_full, ErrorCode::memory_pressure, ErrorCode::overloaded};
-void count_if_node_error(OpCounters& node, ErrorCode code) {
+void count_error(OpCounters& node, ErrorCode code) {
   if (std::ranges::find(kNodeErrors, code) != kNodeErrors.end()) node.add(Op::errors, 1);
+  if (code == ErrorCode::queue_full) node.add(Op::queue_full, 1);
 }
 
 // Collects the counters of the distinct queues of a request in `handles`, and returns indexes of them.
@@ -75,7 +76,7 @@ struct AckContext {
 void AckContext::count(const RequestResult<machine::Outcome>& response) const {
   const Op call = transaction ? Op::transactions : Op::ack_requests;
   if (!response || !response->ok()) {
-    count_if_node_error(*node, response ? response->code : response.error().code);
+    count_error(*node, response ? response->code : response.error().code);
     if (!transaction) node->add(call, 1);
     return;
   }
@@ -175,7 +176,7 @@ void RequestMetrics::PushCount::operator()(const RequestResult<PushResponse>& re
   node.add(Op::push_requests, 1);
   for (const CounterHandle& handle : queues)
     if (handle.queue) handle.queue->add(Op::push_requests, 1);
-  if (!response) return count_if_node_error(node, response.error().code);
+  if (!response) return count_error(node, response.error().code);
   for (std::size_t i = 0; i < std::min(response->batches.size(), queue_of_batch.size()); ++i) {
     const auto stored =
         std::ranges::count(response->batches[i], PushItemResponse::Status::queued, &PushItemResponse::status);
@@ -195,7 +196,7 @@ RequestMetrics::Count<PopResponse> RequestMetrics::pop(const machine::Command& c
 void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& queue,
                                const RequestResult<PopResponse>& response) {
   queue.add(Op::pop_requests, 1);
-  if (!response) return count_if_node_error(*queue.node, response.error().code);
+  if (!response) return count_error(*queue.node, response.error().code);
   const std::int64_t now = clock_.wall_us();
   std::uint64_t messages = 0;
   for (const PopPart& part : response->parts) {
@@ -227,8 +228,14 @@ RequestMetrics::Count<machine::Outcome> RequestMetrics::ack(const machine::Comma
 
 void RequestMetrics::produced(std::string_view tenant, const RequestResult<machine::Outcome>& result) {
   if (!result || !result->ok())
-    return count_if_node_error(metrics_.node(), result ? result->code : result.error().code);
+    return count_error(metrics_.node(), result ? result->code : result.error().code);
   const auto* step = std::get_if<machine::ProducerOutcome>(&result->body);
+  const auto is_full = [](const machine::KafkaOutcome& batch) {
+    return batch.code == machine::KafkaCode::not_enough_replicas;
+  };
+  if (step == nullptr &&
+      std::ranges::any_of(std::get<machine::ProduceOutcome>(result->body).batches, is_full))
+    metrics_.node().add(Op::queue_full, 1);
   const auto& appended =
       step != nullptr ? step->appended : std::get<machine::ProduceOutcome>(result->body).appended;
   const Op call = step != nullptr ? Op::transactions : Op::push_requests;

@@ -6,7 +6,8 @@
 namespace queen::broker {
 
 bool TopSeries::Larger::operator()(const Series& a, const Series& b) const {
-  return std::tie(b.count, a.tenant, a.name, a.group) < std::tie(a.count, b.tenant, b.name, b.group);
+  return std::tie(b.count, a.tenant, a.name, a.group, a.limit) <
+         std::tie(a.count, b.tenant, b.name, b.group, b.limit);
 }
 
 void TopSeries::add(Series series) {

@@ -5,6 +5,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 
 namespace queen::broker {
 
@@ -13,6 +14,7 @@ struct Series {
   std::string tenant{}, name{}, group{};
   std::int64_t count = 0, bytes = 0;
   std::int64_t age_us = 0;
+  std::string_view limit{};  // a static name, if a group has a series for each limit
 };
 
 // Limits the number of Prometheus series that names chosen by clients can create.
@@ -48,17 +50,25 @@ struct StateSample {
         dead_letters(series_max),
         pauses(series_max),
         groups(series_max),
+        limited(series_max),
+        holds(series_max),
+        sizes(series_max),
+        waiting_timers(series_max),
         timers(series_max),
         streams(series_max),
         dropped(series_max),
         removed_dead_letters(series_max) {}
 
-  TopSeries queues;                         // retained messages and bytes
-  TopSeries dead_letters;                   // of the queues that have any
-  TopSeries pauses;                         // likewise
-  TopSeries groups;                         // unacknowledged messages, and the age of the oldest
-  TopSeries timers;                         // pending timers per queue
-  TopSeries streams;                        // rows and bytes of state per query
+  TopSeries queues;          // retained messages and bytes
+  TopSeries dead_letters;    // of the queues that have any
+  TopSeries pauses;          // likewise
+  TopSeries groups;          // unacknowledged messages, and the age of the oldest
+  TopSeries limited;         // those that wait for a limit, of the groups that have any
+  TopSeries holds;           // held partitions, likewise
+  TopSeries sizes;           // the backlog of the queues that have a maxSize, which is in `bytes`
+  TopSeries waiting_timers;  // due timers of queues that are nearly full
+  TopSeries timers;          // pending timers per queue
+  TopSeries streams;         // rows and bytes of state per query
   TopSeries dropped, removed_dead_letters;  // of the queues that have any; see store::QueueCounters
   std::uint64_t queue_count = 0, partitions = 0;
   std::uint64_t timers_due = 0;

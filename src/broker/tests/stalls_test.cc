@@ -45,5 +45,40 @@ TEST(Stalls, ASecondExpiryMovesAPartitionOutOfTheConsumersBacklog) {
   EXPECT_EQ(flow.stalls[0].partition, "b");
 }
 
+std::int64_t limited_of(testing::TestBroker& node) {
+  return node.depth("q", "g").limited;
+}
+
+TEST(Limits, ARateIsReachedUntilHalfOfItsBurstIsAvailable) {
+  testing::TestBroker node;
+  node.configure("q", {{"rateLimit.messages", 1}, {"rateLimit.seconds", 1'000'000}, {"rateLimit.burst", 4}});
+  node.push("q", "a", {"1", "2", "3", "4", "5"});
+  EXPECT_EQ(limited_of(node), 0);
+  node.ack("g", node.pop("q", "g"));
+  node.push("q", "b", {"6", "7"});
+  node.shift(1'500);
+  EXPECT_EQ(limited_of(node), 3);
+  const GroupFlow flow = node.resources().summaries(testing::kTenant, "q").at(0).counts.value().flows.at("g");
+  EXPECT_EQ(flow.backlog.messages, 0);
+  EXPECT_EQ(flow.limited.at(Limit::group_rate).partitions, 2U);
+  node.shift(501);
+  EXPECT_EQ(limited_of(node), 0);
+}
+
+TEST(Limits, APartitionsRateExplainsOnlyThatPartitionAndNotADelay) {
+  testing::TestBroker node;
+  node.configure("q", {{"partitionRateLimit.messages", 1}, {"partitionRateLimit.seconds", 1'000'000}});
+  node.push("q", "a", {"1", "2"});
+  node.ack("g", node.pop("q", "g"));
+  node.push("q", "b", {"3", "4"});
+  EXPECT_EQ(limited_of(node), 1);
+  node.configure("q", {{"delayedProcessing", 500}});
+  EXPECT_EQ(limited_of(node), 0);
+  node.shift(1'100);
+  EXPECT_EQ(limited_of(node), 1);
+  node.shift(200);
+  EXPECT_EQ(limited_of(node), 0);
+}
+
 }  // namespace
 }  // namespace queen::broker::stalls_test

@@ -22,7 +22,8 @@ Outcome describe_group(Invocation& in) {
                                         {"CONSUMED", "totalConsumed"},
                                         {"LAG", "offsetLag"},
                                         {"BEHIND", "timeLagSeconds", Unit::seconds},
-                                        {"LEASED", "leaseActive"}}});
+                                        {"LEASED", "leaseActive"},
+                                        {"LIMIT", "limitedBy"}}});
   return {};
 }
 
@@ -40,7 +41,8 @@ Outcome list_lag(Invocation& in) {
                                         {"QUEUE", "queue_name"},
                                         {"PARTITION", "partition_name"},
                                         {"LAG", "offset_lag"},
-                                        {"BEHIND", "time_lag_seconds", Unit::seconds}}});
+                                        {"BEHIND", "time_lag_seconds", Unit::seconds},
+                                        {"LIMIT", "limited_by"}}});
   return {};
 }
 
@@ -102,7 +104,8 @@ Group cg_commands() {
                                        {"STATE", "state"},
                                        {"PARTITIONS", "partitionCursors"},
                                        {"LAG", "totalLag"},
-                                       {"BEHIND", "maxTimeLag", Unit::seconds}}}})},
+                                       {"BEHIND", "maxTimeLag", Unit::seconds},
+                                       {"LIMIT", "limitedBy"}}}})},
               {.name = "describe",
                .summary = "Show a group's position in each partition",
                .options = {kGroupArgument},

@@ -4,6 +4,8 @@ import json
 import subprocess
 import tarfile
 
+import pytest
+
 from ctl_runner import Ctl
 from harness import QUEENCTL
 from tokens import SECRET, bearer, token
@@ -54,6 +56,45 @@ def test_more_consumers_are_suggested_only_if_there_are_partitions_for_them(ctl,
     assert expect(node, queue, "no_consumer", "slow_consumers")[0]["group"] == "absent"
     node.post("/api/v1/configure", {"queue": queue, "options": {"delayedProcessing": 3600}})
     expect(node, queue)
+
+
+@pytest.mark.parametrize("option,value,rule,limit", [
+    ("maxConcurrency", 1, "concurrency_limit", "concurrency"),
+    ("rateLimit", {"messages": 1, "seconds": 3600}, "rate_limit", "group_rate"),
+    ("partitionRateLimit", {"messages": 1, "seconds": 3600}, "partition_rate_limit", "partition_rate")])
+def test_a_limit_is_named_instead_of_the_consumers(ctl, node, queue, option, value, rule, limit):
+    assert node.post("/api/v1/configure", {"queue": queue, "options": {option: value}}).ok
+    push(node, queue, "a", "a")
+    popped = node.pop(queue, **GROUP)
+    waiting = "a" if limit == "partition_rate" else "b"
+    if limit != "concurrency":
+        node.ack_all(popped, "g")
+    push(node, queue, waiting)
+    [advice] = expect(node, queue, rule)
+    assert option in advice["title"] and "more consumers do not help" in advice["remedy"]
+    expect(node, queue, lag=300)
+
+    [group] = ctl.json("partition", "describe", queue, waiting)["groups"]
+    assert (group["state"], group["limitedBy"], group["readyAt"] is None) == ("throttled", limit, limit == "concurrency")
+    assert option in ctl("partition", "describe", queue, waiting, "-o", "table").stdout
+    assert [row[-1] for row in ctl.table("cg", "list") if queue in row] == [limit]
+    assert [row[-1] for row in ctl.table("lag", "--queue", queue) if waiting in row] == [limit]
+    assert node.get(f"/api/v1/resources/queues/{queue}/depth", group="g").json()["limited"] == (1 if limit == "concurrency" else 2)
+
+    assert node.post("/api/v1/configure", {"queue": queue, "options": {option: None}}).ok
+    expect(node, queue, "slow_consumers")
+
+
+def test_a_hold_that_fills_its_queue_is_reported_with_it(ctl, node, queue):
+    assert node.post("/api/v1/configure", {"queue": queue, "options": {"onExhausted": "hold", "retryLimit": 0, "maxSize": 2}}).ok
+    push(node, queue, "ada", "ada")
+    node.ack_all(node.pop(queue, **GROUP), "g", "failed")
+    full, held = expect(node, queue, "queue_full", "held_partition")
+    assert (full["severity"], "group g" in full["remedy"], held["partition"]) == ("failure", True, "ada")
+    [group] = ctl.json("partition", "describe", queue, "ada")["groups"]
+    assert (group["state"], group["limitedBy"], group["readyAt"], group["head"]["offset"]) == ("held", "hold", None, 0)
+    ctl("partition", "skip", queue, "ada", "--cg", "g", "-y")
+    expect(node, queue, lag=300)
 
 
 def test_a_pause_explains_the_backlog_and_its_command_ends_it(ctl, node, queue):

@@ -94,6 +94,24 @@ def test_a_held_lease_is_found_and_released_from_a_phone(phone, node):
     expect(phone.card("Lag").get_by_role("img")).to_be_visible()
 
 
+def test_a_full_queue_is_traced_to_a_hold_and_then_to_a_rate_limit(tab, node):
+    options = {"onExhausted": "hold", "retryLimit": 0, "maxSize": 3, "rateLimit": {"messages": 1, "seconds": 3600}}
+    wait_until(lambda: node.post("/api/v1/configure", {"queue": "hooks", "options": options}).ok, interval=0.1)
+    push(node, "hooks", 3)
+    node.ack_all(pop(node, "hooks"), "ship", "failed")
+    expect(tab.open("queues").row("hooks")).to_contain_text("Full")
+    expect(problem(tab.open(), "hooks", "is full")).to_contain_text("group ship")
+    problem(tab, "hooks", "is held").get_by_role("link").click()
+    expect(tab.card("ship")).to_contain_text("Held")
+    tab.act("Release hold", "Released ada for ship")
+    expect(tab.card("ship")).to_contain_text(re.compile(r"Throttled.*rateLimit.*Next delivery", re.S))
+    expect(tab.open("groups").row("hooks")).to_contain_text("At rateLimit")
+
+    assert node.post("/api/v1/configure", {"queue": "hooks", "options": {"rateLimit": None}}).ok
+    assert drain(node, "hooks") == orders(3)
+    expect_solved(tab, "hooks")
+
+
 def test_a_message_that_crashes_its_worker_is_dead_lettered(tab, node):
     push(node, "labels", 3)
     shop.consume(node, "labels", "audit", 1)  # the link must lead past this group's buttons

@@ -115,7 +115,11 @@ def alert_selectors() -> set[str]:
 
 
 def use_every_feature(node) -> None:
-    """Leaves a lag of 3 in `orders`, 2 dead letters, a timer, stream state and an ephemeral message."""
+    """Leaves a lag of 3 in `orders`, 2 dead letters, a held message, a timer, stream state and an ephemeral message."""
+    options = {"onExhausted": "hold", "retryLimit": 0, "maxSize": 10}
+    wait_until(lambda: node.post("/api/v1/configure", {"queue": "ledger", "options": options}).ok, interval=0.1)
+    node.push(items("ledger", 1))
+    node.ack_all(node.pop("ledger", consumerGroup="g", subscriptionMode="all"), "g", "failed")
     node.push(items("orders", 5))
     node.ack_all(node.pop("orders", consumerGroup="g", subscriptionMode="all", batch=2), "g", "dlq")
     timers.call(node, timers.schedule_op("far"))
@@ -152,7 +156,7 @@ def test_every_query_has_data_in_a_real_prometheus(work, bucket):
             return missing
 
         wait_until(without_data, lambda queries: not queries, seconds=120, interval=0.5)
-        for total, expected in (("queen_consumer_group_lag_messages", 3), ("queen_dlq_depth_by_queue", 2), ("queen_timers_pending", 1),
+        for total, expected in (("queen_consumer_group_lag_messages", 4), ("queen_dlq_depth_by_queue", 2), ("queen_timers_pending", 1),
                                 ("queen_ephemeral_queue_messages", 1), ('queen_s3_records_written_total{queue="orders"}', 5)):
             wait_until(lambda: prometheus.values(f"sum({total})"), lambda values: values == [expected], interval=0.2)
 

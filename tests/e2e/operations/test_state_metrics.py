@@ -119,3 +119,22 @@ def test_sync_time_includes_a_slow_disk(make_broker):
     after = samples(broker)
     assert after["queen_log_syncs_total"] > before["queen_log_syncs_total"]
     assert after["queen_log_sync_seconds_total"] - before["queen_log_sync_seconds_total"] >= 0.0199
+
+
+def test_limits_holds_and_a_full_queue_have_series(broker):
+    options = {"maxConcurrency": 1, "onExhausted": "hold", "retryLimit": 0, "maxSize": 6}
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+    broker.push(items("q", 1, "a"))
+    broker.ack_all(subscribe(broker, "q", "g"), "g", "failed")
+    broker.push(items("q", 2, "b", start=1))
+    assert subscribe(broker, "q", "g")
+    broker.push(items("q", 3, "c", start=3))
+    assert broker.post("/api/v1/push", {"items": items("q", 1, "d", start=6)}).status_code == 429
+    timers.call(broker, timers.schedule_op("now", 0, "q"))
+    group = 'queue="q",group="g"'
+    wait_family(broker, "queen_timers_waiting", {'queue="q"': 1})
+    wait_family(broker, "queen_consumer_group_limited_messages", {f'{group},limit="hold"': 1, f'{group},limit="concurrency"': 3})
+    now = samples(broker)
+    assert now[f"queen_consumer_group_held_partitions{{{group}}}"] == now["queen_queue_full_total"] == 1
+    assert now['queen_queue_backlog_messages{queue="q"}'] == now['queen_queue_backlog_limit_messages{queue="q"}'] == 6
+    assert now["queen_timers_due"] == now["queen_timers_oldest_late_seconds"] == 0

@@ -16,7 +16,16 @@ export interface Lease {
 export interface Cursor {
   name: string;
   state:
-    'caught_up' | 'paused' | 'leased' | 'retry_delay' | 'delayed' | 'unreadable' | 'no_consumer' | 'ready';
+    | 'caught_up'
+    | 'paused'
+    | 'held'
+    | 'throttled'
+    | 'leased'
+    | 'retry_delay'
+    | 'delayed'
+    | 'unreadable'
+    | 'no_consumer'
+    | 'ready';
   reason: string;
   /** The next to read from the log. */
   offset: number;

@@ -8,7 +8,20 @@ export interface Backlog {
   oldestPartition: string | null;
 }
 
-export type Group = Backlog & { name: string; paused: boolean; kind?: 'kafka' | 'share' };
+/** What messages can wait for although consumers are idle. */
+export const LIMITS = {
+  hold: 'Held',
+  partition_rate: 'At partitionRateLimit',
+  concurrency: 'At maxConcurrency',
+  group_rate: 'At rateLimit',
+};
+
+export type Group = Backlog & {
+  name: string;
+  paused: boolean;
+  kind?: 'kafka' | 'share';
+  limitedBy?: keyof typeof LIMITS;
+};
 
 export interface QueueCounts extends Backlog {
   ageSeconds: number;
@@ -37,6 +50,8 @@ export interface Queue {
   rates: Rates | null;
   /** Present if only this queue was requested. */
   options?: QueueOptions;
+  /** Present if the queue has a maxSize. */
+  size?: { messages: number; maxSize: number };
   topic?: { partitioning: 'number' | 'key'; partitions: number };
 }
 

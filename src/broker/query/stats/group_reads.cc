@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "broker/query/stats/limits.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 
@@ -14,6 +15,7 @@ void add(GroupOnQueue& sums, const GroupCursor& cursor) {
   sums.partitions_behind += cursor.lag > 0 ? 1 : 0;
   sums.lag += cursor.lag;
   sums.lag_us_max = std::max(sums.lag_us_max, cursor.lag_us);
+  sums.limit = std::max(sums.limit, cursor.limit);
   sums.consumed = sums.consumed || cursor.total_consumed > 0;
 }
 
@@ -72,14 +74,18 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   CursorScan scan(store_, clock_, tenant, queue);
   CursorBatch batch;
+  LimitFinder limits;
   for (bool more = true; more;) {
     batch.count = 0;
     batch.cold.clear();
     more = scan.step(
         [&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
           batch.now = scan.now_us();
-          for (const CursorState& cursor : cursors)
-            if (!group || cursor.group.view() == *group) add_cursor(view, {pid, row}, cursor, batch);
+          for (const CursorState& cursor : cursors) {
+            if (group && cursor.group.view() != *group) continue;
+            add_cursor(view, {pid, row}, cursor, batch);
+            batch.used().back().limit = limits.find(view, pid, row, cursor, batch.now);
+          }
           return true;
         });
     compute_lags(queue_id, batch);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/broker.h"
+#include "broker/query/stats/resources.h"
 #include "store/schema/rows.h"
 
 namespace queen::broker {
@@ -22,6 +23,7 @@ struct GroupCursor {
   std::int64_t lag_us = 0;                          // its age
   bool implied = false;                             // the group has not read the partition yet
   store::GroupKind kind = store::GroupKind::queen;  // set by lagging()
+  std::optional<Limit> limit{};                     // that its messages wait for
 };
 // A group on one queue.
 struct GroupOnQueue {
@@ -31,7 +33,8 @@ struct GroupOnQueue {
   // Sums over the cursors.
   std::uint64_t partitions = 0, partitions_behind = 0, lag = 0;
   std::int64_t lag_us_max = 0;
-  bool consumed = false;  // has consumed at least one message
+  bool consumed = false;         // has consumed at least one message
+  std::optional<Limit> limit{};  // the highest of the cursors
 };
 struct PositionRequest {
   std::string queue, partition;

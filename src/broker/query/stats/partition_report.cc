@@ -5,6 +5,7 @@
 
 #include "broker/query/stats/partition_stats.h"
 #include "broker/read/reader.h"
+#include "store/typed/pacing.h"
 
 namespace queen::broker {
 namespace {
@@ -37,10 +38,25 @@ struct GroupReporter {
 
   DeliveryState state_of(const GroupReport& group, const store::CursorRow& row) const {
     if (!group.paused_by.empty()) return DeliveryState::paused;
+    if (row.held()) return DeliveryState::held;
     if (!group.head) return DeliveryState::caught_up;
     if (group.lease && !group.lease->expired) return DeliveryState::leased;
     if (row.retry_at > partition.now_us) return DeliveryState::retry_delay;
     return group.ready_at ? DeliveryState::delayed : DeliveryState::ready;
+  }
+
+  void add_throttle(GroupReport& group, const store::CursorRow& row) const {
+    const store::Throttle throttle = store::throttle_of(
+        store::allowance_of(view, queue, group.name, partition.now_us), row, partition.now_us);
+    if (!throttle) return;
+    using enum store::Throttle::Limit;
+    if (throttle.limit != concurrency)
+      group.ready_at = std::max(group.ready_at.value_or(0), throttle.until_us);
+    if (group.state != DeliveryState::ready) return;
+    group.state = DeliveryState::throttled;
+    group.limit = throttle.limit == concurrency  ? Limit::concurrency
+                  : throttle.limit == group_rate ? Limit::group_rate
+                                                 : Limit::partition_rate;
   }
 
   GroupReport report(const CursorState& cursor) const {
@@ -53,6 +69,10 @@ struct GroupReporter {
     out.processing = cursor.processing();
     out.pending = cursor.backlog(partition.row) - out.processing;
     out.head = head_of(cursor, group.row && group.row->conflation);
+    if (row.held()) {
+      out.head = GroupReport::Head{row.held_offset(), row.on_redriven()};
+      out.limit = Limit::hold;
+    }
     if (row.worker)
       out.lease = GroupReport::Lease{*row.worker,
                                      cursor.leased_from,
@@ -66,9 +86,11 @@ struct GroupReporter {
           out.head->redriven ? 0 : store::delayed_until(view, partition.pid, partition.row, out.offset);
       const std::int64_t ready_at =
           std::max({due_at, row.lease_expires.value_or(0), row.retry_at.value_or(0)});
-      if (ready_at > partition.now_us) out.ready_at = ready_at;
+      if (ready_at > partition.now_us && !row.held()) out.ready_at = ready_at;
     }
     out.state = state_of(out, row);
+    if (out.head && !row.held() && out.state != DeliveryState::leased && !group.commits_offsets())
+      add_throttle(out, row);
     return out;
   }
 };
@@ -119,7 +141,7 @@ RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clo
     if (read.messages.empty()) {
       // Retention may have removed it since the rows were read.
       const bool kept = group.head->redriven || reader.retains(out->pid, group.head->offset);
-      if (kept && group.state == DeliveryState::ready) group.state = DeliveryState::unreadable;
+      if (kept && group.state > DeliveryState::unreadable) group.state = DeliveryState::unreadable;
       continue;
     }
     const Message& message = read.messages.front();

@@ -12,8 +12,8 @@ namespace queen::broker {
 class Reader;
 
 // The first that applies. A report has `ready` for `no_consumer`, which only all nodes together can tell.
-BOOST_DEFINE_ENUM_CLASS(DeliveryState, paused, caught_up, leased, retry_delay, delayed, unreadable,
-                        no_consumer, ready)
+BOOST_DEFINE_ENUM_CLASS(DeliveryState, paused, held, caught_up, leased, retry_delay, delayed, unreadable,
+                        throttled, no_consumer, ready)
 BOOST_DEFINE_ENUM_CLASS(PausedBy, queue, group, partition)
 
 // Times are microseconds of log time.
@@ -37,7 +37,8 @@ struct GroupReport {
   std::string name;
   DeliveryState state = DeliveryState::ready;
   std::vector<PausedBy> paused_by;
-  std::optional<std::int64_t> ready_at;      // the end of the lease or delay
+  std::optional<Limit> limit;                // if it is held or throttled
+  std::optional<std::int64_t> ready_at;      // the end of the lease or delay, or the turn under a rate limit
   std::int64_t offset = 0;                   // the next to read
   std::int64_t pending = 0, processing = 0;  // messages outside and inside the live lease
   std::optional<Head> head;

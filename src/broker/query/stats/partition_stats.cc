@@ -11,6 +11,7 @@ namespace {
 CursorState state_of(SharedBytes group, const store::CursorRow& row, std::int64_t log_start,
                      std::int64_t now_us) {
   CursorState out{.group = std::move(group), .committed = row.committed, .consumed = row.total_consumed};
+  out.held = row.held();
   if (row.redrive) out.redriven = static_cast<std::int64_t>(row.redrive->waiting);
   if (!row.worker || !row.batch_end) return out;
   if (machine::detail::lease_live(row, now_us)) out.lease_expires = row.lease_expires;

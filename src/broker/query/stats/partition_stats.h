@@ -37,6 +37,7 @@ struct CursorState {
   std::int64_t redriven = 0;                     // unsettled messages at or below `committed`
   std::uint64_t consumed = 0;
   bool beyond_log = false;  // the group can read below log_start, in the lake or in the base
+  bool held = false;        // see CursorRow::held()
 
   bool queue_mode() const;
   // The next offset to read. It may be beyond the end.

@@ -72,7 +72,7 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
     counts_.consumed += static_cast<std::int64_t>(cursor.consumed);
     backlog.processing += cursor.processing();
     add_backlog(view, backlog, pid, row, first, cursor.backlog(row));
-    if (cursor.backlog(row) > 0) add_flow(view, pid, row, cursor);
+    if (cursor.backlog(row) > 0 || cursor.held) add_flow(view, pid, row, cursor);
   }
   for (const Registration& sink : sinks_)
     if (row.last_created_at >= sink.since_us) add_unread(view, *sink.backlog, sink, pid, row);
@@ -81,8 +81,11 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
     if (group == nullptr || find_cursor(cursors, group->name) != nullptr) continue;
     if (!store::has_unread(view, pid, *group)) continue;
     add_unread(view, *registration.backlog, registration, pid, row);
-    if (GroupFlow* flow = flow_of(view, group->name, pid, row))
-      add_unread(view, flow->backlog, registration, pid, row);
+    GroupFlow* flow = flow_of(view, group->name, pid, row);
+    if (flow == nullptr) continue;
+    const CursorState unread{.group = group->name, .beyond_log = row.log_start > row.last_offset};
+    const auto limit = limits_.find(view, pid, row, unread, scan_.now_us());
+    add_unread(view, limit ? flow->limited[*limit] : flow->backlog, registration, pid, row);
   }
 }
 
@@ -99,8 +102,15 @@ void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Parti
   GroupFlow* flow = flow_of(view, cursor.group, pid, row);
   const auto stored = store::cursor_of(view, pid, cursor.group);
   if (flow == nullptr || !stored) return;
-  if (auto stall = find_stall(row, cursor, *stored, scan_.now_us()))
-    return add_stall(*flow, *std::move(stall), view.partition_name(pid));
+  auto stall = find_stall(row, cursor, *stored, scan_.now_us());
+  const auto limit =
+      stall && !cursor.held ? std::nullopt : limits_.find(view, pid, row, cursor, scan_.now_us());
+  // A held message counts even if retention has removed it.
+  if (limit)
+    add_backlog(view, flow->limited[*limit], pid, row, cursor.next(row),
+                std::max<std::int64_t>(cursor.backlog(row), 1));
+  if (stall) add_stall(*flow, *std::move(stall), view.partition_name(pid));
+  if (stall || limit) return;
   if (stored->retry_at > scan_.now_us()) return;  // no consumer can shorten a retry delay
   flow->leased_partitions += cursor.lease_expires ? 1 : 0;
   add_backlog(view, flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));

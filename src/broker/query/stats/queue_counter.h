@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "broker/query/stats/limits.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/stats/resources.h"
 #include "broker/read/reader.h"
@@ -53,6 +54,7 @@ class QueueCounter {
   const std::string tenant_, queue_;
   const std::uint64_t queue_id_;
   CursorScan scan_;
+  LimitFinder limits_;
   std::vector<Registration> registrations_, sinks_;
   std::vector<Deferred> deferred_;
   QueueCounts counts_;

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/time_units.h"
+#include "broker/query/stats/limits.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "store/schema/tables.h"
@@ -240,6 +241,8 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
     std::int64_t log_start = 0, end = 0;
   };
   std::vector<Unread> unread;
+  LimitFinder limits;
+  std::vector<std::size_t> limited_at;
   CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
   while (more) {
@@ -250,6 +253,9 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
           const bool waits = cursor || !registration || (reader && store::has_unread(view, pid, *reader));
           CursorState state = cursor ? *cursor : CursorState{{}, waits ? -1 : row.last_offset};
           state.beyond_log = store::first_readable(view, row) < row.log_start;
+          if (reader != nullptr) state.group = reader->name;
+          const bool limited = reader != nullptr && limits.find(view, pid, row, state, scan.now_us());
+          if (limited) limited_at.push_back(out.partitions.size());
           out.partitions.push_back(
               {std::string(view.partition_name(pid)), state.backlog(row), state.processing()});
           if (!cursor && waits && !wants_all && store::subscription_start_us(*registration) > row.created_at)
@@ -263,6 +269,7 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
       out.partitions[one.at].pending = one.end - *first;
     }
     unread.clear();
+    for (const std::size_t at : std::exchange(limited_at, {})) out.limited += out.partitions[at].ready();
   }
   return std::optional(std::move(out));
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <boost/describe/class.hpp>
 #include <boost/describe/enum.hpp>
 #include <cstdint>
 #include <map>
@@ -23,7 +24,7 @@ struct Backlog {
   std::string oldest_partition;
 };
 
-enum class StallCause : std::uint8_t { held_lease, expired_leases, failures };
+enum class StallCause : std::uint8_t { held_lease, expired_leases, failures, hold };
 
 // The partitions in which a group is stalled for one cause (stalls.h).
 struct Stall {
@@ -37,12 +38,26 @@ struct Stall {
   std::string error{};
 };
 
+// Why messages wait although consumers may be idle (limits.h). The later ones apply to more partitions.
+BOOST_DEFINE_ENUM_CLASS(Limit, hold, partition_rate, concurrency, group_rate)
+
 // Divides the backlog of a group by what it waits for. Paused partitions are left out.
 struct GroupFlow {
   std::vector<Stall> stalls;
   Backlog backlog;  // of the other partitions, which wait only for consumers; `processing` is not set
   std::uint64_t leased_partitions = 0;  // among those
+  std::map<Limit, Backlog> limited{};   // likewise without `processing`; held partitions are also stalls
 };
+
+// What a queue's maxSize is compared with.
+struct BoundedSize {
+  std::int64_t messages = 0, max_size = 0;
+  std::optional<std::string> slowest_group{};
+
+  // A queue that refuses pushes is rarely exactly full: each ack makes room, and batches are refused whole.
+  bool nearly_full() const { return messages >= max_size - max_size / 10; }
+};
+BOOST_DESCRIBE_STRUCT(BoundedSize, (), (messages, max_size, slowest_group))
 
 // The result of one pass over the partitions of a queue. It is not a snapshot.
 struct QueueCounts {
@@ -74,6 +89,7 @@ struct QueueSummaryView {
   bool keyed = false;
   std::int64_t dropped = 0, removed_dead_letters = 0;  // see store::QueueCounters
   std::int64_t last_drop_us = 0;
+  std::optional<BoundedSize> size{};  // always current
 };
 
 // Message counts of one partition, or the sum over several.
@@ -130,6 +146,7 @@ struct DepthView {
   };
   std::vector<Partition> partitions;  // in creation order
   bool conflation = false;            // false if no group was specified
+  std::int64_t limited = 0;           // the group's ready messages that wait for a Limit
 };
 
 struct SizesView {

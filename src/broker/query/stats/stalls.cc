@@ -20,7 +20,7 @@ std::int64_t tolerated_lease_us(bool others_wait, std::int64_t left_us) {
 
 std::optional<Stall> find_stall(const store::Partition& partition, const CursorState& cursor,
                                 const store::CursorRow& row, std::int64_t now_us) {
-  const std::int64_t head = row.on_redriven() ? row.redrive->head : cursor.next(partition);
+  const std::int64_t head = row.on_redriven() || row.held() ? row.held_offset() : cursor.next(partition);
   const Attempts attempts = attempts_at(row, partition, head, now_us);
   const std::int64_t held_us = now_us - row.lease_acquired.value_or(now_us);
   const std::int64_t left_us = cursor.lease_expires.value_or(now_us) - now_us;
@@ -29,6 +29,7 @@ std::optional<Stall> find_stall(const store::Partition& partition, const CursorS
     return Stall{cause, 1,       "",      static_cast<std::uint64_t>(messages),
                  count, held_us, left_us, attempts.last_error.value_or("")};
   };
+  if (row.held()) return stall(StallCause::hold, attempts.failures);
   if (attempts.expired_leases >= kStallAttemptsMin)
     return stall(StallCause::expired_leases, attempts.expired_leases);
   if (cursor.lease_expires && held_us >= tolerated_lease_us(messages > cursor.processing(), left_us))

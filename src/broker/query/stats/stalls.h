@@ -5,7 +5,8 @@
 
 namespace queen::broker {
 
-// `cursor` and `row` describe the same cursor, which has a backlog. The result lacks the partition's name.
+// `cursor` and `row` describe the same cursor, which has a backlog or is held. The result lacks the
+// partition's name.
 std::optional<Stall> find_stall(const store::Partition& partition, const CursorState& cursor,
                                 const store::CursorRow& row, std::int64_t now_us);
 

@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "base/mutex.h"
+#include "broker/query/stats/limits.h"
 #include "broker/query/stats/partition_stats.h"
 #include "broker/query/store_scan.h"
 #include "machine/model/topic.h"
@@ -108,6 +109,7 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
              view.dropped = counters.dropped;
              view.last_drop_us = counters.last_drop_us;
              view.removed_dead_letters = counters.removed_dead_letters;
+             view.size = bounded_size(rows, tenant, view.name);
              return true;
            });
   return views;

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { GROUP_KINDS } from '../../api/groups';
+  import { LIMITS } from '../../api/queues';
   import { count, duration, groupName } from '../../lib/format';
   import { groupsOf, isLagging, pollQueues } from '../../lib/queues';
   import { href, route } from '../../lib/route.svelte';
@@ -53,7 +54,11 @@
         <Stats
           stats={[
             { label: 'Lag', value: duration(backlog.lagSeconds), tone: isLagging(backlog) && 'warn' },
-            { label: 'Pending', value: count(backlog.pending) },
+            {
+              label: 'Pending',
+              value: count(backlog.pending),
+              note: backlog.limitedBy && LIMITS[backlog.limitedBy],
+            },
             { label: 'Leased', value: count(backlog.processing) },
             { label: 'Partitions behind', value: count(backlog.partitionsPending) },
           ]}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { GROUP_KINDS } from '../../api/groups';
+  import { LIMITS } from '../../api/queues';
   import { count, groupName, UNKNOWN } from '../../lib/format';
   import { isLagging, type GroupOnQueue } from '../../lib/queues';
   import { href } from '../../lib/route.svelte';
@@ -27,6 +28,11 @@
 
   function statusOf(group: GroupOnQueue) {
     if (group.paused) return { text: 'Paused', tone: 'warn' } as const;
+    if (group.limitedBy)
+      return {
+        text: LIMITS[group.limitedBy],
+        tone: group.limitedBy === 'hold' || isLagging(group) ? 'warn' : 'neutral',
+      } as const;
     if (isLagging(group)) return { text: 'Lagging', tone: 'warn' } as const;
     if (group.processing) return { text: 'Consuming', tone: 'accent' } as const;
     return group.pending ? ({ text: 'Behind' } as const) : ({ text: 'Up to date', tone: 'good' } as const);

@@ -16,7 +16,9 @@
   let seekOffset = $state(0);
 
   async function release() {
-    const { released } = await controlCursor(partition, cursor.name, 'release', { leaseId: liveLeaseId });
+    // An id that no lease has ends a hold, but not a lease that has been taken since.
+    const leaseId = cursor.state === 'held' ? '00000000-0000-0000-0000-000000000000' : liveLeaseId;
+    const { released } = await controlCursor(partition, cursor.name, 'release', { leaseId });
     return released ? `Released ${partition.name} for ${group}.` : `${partition.name} was already free.`;
   }
 
@@ -43,6 +45,10 @@
 {:else if cursor.state === 'retry_delay'}
   <Action label="Retry now" title="Retry now for {group}?" run={release}>
     <p>The next pop receives the message, without waiting for the rest of the delay.</p>
+  </Action>
+{:else if cursor.state === 'held'}
+  <Action label="Release hold" title="Release {partition.name} for {group}?" run={release}>
+    <p>The message is delivered again, with all its retries.</p>
   </Action>
 {/if}
 {#if head}

@@ -20,6 +20,8 @@
     delayed: { text: 'Delayed', tone: 'neutral' },
     retry_delay: { text: 'Waiting to retry', tone: 'warn' },
     paused: { text: 'Paused', tone: 'warn' },
+    held: { text: 'Held', tone: 'warn' },
+    throttled: { text: 'Throttled', tone: 'neutral' },
     unreadable: { text: 'Unreadable', tone: 'warn' },
     no_consumer: { text: 'No consumer', tone: 'warn' },
   };

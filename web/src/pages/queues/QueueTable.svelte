@@ -28,10 +28,11 @@
 </script>
 
 <Table rows={queues} columns={COLUMNS} key={(queue) => queue.name} {sort}>
-  {#snippet cells({ name, paused, counts, rates, deadLetters, retainedBytes })}
+  {#snippet cells({ name, paused, counts, rates, deadLetters, retainedBytes, size })}
     <td>
       <a href={href('queues', { queue: name })}>{name}</a>
       {#if paused}<Badge text="Paused" tone="warn" />{/if}
+      {#if size && size.messages >= size.maxSize}<Badge text="Full" tone="warn" />{/if}
     </td>
     <td class="numeric">{count(counts?.pending)}</td>
     <td class="numeric">{count(counts?.processing)}</td>
