@@ -36,6 +36,7 @@ queen_add_module(machine
   model/decimal.cc
   model/effects.cc
   model/mirrors.cc
+  model/queue_options.cc
   model/retention_policy.cc
   model/retry_policy.cc
   model/row_lookup.cc

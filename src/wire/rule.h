@@ -22,7 +22,7 @@ class Rule {
   }
 
  public:
-  std::string_view member{}, description{}, name{}, alias_name{};
+  std::string_view member{}, description{}, name{}, alias_name{}, category{};
   std::int64_t min = INT64_MIN, max = INT64_MAX;
   bool is_required = false, clamps = false, is_literal = false, is_flattened = false, rejects_null = false;
   bool allows_empty = false;
@@ -33,6 +33,8 @@ class Rule {
   // The name in JSON, and a second one that is read if the first is absent or null.
   constexpr Rule named(std::string_view text) const { return with(&Rule::name, text); }
   constexpr Rule alias(std::string_view text) const { return with(&Rule::alias_name, text); }
+  // The schema's `x-category`, by which a form groups its fields.
+  constexpr Rule in_category(std::string_view text) const { return with(&Rule::category, text); }
   // Writes the fields of this struct, or optional struct, into the enclosing object.
   constexpr Rule flatten() const { return with(&Rule::is_flattened, true); }
 

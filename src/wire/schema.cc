@@ -38,6 +38,7 @@ void SchemaWriter::write(const Shape& shape, const Rule& rule, const void* defau
     if (const std::string json = to_json(shape, default_value); json != R"("")")
       out_.name("default").raw(json);
   if (const std::string text = description_of(rule); !text.empty()) out_.name("description").text(text);
+  if (!rule.category.empty()) out_.name("x-category").text(rule.category);
   out_.close('}');
 }
 

@@ -1,4 +1,5 @@
-// Creates, changes and deletes queues.
+// Creates, changes and deletes queues, and sets the limits of their groups.
+#include <boost/describe/enum_to_string.hpp>
 #include <cmath>
 
 #include "api/routes/views.h"
@@ -70,10 +71,19 @@ Task<std::optional<RequestError>> hold_for_history(Request& request, std::string
 }
 
 // A fraction beyond a limit stays invalid, even if it rounds to the limit.
-std::int64_t thousandths(const machine::QueueOption& option, double fraction) {
+std::int64_t thousandths(double fraction, std::int64_t min, std::int64_t max) {
   const double scaled = fraction * store::QueueRow::kPermille;
-  const bool valid = scaled >= static_cast<double>(option.min) && scaled <= static_cast<double>(option.max);
-  return valid ? std::lround(scaled) : option.max + 1;
+  const bool valid = scaled >= static_cast<double>(min) && scaled <= static_cast<double>(max);
+  return valid ? std::lround(scaled) : max + 1;
+}
+
+void add_rate_limit(machine::ConfigureCommand& command, const std::string& name,
+                    const std::optional<RateLimitForm>& limit) {
+  command.integers[name + ".messages"] = limit ? std::optional(limit->messages) : std::nullopt;
+  if (!limit) return;
+  command.integers[name + ".seconds"] =
+      thousandths(limit->seconds.value_or(0), 1, store::RateLimit::kPeriodMsMax);
+  if (limit->burst) command.integers[name + ".burst"] = *limit->burst;
 }
 
 // The leader checks the options too, but it may be of an older version.
@@ -91,14 +101,15 @@ std::optional<RequestError> add_options(Request& request, machine::ConfigureComm
     if (const auto& flag = options.at<bool>(option.name)) command.integers[name] = *flag;
     if (const auto& integer = options.at<std::int64_t>(option.name)) command.integers[name] = *integer;
     if (const auto& fraction = options.at<double>(option.name))
-      command.integers[name] = only_if(fraction->has_value(), thousandths(option, fraction->value_or(0)));
-    if (const auto given = command.integers.find(name);
-        given != command.integers.end() && given->second.value_or(0) != 0)
-      if (auto error = request.broker().queries().state().require_data_version(name, option.data_version))
-        return error;
+      command.integers[name] =
+          only_if(fraction->has_value(), thousandths(fraction->value_or(0), option.min, option.max));
+    if (const auto& limit = options.at<RateLimitForm>(option.name)) add_rate_limit(command, name, *limit);
+    if (const auto& choice = options.at<store::OnExhausted>(option.name)) {
+      auto& text = command.texts[name];
+      if (choice->has_value()) text = boost::describe::enum_to_string(**choice, "");
+    }
   }
-  store::QueueRow checked;
-  return machine::set_options(checked, command);
+  return machine::check_options(request.broker().queries().state().rows().read(), command);
 }
 
 template <class T>
@@ -108,7 +119,7 @@ bool has_field(std::string_view name) {
 
 // Lists the fields that have no effect. These are not errors, because published clients send them.
 std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
-                                     const machine::ConfigureCommand& command) {
+                                     const machine::ConfigureCommand& command, const store::QueueRow& row) {
   constexpr std::size_t kWarningsMax = 32;
   std::vector<std::string> warnings;
   const auto warn = [&](std::string_view name, std::string_view why) {
@@ -128,9 +139,13 @@ std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
       if (!has_field<OptionChanges>(name)) warn(name, "is not a queue option and was ignored");
   for (const machine::QueueOption& option : machine::kQueueOptions) {
     const auto given = command.integers.find(std::string(option.name));
-    if (option.flag.empty() && given != command.integers.end() &&
+    if (!option.has_effect && given != command.integers.end() &&
         std::clamp(given->second.value_or(0), option.min, option.max) != 0)
-      warn(option.name, "is stored for compatibility and has no effect");
+      warn(option.name, fmt::format("is stored for compatibility and has no effect. {}", option.help));
+    if (!option.flag.empty() && option.inactive != nullptr && row.*option.inactive != 0)
+      warn(option.name, fmt::format("was set to {} while a node ran an earlier release, and has no effect; "
+                                    "set it again once every node is upgraded",
+                                    row.*option.inactive));
   }
   return warnings;
 }
@@ -144,7 +159,9 @@ void audit(const Request& request, std::string_view queue, const store::QueueRow
                                 {"retention_seconds", row.retention_seconds},
                                 {"completed_retention_seconds", row.completed_retention_seconds},
                                 {"retention_messages", row.retention_messages},
-                                {"retention_bytes", row.retention_bytes}});
+                                {"retention_bytes", row.retention_bytes},
+                                {"dead_letter_retention_seconds", row.dead_letter_retention_seconds},
+                                {"max_dead_letters", row.max_dead_letters}});
 }
 
 struct Configured {
@@ -171,12 +188,56 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
   if (auto error = add_options(request, command, *options)) co_return *error;
   if (auto rejection = request.check_content(command)) co_return *std::move(rejection);
-  const auto warnings = warnings_of(request.http.body, in, command);
-  const auto stored = co_await request.submit(std::move(command));
+  const auto stored = co_await request.submit(command);
   if (!stored) co_return stored.error();
+  const auto warnings = warnings_of(request.http.body, in, command, stored->row);
   audit(request, in.queue, stored->row);
   co_return Configured{
       .row = stored->row, .queue = in.queue, .warnings = only_if(!warnings.empty(), warnings)};
+}
+
+std::optional<RateLimitForm> form_of(const std::optional<store::RateLimit>& limit) {
+  return limit ? std::optional(RateLimitForm::of(*limit)) : std::nullopt;
+}
+
+struct GroupLimits {
+  const store::GroupLimits& own;
+  std::string_view consumer_group = own.group;
+  std::optional<std::int32_t> max_concurrency = own.max_concurrency;
+  std::optional<RateLimitForm> rate_limit = form_of(own.rate_limit),
+                               partition_rate_limit = form_of(own.partition_rate_limit);
+};
+BOOST_DESCRIBE_STRUCT(GroupLimits, (), (consumer_group, max_concurrency, rate_limit, partition_rate_limit))
+struct GroupLimitsList {
+  std::vector<GroupLimits> groups;
+};
+BOOST_DESCRIBE_STRUCT(GroupLimitsList, (), (groups))
+
+Reply<GroupLimitsList> list_group_limits(Request& request) {
+  if (auto error = request.check_path_names()) return *error;
+  const std::string& queue = request.param("queue");
+  const auto row = request.broker().queries().state().queue_options(request.tenant, queue);
+  if (!row) return RequestError{ErrorCode::not_found, "queue " + queue + " does not exist"};
+  return GroupLimitsList{views_of<GroupLimits>(row->group_limits)};
+}
+
+struct ModeQuery {
+  bool replace = false;
+  static constexpr std::array kFields{field("replace", "Inherits the limits that are not given.")};
+};
+BOOST_DESCRIBE_STRUCT(ModeQuery, (), (replace))
+
+Task<Reply<GroupLimits>> set_group_limits(Request& request, Query<ModeQuery> query,
+                                          OptionalBody<GroupOptionChanges> in) {
+  if (auto error = request.check_path_names()) co_return *error;
+  machine::ConfigureCommand command{request.param("queue"), query.replace, {}, {}, {},
+                                    request.param("group")};
+  if (!in) in.emplace();
+  if (auto error = add_options(request, command, *in)) co_return *error;
+  const auto stored = co_await request.submit(command);
+  if (!stored) co_return stored.error();
+  const store::GroupLimits inherited{command.group}, *own = stored->row.own_limits_of(command.group);
+  co_return GroupLimits{own != nullptr ? *own : inherited};
 }
 
 struct QueueDeleted {
@@ -217,6 +278,15 @@ std::vector<Route> routes() {
           .describe("configure", "Create or update a queue",
                     "Changes the given options and labels, and returns the resulting configuration.")
           .example(R"({"queue":"orders","options":{"leaseTime":30,"retryLimit":5}})", {}),
+      route<list_group_limits>(get, "/api/v1/resources/queues/:queue/limits", kRead, bounded)
+          .consistent()
+          .describe("listGroupLimits", "List the groups with limits of their own",
+                    "A null stands for the queue's limit."),
+      route<set_group_limits>(post, "/api/v1/consumer-groups/:group/queues/:queue/limits", kConfigure,
+                              bounded)
+          .describe("setGroupLimits", "Set a group's limits on a queue",
+                    "Changes the given limits. A null inherits the queue's. The group need not exist.")
+          .responds(409, "It is a Kafka consumer group, or too many groups have limits."),
       route<delete_queue>(del, "/api/v1/resources/queues/:queue", kAdminister, bounded)
           .describe("deleteQueue", "Delete a queue",
                     "Removes it with everything in it. Succeeds also if it does not exist.")

@@ -8,25 +8,47 @@
 
 namespace queen::api {
 
+struct RateLimitForm {
+  std::int64_t messages = 0;
+  wire::Omitted<double> seconds{};
+  wire::Omitted<std::int64_t> burst{};
+  static constexpr std::array kFields{
+      wire::field("messages", "Per period; 0 to 1,000,000. 0 is no limit.").required(),
+      wire::field("seconds", "The period; 0.001 to 604,800. Required unless `messages` is 0."),
+      wire::field("burst", "How many may be delivered at once; 1 to 1,000,000. By default 1.")};
+
+  static RateLimitForm of(const store::RateLimit& limit) {
+    if (!limit.on()) return {};
+    return {limit.messages, limit.period_ms / double{store::QueueRow::kPermille}, std::int64_t{limit.burst}};
+  }
+};
+BOOST_DESCRIBE_STRUCT(RateLimitForm, (), (messages, seconds, burst))
+
 // In a response.
 struct QueueOptions {
   static constexpr std::int32_t kHoldSecondsDefault = 604'800;
   const store::QueueRow& row;
   std::int32_t hold_seconds =
       row.retention_sink_hold_max_seconds == 0 ? kHoldSecondsDefault : row.retention_sink_hold_max_seconds;
+  mutable std::optional<RateLimitForm> rate_limit{};  // the one that is being written
 };
 
 // In a request. A null restores the default.
 struct OptionChanges {
   template <class T>
   using Values = std::map<std::string_view, wire::Omitted<std::optional<T>>>;  // by name
-  std::tuple<Values<bool>, Values<std::int64_t>, Values<double>, Values<std::string>> values;
+  std::tuple<Values<bool>, Values<std::int64_t>, Values<double>, Values<std::string>, Values<RateLimitForm>,
+             Values<store::OnExhausted>>
+      values;
 
   template <class T>
   auto& at(std::string_view name) {
     return std::get<Values<T>>(values)[name];
   }
 };
+
+// The same for the options of one group. A null inherits the queue's value.
+struct GroupOptionChanges : OptionChanges {};
 
 namespace option_shapes {
 
@@ -40,15 +62,19 @@ inline constexpr auto kDescription = [] {
                                : option.unit == Unit::milliseconds ? ". In milliseconds."
                                                                    : ".";
   std::array<char, 160> text{};
-  std::ranges::copy(end, std::ranges::copy(option.help, text.begin()).out);
+  const std::string_view start = option.has_effect ? "" : "Stored for compatibility, without effect. ";
+  auto to = text.begin();
+  for (const std::string_view part : {start, option.help, end}) to = std::ranges::copy(part, to).out;
   return text;
 }();
 
 template <std::size_t index>
 inline constexpr wire::Rule kRule = [] {
-  const wire::Rule rule = wire::field({}, kDescription<index>.data()).literal();
   const machine::QueueOption& option = kQueueOptions[index];
-  if (!option.is<std::int32_t>() || option.unit == Unit::thousandths) return rule;
+  const wire::Rule rule = wire::field({}, kDescription<index>.data()).literal().in_category(option.category);
+  if (!(option.is<std::int32_t>() || option.is<std::int64_t>()) || option.unit == Unit::thousandths)
+    return rule;
+  if (!option.clamps && option.min != INT32_MIN) return rule.range(option.min, option.max);
   return rule.range(INT32_MIN, INT32_MAX).expected("an integer within 32 bits");
 }();
 
@@ -67,11 +93,22 @@ constexpr wire::Field field() {
   using Stored = std::remove_cvref_t<decltype(store::QueueRow().*kMemberOf<index>)>;
   using Number = std::conditional_t<kFraction, double,
                                     std::conditional_t<std::is_same_v<Stored, bool>, bool, std::int64_t>>;
-  using Given = std::conditional_t<std::is_integral_v<Stored>, Number, std::string>;
+  constexpr bool kRate = std::is_same_v<Stored, store::RateLimit>;
+  using Other = std::conditional_t<kRate, RateLimitForm,
+                                   std::conditional_t<std::is_enum_v<Stored>, Stored, std::string>>;
+  using Given = std::conditional_t<std::is_integral_v<Stored>, Number, Other>;
   if constexpr (use == wire::Use::read)
     return {kQueueOptions[index].name, &kRule<index>, &wire::kShape<wire::Omitted<std::optional<Given>>, use>,
             [](void* changes) -> void* {
               return &static_cast<OptionChanges*>(changes)->at<Given>(kQueueOptions[index].name);
+            }};
+  else if constexpr (kRate)
+    return {kQueueOptions[index].name, &wire::kNoRule, &wire::kShape<std::optional<RateLimitForm>, use>,
+            [](void* object) -> void* {
+              const auto& options = *static_cast<const QueueOptions*>(object);
+              const store::RateLimit& limit = options.row.*kMemberOf<index>;
+              options.rate_limit = limit.on() ? std::optional(RateLimitForm::of(limit)) : std::nullopt;
+              return &options.rate_limit;
             }};
   else
     return {kQueueOptions[index].name, &wire::kNoRule, kFraction ? &kThousandths : &wire::kShape<Stored, use>,
@@ -94,6 +131,20 @@ inline constexpr auto kFirstLabel = static_cast<std::size_t>(
 inline constexpr auto kRead = fields<wire::Use::read>(std::make_index_sequence<kQueueOptions.size()>());
 inline constexpr auto kWritten = fields<wire::Use::write>(std::make_index_sequence<kFirstLabel>());
 
+template <class Changes>
+constexpr wire::Shape changes_of(std::span<const wire::Field> options) {
+  return {.kind = wire::Kind::object,
+          .json = JsonKind::object,
+          .expected = "an object",
+          .fields = options,
+          .type = &typeid(Changes),
+          .code = ErrorCode::bad_request,
+          .defaults = []() -> const void* {
+            static const Changes kDefaults{};
+            return &kDefaults;
+          }};
+}
+
 }  // namespace option_shapes
 }  // namespace queen::api
 
@@ -105,15 +156,12 @@ inline constexpr Shape kShape<api::QueueOptions, Use::write>{.kind = Kind::objec
                                                              .fields = api::option_shapes::kWritten,
                                                              .type = &typeid(api::QueueOptions)};
 template <>
-inline constexpr Shape kShape<api::OptionChanges, Use::read>{.kind = Kind::object,
-                                                             .json = JsonKind::object,
-                                                             .expected = "an object",
-                                                             .fields = api::option_shapes::kRead,
-                                                             .type = &typeid(api::OptionChanges),
-                                                             .code = ErrorCode::bad_request,
-                                                             .defaults = []() -> const void* {
-                                                               static const api::OptionChanges kDefaults{};
-                                                               return &kDefaults;
-                                                             }};
+inline constexpr Shape kShape<api::OptionChanges, Use::read> =
+    api::option_shapes::changes_of<api::OptionChanges>(api::option_shapes::kRead);
+template <>
+inline constexpr Shape kShape<api::GroupOptionChanges, Use::read> =
+    api::option_shapes::changes_of<api::GroupOptionChanges>(
+        std::span(api::option_shapes::kRead)
+            .subspan(machine::kFirstGroupOption, machine::kGroupOptions.size()));
 
 }  // namespace queen::wire

@@ -2,6 +2,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cmath>
 
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
@@ -16,7 +17,7 @@ namespace {
 struct Change {
   std::string_view action;
   std::string detail = {};
-  std::optional<Request> request = {};
+  std::vector<Request> requests = {};
 };
 
 Status check_field_names(JsonView object, const std::vector<std::string_view>& known) {
@@ -26,24 +27,22 @@ Status check_field_names(JsonView object, const std::vector<std::string_view>& k
   return {};
 }
 
-Status check_queue_options(JsonView options) {
+Status check_options(std::string_view field, JsonView options, const std::vector<Option>& known) {
   if (!options.is_null() && options.kind() != JsonKind::object)
-    return Error{Errc::invalid, "options must be a map"};
+    return Error{Errc::invalid, fmt::format("{} must be a map", field)};
   std::vector<std::string_view> names;
-  for (const Option& option : queue_options()) {
+  for (const Option& option : known) {
     const std::string_view name = names.emplace_back(option.field.substr(option.field.find('.') + 1));
+    const auto [kind, expected] = option.type == Type::text   ? std::pair(JsonKind::string, "a string")
+                                  : option.type == Type::flag ? std::pair(JsonKind::boolean, "true or false")
+                                  : option.type == Type::rate
+                                      ? std::pair(JsonKind::object, "a map of messages, seconds and burst")
+                                      : std::pair(JsonKind::number, "a number");
     const JsonView value = options[name];
-    const bool text = option.type == Type::text, flag = option.type == Type::flag;
-    if (!value.is_null() && value.kind() != (text   ? JsonKind::string
-                                             : flag ? JsonKind::boolean
-                                                    : JsonKind::number))
-      return Error{Errc::invalid, fmt::format("{} must be {}", name,
-                                              text   ? "a string"
-                                              : flag ? "true or false"
-                                                     : "a number")};
+    if (!value.is_null() && value.kind() != kind)
+      return Error{Errc::invalid, fmt::format("{} must be {}", name, expected)};
+    if (Status parts = check_field_names(value, {"messages", "seconds", "burst"}); !parts) return parts;
   }
-  for (const auto& [name, value] : options.fields())
-    if (value.is_null()) return Error{Errc::invalid, name + " has no value"};
   return check_field_names(options, names);
 }
 
@@ -56,12 +55,28 @@ Status check_manifest(JsonView manifest) {
       return Error{Errc::invalid, fmt::format("{} must be a string", field)};
   if (manifest["name"].text().empty()) return Error{Errc::invalid, "name is missing"};
   if (kind == "Queue") {
+    for (const auto& [name, value] : manifest["options"].fields())
+      if (value.is_null()) return Error{Errc::invalid, name + " has no value"};
     Status known = check_field_names(manifest, {"kind", "name", "options"});
-    return known ? check_queue_options(manifest["options"]) : known;
+    return known ? check_options("options", manifest["options"], queue_options()) : known;
   }
   if (manifest["queue"].text().empty()) return Error{Errc::invalid, "queue is missing"};
-  if (from != "beginning" && from != "now") return Error{Errc::invalid, "from must be beginning or now"};
-  return check_field_names(manifest, {"kind", "name", "queue", "from"});
+  if (from != "beginning" && from != "now" && (!from.empty() || manifest["limits"].is_null()))
+    return Error{Errc::invalid, "from must be beginning or now"};
+  Status known = check_field_names(manifest, {"kind", "name", "queue", "from", "limits"});
+  return known ? check_options("limits", manifest["limits"], group_options()) : known;
+}
+
+// A rate limit has several spellings. A queue reports one that is off as null.
+bool has_value(JsonView current, JsonView wanted) {
+  if (wanted.kind() != JsonKind::object) return current.text() == wanted.text();
+  const auto parts = [](JsonView rate) {
+    if (rate["messages"].integer() == 0) return std::array<std::int64_t, 3>{};
+    return std::array<std::int64_t, 3>{rate["messages"].integer(),
+                                       std::lround(rate["seconds"].number() * 1000),
+                                       rate["burst"].is_null() ? 1 : rate["burst"].integer()};
+  };
+  return !wanted["messages"].is_null() && parts(current) == parts(wanted);
 }
 
 // Returns an empty string for 404.
@@ -84,7 +99,7 @@ Expected<Change> plan_queue(Invocation& in, JsonView manifest) {
         option == "namespace" || option == "task" ? queue[option] : queue["options"][option];
     if (body->empty()) {
       differences.push_back(fmt::format("{}: {}", option, wanted.json()));
-    } else if (current.text() != wanted.text()) {
+    } else if (!has_value(current, wanted)) {
       differences.push_back(fmt::format("{}: {} -> {}", option, current.json(), wanted.json()));
     }
   }
@@ -92,7 +107,7 @@ Expected<Change> plan_queue(Invocation& in, JsonView manifest) {
   Request request{.method = "POST", .path = "/api/v1/configure", .retry = Retry::idempotent};
   add_field(request.body, "queue", json_string(name));
   if (!manifest["options"].is_null()) add_field(request.body, "options", manifest["options"].json());
-  return Change{body->empty() ? "create" : "update", fmt::to_string(fmt::join(differences, ", ")), request};
+  return Change{body->empty() ? "create" : "update", fmt::to_string(fmt::join(differences, ", ")), {request}};
 }
 
 Expected<std::int64_t> end_of_default_partition(Invocation& in, const std::string& queue) {
@@ -106,32 +121,62 @@ Expected<std::int64_t> end_of_default_partition(Invocation& in, const std::strin
   return entries.empty() ? 0 : entries[0]["highWatermark"].integer();
 }
 
+Expected<Change> plan_group_limits(Invocation& in, JsonView manifest) {
+  if (manifest["limits"].is_null()) return Change{"unchanged"};
+  const std::string name = manifest["name"].text(), queue = percent_encode_name(manifest["queue"].text());
+  const auto body = get_if_exists(in, "/api/v1/resources/queues/" + queue + "/limits");
+  if (!body) return body.error();
+  JsonView own;
+  for (const JsonView group : JsonView(*body)["groups"].elements())
+    if (group["consumerGroup"].text() == name) own = group;
+  std::vector<std::string> differences;
+  for (const auto& [option, wanted] : manifest["limits"].fields())
+    if (own[option].is_null() != wanted.is_null() || !has_value(own[option], wanted))
+      differences.push_back(fmt::format("{}: {} -> {}", option, own[option].json(), wanted.json()));
+  if (differences.empty()) return Change{"unchanged"};
+  return Change{
+      "update",
+      fmt::to_string(fmt::join(differences, ", ")),
+      {{.method = "POST",
+        .path = fmt::format("/api/v1/consumer-groups/{}/queues/{}/limits", percent_encode_name(name), queue),
+        .body = std::string(manifest["limits"].json()),
+        .retry = Retry::idempotent}}};
+}
+
 // Only a pop or a position registers a group, and a pop would take a message.
 Expected<Change> plan_group(Invocation& in, JsonView manifest) {
   const std::string name = manifest["name"].text(), queue = manifest["queue"].text();
+  auto change = plan_group_limits(in, manifest);
+  if (!change || manifest["from"].is_null()) return change;
   const auto body = get_if_exists(in, "/api/v1/consumer-groups/" + percent_encode_name(name));
   if (!body) return body.error();
   for (const auto& [existing, cursors] : JsonView(*body).fields())
-    if (existing == queue) return Change{"unchanged"};
+    if (existing == queue) return change;
   const bool from_now = manifest["from"].text() == "now";
   const auto offset = from_now ? end_of_default_partition(in, queue) : Expected<std::int64_t>(0);
   if (!offset) return offset.error();
   JsonObject position;
   position.text("queue", queue).text("consumerGroup", name).add("offset", *offset);
   position.text("subscriptionMode", from_now ? "new" : "all");
-  return Change{"create", fmt::format("on {} from {}", queue, manifest["from"].text()),
-                Request{.method = "POST",
-                        .path = "/api/v1/transaction",
-                        .body = R"({"positions":[)" + position.str() + "]}"}};
+  change->action = "create";
+  change->detail = fmt::format("on {} from {}{}{}", queue, manifest["from"].text(),
+                               change->detail.empty() ? "" : ", ", change->detail);
+  change->requests.push_back(
+      {.method = "POST", .path = "/api/v1/transaction", .body = R"({"positions":[)" + position.str() + "]}"});
+  return change;
 }
 
 Expected<Change> apply_manifest(Invocation& in, JsonView manifest) {
   auto change = manifest["kind"].text() == "Queue" ? plan_queue(in, manifest) : plan_group(in, manifest);
-  if (!change || !change->request || in.flag("dry-run")) return change;
-  const auto body = in.call(*change->request);
-  if (!body) return body.error();
-  const JsonView response(*body);
-  if (response["success"].json() == "false") return Outcome(Exit::user, response["error"].text());
+  if (!change || in.flag("dry-run")) return change;
+  for (const Request& request : change->requests) {
+    const auto body = in.call(request);
+    if (!body) return body.error();
+    const JsonView response(*body);
+    for (const JsonView warning : response["warnings"].elements())
+      in.out().note("warning: " + warning.text());
+    if (response["success"].json() == "false") return Outcome(Exit::user, response["error"].text());
+  }
   return change;
 }
 
@@ -162,7 +207,7 @@ Outcome run_apply(Invocation& in) {
       outcome = {change.error().exit, fmt::format("{} {}: {}", kind, name, change.error().message)};
       break;
     }
-    if (change->request) outcome = Exit::ok;
+    if (!change->requests.empty()) outcome = Exit::ok;
     JsonObject row;
     row.text("kind", kind).text("name", name).text("action", change->action).text("detail", change->detail);
     rows.push_back(row.str());
@@ -188,10 +233,11 @@ Command apply_command() {
           .details =
               "A Queue has name and options, with the names and units of the API; options that it "
               "omits keep their\n"
-              "values. A ConsumerGroup has name, queue and from (beginning or now); one that "
-              "exists is never moved, and\n"
-              "creating one also creates the partition Default. Nothing is deleted. The status is "
-              "4 if nothing differs."};
+              "values. A ConsumerGroup has name, queue, and from (beginning or now) or limits or both; one "
+              "that exists is\n"
+              "never moved, and creating one also creates the partition Default. A limit of null is "
+              "inherited. Nothing is\n"
+              "deleted. The status is 4 if nothing differs."};
 }
 
 }  // namespace queen::cli

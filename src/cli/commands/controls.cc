@@ -1,4 +1,4 @@
-// The commands of `queue`, `partition` and `cg` that pause, free and purge.
+// The commands of `queue`, `partition` and `cg` that pause, limit, free and purge.
 #include <fmt/format.h>
 
 #include "cli/commands/groups.h"
@@ -202,20 +202,34 @@ Group with_partition_controls(Group group) {
 }
 
 Group with_cg_controls(Group group) {
-  return with_commands(std::move(group),
-                       {{.name = "pause",
-                         .summary = "Stop delivering a queue's messages to a group",
-                         .options = {kGroupArgument, kQueueArgument},
-                         .examples = {"queenctl cg pause billing orders"},
-                         .run = sets_pause("/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/pause",
-                                           "Paused {GROUP} on {QUEUE}"),
-                         .details = kPauseDetails},
-                        {.name = "resume",
-                         .summary = "End the pause of a group",
-                         .options = {kGroupArgument, kQueueArgument},
-                         .examples = {"queenctl cg resume billing orders"},
-                         .run = sets_pause("/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/resume",
-                                           "Resumed {GROUP} on {QUEUE}")}});
+  std::vector<Option> limits = group_options();
+  limits.insert(limits.begin(), {kGroupArgument, kQueueArgument});
+  limits.push_back({"--replace", Type::flag, "Inherit the limits that are not given", "?replace"});
+  return with_commands(
+      std::move(group),
+      {{.name = "limit",
+        .summary = "Give a group its own limits in place of the queue's",
+        .options = limits,
+        .examples = {"queenctl cg limit billing orders --rate-limit 100/1s:10 --max-concurrency 0",
+                     "queenctl cg limit billing orders --replace"},
+        .run = calls({.method = "POST",
+                      .path = "/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/limits",
+                      .retry = Retry::idempotent,
+                      .done = "Set the limits of {GROUP} on {QUEUE}"}),
+        .details = "0 turns a limit off. The group need not exist. A RATE is MESSAGES/PERIOD[:BURST]."},
+       {.name = "pause",
+        .summary = "Stop delivering a queue's messages to a group",
+        .options = {kGroupArgument, kQueueArgument},
+        .examples = {"queenctl cg pause billing orders"},
+        .run =
+            sets_pause("/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/pause", "Paused {GROUP} on {QUEUE}"),
+        .details = kPauseDetails},
+       {.name = "resume",
+        .summary = "End the pause of a group",
+        .options = {kGroupArgument, kQueueArgument},
+        .examples = {"queenctl cg resume billing orders"},
+        .run = sets_pause("/api/v1/consumer-groups/{GROUP}/queues/{QUEUE}/resume",
+                          "Resumed {GROUP} on {QUEUE}")}});
 }
 
 }  // namespace queen::cli

@@ -48,5 +48,7 @@ inline constexpr Option kQueueFilter{"--queue", Type::text, "Only this queue", "
 
 // The options of `queue configure`, which are also those of a Queue manifest.
 const std::vector<Option>& queue_options();
+// The options of `cg limit`, which are also the limits of a ConsumerGroup manifest.
+std::vector<Option> group_options();
 
 }  // namespace queen::cli

@@ -18,17 +18,21 @@ constexpr std::string_view kQueuePath = "/api/v1/resources/queues/{QUEUE}";
 Command configure_command() {
   std::vector<Option> options = {{"QUEUE", Type::text, "The queue", "queue"}};
   options.insert(options.end(), queue_options().begin(), queue_options().end());
-  return {.name = "configure",
-          .summary = "Create a queue or change its options",
-          .options = std::move(options),
-          .examples = {"queenctl queue configure orders --lease-time 30s --retry-limit 5",
-                       "queenctl queue configure orders --retention-enabled --retention 7d",
-                       "queenctl queue configure orders --retention-enabled=false"},
-          .run = calls({.method = "POST",
-                        .path = "/api/v1/configure",
-                        .retry = Retry::idempotent,
-                        .done = "Configured {QUEUE}"}),
-          .details = "Options that are not given keep their values."};
+  return {
+      .name = "configure",
+      .summary = "Create a queue or change its options",
+      .options = std::move(options),
+      .examples = {"queenctl queue configure orders --lease-time 30s --retry-limit 5",
+                   "queenctl queue configure orders --retention-enabled --retention 7d",
+                   "queenctl queue configure orders --retention-enabled=false",
+                   "queenctl queue configure webhooks --rate-limit 100/1s:10 --partition-rate-limit 1/1s"},
+      .run = calls({.method = "POST",
+                    .path = "/api/v1/configure",
+                    .retry = Retry::idempotent,
+                    .done = "Configured {QUEUE}"}),
+      .details =
+          "Options that are not given keep their values. A RATE is MESSAGES/PERIOD[:BURST], or 0 for no "
+          "limit."};
 }
 
 // The partitions would not fit on the line of a field.
@@ -98,7 +102,8 @@ Type type_of(const machine::QueueOption& option) {
   using enum machine::QueueOption::Unit;
   if (option.unit == seconds) return Type::seconds;
   if (option.unit == milliseconds) return Type::duration;
-  if (option.unit == thousandths) return Type::json;
+  if (option.unit == thousandths || (option.min < 0 && option.min != INT32_MIN)) return Type::number;
+  if (option.is<store::RateLimit>()) return Type::rate;
   if (option.is<bool>()) return Type::flag;
   return option.is<std::int32_t>() || option.is<std::int64_t>() ? Type::integer : Type::text;
 }
@@ -117,6 +122,13 @@ const std::vector<Option>& queue_options() {
     return all;
   }();
   return options;
+}
+
+std::vector<Option> group_options() {
+  std::vector<Option> all;
+  for (const machine::QueueOption& option : machine::kGroupOptions)
+    all.push_back({option.flag, type_of(option), option.help, option.name});
+  return all;
 }
 
 Group queue_commands() {
@@ -167,6 +179,16 @@ Group queue_commands() {
                                        {"SIZE", "retainedBytes", Unit::bytes},
                                        {"NEWEST", "newestMessage"}}}})},
               configure_command(),
+              {.name = "limits",
+               .summary = "List the consumer groups that have limits of their own",
+               .options = {kQueueArgument},
+               .examples = {"queenctl queue limits orders"},
+               .run = calls({.path = "/api/v1/resources/queues/{QUEUE}/limits",
+                             .view = {"groups",
+                                      {{"GROUP", "consumerGroup"},
+                                       {"CONCURRENCY", "maxConcurrency"},
+                                       {"RATE", "rateLimit"},
+                                       {"PARTITION-RATE", "partitionRateLimit"}}}})},
               {.name = "delete",
                .summary = "Delete a queue with its messages, dead letters and cursors",
                .options = {kQueueArgument, kYesOption},

@@ -37,7 +37,10 @@ std::string_view placeholder_of(Type type) {
     case Type::flag:
       return "";
     case Type::integer:
+    case Type::number:
       return "N";
+    case Type::rate:
+      return "RATE";
     case Type::duration:
     case Type::seconds:
       return "DURATION";

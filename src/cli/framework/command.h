@@ -22,8 +22,10 @@ enum class Type : std::uint8_t {
   seconds,   // a duration or a plain number; read in seconds
   time,      // see parse_time(); read as RFC 3339 with Invocation::text()
   json,
-  file,  // text that shells complete as a path
-  list,  // text that may be repeated
+  number,  // may be negative or a fraction
+  rate,    // see machine::kRateLimitSyntax; read as the JSON of the API
+  file,    // text that shells complete as a path
+  list,    // text that may be repeated
 };
 
 struct Option {

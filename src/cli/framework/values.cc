@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "json/reader.h"
+#include "machine/model/queue_options.h"
 
 namespace queen::cli {
 namespace {
@@ -96,6 +97,14 @@ Result<std::string> normalize(Type type, const std::string& text, std::int64_t n
     case Type::json:
       if (is_utf8(text) && is_json(text)) return text;
       return not_a(text, R"(JSON; a string needs its own quotes, as in '"text"')");
+    case Type::number:
+      if (is_json(text) && to_number<double>(text)) return text;
+      return not_a(text, "a number");
+    case Type::rate:
+      if (const auto rate = machine::parse_rate_limit(text))
+        return fmt::format(R"({{"messages":{},"seconds":{},"burst":{}}})", rate->messages,
+                           rate->period_ms / 1000.0, rate->burst);
+      return not_a(text, machine::kRateLimitSyntax);
     case Type::text:
     case Type::file:
     case Type::list:

@@ -5,7 +5,9 @@
 
 #include "base/strings.h"
 #include "base/text.h"
+#include "broker/query/state/topic_reads.h"
 #include "kafka/groups/coordinator.h"
+#include "machine/model/queue_options.h"
 
 namespace queen::kafka {
 namespace {
@@ -71,7 +73,6 @@ GroupConfigEntry read_group_config(const Call& call, std::string_view group, con
 }
 
 Reply<machine::KvCommand> group_config_writes(std::string_view group, const GroupConfigChange& change) {
-  if (const auto valid = check_group_id(group); !valid) return valid.error();
   for (const auto& [name, value] : change.values) {
     const auto config = std::ranges::find(kGroupConfigs, name, &GroupConfig::name);
     if (config == kGroupConfigs.end())
@@ -96,6 +97,43 @@ Reply<machine::KvCommand> group_config_writes(std::string_view group, const Grou
   return out;
 }
 
+// A limit belongs to a group and a topic, so its config is named like that of the topic, followed by a dot
+// and the topic's name. Moves these configs out of `change`.
+Reply<std::map<std::string, machine::ConfigureCommand>> take_group_limits(const Call& call,
+                                                                          const std::string& group,
+                                                                          GroupConfigChange& change) {
+  constexpr std::size_t kTopicsMax = 100;
+  std::map<std::string, machine::ConfigureCommand> commands;  // by topic
+  for (const machine::QueueOption& option : machine::kGroupOptions) {
+    const std::string prefix = fmt::format("{}.", option.topic_config);
+    for (auto at = change.values.lower_bound(prefix);
+         at != change.values.end() && at->first.starts_with(prefix); at = change.values.erase(at)) {
+      const std::string name = at->first.substr(prefix.size());
+      const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+      if ((!topic || topic->is_internal()) && !at->second) continue;
+      if (!topic || topic->is_internal())
+        return Failure{Code::invalid_config,
+                       fmt::format("{:.300} must end with the name of a topic", at->first)};
+      if (const auto old = call.state().require_data_version(option.topic_config, option.data_version))
+        return Failure{Code::invalid_config, old->error};
+      if (at->second) {
+        auto parsed = machine::parse_topic_config(
+            call.state().rows().read(), *machine::find_topic_config_rule(option.topic_config), *at->second);
+        if (!parsed) return Failure{Code::invalid_config, std::move(parsed).error()};
+        at->second = std::move(*parsed);
+      }
+      machine::ConfigureCommand& command = commands[name];
+      command.queue = name;
+      command.group = group;
+      command.add(option, at->second);
+      if (commands.size() > kTopicsMax)
+        return Failure{Code::invalid_config,
+                       fmt::format("the request has limits for more than {} topics; split it", kTopicsMax)};
+    }
+  }
+  return commands;
+}
+
 }  // namespace
 
 std::int32_t group_config_number(const Call& call, std::string_view group, const GroupConfig& config) {
@@ -118,14 +156,33 @@ std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::strin
   std::vector<GroupConfigEntry> out;
   out.reserve(std::size(kGroupConfigs));
   for (const GroupConfig& config : kGroupConfigs) out.push_back(read_group_config(call, group, config));
+  for (const auto& limits : broker::TopicReads(call.state(), call.tenant).group_limits(group)) {
+    store::QueueRow row;
+    machine::each_group_option(limits.second, row, [&](const auto& option, const auto& own, auto& value) {
+      if (!own) return;
+      value = *own;
+      out.push_back({fmt::format("{}.{}", option.topic_config, limits.first), option.text_in(row), false});
+    });
+  }
+  std::ranges::sort(out, {}, &GroupConfigEntry::name);
   return out;
 }
 
 Task<Reply<void>> alter_group_config(Call& call, std::string group, GroupConfigChange change) {
+  if (const auto valid = check_group_id(group); !valid) co_return valid;
+  const auto limits = take_group_limits(call, group, change);
+  if (!limits) co_return limits.error();
   auto writes = group_config_writes(group, change);
   if (!writes) co_return writes.error();
-  if (change.validate_only || writes->ops.empty()) co_return {};
+  if (change.validate_only || (writes->ops.empty() && limits->empty())) co_return {};
   if (const auto allowed = call.check_policy({.needs_storage = writes->grows()}); !allowed) co_return allowed;
+  for (const auto& one : *limits) {
+    const auto set = co_await call.submit(call.command(one.second));
+    if (!set && set.error().code == ErrorCode::conflict)
+      co_return Failure{Code::invalid_config, set.error().error};
+    if (!set) co_return call.failure(set.error());
+  }
+  if (writes->ops.empty()) co_return {};
   const auto written = co_await call.submit(*std::move(writes));
   if (!written) co_return written.error();
   co_return {};

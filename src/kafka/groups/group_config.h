@@ -35,7 +35,7 @@ std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::strin
 
 struct GroupConfigChange {
   std::map<std::string, std::optional<std::string>> values{};  // nullopt restores the default
-  bool replace = false;                                        // so does leaving a config out
+  bool replace = false;  // so does leaving out a config other than a limit
   bool validate_only = false;
 };
 // On success the change is durable. The group need not exist. Errors: invalid_group_id, invalid_config, and

@@ -6,6 +6,7 @@
 
 #include "kafka/groups/group_config.h"
 #include "kafka/topics/topics.h"
+#include "machine/model/queue_options.h"
 
 namespace queen::kafka {
 namespace {
@@ -44,7 +45,7 @@ Reply<std::vector<ConfigEntry>> configs_of(const Call& call, std::int8_t type, c
     return Failure{Code::invalid_request, "only topics, groups and brokers have configs"};
   const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
   if (!topic) return Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
-  return describe_topic_configs(*topic);
+  return describe_topic_configs(call, *topic);
 }
 
 Task<Reply<DescribeConfigsResponse>> describe_configs(Call& call, const DescribeConfigsRequest& request) {
@@ -166,10 +167,13 @@ Task<Reply<typename Request::Response>> alter_configs(Call& call, const Request&
 
 }  // namespace
 
-std::vector<ConfigEntry> describe_topic_configs(const broker::Topic& topic) {
+std::vector<ConfigEntry> describe_topic_configs(const Call& call, const broker::Topic& topic) {
+  const auto queue = call.state().queue_options(call.tenant, topic.name);
   std::vector<ConfigEntry> entries;
   for (const machine::TopicConfigRule& rule : machine::topic_config_rules()) {
-    const auto value = machine::topic_config_value(topic, rule.name);
+    auto value = machine::topic_config_value(topic, rule.name);
+    if (rule.option != nullptr && queue && rule.option->text_in(*queue) != rule.default_value)
+      value = rule.option->text_in(*queue);
     entries.push_back({std::string(rule.name), value.value_or(std::string(rule.default_value)), false,
                        value ? kFromTopic : kFromDefault});
     entries.back().config_type = static_cast<std::int8_t>(rule.type);

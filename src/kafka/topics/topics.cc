@@ -82,7 +82,7 @@ void describe_created(const Call& call, const TopicCommand& command,
   result.topic_id = topic.id;
   result.num_partitions = command.partitions.value();
   result.replication_factor = replication_factor(call);
-  auto configs = describe_topic_configs(topic);
+  auto configs = describe_topic_configs(call, topic);
   result.configs.emplace().reserve(call.memory, configs.size());
   for (auto& config : configs) {
     if (const auto given = command.configs.find(config.name); given != command.configs.end() && given->second)

@@ -25,7 +25,7 @@ std::int16_t replication_factor(const Call& call);
 
 // Returns all configs that a topic can have, with their values.
 std::vector<describe_configs_response::DescribeConfigsResourceResult> describe_topic_configs(
-    const broker::Topic& topic);
+    const Call& call, const broker::Topic& topic);
 
 // As in Kafka, fails all results for a resource that the request names more than once. `key_of(result)` may
 // borrow from the result.

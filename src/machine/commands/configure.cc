@@ -1,39 +1,113 @@
 #include "machine/commands/configure.h"
 
 #include <algorithm>
+#include <boost/describe/enum_from_string.hpp>
 
+#include "base/strings.h"
 #include "machine/model/queue_options.h"
 #include "machine/model/retention_policy.h"
 #include "machine/model/sink_keys.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
+namespace {
+
+// Returns the entry of `integers` that says whether the option was sent, or null.
+const std::optional<std::int64_t>* given_integer(const ConfigureCommand& configure,
+                                                 const QueueOption& option) {
+  const auto given =
+      configure.integers.find(std::string(option.name) + (option.is<store::RateLimit>() ? ".messages" : ""));
+  return given != configure.integers.end() ? &given->second : nullptr;
+}
+
+RequestError option_out_of_range(std::string_view name, std::int64_t min, std::int64_t max,
+                                 double scale = 1) {
+  return {ErrorCode::bad_request,
+          fmt::format("{} must be within {}..{}", name, static_cast<double>(min) / scale,
+                      static_cast<double>(max) / scale)};
+}
+
+std::optional<RequestError> set_rate_limit(store::RateLimit& limit, std::string_view name,
+                                           const ConfigureCommand& configure) {
+  std::optional<RequestError> error;
+  const auto part = [&](std::string_view member, std::int64_t absent, std::int64_t min, std::int64_t max,
+                        double scale = 1) {
+    const std::string path = fmt::format("{}.{}", name, member);
+    const auto given = configure.integers.find(path);
+    const std::int64_t number = given != configure.integers.end() ? given->second.value_or(absent) : absent;
+    if (!error && (number < min || number > max)) error = option_out_of_range(path, min, max, scale);
+    return static_cast<std::int32_t>(number);
+  };
+  limit = {part("messages", 0, 0, store::RateLimit::kMessagesMax)};
+  if (!limit.on()) return error;
+  limit.period_ms = part("seconds", 0, 1, store::RateLimit::kPeriodMsMax, store::QueueRow::kPermille);
+  limit.burst = part("burst", 1, 1, store::RateLimit::kBurstMax);
+  return error;
+}
+
+}  // namespace
+
+void ConfigureCommand::add(const QueueOption& option, const std::optional<std::string>& text) {
+  const std::string name(option.name);
+  if (option.is<store::OnExhausted>()) {
+    texts[name] = text;
+  } else if (!option.is<store::RateLimit>()) {
+    integers[name] = text ? to_number<std::int64_t>(*text) : std::nullopt;
+  } else if (const auto limit = parse_rate_limit(text.value_or(""))) {
+    integers.insert({{name + ".messages", limit->messages},
+                     {name + ".seconds", limit->period_ms},
+                     {name + ".burst", limit->burst}});
+  } else {
+    integers[name + ".messages"].reset();
+  }
+}
 
 std::optional<RequestError> set_options(store::QueueRow& row, const ConfigureCommand& configure) {
   const store::QueueRow defaults = store::QueueRow::configure_defaults();
   for (const QueueOption& option : kQueueOptions) {
-    const auto set = [&]<class Value>(Value store::QueueRow::* member) {
-      if constexpr (std::is_integral_v<Value>) {
-        const auto given = configure.integers.find(std::string(option.name));
-        if (given == configure.integers.end()) return true;
-        const std::int64_t number = given->second.value_or(defaults.*member);
+    const auto* integer = given_integer(configure, option);
+    const auto text = configure.texts.find(std::string(option.name));
+    const auto set = [&]<class Value>(Value store::QueueRow::* member) -> std::optional<RequestError> {
+      if constexpr (std::is_same_v<Value, store::RateLimit>) {
+        if (integer != nullptr) return set_rate_limit(row.*member, option.name, configure);
+      } else if constexpr (std::is_integral_v<Value>) {
+        if (integer == nullptr) return std::nullopt;
+        const std::int64_t number = integer->value_or(defaults.*member);
+        if (!option.clamps && (number < option.min || number > option.max))
+          return option_out_of_range(
+              option.name, option.min, option.max,
+              option.unit == QueueOption::Unit::thousandths ? store::QueueRow::kPermille : 1);
         row.*member = static_cast<Value>(std::clamp(number, option.min, option.max));
-        return option.clamps || (number >= option.min && number <= option.max);
-      } else {
-        const auto given = configure.texts.find(std::string(option.name));
-        if (given != configure.texts.end())
-          row.*member = given->second ? Value(*given->second) : defaults.*member;
-        return true;
+        if (option.inactive != nullptr) row.*option.inactive = 0;
+      } else if (text != configure.texts.end()) {
+        if (!text->second)
+          row.*member = defaults.*member;
+        else if constexpr (!std::is_enum_v<Value>)
+          row.*member = *text->second;
+        else if (!boost::describe::enum_from_string(text->second->c_str(), row.*member))
+          return RequestError{ErrorCode::bad_request,
+                              fmt::format("{} cannot be '{:.100}'", option.name, *text->second)};
       }
+      return std::nullopt;
     };
-    if (std::visit(set, option.member)) continue;
-    const std::int64_t scale = option.unit == QueueOption::Unit::thousandths ? store::QueueRow::kPermille : 1;
-    return RequestError{ErrorCode::bad_request, fmt::format("{} must be within {}..{}", option.name,
-                                                            option.min / scale, option.max / scale)};
+    if (auto error = std::visit(set, option.member)) return error;
   }
   if (is_sink_hold_name(row.retention_sink_hold)) return std::nullopt;
   return RequestError{ErrorCode::bad_request,
                       "retentionSinkHold must be at most 64 characters of A-Z a-z 0-9 . _ -"};
+}
+
+std::optional<RequestError> check_options(const store::View& view, const ConfigureCommand& configure) {
+  const store::QueueRow defaults;
+  store::QueueRow asked;
+  if (auto error = set_options(asked, configure)) return error;
+  if (!configure.group.empty())
+    return detail::require_data_version(view, "the limits of a group", kPacedDeliveryVersion);
+  for (const QueueOption& option : kQueueOptions)
+    if (option.data_version > kDataVersionMin && option.inactive == nullptr &&
+        option.text_in(asked) != option.text_in(defaults))
+      if (auto error = detail::require_data_version(view, option.name, option.data_version)) return error;
+  return std::nullopt;
 }
 
 namespace detail {
@@ -50,22 +124,62 @@ std::string_view conflict_of(const store::QueueRow& row) {
   return {};
 }
 
+// The command has passed check_options().
+RequestResult<ConfigureOutcome> configure_group(Cycle& cycle, const Command& command,
+                                                const ConfigureCommand& configure) {
+  using store::GroupLimits;
+  const store::QueueRow* old = queue_row(cycle.view, command.tenant, configure.queue);
+  if (old == nullptr)
+    return RequestError{ErrorCode::not_found, fmt::format("queue {} does not exist", configure.queue)};
+  const GroupLimits inherited{configure.group}, *before = old->own_limits_of(configure.group);
+  GroupLimits own = before != nullptr && !configure.replace ? *before : inherited;
+  store::QueueRow asked, row = *old;
+  if (auto error = set_options(asked, configure)) return *std::move(error);
+  each_group_option(own, asked, [&](const QueueOption& option, auto& limit, const auto& value) {
+    if (const auto* given = given_integer(configure, option))
+      limit = given->has_value() ? std::optional(value) : std::nullopt;
+  });
+  auto& all = row.group_limits;
+  auto at = std::ranges::lower_bound(all, own.group, {}, &GroupLimits::group);
+  if (before != nullptr) at = all.erase(at);
+  if (own != inherited) all.insert(at, own);
+  if (all.size() > GroupLimits::kGroupsMax)
+    return RequestError{
+        ErrorCode::conflict,
+        fmt::format("at most {} groups of a queue can have limits of their own; let one inherit the queue's",
+                    GroupLimits::kGroupsMax)};
+  if (const store::Group* group = store::group_of(cycle.view, command.tenant, configure.queue, own.group);
+      before == nullptr && own != inherited && group != nullptr && group->commits_offsets())
+    return RequestError{
+        ErrorCode::conflict,
+        fmt::format("{} is a Kafka consumer group, which reads by offset; limits need a share group or pops",
+                    own.group)};
+  if (*old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});
+  return ConfigureOutcome{std::move(row)};
+}
+
 }  // namespace
 
 RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
                                      const ConfigureCommand& configure) {
+  if (auto error = check_options(cycle.view, configure)) return *std::move(error);
+  if (!configure.group.empty()) return configure_group(cycle, command, configure);
   const auto* old = queue_row(cycle.view, command.tenant, configure.queue);
   store::QueueRow row = old && !configure.replace ? *old : store::QueueRow::configure_defaults();
   row.uuid = old ? old->uuid : configure.queue_uuid;
   row.created_at = old ? old->created_at : cycle.now;
   if (old) row.pauses = old->pauses;
+  if (old) row.group_limits = old->group_limits;
   if (auto error = set_options(row, configure)) return *std::move(error);
-  for (const QueueOption& option : kQueueOptions)
-    if (const auto given = configure.integers.find(std::string(option.name));
-        option.data_version > kDataVersionMin && given != configure.integers.end() &&
-        given->second.value_or(0) != 0)
-      if (auto error = require_data_version(cycle.view, option.name, option.data_version))
-        return *std::move(error);
+  for (const QueueOption& option : kQueueOptions) {
+    const auto deactivate = [&]<class Value>([[maybe_unused]] Value store::QueueRow::* member) {
+      if constexpr (std::is_integral_v<Value>)
+        if (row.*member != Value{})
+          row.*option.inactive = static_cast<std::int32_t>(std::exchange(row.*member, Value{}));
+    };
+    if (option.inactive != nullptr && data_version(cycle.view) < option.data_version)
+      std::visit(deactivate, option.member);
+  }
   if (const std::string_view conflict = conflict_of(row); !conflict.empty())
     return RequestError{ErrorCode::bad_request, std::string(conflict)};
   if (old && row.read_beyond_retention && !old->read_beyond_retention) {

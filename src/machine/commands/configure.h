@@ -2,25 +2,37 @@
 #pragma once
 
 #include "machine/commands/command.h"
+#include "store/view.h"
 
 namespace queen::machine {
+
+struct QueueOption;
 
 // Creates or updates a queue. The maps hold only the options sent; nullopt restores an option's default.
 struct ConfigureCommand {
   static constexpr std::size_t kCommandId = 4;
   using Outcome = struct ConfigureOutcome;
+  static constexpr std::size_t kOriginalFields = 5;
   std::string queue;
   bool replace = false;
-  std::map<std::string, std::optional<std::int64_t>>
-      integers;  // by API name, e.g. "leaseTime"; booleans are 0 or 1, and fractions are in thousandths
-  std::map<std::string, std::optional<std::string>> texts;  // "namespace", "task", "retentionSinkHold"
+  // By API name, e.g. "leaseTime". Booleans are 0 or 1, and fractions are in thousandths. A rate limit has
+  // up to three entries, such as "rateLimit.messages", "rateLimit.seconds" (a fraction) and
+  // "rateLimit.burst".
+  std::map<std::string, std::optional<std::int64_t>> integers;
+  std::map<std::string, std::optional<std::string>> texts;  // also the names of enumerators
   Uuid queue_uuid;                                          // used if the queue is created
+  // If it is not empty, the command changes the kGroupOptions of this group, whose default is to inherit.
+  // Needs kPacedDeliveryVersion. Codes: not_found (the queue), conflict (a Kafka consumer group, or too many
+  // groups).
+  std::string group = {};
 
+  // Adds an option from a value that parse_topic_config() has returned.
+  void add(const QueueOption& option, const std::optional<std::string>& text);
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes; }
   bool grows() const { return false; }
 };
-BOOST_DESCRIBE_STRUCT(ConfigureCommand, (), (queue, replace, integers, texts, queue_uuid))
+BOOST_DESCRIBE_STRUCT(ConfigureCommand, (), (queue, replace, integers, texts, queue_uuid, group))
 
 struct ConfigureOutcome {
   static constexpr std::size_t kOutcomeId = 4;
@@ -31,6 +43,9 @@ BOOST_DESCRIBE_STRUCT(ConfigureOutcome, (), (row))
 // Sets the options of the command that kQueueOptions has, and ignores others. Errors: bad_request, for a
 // value that the option cannot have; `row` may then be partly changed. It does not check combinations.
 std::optional<RequestError> set_options(store::QueueRow& row, const ConfigureCommand& configure);
+// Errors: those of set_options(), and of require_data_version(), which says why the receiving node must call
+// this as well.
+std::optional<RequestError> check_options(const store::View& view, const ConfigureCommand& configure);
 
 using ConfigureFamily = Family<ConfigureCommand>;
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/strings.h"
+#include "machine/commands/configure.h"
 #include "machine/model/retention_policy.h"
 #include "machine/plan/partition_start.h"
 #include "machine/plan/producers.h"
@@ -29,8 +30,10 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   return {};
 }
 
+// Collects the queue options in `options`. A replacement keeps those that it does not name, because a tool
+// that knows only Kafka's configs would otherwise lift the limits that were set over HTTP.
 KafkaOutcome set_configs(const Cycle& cycle, const std::string& tenant, Topic& topic,
-                         const TopicCommand& body) {
+                         ConfigureCommand& options, const TopicCommand& body) {
   // The queue's retention may have been set over HTTP.
   auto changes = body.configs;
   if (body.mode == TopicCommand::Mode::replace)
@@ -46,6 +49,10 @@ KafkaOutcome set_configs(const Cycle& cycle, const std::string& tenant, Topic& t
       auto parsed = parse_topic_config(cycle.view, *rule, *value);
       if (!parsed) return {KafkaCode::invalid_config, std::move(parsed).error()};
       value = std::move(*parsed);
+    }
+    if (rule->option != nullptr) {
+      options.add(*rule->option, value);
+      continue;
     }
     if (name == kPartitioningConfig) {
       if (topic.declared && topic.keyed != (value == "key"))
@@ -99,7 +106,8 @@ KafkaOutcome check_can_compact(const Cycle& cycle, const Command& command, const
   return {};
 }
 
-void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
+void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic,
+                    const ConfigureCommand& options) {
   const store::QueueRow* old = queue_row(cycle.view, command.tenant, topic.name);
   store::QueueRow row = old != nullptr ? *old : implicit_queue(topic.name, topic.id, cycle.now);
   if (topic.retention_seconds > 0 && !row.retention_enabled) {
@@ -108,6 +116,7 @@ void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic) {
   }
   if (row.retention_enabled) row.retention_seconds = topic.retention_seconds;
   row.retention_bytes = topic.retention_bytes;
+  std::ignore = set_options(row, options);  // parse_topic_config() has checked the same ranges
   if (old != nullptr) keep_history_times(row, *old, cycle.now);
   if (old == nullptr || *old != row) cycle.emit(QueueUpsert{command.tenant, topic.name, std::move(row)});
 }
@@ -139,13 +148,14 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const TopicCommand& body
   const std::optional<Topic> adopted = creates ? topic : std::nullopt;
   if (!topic) topic = Topic{{}, body.topic, derived_uuid(command.request_id, "topic", 0)};
   if (KafkaOutcome set = set_partitions(cycle, command.tenant, *topic, body); !set.ok()) return set;
-  if (KafkaOutcome set = set_configs(cycle, command.tenant, *topic, body); !set.ok()) return set;
+  ConfigureCommand options;
+  if (KafkaOutcome set = set_configs(cycle, command.tenant, *topic, options, body); !set.ok()) return set;
   if (body.configs.contains(std::string(kCleanupConfig)))
     if (KafkaOutcome can = check_can_compact(cycle, command, *topic); !can.ok()) return can;
   if (adopted)
     if (KafkaOutcome keeps = check_keeps_messages(*topic, *adopted); !keeps.ok()) return keeps;
   if (body.validate_only) return {};
-  write_queue_of(cycle, command, *topic);
+  write_queue_of(cycle, command, *topic, options);
   declare_topic(cycle, command, *topic);
   return {};
 }

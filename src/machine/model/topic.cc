@@ -8,6 +8,7 @@
 
 #include "base/strings.h"
 #include "machine/model/data_version.h"
+#include "machine/model/queue_options.h"
 #include "machine/model/row_lookup.h"
 
 namespace queen::machine {
@@ -36,7 +37,7 @@ constexpr TopicConfigRule since(std::uint32_t data_version, TopicConfigRule rule
 }
 
 // Release 0.1 keeps stored configs that it does not know, and ignores them.
-constexpr auto kTopicConfigRules = [] {
+constexpr auto kStoredConfigRules = [] {
   using enum ConfigType;
   return std::to_array<TopicConfigRule>({
       one_of(kCleanupConfig, list, "delete", "delete|compact|compact,delete|delete,compact"),
@@ -80,7 +81,15 @@ constexpr auto kTopicConfigRules = [] {
       only_default("unclean.leader.election.enable", boolean, "false"),
   });
 }();
-static_assert(std::ranges::is_sorted(kTopicConfigRules, {}, &TopicConfigRule::name));
+
+constexpr TopicConfigRule rule_of_option(const QueueOption& option) {
+  TopicConfigRule rule{option.topic_config, ConfigType::int32, "0", option.min, option.max};
+  if (option.is<store::RateLimit>()) rule.type = ConfigType::string;
+  if (option.is<store::OnExhausted>())
+    rule = one_of(rule.name, ConfigType::string, "advance", "advance|hold");
+  rule.option = &option;
+  return since(option.data_version, rule);
+}
 
 std::vector<std::string> trimmed_items(std::string_view text, char separator) {
   std::vector<std::string> items;
@@ -96,6 +105,8 @@ std::optional<std::string> values_instead_of(const TopicConfigRule& rule, std::s
     if (std::ranges::find(choices, value) != choices.end()) return std::nullopt;
     return fmt::format("{}", fmt::join(choices, " or "));
   }
+  if (rule.option != nullptr && rule.option->is<store::RateLimit>())
+    return parse_rate_limit(value) ? std::nullopt : std::optional<std::string>(kRateLimitSyntax);
   if (rule.type == ConfigType::list) {
     const auto is_replica = [](std::string_view item) {
       const auto ids = trimmed_items(item, ':');
@@ -202,20 +213,28 @@ bool is_numbered_partition(const store::View& view, const store::Queue& queue, P
 }
 
 std::span<const TopicConfigRule> topic_config_rules() {
-  return kTopicConfigRules;
+  static const std::vector<TopicConfigRule> rules = [] {
+    std::vector all(kStoredConfigRules.begin(), kStoredConfigRules.end());
+    for (const QueueOption& option : kQueueOptions)
+      if (!option.topic_config.empty()) all.push_back(rule_of_option(option));
+    std::ranges::sort(all, {}, &TopicConfigRule::name);
+    return all;
+  }();
+  return rules;
 }
 
 const TopicConfigRule* find_topic_config_rule(std::string_view name) {
-  const auto rule = std::ranges::find(kTopicConfigRules, name, &TopicConfigRule::name);
-  return rule != kTopicConfigRules.end() ? &*rule : nullptr;
+  const auto rules = topic_config_rules();
+  const auto rule = std::ranges::find(rules, name, &TopicConfigRule::name);
+  return rule != rules.end() ? &*rule : nullptr;
 }
 
 tl::expected<std::string, std::string> parse_topic_config(const store::View& view,
                                                           const TopicConfigRule& rule,
                                                           std::string_view value) {
   const auto use = [&](std::string_view remedy) {
-    return tl::unexpected(fmt::format("the topic config {} cannot be '{}'; use {}", rule.name,
-                                      truncate_utf8(value, 100), remedy));
+    return tl::unexpected(
+        fmt::format("the config {} cannot be '{}'; use {}", rule.name, truncate_utf8(value, 100), remedy));
   };
   if (value.size() > kConfigValueBytesMax) return use(fmt::format("at most {} bytes", kConfigValueBytesMax));
   std::string stored = fmt::format("{}", fmt::join(trimmed_items(value, ','), ","));

@@ -62,6 +62,8 @@ bool is_numbered_partition(const store::View& view, const store::Queue& queue, P
 // Kafka's types of configs, with the numbers of DescribeConfigs.
 enum class ConfigType : std::int8_t { boolean = 1, string = 2, int32 = 3, int64 = 5, real = 6, list = 7 };
 
+struct QueueOption;
+
 struct TopicConfigRule {
   std::string_view name;
   ConfigType type;
@@ -71,8 +73,9 @@ struct TopicConfigRule {
   // Any value but the default waits for this data version, because older nodes would ignore it.
   std::uint32_t data_version = 0;
   bool has_effect = true;  // otherwise it tunes a part of Kafka's storage that Queen lacks, and is only kept
+  const QueueOption* option = nullptr;  // if set, the value is that queue option, and not in the topic's row
 };
-// Every topic config of Kafka 4.4, and `queen.partitioning`. Sorted by name.
+// Every topic config of Kafka 4.4, `queen.partitioning`, and those of kQueueOptions. Sorted by name.
 std::span<const TopicConfigRule> topic_config_rules();
 // Returns null if there is no such config.
 const TopicConfigRule* find_topic_config_rule(std::string_view name);

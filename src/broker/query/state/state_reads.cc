@@ -11,6 +11,13 @@ std::optional<RequestError> StateReads::require_data_version(std::string_view fe
   return machine::detail::require_data_version(store_.read(), feature, needed);
 }
 
+std::optional<store::QueueRow> StateReads::queue_options(std::string_view tenant,
+                                                         std::string_view queue) const {
+  const auto view = store_.read();
+  const store::QueueRow* row = machine::detail::queue_row(view, tenant, queue);
+  return row != nullptr ? std::optional(*row) : std::nullopt;
+}
+
 std::optional<std::vector<StateReads::Pause>> StateReads::pauses(std::string_view tenant,
                                                                  std::string_view queue) const {
   const auto view = store_.read();

@@ -36,6 +36,7 @@ class StateReads {
   std::optional<RequestError> require_data_version(std::string_view feature, std::uint32_t needed) const;
   // See QueueNames::find().
   std::string queue_name(std::string_view tenant, const Uuid& id) const;
+  std::optional<store::QueueRow> queue_options(std::string_view tenant, std::string_view queue) const;
   // Returns true if the queue exists and has encryption enabled.
   bool encrypts(std::string_view tenant, std::string_view queue) const;
   std::optional<Bytes> flag(std::string_view name) const;

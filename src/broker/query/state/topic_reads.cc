@@ -1,6 +1,7 @@
 #include "broker/query/state/topic_reads.h"
 
 #include "broker/query/store_scan.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 namespace {
@@ -31,6 +32,17 @@ std::vector<Topic> TopicReads::all() const {
     if (auto topic = machine::find_topic(view, tenant_, key.queue)) topics.push_back(std::move(*topic));
   });
   return topics;
+}
+
+std::vector<std::pair<std::string, store::GroupLimits>> TopicReads::group_limits(
+    std::string_view group) const {
+  std::vector<std::pair<std::string, store::GroupLimits>> limits;
+  each_queue(state_.rows(), tenant_, [&](const store::View& view, const store::QueueKey& key) {
+    const store::QueueRow* row = machine::detail::queue_row(view, tenant_, key.queue);
+    const store::GroupLimits* own = row != nullptr ? row->own_limits_of(group) : nullptr;
+    if (own != nullptr && machine::is_topic_name(key.queue)) limits.emplace_back(key.queue, *own);
+  });
+  return limits;
 }
 
 std::set<std::pair<std::string, std::int32_t>> TopicReads::pending_offsets(std::string_view group) const {

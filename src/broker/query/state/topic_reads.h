@@ -20,6 +20,8 @@ class TopicReads {
   std::optional<Topic> find(const Uuid& id) const;
   // Sorted by name, after the internal topic.
   std::vector<Topic> all() const;
+  // Returns the topics on which the group has limits of its own, with those. Visits every queue.
+  std::vector<std::pair<std::string, store::GroupLimits>> group_limits(std::string_view group) const;
 
   // Returns the topics and partitions for which an open transaction has an offset of the group (KIP-447).
   // Call it before reading the committed offsets, so that a commit in between is not missed.
