@@ -87,13 +87,13 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Bounds>& a
       batch && !batch->messages.empty() && batch->messages.back().offset - from + 1 == batch->messages.size();
   if (!consecutive) {
     const auto now = bounds_of(at->pid);
-    if (now) {
-      at->first_readable = std::min(now->first_readable, at->end);
-      at->log_start = std::min(now->log_start, at->end);
-    } else {
+    if (!now) {
       at.reset();
+      return std::optional<qlog::ReadBatch>();
     }
-    if (!at || from < at->log_start) return std::optional<qlog::ReadBatch>();
+    at->first_readable = std::min(now->first_readable, at->end);
+    at->log_start = std::min(now->log_start, at->end);
+    if (from < at->log_start) return std::optional<qlog::ReadBatch>();
   }
   if (!batch) return batch.error();
   return std::optional(*std::move(batch));
