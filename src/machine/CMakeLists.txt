@@ -96,6 +96,7 @@ if(BUILD_TESTING)
     tests/kafka_groups_test.cc
     tests/kv_incr_test.cc
     tests/kv_test.cc
+    tests/pacing_test.cc
     tests/pop_test.cc
     tests/produce_test.cc
     tests/push_test.cc

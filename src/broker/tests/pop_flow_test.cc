@@ -2,7 +2,7 @@
 #include "broker/consume/pop_flow.h"
 
 #include "broker/tests/node_context_fixture.h"
-#include "store/schema/keys.h"
+#include "store/schema/tables.h"
 
 namespace queen::broker::pop_flow_test {
 namespace {
@@ -60,6 +60,29 @@ class PopFlowTest : public testing::NodeContextFixture {
     store_.put_cursor(Pid{pid}, group_, cursor);
   }
 
+  // Parks `count` pops of a group that has ten ready partitions, and has just used its one token a second.
+  void park_behind_rate_limit(int count, std::stop_token first_cancelled = {}) {
+    add_group();
+    store::Queue queue = *store_.queue(queue_);
+    queue.row->rate_limit = {1, 1000, 1};
+    store_.put_queue(queue);
+    for (std::uint64_t pid = 1; pid <= 10; ++pid) add_ready(pid, 1);
+    use_token();
+    for (int i = 0; i < count; ++i) start_long_poll(std::exchange(first_cancelled, {}));
+    respond(throttled());
+  }
+  void use_token() {
+    token_at_ = clock_.wall_us() + 1'000'000;
+    store::kGroupRates.put(store_, {name_.tenant, name_.queue, "workers"}, clock_.wall_us());
+  }
+  machine::Outcome throttled() const {
+    machine::PopOutcome outcome;
+    outcome.paced = true;
+    outcome.recheck_at = token_at_;
+    return {{}, {}, outcome};
+  }
+
+  std::int64_t token_at_ = 0;
   store::QueueId queue_;
   store::GroupId group_;
   const machine::Outcome empty_{{}, {}, machine::PopOutcome{}};
@@ -158,6 +181,43 @@ TEST_F(PopFlowTest, APopWaitsBrieflyBehindParkedOnesUnlessAPartitionIsReady) {
   add_ready(1, clock_.wall_us());
   start_long_poll();
   EXPECT_EQ(submitted_.size(), 2U);
+}
+
+TEST_F(PopFlowTest, EachTokenWakesOnePacedPopOnTime) {
+  park_behind_rate_limit(20);
+  for (int token = 0; token < 5; ++token) {
+    flow_.wake(name_);
+    flow_.wake_at(name_, clock_.wall_us() + 300'000);
+    timers().run_for(999'999);
+    EXPECT_EQ(submitted_.size(), 0U);
+    timers().run_for(100);
+    ASSERT_EQ(submitted_.size(), 1U);
+    use_token();
+    append_message();
+    claim_message();
+  }
+  timers().run_for(1);
+  EXPECT_EQ(flow_.waiting(), 15U);
+}
+
+TEST_F(PopFlowTest, APacedPopThatLosesItsTokenToAnotherNodeWaitsForTheNext) {
+  park_behind_rate_limit(3);
+  timers().run_for(1'000'100);
+  use_token();
+  flow_.wake(name_);  // as pushes do, all the time
+  respond(throttled());
+  EXPECT_EQ(submitted_.size(), 0U);
+  timers().run_for(1'000'100);
+  EXPECT_EQ(submitted_.size(), 1U);
+}
+
+TEST_F(PopFlowTest, APacedPopThatIsCancelledPassesItsTimerOn) {
+  std::stop_source client;
+  park_behind_rate_limit(3, client.get_token());
+  client.request_stop();
+  EXPECT_EQ(submitted_.size(), 0U);
+  timers().run_for(1'000'100);
+  EXPECT_EQ(submitted_.size(), 1U);
 }
 
 TEST_F(PopFlowTest, EachParkedPopEndsAtItsOwnDeadline) {

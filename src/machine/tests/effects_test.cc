@@ -117,6 +117,13 @@ TEST(EntryCodec, EncodesAddedCountsExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_15_counts.hex"));
 }
 
+TEST(EntryCodec, EncodesTheRateOfAGroupExactlyAsGolden) {
+  Entry entry;
+  entry.effects = {GroupRateSet{{"t", "q", "g"}, 7}, GroupRateSet{{"t", "q", "g"}, std::nullopt}};
+  entry.commands = {{numbered_uuid(1), 0, 2}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_15_group_rate.hex"));
+}
+
 TEST(EntryCodec, EncodesTheTimeOfASequenceExactlyAsGolden) {
   Entry entry;
   entry.effects = {

@@ -247,6 +247,14 @@ void configure(Node& node) {
                     {"completedRetentionSeconds", 5},
                     {"dedupWindowSeconds", 15}},
                    queue);
+  node.configure({{"maxConcurrency", 2},
+                  {"rateLimit.messages", 1},
+                  {"rateLimit.seconds", 1000},
+                  {"rateLimit.burst", 5},
+                  {"partitionRateLimit.messages", 1},
+                  {"partitionRateLimit.seconds", 5000},
+                  {"partitionRateLimit.burst", 3}},
+                 "r");
 }
 
 // Plans one entry and checks that the overlay and apply agree.

@@ -274,6 +274,22 @@ TEST_F(Retention, RemovesOnlyEmptyIdlePartitions) {
   EXPECT_EQ(again.items[0].offset, 0U);
 }
 
+TEST_F(Retention, APartitionIsNotRemovedUntilItsRateLimitHasItsWholeBurst) {
+  node.configure({{"partitionRateLimit.messages", 1},
+                  {"partitionRateLimit.seconds", 3'600'000},
+                  {"partitionRateLimit.burst", 3}});
+  node.consume(node.pop_command(3));
+  cleanup_us = 30 * kMinute;
+  node.now += 120 * kMinute;
+  EXPECT_EQ(run(below(4)).moved, 1U);
+  RetentionMove remove;
+  remove.pid = pid;
+  remove.remove = true;
+  EXPECT_EQ(run(remove).dropped, 1U);
+  node.now += 61 * kMinute;
+  EXPECT_EQ(run(remove).removed, 1U);
+}
+
 TEST_F(Retention, APartitionWithADeadLetterIsNotRemoved) {
   const auto out = node.pop(3);
   AckCommand ack;

@@ -108,6 +108,10 @@ class TenantPurgeTest : public ::testing::Test {
 
   void populate(const std::string& tenant) {
     const Pid pid = push(tenant, "q");
+    ConfigureCommand paced;
+    paced.queue = "q";
+    paced.integers = {{"rateLimit.messages", 10}, {"rateLimit.seconds", 1000}, {"rateLimit.burst", 10}};
+    node_.one<ConfigureOutcome>(paced, tenant);
     consume(tenant, pid);
     put(tenant, "n", "expires", 3600);
     put(tenant, kSinkNamespace, std::string(kMirrorAllPrefix) + "default", std::nullopt);

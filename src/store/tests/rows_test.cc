@@ -113,6 +113,11 @@ CursorRow sample_cursor_v6() {
   row.redrive = RedriveCursor{4, 1, 2, 7, 3};
   return row;
 }
+CursorRow sample_cursor_v7() {
+  CursorRow row = sample_cursor_v6();
+  row.rate_empty_at = 99;
+  return row;
+}
 CursorRow sample_cursor_v5() {
   CursorRow row = sample_cursor_v4();
   row.retry_at = 77;
@@ -193,6 +198,7 @@ std::vector<Kind> kinds() {
           kind("row-cursor-v4", sample_cursor_v4()),
           kind("row-cursor-v5", sample_cursor_v5()),
           kind("row-cursor-v6", sample_cursor_v6()),
+          kind("row-cursor-v7", sample_cursor_v7()),
           kind("row-append", sample_append()),
           kind("row-append-v3", AppendRow{11, 1'000, {}, 64, Bytes("0123456789abcdef\2\0\0\0", 20)}),
           kind("row-dead-letter", sample_dead_letter()),

@@ -80,6 +80,18 @@ def test_a_key_that_waits_for_its_retry_delays_no_other(queen_kafka):
         assert [settle(consumer, a0=RELEASE) for _ in range(3)] == [{"a0": 1, "b0": 1}, {"b1": 1}, {"b2": 1}]
 
 
+@pytest.mark.parametrize("limit, fetched", [({"maxConcurrency": 2}, 2), ({"rateLimit": {"messages": 1, "seconds": 3600, "burst": 2}}, 2),
+                                            ({"partitionRateLimit": {"messages": 1, "seconds": 3600}}, 3)])
+def test_a_share_fetch_keeps_to_the_limits_and_wakes_when_they_are_removed(queen_kafka, limit, fetched):
+    topic, queen = keyed_topic(queen_kafka, "a0 b0 c0 a1", **limit), queen_kafka.queen
+    with worker(queen_kafka, topic) as first, worker(queen_kafka, topic, options={"fetch.wait.max.ms": 30_000}) as second:
+        assert len(receive(first) if "maxConcurrency" in limit else settle(first)) == fetched
+        assert wait_until(lambda: list(second.poll(0.1)) or topic in queen.parked_pops(), interval=0) is True
+        assert queen.pop(topic, consumerGroup=topic) is None
+        assert queen.post("/api/v1/configure", {"queue": topic, "options": dict.fromkeys(limit)}).ok
+        assert wait_until(lambda: list(second.poll(0.1)) + (list(first.poll(0.1)) if "maxConcurrency" not in limit else []), seconds=20, interval=0)
+
+
 def test_rejected_and_exhausted_records_become_dead_letters_that_can_be_redriven(queen_kafka):
     topic, broker = keyed_topic(queen_kafka, "a0 a1 a2", retryLimit=1), queen_kafka.queen
     with worker(queen_kafka, topic) as consumer:
