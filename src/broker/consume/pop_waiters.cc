@@ -43,6 +43,14 @@ Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::in
     const bool follows = pop.paced && pop.in_line && *tickets.begin() != pop.ticket;
     pop.parked_until = follows ? pop.stop_claiming_at : std::min(pop.stop_claiming_at, recheck_mono_us);
     timeouts_.emplace(pop.parked_until, pop.ticket);
+    // The next one may have set a timer while this one was claiming.
+    PopCall* next = pop.paced && pop.in_line && !follows && tickets.size() > 1
+                        ? parked_.at(*std::next(tickets.begin()))
+                        : nullptr;
+    if (next != nullptr && next->paced) {
+      timeouts_.erase({std::exchange(next->parked_until, next->stop_claiming_at), next->ticket});
+      timeouts_.emplace(next->parked_until, next->ticket);
+    }
     set_timer();
   });
 }
