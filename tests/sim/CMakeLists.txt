@@ -35,6 +35,7 @@ add_library(sim_mixed OBJECT
   mixed/actors.cc
   mixed/auditor.cc
   mixed/compaction.cc
+  mixed/limits.cc
   mixed/model.cc
   mixed/plan.cc
   mixed/state.cc

@@ -18,6 +18,7 @@ using Ids = std::vector<std::string>;
 using RecordKind = MixedModel::Record::Kind;
 using Request = MixedModel::Request;
 
+constexpr const char* kMixedNamespace = "shop";  // of all queues, if the plan has limits
 constexpr std::int64_t kActorTimeoutUs = kSecondUs, kActorPollUs = 100 * kMsUs;
 
 // Submits a command that can do what `request` says.
@@ -72,6 +73,7 @@ Task<void> push(Turn turn) {
   machine::PushCommand body;
   body.batches.push_back(batch_of(turn.client, turn.where, ids, cipher_for(turn)));
   const auto result = co_await submit<machine::PushOutcome>(turn.client, std::move(body), kActorTimeoutUs);
+  if (result && result->code == ErrorCode::queue_full) turn.count(MixedEvent::push_refused);
   if (result) record_push(turn, ids, result->ok() ? &result->outcome : nullptr);
 }
 
@@ -151,14 +153,29 @@ Task<store::Producer> init_producer(Turn turn, std::optional<std::string> transa
   co_return store::Producer{response.producer_id, response.producer_epoch};
 }
 
-Task<void> produce(Turn turn, std::int64_t count) {
+// Repeats the request as clients do, but gives up if the queue may be full, because no other script need
+// consume. The records may then have been stored or not.
+Task<std::optional<kafka::ProduceResponse>> send_records(Turn turn, Bytes frame) {
   KafkaClient connection(turn.stage.harness, turn.client);
+  const KafkaPort::Frames frames{frame};
+  for (int attempt = 0;; ++attempt) {
+    auto responses = co_await connection.send<kafka::ProduceRequest>(frames, attempt);
+    if (responses.empty()) continue;
+    const kafka::Code code = code_of(responses[0]);
+    if (!clients_retry(code)) co_return std::move(responses[0]);
+    if (attempt >= 8 && code == kafka::Code::not_enough_replicas && turn.queue().max_size > 0) break;
+  }
+  turn.count(MixedEvent::produce_refused);
+  co_return std::nullopt;
+}
+
+Task<void> produce(Turn turn, std::int64_t count) {
   const store::Producer producer = co_await init_producer(turn, std::nullopt);
   const Ids ids = new_records(turn, RecordKind::message, count);
   const Bytes request = produce_frame(turn, ids, producer, std::nullopt);
-  const auto response = co_await connection.ask_with<kafka::ProduceRequest>(request);
-  if (!kafka_succeeded(turn, code_of(response))) co_return;
-  std::int64_t offset = response.responses[0].partition_responses[0].base_offset;
+  const auto response = co_await send_records(turn, request);
+  if (!response || !kafka_succeeded(turn, code_of(*response))) co_return;
+  std::int64_t offset = response->responses[0].partition_responses[0].base_offset;
   for (const std::string& id : ids)
     turn.model().stored(id, offset >= 0 ? std::optional(offset++) : std::nullopt);
 }
@@ -195,8 +212,12 @@ Task<void> kafka_transaction(Turn step) {
   if (!kafka_succeeded(turn, code_of(added), kTimedOut)) co_return;
   const Ids ids = new_records(turn, RecordKind::staged, turn.rng().between(1, 3));
   const Bytes records = produce_frame(turn, ids, producer, name);
-  const auto staged = co_await connection.ask_with<kafka::ProduceRequest>(records);
-  if (!kafka_succeeded(turn, code_of(staged), kTimedOut)) co_return;
+  const auto staged = co_await send_records(turn, records);
+  if (!staged) {
+    turn.stage.tasks.start(end_kafka_transaction(turn, {name, producer.id, producer.epoch, false}, ids));
+    co_return;
+  }
+  if (!kafka_succeeded(turn, code_of(*staged), kTimedOut)) co_return;
   for (const std::string& id : ids) turn.model().accepted(id);
   if (!turn.keyed() && turn.rng().chance(50)) {
     const std::int64_t offset = turn.rng().between(0, turn.partition().end);
@@ -369,7 +390,8 @@ machine::AckCommand ack_for(const Turn& turn, const broker::PopPart& part, Uuid 
     item.dlq_id = turn.client.uuid();
     if (ack.items.size() <= completed) continue;
     item.status = status;
-    item.error = fmt::format("cannot handle {:.40}", MessageContent::of(message.payload).value);
+    item.error = fmt::format("{} {:.40}", status == AckStatus::dlq ? "rejected" : "cannot handle",
+                             MessageContent::of(message.payload).value);
   }
   return ack;
 }
@@ -396,18 +418,22 @@ Task<void> react(Turn turn, const broker::PopPart& part, Uuid lease, Reaction re
 }
 
 // Returns the error of the pop.
-Task<std::optional<RequestError>> pop_and_react(Turn turn, machine::PopCommand pop, Reaction reaction) {
+Task<std::optional<RequestError>> pop_and_react(Turn turn, machine::PopCommand pop, Reaction reaction,
+                                                bool wait = false) {
   pop.lease_seconds = 1;
   const std::int64_t began_us = turn.now_us();
-  const auto reply = co_await untracked_pop(turn.client, pop, false);
+  const auto reply = co_await untracked_pop(turn.client, pop, wait);
   if (!reply) co_return std::nullopt;
   if (!reply->value) {
     const RequestError& error = reply->value.error();
     turn.client.trace().note("client", "the pop of {} failed: {}", turn.group, error.error);
-    if (error.code == ErrorCode::lake_range_lost) turn.model().reported_lost(turn.where.queue, error.error);
+    if (error.code == ErrorCode::lake_range_lost && !pop.labels)
+      turn.model().reported_lost(turn.where.queue, error.error);
     co_return error;
   }
+  if (wait && !reply->value->parts.empty()) turn.count(MixedEvent::waited_for_limit);
   for (const broker::PopPart& part : reply->value->parts) {
+    if (pop.labels) turn.where.queue = part.claim.queue.str();
     turn.where.partition = part.claim.partition.str();
     turn.client.trace().note("client", "{} received {} messages of {} from offset {}", turn.group,
                              part.messages.size(), turn.where.partition, part.claim.first);
@@ -491,13 +517,20 @@ Task<void> seek(Turn turn) {
 Task<void> unblock(Turn turn) {
   using Action = machine::UnblockCommand::Action;
   const Debt debt = turn.partition().debt_of(turn.group);
-  const std::int64_t head = debt.redriven.empty() ? turn.model().next_readable(turn.where, debt.committed + 1)
-                                                  : *debt.redriven.begin();
+  const std::int64_t head =
+      debt.held.value_or(debt.redriven.empty() ? turn.model().next_readable(turn.where, debt.committed + 1)
+                                               : *debt.redriven.begin());
   machine::UnblockCommand body{turn.where.queue, turn.where.partition, turn.group};
   body.action = turn.rng().pick({Action::skip, Action::dead_letter, Action::dead_letter});
   body.offset = head;
-  const Request request{Request::Kind::settle, turn.where, turn.group, head,
+  const Request request{Request::Kind::unblock, turn.where, turn.group, head,
                         body.action == Action::skip ? head : -1};
+  co_await order(turn, request, std::move(body));
+}
+
+Task<void> release(Turn turn) {
+  machine::UnblockCommand body{turn.where.queue, turn.where.partition, turn.group};
+  const Request request{Request::Kind::unblock, turn.where, turn.group, -1, -1};
   co_await order(turn, request, std::move(body));
 }
 
@@ -682,6 +715,129 @@ Task<void> back_up(Turn turn) {
   if (turn.rng().chance(70)) co_await await_state(turn, std::move(done));
 }
 
+// Limits
+
+using Numbers = decltype(machine::ConfigureCommand::integers);
+
+Task<void> change_options(Turn turn, machine::ConfigureCommand body) {
+  body.queue = turn.where.queue;
+  for (const auto& [name, value] : body.integers)
+    turn.client.trace().note("client", "sets {} of {} {} to {}", name, body.queue, body.group,
+                             value.value_or(-1));
+  const auto result = co_await submit<machine::ConfigureOutcome>(turn.client, body, kActorTimeoutUs);
+  if (result && result->code == ErrorCode::bad_request)
+    turn.client.trace().violate("queues can be configured", "{}", body.queue);
+}
+
+Task<void> change_numbers(Turn turn, Numbers numbers) {
+  machine::ConfigureCommand body;
+  body.integers = std::move(numbers);
+  return change_options(turn, std::move(body));
+}
+
+void add_rate(Numbers& numbers, const std::string& option, const store::RateLimit& limit) {
+  numbers[option + ".messages"] = limit.messages;
+  numbers[option + ".seconds"] = limit.period_ms;
+  numbers[option + ".burst"] = limit.burst;
+}
+
+// Each of the three is set, turned off, reset or left alone, for the queue or for the turn's group. Most
+// intervals between messages are no whole number of µs.
+Task<void> set_pace(Turn turn) {
+  Rng& rng = turn.rng();
+  machine::ConfigureCommand body;
+  if (rng.chance(40)) body.group = turn.group;
+  const std::optional<std::int64_t> off = rng.chance(50) ? std::optional<std::int64_t>(0) : std::nullopt;
+  if (rng.chance(50)) body.integers["maxConcurrency"] = rng.chance(85) ? rng.pick({1, 1, 2}) : off;
+  for (const std::string option : {"rateLimit", "partitionRateLimit"}) {
+    if (rng.chance(55))
+      add_rate(body.integers, option,
+               {rng.pick({3, 7, 30}), rng.pick({100, 700, 1000}), rng.pick({1, 2, 5})});
+    else if (rng.chance(30))
+      body.integers[option + ".messages"] = off;
+  }
+  return change_options(turn, std::move(body));
+}
+
+Task<void> set_priority(Turn turn) {
+  return change_numbers(turn, {{"priority", turn.rng().pick({-1, 0, 1, 5})}});
+}
+
+Task<void> set_max_size(Turn turn) {
+  return change_numbers(turn, {{"maxSize", turn.rng().pick({0, 3, 6, 16, 20})}});
+}
+
+Task<void> set_dead_letter_bounds(Turn turn) {
+  return change_numbers(turn, {{"maxDeadLetters", turn.rng().pick({0, 1, 4})},
+                               {"deadLetterRetentionSeconds", turn.rng().pick({0, 0, 1})}});
+}
+
+// Without dead letters, only the hold keeps a failed message from being dropped.
+Task<void> set_on_exhausted(Turn turn, bool hold) {
+  const bool dead_letters = !hold || turn.rng().chance(50);
+  machine::ConfigureCommand body;
+  body.texts["onExhausted"] = hold ? "hold" : "advance";
+  body.integers = {{"deadLetterQueue", dead_letters}, {"dlqAfterMaxRetries", dead_letters}};
+  return change_options(turn, std::move(body));
+}
+
+Task<void> push_everywhere(Turn turn) {
+  for (const MixedPlan::Queue& queue : turn.stage.plan.queues) {
+    for (const std::string& partition : queue.partitions) {
+      turn.where = {queue.name, partition};
+      co_await push(turn);
+    }
+  }
+}
+
+// Pops and acks as fast as the limits allow, for half a second. It waits only while it has a backlog, because
+// a long poll would prolong the history.
+Task<void> work(Turn turn) {
+  const std::int64_t until_us = turn.now_us() + 500 * kMsUs;
+  for (int pops = 0; pops < 10 && turn.now_us() < until_us; ++pops) {
+    machine::PopCommand pop = pop_command(turn.client, turn.where.queue, turn.group);
+    pop.batch = turn.rng().pick<std::uint32_t>({1, 3, 100});
+    pop.partitions_max = turn.rng().pick<std::uint32_t>({1, 10});
+    if (turn.rng().chance(25)) pop.partition = turn.where.partition;
+    const Debt debt = turn.partition().debt_of(turn.group);
+    const bool wait =
+        !debt.held && std::max(debt.committed + 1, turn.partition().start) < turn.partition().end;
+    const Reaction reaction{AckStatus::retry, turn.rng().pick<std::uint64_t>({0, 100, 100})};
+    co_await pop_and_react(turn, std::move(pop), reaction, wait);
+    if (!wait) break;
+  }
+}
+
+// The pops of two workers are often planned before the other's entry is applied.
+Task<void> work_in_parallel(Turn turn) {
+  turn.stage.tasks.start(work({turn.stage, turn.stage.new_client(), turn.where, turn.group}));
+  return work(turn);
+}
+
+Task<void> consume_by_label(Turn turn) {
+  machine::PopCommand pop = pop_command(turn.client, "", turn.group);
+  pop.labels = machine::PopLabels{kMixedNamespace, std::nullopt};
+  pop.batch = turn.rng().pick<std::uint32_t>({1, 3, 100});
+  pop.partitions_max = turn.rng().pick<std::uint32_t>({1, 2, 10});
+  turn.model().leases_by_label.insert(pop.lease_id);
+  co_await pop_and_react(turn, std::move(pop), draw_reaction(turn.rng()));
+}
+
+// Fails a message as often as the queue's retryLimit can allow.
+Task<void> exhaust(Turn turn) {
+  const Reaction reaction{AckStatus::failed, turn.rng().pick<std::uint64_t>({0, 0, 50})};
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    machine::PopCommand pop = pop_command(turn.client, turn.where.queue, turn.group);
+    pop.partition = turn.where.partition;
+    co_await pop_and_react(turn, std::move(pop), reaction);
+    co_await turn.client.sleep(kActorPollUs);
+  }
+}
+
+Task<void> operate(Turn turn) {
+  return turn.rng().chance(40) ? release(turn) : unblock(turn);
+}
+
 // The waits of stories
 
 // Returns the timestamp of the partition's newest message, or 0.
@@ -763,10 +919,28 @@ constexpr Actor kActors[] = {
     {"await-expiry", 0, await_expiry},
 };
 
+constexpr Actor kLimitActors[] = {
+    {"set-pace", 3, set_pace},
+    {"set-priority", 1, set_priority},
+    {"set-max-size", 2, set_max_size},
+    {"bound-dead-letters", 1, set_dead_letter_bounds},
+    {"set-on-exhausted", 1, [](Turn turn) { return set_on_exhausted(turn, turn.rng().chance(60)); }},
+    {"hold", 0, [](Turn turn) { return set_on_exhausted(turn, true); }},
+    {"push-everywhere", 2, push_everywhere},
+    {"work", 3, work_in_parallel},
+    {"consume-by-label", 2, consume_by_label},
+    {"exhaust", 2, exhaust},
+    {"operate", 2, operate},
+};
+
 }  // namespace
 
 std::span<const Actor> actors() {
   return kActors;
+}
+
+std::span<const Actor> limit_actors() {
+  return kLimitActors;
 }
 
 Task<void> create_queue(Turn turn) {
@@ -786,7 +960,19 @@ Task<void> create_queue(Turn turn) {
   body.integers = {{"retryLimit", turn.rng().pick({0, 1})},
                    {"retryDelay", 50},
                    {"encryptionEnabled", turn.stage.harness.cipher != nullptr && turn.rng().chance(50)}};
+  if (turn.stage.plan.has_limits) body.texts["namespace"] = kMixedNamespace;
   co_await configure(turn.client, std::move(body));
+}
+
+Task<void> raise_rates(Turn turn) {
+  for (const char* group : kPoppingGroups) {
+    machine::ConfigureCommand body;
+    body.queue = turn.where.queue;
+    body.group = group;
+    for (const char* option : {"rateLimit", "partitionRateLimit"})
+      add_rate(body.integers, option, {700, 1000, 30});
+    co_await configure(turn.client, std::move(body));
+  }
 }
 
 Task<void> redrive_all(Turn turn) {
@@ -802,6 +988,7 @@ Task<void> continue_lake(Turn turn) {
 
 // The errors of a lost range and of a base tell the operator to seek past it.
 Task<std::string> drain_by_pop(Turn turn) {
+  if (turn.partition().debt_of(turn.group).held) co_await release(turn);
   machine::PopCommand pop = pop_command(turn.client, turn.where.queue, turn.group);
   pop.partition = turn.where.partition;
   const auto error = co_await pop_and_react(turn, std::move(pop), Reaction());

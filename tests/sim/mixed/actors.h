@@ -9,8 +9,6 @@
 
 namespace queen::sim {
 
-inline constexpr std::array kPoppingGroups{"ship", "bill"};
-
 struct MixedBackup {
   MixedModel began;          // a copy from when the backup began
   std::size_t requests = 0;  // MixedModel::requests() when it ended
@@ -59,12 +57,17 @@ struct Actor {
   Task<void> (*act)(Turn) = nullptr;
 };
 std::span<const Actor> actors();
+// Those that set the options of paced delivery, or reach their limits. They need MixedPlan::has_limits.
+std::span<const Actor> limit_actors();
 
 // For the start and the end of a history. The first two repeat their requests until they succeed.
 Task<void> create_queue(Turn turn);
 Task<void> redrive_all(Turn turn);
 Task<void> continue_lake(Turn turn);
-// These read once from the turn's partition, and settle all that they get. They return an error's text.
+// Leaves all limits on, but with rates at which a group soon drains.
+Task<void> raise_rates(Turn turn);
+// These read once from the turn's partition, and settle all that they get. They return an error's text. The
+// first releases the partition if it is held.
 Task<std::string> drain_by_pop(Turn turn);
 Task<std::string> drain_by_kafka(Turn turn);
 // Fetches from `from` on. Returns the offset to go on with.

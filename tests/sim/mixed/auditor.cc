@@ -2,6 +2,7 @@
 
 #include "base/varint.h"
 #include "broker/query/browse/dead_letters.h"
+#include "broker/query/state/state_reads.h"
 #include "iceberg/file_names.h"
 #include "iceberg/table_metadata.h"
 #include "sim/workloads/kafka_client.h"
@@ -51,11 +52,21 @@ Auditor::Auditor(Harness& harness, MixedModel& model, const MixedPlan& plan, con
       model_(model),
       plan_(plan),
       bucket_(settings.sink ? settings.sink->environment->bucket : "") {
-  for (SimNode* node : harness_.clients.nodes()) node->after_apply = [this, node] { observe(*node); };
+  for (SimNode* node : harness_.clients.nodes()) {
+    node->after_apply = [this, node] { observe(*node); };
+    if (!plan.has_limits) continue;
+    node->before_entry = [this, node](const machine::Entry& entry) {
+      if (!harness_.trace.failed() && is_running(*node))
+        limits_.check(node->broker().queries().state().rows().read(), entry);
+    };
+  }
 }
 
 Auditor::~Auditor() {
-  for (SimNode* node : harness_.clients.nodes()) node->after_apply = nullptr;
+  for (SimNode* node : harness_.clients.nodes()) {
+    node->after_apply = nullptr;
+    node->before_entry = nullptr;
+  }
 }
 
 // Returns false if the node has yet to repair the log.

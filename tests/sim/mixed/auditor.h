@@ -2,7 +2,7 @@
 // logs, the store, the files and the bucket.
 #pragma once
 
-#include "sim/mixed/model.h"
+#include "sim/mixed/limits.h"
 #include "sim/workloads/table_objects.h"
 
 namespace queen::sim {
@@ -37,6 +37,7 @@ class Auditor {
   MixedModel& model_;
   const MixedPlan& plan_;
   const std::string bucket_;
+  LimitChecker limits_{harness_, model_};
   std::map<std::string, TableObject> decoded_;  // by key; a key has one content
 };
 

@@ -54,6 +54,20 @@ enum class MixedEvent : std::uint8_t {
   volume_restored,
   lake_continued,
   erasure_repeated,
+  rate_reached,
+  partition_rate_reached,
+  concurrency_reached,
+  waited_for_limit,
+  priority_preferred,
+  push_refused,
+  produce_refused,
+  transaction_while_full,
+  committed_while_full,
+  timer_waited,
+  held,
+  hold_ended,
+  dead_letter_over_count,
+  dead_letter_expired,
 };
 // In the order of MixedEvent.
 inline constexpr std::array kMixedEventNames = {"messages stored",
@@ -102,8 +116,22 @@ inline constexpr std::array kMixedEventNames = {"messages stored",
                                                 "backups restored",
                                                 "copies of a volume restored",
                                                 "lakes continued after a restore",
-                                                "erasures repeated after a restore"};
-static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::erasure_repeated) + 1);
+                                                "erasures repeated after a restore",
+                                                "claims that used up a rateLimit beyond its burst",
+                                                "claims that used up a partitionRateLimit beyond its burst",
+                                                "claims that reached maxConcurrency",
+                                                "long polls of a busy worker that got messages",
+                                                "claims that left a queue of lower priority waiting",
+                                                "pushes refused by maxSize",
+                                                "Kafka batches given up for maxSize",
+                                                "pushes to a full queue that added nothing to its backlog",
+                                                "Kafka transactions committed to a full queue",
+                                                "drains of a bounded queue for its timers",
+                                                "partitions held",
+                                                "holds ended by an operator",
+                                                "dead letters removed by their count",
+                                                "dead letters removed by their age"};
+static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::dead_letter_expired) + 1);
 
 struct MixedCounts {
   std::array<std::uint64_t, kMixedEventNames.size()> of{};

@@ -205,6 +205,7 @@ void MixedModel::check_queue(const std::string& name, const QueueState& queue, c
     if (!is_open(expire_table, all)) trace.violate("only its retention expires a table", "{}", name);
   }
 
+  trimmed_ = queue.removed_dead_letters - old.removed_dead_letters;
   std::int64_t bytes = 0;
   for (const auto& [partition, now] : queue.partitions) {
     const Change change{{name, partition}, old,       queue, old.partitions.at(partition), now, rules,
@@ -327,15 +328,38 @@ bool MixedModel::exceeds_limit(const PartitionName& where) const {
   return later_bytes >= rules.bytes;
 }
 
+bool MixedModel::exceeds_dead_letter_bounds(const std::string& name) const {
+  const QueueState& queue = state_.queues.at(name);
+  std::int64_t dead = 0;
+  for (const auto& partition : queue.partitions)
+    for (const auto& group : partition.second.groups) dead += std::ssize(group.second.dead);
+  return (queue.max_dead_letters > 0 && dead > queue.max_dead_letters) ||
+         (queue.dead_letter_seconds > 0 && dead > 0);
+}
+
+void MixedModel::check_hold(const Change& change, const std::string& group, const Debt& old,
+                            const Debt& now) {
+  using enum Request::Kind;
+  if (old.held == now.held) return;
+  if (now.held) count(MixedEvent::held);
+  if (!old.held) return;
+  const PartitionName& where = change.where;
+  const auto of_group = [&](const Request& request) { return request.group == group; };
+  if (is_open(unblock, where, of_group)) return count(MixedEvent::hold_ended);
+  const bool erased = change.now.erasure && std::cmp_less(*old.held, change.now.erasure->end_offset);
+  if (!erased && !is_open(move, where, of_group) && !is_open(purge, where) && !is_open(forced_purge, where))
+    harness_->trace.violate("only an operator ends a hold", "{} at {}", group, name_of(where, *old.held));
+}
+
 bool MixedModel::may_settle(const Change& change, const std::string& group, const Debt& old,
                             std::int64_t offset) const {
   using enum Request::Kind;
   const PartitionName& where = change.where;
   if (change.now.erasure && std::cmp_less(offset, change.now.erasure->end_offset)) return true;
-  if (is_open(settle, where, [&](const Request& request) {
-        return request.group == group && request.first <= offset && offset <= request.last;
-      }))
-    return true;
+  const auto settles = [&](const Request& request) {
+    return request.group == group && request.first <= offset && offset <= request.last;
+  };
+  if (is_open(settle, where, settles) || is_open(unblock, where, settles)) return true;
   // A purge keeps dead letters, but not those that have just been redriven.
   const bool purged = is_open(purge, where) || is_open(forced_purge, where);
   if (old.dead.contains(offset)) return purged && (state_.redriving || is_open(redrive, where));
@@ -348,7 +372,8 @@ bool MixedModel::may_settle(const Change& change, const std::string& group, cons
   const auto settles_later = [&](const Request& request) {
     return request.group == group && offset < request.first;
   };
-  if (passed.contains(group) && offset < passed.at(group) && is_open(settle, where, settles_later))
+  if (passed.contains(group) && offset < passed.at(group) &&
+      (is_open(settle, where, settles_later) || is_open(unblock, where, settles_later)))
     return true;
   return is_open(move, where, [&](const Request& request) {
     return request.group == group && (request.first < 0 || offset < request.first);
@@ -360,6 +385,7 @@ void MixedModel::check_debt(const Change& change, const std::string& group) {
   if (old == now) return;
   harness_->trace.note("model", "{} is past {}, with {} dead letters and {} redriven", group,
                        name_of(change.where, now.committed), now.dead.size(), now.redriven.size());
+  check_hold(change, group, old, now);
   Partition& known = partitions_.at(change.where);
   auto& settled_us = known.settled_us;
   for (std::int64_t offset = 0; offset < change.now.end; ++offset) {
@@ -375,7 +401,7 @@ void MixedModel::check_debt(const Change& change, const std::string& group) {
     if (old.has(offset) == now.has(offset)) continue;
     if (old.has(offset)) {
       settled_us[{group, offset}] = harness_->scheduler.now_us();
-      if (!may_settle(change, group, old, offset))
+      if (!may_settle(change, group, old, offset) && --trimmed_ < 0)
         harness_->trace.violate("a group is owed a message until it is settled or removed", "{} lost {}{}",
                                 group, name_of(change.where, offset),
                                 old.committed >= offset ? ", which had failed" : "");
@@ -441,11 +467,13 @@ void MixedModel::acquired(const PartitionName& where, const std::string& group, 
   delivered(where, group, message, began_us);
   count(MixedEvent::share_delivered);
   if (deliveries == kShareDeliveryLimit) count(MixedEvent::share_last_delivery);
-  // These put an earlier message in front of it, or the message back, and then its count starts again.
+  // These put an earlier message in front of it, or the message back, and then its count starts again. So
+  // does the release of a hold.
   const auto restarts = [&](const Request& request) {
     return request.where.queue == where.queue &&
            (request.kind == Request::Kind::redrive || request.retention.history ||
-            (request.kind == Request::Kind::move && request.group == group));
+            (request.kind == Request::Kind::move && request.group == group) ||
+            (request.kind == Request::Kind::unblock && request.group == group && request.first < 0));
   };
   const bool repeated = !partitions_.at(where).acquired.emplace(group, offset, deliveries).second;
   if (deliveries < 1 || deliveries > kShareDeliveryLimit ||

@@ -10,6 +10,7 @@
 namespace queen::sim {
 
 inline constexpr int kShareDeliveryLimit = 2;
+inline constexpr std::array kPoppingGroups{"ship", "bill"};
 inline constexpr const char* kKafkaGroup = "report";
 
 class MixedModel {
@@ -32,9 +33,10 @@ class MixedModel {
   // A request that can remove or return messages. One without a response may take effect at any later time.
   struct Request {
     enum class Kind : std::uint8_t {
-      settle,  // completes or skips the group's messages in [first, last]
-      move,    // puts the group's cursor before `first`, or anywhere if that is negative
-      trim,    // DeleteRecords through `last`
+      settle,   // completes or skips the group's messages in [first, last]
+      unblock,  // the same by an operator, which ends a hold; `first` is negative for a release
+      move,     // puts the group's cursor before `first`, or anywhere if that is negative
+      trim,     // DeleteRecords through `last`
       purge,
       forced_purge,
       erase,
@@ -109,11 +111,15 @@ class MixedModel {
   std::int64_t next_readable(const PartitionName& where, std::int64_t from) const;
   // Returns whether `retentionMessages` or `retentionBytes` has more to remove from the partition.
   bool exceeds_limit(const PartitionName& where) const;
+  // Returns whether a bound on the queue's dead letters has more to remove, now or as they age.
+  bool exceeds_dead_letter_bounds(const std::string& queue) const;
   // Returns whether the partition is compacted, and still has two records with one key.
   bool awaits_compaction(const PartitionName& where) const;
   // Returns the id of a record that occurs in `text` and that `erasure` covers; empty if there is none.
   std::string erased_id_in(BytesView text, const PartitionName& where,
                            const store::ErasureRow& erasure) const;
+
+  std::set<Uuid> leases_by_label;  // of the pops by namespace that have yet to claim
 
  private:
   struct Erasure {
@@ -160,6 +166,7 @@ class MixedModel {
   void check_moved(const Change& change, std::int64_t offset);
   bool was_cleaned(const Change& change, std::int64_t offset);
   void check_debt(const Change& change, const std::string& group);
+  void check_hold(const Change& change, const std::string& group, const Debt& old, const Debt& now);
   bool may_settle(const Change& change, const std::string& group, const Debt& old, std::int64_t offset) const;
   void check_bytes(const Change& change);
   void count(MixedEvent event, std::uint64_t times = 1) { harness_->mixed_counts.add(event, times); }
@@ -167,6 +174,9 @@ class MixedModel {
   Harness* harness_;
   NodeState state_;
   bool restored_ = false;
+  // In check_queue(): the dead letters that the queue's bounds have removed, less those that were missed. The
+  // LimitChecker sees which they are.
+  std::int64_t trimmed_ = 0;
   std::vector<Record> records_;  // by the number in the id
   std::vector<Request> requests_;
   std::map<PartitionName, Partition> partitions_;

@@ -49,10 +49,29 @@ Story draw_story(Rng& rng) {
   });
 }
 
+ActorNames draw_limit_story(Rng& rng) {
+  return rng.pick<ActorNames>({
+      // Pops and share fetches use up the limits, also across a seek and a change of the limits.
+      {"set-pace", "push-everywhere", "work", "share-consume", "set-pace", "work"},
+      {"push-everywhere", "produce-many", "set-pace", "consume", "seek", "consume", "work", "seek", "work"},
+      // Every kind of producer meets a full queue.
+      {"push", "kafka-transaction", "set-max-size", "produce-many", "timer", "push", "transact", "produce",
+       "kafka-transaction", "consume", "push"},
+      // A hold meets pops, share fetches and a redrive.
+      {"hold", "produce-many", "reject", "exhaust", "consume", "redrive", "share-consume", "operate",
+       "exhaust", "operate"},
+      // Dead letters exceed their bounds.
+      {"bound-dead-letters", "produce-many", "reject-all", "wait", "push", "reject-all", "redrive"},
+      // Pops by namespace choose among queues.
+      {"set-priority", "push-everywhere", "consume-by-label", "consume-by-label", "set-priority",
+       "consume-by-label", "consume-by-label"},
+  });
+}
+
 // An actor occurs as often as its weight says.
-ActorNames draw_swarm(Rng& rng) {
+ActorNames draw_swarm(Rng& rng, std::span<const Actor> all) {
   ActorNames swarm{"push"};
-  for (const Actor& actor : actors())
+  for (const Actor& actor : all)
     if (rng.chance(50)) swarm.insert(swarm.end(), actor.weight * rng.pick({1U, 1U, 4U}), actor.name);
   return swarm;
 }
@@ -72,6 +91,14 @@ MixedPlan::Script draw_script(Rng& rng, const MixedPlan& plan, const ActorNames&
   return script;
 }
 
+MixedPlan::Script script_of(const ActorNames& story, const MixedPlan& plan) {
+  MixedPlan::Script script;
+  const PartitionName where{plan.queues.front().name, plan.queues.front().partitions.front()};
+  for (const std::string_view actor : story)
+    script.push_back({0, std::string(actor), where, kPoppingGroups[0]});
+  return script;
+}
+
 MixedPlan draw_mixed(Rng& rng, const Story& story) {
   MixedPlan plan;
   const std::uint64_t kinds = rng.below(story.needs_numbered ? 7 : 10);
@@ -81,7 +108,7 @@ MixedPlan draw_mixed(Rng& rng, const Story& story) {
     for (int i = 0, count = rng.pick({1, 1, 2, 3}); i < count; ++i)
       queue.partitions.push_back(fmt::format("{}{}", queue.keyed ? "key-" : "", i));
 
-  const ActorNames swarm = draw_swarm(rng);
+  const ActorNames swarm = draw_swarm(rng, actors());
   const bool has_story = !story.steps.empty();
   for (auto left = has_story ? rng.between(0, 2) : rng.between(2, 3); left > 0; --left) {
     MixedPlan::Script script = draw_script(rng, plan, swarm, rng.pick({4, 8, 14}));
@@ -92,16 +119,30 @@ MixedPlan draw_mixed(Rng& rng, const Story& story) {
           draw_step(rng, plan, rng.pick({"set-retention", "keep-history", "set-limit", "set-cleanup"}), 0));
     plan.scripts.push_back(std::move(script));
   }
-  if (has_story) {
-    MixedPlan::Script& script = plan.scripts.emplace_back();
-    const PartitionName where{plan.queues.front().name, plan.queues.front().partitions.front()};
-    for (const std::string_view actor : story.steps)
-      script.push_back({0, std::string(actor), where, kPoppingGroups[0]});
-  }
+  if (has_story) plan.scripts.push_back(script_of(story.steps, plan));
   plan.after_restore = draw_script(rng, plan, swarm, rng.pick({0, 4, 8}));
   // A node that starts from a copy of its volume holds timers back for 5 s.
   plan.restored_sink_away_us = rng.pick<std::int64_t>({0, 0, 6 * kSecondUs});
   return plan;
+}
+
+// Limits keep the other scripts from reaching some situations, so only some seeds have them.
+void add_limits(Rng& rng, MixedPlan& plan) {
+  plan.has_limits = true;
+  const ActorNames story = rng.chance(70) ? draw_limit_story(rng) : ActorNames();
+  const bool needs_two_queues = !story.empty() && story.front() == "set-priority";
+  if (needs_two_queues && plan.queues.size() == 1) plan.queues.push_back({"other", true, {"key-0"}});
+  for (MixedPlan::Queue& queue : plan.queues)
+    if (queue.partitions.size() == 1 && rng.chance(60))
+      queue.partitions.push_back(queue.keyed ? "key-1" : "1");
+
+  const ActorNames swarm = draw_swarm(rng, limit_actors());
+  MixedPlan::Script random = draw_script(rng, plan, swarm, rng.pick({3, 6}));
+  for (const char* actor : {"set-pace", "set-max-size", "hold", "bound-dead-letters"})
+    if (rng.chance(story.empty() ? 60 : 15)) random.insert(random.begin(), draw_step(rng, plan, actor, 0));
+  plan.scripts.push_back(std::move(random));
+  if (!story.empty()) plan.scripts.push_back(script_of(story, plan));
+  if (rng.chance(50)) plan.after_restore.push_back(draw_step(rng, plan, swarm[rng.below(swarm.size())], 0));
 }
 
 // Files are small and checkpoints frequent, so that the log is rewritten within a history.
@@ -178,6 +219,7 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   if (mirrored.empty()) plan.lake.sink.reset();
 
   if (plan.cluster) draw_damaged_tails(seed, plan);
+  if (Rng limits(seed, "mixed limits"); limits.chance(50)) add_limits(limits, mixed);
   mixed.disks_return = disks_return(plan);
   mixed.disks_rot =
       plan.cluster && std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {

@@ -26,6 +26,7 @@ struct MixedPlan {
   // If a step has made a backup, it is restored after the history, and this runs on the restored node.
   Script after_restore;
   std::int64_t restored_sink_away_us = 0;
+  bool has_limits = false;    // a script uses limit_actors()
   bool disks_return = false;  // see the function of this name
   bool disks_rot = false;     // a backup may have damage that its node has not noticed
 

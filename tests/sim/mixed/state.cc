@@ -31,7 +31,9 @@ PartitionState read_partition(const store::Store& rows, const PartitionName& whe
   out.bytes = row.retained_bytes;
   out.base = store::kBases.get(rows, *out.pid);
   rows.each_cursor(*out.pid, [&](const store::Group& group, const store::CursorRow& cursor) {
-    out.groups[group.name.str()].committed = cursor.committed;
+    Debt& debt = out.groups[group.name.str()];
+    debt.committed = cursor.committed;
+    if (cursor.held()) debt.held = cursor.held_offset();
     return true;
   });
   for (const Bytes& key : store::kRedriven.keys_of_partition(rows, *out.pid)) {
@@ -72,6 +74,10 @@ QueueState read_queue(const store::Store& rows, const std::string& name, const Q
   out.encrypted = options.encryption_enabled;
   out.purged_before_us = options.purged_before;
   out.bytes = rows.counters(queue->id).retained_bytes;
+  out.max_size = options.max_size;
+  out.max_dead_letters = options.max_dead_letters;
+  out.dead_letter_seconds = options.dead_letter_retention_seconds;
+  out.removed_dead_letters = rows.counters(queue->id).removed_dead_letters;
   return out;
 }
 

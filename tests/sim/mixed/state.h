@@ -23,6 +23,7 @@ struct Debt {
   std::int64_t committed = -1;
   std::map<std::int64_t, bool> dead = {};  // by offset: whether the dead letter has a copy of its message
   std::set<std::int64_t> redriven = {};
+  std::optional<std::int64_t> held = {};  // the offset at which the partition waits for an operator
 
   bool has(std::int64_t offset) const {
     return offset > committed || dead.contains(offset) || redriven.contains(offset);
@@ -54,6 +55,8 @@ struct QueueState {
   bool mirrored = false;  // a sink has registered for it, and takes part in erasures
   std::int64_t purged_before_us = 0;
   std::int64_t bytes = 0;
+  std::int64_t max_size = 0, max_dead_letters = 0, dead_letter_seconds = 0;  // options; 0 = off
+  std::int64_t removed_dead_letters = 0;
   std::uint64_t pointer_version = 0;
   sink::Committed pointer;
   std::map<std::string, PartitionState> partitions;  // all of the plan, also those that do not exist yet

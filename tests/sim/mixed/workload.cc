@@ -12,6 +12,7 @@ namespace {
 constexpr std::int64_t kAuditEveryUs = 500 * kMsUs, kDrainPollUs = 100 * kMsUs;
 // Draining includes the minute that compaction waits before it retries a file after a full disk.
 constexpr std::int64_t kMixedDrainUsMax = 120 * kSecondUs, kRestoredUsMax = 260 * kSecondUs;
+constexpr const char* kTimerWork = "a timer";
 
 // The broker takes its nonces from libsodium, and they affect the size of compressed records.
 void seed_nonces(std::uint64_t seed) {
@@ -97,8 +98,9 @@ class MixedRun {
       client.trace().note("client", "{} {} {}/{}", client.endpoint(), step.actor, step.where.queue,
                           step.where.partition);
       const Turn turn{stage_, client, step.where, step.group};
-      const Actor& actor = *std::ranges::find(actors(), step.actor, &Actor::name);
-      co_await actor.act(turn);
+      auto actor = std::ranges::find(actors(), step.actor, &Actor::name);
+      if (actor == actors().end()) actor = std::ranges::find(limit_actors(), step.actor, &Actor::name);
+      co_await actor->act(turn);
     }
     --scripts_;
   }
@@ -112,7 +114,6 @@ class MixedRun {
 
   // Returns what the broker has yet to do by itself; empty if nothing.
   std::string background_work() {
-    if (state().has_timers) return "a timer";
     if (state().has_staged) return "a Kafka transaction";
     if (state().redriving) return "a redrive";
     for (const auto& [queue, k] : windows_due_)
@@ -127,7 +128,9 @@ class MixedRun {
           stage_.model.messages(where).at(now.end - 1).ts_us >= queue.pointer.t_end)
         return "the sink in " + where.partition;
       if (stage_.model.exceeds_limit(where)) return "retention by count or size in " + where.partition;
+      if (stage_.model.exceeds_dead_letter_bounds(where.queue)) return "the dead letters of " + where.queue;
     }
+    if (state().has_timers) return kTimerWork;
     return stage_.plan.disks_return ? auditor_.unpurged_file() : "";
   }
 
@@ -141,8 +144,21 @@ class MixedRun {
     return client_.sleep(kDrainPollUs);
   }
 
+  // A timer waits for room in its queue.
   Task<void> await_background_work() {
-    for (std::string work; !(work = background_work()).empty();) co_await wait_for("progress", work);
+    for (std::string work; !(work = background_work()).empty();) {
+      for (const PartitionName& where : partitions_) {
+        if (work != kTimerWork || state().queues.at(where.queue).max_size == 0) continue;
+        stage_.harness.mixed_counts.add(MixedEvent::timer_waited);
+        co_await drain_groups(where);
+      }
+      co_await wait_for("progress", work);
+    }
+  }
+
+  Task<void> drain_groups(PartitionName where) {
+    for (const char* group : kPoppingGroups) co_await drain_group(where, group);
+    if (!turn_for(where).keyed()) co_await drain_group(where, kKafkaGroup);
   }
 
   Task<void> drain_group(PartitionName where, std::string group) {
@@ -172,6 +188,10 @@ class MixedRun {
 
   Task<void> settle() {
     drain_until_us_ = stage_.harness.scheduler.now_us() + kMixedDrainUsMax;
+    for (const MixedPlan::Queue& queue : stage_.plan.queues) {
+      const Turn turn = turn_for({queue.name, ""});
+      if (stage_.plan.has_limits) co_await raise_rates(turn);
+    }
     co_await await_background_work();
     auditor_.read_all();
     for (const MixedPlan::Queue& queue : stage_.plan.queues) {
@@ -180,8 +200,7 @@ class MixedRun {
     }
     co_await await_background_work();
     for (const PartitionName& where : partitions_) {
-      for (const char* group : kPoppingGroups) co_await drain_group(where, group);
-      if (!turn_for(where).keyed()) co_await drain_group(where, kKafkaGroup);
+      co_await drain_groups(where);
       co_await fetch_all(where);
     }
     for (const PartitionName& where : partitions_) {

@@ -49,6 +49,10 @@ Status SimNode::boot(const NodePlan& plan) {
   settings.executors = process_.get();
   settings.checkpoint_home = &checkpoint_home(plan.lmdb);
   settings.cipher = plan.cipher;
+  settings.apply_fault = [this](const machine::Entry& entry) {
+    if (before_entry) before_entry(entry);
+    return Status{};
+  };
   auto opened =
       broker::Broker::open(std::move(settings), env_.disk, env_.clock, *random_, Logger(log_, "rsm"), {});
   if (!opened) {

@@ -104,6 +104,8 @@ class SimNode {
 
   // Runs after each task of the apply thread. May be empty.
   std::function<void()> after_apply;
+  // Runs before an entry is applied, unless a boot replays it. May be empty.
+  std::function<void(const machine::Entry&)> before_entry;
 
  private:
   store::CheckpointFactory& checkpoint_home(bool lmdb);
