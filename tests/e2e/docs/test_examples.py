@@ -22,8 +22,8 @@ EXAMPLES = ROOT / "examples"
 
 
 def by_entity(output: str) -> list[tuple[str, str]]:
-    """Groups the lines `entity: text`, and keeps the order within each entity."""
-    return sorted(re.findall(r"^([a-z0-9-]+): (.*)", output, re.M), key=lambda line: line[0])
+    """Groups the lines `entity: text`, without the times at their ends, and keeps the order within each entity."""
+    return sorted(re.findall(r"^([a-z0-9-]+): (.*?)(?: after [\d.]+ s)?$", output, re.M), key=lambda line: line[0])
 
 
 def check_output(program: str, **environment: str) -> None:
@@ -36,6 +36,10 @@ def test_the_order_pipeline(make_broker, bucket):
     sink = bucket.settings("*", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")
     broker = make_broker(**sink).start()
     check_output("orders/pipeline.py", QUEEN_URL=broker.url(""), **sink)
+
+
+def test_the_paced_webhooks(broker):
+    check_output("paced-webhooks/sender.py", QUEEN_URL=broker.url(""))
 
 
 def test_the_share_consumers(make_broker):
