@@ -14,5 +14,5 @@ export default defineConfig({
     reportCompressedSize: false,
     rolldownOptions: { checks: { bundlerTimings: false } },
   },
-  server: { proxy: { '/api': broker, '/auth': broker } },
+  server: { proxy: { '/api': broker, '/auth': broker, '/openapi.json': broker } },
 });

@@ -1,4 +1,5 @@
 import { path, request } from './http';
+import type { Options } from './options';
 
 export interface Backlog {
   pending: number;
@@ -36,8 +37,6 @@ export interface Rates {
   consumed: number;
 }
 
-export type QueueOptions = Record<string, number | boolean | string | null>;
-
 export interface Queue {
   name: string;
   namespace: string | null;
@@ -49,7 +48,7 @@ export interface Queue {
   counts: QueueCounts | null;
   rates: Rates | null;
   /** Present if only this queue was requested. */
-  options?: QueueOptions;
+  options?: Options;
   /** Present if the queue has a maxSize. */
   size?: { messages: number; maxSize: number };
   topic?: { partitioning: 'number' | 'key'; partitions: number };
@@ -88,7 +87,7 @@ export const getThroughput = (signal: AbortSignal, minutes: number, queue?: stri
   });
 
 /** Creates the queue if it does not exist. Options that are not given keep their values. */
-export const configureQueue = (queue: string, options: QueueOptions) =>
+export const configureQueue = (queue: string, options: Options) =>
   request('POST', 'api/v1/configure', { body: { queue, options } });
 
 export const deleteQueue = (queue: string) => request('DELETE', path`api/v1/resources/queues/${queue}`);

@@ -15,6 +15,7 @@
   import Consumers from './Consumers.svelte';
   import DeleteGroup from './DeleteGroup.svelte';
   import LagHistory from './LagHistory.svelte';
+  import Limits from './Limits.svelte';
   import Seek from './Seek.svelte';
 
   let { queue, group }: { queue: string; group: string } = $props();
@@ -65,6 +66,7 @@
         />
         <LagHistory {queue} {group} />
         <Consumers {queue} {group} {kafka} />
+        {#if !kafka}<Limits {queue} {group} />{/if}
       {:else if found.every(({ counts }) => counts)}
         <Empty title="This group does not exist">It may have been deleted.</Empty>
       {/if}

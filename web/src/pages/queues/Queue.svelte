@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { deleteQueue, purgeQueue } from '../../api/queues';
+  import { configureQueue, deleteQueue, purgeQueue } from '../../api/queues';
   import { plural } from '../../lib/format';
   import { groupsOf, pollQueues } from '../../lib/queues';
   import { href, route } from '../../lib/route.svelte';
@@ -94,7 +94,13 @@
         {:else if tab === 'search'}
           <SearchForm queue={name} />
         {:else if tab === 'options'}
-          <Options {queue} />
+          <Options
+            title="Options"
+            owner={name}
+            schema="OptionChanges"
+            stored={{ ...queue.options, namespace: queue.namespace ?? '', task: queue.task ?? '' }}
+            write={(changes) => configureQueue(name, changes)}
+          />
         {:else}
           <Attention queue={name} />
           <Throughput queues={found} only={name} />
