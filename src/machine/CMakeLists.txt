@@ -78,6 +78,7 @@ if(BUILD_TESTING)
     tests/cold_test.cc
     tests/command_budget_test.cc
     tests/command_codec_test.cc
+    tests/configure_test.cc
     tests/control_entry_test.cc
     tests/controls_property_test.cc
     tests/controls_test.cc

@@ -42,6 +42,18 @@ QueueRow sample_queue_v6() {
   row.retention_bytes = std::int64_t{1} << 32;
   return row;
 }
+QueueRow sample_queue_v7() {
+  QueueRow row = sample_queue_v6();
+  row.priority = -1;
+  row.max_size = 2;
+  row.max_concurrency = 3;
+  row.rate_limit = {4, 5, 6};
+  row.group_limits = {{"g", 7, std::nullopt, RateLimit{8, 9, 10}}};
+  row.on_exhausted = OnExhausted::hold;
+  row.dead_letter_retention_seconds = 11;
+  row.max_dead_letters = 12;
+  return row;
+}
 GroupRow sample_group() {
   return {uuid_from(16), "", "acme", "", GroupMode::timestamp, 5, true, false, 1'000'001, 42, 3};
 }
@@ -188,6 +200,7 @@ std::vector<Kind> kinds() {
           kind("row-queue-v3", sample_queue_v3()),
           kind("row-queue-v4", sample_queue_v4()),
           kind("row-queue-v6", sample_queue_v6()),
+          kind("row-queue-v7", sample_queue_v7()),
           kind("row-group", sample_group()),
           kind("row-partition", sample_partition()),
           kind("row-partition-tenant", sample_partition_of_tenant()),

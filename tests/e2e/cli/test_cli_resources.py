@@ -173,6 +173,19 @@ def test_the_limits_of_a_partition_are_configured_and_applied(ctl, queue):
     assert ctl.json("apply", "-f", "-", stdin=manifest)[0]["detail"] == "retentionMessages: 3 -> 5"
 
 
+def test_rate_limits_are_configured_and_applied_for_a_queue_and_a_group(ctl, queue):
+    ctl("queue", "configure", queue, "--rate-limit", "100/1m:10", "--priority=-2", "--on-exhausted", "hold")
+    ctl("cg", "limit", "g", queue, "--max-concurrency", 3, "--partition-rate-limit", "1/500ms")
+    manifests = (f"{{kind: Queue, name: {queue}, options: {{rateLimit: {{burst: 10, seconds: 60, messages: 100}}, priority: -2, onExhausted: hold}}}}\n---\n"
+                 f"{{kind: ConsumerGroup, name: g, queue: {queue}, limits: {{maxConcurrency: null, rateLimit: {{messages: 0}}, "
+                 "partitionRateLimit: {messages: 1, seconds: 0.5}}}")
+    assert [row["detail"] for row in ctl.json("apply", "-f", "-", stdin=manifests)] == ["", 'maxConcurrency: 3 -> null, rateLimit: null -> {"messages":0}']
+    ctl("apply", "-f", "-", stdin=manifests, status=4)
+    assert [group["rateLimit"] for group in ctl.json("queue", "limits", queue)["groups"]] == [{"messages": 0}]
+    ctl("cg", "limit", "g", queue, "--replace")
+    assert ctl.json("queue", "limits", queue)["groups"] == []
+
+
 def test_apply_changes_only_what_differs(ctl, node, queue):
     def manifests(lease: int) -> str:
         return (f"kind: ConsumerGroup\nname: all\nqueue: {queue}\nfrom: beginning\n---\n"

@@ -117,6 +117,12 @@ def upgrade(cluster, node, load: Load) -> None:
         assert refused.status_code == 503 and "data version 13" in refused.text
         refused = node.post("/api/v1/configure", {"queue": "none", "options": {"retentionMessages": 1}})
         assert refused.status_code == 503 and "data version 14" in refused.text
+        for path, body in [("configure", {"queue": "none", "options": {"onExhausted": "hold"}}), ("consumer-groups/g/queues/a/limits", {"maxConcurrency": 1})]:
+            refused = node.post("/api/v1/" + path, body)
+            assert refused.status_code == 503 and "data version 15" in refused.text
+        # The load would stall if this size took effect after the upgrade.
+        stored = wait_until(lambda: node.post("/api/v1/configure", {"queue": "a-out", "options": {"maxSize": 1}}), lambda response: response.ok).json()
+        assert stored["options"]["maxSize"] == 0 and "set it again" in stored["warnings"][0]
         # Whoever led so far, a new leader now serves an old follower.
         while (former := cluster.leader()) not in upgraded:
             assert former.terminate() == 0

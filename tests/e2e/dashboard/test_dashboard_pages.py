@@ -102,6 +102,24 @@ def test_a_dead_letter_is_found_by_its_error_and_redriven_and_the_rest_are_purge
     assert counts(node, "refunds")["deadLetter"] == 0
 
 
+def test_limits_are_set_for_a_queue_and_for_a_group(tab, node):
+    node.push([{"queue": "hooks", "payload": 1}])
+    node.pop("hooks", consumerGroup="sender", subscriptionMode="all")
+    tab.open("queues", queue="hooks", tab="options")
+    for name, value in {"rateLimit.seconds": "2", "rateLimit.messages": "50"}.items():
+        tab.main.get_by_label(name, exact=True).fill(value)
+    tab.main.get_by_label("onExhausted").select_option("hold")
+    tab.act("Save", "Saved the options")
+    options = node.get("/api/v1/resources/queues/hooks").json()["options"]
+    assert (options["rateLimit"], options["onExhausted"]) == ({"messages": 50, "seconds": 2, "burst": 1}, "hold")
+
+    tab.open("groups", queue="hooks", group="sender")
+    tab.main.get_by_label("maxConcurrency").fill("3")
+    tab.act("Save", "Saved the limits")
+    [own] = node.get("/api/v1/resources/queues/hooks/limits").json()["groups"]
+    assert (own["maxConcurrency"], own["rateLimit"]) == (3, None)
+
+
 def test_a_queue_is_created_configured_filled_and_deleted(tab, node):
     tab.open("queues").button("Create queue").click()
     tab.dialog.get_by_label("Name").fill("drafts")

@@ -77,6 +77,37 @@ def test_a_config_that_queen_cannot_honour_is_refused(queen_kafka):
     assert configs(admin, queen_kafka.topic(config=before)) == configs(admin, topic) == before
 
 
+@pytest.mark.filterwarnings("ignore:alter_configs")
+def test_the_limits_of_a_queue_are_topic_configs(queen_kafka):
+    admin, topic = AdminClient(queen_kafka.options), queen_kafka.topic(config={"queen.rate.limit": "100/s:10", "queen.on.exhausted": "hold"})
+    assert queen_kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 7}}).ok
+    for name, good, bad in [("queen.priority", "-3", "high"), ("queen.max.concurrency", "2", "-1"), ("queen.partition.rate.limit", "1/7d", "1/8d")]:
+        assert (alter(admin, topic, name, good), alter(admin, topic, name, bad)) == (None, "INVALID_CONFIG"), name
+    assert alter(admin, topic, "queen.on.exhausted", None, "DELETE") is None
+    assert result(admin.alter_configs([ConfigResource("topic", topic, {"max.message.bytes": "400"})])) is None
+    assert configs(admin, topic).items() >= {"queen.rate.limit": "100/1s:10", "queen.max.size": "7", "queen.on.exhausted": "advance"}.items()
+    options = queen_kafka.queen.get(f"/api/v1/resources/queues/{topic}").json()["options"]
+    assert (options["priority"], options["maxConcurrency"], options["partitionRateLimit"]) == (-3, 2, {"messages": 1, "seconds": 604800, "burst": 1})
+
+
+def test_the_limits_of_a_group_are_group_configs_that_name_the_topic(queen_kafka):
+    admin, topic = AdminClient(queen_kafka.options), queen_kafka.topic()
+    name = f"queen.rate.limit.{topic}"
+
+    def change(config: str, value: str | None):
+        entry = ConfigEntry(config, value, incremental_operation=AlterConfigOpType["SET" if value else "DELETE"])
+        return result(admin.incremental_alter_configs([ConfigResource("group", "paced", incremental_configs=[entry])]))
+
+    def described() -> dict:
+        return result(admin.describe_configs([ConfigResource("group", "paced")]))
+
+    assert [change(name, "fast"), change(name + "-none", "1/s"), change(name, "5/m")] == ["INVALID_CONFIG", "INVALID_CONFIG", None]
+    assert described()[name].value == "5/1m"
+    [own] = queen_kafka.queen.get(f"/api/v1/resources/queues/{topic}/limits").json()["groups"]
+    assert (own["consumerGroup"], own["rateLimit"]) == ("paced", {"messages": 5, "seconds": 60, "burst": 1})
+    assert change(name, None) is None and name not in described()
+
+
 # The defaults of Kafka 4.4.
 KAFKA_DEFAULTS = dict(line.split("=") for line in """
     cleanup.policy=delete compression.gzip.level=-1 compression.lz4.level=9 compression.type=producer compression.zstd.level=3

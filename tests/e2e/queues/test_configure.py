@@ -5,10 +5,10 @@ import requests
 
 INTEGERS = {"leaseTime": 300, "retryLimit": 3, "dedupWindowSeconds": 3600, "delayedProcessing": 0, "windowBuffer": 0, "windowBufferMaxSeconds": 0, "retentionSeconds": 0,
             "completedRetentionSeconds": 0, "maxWaitTimeSeconds": 0, "retentionSinkHoldMaxSeconds": 604800, "priority": 0, "retryDelay": 1000,
-            "maxDeliveries": 0, "ttl": 3600, "maxSize": 0, "minPopWaitTime": 0}
+            "maxDeliveries": 0, "ttl": 3600, "maxSize": 0, "minPopWaitTime": 0, "maxConcurrency": 0, "deadLetterRetentionSeconds": 0, "maxDeadLetters": 0}
 BOOLEANS = {"deadLetterQueue": True, "dlqAfterMaxRetries": True, "retentionEnabled": False, "encryptionEnabled": False}
 OTHERS = {"maxQueueSize": 0, "retentionSinkHold": "", "retryMultiplier": 1, "retryDelayMax": 0, "retryJitter": 0, "readBeyondRetention": False,
-          "retentionMessages": 0, "retentionBytes": 0}
+          "retentionMessages": 0, "retentionBytes": 0, "rateLimit": None, "partitionRateLimit": None, "onExhausted": "advance"}
 
 
 def item(queue="q", **more):
@@ -147,3 +147,45 @@ def test_a_deleted_queue_has_no_options_left(broker):
     broker.push([item()])
     new = row(broker)
     assert new["partitions"][0]["id"] != old and new["totals"]["total"] == 1 and new["retainedBytes"] < 1000
+
+
+def test_a_rate_limit_is_kept_replaced_as_a_whole_and_turned_off(broker):
+    limit = {"messages": 100, "seconds": 0.5, "burst": 10}
+    options = configure(broker, options={"rateLimit": limit, "partitionRateLimit": {"messages": 1, "seconds": 60}, "onExhausted": "hold"})["options"]
+    assert (options["rateLimit"], options["partitionRateLimit"]) == (limit, {"messages": 1, "seconds": 60, "burst": 1})
+    broker.kill9()
+    broker.start()
+    assert row(broker)["options"] == options and options["onExhausted"] == "hold"
+    assert configure(broker, options={"rateLimit": {"messages": 5, "seconds": 1}})["options"]["rateLimit"]["burst"] == 1
+    options = configure(broker, options={"rateLimit": None, "partitionRateLimit": {"messages": 0}, "onExhausted": None})["options"]
+    assert options == {**INTEGERS, **BOOLEANS, **OTHERS}
+
+
+def test_a_limit_out_of_range_is_refused_with_its_field_and_range(broker):
+    for options, error in [({"maxConcurrency": -1}, "maxConcurrency must be between 0 and 2147483647"),
+                           ({"maxSize": -1}, "maxSize must be between 0 and 2147483647"),
+                           ({"priority": 2**40}, "priority must be between -1000000000 and 1000000000"),
+                           ({"onExhausted": "wait"}, "onExhausted must be advance or hold"),
+                           ({"rateLimit": 5}, "rateLimit must be an object"),
+                           ({"rateLimit": {"messages": 2**32 + 1, "seconds": 1}}, "rateLimit.messages must be within 0..1000000"),
+                           ({"rateLimit": {"messages": 1}}, "rateLimit.seconds must be within 0.001..604800"),
+                           ({"rateLimit": {"messages": 1, "seconds": 1e300}}, "rateLimit.seconds must be within 0.001..604800"),
+                           ({"partitionRateLimit": {"messages": 1, "seconds": 1, "burst": 0}}, "partitionRateLimit.burst must be within 1..1000000")]:
+        response = broker.post("/api/v1/configure", {"queue": "q", "options": options})
+        assert (response.status_code, response.json()["error"]) == (400, error)
+    assert broker.get("/api/v1/resources/queues").json()["queues"] == []
+
+
+def test_the_limits_of_a_group_apply_from_its_first_pop_and_do_not_register_it(broker):
+    route = "/api/v1/consumer-groups/g/queues/q/limits"
+    assert broker.post(route, {"maxConcurrency": 1}).status_code == 404
+    configure(broker, options={"rateLimit": {"messages": 1, "seconds": 3600}})
+    own = {"consumerGroup": "g", "maxConcurrency": 2, "rateLimit": {"messages": 0}, "partitionRateLimit": None}
+    assert broker.post(route, {"maxConcurrency": 2}).ok
+    assert broker.post(route, {"rateLimit": {"messages": 0}}).json() == own
+    assert broker.get("/api/v1/resources/queues/q/limits").json() == {"groups": [own]}
+    broker.push([item(partition=name) for name in "abc"])
+    pops = [broker.pop("q", consumerGroup="g", subscriptionMode="all", batch=1) for _ in range(3)]
+    assert [popped is not None for popped in pops] == [True, True, False]
+    assert broker.post(route + "?replace=true", {}).ok
+    assert broker.get("/api/v1/resources/queues/q/limits").json() == {"groups": []}

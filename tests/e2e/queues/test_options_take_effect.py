@@ -111,7 +111,9 @@ def test_an_unreadable_subscription_time_does_not_register_the_group_at_the_end(
 
 
 def test_configure_names_the_fields_that_have_no_effect(broker):
-    assert "warnings" not in configure(broker, leaseTime=5, priority=0, maxSize=0)
+    assert "warnings" not in configure(broker, leaseTime=5, priority=1, maxSize=1)
+    ttl, wait = configure(broker, ttl=60, minPopWaitTime=5)["warnings"]
+    assert "use retentionSeconds" in ttl and "use windowBuffer" in wait
     response = broker.post("/api/v1/configure", {"queue": "q", "retryLimit": 1, "options": {"leaseTme": 5, "ttl": 60}}).json()
     assert [warning.split("'")[1] for warning in response["warnings"]] == ["retryLimit", "leaseTme", "ttl"]
 

@@ -271,7 +271,8 @@ def test_configure_shape(broker):
                        '"dlqAfterMaxRetries":true,"delayedProcessing":0,"windowBuffer":0,"windowBufferMaxSeconds":0,"retentionSeconds":0,"completedRetentionSeconds":0,'
                        '"retentionEnabled":false,"encryptionEnabled":false,"maxWaitTimeSeconds":0,"minPopWaitTime":0,"dedupWindowSeconds":3600,'
                        '"retentionSinkHold":"","retentionSinkHoldMaxSeconds":604800,"retryMultiplier":1,"retryDelayMax":0,"retryJitter":0,"readBeyondRetention":false,'
-                       '"retentionMessages":0,"retentionBytes":0}')
+                       '"retentionMessages":0,"retentionBytes":0,"maxConcurrency":0,"rateLimit":null,"partitionRateLimit":null,"onExhausted":"advance",'
+                       '"deadLetterRetentionSeconds":0,"maxDeadLetters":0}')
     body = response.json()
     assert list(body) == ["configured", "queueId", "partitionId", "queue", "namespace", "task", "storage", "options"]
     assert (body["namespace"], body["task"], body["partitionId"], body["storage"]) == ("acme", "read", None, "segments")

@@ -198,7 +198,7 @@ def state_of(tenant, ids: dict[str, str]) -> list:
         # `segments` counts log files, and any erasure seals those of the whole node.
         return {name: value for name, value in fields.items() if not re.search("(?i)lag|^timestamp$|^segments$", name)}
 
-    reads = ["/resources/queues", "/resources/queues/q", "/resources/queues/q/pauses", "/resources/queues/q/holds", "/consumer-groups/g", "/messages/{partitionId}/leased", "/dlq", "/kv/n/k",
+    reads = ["/resources/queues", "/resources/queues/q", "/resources/queues/q/pauses", "/resources/queues/q/limits", "/resources/queues/q/holds", "/consumer-groups/g", "/messages/{partitionId}/leased", "/dlq", "/kv/n/k",
              "/timers/q/t", "/traces/{partitionId}/dead", "/ephemeral/queues"]
     responses = [tenant.get("/api/v1" + path.format(**ids)) for path in reads]
     responses += [tenant.post(path, bodies(ids)[path.removeprefix("/api/v1")]) for path in ("/api/v1/locks", "/streams/v1/state/get")]
