@@ -284,6 +284,7 @@ std::vector<Route> routes() {
                     "A null stands for the queue's limit."),
       route<set_group_limits>(post, "/api/v1/consumer-groups/:group/queues/:queue/limits", kConfigure,
                               bounded)
+          .unknown_names(UnknownName::reject)
           .describe("setGroupLimits", "Set a group's limits on a queue",
                     "Changes the given limits. A null inherits the queue's. The group need not exist.")
           .responds(409, "It is a Kafka consumer group, or too many groups have limits."),
