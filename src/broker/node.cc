@@ -154,6 +154,8 @@ class Node final : public Broker, WriteService, AdminService {
   OutcomeTask submit_counted(machine::Command command) {
     auto result = co_await submitter_.run_once(std::move(command));
     if (result) counts_.other(*result);
+    if ((result ? result->code : result.error().code) == ErrorCode::queue_full)
+      metrics_.node().add(Op::queue_full, 1);
     co_return result;
   }
 

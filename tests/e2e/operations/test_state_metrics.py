@@ -138,3 +138,13 @@ def test_limits_holds_and_a_full_queue_have_series(broker):
     assert now[f"queen_consumer_group_held_partitions{{{group}}}"] == now["queen_queue_full_total"] == 1
     assert now['queen_queue_backlog_messages{queue="q"}'] == now['queen_queue_backlog_limit_messages{queue="q"}'] == 6
     assert now["queen_timers_due"] == now["queen_timers_oldest_late_seconds"] == 0
+
+
+def test_a_replay_into_a_full_queue_is_refused_and_counted(broker):
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"maxSize": 1}}).ok
+    broker.push(items("q", 1, "a"))
+    broker.ack_all(subscribe(broker, "q", "g"), "g", "dlq")
+    broker.push(items("q", 1, "a", start=1))
+    [dead_letter] = broker.get("/api/v1/dlq?queue=q").json()["messages"]
+    assert broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").status_code == 429
+    assert samples(broker)["queen_queue_full_total"] == 1
