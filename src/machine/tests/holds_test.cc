@@ -236,6 +236,27 @@ TEST_F(Holds, AConflatingGroupSkipsOnlyUpToTheHeldMessage) {
   EXPECT_EQ(std::get<UnblockOutcome>(unblock(Action::skip).body).offset, 4);
 }
 
+TEST_F(Holds, AConflatedHoldKeepsTheDeadLetterOfAMessageThatWasLeftOut) {
+  PopCommand conflating = node.pop_command();
+  conflating.group = group = "latest";
+  conflating.conflation = true;
+  conflating.subscription.mode = Subscription::Mode::all;
+  const auto fail = [&](int offset, AckStatus status) {
+    conflating.lease_id = numbered_uuid(node.next_uuid++);
+    node.last_lease = conflating.lease_id.str();
+    node.one<PopOutcome>(conflating);
+    AckCommand failure = ack_of({{offset, status}});
+    failure.group = group;
+    EXPECT_TRUE(node.one<AckOutcome>(failure).items.at(0).success);
+  };
+  fail(4, AckStatus::dlq);
+  node.push("p", {"5"});
+  node.one<SeekOutcome>(SeekCommand{"q", group, {}, 0, 0, 0, {}});
+  fail(5, AckStatus::failed);
+  EXPECT_EQ(held(), 5);
+  EXPECT_EQ(node.dead_letters(), 1U);
+}
+
 TEST_F(Holds, OnlyMessagesThatLeaveNoDeadLetterCountAsDropped) {
   node.configure({{"deadLetterQueue", 0}, {"dlqAfterMaxRetries", 0}});
   hold(0);

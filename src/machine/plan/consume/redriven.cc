@@ -115,6 +115,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
   const std::int64_t last = set.row.committed;
   if (last <= before.committed || (!before.redrive && cycle.view.counters(queue.id).dead_letters == 0))
     return;
+  if (before.lease_conflated && set.row.held()) return;  // only the held message was delivered
   // The cursor also passes what retention has removed and what conflation has left out.
   const std::int64_t delivered =
       before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
