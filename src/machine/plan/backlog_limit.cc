@@ -41,12 +41,14 @@ std::optional<RequestError> BacklogLimit::check() const {
 
 std::string queue_full_error(std::string_view queue, const store::BoundedBacklog& backlog) {
   const bool named = backlog.slowest != nullptr && backlog.slowest->name.view() != kQueueMode;
+  const bool unregistered = backlog.slowest == nullptr && backlog.messages > backlog.staged;
   return fmt::format(
       "queue {} is full: the backlog{} would be {} messages{}, and maxSize is {}; retry when some have been "
-      "consumed, or raise maxSize",
+      "consumed, or raise maxSize{}",
       queue, named ? " of group " + backlog.slowest->name.str() : "", backlog.messages,
       backlog.staged > 0 ? fmt::format(", {} of them in open Kafka transactions", backlog.staged) : "",
-      backlog.max_size);
+      backlog.max_size,
+      unregistered ? "; it has no group, or the slowest is one that pops partitions by name" : "");
 }
 
 }  // namespace queen::machine::detail

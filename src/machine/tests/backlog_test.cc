@@ -117,6 +117,7 @@ TEST_F(Bounded, AGroupThatPopsPartitionsByNameMakesRoom) {
   node.consume(pop_of("registered"));
   node.consume(pop_of("registered"));
   EXPECT_EQ(backlog(), 1);
+  EXPECT_THAT(run(push_of({"1", "2", "3", "4"})).error, HasSubstr("pops partitions by name"));
 }
 
 TEST_F(Bounded, AGroupCountsFromItsSubscriptionAndKeepsTheAppendsThatShowIt) {
@@ -275,6 +276,28 @@ TEST_F(BoundedTopic, StagedRecordsCountAndACommitIsNeverRefused) {
   EXPECT_EQ(step(Step::commit), none);
   EXPECT_EQ(node.counters().pushed, 4);
   EXPECT_EQ(backlog(), 4);
+}
+
+TEST_F(BoundedTopic, TransactionsThatFillItTogetherEndInTurn) {
+  std::map<std::string, store::Producer> producers;
+  for (const char* name : {"first", "second"}) {
+    id = name;
+    producer = {};
+    step(Step::init);
+    step(Step::begin);
+    EXPECT_EQ(produce(0), none);
+    producers[id] = producer;
+  }
+  EXPECT_EQ(produce(3), not_enough_replicas);
+  producer = producers.at(id = "first");
+  EXPECT_EQ(produce(3), none);
+  EXPECT_EQ(produce(6), record_list_too_large);
+  EXPECT_EQ(step(Step::commit), none);
+  producer = producers.at(id = "second");
+  EXPECT_EQ(produce(3), not_enough_replicas);
+  commit_offset(6);
+  EXPECT_EQ(produce(3), none);
+  EXPECT_EQ(backlog(), 6);
 }
 
 TEST_F(BoundedTopic, StagedRecordsThatWillNotBeCommittedDoNotCount) {
