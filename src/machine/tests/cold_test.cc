@@ -177,6 +177,29 @@ TEST_F(Cold, PopClaimsAndFlagsColdMessages) {
   EXPECT_TRUE(out.claims[0].cold);
 }
 
+TEST_F(Cold, APopReadsNoMoreThanItsLimitsLetItClaim) {
+  std::vector<Pid> pids;
+  for (int i = 0; i < 8; ++i) pids.push_back(node.push(std::to_string(i), {"a", "b"}).pid);
+  node.now += 3'600 * kSecond;
+  for (const Pid pid : pids) ASSERT_EQ(node.drop_rows(pid, 2), 1U);
+  const auto wide = [&](const std::string& group, bool conflation = false) {
+    PopCommand pop = named(group);
+    pop.partitions_max = 64;
+    pop.conflation = conflation;
+    return pop;
+  };
+  node.configure({{"maxConcurrency", 3}});
+  EXPECT_EQ(node.one<PopOutcome>(wide("a")).cold_reads.size(), 3U);
+  EXPECT_EQ(node.one<PopOutcome>(wide("latest", true)).cold_reads.size(), 3U);
+  EXPECT_EQ(node.execute(wide("a")).claims.size(), 3U);
+
+  node.configure({{"rateLimit.messages", 1}, {"rateLimit.seconds", 1000}, {"rateLimit.burst", 4}});
+  EXPECT_EQ(node.one<PopOutcome>(wide("b")).cold_reads.size(), 2U);
+  EXPECT_EQ(node.execute(wide("b")).claims.size(), 2U);
+  node.now += kSecond * 3 / 2;
+  EXPECT_EQ(node.one<PopOutcome>(wide("b")).claims.size(), 1U);  // the size of one message does not matter
+}
+
 TEST_F(Cold, TimestampSubscriptionFindsColdMessage) {
   push_ten_and_evict(6);
   for (const std::int64_t wanted : {0, 3, 5, 6, 8}) {

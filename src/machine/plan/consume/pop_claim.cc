@@ -118,6 +118,13 @@ std::int64_t within_bytes(PopContext& pop, const Candidate& candidate, std::int6
   return fits.value_or(last);  // if no append was found, reading the claim reports the error
 }
 
+// Counts a claim towards the limits of the group. So does one that waits for a cold read, or a pop with one
+// token would read from every partition that it could otherwise take.
+void use_allowance(PopContext& pop, std::uint64_t messages) {
+  pop.allowance.messages -= messages;
+  --pop.allowance.partitions;
+}
+
 // Like within_bytes(), for a range that starts with cold messages. Returns nullopt if it needs a cold read.
 std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& candidate,
                                               std::int64_t last) {
@@ -133,13 +140,15 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
   if (known != cold_data.covered.end())
     return within_bytes(pop, candidate, known->to < cold_end ? known->to : last);
   // A single message is delivered regardless of its size.
-  if (pop.budget.messages == 1 && pop.out.claims.empty() && !candidate.starts_in_lake()) return last;
+  const bool single = std::min(pop.budget.messages, pop.allowance.messages) == 1;
+  if (single && pop.out.claims.empty() && !candidate.starts_in_lake()) return last;
   // A lookup for each message would cost as much as reading it. The broker keeps to its response budget.
   if (pop.target.pop.share && !candidate.starts_in_lake()) return last;
   pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, candidate.first, cold_end,
                     0, kPopBytesMax});
-  pop.budget.messages -=
-      std::min<std::uint64_t>(pop.budget.messages, static_cast<std::uint64_t>(last - candidate.first + 1));
+  const auto messages = static_cast<std::uint64_t>(last - candidate.first + 1);
+  pop.budget.messages -= std::min(pop.budget.messages, messages);
+  use_allowance(pop, messages);
   return std::nullopt;
 }
 
@@ -153,6 +162,7 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
         !candidate.is_cold(newest) || pop.target.pop.cold.covers(candidate.pid, newest, newest);
     if (known) return newest;
     pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, newest, newest, 0, 0});
+    use_allowance(pop, 1);
     return std::nullopt;
   }
   const std::int64_t capacity =
@@ -178,8 +188,7 @@ std::int64_t within_rates(const PopContext& pop, const Candidate& candidate, std
 void charge_claim(PopContext& pop, store::CursorRow& cursor, std::uint64_t messages) {
   cursor.rate_empty_at = bucket_of(pop, cursor).after_taking(messages, pop.cycle.now);
   pop.budget.messages -= messages;
-  pop.allowance.messages -= messages;
-  --pop.allowance.partitions;
+  use_allowance(pop, messages);
   pop.delivered += messages;
 }
 
@@ -208,8 +217,9 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const std::int64_t last = *taken;
   if (!pop.out.cold_reads.empty()) {
     ++pop.budget.skipped;
-    pop.budget.messages -= conflating ? 1 : static_cast<std::uint64_t>(last - candidate.first + 1);
-    return;
+    const std::uint64_t messages = conflating ? 1 : static_cast<std::uint64_t>(last - candidate.first + 1);
+    pop.budget.messages -= messages;
+    return use_allowance(pop, messages);
   }
   store::CursorRow& row = *candidate.cursor;
   const bool after_expiry = row.worker.has_value();
