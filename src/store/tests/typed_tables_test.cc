@@ -393,6 +393,28 @@ TEST(TypedQueue, ANewDelayVisitsOnlyPartitionsWithUnreadMessages) {
   EXPECT_EQ(store.next_ready(kGroup, {}, kPidEnd, 0).later_us, 1'000'000);
 }
 
+TEST(TypedLeases, CountingThemIsBoundedAndChargedAndNeverFallsShort) {
+  constexpr std::uint64_t kLeaseCount = 21'000;
+  Store store;
+  populate(store, kLeaseCount);
+  CursorRow leased;
+  leased.worker = LeaseId{};
+  for (Pid pid{1}; pid.value <= kLeaseCount; ++pid.value) {
+    leased.lease_expires = static_cast<std::int64_t>(pid.value);
+    store.put_cursor(pid, kGroup, leased);
+  }
+  const auto count_and_work = [&](std::int64_t now_us) {
+    const Overlay overlay(store);
+    const std::uint64_t count = overlay.live_leases(kGroup, now_us).count;
+    return std::array{count, overlay.operations()};
+  };
+  EXPECT_THAT(count_and_work(0), ::testing::ElementsAre(21'000U, 0U));
+  EXPECT_THAT(count_and_work(10'000), ::testing::ElementsAre(11'000U, 10'000U));
+  EXPECT_THAT(count_and_work(10'500), ::testing::ElementsAre(11'000U, 10'000U));
+  EXPECT_THAT(count_and_work(11'000), ::testing::ElementsAre(10'000U, 10'000U));
+  EXPECT_THAT(count_and_work(20'999), ::testing::ElementsAre(1U, 1U));
+}
+
 TEST(TypedQueue, ACorruptCopyOfItsRowIsFoundByVerification) {
   Store store;
   populate(store, 1);

@@ -297,10 +297,11 @@ LiveLeases TypedOverlay::live_leases(GroupId id, std::int64_t now_us) const {
   const auto is_live = [&](const std::optional<CursorRow>& row) {
     return row && row->worker && row->lease_expires > now_us;
   };
+  operations_ += std::min(out.count, base_.live_leases(id, 0).count - out.count);  // the base's steps
   rows_->touched.scan(current->queue.value, 0, [&](std::uint64_t pid, std::uint64_t) {
+    ++operations_;
     const auto* planned = rows_->cursors.find({pid, id.value});
     if (planned == nullptr) return true;
-    ++operations_;
     if (is_live(base_.cursor({pid}, id))) --out.count;
     if (is_live(*planned)) out = {out.count + 1, std::min(out.first_expiry_us, *(*planned)->lease_expires)};
     return true;

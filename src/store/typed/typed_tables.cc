@@ -171,16 +171,19 @@ std::optional<TypedView::Claim> TypedTables::next_claim(const LeaseId& lease, Pi
   return Claim{found->pid, found->group};
 }
 
-// Counts from both ends at once, until one reaches the first unexpired lease.
+// Counts from both ends at once, until one reaches the first unexpired lease. The planner and apply wait for
+// this, so it gives up if both kinds are numerous. The expired leases that it has not seen then count as
+// unexpired, which exceeds no limit.
 LiveLeases TypedTables::live_leases(GroupId group, std::int64_t now_us) const {
+  constexpr std::size_t kStepsMax = 10'000;
   const GroupSlot* slot = typed_->rows.group(group);
   if (slot == nullptr) return {};
   const auto first = slot->leases.upper_bound(now_us);
   if (first == slot->leases.end()) return {};
   std::size_t steps = 0;
   auto expired = slot->leases.begin(), live = first;
-  for (; expired != first && live != slot->leases.end(); ++expired, ++live) ++steps;
-  return {expired == first ? slot->leases.size() - steps : steps, *first->row.lease_expires};
+  for (; expired != first && live != slot->leases.end() && steps < kStepsMax; ++expired, ++live) ++steps;
+  return {live == slot->leases.end() ? steps : slot->leases.size() - steps, *first->row.lease_expires};
 }
 
 std::optional<AppendView> TypedTables::next_append(Pid pid, std::int64_t offset) const {
