@@ -13,7 +13,7 @@ from ports import free_port
 # Each page has the number of outputs that it shows. These use the node of the tutorial, one after the other.
 BOTH_LANGUAGES = {"getting-started.md": 5, "guides/consuming.md": 7, "guides/transactions.md": 3, "guides/kv.md": 8, "guides/timers.md": 3,
                   "guides/ephemeral.md": 3, "guides/redrive.md": 1, "guides/message-content.md": 2}
-TOURS = {"bash": {**BOTH_LANGUAGES, "reference/streams.md": 6, "guides/controls.md": 4, "guides/queenctl.md": 7, "guides/pacing.md": 3},
+TOURS = {"bash": {**BOTH_LANGUAGES, "reference/streams.md": 6, "guides/controls.md": 5, "guides/queenctl.md": 7, "guides/pacing.md": 3},
          "python": {**BOTH_LANGUAGES, "guides/streams.md": 1}}
 # These start their own nodes.
 OWN_NODE = {"guides/encryption.md": 6, "guides/securing-a-node.md": 3, "operations/verify-a-directory.md": 1, "operations/backup.md": 5}
