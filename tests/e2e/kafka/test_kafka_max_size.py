@@ -31,20 +31,21 @@ def test_an_idempotent_producer_waits_for_committed_offsets_and_keeps_its_order(
 
 def test_a_transaction_is_judged_at_produce(queen_kafka):
     topic, errors = bounded_topic(queen_kafka, 2), []
-    producer = Producer({**queen_kafka.options, "transactional.id": topic})
-    producer.list_topics(topic, 60)
-    producer.init_transactions(60)
 
-    def stage(*values: str) -> None:
+    def stage(*values: str) -> Producer:
+        producer = Producer({**queen_kafka.options, "transactional.id": topic})
+        producer.list_topics(topic, 60)
+        producer.init_transactions(60)
         producer.begin_transaction()
         for value in values:
             producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error and error.code()))
             wait_until(lambda: producer.flush(1) == 0)
+        return producer
 
-    stage("a", "b", "more than maxSize")
+    stage("a", "b", "more than maxSize").abort_transaction(60)
     assert errors == [None, None, KafkaError.RECORD_LIST_TOO_LARGE]
-    producer.abort_transaction(60)
-    stage("c", "d")
+    # librdkafka skips the sequence number of a failed batch, so the same instance would have to abort once more.
+    producer = stage("c", "d")
     assert queen_kafka.queen.post("/api/v1/push", {"items": [{"queue": topic, "partition": "0", "payload": 1}]}).status_code == 429
     queen_kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 1}}).raise_for_status()
     producer.commit_transaction(60)
