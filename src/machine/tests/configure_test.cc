@@ -28,7 +28,7 @@ TEST(RateLimitText, RoundTripsAndRejectsWhatIsOutOfRange) {
     EXPECT_FALSE(parse_rate_limit(text)) << text;
 }
 
-TEST(Configure, AGroupInheritsOverridesOrLiftsEachLimit) {
+TEST(LimitOptions, AGroupInheritsOverridesOrLiftsEachLimit) {
   Node node;
   EXPECT_EQ(configured(node, {{"maxConcurrency", 1}}, "g").code, ErrorCode::not_found);
   node.configure({{"maxConcurrency", 4}, {"rateLimit.messages", 5}, {"rateLimit.seconds", 2000}});
@@ -43,7 +43,7 @@ TEST(Configure, AGroupInheritsOverridesOrLiftsEachLimit) {
   EXPECT_TRUE(node.configure({}).row.group_limits.empty());
 }
 
-TEST(Configure, BoundsTheGroupsWithOwnLimits) {
+TEST(LimitOptions, BoundsTheGroupsWithOwnLimits) {
   Node node;
   node.configure({});
   for (std::size_t i = 0; i <= store::GroupLimits::kGroupsMax; ++i)
@@ -52,7 +52,7 @@ TEST(Configure, BoundsTheGroupsWithOwnLimits) {
   EXPECT_EQ(configured(node, {{"maxConcurrency", 2}}, "0").code, ErrorCode::none);
 }
 
-TEST(Configure, LimitsWaitForTheirDataVersion) {
+TEST(LimitOptions, LimitsWaitForTheirDataVersion) {
   Node node;
   node.configure({});
   set_version(node, kPacedDeliveryVersion - 1);
@@ -62,7 +62,7 @@ TEST(Configure, LimitsWaitForTheirDataVersion) {
   EXPECT_EQ(configured(node, {{"maxConcurrency", 0}}).code, ErrorCode::none);
 }
 
-TEST(Configure, ASizeOrPriorityFromBeforeTheUpgradeTakesEffectOnlyWhenSetAgain) {
+TEST(LimitOptions, ASizeOrPriorityFromBeforeTheUpgradeTakesEffectOnlyWhenSetAgain) {
   Node node;
   set_version(node, kPacedDeliveryVersion - 1);
   EXPECT_EQ(node.configure({{"maxSize", 3}, {"priority", 2}}).row.version(), 1);

@@ -144,6 +144,7 @@ TEST_F(Holds, FailedStreamCyclesUseUpTheRetries) {
   StreamsRegisterCommand query;
   query.name = "totals";
   query.source = "q";
+  query.config_hash = "v1";
   query.query_id = numbered_uuid(node.next_uuid++);
   StreamsCycleCommand cycle;
   cycle.query_id = node.one<StreamsRegisterOutcome>(query).query_id;

@@ -247,7 +247,7 @@ TEST(Rows, RejectALeftoverByte) {
 
 TEST(Rows, RejectUnknownVersions) {
   for (const Kind& one : kinds()) {
-    for (const char version : {'\0', '\7', '\xFF'}) {
+    for (const char version : {'\0', '\x08', '\xFF'}) {
       Bytes bytes = one.bytes;
       bytes[0] = version;
       EXPECT_FALSE(one.accepts(bytes)) << one.name;
