@@ -159,7 +159,7 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/fetch": {"entries": [{**entry, "offset": 0}]}, "/fetch/offsets": {"entries": [{**entry, "timestamp": 0}]},
         "/partitions/changed": {"entries": [{"queue": "q"}]}, "/consumer-groups/positions": {"consumerGroup": "g", "entries": [entry]},
         "/consumer-groups/{group}/queues/{queue}/seek": seek, "/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek": seek,
-        "/consumer-groups/{group}/subscription": {"subscriptionTimestamp": seek["timestamp"]},
+        "/consumer-groups/{group}/subscription": {"subscriptionTimestamp": seek["timestamp"]}, f"{group}/limits": {"maxConcurrency": 1},
         "/configure": {"queue": "q", "options": {"leaseTime": 7}}, "/dlq/{id}/replay": {}, "/messages/{partitionId}/{transactionId}/retry": {},
         "/redrives": {"queue": "q", "dryRun": True}, "/redrives/{id}/cancel": {},
         "/kv": {"operations": [{"op": "get", "ns": "n", "key": "k"}]}, "/kv/{ns}/{key}": {"value": 1, "forever": True},
