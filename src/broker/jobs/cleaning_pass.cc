@@ -7,6 +7,18 @@ namespace queen::broker {
 
 using CleanStep = machine::CleanCommand::Step;
 
+namespace {
+
+// Returns what a block takes besides its records.
+std::int64_t block_framing_bytes() {
+  BlockWriter writer(Pid{});
+  const Survivor record{};
+  writer.add(record);
+  return std::ssize(writer.take()) - static_cast<std::int64_t>(BlockWriter::bytes_of(record));
+}
+
+}  // namespace
+
 CleaningPass::CleaningPass(const NodeContext& node, const Reader& reader, HeldMemory& memory, CleaningJob job)
     : node_(node),
       reader_(reader),
@@ -119,6 +131,7 @@ Status CleaningPass::load() {
     auto block = read_block(node_.logs, log_, old_.blocks, loaded_);
     if (!block) return block.error();
     input_ = *std::move(block);
+    later_bytes_ -= block_framing_bytes();
     loaded_ = input_.survivors.back().offset + 1;
     return {};
   }

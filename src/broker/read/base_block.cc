@@ -37,6 +37,7 @@ void BlockWriter::add(const Survivor& survivor) {
 Bytes BlockWriter::take() {
   Bytes payload, out;
   if (survivors_.empty()) return out;
+  const std::int64_t records_bytes = std::ssize(survivors_);
   append_le(payload, kBlockVersion);
   append_le(payload, std::exchange(previous_, chain_.last_offset));
   payload += std::exchange(survivors_, {});
@@ -44,6 +45,8 @@ Bytes BlockWriter::take() {
   frame.transaction_id = machine::BlockAppend::kTransactionId;
   frame.payload = payload;
   qlog::append_frame(out, frame);
+  // The framing counts with the first record, as it does when a pass applies retentionBytes.
+  if (chain_.bytes == 0) chain_.first_bytes += std::ssize(out) - records_bytes;
   chain_.bytes += std::ssize(out);
   return out;
 }

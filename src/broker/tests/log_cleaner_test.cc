@@ -261,6 +261,19 @@ TEST_F(LogCleanerTest, LimitsOfSizeAndCountCoverTheBaseButNotACutAppend) {
   EXPECT_EQ(cleaner_.status().passes, 3U);
 }
 
+TEST_F(LogCleanerTest, ALimitOfSizeDoesNotCountTheBlocksThatItRemoves) {
+  create({{"cleanup.policy", "compact,delete"}});
+  push("abcdefghijklmnopq");
+  wait(2);
+  machine::ConfigureCommand configure;
+  configure.queue = "q";
+  configure.integers["retentionBytes"] = 3 * base().blocks.first_bytes;
+  submit(configure);
+  wait(5);
+  EXPECT_EQ(base().blocks.records, 3);
+  EXPECT_EQ(cleaner_.status().passes, 2U);
+}
+
 TEST_F(LogCleanerTest, HidesDeletedRecordsAtOnceAndThenFreesThem) {
   create({{"cleanup.policy", "compact,delete"}});
   push("abcd");
