@@ -68,12 +68,15 @@ Status SimNode::boot(const NodePlan& plan) {
   const bool maintained = plan.sink && plan.sink->environment && plan.sink->environment->maintenance;
   sink_port_.erasures = maintained;
   for (int i = 0; plan.sink && i < plan.sinks; ++i) start_sink(plan, i);
-  if (!maintained) return {};
-  lake_lane_ = process_->thread("queen-s3-read");
-  lake_reader_ = sink::make_lake_reader(
-      *sinks_.front().manager, *lake_lane_, 64 << 20,
-      [this](const std::string& tenant) { return broker_->admin().held_memory().account(tenant); });
-  broker_->queries().history()->attach(*lake_reader_);
+  if (maintained) {
+    lake_lane_ = process_->thread("queen-s3-read");
+    lake_reader_ = sink::make_lake_reader(
+        *sinks_.front().manager, *lake_lane_, 64 << 20,
+        [this](const std::string& tenant) { return broker_->admin().held_memory().account(tenant); });
+    broker_->queries().history()->attach(*lake_reader_);
+  }
+  // Otherwise the entries that this boot has replayed would go unobserved until the next write.
+  if (after_apply) after_apply();
   return {};
 }
 
