@@ -44,7 +44,7 @@ void Security::start_verifier(const auth::JwtSettings& jwt, Jobs& jobs) {
   verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_);
 }
 
-Task<RequestResult<api::Grant>> Security::admit(std::string token, auth::Permission permission) const {
+Task<RequestResult<api::Admission>> Security::admit(std::string token, auth::Permission permission) const {
   auto verified = verifier_->verify(token);
   if (!verified && verified.error().code == Errc::not_found) {
     co_await completion<void>([this](Completer<void> done) { jwks_->refresh(std::move(done)); });
@@ -56,10 +56,10 @@ Task<RequestResult<api::Grant>> Security::admit(std::string token, auth::Permiss
     co_return RequestError{ErrorCode::forbidden, "the roles of the token do not allow this request"};
   if (permission.scope == auth::Scope::node && !identity.tenant.empty())
     co_return RequestError{ErrorCode::forbidden, "a token of one tenant may not inspect the node"};
-  api::Grant grant{*verified, "token:" + identity.subject};
+  api::Admission admission{*verified, "token:" + identity.subject};
   if (const auto seconds = identity.lifetime.expires)
-    grant.expires_wall_us = static_cast<std::int64_t>(std::min(*seconds * 1e6, 1e18));
-  co_return grant;
+    admission.expires_wall_us = static_cast<std::int64_t>(std::min(*seconds * 1e6, 1e18));
+  co_return admission;
 }
 
 std::optional<std::string> Security::jwks_warning() const {

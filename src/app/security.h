@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "api/grant.h"
+#include "api/admission.h"
 #include "auth/identity_routes.h"
 #include "auth/settings.h"
 #include "base/clock.h"
@@ -28,7 +28,7 @@ class Security {
                Jobs& jobs);
   // For another listener, after protect(). admit() requires verifies_tokens(); see api::Authenticator.
   bool verifies_tokens() const { return verifier_ != nullptr; }
-  Task<RequestResult<api::Grant>> admit(std::string token, auth::Permission permission) const;
+  Task<RequestResult<api::Admission>> admit(std::string token, auth::Permission permission) const;
   // Returns a warning for /health while the JWKS has no key. Thread-safe after protect().
   std::optional<std::string> jwks_warning() const;
   // Cancels the fetch of the JWKS and releases the requests that wait for it. Call before the server stops.

@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "api/grant.h"
+#include "api/admission.h"
 #include "base/async/fair_pool.h"
 #include "base/ids.h"
 #include "base/response_budget.h"

@@ -52,14 +52,14 @@ Task<Reply<SaslAuthenticateResponse>> sasl_authenticate(Call& call, const SaslAu
 }
 
 // Like Kafka's quotas, a rate limit delays the client.
-Task<RequestResult<api::Grant>> ask_authenticator(ClientSession& session, std::string credential,
-                                                  auth::Permission permission) {
+Task<RequestResult<api::Admission>> ask_authenticator(ClientSession& session, std::string credential,
+                                                      auth::Permission permission) {
   for (int step = 0;; ++step) {
-    auto grant = co_await session.service.parts.authenticator(credential, permission);
+    auto admission = co_await session.service.parts.authenticator(credential, permission);
     co_await resume_on(session.executor);
-    if (grant || grant.error().code != ErrorCode::rate_limited || step == kThrottleStepsMax ||
+    if (admission || admission.error().code != ErrorCode::rate_limited || step == kThrottleStepsMax ||
         session.client.closed.stop_requested())
-      co_return grant;
+      co_return admission;
     co_await sleep_for(session.executor, kThrottleStepMs * kMsUs);
   }
 }
@@ -223,14 +223,15 @@ Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
     co_return Failure{kFailed, fmt::format("the SASL message has more than {} bytes", kLoginBytesMax)};
   const std::optional<SaslLogin> given = read_sasl_login(mechanism, message);
   if (!given) co_return Failure{kFailed, fmt::format("the SASL/{} message is malformed", mechanism)};
-  RequestResult<api::Grant> grant = api::Grant{.actor = "anonymous"};
-  if (service.parts.authenticator) grant = co_await ask_authenticator(*this, given->credential, kAnyClient);
+  RequestResult<api::Admission> admission = api::Admission{.actor = "anonymous"};
+  if (service.parts.authenticator)
+    admission = co_await ask_authenticator(*this, given->credential, kAnyClient);
   // Clients give up after a failed login, but not after a closed connection.
-  if (!grant && http_status(grant.error().code) >= 429) close();
-  if (!grant) co_return Failure{kFailed, grant.error().error};
+  if (!admission && http_status(admission.error().code) >= 429) close();
+  if (!admission) co_return Failure{kFailed, admission.error().error};
 
   std::optional<Uuid> named = service.parts.user_names_tenant ? Uuid::parse(given->user) : std::nullopt;
-  std::string tenant = grant->principal ? grant->principal->tenant : "";
+  std::string tenant = admission->principal ? admission->principal->tenant : "";
   if (!tenant.empty()) named = Uuid::parse(tenant);
   if (named || tenant.empty()) tenant = named ? named->str() : std::string(kDefaultTenant);
   if (tenant == broker::kProxyTenant) co_return Failure{kFailed, "this tenant is reserved"};
@@ -240,11 +241,11 @@ Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
     close();
     co_return Failure{kFailed, "the port is full, and the tenant has its share of the connections"};
   }
-  login = {"", false, given->credential, grant->actor, tenant};
-  if (const auto* policy = dynamic_cast<const api::RequestPolicy*>(grant->principal.get()))
+  login = {"", false, given->credential, admission->actor, tenant};
+  if (const auto* policy = dynamic_cast<const api::RequestPolicy*>(admission->principal.get()))
     login.request_bytes_max = policy->decompressed_bytes_max;
-  if (!grant->expires_wall_us) co_return 0;
-  co_return std::max<std::int64_t>((*grant->expires_wall_us - executor.clock().wall_us()) / kMsUs, 1000);
+  if (!admission->expires_wall_us) co_return 0;
+  co_return std::max<std::int64_t>((*admission->expires_wall_us - executor.clock().wall_us()) / kMsUs, 1000);
 }
 
 Exchange::Exchange(std::shared_ptr<ClientSession> owner, const Api& api, RequestFrame received)
@@ -300,10 +301,10 @@ Task<Bytes> Exchange::run() {
 
 Task<Reply<void>> Exchange::admit() {
   if (is_login_api(call.api.info.key)) co_return call.check_memory();
-  auto grant = co_await ask(call.api.permission);
-  if (!grant) co_return grant.error();
-  grant_ = *std::move(grant);
-  call.principal = grant_.principal;
+  auto admission = co_await ask(call.api.permission);
+  if (!admission) co_return admission.error();
+  admission_ = *std::move(admission);
+  call.principal = admission_.principal;
   if (!memory.ok()) co_return call.check_memory();
   const Reply<void> ready = co_await check_node();
   if (ready && (call.large || call.api.target == Target::group_coordinator)) co_await resume_on(call);
@@ -311,20 +312,20 @@ Task<Reply<void>> Exchange::admit() {
 }
 
 // The credential is checked for every request, so that expiry and revocation apply to open connections.
-Task<Reply<api::Grant>> Exchange::ask(auth::Permission permission) {
-  if (!session->service.parts.authenticator) co_return api::Grant();
-  auto grant = co_await ask_authenticator(*session, session->login.credential, permission);
-  if (grant) co_return *std::move(grant);
-  if (grant.error().code == ErrorCode::unauthorized) session->close();
-  co_return call.failure(grant.error());
+Task<Reply<api::Admission>> Exchange::ask(auth::Permission permission) {
+  if (!session->service.parts.authenticator) co_return api::Admission();
+  auto admission = co_await ask_authenticator(*session, session->login.credential, permission);
+  if (admission) co_return *std::move(admission);
+  if (admission.error().code == ErrorCode::unauthorized) session->close();
+  co_return call.failure(admission.error());
 }
 
 Task<Reply<void>> Exchange::authorize(auth::Permission permission) {
   if (!session->service.parts.authenticator) co_return {};
   co_await resume_on(executor());
-  const auto grant = co_await ask(permission);
+  const auto admission = co_await ask(permission);
   co_await resume_on(call);
-  if (!grant) co_return grant.error();
+  if (!admission) co_return admission.error();
   co_return {};
 }
 
@@ -377,7 +378,7 @@ UniqueFunction<void()> Exchange::finish(std::size_t response_bytes) {
   const api::Usage usage{static_cast<std::int64_t>(call.report.records), std::ssize(frame.bytes),
                          static_cast<std::int64_t>(response_bytes)};
   return
-      [unsent = grant_.finish ? grant_.finish(usage) : nullptr,
+      [unsent = admission_.finish ? admission_.finish(usage) : nullptr,
        charge = response_bytes >= ResponseBudget::kChargedBytesMin ? context.responses->charge(response_bytes)
                                                                    : nullptr,
        reserved = std::move(frame.reserve),

@@ -111,11 +111,11 @@ class Exchange final : public Call::Host {
   Call call;
 
  private:
-  Task<Reply<api::Grant>> ask(auth::Permission permission);
+  Task<Reply<api::Admission>> ask(auth::Permission permission);
   Task<Reply<void>> check_node();
   Logger audit_log() const;
 
-  api::Grant grant_;
+  api::Admission admission_;
   const std::string actor_;  // only for an audited API
   std::set<std::string> audited_changes_;
   const std::int64_t started_us_;

@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "api/grant.h"
+#include "api/admission.h"
 #include "auth/browser_policy.h"
 #include "proxy/route.h"
 #include "sink/control_plane.h"
@@ -36,7 +36,7 @@ class Proxy {
   virtual std::shared_ptr<const http::Routes> make_routes(
       std::shared_ptr<const auth::RouteTable> broker_routes, auth::BrowserSettings browser) = 0;
   // Admits a request with an API key on another listener; see api::Authenticator.
-  virtual Task<RequestResult<api::Grant>> admit(std::string key, auth::Permission permission) const = 0;
+  virtual Task<RequestResult<api::Admission>> admit(std::string key, auth::Permission permission) const = 0;
   // Returns metric families in the Prometheus text format. Thread-safe.
   virtual std::string metrics_text() const = 0;
   // Stores or spools the usage and waits for all tasks, each of which has a deadline. Call it after the

@@ -288,14 +288,14 @@ TEST_F(KafkaSession, ANewerApiVersionsGetsTheLayoutOfVersionZero) {
 }
 
 // A credential is the name of its tenant.
-Task<RequestResult<api::Grant>> admit_tenant(std::string credential, auth::Permission) {
+Task<RequestResult<api::Admission>> admit_tenant(std::string credential, auth::Permission) {
   if (!Uuid::parse(credential)) co_return RequestError{ErrorCode::unauthorized, "unknown"};
   const auto principal = std::make_shared<http::Principal>();
   principal->tenant = credential;
-  co_return api::Grant{principal, "token:"};
+  co_return api::Admission{principal, "token:"};
 }
 
-Task<RequestResult<api::Grant>> throttle() {
+Task<RequestResult<api::Admission>> throttle() {
   co_return RequestError{ErrorCode::rate_limited, "too many requests"};
 }
 

@@ -269,7 +269,7 @@ http::Verdict Gateway::decide(const auth::RouteAccess& route, http::Request& hea
           }};
 }
 
-Task<RequestResult<api::Grant>> Gateway::admit(std::string key, auth::Permission permission) const {
+Task<RequestResult<api::Admission>> Gateway::admit(std::string key, auth::Permission permission) const {
   const Context& context = services_.context;
   std::optional<Caller> caller = caller_of_key(context, key);
   // The key may have just been created or revoked on another node.
@@ -283,8 +283,8 @@ Task<RequestResult<api::Grant>> Gateway::admit(std::string key, auth::Permission
       services_, auth::RouteAccess{http::Method::other, "", permission}, *caller);
   if (const auto rejection = request->check_head()) co_return api::error_of_rejection(*rejection);
   co_await request->measure();
-  co_return api::Grant{request, caller->actor(), std::nullopt,
-                       std::bind_front(&TenantRequest::meter, request)};
+  co_return api::Admission{request, caller->actor(), std::nullopt,
+                           std::bind_front(&TenantRequest::meter, request)};
 }
 
 void Gateway::count(const http::Response& response) {

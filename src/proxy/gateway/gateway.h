@@ -1,7 +1,7 @@
 // The proxy's data plane: the broker's routes, for tenants. See docs/reference/proxy.md.
 #pragma once
 
-#include "api/grant.h"
+#include "api/admission.h"
 #include "proxy/route.h"
 
 namespace queen::proxy {
@@ -60,7 +60,7 @@ class Gateway {
   // Returns the handler of the requests that guard() admits.
   static http::Handler forward_to(const http::Handler& of_broker);
   // See api::Authenticator. The cluster is that of the key.
-  Task<RequestResult<api::Grant>> admit(std::string key, auth::Permission permission) const;
+  Task<RequestResult<api::Admission>> admit(std::string key, auth::Permission permission) const;
   void write_metrics(MetricsPage& out) const;
 
  private:

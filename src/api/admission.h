@@ -12,7 +12,7 @@ struct Usage {
 };
 
 // The permission to run one request.
-struct Grant {
+struct Admission {
   std::shared_ptr<const http::Principal> principal{};  // a RequestPolicy for a tenant of the proxy
   std::string actor{};                                 // as in the audit log
   std::optional<std::int64_t> expires_wall_us{};       // of the credential
@@ -22,6 +22,6 @@ struct Grant {
 
 // Checks a token or an API key. Thread-safe; the task may end on any thread. Errors: unauthorized (the
 // credential is not valid), forbidden, unavailable, and those of the tenant's limits.
-using Authenticator = std::function<Task<RequestResult<Grant>>(std::string credential, auth::Permission)>;
+using Authenticator = std::function<Task<RequestResult<Admission>>(std::string credential, auth::Permission)>;
 
 }  // namespace queen::api
