@@ -48,6 +48,42 @@ void append_list_item(std::string& list, std::string_view separator, std::string
   list.append(item);
 }
 
+// Blocks of a fixed size, without an early exit, let the compiler vectorize it.
+bool is_printable_ascii(std::string_view text) {
+  constexpr std::size_t kBlockBytes = 128;
+  unsigned char highest = 0;
+  const auto add = [&highest](char c) { highest = std::max(highest, static_cast<unsigned char>(c - ' ')); };
+  for (; text.size() >= kBlockBytes; text.remove_prefix(kBlockBytes))
+    for (std::size_t i = 0; i < kBlockBytes; ++i) add(text[i]);
+  std::ranges::for_each(text, add);
+  return highest <= '~' - ' ';
+}
+
+struct LongCredential {
+  std::string_view before, value, after;  // together they are the head
+};
+
+// Finds the Authorization field of a complete head, if its value is long and would be parsed as it stands.
+std::optional<LongCredential> find_long_credential(std::string_view bytes) {
+  constexpr std::string_view kName = "authorization: ", kLineEnd = "\r\n";
+  constexpr std::size_t kLongBytes = 1024;
+  if (bytes.size() < kLongBytes) return std::nullopt;
+  const std::size_t end = bytes.find("\r\n\r\n");
+  if (end < kLongBytes || end == std::string_view::npos) return std::nullopt;
+  const std::string_view head = bytes.substr(0, end + 2 * kLineEnd.size());
+  for (std::size_t at = head.find(kLineEnd); at < end; at = head.find(kLineEnd, at + 1)) {
+    if (!beast::iequals(head.substr(at + kLineEnd.size(), kName.size()), kName)) continue;
+    const std::size_t from = at + kLineEnd.size() + kName.size(), to = head.find(kLineEnd, from);
+    const std::string_view value = head.substr(from, to - from);
+    const char next = head[to + kLineEnd.size()];  // white space would continue the value
+    if (value.size() < kLongBytes || value.starts_with(' ') || value.ends_with(' ') || next == ' ' ||
+        next == '\t' || !is_printable_ascii(value))
+      break;
+    return LongCredential{head.substr(0, from), value, head.substr(to)};
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 HeadParser::HeadParser(Request& request, ParserLimits limits) : request_(request) {
@@ -72,6 +108,7 @@ void HeadParser::on_response_impl(int, text, int, error_code& error) {
 }
 
 void HeadParser::on_field_impl(field name, text name_text, text value, error_code& error) {
+  if (name == field::authorization && !withheld_credential.empty()) value = withheld_credential;
   store_field(name, name_text, value);
   interpret_field(name, name_text, value);
   if (refusal_) error = beast::http::error::bad_value;
@@ -178,10 +215,7 @@ std::size_t RequestParser::feed_head(std::string_view bytes) {
   head_bytes_ += blank;
   const std::string_view rest = bytes.substr(blank);
   std::size_t taken = 0;
-  if (!rest.empty() && !(rest == "\r" && !head_)) {
-    if (!head_) head_.emplace(request_, limits_);
-    taken = put(rest);
-  }
+  if (!rest.empty() && !(rest == "\r" && !head_)) taken = head_ ? put(rest) : begin_head(rest);
   // Beast applies its limit only to unconsumed input, so track the total here.
   head_bytes_ += taken;
   const bool done = head_ && head_->is_header_done();
@@ -191,6 +225,19 @@ std::size_t RequestParser::feed_head(std::string_view bytes) {
   }
   if (state_ == ParseState::head && done) after_head();
   return blank + taken;
+}
+
+// Beast examines a value byte by byte. For a token with 64 grants that took 5 µs, a seventh of a push.
+std::size_t RequestParser::begin_head(std::string_view bytes) {
+  head_.emplace(request_, limits_);
+  const auto credential = find_long_credential(bytes.substr(0, limits_.header_bytes_max));
+  if (!credential) return put(bytes);
+  std::string shortened;
+  shortened.reserve(credential->before.size() + credential->after.size());
+  head_->withheld_credential = credential->value;
+  const std::size_t taken = put(shortened.append(credential->before).append(credential->after));
+  head_->withheld_credential = {};
+  return taken > credential->before.size() ? taken + credential->value.size() : taken;
 }
 
 std::size_t RequestParser::put(std::string_view bytes) {

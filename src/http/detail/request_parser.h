@@ -43,6 +43,8 @@ class HeadParser final : public beast::http::basic_parser<true> {
   // Set if a well-formed field was refused.
   const std::optional<ParseFailure>& refusal() const { return refusal_; }
 
+  std::string_view withheld_credential;  // if not empty, the value of Authorization, which the input lacks
+
  private:
   using verb = beast::http::verb;
   using field = beast::http::field;
@@ -116,6 +118,7 @@ class RequestParser {
   Request take();
 
  private:
+  std::size_t begin_head(std::string_view bytes);
   std::size_t feed_body(std::string_view bytes);
   std::size_t put(std::string_view bytes);
   void after_head();

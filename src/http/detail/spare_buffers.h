@@ -13,8 +13,8 @@ namespace queen::http::detail {
 class SpareBuffers {
  public:
   static constexpr std::size_t kRequestsMax = 128;
-  // Larger buffers are not kept.
-  static constexpr std::size_t kRequestBufferBytesMax = 4U << 10, kResponseBytesMax = 64U << 10;
+  // Larger buffers are not kept. The first fits the headers with a token of 64 grants.
+  static constexpr std::size_t kRequestBufferBytesMax = 12U << 10, kResponseBytesMax = 64U << 10;
 
   // The results are empty, and differ from new objects only in their capacity.
   Request take_request();

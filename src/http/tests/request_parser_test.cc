@@ -26,6 +26,28 @@ ParseFailure failure_of(std::string_view bytes, ParserLimits limits = kLimits) {
   return parser.state() == ParseState::failed ? parser.failure() : ParseFailure{0, ""};
 }
 
+// Only a head that arrives whole takes the shortcut, so one in pieces shows what Beast makes of it.
+TEST(RequestParser, ParsesALongCredentialLikeAnyOtherValue) {
+  const auto parse = [](const std::string& bytes, std::size_t piece) {
+    RequestParser parser(kLimits);
+    const std::string rest = feed_all(parser, bytes, piece);
+    if (parser.state() != ParseState::done)
+      return std::string(parser.state() == ParseState::failed ? "failed" : "more");
+    const Request request = parser.take();
+    return std::string(request.headers.get("authorization")) + '|' + request.body + '|' + rest;
+  };
+  const std::string start = "POST / HTTP/1.1\r\nAuthorization: ", token(1100, 'a');
+  const std::string whole = start + token + "\r\nContent-Length: 2\r\n\r\n{}GET";
+  EXPECT_EQ(parse(whole, SIZE_MAX), token + "|{}|GET");
+  for (const char* odd :
+       {" ", "\t", "\r", "\n", "\r\n", "\r\n x", "\x7f", "\x80", "\x01", "\r\nAuthorization:b"})
+    for (const std::size_t at :
+         {start.find('\r'), start.size(), start.size() + 500, start.size() + token.size()}) {
+      const std::string bytes = std::string(whole).insert(at, odd);
+      EXPECT_EQ(parse(bytes, SIZE_MAX), parse(bytes, 7)) << testing::PrintToString(odd) << " at " << at;
+    }
+}
+
 TEST(RequestParser, ParsesIdenticallyAtEveryChunkSize) {
   const std::string plain =
       "\r\nPOST /a%2Fb/c?x=1&y HTTP/1.1\r\nHost: q\r\nX-Queen-Tenant: t1\r\nContent-Length: 5\r\n\r\nhello";
