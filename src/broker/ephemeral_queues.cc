@@ -207,8 +207,15 @@ Task<CallResult> EphemeralQueues::pop_once(ephemeral::PopRequest request, epheme
     });
   }
   auto popped = co_await completion<ephemeral::PopResult>([&](auto done) {
-    const std::uint64_t id = engine_.pop(std::move(request), max, std::move(done));
-    if (id != 0) cancel.emplace(stop, [this, id] { engine_.cancel_pop(id); });
+    if (!request.wait_until_us) return void(engine_.pop(std::move(request), max, std::move(done)));
+    // The engine drops the callback of a cancelled pop, but its client may still wait for a response.
+    const auto shared = std::make_shared<decltype(done)>(std::move(done));
+    const std::uint64_t id = engine_.pop(
+        std::move(request), max, [shared](ephemeral::PopResult result) { (*shared)(std::move(result)); });
+    if (id == 0) return;
+    cancel.emplace(stop, [this, id, weak = std::weak_ptr(shared)] {
+      if (const auto waiting = weak.lock(); waiting && engine_.cancel_pop(id)) (*waiting)(ephemeral::Batch{});
+    });
   });
   co_return ephemeral::result_of(std::move(popped));
 }

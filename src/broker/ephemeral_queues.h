@@ -53,8 +53,8 @@ class EphemeralQueues {
     std::vector<ephemeral::Message> messages{};
     std::shared_ptr<const void> reservation{};  // of a large batch; keep it until the response is rendered
   };
-  // `stop` ends the wait, and may destroy the task's chain. Errors: those of error_of(); memory_pressure if
-  // the response budget has no room for the batch, of which nothing is then taken.
+  // `stop` ends the wait. Errors: those of error_of(); memory_pressure if the response budget has no room for
+  // the batch, of which nothing is then taken.
   Task<RequestResult<Popped>> pop(ephemeral::PopRequest request, ephemeral::TenantQuota max,
                                   std::stop_token stop);
   Task<ephemeral::CallResult> ack(ephemeral::AckCall call);
