@@ -20,6 +20,7 @@ namespace queen {
   ROW(too_large, 400, 0)                                                             \
   ROW(auth_required, 401, 0)                                                         \
   ROW(forbidden, 403, 0)                                                             \
+  ROW(scope_denied, 403, 0)                                                          \
   ROW(host_not_allowed, 403, 0)                                                      \
   ROW(cross_site_request, 403, 0)                                                    \
   ROW(reserved_tenant, 403, 0)                                                       \
@@ -94,6 +95,7 @@ namespace queen {
   /* The proxy. */                                                                   \
   ROW(invalid, 400, 0)                                                               \
   ROW(unauthorized, 401, 0)                                                          \
+  ROW(client_blocked, 403, 0)                                                        \
   ROW(cluster_suspended, 403, 0)                                                     \
   ROW(push_blocked, 403, 0)                                                          \
   ROW(key_unknown, 404, 0)                                                           \

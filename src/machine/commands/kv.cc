@@ -5,6 +5,7 @@
 #include <limits>
 #include <numeric>
 
+#include "machine/model/access_keys.h"
 #include "machine/model/decimal.h"
 #include "machine/plan/cycle.h"
 
@@ -302,7 +303,7 @@ std::uint64_t KvCommand::estimated_bytes() const {
 }
 
 bool KvCommand::grows() const {
-  return std::ranges::any_of(ops, &KvOp::grows);
+  return std::ranges::any_of(ops, [](const KvOp& op) { return op.grows() && op.ns != kAccessNamespace; });
 }
 
 }  // namespace queen::machine

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "machine/model/producer_id.h"
 #include "machine/plan/backlog_limit.h"
 #include "machine/plan/producers.h"
 #include "machine/plan/tentative_cycle.h"
@@ -92,7 +93,8 @@ class SequenceCheck {
   // A client goes on counting when its row has expired or its topic was recreated. A producer that is too
   // young for the former must start at 0, or its second batch could overtake a first one that failed.
   bool takes_any_sequence() const {
-    return row_ ? row_->topic_id != batch_.topic_id : batch_.producer.id < cycle_.now - kSequenceExpiryUs;
+    if (row_) return row_->topic_id != batch_.topic_id;
+    return ProducerId{batch_.producer.id}.issued_by_us(cycle_.now) < cycle_.now - kSequenceExpiryUs;
   }
   bool continues_row() const {
     return row_ && row_->topic_id == batch_.topic_id && row_->epoch == batch_.producer.epoch;
@@ -202,8 +204,9 @@ class ProducePlanner {
     auto backlog = store::bounded_backlog(cycle_.view, queue);
     if (!backlog || !backlog->full()) return {};
     const auto& staged = cycle_.view.backlog_counters(queue)->staged;
-    if (const auto own = staged.find(batch.producer.id);
-        own != staged.end() && own->second >= backlog->max_size)
+    // Only the id of a transactional batch has been verified.
+    const std::int64_t transaction = batch.transactional ? batch.producer.id : -1;
+    if (const auto own = staged.find(transaction); own != staged.end() && own->second >= backlog->max_size)
       return {
           KafkaCode::record_list_too_large,
           fmt::format("the transaction has {} records for topic {}, whose maxSize is {}; commit more often",
@@ -211,7 +214,7 @@ class ProducePlanner {
     // No consumer can make room in a topic that open transactions fill, so one of them goes on. It is the
     // same one until it ends, and the next waits until consumers have caught up.
     if (backlog->staged >= backlog->max_size && backlog->messages - backlog->staged < backlog->max_size &&
-        staged.begin()->first == batch.producer.id)
+        staged.begin()->first == transaction)
       return {};
     backlog->messages += static_cast<std::int64_t>(records);
     return {KafkaCode::not_enough_replicas, queue_full_error(batch.topic, *backlog)};

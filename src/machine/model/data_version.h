@@ -10,7 +10,7 @@ namespace queen::machine {
 // This build opens directories, snapshots and backups from kDataVersionMin, which is that of release 0.1, to
 // kDataVersion. An entry carries the lowest version that has its effects, so entries of any version occur.
 inline constexpr std::uint32_t kDataVersionMin = 12;
-inline constexpr std::uint32_t kDataVersion = 15;
+inline constexpr std::uint32_t kDataVersion = 16;
 // DeleteRecords takes several steps and reads the sizes of evicted appends, and a redriven message keeps the
 // copy that its dead letter had.
 inline constexpr std::uint32_t kExactRemovalVersion = 13;
@@ -20,6 +20,10 @@ inline constexpr std::uint32_t kErasureRow2Version = 13;
 inline constexpr std::uint32_t kKafkaStorageVersion = 14;
 // Limits on deliveries, on the backlog and on dead letters, priorities, and held partitions.
 inline constexpr std::uint32_t kPacedDeliveryVersion = 15;
+// Access rules, and API keys with grants. An older node would ignore them, and allow too much.
+inline constexpr std::uint32_t kAccessRulesVersion = 16;
+// The sink decodes values with a schema registry. An older node could neither redo nor read such a window.
+inline constexpr std::uint32_t kSchemaDecodingVersion = 16;
 
 // Ends every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

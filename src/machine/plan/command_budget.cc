@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "machine/model/access_keys.h"
 #include "machine/model/sink_keys.h"
 
 namespace queen::machine::detail {
@@ -39,8 +40,9 @@ bool is_exempt(const Command& command) {
   return charged_up_to(command) == ChargedUpTo::unlimited;
 }
 
-// A queue's options are among these, because they turn on retention.
+// A queue's options are among these, because they turn on retention, and so are the rules that stop a client.
 bool may_use_reserve(const Effect& effect) {
+  if (const auto* put = std::get_if<KvPut>(&effect)) return put->ns == kAccessNamespace;
   return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, KvDelete,
                    TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet, CountsAdd,
                    GroupRateSet>(effect);

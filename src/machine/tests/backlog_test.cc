@@ -289,7 +289,10 @@ TEST_F(BoundedTopic, TransactionsThatFillItTogetherEndInTurn) {
     producers[id] = producer;
   }
   EXPECT_EQ(produce(3), not_enough_replicas);
-  producer = producers.at(id = "first");
+  producer = producers.at("first");
+  id.clear();  // a plain producer that has guessed the id
+  EXPECT_EQ(produce(3), not_enough_replicas);
+  id = "first";
   EXPECT_EQ(produce(3), none);
   EXPECT_EQ(produce(6), record_list_too_large);
   EXPECT_EQ(step(Step::commit), none);

@@ -1,0 +1,35 @@
+// The ids of Kafka's idempotent producers (docs/internals/kafka-producers.md).
+//
+// A plain id is the time of its issue, so it can be guessed. Whoever writes under another's id makes that
+// producer's next batch look like a repetition. Senders with grants therefore get secret ids: bit 62, then
+// the day of issue modulo 16, then 58 random bits.
+#pragma once
+
+#include <cstdint>
+
+#include "base/time_units.h"
+
+namespace queen::machine {
+
+struct ProducerId {
+  static constexpr ProducerId secret(std::int64_t issued_us, std::uint64_t random) {
+    return {kSecretBit | day_of(issued_us) << kRandomBits |
+            static_cast<std::int64_t>(random >> (64 - kRandomBits))};
+  }
+  constexpr bool is_secret() const { return value >= kSecretBit; }
+  // Returns a time at or after its issue. That of a secret id is the end of the latest day that fits.
+  constexpr std::int64_t issued_by_us(std::int64_t now_us) const {
+    if (!is_secret()) return value;
+    const std::int64_t days_ago = (day_of(now_us) + kDays - (value >> kRandomBits) % kDays) % kDays;
+    return (now_us / kDayUs - days_ago + 1) * kDayUs;
+  }
+
+  std::int64_t value;
+
+ private:
+  static constexpr int kRandomBits = 58;
+  static constexpr std::int64_t kDays = 16, kSecretBit = kDays << kRandomBits;
+  static constexpr std::int64_t day_of(std::int64_t us) { return us / kDayUs % kDays; }
+};
+
+}  // namespace queen::machine
