@@ -4,10 +4,12 @@ queen_add_module(auth
   broker_guard.cc
   browser_policy.cc
   claims.cc
+  grants.cc
   identity_routes.cc
   jwks.cc
   jwks_download.cc
   keys.cc
+  oidc.cc
   settings.cc
   token_verifier.cc)
 target_link_libraries(queen_auth
@@ -19,7 +21,9 @@ if(BUILD_TESTING)
     tests/audit_test.cc
     tests/broker_guard_test.cc
     tests/browser_policy_test.cc
+    tests/grants_test.cc
     tests/jwks_test.cc
+    tests/oidc_test.cc
     tests/token_verifier_test.cc)
   target_link_libraries(auth_tests PRIVATE OpenSSL::Crypto)
 endif()

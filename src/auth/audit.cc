@@ -33,26 +33,32 @@ Logger with_tenant_of(const http::Request& request, const Logger& log) {
 
 class AuditLog::Limit {
  public:
-  explicit Limit(Clock& clock) : clock_(clock), refilled_at_us_(clock.mono_us()) {}
+  explicit Limit(Clock& clock) : clock_(clock) {}
 
   // Returns the number of lines suppressed since the last one, or nullopt to suppress this one too.
-  std::optional<std::uint64_t> admit() {
+  std::optional<std::uint64_t> admit(std::string_view actor) {
     const MutexLock lock(mutex_);
+    Bucket& bucket = buckets_.at(std::hash<std::string_view>()(actor) % buckets_.size());
     const std::int64_t now_us = clock_.mono_us();
-    const std::int64_t refilled_at_us = std::max(refilled_at_us_, now_us) + kSecondUs;
+    const std::int64_t refilled_at_us = std::max(bucket.refilled_at_us, now_us) + kSecondUs;
     if (refilled_at_us - now_us > kAnonymousBurst * kSecondUs) {
-      ++suppressed_;
+      ++bucket.suppressed;
       return std::nullopt;
     }
-    refilled_at_us_ = refilled_at_us;
-    return std::exchange(suppressed_, 0);
+    bucket.refilled_at_us = refilled_at_us;
+    return std::exchange(bucket.suppressed, 0);
   }
 
  private:
+  struct Bucket {
+    std::int64_t refilled_at_us = INT64_MIN;  // when the whole burst is available again
+    std::uint64_t suppressed = 0;
+  };
+
   Clock& clock_;
   Mutex mutex_;
-  std::int64_t refilled_at_us_ GUARDED_BY(mutex_);  // when the whole burst is available again
-  std::uint64_t suppressed_ GUARDED_BY(mutex_) = 0;
+  // Actors share them by hash, because the holder of a key can mint any number of subjects.
+  std::array<Bucket, 64> buckets_ GUARDED_BY(mutex_);
 };
 
 AuditLog::AuditLog(const Logger& log, Clock& clock)
@@ -70,7 +76,7 @@ http::ResponseFilter AuditLog::call(const http::Request& request, std::string_vi
           address = request.peer_address, method = request.method,
           path = std::move(target)](http::Response& response) mutable {
     if ((response.status == 401 || response.status == 403) && who == "anonymous") {
-      const auto suppressed = limit->admit();
+      const auto suppressed = limit->admit(who);
       if (!suppressed) return;
       if (*suppressed > 0) log = log.with_field({"suppressed", *suppressed});
     }
@@ -82,6 +88,18 @@ http::ResponseFilter AuditLog::call(const http::Request& request, std::string_vi
                       {"path", path},
                       {"status", response.status}});
   };
+}
+
+void AuditLog::refusal(std::string_view tenant, std::string_view actor, std::string_view address,
+                       std::string_view call, std::string_view reason) const {
+  const auto suppressed = limit_->admit(actor);
+  if (!suppressed) return;
+  Logger log = *suppressed > 0 ? log_.with_field({"suppressed", *suppressed}) : log_;
+  log.info("scope_denied", {{"tenant", tenant},
+                            {"actor", audited_text(actor)},
+                            {"address", address},
+                            {"call", call},
+                            {"reason", reason}});
 }
 
 }  // namespace queen::auth

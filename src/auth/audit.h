@@ -10,7 +10,7 @@
 
 namespace queen::auth {
 
-// Anybody can cause a 401 or 403 for the actor `anonymous`, so only those are limited: kAnonymousBurst at
+// Anybody can cause a 401 or 403 for the actor `anonymous`, so those are limited: kAnonymousBurst at
 // once, then one a second. The next such line has the number of lines left out, as `suppressed`.
 // Thread-safe; copies share the limit.
 class AuditLog {
@@ -26,6 +26,10 @@ class AuditLog {
   // INFO. It never logs a body or a credential. `actor` is `anonymous`, `token:<subject>`, `key:<id>`,
   // `user:<email>` or `control-plane`.
   http::ResponseFilter call(const http::Request& request, std::string_view actor) const;
+  // Logs that grants have refused `call`, a route or a Kafka API. A client that retries would flood the log,
+  // so these lines are limited like the anonymous ones, for each actor.
+  void refusal(std::string_view tenant, std::string_view actor, std::string_view address,
+               std::string_view call, std::string_view reason) const;
 
  private:
   class Limit;

@@ -22,6 +22,12 @@ bool secrets_equal(std::string_view a, std::string_view b);
 
 // API keys. A generated key has 256 random bits, so a fast unsalted hash is enough to protect it.
 inline constexpr std::string_view kApiKeyPrefix = "qk_";
+inline constexpr std::string_view kClientTokenPrefix = "qt_";  // of a token that an API key has minted
+
+// Returns whether it has the form of an API key or a client token.
+constexpr bool is_of_proxy(std::string_view credential) {
+  return credential.starts_with(kApiKeyPrefix) || credential.starts_with(kClientTokenPrefix);
+}
 
 // Returns `qk_live_` and 43 base64url characters from the system's CSPRNG. Thread-safe.
 std::string generate_api_key();

@@ -5,6 +5,7 @@
 
 #include "auth/bearer.h"
 #include "auth/identity_routes.h"
+#include "base/ids.h"
 #include "base/text.h"
 
 namespace queen::auth {
@@ -59,15 +60,30 @@ class BrokerGuard {
     if (token.empty()) return reject_with_challenge(401, "Authentication required", "Bearer");
     const auto verified = parts_.verifier->verify(token);
     if (!verified && verified.error().code == Errc::not_found && !retried)
-      return {
-          .wait = [jwks = parts_.jwks](UniqueFunction<void()> retry) { jwks->refresh(std::move(retry)); }};
+      return {.wait = [jwks = &parts_.verifier->keys_for(token)](UniqueFunction<void()> retry) {
+        jwks->refresh(std::move(retry));
+      }};
     if (!verified)
       return reject_with_challenge(401, verified.error().what, R"(Bearer error="invalid_token")");
     head.principal = *verified;
     const Identity& identity = **verified;
     if (!identity.roles.allow(route.access) || (route.scope == Scope::node && !identity.tenant.empty()))
       return reject_with_challenge(403, "Insufficient permissions", R"(Bearer error="insufficient_scope")");
-    return {};
+    return route.scope == Scope::node ? check_node_grants(head, route, identity) : http::Verdict();
+  }
+
+  // Metrics, backups and the like cover every queue. Grants on those of a tenant are checked by `api`.
+  http::Verdict check_node_grants(const http::Request& head, const Permission& route,
+                                  const Identity& identity) const {
+    const Rights rights = parts_.node_rights(identity);
+    Decision decision(rights);
+    decision.require(route.access == Access::read_only ? Action::read : Action::manage, Resource::cluster());
+    if (!decision.refusal()) return {};
+    const auto& [code, reason] = *decision.refusal();
+    audit_log_.refusal(kDefaultTenant, identity.actor(), head.peer_address, head.route, reason);
+    return {.rejection = http::Response{
+                .status = http_status(code),
+                .body = fmt::format(R"({{"error":{},"code":"{}"}})", json_string(reason), code)}};
   }
 
   BrokerGuardParts parts_;

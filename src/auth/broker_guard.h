@@ -17,9 +17,10 @@ struct BrokerGuardParts {
   std::vector<RouteAccess> routes;
   // Paths that need no token. An item that ends in `/`, other than `/` itself, includes the paths below it.
   std::vector<std::string> skip_paths;
-  // Both must outlive the guard. Without a verifier, every request is admitted.
+  // It must outlive the guard. Without a verifier, every request is admitted.
   TokenVerifier* verifier = nullptr;
-  Jwks* jwks = nullptr;  // the verifier's
+  // Returns a token's rights with the rules of the default tenant, which decide on the routes of the node.
+  std::function<Rights(const Identity&)> node_rights = [](const Identity& token) { return token.rights; };
 };
 
 // The guard responds 401 to a missing or invalid token and 403 to one with too little access. It writes an

@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <boost/json/serialize.hpp>
+
 #include "auth/json_fields.h"
+#include "auth/oidc.h"
 #include "base/ids.h"
 #include "base/time_units.h"
 
@@ -28,11 +31,14 @@ Result<Lifetime> read_lifetime(const boost::json::object& claims) {
   return out;
 }
 
-Status check_issuer_and_audience(const boost::json::object& claims, const ClaimRules& rules) {
-  if (!rules.issuer.empty() && string_field(claims, "iss") != rules.issuer)
-    return invalid_token("Invalid token issuer");
-  if (!rules.audience.empty() && string_field(claims, "aud") != rules.audience &&
-      !list_field_contains(claims, "aud", rules.audience))
+bool is_or_contains(const boost::json::object& claims, std::string_view claim, std::string_view wanted) {
+  return string_field(claims, claim) == wanted || list_field_contains(claims, claim, wanted);
+}
+
+Status check_issuer_and_audience(const boost::json::object& claims, std::string_view issuer,
+                                 std::string_view audience) {
+  if (!issuer.empty() && string_field(claims, "iss") != issuer) return invalid_token("Invalid token issuer");
+  if (!audience.empty() && !is_or_contains(claims, "aud", audience))
     return invalid_token("Invalid token audience");
   return {};
 }
@@ -49,15 +55,14 @@ Result<std::string> read_subject(const boost::json::object& claims) {
   return std::string(string_field(claims, "sub"));
 }
 
-Roles read_roles(const boost::json::object& claims, const ClaimRules& rules) {
-  const auto has = [&](const std::string& role) {
-    return !role.empty() && (string_field(claims, rules.role_claim) == role ||
-                             list_field_contains(claims, rules.roles_claim, role));
-  };
-  return {.read_only = has(rules.read_only),
-          .write_only = has(rules.write_only),
-          .read_write = has(rules.read_write),
-          .admin = has(rules.admin)};
+void set_roles(Identity& identity, const ClaimRules& rules,
+               const std::function<bool(const std::string&)>& has) {
+  identity.roles = {.read_only = has(rules.read_only),
+                    .write_only = has(rules.write_only),
+                    .read_write = has(rules.read_write),
+                    .admin = has(rules.admin)};
+  identity.push_only = !identity.roles.allow(Access::read_write);
+  identity.admin = identity.roles.admin;
 }
 
 // Returns an empty string if the token may act on any tenant. A missing claim never means that.
@@ -85,19 +90,56 @@ Result<Identity> read_claims(const boost::json::object& claims, const ClaimRules
   const auto lifetime = read_lifetime(claims);
   if (!lifetime) return lifetime.error();
   if (auto current = check_lifetime(*lifetime, rules, wall_us); !current) return std::move(current).error();
-  if (auto ours = check_issuer_and_audience(claims, rules); !ours) return std::move(ours).error();
+  if (auto ours = check_issuer_and_audience(claims, rules.issuer, rules.audience); !ours)
+    return std::move(ours).error();
   auto tenant = read_tenant(claims, rules.tenant_claim);
   if (!tenant) return std::move(tenant).error();
   auto subject = read_subject(claims);
   if (!subject) return std::move(subject).error();
   Identity identity;
+  if (const boost::json::value* claim = claims.if_contains("grants")) {
+    auto grants = Grants::parse(boost::json::serialize(*claim));
+    if (!grants) return invalid_token("Token claim " + grants.error().error);
+    identity.rights.from(GrantSource::credential) = *std::move(grants);
+  }
   identity.subject = *std::move(subject);
   identity.tenant = *std::move(tenant);
-  identity.roles = read_roles(claims, rules);
-  identity.push_only = !identity.roles.allow(Access::read_write);
-  identity.admin = identity.roles.admin;
+  set_roles(identity, rules, [&](const std::string& role) {
+    return !role.empty() && (string_field(claims, rules.role_claim) == role ||
+                             list_field_contains(claims, rules.roles_claim, role));
+  });
   identity.lifetime = *lifetime;
   return identity;
+}
+
+Status check_id_token_parties(const boost::json::object& claims, const OidcSettings& oidc) {
+  return check_issuer_and_audience(claims, oidc.client.issuer, oidc.client.client_id);
+}
+
+Result<Identity> read_person(const boost::json::object& claims, const ClaimRules& rules,
+                             const OidcSettings& oidc, std::int64_t wall_us) {
+  ClaimRules own;
+  own.issuer = oidc.client.issuer;
+  own.audience = oidc.client.client_id;
+  own.clock_skew_s = rules.clock_skew_s;
+  own.tenant_claim = rules.tenant_claim;
+  auto person = read_claims(claims, own, wall_us);
+  if (!person) return person;
+  if (!person->lifetime.expires || person->subject.empty())
+    return invalid_token("An ID token needs the claims exp and sub");
+  const boost::json::array* audiences = claims.at("aud").if_array();
+  if ((claims.contains("azp") || (audiences != nullptr && audiences->size() > 1)) &&
+      string_field(claims, "azp") != own.audience)
+    return invalid_token("Token claim azp must be the client's id");
+  person->subject.insert(0, own.issuer + '#');
+  if (person->subject.size() > kSubjectBytesMax)
+    return invalid_token(
+        fmt::format("Token claims iss and sub must have fewer than {} bytes together", kSubjectBytesMax));
+  for (const auto& [group, role] : rules.group_roles)
+    if (is_or_contains(claims, oidc.groups_claim, group)) person->group_roles.push_back(role);
+  set_roles(*person, own,
+            [&](const std::string& role) { return std::ranges::count(person->group_roles, role) > 0; });
+  return person;
 }
 
 }  // namespace queen::auth

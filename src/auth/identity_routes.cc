@@ -20,8 +20,9 @@ struct CallerAccess {
   std::string subject;
   std::optional<std::string_view> tenant;
   Capabilities can;
+  wire::Omitted<OidcClient> oidc{};
 };
-BOOST_DESCRIBE_STRUCT(CallerAccess, (), (listener, credential, subject, tenant, can))
+BOOST_DESCRIBE_STRUCT(CallerAccess, (), (listener, credential, subject, tenant, can, oidc))
 
 // Without authentication, every caller administers the default tenant.
 http::Response local_identity(std::string_view server_id) {
@@ -69,17 +70,17 @@ std::string unbound_tenant(const http::Request& request, TenantHeader header) {
   return id ? id->str() : "";
 }
 
-http::Response broker_access(const http::Request& request, Authentication authentication,
-                             TenantHeader header) {
+http::Response broker_access(const http::Request& request, Authentication authentication, TenantHeader header,
+                             const OidcProvider* provider) {
   const std::string tenant = unbound_tenant(request, header);
   if (authentication == Authentication::off)
     return access_response(Listener::broker, Credential::not_needed, "", tenant,
                            capabilities_of({.admin = true}, ""));
   const auto identity = std::static_pointer_cast<const Identity>(request.principal);
-  if (!identity) return access_response(Listener::broker, Credential::missing, "", tenant, {});
+  if (!identity) return access_response(Listener::broker, Credential::missing, "", tenant, {}, provider);
   return access_response(Listener::broker, Credential::token, identity->subject,
                          identity->tenant.empty() ? tenant : identity->tenant,
-                         capabilities_of(identity->roles, identity->tenant));
+                         capabilities_of(identity->roles, identity->tenant), provider);
 }
 
 }  // namespace
@@ -89,14 +90,16 @@ http::Response redirect_to_dashboard() {
 }
 
 http::Response access_response(Listener listener, Credential credential, std::string_view subject,
-                               std::string_view tenant, const Capabilities& can) {
+                               std::string_view tenant, const Capabilities& can,
+                               const OidcProvider* provider) {
   CallerAccess access{listener, credential, to_valid_utf8(subject), std::nullopt, can};
   if (!tenant.empty()) access.tenant = tenant;
+  if (provider != nullptr) access.oidc = provider->settings().client;
   return {.body = wire::to_json(access)};
 }
 
 void add_identity_routes(RouteTable& routes, Authentication authentication, TenantHeader tenant_header,
-                         std::string_view server_id) {
+                         std::string_view server_id, const OidcProvider* provider) {
   static constexpr auto kAnyone = Permission(Access::open, Scope::read, Operation::read).unproxied();
   const auto add = [&](http::Method method, std::string_view path, const http::Response& response) {
     routes.add({method, path, kAnyone},
@@ -107,8 +110,8 @@ void add_identity_routes(RouteTable& routes, Authentication authentication, Tena
   add(http::Method::get, "/auth/login", redirect_to_dashboard());
   add(http::Method::post, "/auth/logout", {.body = R"({"ok":true})"});
   routes.add({http::Method::get, kAccessRoute, kAnyone},
-             [authentication, tenant_header](const http::Request& request, http::Responder responder) {
-               responder.send(broker_access(request, authentication, tenant_header));
+             [=](const http::Request& request, http::Responder responder) {
+               responder.send(broker_access(request, authentication, tenant_header, provider));
              });
 }
 

@@ -5,12 +5,13 @@
 
 namespace queen::auth {
 
-Jwks::Jwks(Jobs& jobs, std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log)
+Jwks::Jwks(Jobs& jobs, std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log,
+           std::string job_name)
     : executor_(std::move(executor)),
       fetch_(std::move(fetch)),
       refresh_us_(refresh_us),
       log_(std::move(log)) {
-  jobs.add("jwks", Runs::on_every_node, *executor_, Pace::none, &Jwks::run, this);
+  jobs.add(std::move(job_name), Runs::on_every_node, *executor_, Pace::none, &Jwks::run, this);
 }
 
 std::shared_ptr<const KeySet> Jwks::current() const {

@@ -33,7 +33,8 @@ class Jwks {
 
   // Adds a job that fetches on `executor`, at once and then every `refresh_us`. The executor must serve
   // nothing else, and `jobs` must outlive stop().
-  Jwks(Jobs& jobs, std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log);
+  Jwks(Jobs& jobs, std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log,
+       std::string job_name = "jwks");
   ~Jwks() { stop(); }
 
   // Never null. Empty until the first successful fetch.

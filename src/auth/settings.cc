@@ -73,12 +73,45 @@ void read_jwt_keys(Reader& in, JwtSettings& jwt) {
   read_if(accepts_key(jwt, KeyType::hmac), "JWT_SECRET", read_jwt_secret);
   read_if(asymmetric, "JWT_PUBLIC_KEY", read_jwt_public_key);
   read_if(asymmetric, "JWT_JWKS_URL", read_jwks_location);
-  if (jwt.tokens.keys.empty() && !jwt.jwks)
+  if (!jwt.tokens.keys.empty() || jwt.jwks) return;
+  jwt.tokens.algorithms.clear();
+  if (jwt.tokens.claims.group_roles.empty() || algorithm.is_set())
     in.fail("JWT_ENABLED=true with JWT_ALGORITHM={} needs {}", algorithm.value, wanted);
 }
 
-JwtSettings read_jwt(Reader& in) {
+std::optional<OidcSettings> read_oidc(Reader& in) {
+  OidcSettings oidc;
+  OidcClient& client = oidc.client;
+  in.text(client.issuer, "QUEEN_OIDC_ISSUER",
+          "URL of the OpenID provider at which people sign in, exactly as in its tokens.");
+  const auto read_client = [&] {
+    if (const auto valid = provider_origin(client.issuer); !valid)
+      in.fail("QUEEN_OIDC_ISSUER is invalid: {}", valid.error().what);
+    in.require(in.text(client.client_id, "QUEEN_OIDC_CLIENT_ID",
+                       "Id of a public client at the provider. Use it for nothing else."));
+    const Setting& scopes =
+        in.text(client.scopes, "QUEEN_OIDC_SCOPES", "Scopes to ask for, separated by spaces.");
+    if ((' ' + client.scopes + ' ').find(" openid ") == std::string::npos)
+      in.reject(scopes, "must include openid, with spaces between the scopes");
+    in.text(oidc.groups_claim, "QUEEN_OIDC_GROUPS_CLAIM",
+            "Claim of the ID token that holds a person's groups.");
+    oidc.ca_file = in.other("SSL_CERT_FILE");
+  };
+  for (const Setting& ignored : in.only_if(!client.issuer.empty(), read_client))
+    in.warn(ignored, "QUEEN_OIDC_ISSUER is unset");
+  return client.issuer.empty() ? std::nullopt : std::optional(std::move(oidc));
+}
+
+bool is_broker_role(std::string_view role) {
+  const ClaimRules names;
+  return role == names.admin || role == names.read_write || role == names.read_only ||
+         role == names.write_only;
+}
+
+JwtSettings read_jwt(Reader& in, const Setting& group_roles) {
   JwtSettings jwt;
+  jwt.tokens.claims.group_roles =
+      parse_group_roles(in, group_roles, is_broker_role, "admin, read-write, read-only or write-only");
   read_jwt_keys(in, jwt);
   std::string skip_paths = "/health,/metrics/prometheus,/metrics,/";
   in.text(skip_paths, "JWT_SKIP_PATHS",
@@ -142,14 +175,34 @@ void read_browser_settings(Reader& in, BrowserSettings& out) {
 
 }  // namespace
 
+std::vector<GroupRole> parse_group_roles(Reader& in, const Setting& setting,
+                                         bool (*is_role)(std::string_view), std::string_view roles) {
+  std::vector<GroupRole> out;
+  for (const std::string& item : config::list_items(setting.value)) {
+    const std::size_t equals = item.rfind('=');
+    out.push_back({trim(item.substr(0, equals)), trim(item.substr(equals + 1))});
+    if (equals == 0 || equals == std::string::npos || !is_role(out.back().role))
+      in.reject(setting, "has the item '{}': use GROUP=ROLE, where ROLE is {}", item, roles);
+  }
+  return out;
+}
+
 Settings read_settings(Reader& in, std::string_view host_name) {
   Settings out;
+  in.section("Single sign-on");
+  out.oidc = read_oidc(in);
+  const Setting& group_roles =
+      in.text("QUEEN_OIDC_ROLES",
+              "Roles of people on the broker's port, by group, such as platform=admin,support=read-only.");
+
   in.section("Authentication");
   bool enabled = false;
-  in.boolean(
-      enabled, "JWT_ENABLED",
-      "Require a JSON Web Token on the broker's port. Needs JWT_SECRET, JWT_PUBLIC_KEY or JWT_JWKS_URL.");
-  for (const Setting& ignored : in.only_if(enabled, [&] { out.jwt = read_jwt(in); }))
+  in.boolean(enabled, "JWT_ENABLED",
+             "Require a JSON Web Token on the broker's port. Needs JWT_SECRET, JWT_PUBLIC_KEY, JWT_JWKS_URL "
+             "or QUEEN_OIDC_ROLES.");
+  if (group_roles.is_set() && !enabled)
+    in.fail("QUEEN_OIDC_ROLES needs JWT_ENABLED=true, or nobody has to sign in");
+  for (const Setting& ignored : in.only_if(enabled, [&] { out.jwt = read_jwt(in, group_roles); }))
     in.warn(ignored, "JWT_ENABLED is off, so no token is required");
   if (!enabled) out.jwt.reset();
 

@@ -16,11 +16,16 @@ struct JwtSettings {
 };
 
 struct Settings {
-  std::optional<JwtSettings> jwt;  // set if JWT_ENABLED is on
+  std::optional<JwtSettings> jwt;    // set if JWT_ENABLED is on
+  std::optional<OidcSettings> oidc;  // set if QUEEN_OIDC_ISSUER is
   BrowserSettings browser;
 };
 
 // Also fails `in` if no token could ever be verified.
 Settings read_settings(config::Reader& in, std::string_view host_name);
+
+// Parses a list of `group=role`. Fails `in` unless `is_role` accepts each role; `roles` describes them.
+std::vector<GroupRole> parse_group_roles(config::Reader& in, const config::Setting& setting,
+                                         bool (*is_role)(std::string_view), std::string_view roles);
 
 }  // namespace queen::auth

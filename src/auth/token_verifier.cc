@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "auth/json_fields.h"
+#include "base/hash.h"
 
 namespace queen::auth {
 namespace {
@@ -49,7 +50,40 @@ Status check_signature(const DecodedToken& token, const TokenSettings& settings,
   return {};
 }
 
+Result<Identity> verify_id_token(const DecodedToken& token, const ClaimRules& rules, OidcProvider& provider,
+                                 std::int64_t wall_us) {
+  if (auto ours = check_id_token_parties(token.claims, provider.settings()); !ours)
+    return std::move(ours).error();
+  if (auto genuine =
+          check_signature(token, {algorithms_named("auto"), {}, {}}, provider.keys().current().get());
+      !genuine)
+    return std::move(genuine).error();
+  auto person = read_person(token.claims, rules, provider.settings(), wall_us);
+  if (person) provider.record_sign_in(person->actor(), person->group_roles);
+  return person;
+}
+
+Result<Identity> verify_service_token(const DecodedToken& token, const TokenSettings& settings,
+                                      const KeySet* published, std::int64_t wall_us) {
+  if (auto genuine = check_signature(token, settings, published); !genuine) return std::move(genuine).error();
+  return read_claims(token.claims, settings.claims, wall_us);
+}
+
+bool is_for_provider(const DecodedToken& token, const TokenSettings& settings, const OidcProvider* provider) {
+  return provider != nullptr &&
+         (settings.algorithms.empty() || check_id_token_parties(token.claims, provider->settings()));
+}
+
 }  // namespace
+
+// SHA-256 of a token with many grants would cost more than the rest of its request. The signature is the
+// secret part, and whoever has it has the token, so a checksum is enough for the claims.
+Digest TokenCache::key_of(std::string_view token) {
+  Digest key = digest_of(token.substr(token.rfind('.') + 1));
+  const auto checksum = xxh3_128(token).canonical;
+  std::ranges::copy(checksum, key.end() - checksum.size());
+  return key;
+}
 
 std::shared_ptr<const Identity> TokenCache::find(const Digest& token, std::uint64_t keys_version) {
   const MutexLock lock(mutex_);
@@ -67,7 +101,13 @@ void TokenCache::add(const Digest& token, std::uint64_t keys_version,
 }
 
 void TokenCache::add_to_young(const Digest& token, Entry entry) {
-  if (young_.size() >= generation_size_) old_ = std::exchange(young_, {});
+  constexpr std::size_t kGrantsPerToken = 4;  // about 2 KiB
+  if (young_.size() + young_grants_ / kGrantsPerToken >= generation_size_) {
+    old_ = std::exchange(young_, {});
+    young_grants_ = 0;
+  }
+  for (const SharedGrants& grants : entry.identity->rights.lists)
+    if (grants) young_grants_ += grants->list().size();
   young_[token] = std::move(entry);
 }
 
@@ -75,8 +115,10 @@ Result<std::shared_ptr<const Identity>> TokenVerifier::verify(std::string_view t
   if (token.size() > kTokenBytesMax)
     return Error{Errc::invalid, fmt::format("Token is longer than {} bytes", kTokenBytesMax)};
   const std::shared_ptr<const KeySet> published = jwks_ != nullptr ? jwks_->current() : nullptr;
-  const std::uint64_t keys_version = published ? published->version : 0;
-  const Digest digest = digest_of(token);
+  // Versions only increase, so their sum changes with either set.
+  const std::uint64_t keys_version = (published ? published->version : 0) +
+                                     (provider_ != nullptr ? provider_->keys().current()->version : 0);
+  const Digest digest = TokenCache::key_of(token);
   if (auto known = cache_.find(digest, keys_version)) {
     if (auto current = check_lifetime(known->lifetime, settings_.claims, clock_.wall_us()); !current)
       return std::move(current).error();
@@ -85,13 +127,18 @@ Result<std::shared_ptr<const Identity>> TokenVerifier::verify(std::string_view t
   const auto decoded = decode_token(token);
   // `crit` lists extensions that the recipient must implement (RFC 7515, section 4.1.11), and none is.
   if (!decoded || decoded->header.contains("crit")) return Error{Errc::invalid, "Bad token header"};
-  if (auto genuine = check_signature(*decoded, settings_, published.get()); !genuine)
-    return std::move(genuine).error();
-  auto read = read_claims(decoded->claims, settings_.claims, clock_.wall_us());
+  auto read = is_for_provider(*decoded, settings_, provider_)
+                  ? verify_id_token(*decoded, settings_.claims, *provider_, clock_.wall_us())
+                  : verify_service_token(*decoded, settings_, published.get(), clock_.wall_us());
   if (!read) return std::move(read).error();
   auto identity = std::make_shared<const Identity>(*std::move(read));
   cache_.add(digest, keys_version, identity);
   return identity;
+}
+
+Jwks& TokenVerifier::keys_for(std::string_view token) const {
+  const auto decoded = decode_token(token);
+  return decoded && is_for_provider(*decoded, settings_, provider_) ? provider_->keys() : *jwks_;
 }
 
 }  // namespace queen::auth

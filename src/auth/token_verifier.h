@@ -10,25 +10,27 @@
 #include "auth/claims.h"
 #include "auth/jwks.h"
 #include "auth/keys.h"
+#include "auth/oidc.h"
 #include "base/clock.h"
 #include "base/mutex.h"
 
 namespace queen::auth {
 
 struct TokenSettings {
-  std::vector<Algorithm> algorithms;
-  std::vector<Key> keys;  // tried before those of the JWKS, whatever the token's `kid`
+  std::vector<Algorithm> algorithms;  // empty: only ID tokens are accepted
+  std::vector<Key> keys;              // tried before those of the JWKS, whatever the token's `kid`
   ClaimRules claims;
 };
 
 // Remembers verified tokens, so that a signature is checked once and not on every request.
-// Holds at most two generations of `generation_size` tokens. When the young one is full it replaces the old
-// one, and a hit moves a token to the young one. So a token in use stays, whatever else is added.
-// Thread-safe.
+// Holds at most two generations of `generation_size` tokens, or fewer if they have grants. When the young one
+// is full it replaces the old one, and a hit moves a token to the young one. So a token in use stays,
+// whatever else is added. Thread-safe.
 class TokenCache {
  public:
   explicit TokenCache(std::size_t generation_size) : generation_size_(generation_size) {}
 
+  static Digest key_of(std::string_view token);
   // Returns null unless the token was added with the same version of the key set.
   std::shared_ptr<const Identity> find(const Digest& token, std::uint64_t keys_version);
   void add(const Digest& token, std::uint64_t keys_version, std::shared_ptr<const Identity> identity);
@@ -43,6 +45,7 @@ class TokenCache {
   const std::size_t generation_size_;
   Mutex mutex_;
   std::map<Digest, Entry> young_ GUARDED_BY(mutex_), old_ GUARDED_BY(mutex_);
+  std::size_t young_grants_ GUARDED_BY(mutex_) = 0;
 };
 
 // Thread-safe.
@@ -51,17 +54,21 @@ class TokenVerifier {
   static constexpr std::size_t kTokenBytesMax = 16 << 10;
   static constexpr std::size_t kCacheGenerationSize = 8192;
 
-  // `jwks` may be null. It and `clock` must outlive the verifier.
-  TokenVerifier(TokenSettings settings, const Jwks* jwks, Clock& clock)
-      : settings_(std::move(settings)), jwks_(jwks), clock_(clock) {}
+  // `jwks` and `provider` may be null. They and `clock` must outlive the last call. The provider's keys
+  // verify only its ID tokens, and no other key verifies those.
+  TokenVerifier(TokenSettings settings, Jwks* jwks, Clock& clock, OidcProvider* provider = nullptr)
+      : settings_(std::move(settings)), jwks_(jwks), provider_(provider), clock_(clock) {}
 
   // Never blocks. Errors, each with the text for the client: not_found (the JWKS has no key for the token,
   // so a refresh may help); invalid.
   Result<std::shared_ptr<const Identity>> verify(std::string_view token);
+  // Returns the set to refresh for a token for which verify() has returned not_found.
+  Jwks& keys_for(std::string_view token) const;
 
  private:
   const TokenSettings settings_;
-  const Jwks* const jwks_;
+  Jwks* const jwks_;
+  OidcProvider* const provider_;
   Clock& clock_;
   TokenCache cache_{kCacheGenerationSize};  // holds only valid tokens, so invalid ones evict nothing
 };

@@ -1,5 +1,5 @@
-// Fuzzes the parsers of tokens, claims and JWK Sets. The input is tried as each of them. It is also signed,
-// because no mutation would otherwise reach the code behind the signature check.
+// Fuzzes the parsers of tokens, claims, JWK Sets and discovery documents. The input is tried as each of them.
+// It is also signed, because no mutation would otherwise reach the code behind the signature check.
 #include <cstddef>
 #include <cstdint>
 
@@ -18,6 +18,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   ManualClock clock;
   TokenVerifier verifier(std::move(settings), nullptr, clock);
 
+  ignore(parse_provider_metadata(text, "https://q"), "the input may be a discovery document");
   ignore(verifier.verify(text), "the input may hold any token");
   ignore(verifier.verify(samples::hs256_token("{}", text)), "the input may be a valid header");
   for (const char* header : {R"({"alg":"RS256"})", R"({"alg":"EdDSA"})", R"({"alg":"none"})"})
