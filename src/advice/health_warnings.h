@@ -19,7 +19,7 @@ inline std::string_view remedy_for_warning(std::string_view code) {
       {"descriptors", "Raise the limit on open files (LimitNOFILE or ulimit -n) and restart the node."},
       {"retention_hold", "Repair the sink (queenctl s3 status), or clear retentionSinkHold of its queues."},
       {"encryption_key", "Add the missing key to QUEEN_ENCRYPTION_OLD_KEYS and restart the node."},
-      {"jwks", "Check that the node can reach JWT_JWKS_URL."},
+      {"jwks", "Check that the node can reach JWT_JWKS_URL and QUEEN_OIDC_ISSUER."},
       {"timers_held", "Start the S3 sink, and check that it can list its bucket."},
       {"clock_lead", "Synchronize the clocks of all nodes with NTP."},
   }};

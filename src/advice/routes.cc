@@ -34,8 +34,11 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
   if (in.queue) std::erase_if(lake->queues, [&](const MirrorFacts& one) { return one.name != *in.queue; });
   if (!in.queue || !lake->queues.empty()) advise_on_lake(*lake, out);
   broker::Resources& resources = request.broker().admin().resources();
+  const auth::Rights& rights = request.rights();
   std::size_t heads_read = 0;
   for (const auto& queue : resources.summaries(request.tenant, in.queue)) {
+    // Its advice may name any of its partitions and groups.
+    if (!rights.allows(api::Action::read, api::Resource::queue(queue.name))) continue;
     const auto consumers =
         std::ranges::equal_range(active.consumers, queue.name, {}, &broker::ActiveConsumer::queue);
     const bool mirrored = std::ranges::binary_search(lake->queues, queue.name, {}, &MirrorFacts::name);
@@ -67,11 +70,12 @@ Task<api::Reply<AdviceList>> cluster_advice(api::Request& request) {
 
 std::vector<api::Route> routes(const sink::SinkManager* sinks) {
   std::vector<api::Route> all{
-      api::route<tenant_advice>(http::Method::get, "/api/v1/advice", api::kRead, api::Cost::scan)
+      api::route<tenant_advice>(http::Method::get, "/api/v1/advice", api::kRead, api::kInVisibleQueues,
+                                api::Cost::scan)
           .describe("getAdvice", "List the problems of queues and the lake",
                     "Each has a remedy. Needs no leader, and is as recent as /api/v1/resources/summary."),
       api::route<cluster_advice>(http::Method::get, "/api/v1/raft/advice", api::kInspectNode,
-                                 api::Cost::bounded)
+                                 api::kNoResource, api::Cost::bounded)
           .in_named_group()
           .describe("getRaftAdvice", "List the problems of the nodes",
                     "Each has a remedy. Needs no leader.")};

@@ -1,6 +1,6 @@
 # What the Kafka listener shares. The simulator links it without the routes.
-queen_add_module(api_common deadlines.cc names.cc request_policy.cc)
-target_link_libraries(queen_api_common PUBLIC queen_broker queen_json)
+queen_add_module(api_common access_rules.cc deadlines.cc names.cc request_policy.cc)
+target_link_libraries(queen_api_common PUBLIC queen_auth queen_broker queen_json)
 
 queen_add_module(api
   api.cc
@@ -9,8 +9,10 @@ queen_add_module(api
   ignored_input.cc
   openapi.cc
   request.cc
+  resources.cc
   scan_queue.cc
   settings.cc
+  routes/access.cc
   routes/ack.cc
   routes/analytics.cc
   routes/backups.cc

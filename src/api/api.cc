@@ -27,6 +27,7 @@ namespace queen::api {
   ROW(analytics, "analytics")        \
   ROW(node_metrics, "analytics")     \
   ROW(cluster, "cluster")            \
+  ROW(access, "access")              \
   ROW(backup, "system")              \
   ROW(system, "system")              \
   ROW(consumer, "consumer groups")   \

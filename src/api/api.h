@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "api/access_rules.h"
 #include "auth/access.h"
 #include "base/async/executor.h"
 #include "base/clock.h"
@@ -50,6 +51,7 @@ struct ApiSettings {
   // DEFAULT_SUBSCRIPTION_MODE: `all` or `fresh`.
   machine::Subscription::Mode default_subscription = machine::Subscription::Mode::fresh;
   std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for reads; never null
+  std::shared_ptr<AccessRules> rules = std::make_shared<AccessRules>();            // of all ports; never null
   bool tenancy_header = false;                                                     // QUEEN_TENANCY_HEADER
   std::int64_t kv_value_bytes_max = 65'536;                                        // compact JSON bytes
   std::uint32_t kv_ops_max = 256;                                                  // per call, 1..256

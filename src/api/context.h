@@ -12,6 +12,7 @@
 #include "api/deadlines.h"
 #include "api/ignored_input.h"
 #include "api/scan_queue.h"
+#include "auth/audit.h"
 #include "broker/ephemeral_queues.h"
 #include "broker/pipeline/push_encoder.h"
 #include "broker/quota/tenant_limiter.h"
@@ -27,8 +28,8 @@ struct Context {
   Logger log;
   broker::TenantLimiter limiter{broker::TenantLimiter::sources_of(broker.queries().state()), clock,
                                 settings.quota};
-  // False from the start of a cluster node until its first read barrier. Its store may then lack a quota, a
-  // grant or a switch of any age.
+  // False from the start of a cluster node until its first read barrier. Its store may then lack a quota, an
+  // access rule or a switch of any age.
   std::atomic<bool> limits_loaded{broker.cluster() == nullptr};
   broker::EphemeralQueues ephemeral{broker,
                                     {settings.ephemeral, settings.node_id, settings.ephemeral_member_ttl_ms},
@@ -43,6 +44,7 @@ struct Context {
   qlog::CompressorPool compressors{};
   FairPool* parsers = nullptr;  // set by add_routes()
   WarningLimiter ignored_warnings{};
+  auth::AuditLog audit{log, clock};
   // Each Raft group has a context of its own.
   struct Group {
     std::size_t number = 0;
@@ -54,6 +56,7 @@ struct Context {
   void set_limits_loaded() {
     if (limits_loaded) return;
     limiter.invalidate_cache();
+    settings.rules->invalidate();
     limits_loaded = true;
   }
 

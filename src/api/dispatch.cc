@@ -41,9 +41,19 @@ std::optional<http::Response> resolve_tenant(Request& request) {
   return std::nullopt;
 }
 
+// A node that has just started may have rules of any age. The routes of the node do not wait for newer ones,
+// because operators need them while there is no leader.
 bool needs_barrier(const Request& request) {
-  return request.route.barrier == Route::Barrier::always ||
-         (request.route.barrier == Route::Barrier::once && !request.context->limits_loaded);
+  const Route& route = request.route;
+  if (route.barrier == Route::Barrier::always) return true;
+  const bool reads_rules = request.http.principal && route.touches.where != Touches::Where::nothing;
+  return (route.barrier == Route::Barrier::once || reads_rules) && !request.context->limits_loaded;
+}
+
+void decide_and_run(const std::shared_ptr<Request>& request) {
+  if (const auto refusal = request->load_rights())
+    return request->responder.send(request->route.render_error(*refusal));
+  request->route.handler(request);
 }
 
 // The wait for a leader precedes the tenant's turn, in which it would hold up the routes that need no leader.
@@ -56,13 +66,13 @@ Task<void> run_after_waits(std::shared_ptr<Request> request) {
   }
   if (ready && request->route.cost == Cost::scan) ready = co_await request->scan();
   if (!ready) co_return request->responder.send(error_response(ready.error()));
-  request->route.handler(request);
+  decide_and_run(request);
 }
 
 void run_handler(const std::shared_ptr<Request>& request) {
   if (request->reserve() || needs_barrier(*request) || request->route.cost == Cost::scan)
     return start(run_after_waits(request));
-  request->route.handler(request);
+  decide_and_run(request);
 }
 
 // The copy has no client that could leave, so the groups stay alike.

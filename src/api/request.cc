@@ -116,6 +116,78 @@ Task<RequestResult<void>> Request::wait_for_memory() {
   co_return co_await next_step();
 }
 
+std::optional<RequestError> Request::load_rights() {
+  using enum Touches::Where;
+  if (!http.principal) return std::nullopt;
+  rights_ = settings().rules->rights_of(context_of_tenant(context, tenant)->broker, tenant,
+                                        http.principal.get(), context->clock.mono_us());
+  const auto [where, action] = route.touches;
+  if (where == results && action == Action::read && restricted()) {
+    const std::string queue = http.query_value("queue").value_or(""),
+                      group = find_param("group").value_or("");
+    const auto names = [](const std::string& name) { return name.empty() ? Names::some() : name; };
+    const auto named = Resource::queue(names(queue), Names::some(), names(group));
+    if (!(queue + group).empty() && !rights_.allows(action, named)) return authorize(action, named);
+  }
+  if (where == input || where == results) return std::nullopt;
+  return authorize([&](Decision& decision) {
+    if (where == cluster) decision.require(action, Resource::cluster());
+    if (where == messages) decision.require(action, Resource::messages(param("queue")));
+    if (where == path)
+      decision.require(action,
+                       Resource::queue(find_param("queue"), find_param("partition"), find_param("group")));
+  });
+}
+
+std::optional<RequestError> Request::authorize(Action action, const Resource& resource) const {
+  return authorize([&](Decision& decision) { decision.require(action, resource); });
+}
+
+Task<std::optional<RequestError>> Request::authorize_ids(std::function<void(Decision&)> declare) {
+  Decision first(rights_);
+  declare(first);
+  if (!first.refusal() || broker().cluster() == nullptr) co_return conclude(first);
+  if (auto current = co_await catch_up(); !current) co_return std::move(current).error();
+  co_return authorize(declare);
+}
+
+std::optional<RequestError> Request::conclude(const Decision& decision) const {
+  decided_ = !decision.refusal();
+  if (decision.refusal())
+    context->audit.refusal(tenant, dynamic_cast<const auth::Principal&>(*http.principal).actor(),
+                           http.peer_address, route.pattern, decision.refusal()->error);
+  return decision.refusal();
+}
+
+std::optional<RequestError> Request::check_decided() const {
+  if (!restricted() || decided_) return std::nullopt;
+  return RequestError{ErrorCode::internal, "this route has not checked the grants of its caller"};
+}
+
+std::optional<RequestError> Request::check_response(const http::Response& response) const {
+  if (abandoned_.stop_requested() && response.items == 0)
+    if (auto accepted = rights_unchanged(); !accepted) return std::move(accepted).error();
+  return check_decided();
+}
+
+RequestResult<bool> Request::rights_unchanged() const {
+  return settings().rules->unchanged(rights_, broker(), tenant, http.principal.get(),
+                                     context->clock.mono_us());
+}
+
+// A poll that ends early is repeated by its client, and is then decided with the new rights.
+void Request::watch_rights() {
+  const MutexLock lock(recheck_mutex_);
+  recheck_ = context->deadlines.add(context->deadlines.now_us() + AccessRules::kRecheckUs,
+                                    [weak = weak_from_this()] {
+                                      const auto self = weak.lock();
+                                      if (!self) return;
+                                      if (self->rights_unchanged().value_or(false))
+                                        return self->watch_rights();
+                                      self->abandoned_.request_stop();
+                                    });
+}
+
 std::optional<http::Response> Request::check_policy(const RequestSummary& summary) const {
   return policy() != nullptr ? policy()->check(summary) : std::nullopt;
 }
@@ -142,6 +214,7 @@ std::stop_token Request::long_poll() {
   std::string().swap(http.body);
   abandoned_ = std::stop_source();
   responder.on_disconnect([abandoned = abandoned_]() mutable { abandoned.request_stop(); });
+  if (http.principal) watch_rights();
   return abandoned_.get_token();
 }
 
@@ -151,6 +224,7 @@ machine::Command Request::command(decltype(machine::Command::body) body) {
 
 Task<RequestResult<machine::Outcome>> Request::submit(machine::Command complete) {
   if (responder.sent()) co_return RequestError{ErrorCode::timeout, std::string(timeout_text)};
+  if (auto undecided = check_decided()) co_return *std::move(undecided);
   auto outcome = co_await wait(broker().writes().submit(std::move(complete)));
   if (outcome && !outcome->ok()) co_return RequestError{outcome->code, std::move(outcome->error)};
   co_return outcome;
@@ -232,6 +306,10 @@ bool binding::accept_body(Request& request, const wire::Shape& shape, void* out)
 }
 
 void binding::Finish::operator()(RequestResult<http::Response> result) const {
+  if (auto withheld = result && result->status < 400 ? request->check_response(*result) : std::nullopt)
+    result = *std::move(withheld);
+  if (!result && result.error().code == ErrorCode::queue_full && request->restricted())
+    result.error().error = kQueueFullWithoutNames;
   if (result && result->status == 200) result->status = request->route.doc.status;
   request->responder.send(result ? *std::move(result) : request->route.render_error(result.error()));
 }

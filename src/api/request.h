@@ -61,6 +61,33 @@ class Request : public std::enable_shared_from_this<Request> {
   // Like reserve(), but waits for its turn if others hold the memory, and then continues like next_step().
   Task<RequestResult<void>> wait_for_memory();
 
+  // Finds the caller's rights, and decides what the route's declaration alone decides. The dispatcher calls
+  // it before the handler. Errors: scope_denied.
+  std::optional<RequestError> load_rights();
+  // For a listing, or for a part that is left out instead of refused.
+  const auth::Rights& rights() const {
+    decided_ = true;
+    return rights_;
+  }
+  // Decide on what the request touches, and audit a refusal. Call them before any effect, and before any
+  // error that tells whether a name exists. `declare(auth::Decision&)` runs only for a caller with grants;
+  // resources.h has the pairs of ids and commands. Errors: scope_denied.
+  [[nodiscard]] std::optional<RequestError> authorize(const auto& declare) const {
+    if (!rights_.restricted()) return std::nullopt;
+    auth::Decision decision(rights_);
+    declare(decision);
+    return conclude(decision);
+  }
+  [[nodiscard]] std::optional<RequestError> authorize(auth::Action action,
+                                                      const auth::Resource& resource) const;
+  // Like authorize(), for ids that another node may just have issued, on a route that is not consistent():
+  // it catches up before it refuses. To save its frame, call it only if restricted().
+  Task<std::optional<RequestError>> authorize_ids(std::function<void(auth::Decision&)> declare);
+  bool restricted() const { return rights_.restricted(); }
+  // Returns the error that replaces a successful response: the handler has not asked for a decision, or the
+  // credential was revoked during a long poll that has delivered nothing.
+  std::optional<RequestError> check_response(const http::Response& response) const;
+
   // Null unless the request came through the proxy.
   const RequestPolicy* policy() const { return dynamic_cast<const RequestPolicy*>(http.principal.get()); }
   // Return the policy's rejection, if any. The second summarizes `parts`, and only if there is a policy.
@@ -82,8 +109,8 @@ class Request : public std::enable_shared_from_this<Request> {
   std::string_view timeout_text = "the deadline passed; the call may still take effect";
   // Responds with `timeout` at `mono_us`, unless the result is destroyed before.
   [[nodiscard]] Deadlines::Timer expire_at(std::int64_t mono_us);
-  // Marks a long poll and frees the body. The token is stopped when the client leaves or has got `timeout`.
-  // Call it at most once, before any wait.
+  // Marks a long poll and frees the body. The token is stopped when the client leaves or has got `timeout`,
+  // and when its rights change. Call it at most once, before any wait.
   std::stop_token long_poll();
 
   // Awaits `operation` under the deadline, and continues on the connection's thread, so that the apply thread
@@ -125,6 +152,15 @@ class Request : public std::enable_shared_from_this<Request> {
   Task<RequestResult<void>> activate_key();
 
  private:
+  std::optional<RequestError> conclude(const auth::Decision& decision) const;
+  std::optional<RequestError> check_decided() const;
+  RequestResult<bool> rights_unchanged() const;
+  void watch_rights();
+
+  auth::Rights rights_;
+  mutable std::atomic<bool> decided_ = false;
+  Mutex recheck_mutex_;
+  Deadlines::Timer recheck_ GUARDED_BY(recheck_mutex_);
   std::int64_t deadline_us_ = 0;
   std::stop_source abandoned_{std::nostopstate};
 };

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "auth/principal.h"
 #include "broker/pipeline/push_encoder.h"
 #include "http/server.h"
 #include "machine/model/commands.h"
@@ -51,7 +52,7 @@ struct RequestSummary {
 };
 
 // The principal of a tenant's request. Responses to such a request carry no figures of the whole node.
-struct RequestPolicy : http::Principal {
+struct RequestPolicy : auth::Principal {
   // Returns the response that rejects the request, or nullopt. Called at most once, on any thread, before the
   // request has any effect. Must not block.
   virtual std::optional<http::Response> check(const RequestSummary& summary) const = 0;

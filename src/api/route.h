@@ -1,5 +1,5 @@
-// The declaration of a route. Parsing, input limits, `Queen-Ignored`, roles, the proxy's rules, the audit
-// log, scheduling and OpenAPI all follow from it. CONTRIBUTING.md has an example.
+// The declaration of a route. Parsing, input limits, `Queen-Ignored`, roles, grants, the proxy's rules, the
+// audit log, scheduling and OpenAPI all follow from it. CONTRIBUTING.md has an example.
 #pragma once
 
 #include <any>
@@ -11,9 +11,13 @@
 namespace queen::api {
 
 using auth::Access;
+using auth::Action;
+using auth::Decision;
 using auth::Feature;
+using auth::Names;
 using auth::Operation;
 using auth::Permission;
+using auth::Resource;
 using auth::Scope;
 using http::Method;
 using wire::field;
@@ -27,6 +31,34 @@ inline constexpr Permission kConfigure{Access::read_write, Scope::queue_admin, O
 inline constexpr Permission kAdminister{Access::admin, Scope::queue_admin, Operation::configure};
 inline constexpr Permission kInspectNode{Access::read_only, Scope::node, Operation::read};
 inline constexpr Permission kAdministerNode{Access::admin, Scope::node, Operation::configure};
+
+// Which resources a route touches, for the caller's grants. There is no default.
+struct Touches {
+  enum class Where : std::uint8_t { nothing, path, messages, cluster, input, results };
+  constexpr explicit Touches(Where found, Action needed = Action::all) : where(found), action(needed) {}
+  Where where;
+  Action action;
+};
+// The `:queue`, `:partition` and `:group` of the path; one that the pattern lacks stands for every name. This
+// and the next are decided before the handler runs.
+constexpr Touches in_path(Action action) {
+  return Touches(Touches::Where::path, action);
+}
+constexpr Touches on_cluster(Action action) {
+  return Touches(Touches::Where::cluster, action);
+}
+// Reads the messages of the `:queue` of the path, or figures on them that name no group.
+inline constexpr Touches kMessagesInPath{Touches::Where::messages, Action::read};
+// What the input names. The handler passes that to Request::authorize() once it has parsed it, so that the
+// decision cannot read it differently. Until then, a caller with grants can neither submit nor succeed.
+inline constexpr Touches kInInput{Touches::Where::input};
+// A listing, which leaves out what Request::rights() do not allow. It cannot succeed without asking for them.
+inline constexpr Touches kInResults{Touches::Where::results};
+// A listing of what is in queues (visibility.h). If nothing of its `?queue` or `:group` may be read, it is
+// refused, since an empty list would mislead.
+inline constexpr Touches kInVisibleQueues{Touches::Where::results, Action::read};
+// Nothing of a tenant. For Scope::node, the guard requires a grant on the cluster.
+inline constexpr Touches kNoResource{Touches::Where::nothing};
 
 enum class Cost : bool {
   bounded,  // by the size of the request; the handler must not block
@@ -89,6 +121,7 @@ struct Route {
   Method method;
   std::string_view pattern;  // see http::Routes
   Permission permission;
+  Touches touches;
   Cost cost;
   void (*handler)(const std::shared_ptr<Request>&) = nullptr;
   Input input{};
@@ -235,8 +268,8 @@ void bind(Route& route, Returned (*)(Request&, Argument...)) {
 }  // namespace binding
 
 template <auto handler>
-Route route(Method method, std::string_view pattern, Permission permission, Cost cost) {
-  Route out{method, pattern, permission, cost};
+Route route(Method method, std::string_view pattern, Permission permission, Touches touches, Cost cost) {
+  Route out{method, pattern, permission, touches, cost};
   binding::bind<handler>(out, handler);
   return out;
 }

@@ -40,6 +40,7 @@ http::Response iceberg_error(const RequestError& error) {
   if (error.code == kNoSuchNamespace) out.type = "NoSuchNamespaceException";
   if (error.code == kNoSuchTable) out.type = "NoSuchTableException";
   if (error.code == ErrorCode::bad_request) out.type = "BadRequestException";
+  if (out.code == 403) out.type = "ForbiddenException";
   return api::with_retry_after(api::json_response(out.code, IcebergError{out}),
                                retry_after_seconds(error.code));
 }
@@ -153,11 +154,16 @@ RequestResult<Table> find_table(const Lake& lake, const std::string& queue) {
 }
 
 // Iceberg's Java client encodes a space in a path as `+`, and a plus sign as `%2B`.
-RequestResult<Table> find_requested_table(const http::Request& http, const Lake& lake) {
-  auto table = find_table(lake, http.params.at(1));
-  const std::string_view segment = std::string_view(http.path).substr(http.path.rfind('/') + 1);
-  if (table || segment.find('+') == std::string_view::npos) return table;
-  return find_table(lake, percent_decode(segment, PlusIs::space));
+RequestResult<Table> find_requested_table(const Request& request, const Lake& lake) {
+  const std::string_view path = request.http.path;
+  const std::string &literal = request.param("table"),
+                    spaced = percent_decode(path.substr(path.rfind('/') + 1), PlusIs::space);
+  const broker::Visibility visible = api::visible_to(request);
+  const bool is_spaced =
+      spaced != literal && visible({spaced}) && !(visible({literal}) && find_table(lake, literal));
+  const std::string& queue = is_spaced ? spaced : literal;
+  if (auto refusal = request.authorize(api::Action::read, api::Resource::messages(queue))) return *refusal;
+  return find_table(lake, queue);
 }
 
 struct TableIdentifier {
@@ -182,7 +188,8 @@ Reply<IcebergTables> list_tables(Request& request) {
   const auto lake = find_namespace(request, request.param("namespace"));
   if (!lake) return lake.error();
 
-  const std::vector<std::string> queues = lake->committed_queues();
+  const auto queues = api::visible_rows(request, lake->committed_queues(),
+                                        [](const auto& name) { return api::RowPlace{name}; });
   IcebergTables out;
   auto next = std::ranges::upper_bound(queues, *after);
   for (; next != queues.end() && out.identifiers.size() != page.page_size; ++next)
@@ -217,7 +224,7 @@ BOOST_DESCRIBE_STRUCT(IcebergTable, (), (location, metadata, config))
 Task<Reply<IcebergTable>> load_table(Request& request) {
   auto lake = find_namespace(request, request.param("namespace"), kNoSuchTable);
   if (!lake) co_return lake.error();
-  const auto table = find_requested_table(request.http, *lake);
+  const auto table = find_requested_table(request, *lake);
   if (!table) co_return table.error();
   // A metadata key never gets two contents, so the location identifies the response.
   const std::string etag = '"' + hex_lower(xxh3_128(table->location).view()) + '"';
@@ -239,7 +246,7 @@ Task<Reply<IcebergTable>> load_table(Request& request) {
 Reply<> table_exists(Request& request) {
   const auto lake = find_namespace(request, request.param("namespace"), kNoSuchTable);
   if (!lake) return lake.error();
-  if (const auto table = find_requested_table(request.http, *lake); !table) return table.error();
+  if (const auto table = find_requested_table(request, *lake); !table) return table.error();
   return http::Response();
 }
 
@@ -258,12 +265,15 @@ Reply<IcebergError> reject_operation(Request& request) {
 }
 
 template <auto handler>
-api::Route iceberg_route(http::Method method, std::string_view pattern, api::Cost cost) {
-  api::Route out = route<handler>(method, pattern, api::kRead, cost);
+api::Route iceberg_route(http::Method method, std::string_view pattern, api::Touches touches,
+                         api::Cost cost) {
+  api::Route out = route<handler>(method, pattern, api::kRead, touches, cost);
   out.errors(iceberg_error);
   if (method == http::Method::post) out.body_checks(api::BodyChecks::limits);
   if (method == http::Method::head) return out.status(204).responds<void>(404, "It does not exist.");
   if (method != http::Method::get) return out;
+  if (touches.where == api::Touches::Where::input)
+    out.responds<IcebergError>(403, "No grant or role allows reading the queue.");
   return out.responds<IcebergError>(404, "There is no such namespace or table.")
       .responds<IcebergError>(503, "The bucket or the settings of the sink are unavailable.");
 }
@@ -284,36 +294,39 @@ std::vector<api::Route> iceberg_routes() {
   constexpr std::string_view kOneNamespace = "The only one is `queen`, if the sink writes Iceberg tables.";
   constexpr std::string_view kTables = "A queue has a table once the sink has committed a window of it.";
   return {
-      iceberg_route<get_config>(get, "/iceberg/v1/config", bounded)
+      iceberg_route<get_config>(get, "/iceberg/v1/config", api::kNoResource, bounded)
           .query<ConfigQuery>()
           .describe("icebergGetConfig", "Show the catalog's configuration", "It has no credentials."),
-      iceberg_route<list_namespaces>(get, "/iceberg/v1/namespaces", bounded)
+      iceberg_route<list_namespaces>(get, "/iceberg/v1/namespaces", api::kNoResource, bounded)
           .query<NamespacesQuery>()
           .describe("icebergListNamespaces", "List namespaces", kOneNamespace),
-      iceberg_route<load_namespace>(get, "/iceberg/v1/namespaces/:namespace", bounded)
+      iceberg_route<load_namespace>(get, "/iceberg/v1/namespaces/:namespace", api::kNoResource, bounded)
           .describe("icebergLoadNamespace", "Load a namespace", kOneNamespace),
-      iceberg_route<namespace_exists>(head, "/iceberg/v1/namespaces/:namespace", bounded)
+      iceberg_route<namespace_exists>(head, "/iceberg/v1/namespaces/:namespace", api::kNoResource, bounded)
           .describe("icebergNamespaceExists", "Check that a namespace exists", kOneNamespace),
-      iceberg_route<list_tables>(get, "/iceberg/v1/namespaces/:namespace/tables", scan)
+      iceberg_route<list_tables>(get, "/iceberg/v1/namespaces/:namespace/tables", api::kInResults, scan)
           .consistent()
           .query<IcebergPage>()
           .describe("icebergListTables", "List tables", kTables)
           .responds<IcebergError>(400, "A parameter is invalid."),
-      iceberg_route<load_table>(get, "/iceberg/v1/namespaces/:namespace/tables/:table", bounded)
+      iceberg_route<load_table>(get, "/iceberg/v1/namespaces/:namespace/tables/:table", api::kInInput,
+                                bounded)
           .consistent()
           .query<TableQuery>()
           .describe("icebergLoadTable", "Load a table", kTables)
           .responds<void>(304, "If-None-Match has the current ETag."),
-      iceberg_route<table_exists>(head, "/iceberg/v1/namespaces/:namespace/tables/:table", bounded)
+      iceberg_route<table_exists>(head, "/iceberg/v1/namespaces/:namespace/tables/:table", api::kInInput,
+                                  bounded)
           .consistent()
           .describe("icebergTableExists", "Check that a table exists", kTables),
-      iceberg_route<accept_metrics>(post, "/iceberg/v1/namespaces/:namespace/tables/:table/metrics", bounded)
+      iceberg_route<accept_metrics>(post, "/iceberg/v1/namespaces/:namespace/tables/:table/metrics",
+                                    api::kNoResource, bounded)
           .status(204)
           .describe("icebergReportMetrics", "Report a scan", "The report is accepted and discarded."),
-      iceberg_route<reject_operation>(post, "/iceberg/v1/*path", bounded)
+      iceberg_route<reject_operation>(post, "/iceberg/v1/*path", api::kNoResource, bounded)
           .status(406)
           .describe("icebergRejectWrite", "Reject any other change", "The catalog is read-only."),
-      iceberg_route<reject_operation>(del, "/iceberg/v1/*path", bounded)
+      iceberg_route<reject_operation>(del, "/iceberg/v1/*path", api::kNoResource, bounded)
           .status(406)
           .describe("icebergRejectDelete", "Reject any deletion", "The catalog is read-only."),
   };

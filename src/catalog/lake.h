@@ -2,7 +2,7 @@
 // bucket.
 #pragma once
 
-#include "api/route.h"
+#include "api/visibility.h"
 #include "catalog/object_reader.h"
 #include "sink/format/documents.h"
 #include "sink/sink.h"
@@ -10,6 +10,8 @@
 namespace queen::catalog {
 
 using api::Instant, api::Omitted, api::Reply, api::Request, api::field, api::route;
+
+inline constexpr api::Touches kManagesQueue = api::in_path(api::Action::manage);
 
 // The only Iceberg namespace. It holds a table for each queue, under the queue's name.
 inline constexpr std::string_view kNamespace = "queen";

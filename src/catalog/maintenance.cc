@@ -97,27 +97,30 @@ std::vector<api::Route> maintenance_routes() {
   constexpr std::string_view kNoSink = "The tenant has no sink, or the sink does not mirror the queue.";
   constexpr std::string_view kOff = "The sink's maintenance is off.";
   return {
-      route<set_table_retention>(put, "/api/v1/lake/queues/:queue/retention", api::kAdminister, bounded)
+      route<set_table_retention>(put, "/api/v1/lake/queues/:queue/retention", api::kAdminister, kManagesQueue,
+                                 bounded)
           .consistent()
           .describe("setLakeRetention", "Set how long a table keeps records",
                     "Whole files expire, in the background.")
           .example(R"({"retentionSeconds":31536000})", {})
           .responds(404, kNoSink)
           .responds(409, kOff),
-      route<compact_table>(post, "/api/v1/lake/queues/:queue/compact", api::kAdminister, bounded)
+      route<compact_table>(post, "/api/v1/lake/queues/:queue/compact", api::kAdminister, kManagesQueue,
+                           bounded)
           .consistent()
           .describe("compactLakeTable", "Compact a table now",
                     "Merges the files of the current hour or day too, in the background.")
           .responds(404, kNoSink)
           .responds(409, kOff),
-      route<repair_table>(post, "/api/v1/lake/queues/:queue/repair", api::kAdminister, bounded)
+      route<repair_table>(post, "/api/v1/lake/queues/:queue/repair", api::kAdminister, kManagesQueue, bounded)
           .consistent()
           .describe(
               "repairLakeTable", "Remove missing files from a table",
               "Looks for every file in the bucket, in the background, and gives up those that are not there.")
           .responds(404, kNoSink)
           .responds(409, kOff),
-      route<drop_lake_table>(del, "/api/v1/lake/queues/:queue/table", api::kAdminister, bounded)
+      route<drop_lake_table>(del, "/api/v1/lake/queues/:queue/table", api::kAdminister, kManagesQueue,
+                             bounded)
           .consistent()
           .describe("dropLakeTable", "Drop the table of a deleted queue",
                     "Its files are deleted after the grace period.")

@@ -350,15 +350,16 @@ std::vector<api::Route> queue_routes() {
   using enum api::Cost;
   constexpr std::string_view kNoSink = "The tenant has no sink, or the sink does not mirror the queue.";
   return {
-      route<list_windows>(get, "/api/v1/lake/queues/:queue/windows", api::kRead, bounded)
+      route<list_windows>(get, "/api/v1/lake/queues/:queue/windows", api::kRead, api::kMessagesInPath,
+                          bounded)
           .consistent()
           .describe("listLakeWindows", "List a queue's committed windows", "Returns the newest first.")
           .responds(404, kNoSink),
-      route<get_columns>(get, "/api/v1/lake/queues/:queue/columns", api::kRead, bounded)
+      route<get_columns>(get, "/api/v1/lake/queues/:queue/columns", api::kRead, api::kMessagesInPath, bounded)
           .consistent()
           .describe("getLakeColumns", "Show a queue's typed columns", "Returns those of the next window.")
           .responds(404, kNoSink),
-      route<put_columns>(put, "/api/v1/lake/queues/:queue/columns", api::kConfigure, scan)
+      route<put_columns>(put, "/api/v1/lake/queues/:queue/columns", api::kConfigure, kManagesQueue, scan)
           .consistent()
           .body<LakeColumns>()
           .describe("putLakeColumns", "Set a queue's typed columns",
@@ -367,17 +368,20 @@ std::vector<api::Route> queue_routes() {
           .responds(404, kNoSink)
           .responds(409,
                     "A change is not allowed, the version is stale, or the sink does not write Parquet."),
-      route<request_continuation>(post, "/api/v1/lake/queues/:queue/continue", api::kAdminister, scan)
+      route<request_continuation>(post, "/api/v1/lake/queues/:queue/continue", api::kAdminister,
+                                  kManagesQueue, scan)
           .consistent()
           .describe(
               "continueLake", "Continue a lake after restoring an older backup",
               "If the bucket is ahead, the queue's owner goes on after its last window, within seconds.")
           .responds(404, kNoSink),
-      route<check_signature>(get, "/api/v1/lake/queues/:queue/signature", api::kRead, bounded)
+      route<check_signature>(get, "/api/v1/lake/queues/:queue/signature", api::kRead, api::kMessagesInPath,
+                             bounded)
           .consistent()
           .describe("checkErasureSignature", "Check the signature of an erasure's record in a bucket",
                     "The secret never leaves the broker, so `queenctl lake restore` asks here."),
-      route<acknowledge_loss>(del, "/api/v1/lake/queues/:queue/loss", api::kAdminister, bounded)
+      route<acknowledge_loss>(del, "/api/v1/lake/queues/:queue/loss", api::kAdminister, kManagesQueue,
+                              bounded)
           .consistent()
           .describe("acknowledgeLakeLoss", "Acknowledge the records that never reached the lake",
                     "Returns what this request has acknowledged.")

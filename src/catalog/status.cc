@@ -204,7 +204,8 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   data_prefix.pop_back();
   out.location = iceberg::location_of(lake.settings().bucket, data_prefix);
   if (report.error.empty()) return out;
-  const bool hidden = request.policy() != nullptr && !is_bucket_error(report.error);
+  const bool hidden =
+      (request.policy() != nullptr || !api::visible_to(request)({})) && !is_bucket_error(report.error);
   out.last_error = {report.error_at_us,
                     hidden ? "an error in the broker; the operator can see it in /status" : report.error};
   return out;
@@ -241,9 +242,15 @@ BOOST_DESCRIBE_STRUCT(LakeStatus, (),
                       (configured, source, phase, error, unreachable_nodes, sink, format, compression, align,
                        table, catalog, bucket, lag_alarm_seconds, ok, queues))
 
-Reply<LakeStatus> combine(const Request& request, const sink::SinkStatus& local, const Reports& reports) {
+Reply<LakeStatus> combine(const Request& request, const broker::Visibility& visible,
+                          const sink::SinkStatus& local, const Reports& reports) {
+  // An error of the whole sink may name any queue, or one of its objects.
+  const auto shown = [&](const std::string& error) {
+    return unless_empty(
+        error.empty() || visible({}) ? error : "the error is shown to those who may read every queue");
+  };
   LakeStatus out{.configured = true, .source = local.unit.source, .phase = local.unit.phase, .ok = false};
-  out.error.emplace(unless_empty(local.unit.error));
+  out.error.emplace(shown(local.unit.error));
   out.unreachable_nodes.emplace();
   for (const auto& [node, report] : reports)
     if (!report) out.unreachable_nodes->push_back(node.value);
@@ -258,13 +265,14 @@ Reply<LakeStatus> combine(const Request& request, const sink::SinkStatus& local,
   out.align = name_of(settings.align);
   out.table = name_of(settings.table);
   out.catalog.emplace(lake->has_tables() ? std::optional(LakeCatalog()) : std::nullopt);
-  out.bucket = LakeBucket{settings.bucket,     settings.endpoint, settings.region,           settings.prefix,
-                          settings.path_style, bucket.reachable,  unless_empty(bucket.error)};
+  out.bucket = LakeBucket{settings.bucket,     settings.endpoint, settings.region,    settings.prefix,
+                          settings.path_style, bucket.reachable,  shown(bucket.error)};
   out.lag_alarm_seconds = seconds_of(local.board.health.limit_us);
   out.ok = bucket.reachable.value_or(true);
   std::map<std::string, QueueStatus> queues = combine_queues(reports, settings);
   set_losses(queues, *lake);
   for (const auto& [name, status] : queues) {
+    if (!visible({name})) continue;
     if (!status.report.healthy.value_or(true) || status.report.loss_unknown) out.ok = false;
     out.queues.push_back(describe_queue(request, *lake, name, status));
   }
@@ -272,6 +280,7 @@ Reply<LakeStatus> combine(const Request& request, const sink::SinkStatus& local,
 }
 
 Task<Reply<LakeStatus>> show_status(Request& request) {
+  const broker::Visibility visible = api::visible_to(request);
   const auto local = Lake::sink_status(request);
   if (!local) co_return LakeStatus();
   replica::ClusterStatus cluster = api::cluster_status(*request.context);
@@ -287,7 +296,7 @@ Task<Reply<LakeStatus>> show_status(Request& request) {
     auto report = wire::from_json<NodeReport>(results[i].value_or(""), "the node's report");
     reports[cluster.membership.members[i].id] = report ? std::optional(*std::move(report)) : std::nullopt;
   }
-  co_return combine(request, *local, reports);
+  co_return combine(request, visible, *local, reports);
 }
 
 }  // namespace
@@ -299,7 +308,8 @@ Task<RequestResult<std::string>> status_json(Request& request) {
 }
 
 std::vector<api::Route> status_routes() {
-  return {route<show_status>(http::Method::get, "/api/v1/lake", api::kRead, api::Cost::bounded)
+  return {route<show_status>(http::Method::get, "/api/v1/lake", api::kRead, api::kInVisibleQueues,
+                             api::Cost::bounded)
               .describe("getLake", "Show the state of the S3 sink",
                         "Combines the reports of the nodes that respond within 1.5 s. Needs no leader.")};
 }

@@ -1,4 +1,5 @@
 // Acks and lease renewal.
+#include "api/resources.h"
 #include "api/routes/messages.h"
 #include "wire/client_forms.h"
 
@@ -201,6 +202,9 @@ Task<Reply<std::vector<AckResult>, AckCounts>> ack(Request& request) {
   if (!parsed) co_return parsed.error();
   request.report(parsed->ignored);
   if (!names_fit(request.tenant, {}, {}, parsed->command.group)) co_return name_too_long();
+  const auto acked = [&](Decision& decision) { require(decision, request, parsed->command); };
+  if (request.restricted())
+    if (auto refusal = co_await request.authorize_ids(acked)) co_return *refusal;
   if (request.policy() != nullptr) truncate_errors(parsed->command);
   assign_dead_letter_ids(parsed->command, request.context->clock.wall_us(), request.context->random);
   std::vector<SharedBytes> ids;
@@ -236,15 +240,21 @@ BOOST_DESCRIBE_STRUCT(Extended, (),
                       (lease_id, success, renewed, new_expires_at, expires_at, lease_expires_at))
 
 Task<Reply<Extended>> extend(Request& request, OptionalBody<std::optional<ExtendRequest>> in) {
-  const machine::RenewCommand renew{request.param("leaseId"), (in && *in ? **in : ExtendRequest()).seconds};
+  machine::RenewCommand renew{request.param("leaseId"), (in && *in ? **in : ExtendRequest()).seconds};
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
+  // A lease ends in normal operation, which is no refusal. So that of another caller looks like one that has.
+  if (request.restricted()) {
+    if (const auto current = co_await request.catch_up(); !current) co_return current.error();
+    renew.pids = allowed_claims(request, renew.lease_id);
+    if (renew.pids.empty()) co_return Extended{to_valid_utf8(renew.lease_id), false, 0, std::nullopt};
+  }
   const auto done = co_await request.submit(renew);
   if (!done) co_return done.error();
   co_return Extended{to_valid_utf8(renew.lease_id), done->renewed > 0, done->renewed, done->expires_at};
 }
 
 Route ack_route(std::string_view pattern, std::string_view id) {
-  return route<ack>(Method::post, pattern, kConsume, Cost::bounded)
+  return route<ack>(Method::post, pattern, kConsume, kInInput, Cost::bounded)
       .describe(id, "Acknowledge messages",
                 "Completes, retries or dead-letters one message or a batch. Completing a message also "
                 "completes those before it in its partition. Check `success` in each result.")
@@ -260,7 +270,7 @@ Route ack_route(std::string_view pattern, std::string_view id) {
 std::vector<Route> routes() {
   return {
       ack_route("/api/v1/ack", "ack"), ack_route("/api/v1/ack/batch", "ackBatch"),
-      route<extend>(Method::post, "/api/v1/lease/:leaseId/extend", kConsume, Cost::bounded)
+      route<extend>(Method::post, "/api/v1/lease/:leaseId/extend", kConsume, kInInput, Cost::bounded)
           .describe("extendLease", "Extend a lease", "Extends it in each partition where it is still live.")
           .example(R"({"seconds":120})", {})};
 }

@@ -26,6 +26,10 @@ std::vector<broker::QueueSummary> queues_of(broker::AdminService& admin, const s
   return queues;
 }
 
+std::vector<broker::QueueActivity> activity_of(const Request& request, const broker::QueueFilter& filter) {
+  return visible_queues(request, request.broker().admin().resources().activity(request.tenant, filter));
+}
+
 struct SeriesKey {
   std::int64_t start_us;
   std::string queue;
@@ -35,7 +39,7 @@ struct SeriesKey {
 std::map<SeriesKey, BucketStats> series_of(const Request& request, const std::optional<std::string>& queue,
                                            const TimeBuckets& range) {
   broker::AdminService& admin = request.broker().admin();
-  const auto queues = queues_of(admin, request.tenant, queue);
+  const auto queues = visible_queues(request, queues_of(admin, request.tenant, queue));
   std::map<SeriesKey, BucketStats> out;
   for (const auto& row : queue_history(admin.metrics(), request.tenant, queues, range))
     out[{row.from_us, row.queue}].add(row);
@@ -130,10 +134,12 @@ Reply<ParkedReplicas> parked_replicas(Request& request, Query<QueueRangeQuery> i
 
 // A call between nodes (docs/formats/raft.md). The response is the start and the counts of each bucket.
 struct ThroughputCall {
+  static constexpr std::size_t kOriginalFields = 4;
   std::int64_t from_us = 0, to_us = 0;
-  std::string tenant, queue;  // an empty queue means all
+  std::string tenant, queue;                          // an empty queue means all
+  std::optional<std::vector<std::string>> visible{};  // sorted; all if it is absent
 };
-BOOST_DESCRIBE_STRUCT(ThroughputCall, (), (from_us, to_us, tenant, queue))
+BOOST_DESCRIBE_STRUCT(ThroughputCall, (), (from_us, to_us, tenant, queue, visible))
 struct ThroughputCounts {
   std::uint64_t push_messages = 0, pop_messages = 0, ack_success = 0, ack_failed = 0;
 
@@ -149,7 +155,10 @@ using CountsByBucket = std::map<std::int64_t, ThroughputCounts>;
 
 // Reads this node's history files, so it runs on an admin thread.
 Bytes own_throughput(broker::AdminService& admin, const ThroughputCall& call) {
-  const auto queues = queues_of(admin, call.tenant, only_if(!call.queue.empty(), call.queue));
+  auto queues = queues_of(admin, call.tenant, only_if(!call.queue.empty(), call.queue));
+  if (call.visible)
+    std::erase_if(queues,
+                  [&](const auto& one) { return !std::ranges::binary_search(*call.visible, one.name); });
   const auto range = TimeBuckets::between(call.from_us, call.to_us);
   CountsByBucket buckets;
   for (const auto& row : queue_history(admin.metrics(), call.tenant, queues, range))
@@ -187,7 +196,14 @@ BOOST_DESCRIBE_STRUCT(Throughput, (History), (complete, series))
 
 Task<Reply<Throughput>> throughput(Request& request, Query<QueueRangeQuery> in) {
   const TimeBuckets range = in.range(request);
-  const ThroughputCall call{range.from_us, range.to_us, request.tenant, in.queue.value_or("")};
+  ThroughputCall call{range.from_us, range.to_us, request.tenant, in.queue.value_or("")};
+  if (request.restricted()) {
+    call.visible.emplace();
+    for (const auto& queue :
+         visible_queues(request, queues_of(request.broker().admin(), call.tenant, in.queue)))
+      call.visible->push_back(queue.name);
+    std::ranges::sort(*call.visible);
+  }
   const PeerQuestion question{broker::PeerService::throughput, wire::to_binary(call),
                               own_throughput(request.broker().admin(), call)};
   const PeerResults responses =
@@ -347,7 +363,7 @@ struct Workload : History {
   std::vector<WorkloadRow> rows{};
   WorkloadRow tenant{};
   static constexpr std::array kFields{
-      field("tenant", "All queues of the tenant, whatever the filters. Empty if it has none.")};
+      field("tenant", "All visible queues, whatever the filters. Empty if there are none.")};
 };
 BOOST_DESCRIBE_STRUCT(Workload, (History), (group_by, buckets, rows, tenant))
 
@@ -357,7 +373,7 @@ Reply<Workload> workload(Request& request, Query<WorkloadQuery> in) {
   if (axis.size() > kBucketsMax)
     return bad_request(fmt::format("from and to span more than {} buckets; shorten the range", kBucketsMax));
   broker::AdminService& admin = request.broker().admin();
-  const auto queues = admin.resources().activity(request.tenant, {});
+  const auto queues = activity_of(request, {});
   std::map<std::string, StatsByBucket> histories;
   for (const auto& row : queue_history(admin.metrics(), request.tenant, queues, range))
     histories[row.queue][row.from_us].add(row);
@@ -455,7 +471,7 @@ std::vector<RetentionRow> retention_rows(GroupBy group_by, const std::vector<bro
 Reply<RetentionHistory> retention(Request& request, Query<RetentionQuery> in) {
   const TimeBuckets range = in.range(request);
   broker::AdminService& admin = request.broker().admin();
-  const auto queues = queues_of(admin, request.tenant, in.queue);
+  const auto queues = visible_queues(request, queues_of(admin, request.tenant, in.queue));
   RetentionHistory out{{range}};
   std::map<std::int64_t, Removals> buckets;
   std::map<std::string, broker::OpCounts> by_queue;
@@ -500,8 +516,7 @@ struct PartitionLiveness {
 BOOST_DESCRIBE_STRUCT(PartitionLiveness, (), (captured_at, rows))
 
 Reply<PartitionLiveness> partition_liveness(Request& request, Query<LivenessQuery> in) {
-  auto queues =
-      request.broker().admin().resources().activity(request.tenant, {in.queue, in.namespace_, in.task});
+  auto queues = activity_of(request, {in.queue, in.namespace_, in.task});
   std::ranges::stable_sort(queues, std::greater<>(), &broker::QueueActivity::partitions);
   queues.resize(std::min(queues.size(), in.limit));
   return PartitionLiveness{request.context->clock.wall_us(), views_of<QueueLiveness>(queues)};
@@ -522,8 +537,7 @@ BOOST_DESCRIBE_STRUCT(RetainedMessages, (), (data_points, interval, from, to))
 Reply<RetainedMessages> retained_messages(Request& request) {
   const std::int64_t now_us = request.context->clock.wall_us();
   RetainedPoint point{now_us};
-  for (const auto& queue : request.broker().admin().resources().activity(request.tenant, {}))
-    point.messages += queue.stats.total;
+  for (const auto& queue : activity_of(request, {})) point.messages += queue.stats.total;
   return RetainedMessages{{point}, "hour", now_us - kDayUs, now_us};
 }
 
@@ -533,27 +547,28 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<queue_ops>(get, "/api/v1/analytics/queue-ops", kRead, scan)
+      route<queue_ops>(get, "/api/v1/analytics/queue-ops", kRead, kInVisibleQueues, scan)
           .describe("queueOps", "Get queue counters", "Counts this node's requests by bucket and queue."),
-      route<queue_lag>(get, "/api/v1/analytics/queue-lag", kRead, scan)
+      route<queue_lag>(get, "/api/v1/analytics/queue-lag", kRead, kInVisibleQueues, scan)
           .describe("queueLag", "Get delivery lag", "Returns it by bucket and queue, newest bucket first."),
-      route<parked_replicas>(get, "/api/v1/analytics/queue-parked-replicas", kInspectNode, scan)
+      route<parked_replicas>(get, "/api/v1/analytics/queue-parked-replicas", kInspectNode, kInVisibleQueues,
+                             scan)
           .describe("queueParkedReplicas", "Count waiting long polls",
                     "Returns those of this node, with its name, by bucket and queue."),
-      route<throughput>(get, "/api/v1/analytics/throughput", kRead, scan)
+      route<throughput>(get, "/api/v1/analytics/throughput", kRead, kInVisibleQueues, scan)
           .on_start(serve_throughput)
           .describe("throughput", "Get message counts of all nodes",
                     "Sums each bucket over queues and nodes. Idle buckets are omitted."),
-      route<workload>(get, "/api/v1/analytics/workload", kRead, scan)
+      route<workload>(get, "/api/v1/analytics/workload", kRead, kInVisibleQueues, scan)
           .describe("workload", "Get traffic and backlog",
                     "Groups this node's traffic and the current backlog by namespace, task or queue."),
-      route<retention>(get, "/api/v1/analytics/retention", kRead, scan)
+      route<retention>(get, "/api/v1/analytics/retention", kRead, kInVisibleQueues, scan)
           .describe("retentionHistory", "Count messages removed by retention",
                     "Returns them by bucket and by the option that removed them."),
-      route<partition_liveness>(get, "/api/v1/analytics/partition-liveness", kRead, scan)
+      route<partition_liveness>(get, "/api/v1/analytics/partition-liveness", kRead, kInVisibleQueues, scan)
           .describe("partitionLiveness", "Count recently written partitions",
                     "Returns the queues with the most partitions first."),
-      route<retained_messages>(get, "/api/v1/status/analytics", kRead, scan)
+      route<retained_messages>(get, "/api/v1/status/analytics", kRead, kInVisibleQueues, scan)
           .describe("analytics", "Count retained messages", "Returns one data point, for the present."),
   };
 }

@@ -54,16 +54,17 @@ std::vector<Route> routes() {
   using enum Cost;
   constexpr std::string_view kUnknown = "The backup was released, has expired, or belongs to another node.";
   return {
-      route<create>(post, "/api/v1/system/backups", kAdministerNode, bounded)
+      route<create>(post, "/api/v1/system/backups", kAdministerNode, kNoResource, bounded)
           .status(201)
           .describe("createBackup", "Take a snapshot of the data of all tenants",
                     "The backup has every write that was acknowledged before the request."),
-      route<read_chunk>(get, "/api/v1/system/backups/:id/chunks/:number", kAdministerNode, bounded)
+      route<read_chunk>(get, "/api/v1/system/backups/:id/chunks/:number", kAdministerNode, kNoResource,
+                        bounded)
           .binary({}, "application/octet-stream")
           .describe("readBackupChunk", "Read a part of a backup",
                     "Returns up to 1 MiB of its files. Chunks are numbered from 0.")
           .responds(404, kUnknown),
-      route<release>(del, "/api/v1/system/backups/:id", kAdministerNode, bounded)
+      route<release>(del, "/api/v1/system/backups/:id", kAdministerNode, kNoResource, bounded)
           .status(204)
           .describe("releaseBackup", "Release a backup", "Removes its files from the node.")
           .responds(404, kUnknown),

@@ -1,4 +1,5 @@
 // Shows stored messages with their state in the consumer groups, without consuming them.
+#include "api/resources.h"
 #include "api/routes/views.h"
 #include "broker/query/browse/message_search.h"
 #include "broker/query/stats/resources.h"
@@ -126,6 +127,7 @@ Task<Reply<MessagePage>> list_messages(Request& request, Query<BrowseQuery> in) 
   query.to_us = broker::minute_of(in.to ? in.to->us : now_us) + kMinuteUs;
   query.limit = in.limit;
   query.offset = in.offset;
+  query.visible = visible_to(request);
   const auto read = [&](const broker::Resume& resume) -> Task<Reply<MessagePage>> {
     query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
     const auto page = co_await request.broker().admin().resources().messages(request.tenant, query, resume);
@@ -192,6 +194,8 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
                             .value = in.value,
                             .cursor = in.cursor ? broker::SearchCursor::parse(*in.cursor) : std::nullopt,
                             .limit = in.limit};
+  if (auto refusal = request.authorize(Action::read, Resource::messages(query.queue, query.partition)))
+    co_return *refusal;
   if (in.header_value && !in.header) co_return bad_request("headerValue needs header");
   if (in.value && !in.pointer) co_return bad_request("value needs pointer");
   if (!in.id && !in.key && !in.header && !in.pointer)
@@ -247,6 +251,8 @@ BOOST_DESCRIBE_STRUCT(MessageDetail, (MessageIds),
 
 Task<Reply<MessageDetail>> get_message(Request& request) {
   const auto read = [&](const broker::Resume& resume) -> Task<Reply<MessageDetail>> {
+    if (auto refusal = authorize_partition(request, Action::read, request.param("partitionId")))
+      co_return *refusal;
     const auto found = co_await request.broker().admin().resources().message(
         request.tenant, request.param("partitionId"), request.param("transactionId"), request.deadline_us(),
         resume);
@@ -264,18 +270,18 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<list_messages>(get, "/api/v1/messages", kRead, bounded)
+      route<list_messages>(get, "/api/v1/messages", kRead, kInVisibleQueues, bounded)
           .consistent()
           .describe("listMessages", "Browse messages",
                     "Returns the newest first. Payloads beyond 32 MiB per page are left out."),
-      route<search>(get, "/api/v1/resources/queues/:queue/search", kRead, bounded)
+      route<search>(get, "/api/v1/resources/queues/:queue/search", kRead, kInInput, bounded)
           .consistent()
           .describe(
               "searchMessages", "Search a queue",
               "Finds the messages that meet all conditions, by partition and then oldest first. A request "
               "scans for about 50 ms and may find none: repeat it with `cursor` until `next` is null.")
           .responds(404, "No such queue or partition."),
-      route<get_message>(get, "/api/v1/messages/:partitionId/:transactionId", kRead, bounded)
+      route<get_message>(get, "/api/v1/messages/:partitionId/:transactionId", kRead, kInInput, bounded)
           .consistent()
           .describe("getMessage", "Get a message",
                     "Returns the first message with this transaction id, and its state in every group.")

@@ -455,7 +455,7 @@ Task<Reply<MembershipChanged>> remove_member(Request& request, Query<ChangeQuery
 
 template <auto handler>
 Route change_route(Method method, std::string_view pattern) {
-  Route out = route<handler>(method, pattern, kAdministerNode, Cost::bounded);
+  Route out = route<handler>(method, pattern, kAdministerNode, kNoResource, Cost::bounded);
   return out.in_every_group()
       .errors(membership_error)
       .responds<MembershipError>(409, "The change was rejected; the code says why. Completed steps remain.")
@@ -468,20 +468,20 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<node_status>(get, "/api/v1/raft/status", kInspectNode, bounded)
+      route<node_status>(get, "/api/v1/raft/status", kInspectNode, kNoResource, bounded)
           .in_named_group()
           .describe("getRaftStatus", "Show the state of this node",
                     "Returns its role, log indexes, disk usage and warnings."),
-      route<all_nodes>(get, "/api/v1/raft/members", kInspectNode, bounded)
+      route<all_nodes>(get, "/api/v1/raft/members", kInspectNode, kNoResource, bounded)
           .in_named_group()
           .on_start(serve_node_status)
           .describe("getRaftMembers", "Collect the state of every member",
                     "One that does not respond within 1.5 s is unreachable."),
-      route<liveness>(get, "/api/v1/raft/liveness", kInspectNode.unproxied(), bounded)
+      route<liveness>(get, "/api/v1/raft/liveness", kInspectNode.unproxied(), kNoResource, bounded)
           .in_named_group()
           .describe("getRaftLiveness", "Show when the leader last heard from each member",
                     "Returns the leader's view, as this node last received it."),
-      route<get_membership>(get, "/api/v1/system/raft/membership", kAdministerNode, bounded)
+      route<get_membership>(get, "/api/v1/system/raft/membership", kAdministerNode, kNoResource, bounded)
           .in_named_group()
           .describe("getMembership", "Show the voters and learners",
                     "Returns the membership that this node knows, and how far each member is behind."),

@@ -182,6 +182,7 @@ BOOST_DESCRIBE_STRUCT(Configured, (),
 
 Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (!names_fit(request.tenant, in.queue, {})) co_return name_too_long();
+  if (auto refusal = request.authorize(Action::manage, Resource::queue(in.queue))) co_return *refusal;
   auto options = read_options(request, in);
   if (!options) co_return options.error();
   if (auto error = co_await hold_for_history(request, in.queue, *options)) co_return *error;
@@ -259,7 +260,7 @@ Task<Reply<QueueDeleted>> delete_queue(Request& request) {
 }
 
 Route configure_route() {
-  Route out = route<configure>(Method::post, "/api/v1/configure", kConfigure, Cost::bounded);
+  Route out = route<configure>(Method::post, "/api/v1/configure", kConfigure, kInInput, Cost::bounded);
   for (const std::string_view parent : {"body", "body.options"})
     for (const std::string_view name : {"from", "where", "partitionBy"})
       out.unsupported(
@@ -278,17 +279,19 @@ std::vector<Route> routes() {
           .describe("configure", "Create or update a queue",
                     "Changes the given options and labels, and returns the resulting configuration.")
           .example(R"({"queue":"orders","options":{"leaseTime":30,"retryLimit":5}})", {}),
-      route<list_group_limits>(get, "/api/v1/resources/queues/:queue/limits", kRead, bounded)
+      route<list_group_limits>(get, "/api/v1/resources/queues/:queue/limits", kRead, in_path(Action::read),
+                               bounded)
           .consistent()
           .describe("listGroupLimits", "List the groups with limits of their own",
                     "A null stands for the queue's limit."),
       route<set_group_limits>(post, "/api/v1/consumer-groups/:group/queues/:queue/limits", kConfigure,
-                              bounded)
+                              in_path(Action::manage), bounded)
           .unknown_names(UnknownName::reject)
           .describe("setGroupLimits", "Set a group's limits on a queue",
                     "Changes the given limits. A null inherits the queue's. The group need not exist.")
           .responds(409, "It is a Kafka consumer group, or too many groups have limits."),
-      route<delete_queue>(del, "/api/v1/resources/queues/:queue", kAdminister, bounded)
+      route<delete_queue>(del, "/api/v1/resources/queues/:queue", kAdminister, in_path(Action::manage),
+                          bounded)
           .describe("deleteQueue", "Delete a queue",
                     "Removes it with everything in it. Succeeds also if it does not exist.")
           .example({}, R"({"deleted":true,"existed":true,"queue":"orders"})"),

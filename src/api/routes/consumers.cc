@@ -74,7 +74,7 @@ struct GroupDelivery {
   std::uint32_t expired_leases = source.attempts.expired_leases;
   std::optional<std::string_view> last_error = source.attempts.last_error;
   std::optional<PartitionLease> lease{};
-  std::int64_t consumers = 0;
+  std::optional<std::int64_t> consumers{};
   static constexpr std::array kFields{
       field("offset", "The next to read."),
       field("pending", "Unconsumed and not leased."),
@@ -85,7 +85,8 @@ struct GroupDelivery {
       field("failures", "Acks with the status `failed`, which count towards retryLimit."),
       field("expired_leases", "These count towards maxDeliveries."),
       field("lease", "An expired one is shown until the next pop."),
-      field("consumers", "The group's active consumers on the queue.")};
+      field("consumers",
+            "The group's active consumers on the queue; null without a grant on every partition.")};
 };
 BOOST_DESCRIBE_STRUCT(GroupDelivery, (),
                       (name, state, reason, limited_by, offset, pending, processing, lag_seconds, ready_at,
@@ -124,10 +125,12 @@ std::string explain(const GroupDelivery& group) {
   return "The head message is ready for the next pop.";
 }
 
-GroupDelivery delivery_of(const broker::GroupReport& group, const broker::ConsumerList& known,
-                          std::int64_t now_us) {
+GroupDelivery delivery_of(const Request& request, const broker::GroupReport& group,
+                          const broker::ConsumerList& known, std::int64_t now_us) {
   GroupDelivery out{group};
-  out.consumers = std::ranges::count(known.consumers, group.name, &broker::ActiveConsumer::group);
+  if (request.rights().allows(Action::read,
+                              Resource::queue(request.param("queue"), Names::every(), group.name)))
+    out.consumers = std::ranges::count(known.consumers, group.name, &broker::ActiveConsumer::group);
   if (out.state == DeliveryState::ready && out.consumers == 0 && known.complete)
     out.state = DeliveryState::no_consumer;
   out.reason = explain(out);
@@ -177,6 +180,8 @@ BOOST_DESCRIBE_STRUCT(GroupFilter, (), (group))
 Task<Reply<PartitionDescription>> describe_partition(Request& request, Query<GroupFilter> in) {
   const broker::PartitionQuery query{request.tenant, request.param("queue"), request.param("partition"),
                                      in.group};
+  if (auto refusal = request.authorize(Action::read, Resource::queue(query.queue, query.partition, in.group)))
+    co_return *refusal;
   const auto report = request.broker().admin().resources().partition(query);
   if (!report) co_return report.error();
   broker::ConsumerQuery wanted{request.tenant, query.queue, in.group};
@@ -185,7 +190,7 @@ Task<Reply<PartitionDescription>> describe_partition(Request& request, Query<Gro
   const broker::ConsumerList known = co_await request.wait(cluster_consumers(*request.context, wanted));
   PartitionDescription out{*report, query.queue, query.partition};
   for (const broker::GroupReport& group : report->groups)
-    out.groups.push_back(delivery_of(group, known, report->now_us));
+    out.groups.push_back(delivery_of(request, group, known, report->now_us));
   co_return out;
 }
 
@@ -220,7 +225,9 @@ BOOST_DESCRIBE_STRUCT(GroupConsumers, (), (complete, consumers))
 Task<Reply<GroupConsumers>> list_consumers(Request& request, Query<QueueFilter> in) {
   const broker::ConsumerQuery wanted{request.tenant, in.queue, request.param("group")};
   const broker::ConsumerList known = co_await request.wait(cluster_consumers(*request.context, wanted));
-  co_return GroupConsumers{known.complete, views_of<GroupConsumer>(known.consumers)};
+  const auto shown = visible_rows(request, known.consumers,
+                                  [](const auto& one) { return RowPlace{one.queue, {}, one.group}; });
+  co_return GroupConsumers{known.complete, views_of<GroupConsumer>(shown)};
 }
 
 struct GroupLagPoint {
@@ -257,17 +264,19 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<describe_partition>(get, "/api/v1/resources/queues/:queue/partitions/:partition", kRead, scan)
+      route<describe_partition>(get, "/api/v1/resources/queues/:queue/partitions/:partition", kRead, kInInput,
+                                scan)
           .consistent()
           .describe(
               "describePartition", "Describe a partition",
               "Returns each group's head message, its lease and attempts, and why it is not being delivered.")
           .responds(404, "No such queue, partition or group."),
-      route<list_consumers>(get, "/api/v1/consumer-groups/:group/consumers", kRead, scan)
+      route<list_consumers>(get, "/api/v1/consumer-groups/:group/consumers", kRead, kInVisibleQueues, scan)
           .on_start([](const SharedContext& context) { kConsumerRead.serve(context); })
           .describe("listConsumers", "List a group's active consumers",
                     "Returns those that hold a lease or have popped from any node in the last minute."),
-      route<lag_history>(get, "/api/v1/consumer-groups/:group/queues/:queue/lag", kRead, scan)
+      route<lag_history>(get, "/api/v1/consumer-groups/:group/queues/:queue/lag", kRead,
+                         in_path(Action::read), scan)
           .on_start([](const SharedContext& context) { kLagRead.serve(context); })
           .describe("groupLagHistory", "Get the history of a group's lag",
                     "Returns at most 360 samples, oldest first. Where there are more, it keeps the peaks."),

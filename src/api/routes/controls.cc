@@ -5,7 +5,7 @@
 namespace queen::api::control_routes {
 namespace {
 
-using Action = machine::UnblockCommand::Action;
+using Unblock = machine::UnblockCommand::Action;
 
 // Says what a call did. Its own line in the audit log has the caller, but no body.
 Logger audit_log(const Request& request) {
@@ -88,6 +88,9 @@ BOOST_DESCRIBE_STRUCT(HoldList, (), (holds, total))
 Reply<HoldList> list_holds(Request& request, Query<HoldsQuery> in) {
   if (auto error = request.check_path_names()) return *error;
   const std::string& queue = request.param("queue");
+  if (auto refusal =
+          request.authorize(Action::read, Resource::queue(queue, Names::every(), in.consumer_group)))
+    return *refusal;
   const auto found =
       request.broker().queries().state().holds(request.tenant, queue, in.consumer_group, in.limit);
   if (!found) return RequestError{ErrorCode::not_found, "queue " + queue + " does not exist"};
@@ -100,7 +103,7 @@ Reply<HoldList> list_holds(Request& request, Query<HoldsQuery> in) {
   return out;
 }
 
-machine::UnblockCommand unblock_command(const Request& request, Action action) {
+machine::UnblockCommand unblock_command(const Request& request, Unblock action) {
   return {request.param("queue"), request.param("partition"), request.param("group"), action};
 }
 
@@ -119,7 +122,7 @@ struct LeaseReleased {
 BOOST_DESCRIBE_STRUCT(LeaseReleased, (), (queue, partition, consumer_group, released))
 
 Task<Reply<LeaseReleased>> release(Request& request, OptionalBody<ReleaseLease> in) {
-  auto command = unblock_command(request, Action::release);
+  auto command = unblock_command(request, Unblock::release);
   if (in) command.lease_id = in->lease_id;
   const auto done = co_await control(request, command);
   if (!done) co_return done.error();
@@ -146,7 +149,7 @@ struct HeadSettled {
 };
 BOOST_DESCRIBE_STRUCT(HeadSettled, (), (queue, partition, consumer_group, offset, dead_letter_id))
 
-Task<Reply<HeadSettled>> settle_head(Request& request, Action action, DeadLetterHead in) {
+Task<Reply<HeadSettled>> settle_head(Request& request, Unblock action, DeadLetterHead in) {
   auto command = unblock_command(request, action);
   command.offset = in.offset;
   command.error = std::move(in.error);
@@ -159,11 +162,11 @@ Task<Reply<HeadSettled>> settle_head(Request& request, Action action, DeadLetter
 }
 
 Task<Reply<HeadSettled>> skip(Request& request, OptionalBody<SkipHead> in) {
-  return settle_head(request, Action::skip, {in.value_or(SkipHead{}), {}});
+  return settle_head(request, Unblock::skip, {in.value_or(SkipHead{}), {}});
 }
 
 Task<Reply<HeadSettled>> dead_letter(Request& request, OptionalBody<DeadLetterHead> in) {
-  return settle_head(request, Action::dead_letter, in.value_or(DeadLetterHead{}));
+  return settle_head(request, Unblock::dead_letter, in.value_or(DeadLetterHead{}));
 }
 
 struct ForceQuery {
@@ -193,60 +196,63 @@ Task<Reply<MessagesRemoved>> purge(Request& request, Query<ForceQuery> in) {
 std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
+  constexpr Touches kManaged = in_path(Action::manage);
   constexpr std::string_view kPause = "Pops get no messages. Pushes, and acks of earlier pops, go on.";
   constexpr std::string_view kResume = "Ends this pause. Other pauses in the queue remain.";
   constexpr std::string_view kTooMany = "The queue has too many pauses.";
   constexpr std::string_view kNoHead = "There is no head message, or it is not at `offset`.";
   constexpr std::string_view kNotMirrored = "A sink has not committed the messages.";
   std::vector<Route> all{
-      route<list_pauses>(get, "/api/v1/resources/queues/:queue/pauses", kRead, bounded)
+      route<list_pauses>(get, "/api/v1/resources/queues/:queue/pauses", kRead, in_path(Action::read), bounded)
           .consistent()
           .describe("listPauses", "List the pauses in a queue",
                     "One without a group and a partition is that of the queue."),
-      route<list_holds>(get, "/api/v1/resources/queues/:queue/holds", kRead, scan)
+      route<list_holds>(get, "/api/v1/resources/queues/:queue/holds", kRead, kInInput, scan)
           .consistent()
           .describe("listHolds", "List the held partitions of a queue",
                     "With `onExhausted: hold`, each waits until it is released, or its head message is "
                     "skipped or dead-lettered."),
-      route<set_paused<true>>(post, "/api/v1/resources/queues/:queue/pause", kConfigure, bounded)
+      route<set_paused<true>>(post, "/api/v1/resources/queues/:queue/pause", kConfigure, kManaged, bounded)
           .describe("pauseQueue", "Pause a queue", kPause),
-      route<set_paused<false>>(post, "/api/v1/resources/queues/:queue/resume", kConfigure, bounded)
+      route<set_paused<false>>(post, "/api/v1/resources/queues/:queue/resume", kConfigure, kManaged, bounded)
           .describe("resumeQueue", "Resume a queue", kResume),
       route<set_paused<true>>(post, "/api/v1/resources/queues/:queue/partitions/:partition/pause", kConfigure,
-                              bounded)
+                              kManaged, bounded)
           .describe("pausePartition", "Pause a partition for all groups", kPause)
           .responds(409, kTooMany),
       route<set_paused<false>>(post, "/api/v1/resources/queues/:queue/partitions/:partition/resume",
-                               kConfigure, bounded)
+                               kConfigure, kManaged, bounded)
           .describe("resumePartition", "Resume a partition", kResume),
-      route<set_paused<true>>(post, "/api/v1/consumer-groups/:group/queues/:queue/pause", kConfigure, bounded)
+      route<set_paused<true>>(post, "/api/v1/consumer-groups/:group/queues/:queue/pause", kConfigure,
+                              kManaged, bounded)
           .describe("pauseGroup", "Pause a group on a queue", kPause)
           .responds(409, kTooMany),
       route<set_paused<false>>(post, "/api/v1/consumer-groups/:group/queues/:queue/resume", kConfigure,
-                               bounded)
+                               kManaged, bounded)
           .describe("resumeGroup", "Resume a group on a queue", kResume),
       route<release>(post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/release",
-                     kConfigure, bounded)
+                     kConfigure, kManaged, bounded)
           .describe("releasePartition", "Release a lease or a hold",
                     "Ends the lease, retry delay or hold. An ack with the former lease id is rejected. A "
                     "held message gets all its retries again.")
           .responds(409, "Another lease holds the partition."),
       route<skip>(post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/skip", kConfigure,
-                  bounded)
+                  kManaged, bounded)
           .describe("skipHead", "Skip the head message",
                     "Ends the lease, and moves the group past one message.")
           .responds(409, kNoHead),
       route<dead_letter>(post,
                          "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/dead-letter",
-                         kConfigure, bounded)
+                         kConfigure, kManaged, bounded)
           .describe("deadLetterHead", "Dead-letter the head message",
                     "Skips it, and keeps it as a dead letter.")
           .responds(409, kNoHead),
-      route<purge>(post, "/api/v1/resources/queues/:queue/purge", kAdminister, bounded)
+      route<purge>(post, "/api/v1/resources/queues/:queue/purge", kAdminister, kManaged, bounded)
           .describe("purgeQueue", "Purge a queue",
                     "Removes its messages. Options, groups, offsets, timers and dead letters remain.")
           .responds(409, kNotMirrored),
-      route<purge>(del, "/api/v1/resources/queues/:queue/partitions/:partition", kAdminister, bounded)
+      route<purge>(del, "/api/v1/resources/queues/:queue/partitions/:partition", kAdminister, kManaged,
+                   bounded)
           .describe("deletePartition", "Delete a partition",
                     "Removes its messages, cursors, dead letters and stream state.")
           .responds(409,

@@ -1,6 +1,7 @@
 // Lists, summarizes, deletes and replays dead letters.
 #include "broker/query/browse/dead_letters.h"
 
+#include "api/resources.h"
 #include "api/routes/views.h"
 #include "crypto/envelope.h"
 
@@ -125,7 +126,8 @@ Reply<DeadLetterSignatures> summarize(Request& request) {
   if (const auto error = read_query(request, in))
     return error->fault == wire::Fault::missing ? json_response(400, ErrorBody{error->error})
                                                 : query_error_response(error->error);
-  const auto page = dead_letters(request).page(request.tenant, {in.queue, {}}, {in.limit});
+  const auto page = dead_letters(request).page(request.tenant, {in.queue, {}},
+                                               {.limit = in.limit, .visible = visible_to(request)});
   DeadLetterSignatures out{to_valid_utf8(in.queue), page.total, page.dead_letters.size()};
   if (out.sample == 0) return out;
 
@@ -184,6 +186,9 @@ Task<Reply<DeadLettersPurged>> purge(Request& request) {
         400, Failure{.error = error->error, .message = "set the queue parameter to the queue to purge"});
   if (!is_utf8(in.queue) || !is_utf8(in.consumer_group.value_or("")))
     co_return bad_request("queue and consumerGroup must be UTF-8");
+  if (auto refusal =
+          request.authorize(Action::manage, Resource::queue(in.queue, Names::every(), in.consumer_group)))
+    co_return *refusal;
   auto ids = dead_letters(request).of_queue(request.tenant, in.queue, in.consumer_group);
   const auto removed = co_await remove_all(request, in.queue, std::move(ids));
   if (!removed) co_return removed.error();
@@ -199,6 +204,8 @@ struct MessageDeleted {
 BOOST_DESCRIBE_STRUCT(MessageDeleted, (), (success, partition_id, transaction_id, deleted, error, message))
 
 Task<Reply<MessageDeleted>> delete_message(Request& request) {
+  if (auto refusal = authorize_partition(request, Action::manage, request.param("partitionId")))
+    co_return *refusal;
   const auto found = of_message(request);
   const auto removed = co_await remove_all(request, found.queue, found.ids);
   if (!removed) co_return removed.error();
@@ -297,6 +304,25 @@ std::optional<broker::DeadLetter> find_by_id(const Request& request) {
   return id ? dead_letters(request).by_id(request.tenant, *id) : std::nullopt;
 }
 
+std::optional<RequestError> authorize_source(const Request& request,
+                                             const std::optional<broker::DeadLetter>& found) {
+  const auto id = request.find_param("id");
+  if (!id) return authorize_partition(request, Action::manage, request.param("partitionId"));
+  std::optional<Resource> source;
+  if (found) source = Resource::queue(found->queue, found->partition, found->row.group);
+  return request.authorize(
+      [&](Decision& decision) { decision.require_by_id(Action::manage, source, "dead letter", *id); });
+}
+
+// Every group gets the copy. Elsewhere, it is also shown to those who may not read the original.
+void require_target(Decision& decision, const Replayed& replay) {
+  const broker::DeadLetter& source = replay.source;
+  const bool moves = replay.queue != source.queue || replay.partition != source.partition;
+  if (moves) decision.require(Action::read, Resource::messages(source.queue, source.partition));
+  if (moves || !decision.rights().allows(Action::manage, Resource::queue(replay.queue, replay.partition)))
+    decision.require(Action::produce, Resource::messages(replay.queue, replay.partition));
+}
+
 std::optional<http::Response> check_replay(const Request& request, const Replayed& replay) {
   const broker::DeadLetter& dead_letter = replay.source;
   if (was_timer(dead_letter))
@@ -365,8 +391,11 @@ Task<Reply<Replayed>> replay_dead_letter(Request& request, OptionalBody<ReplayTa
   if (target.queue == "") co_return bad_request("queue must not be empty");
   if (target.partition == "") co_return bad_request("partition must not be empty");
   const auto dead_letter = request.find_param("id") ? find_by_id(request) : find_by_message(request);
+  if (auto refusal = authorize_source(request, dead_letter)) co_return *refusal;
   if (!dead_letter) co_return gone();
   Replayed out{*dead_letter, target};
+  if (auto refusal = request.authorize([&](Decision& decision) { require_target(decision, out); }))
+    co_return *refusal;
   if (auto rejection = check_replay(request, out)) co_return *std::move(rejection);
 
   const auto outcome = co_await submit_copy(request, out);
@@ -385,7 +414,7 @@ Task<Reply<Replayed>> replay_dead_letter(Request& request, OptionalBody<ReplayTa
 
 Route replay_route(std::string_view pattern) {
   constexpr auto kReplay = Permission(Access::read_write, Scope::queue_admin, Operation::push).growing();
-  return route<replay_dead_letter>(Method::post, pattern, kReplay, Cost::scan)
+  return route<replay_dead_letter>(Method::post, pattern, kReplay, kInInput, Cost::scan)
       .consistent()
       .errors(replay_error)
       .example(R"({"queue":"orders-repair"})", {})
@@ -399,20 +428,20 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<list>(get, "/api/v1/dlq", kRead, scan)
+      route<list>(get, "/api/v1/dlq", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("listDeadLetters", "List dead letters", "Returns a page with payloads, newest first."),
-      route<summarize>(get, "/api/v1/analytics/dlq-signatures", kRead, scan)
+      route<summarize>(get, "/api/v1/analytics/dlq-signatures", kRead, kInVisibleQueues, scan)
           .query<SignaturesQuery>()
           .describe("deadLetterSignatures", "Summarize dead letters",
                     "Counts the newest by group, retries, day, and error without its numbers and ids."),
-      route<purge>(del, "/api/v1/dlq", kAdminister, scan)
+      route<purge>(del, "/api/v1/dlq", kAdminister, kInInput, scan)
           .consistent()
           .query<PurgeQuery>()
           .describe("purgeDeadLetters", "Delete a queue's dead letters",
                     "Many are deleted in steps, which an error does not undo.")
           .example({}, R"({"success":true,"queue":"orders","consumerGroup":null,"deleted":3})"),
-      route<delete_message>(del, "/api/v1/messages/:partitionId/:transactionId", kConfigure, scan)
+      route<delete_message>(del, "/api/v1/messages/:partitionId/:transactionId", kConfigure, kInInput, scan)
           .consistent()
           .describe("deleteMessage", "Delete the dead letters of a message",
                     "Deletes those of all groups. The message stays in its partition.")

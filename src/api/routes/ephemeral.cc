@@ -2,6 +2,7 @@
 #include "api/routes/messages.h"
 #include "base/time_units.h"
 #include "broker/quota/held_memory.h"
+#include "ephemeral/message_id.h"
 
 namespace queen::api::ephemeral_routes {
 namespace {
@@ -116,6 +117,8 @@ RequestResult<std::vector<Bytes>> payloads_of(const EphemeralPush& in) {
 Task<Reply<EphemeralPushed>> push(Request& request, Body<EphemeralPush> in) {
   if (auto error = check_name("queue", in.queue)) co_return *error;
   if (auto error = check_name("partition", in.partition)) co_return *error;
+  if (auto refusal = request.authorize(Action::produce, Resource::messages(in.queue, in.partition)))
+    co_return *refusal;
   auto payloads = payloads_of(in);
   if (!payloads) co_return payloads.error();
   RequestSummary summary;
@@ -154,6 +157,8 @@ RequestResult<ephemeral::PopRequest> pop_request(const Request& request, const E
   if (auto error = check_name("queue", in.queue)) return *error;
   if (auto error = in.partition ? check_name("partition", *in.partition) : std::nullopt) return *error;
   if (auto error = check_name("group", in.group)) return *error;
+  if (auto refusal = request.authorize(Action::consume, Resource::queue(in.queue, in.partition, in.group)))
+    return *refusal;
   ephemeral::PopRequest out;
   out.name = {request.tenant, in.queue};
   out.partition = in.partition;
@@ -264,6 +269,13 @@ Task<Reply<EphemeralAcked>> ack(Request& request, Body<EphemeralAcks> in) {
   if (in.group.empty()) in.group = ephemeral::kSharedGroup;
   if (auto error = check_name("queue", in.queue)) co_return *error;
   if (auto error = check_name("group", in.group)) co_return *error;
+  const auto acked = [&](Decision& decision) {
+    decision.require(Action::consume, Resource::queue(in.queue, Names::some(), in.group));
+    for (const EphemeralAck& one : in.acks)
+      if (const auto id = ephemeral::parse_message_id(one.id))
+        decision.require(Action::consume, Resource::queue(in.queue, id->partition, in.group));
+  };
+  if (auto refusal = request.authorize(acked)) co_return *refusal;
   ephemeral::AckCall call{{request.tenant, in.queue}, in.group, {}};
   for (const EphemeralAck& one : in.acks) {
     const auto status = parse_ack_status(one.status);
@@ -371,6 +383,7 @@ Task<Reply<EphemeralDeclaration>> configure(Request& request) {
   EphemeralConfigure in;
   if (const auto error = read_body(request.http.body, in)) co_return invalid(error->error);
   if (auto error = check_name("queue", in.queue)) co_return *error;
+  if (auto refusal = request.authorize(Action::manage, Resource::queue(in.queue))) co_return *refusal;
   if (auto rejection = check_limiter(request)) co_return *rejection;
   const bool declared = request.broker().queries().state().ephemeral(request.tenant, in.queue).has_value();
   if (auto rejection = request.check_policy({.needs_storage = !declared})) co_return *rejection;
@@ -395,6 +408,7 @@ BOOST_DESCRIBE_STRUCT(EphemeralReset, (), (queue, dropped))
 
 Task<Reply<EphemeralReset>> reset(Request& request, Body<EphemeralQueueName> in) {
   if (auto error = check_name("queue", in.queue)) co_return *error;
+  if (auto refusal = request.authorize(Action::manage, Resource::queue(in.queue))) co_return *refusal;
   if (auto rejection = check_limiter(request)) co_return *rejection;
   const ephemeral::QueueCall call{{request.tenant, in.queue}, QueueAction::reset};
   const auto result = co_await request.context->ephemeral.change(call);
@@ -445,14 +459,17 @@ struct EphemeralQueues {
 BOOST_DESCRIBE_STRUCT(EphemeralQueues, (), (queues, count, cell_bytes))
 
 Reply<EphemeralQueues> list(Request& request) {
+  const auth::Rights& rights = request.rights();
   EphemeralQueues out;
   for (const ephemeral::QueueView& one : request.context->ephemeral.queues(request.tenant)) {
+    if (!rights.allows(Action::read, Resource::queue(one.queue))) continue;
     out.queues.push_back({one.queue, one.declared ? Tier::declared : Tier::implicit, one.depth, one.bytes,
                           one.partitions, one.groups, one.drops, options_of(one.options)});
     out.cell_bytes += one.bytes;
   }
   out.count = out.queues.size();
-  if (request.policy() == nullptr) out.cell_bytes = request.context->ephemeral.engine().bytes();
+  if (request.policy() == nullptr && !rights.restricted())
+    out.cell_bytes = request.context->ephemeral.engine().bytes();
   return out;
 }
 
@@ -499,7 +516,7 @@ Reply<ErrorBody> peer_only(Request&) {
 }
 
 Route peer_route(Method method, std::string_view pattern, std::string_view id) {
-  return route<peer_only>(method, pattern, kAdministerNode, Cost::bounded)
+  return route<peer_only>(method, pattern, kAdministerNode, kNoResource, Cost::bounded)
       .status(403)
       .describe(id, "Always 403", "Nodes call each other on the peer port, never over HTTP.");
 }
@@ -516,21 +533,21 @@ std::vector<Route> routes() {
   constexpr Permission kDelete{Access::admin, Scope::state_write, Operation::configure, Feature::ephemeral};
   constexpr Permission kInspect{Access::read_only, Scope::state_read, Operation::read, Feature::ephemeral};
   std::vector<Route> all{
-      route<push>(post, "/api/v1/ephemeral/push", kPush.growing(), bounded)
+      route<push>(post, "/api/v1/ephemeral/push", kPush.growing(), kInInput, bounded)
           .status(201)
           .describe("ephemeralPush", "Push into an in-memory queue",
                     "Accepts all messages or none, and creates the queue if needed. A crash loses them.")
           .example(R"({"queue":"presence","messages":[{"payload":{"user":7}}]})", R"({"pushed":1})"),
-      route<pop>(get, "/api/v1/ephemeral/pop", kPop, bounded)
+      route<pop>(get, "/api/v1/ephemeral/pop", kPop, kInInput, bounded)
           .unsupported({"query", "where", kFilteredGroups})
           .describe(
               "ephemeralPop", "Pop messages from an in-memory queue",
               "Leases the messages until they are acknowledged. Returns an empty list if there are none."),
-      route<ack>(post, "/api/v1/ephemeral/ack", kPop, bounded)
+      route<ack>(post, "/api/v1/ephemeral/ack", kPop, kInInput, bounded)
           .describe("ephemeralAck", "Acknowledge messages of an in-memory queue",
                     "Returns an outcome for each id. There are no dead letters: a message that exceeds "
                     "retryLimit is dropped."),
-      route<configure>(post, "/api/v1/ephemeral/configure", kChange, bounded)
+      route<configure>(post, "/api/v1/ephemeral/configure", kChange, kInInput, bounded)
           .body<EphemeralConfigure>()
           .body_checks(BodyChecks::limits)
           .status(201)
@@ -538,16 +555,16 @@ std::vector<Route> routes() {
               "ephemeralConfigure", "Declare an in-memory queue",
               "Replaces all options. Unlike the messages, they are durable. Unknown fields are rejected.")
           .example(R"({"queue":"presence","options":{"maxLength":1000,"policy":"dropOldest"}})", {}),
-      route<reset>(post, "/api/v1/ephemeral/reset", kChange, bounded)
+      route<reset>(post, "/api/v1/ephemeral/reset", kChange, kInInput, bounded)
           .describe("ephemeralReset", "Drop all messages of an in-memory queue",
                     "Acts on every node, and keeps the declaration."),
-      route<delete_queue>(del, "/api/v1/ephemeral/queue/:queue", kDelete, bounded)
+      route<delete_queue>(del, "/api/v1/ephemeral/queue/:queue", kDelete, in_path(Action::manage), bounded)
           .describe("ephemeralDelete", "Delete an in-memory queue and its declaration",
                     "Acts on every node. Returns whether the queue existed and was declared."),
-      route<list>(get, "/api/v1/ephemeral/queues", kInspect, scan)
+      route<list>(get, "/api/v1/ephemeral/queues", kInspect, kInResults, scan)
           .describe("ephemeralQueues", "List in-memory queues",
                     "Returns them by name, with the figures of this node."),
-      route<depth>(get, "/api/v1/ephemeral/queues/:queue/depth", kInspect, scan)
+      route<depth>(get, "/api/v1/ephemeral/queues/:queue/depth", kInspect, in_path(Action::read), scan)
           .describe("ephemeralDepth", "Show how much an in-memory queue holds",
                     "Counts the messages on this node that the group has not acknowledged.")
           .responds(404, "No such queue."),

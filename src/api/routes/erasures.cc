@@ -5,7 +5,7 @@
 
 #include <map>
 
-#include "api/route.h"
+#include "api/visibility.h"
 #include "base/text.h"
 #include "broker/query/state/erasure_reads.h"
 #include "machine/model/topic.h"
@@ -162,6 +162,9 @@ Task<Reply<Erasure>> erase_partition(Request& request, Query<EraseQuery> in) {
 Reply<Erasure> get_erasure(Request& request) {
   if (auto error = request.check_path_names()) return *error;
   const std::string &queue = request.param("queue"), &partition = request.param("partition");
+  const auto entity = Resource::messages(queue, partition);
+  if (auto refusal = request.authorize(any_action(request, {Action::read, Action::manage}, entity), entity))
+    return *refusal;
   const auto row =
       broker::ErasureReads(request.broker().queries().state()).find(request.tenant, queue, partition);
   if (row) return describe_erasure(request, queue, *row);
@@ -184,6 +187,7 @@ BOOST_DESCRIBE_STRUCT(ErasureList, (), (erasures, total))
 
 Reply<ErasureList> list_erasures(Request& request, Query<ErasuresQuery> in) {
   if (in.partition && !in.queue) return bad_request("partition needs queue");
+  const broker::Visibility visible = visible_to(request);
   ErasureList out;
   std::multimap<std::pair<bool, std::int64_t>, std::pair<std::string, store::ErasureRow>, std::greater<>>
       first;
@@ -193,6 +197,7 @@ Reply<ErasureList> list_erasures(Request& request, Query<ErasuresQuery> in) {
                             : store::kErasures.prefix(stage, request.tenant);
     if (in.partition) prefix += machine::erasure_hash(*in.partition).view();
     reads.each(prefix, [&](store::ErasureKey key, store::ErasureRow row) {
+      if (!visible({key.queue, row.partition})) return true;
       const std::pair rank(row.completed_at == 0, row.before);
       first.emplace(rank, std::pair(std::move(key.queue), std::move(row)));
       if (++out.total > in.limit) first.erase(std::prev(first.end()));
@@ -211,7 +216,7 @@ std::vector<Route> routes() {
   using enum Cost;
   return {
       route<erase_partition>(post, "/api/v1/resources/queues/:queue/partitions/:partition/erasure",
-                             kAdminister, bounded)
+                             kAdminister, in_path(Action::manage), bounded)
           .unknown_names(UnknownName::reject)
           .describe(
               "erasePartition", "Erase an entity",
@@ -219,12 +224,13 @@ std::vector<Route> routes() {
               "the files of all nodes and a maintained lake, in the background.")
           .responds(404, "The queue does not exist, and has no timers and no lake.")
           .responds(409, "The queue is a numbered Kafka topic, and `wholePartition` is not set."),
-      route<get_erasure>(get, "/api/v1/resources/queues/:queue/partitions/:partition/erasure", kRead, bounded)
+      route<get_erasure>(get, "/api/v1/resources/queues/:queue/partitions/:partition/erasure", kRead,
+                         kInInput, bounded)
           .consistent()
           .describe("getErasure", "Show the last erasure of an entity",
                     "Once it is completed, this is its receipt.")
           .responds(404, "There is none."),
-      route<list_erasures>(get, "/api/v1/erasures", kRead, scan)
+      route<list_erasures>(get, "/api/v1/erasures", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("listErasures", "List erasures", "Running ones come first, and then the newest."),
   };

@@ -30,6 +30,17 @@ struct QueueEntry {
 };
 BOOST_DESCRIBE_STRUCT(QueueEntry, (), (queue))
 
+// An entry without a partition reaches all of them.
+std::optional<RequestError> authorize_entries(const Request& request, const auto& entries) {
+  return request.authorize([&](Decision& decision) {
+    for (const auto& entry : entries) {
+      Resource messages = Resource::messages(entry.queue);
+      if constexpr (requires { entry.partition; }) messages.part = entry.partition.text;
+      decision.require(Action::fetch, messages);
+    }
+  });
+}
+
 Omitted<std::string_view> unless_empty(std::string_view text) {
   return text.empty() ? std::nullopt : std::optional(text);
 }
@@ -202,6 +213,7 @@ Task<http::Response> poll(Request& request, FetchPlan plan, std::uint64_t bytes_
 }
 
 Task<Reply<FetchResponse>> fetch(Request& request, Body<FetchRequest> in) {
+  if (auto refusal = authorize_entries(request, in.entries)) co_return *refusal;
   if (in.entries.empty()) co_return FetchResponse{};
   const bool waits = in.max_wait_ms > 0 && in.min_bytes > 0;
   if (auto denial = request.check_policy({.waits = waits})) co_return *denial;
@@ -283,6 +295,7 @@ Task<RequestResult<std::vector<broker::OffsetEntryResponse>>> find_offsets(
 }
 
 Task<Reply<OffsetsResponse>> offsets(Request& request, Body<OffsetsRequest> in) {
+  if (auto refusal = authorize_entries(request, in.entries)) co_return *refusal;
   std::vector<broker::OffsetEntry> entries;
   entries.reserve(in.entries.size());
   for (const OffsetEntry& one : in.entries)
@@ -356,6 +369,7 @@ Task<RequestResult<broker::ChangedResponse>> find_changed(Request& request,
 }
 
 Task<Reply<ChangedResponse>> changed(Request& request, Body<ChangedRequest> in) {
+  if (auto refusal = authorize_entries(request, in.entries)) co_return *refusal;
   std::vector<broker::ChangedEntry> entries;
   for (const ChangedEntry& entry : in.entries) {
     entries.push_back(
@@ -383,18 +397,18 @@ Task<Reply<ChangedResponse>> changed(Request& request, Body<ChangedRequest> in) 
 std::vector<Route> routes() {
   constexpr Permission kFetch{Access::read_only, Scope::consume, Operation::delivery};
   return {
-      route<fetch>(Method::post, "/api/v1/fetch", kFetch, Cost::bounded)
+      route<fetch>(Method::post, "/api/v1/fetch", kFetch, kInInput, Cost::bounded)
           .describe("fetch", "Read records by offset",
                     "Returns one result for each entry, in order. Once the response has 128 MiB, or less on "
                     "a node that is short of memory, or after 0.5 s of processor time, the entries that were "
                     "not read yet have no records.")
           .responds(410, "Every entry is in a range that the lake has lost.")
           .example(R"({"entries":[{"queue":"orders","partition":"ada","offset":0}]})", {}),
-      route<offsets>(Method::post, "/api/v1/fetch/offsets", kReadOffsets, Cost::bounded)
+      route<offsets>(Method::post, "/api/v1/fetch/offsets", kReadOffsets, kInInput, Cost::bounded)
           .consistent()
           .describe("fetchOffsets", "Find offsets by time",
                     "Returns for each entry the first message at or after its time, or null."),
-      route<changed>(Method::post, "/api/v1/partitions/changed", kReadOffsets, Cost::bounded)
+      route<changed>(Method::post, "/api/v1/partitions/changed", kReadOffsets, kInInput, Cost::bounded)
           .describe("partitionsChanged", "List partitions written since an instant",
                     "Returns a page for each entry. Every later write is stamped after `safeTime`."),
   };

@@ -3,7 +3,7 @@
 
 #include <set>
 
-#include "api/route.h"
+#include "api/visibility.h"
 #include "base/time_units.h"
 #include "broker/query/state/state_reads.h"
 
@@ -12,6 +12,10 @@ namespace {
 
 std::optional<std::string> lease_text(const broker::GroupCursor& cursor) {
   return cursor.lease_id ? std::optional(cursor.lease_id->str()) : std::nullopt;
+}
+
+RowPlace place_of(const broker::GroupCursor& cursor) {
+  return {cursor.queue, cursor.partition, cursor.group};
 }
 
 constexpr std::int64_t kLaggingSeconds = 300;
@@ -77,7 +81,8 @@ ConsumerGroup summarize(const broker::GroupOnQueue& group) {
 }
 
 Reply<std::vector<ConsumerGroup>> list_groups(Request& request) {
-  const auto groups = request.broker().admin().groups().all(request.tenant);
+  const auto groups = visible_rows(request, request.broker().admin().groups().all(request.tenant),
+                                   [](const auto& one) { return RowPlace{one.queue, {}, one.group}; });
   std::vector<ConsumerGroup> out;
   std::ranges::transform(groups, std::back_inserter(out), summarize);
   return out;
@@ -104,7 +109,11 @@ BOOST_DESCRIBE_STRUCT(GroupQueue, (), (conflation, kind, partitions))
 using GroupByQueue = std::vector<std::pair<std::string_view, GroupQueue>>;
 
 Reply<GroupByQueue> get_group(Request& request) {
-  const auto queues = request.broker().admin().groups().one(request.tenant, request.param("group"));
+  auto queues = request.broker().admin().groups().one(request.tenant, request.param("group"));
+  for (auto& queue : queues) queue.cursors = visible_rows(request, std::move(queue.cursors), place_of);
+  std::erase_if(queues, [visible = visible_to(request)](const auto& one) {
+    return one.cursors.empty() && !visible({one.queue, {}, one.group});
+  });
   if (queues.empty()) return not_found("Consumer group not found");
   GroupByQueue out;
   for (const broker::GroupOnQueue& queue : queues) {
@@ -146,7 +155,8 @@ BOOST_DESCRIBE_STRUCT(LaggingCursor, (),
                        time_lag_seconds, lag_hours, oldest_unconsumed_at, last_consumed_at, limited_by))
 
 Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> in) {
-  const auto all = request.broker().admin().groups().lagging(request.tenant, in.min_lag_seconds * kSecondUs);
+  auto all = request.broker().admin().groups().lagging(request.tenant, in.min_lag_seconds * kSecondUs);
+  all = visible_rows(request, std::move(all), place_of);
   std::vector<LaggingCursor> out;
   out.reserve(all.size());
   for (const broker::GroupCursor& at : all)
@@ -182,6 +192,12 @@ struct Positions {
 BOOST_DESCRIBE_STRUCT(Positions, (), (consumer_group, entries))
 
 Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
+  const auth::Rights& rights = request.rights();
+  const auto is_allowed = [&](const auto& at) {
+    const auto cursor = Resource::queue(at.queue, at.partition, in.consumer_group);
+    return rights.allows(any_action(request, {Action::consume, Action::read, Action::manage}, cursor),
+                         cursor);
+  };
   std::optional<std::vector<broker::PositionRequest>> wanted;
   if (in.entries) {
     // Every repetition copies the position's metadata into the response.
@@ -190,6 +206,9 @@ Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
     wanted.emplace();
     for (PositionEntry& entry : *in.entries) {
       if (entry.partition.empty()) entry.partition = kDefaultPartition;
+      if (!is_allowed(entry))
+        co_return *request.authorize(Action::consume,
+                                     Resource::queue(entry.queue, entry.partition, in.consumer_group));
       distinct.emplace(entry.queue, entry.partition);
       wanted->push_back({entry.queue, entry.partition});
     }
@@ -204,6 +223,7 @@ Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
   const auto found = request.broker().admin().groups().positions(request.tenant, in.consumer_group, wanted);
   Positions out{in.consumer_group};
   for (const broker::PositionResponse& position : found) {
+    if (!is_allowed(position)) continue;
     out.entries.push_back({position.queue, position.partition, position.offset});
     if (position.offset) out.entries.back().metadata = position.metadata;
   }
@@ -240,12 +260,19 @@ struct SeekError {
 };
 BOOST_DESCRIBE_STRUCT(SeekError, (), (success, error, consumer_group, queue_name, partitions_updated))
 
+// A consumer may move its own group.
+std::optional<RequestError> authorize_move(const Request& request, const Resource& cursors) {
+  return request.authorize(any_action(request, {Action::manage, Action::consume}, cursors), cursors);
+}
+
 Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
   if (auto error = request.check_path_names()) co_return *error;
   machine::SeekCommand to;
   to.group = request.param("group");
   to.queue = request.param("queue");
   to.partition = request.find_param("partition");
+  if (auto refusal = authorize_move(request, Resource::queue(to.queue, to.partition, to.group)))
+    co_return *refusal;
   if (in && in->offset) {
     if (!to.partition || in->position || in->to_end || in->timestamp)
       co_return bad_request(
@@ -289,6 +316,9 @@ Task<Reply<Subscribed>> subscribe(Request& request, OptionalBody<SubscriptionReq
   const auto from_us = wire::InstantMs::parse(text);
   if (!from_us) co_return bad_request("subscriptionTimestamp must be a timestamp (ISO-8601)");
   const machine::SubscribeCommand command{request.param("group"), *from_us, {}};
+  // To need only the queues that the group reads would tell whether it reads others.
+  if (auto refusal = authorize_move(request, Resource::queue(Names::every(), Names::every(), command.group)))
+    co_return *refusal;
   const auto stored = co_await request.submit(command);
   if (!stored) co_return stored.error();
   co_return Subscribed{true, command.group, text, stored->rows};
@@ -328,35 +358,37 @@ std::vector<Route> routes() {
       "Moves to `position`, `timestamp` or `offset`, or without a body to the end.";
   constexpr std::string_view kDelete = "Removes its cursors and leases. Messages and dead letters remain.";
   return {
-      route<list_groups>(get, "/api/v1/consumer-groups", kRead, scan)
+      route<list_groups>(get, "/api/v1/consumer-groups", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("listGroups", "List groups", "Returns the lag of each group on each of its queues."),
-      route<lagging>(get, "/api/v1/consumer-groups/lagging", kRead, scan)
+      route<lagging>(get, "/api/v1/consumer-groups/lagging", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("laggingGroups", "List lagging cursors",
                     "Returns those of all groups, the oldest first."),
-      route<get_group>(get, "/api/v1/consumer-groups/:group", kRead, scan)
+      route<get_group>(get, "/api/v1/consumer-groups/:group", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("getGroup", "Get a group", "Returns its lag and lease in each partition, by queue.")
           .responds(404, "The group has no cursor."),
-      route<positions>(post, "/api/v1/consumer-groups/positions", kReadOffsets, bounded)
+      route<positions>(post, "/api/v1/consumer-groups/positions", kReadOffsets, kInResults, bounded)
           .describe("positions", "Get a group's positions",
                     "Returns the next offset to read for each entry."),
-      route<seek>(post, "/api/v1/consumer-groups/:group/queues/:queue/seek", kConfigure, bounded)
+      route<seek>(post, "/api/v1/consumer-groups/:group/queues/:queue/seek", kConfigure, kInInput, bounded)
           .describe("seekQueue", "Move a group in every partition of a queue", kSeek)
           .example(R"({"position":"earliest"})", {})
           .responds<SeekError>(404, "No such queue."),
       route<seek>(post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/seek", kConfigure,
-                  bounded)
+                  kInInput, bounded)
           .describe("seekPartition", "Move a group in one partition", kSeek)
           .responds<SeekError>(404, "No such queue or partition."),
-      route<subscribe>(post, "/api/v1/consumer-groups/:group/subscription", kConfigure, bounded)
+      route<subscribe>(post, "/api/v1/consumer-groups/:group/subscription", kConfigure, kInInput, bounded)
           .unsupported({"body", "where", kFilteredGroups})
           .describe("setSubscription", "Set where a group starts",
                     "`subscriptionTimestamp` is required. It applies to partitions without a cursor."),
-      route<delete_group>(del, "/api/v1/consumer-groups/:group", kAdminister, bounded)
+      route<delete_group>(del, "/api/v1/consumer-groups/:group", kAdminister, in_path(Action::manage),
+                          bounded)
           .describe("deleteGroup", "Delete a group on every queue", kDelete),
-      route<delete_group>(del, "/api/v1/consumer-groups/:group/queues/:queue", kAdminister, bounded)
+      route<delete_group>(del, "/api/v1/consumer-groups/:group/queues/:queue", kAdminister,
+                          in_path(Action::manage), bounded)
           .describe("deleteGroupOnQueue", "Delete a group on one queue", kDelete),
   };
 }

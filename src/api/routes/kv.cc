@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "api/resources.h"
 #include "broker/locks/lock_protocol.h"
 #include "broker/query/state/kv_reads.h"
 #include "broker/query/state/offset_reads.h"
@@ -64,9 +65,11 @@ Rejection check_namespace(const Request& request, std::string_view ns, KvKind ki
   const bool is_lock_guard = ns == broker::kLocksNamespace && kind == KvKind::check;
   const bool is_own =
       ns == machine::kSinkNamespace || ns == broker::kLocksNamespace || ns == broker::kGroupConfigNamespace;
-  if (!is_own || is_lock_guard || !request.http.principal || request.http.principal->admin)
+  if (!is_own || is_lock_guard || !request.http.principal ||
+      (request.http.principal->admin && !request.restricted()))
     return std::nullopt;
-  return forbidden(fmt::format("ns {} holds state of the broker and needs the role admin", ns));
+  return forbidden(fmt::format("ns {} holds state of the broker and needs the role admin{}", ns,
+                               request.restricted() ? " without grants" : ""));
 }
 
 // Every value in a response comes from here. The row with the secret that signs erasures shows as null.
@@ -258,6 +261,12 @@ KvRow read_row(std::string_view ns, std::string_view key, const machine::KvFound
   return row;
 }
 
+std::optional<http::Response> check_caller(const Request& request, const machine::KvCommand& command) {
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, command); }))
+    return error_response(*refusal);
+  return request.check_content(command);
+}
+
 // Runs a batch, or, if `path_kind` is given, the one operation on the key in the path.
 Task<http::Response> run(Request& request, Operations<KvOperation> operations,
                          std::optional<KvKind> path_kind) {
@@ -265,18 +274,19 @@ Task<http::Response> run(Request& request, Operations<KvOperation> operations,
   if (const auto rejection = reader.measure(operations, path_kind)) co_return rejection_response(*rejection);
   auto charge = reader.charge();
   if (!charge) co_return denied_response(charge.error());
-  if (operations.empty()) co_return json_response(200, KvResults{});
   machine::KvCommand command;
   const Rejection rejection = reader.read(command);
-  if (auto response = rejection ? rejection_response(*rejection) : request.check_content(command)) {
+  if (auto response = rejection ? rejection_response(*rejection) : check_caller(request, command)) {
     charge->refund();
     co_return *std::move(response);
   }
+  if (operations.empty()) co_return json_response(200, KvResults{});
 
   auto submitted = submit_kv(request, command, &*charge);
   for (machine::KvOp& op : command.ops) std::string().swap(op.value);  // the results do not need it
   auto outcome = co_await submitted;
   if (!outcome) co_return std::move(outcome).error();
+  withhold_values(request, command, *outcome);
   if (outcome->failed_index) co_return json_response(200, precondition_failed(command, *outcome));
   KvResults out;
   for (std::size_t i = 0; i < command.ops.size(); ++i)
@@ -340,8 +350,11 @@ Task<Reply<KvNamespaces>> namespaces(Request& request) {
     co_return denied_response(*denied);
   const auto ready = co_await read_barrier(request, Cost::scan);
   if (!ready) co_return ready.error();
+  const auto readable = [&rights = request.rights()](std::string_view ns, std::string_view key) {
+    return rights.allows(Action::read, Resource::kv(ns, key));
+  };
   KvNamespaces out;
-  for (auto& found : broker::KvReads(request.broker().queries().state()).namespaces(request.tenant))
+  for (auto& found : broker::KvReads(request.broker().queries().state()).namespaces(request.tenant, readable))
     if (!check_namespace(request, found.name, KvKind::get))
       out.namespaces.push_back({std::move(found.name), found.keys});
   co_return out;
@@ -390,6 +403,11 @@ Rejection read_list_query(const Request& request, broker::KvListQuery& out) {
 Task<Reply<KvList>> list(Request& request) {
   broker::KvListQuery query;
   if (const auto rejection = read_list_query(request, query)) co_return rejection_response(*rejection);
+  if (auto refusal = request.authorize(Action::read, Resource::kv(query.ns, Names::some())))
+    co_return *refusal;
+  query.keep = [&](std::string_view key) {
+    return request.rights().allows(Action::read, Resource::kv(query.ns, key));
+  };
   if (auto rejection = request.check_policy({.uses_sink_state = query.ns == machine::kSinkNamespace}))
     co_return *rejection;
   if (const auto denied = request.context->limiter.kv_console(request.tenant))
@@ -502,6 +520,18 @@ http::Response kv_error_response(const RequestError& error) {
       error);
 }
 
+void withhold_values(const Request& request, const machine::KvCommand& command, machine::KvOutcome& outcome) {
+  if (!request.restricted()) return;
+  const auto withhold = [&](std::size_t i, std::optional<machine::KvFound>& row) {
+    const bool readable =
+        i < command.ops.size() &&
+        request.rights().allows(Action::read, Resource::kv(command.ops[i].ns, command.ops[i].key));
+    if (row && !readable) row->value = "null";
+  };
+  for (std::size_t i = 0; i < outcome.ops.size(); ++i) withhold(i, outcome.ops[i].row);
+  if (outcome.failed_index) withhold(*outcome.failed_index, outcome.failed_row);
+}
+
 KvOpResult result_of(const machine::KvOp& op, const machine::KvOpOutcome& outcome) {
   KvOpResult out{kOpNames<KvOperation>[static_cast<std::size_t>(op.kind)]};
   const auto& row = outcome.row;
@@ -543,7 +573,7 @@ std::vector<Route> routes() {
   constexpr Permission kWrite{Access::read_write, Scope::state_write, Operation::txn, Feature::kv};
   constexpr std::string_view kKeyPath = "/api/v1/kv/:ns/*key";
   std::vector<Route> all{
-      route<batch>(post, "/api/v1/kv", kWrite, bounded)
+      route<batch>(post, "/api/v1/kv", kWrite, kInInput, bounded)
           .body<BatchBody<KvOperation>>()
           .describe("kv", "Read and write keys, all or nothing",
                     "Runs up to 256 operations in one atomic step, and returns a result for each. A key may "
@@ -551,25 +581,25 @@ std::vector<Route> routes() {
           .example(R"([{"op":"put","ns":"carts","key":"c-81","value":{"lines":2},"ttlSeconds":3600}])",
                    R"({"results":[{"index":0,"op":"put","applied":true,"key":"c-81","value":{"lines":2},)"
                    R"("version":5120}]})"),
-      route<batch>(post, "/api/v1/system/kv", kAdministerNode, bounded)
+      route<batch>(post, "/api/v1/system/kv", kAdministerNode, kInInput, bounded)
           .body<BatchBody<KvOperation>>()
           .describe("systemKv", "Read and write keys, including those of the S3 sink",
                     "Like POST /api/v1/kv, but it may also change the namespace queen-s3."),
-      route<one_key<KvKind::get>>(get, kKeyPath, kGet, bounded)
+      route<one_key<KvKind::get>>(get, kKeyPath, kGet, kInInput, bounded)
           .describe("kvGet", "Read a key",
                     "Returns the row, with its version as the ETag, or `found: false`."),
-      route<one_key<KvKind::put, KvPreconditionFailed>>(put, kKeyPath, kWrite.growing(), bounded)
+      route<one_key<KvKind::put, KvPreconditionFailed>>(put, kKeyPath, kWrite.growing(), kInInput, bounded)
           .body<KvValue>()
           .describe("kvPut", "Write a key", "With `expect` it is a compare-and-set; check `applied`.")
           .example(R"({"value":{"lines":2},"ttlSeconds":3600})", {}),
-      route<one_key<KvKind::del, KvPreconditionFailed>>(del, kKeyPath, kWrite, bounded)
+      route<one_key<KvKind::del, KvPreconditionFailed>>(del, kKeyPath, kWrite, kInInput, bounded)
           .optional_body<std::optional<KvCondition>>()
           .unknown_names(UnknownName::reject_misspelled)
           .describe("kvDelete", "Delete a key", "Returns the value and the version that it had."),
-      route<namespaces>(get, "/api/v1/resources/kv/namespaces", kBrowse, bounded)
+      route<namespaces>(get, "/api/v1/resources/kv/namespaces", kBrowse, kInResults, bounded)
           .describe("kvNamespaces", "List the namespaces of keys",
                     "Returns them in byte order, with the number of keys in each."),
-      route<list>(post, "/api/v1/resources/kv/list", kBrowse, bounded)
+      route<list>(post, "/api/v1/resources/kv/list", kBrowse, kInResults, bounded)
           .body<KvListRequest>()
           .describe("kvList", "Page through the keys of a namespace",
                     "Returns rows in byte order of their keys. A page also ends when it reaches 4 MiB."),

@@ -225,6 +225,12 @@ Task<Reply<LockResults>> locks(Request& request) {
   std::vector<broker::LockOp> ops;
   if (const auto rejection = read_operations(request.http.body, ops))
     co_return rejection_response(*rejection);
+  const auto names = [&](Decision& decision) {
+    for (const broker::LockOp& op : ops)
+      decision.require(op.kind == LockKind::get ? Action::read : Action::write,
+                       Resource::kv(broker::kLocksNamespace, op.name));
+  };
+  if (auto refusal = request.authorize(names)) co_return *refusal;
   const auto acquires = std::ranges::count(ops, LockKind::acquire, &broker::LockOp::kind);
   const bool writes = std::ranges::count(ops, LockKind::get, &broker::LockOp::kind) < std::ssize(ops);
   if (auto rejection = request.check_policy({.needs_storage = acquires > 0})) co_return *rejection;
@@ -249,7 +255,7 @@ Task<Reply<LockResults>> locks(Request& request) {
 std::vector<Route> routes() {
   constexpr Permission kLock{Access::read_write, Scope::state_write, Operation::txn, Feature::kv};
   return {
-      route<locks>(Method::post, "/api/v1/locks", kLock, Cost::bounded)
+      route<locks>(Method::post, "/api/v1/locks", kLock, kInInput, Cost::bounded)
           .body<BatchBody<LockOperation>>()
           .checks_quotas()
           .errors(kv_routes::kv_error_response)

@@ -427,20 +427,20 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<status>(get, "/api/v1/status", kInspectNode, scan)
+      route<status>(get, "/api/v1/status", kInspectNode, kNoResource, scan)
           .describe("status", "Get throughput and queue status",
                     "Returns this node's throughput per bucket, newest first, current queue statistics and "
                     "its background jobs."),
-      route<system_metrics>(get, "/api/v1/analytics/system-metrics", kInspectNode, scan)
+      route<system_metrics>(get, "/api/v1/analytics/system-metrics", kInspectNode, kNoResource, scan)
           .describe("systemMetrics", "Get node gauges", "Returns its CPU, memory and log usage per bucket."),
-      route<worker_metrics>(get, "/api/v1/analytics/worker-metrics", kInspectNode, scan)
+      route<worker_metrics>(get, "/api/v1/analytics/worker-metrics", kInspectNode, kNoResource, scan)
           .describe("workerMetrics", "Get node counters", "Counts its requests and messages per bucket."),
-      route<buffers>(get, "/api/v1/status/buffers", kInspectNode, bounded)
+      route<buffers>(get, "/api/v1/status/buffers", kInspectNode, kNoResource, bounded)
           .describe("buffers", "Count log entries in flight", "`pending` are proposed and not yet applied."),
-      route<shared_state>(get, "/api/v1/system/shared-state", kAdministerNode, scan)
+      route<shared_state>(get, "/api/v1/system/shared-state", kAdministerNode, kNoResource, scan)
           .describe("sharedState", "Get the progress of the state machine",
                     "Returns the applied and the checkpointed log index of this node."),
-      route<refresh>(post, "/api/v1/stats/refresh", kAdministerNode, bounded)
+      route<refresh>(post, "/api/v1/stats/refresh", kAdministerNode, kNoResource, bounded)
           .describe("refreshStats", "Refresh statistics", "Does nothing. It is kept for older clients."),
   };
 }

@@ -1,4 +1,5 @@
 // Pop: its parameters, its JSON and binary responses, and releasing the leases of undelivered responses.
+#include "api/resources.h"
 #include "api/route.h"
 #include "base/time_units.h"
 
@@ -352,6 +353,14 @@ std::optional<http::Response> prepare(Request& request, const PinnedQuery& in, m
     return pop_bad_request("conflation=true needs a consumerGroup");
   if (command.conflation.value_or(false) && command.commit_on_delivery)
     return pop_bad_request("conflation=true cannot be used with commitOnDelivery or autoAck");
+  // The planner picks whatever the pop leaves open, and a lease cannot be filtered afterwards.
+  const auto popped = [&](Decision& decision) {
+    const Names queue = command.labels ? Names::every() : Names(command.queue);
+    decision.require(Action::consume, Resource::queue(queue, command.partition, command.group));
+    if (command.partition && command.conflation.value_or(false))
+      require_registration(decision, request, command.queue, command.group);
+  };
+  if (auto refusal = request.authorize(popped)) return error_response(*refusal);
   if (request.policy() == nullptr) return std::nullopt;
   RequestSummary summary{.group = {{command.queue, command.group}}, .waits = in.wait};
   if (!command.partition) summary.destinations.push_back({command.queue, {}});
@@ -479,7 +488,7 @@ Task<Reply<PopResponse>> pop_discovery(Request& request, Query<DiscoveryQuery> i
 
 template <auto handler>
 Route pop_route(std::string_view pattern, Permission permission) {
-  Route out = route<handler>(Method::get, pattern, permission, Cost::bounded);
+  Route out = route<handler>(Method::get, pattern, permission, kInInput, Cost::bounded);
   out.unsupported({"query", "where", kFilteredGroups});
   return out.binary({}, "application/x-queen-pop").responds<void>(204, "Nothing is available.");
 }

@@ -1,5 +1,6 @@
 // Push. The hot path: one scan of the body, one copy of each payload into its partition's frames, and no heap
 // allocation per message beyond growing vectors. Frames are encoded by broker::encode_push().
+#include "api/resources.h"
 #include "api/routes/messages.h"
 #include "wire/client_forms.h"
 
@@ -223,6 +224,8 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   const auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
   if (!body) co_return body.error();
   request.report(body->ignored);
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, body->items); }))
+    co_return *refusal;
   if (body->items.empty()) co_return render_push(request, *body, {}, {});
   if (auto error = check_push_names(*body, request.tenant)) co_return *error;
   request.size.elements = body->items.size();
@@ -246,7 +249,7 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
 std::vector<Route> routes() {
   constexpr Permission kProduce{Access::write_only, Scope::produce, Operation::push};
   return {
-      route<push>(Method::post, "/api/v1/push", kProduce.growing(), Cost::bounded)
+      route<push>(Method::post, "/api/v1/push", kProduce.growing(), kInInput, Cost::bounded)
           .describe("push", "Store messages",
                     "Appends each item to its partition and responds once it is durable. It is atomic for "
                     "each partition. Returns one result for each item, in order, or the totals.")

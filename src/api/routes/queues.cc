@@ -11,6 +11,12 @@ broker::Resources& resources(const Request& request) {
   return request.broker().admin().resources();
 }
 
+broker::QueuesResponse queues_of(const Request& request, broker::QueueDetail detail) {
+  auto all = request.broker().admin().queues(request.tenant, detail);
+  all.queues = visible_queues(request, std::move(all.queues));
+  return all;
+}
+
 std::int64_t seconds_between(std::int64_t from_us, std::int64_t to_us) {
   return std::max<std::int64_t>(0, to_us - from_us) / kSecondUs;
 }
@@ -93,7 +99,7 @@ QueueList select_queues(const broker::QueuesResponse& all, const QueueSelection&
 
 Reply<QueueList> list_queues(Request& request, Query<QueuesQuery> in) {
   if (in.stats == "lanes") {
-    const auto all = request.broker().admin().queues(request.tenant, broker::QueueDetail::partitions);
+    const auto all = queues_of(request, broker::QueueDetail::partitions);
     QueueList out = select_queues<QueueLanes>(all, in);
     out.stats = "lanes";
     return out;
@@ -101,17 +107,21 @@ Reply<QueueList> list_queues(Request& request, Query<QueuesQuery> in) {
   IgnoredInput ignored;
   if (in.stats) ignored.add("query", "stats");
   request.report(ignored);
-  const auto all = request.broker().admin().queues(request.tenant, broker::QueueDetail::counts);
+  const auto all = queues_of(request, broker::QueueDetail::counts);
   QueueList out = select_queues<ListedQueue>(all, in);
-  out.kv_rows = all.kv_rows;
-  out.kv_bytes = all.kv_bytes;
-  out.timer_rows = all.timer_rows;
-  out.timer_bytes = all.timer_bytes;
+  if (request.rights().allows(Action::read, Resource::kv(Names::every(), Names::every()))) {
+    out.kv_rows = all.kv_rows;
+    out.kv_bytes = all.kv_bytes;
+  }
+  if (request.rights().allows(Action::read, Resource::timers(Names::every(), Names::every()))) {
+    out.timer_rows = all.timer_rows;
+    out.timer_bytes = all.timer_bytes;
+  }
   return out;
 }
 
 Reply<QueueList> queue_statistics(Request& request, Query<QueueSelection> in) {
-  const auto all = request.broker().admin().queues(request.tenant, broker::QueueDetail::stats);
+  const auto all = queues_of(request, broker::QueueDetail::stats);
   return select_queues<ListedQueue>(all, in);
 }
 
@@ -231,6 +241,9 @@ BOOST_DESCRIBE_STRUCT(QueueDepth, (),
 
 Task<Reply<QueueDepth>> depth(Request& request, Query<DepthQuery> in) {
   if (!is_utf8(in.group.value_or(""))) co_return query_error_response("group must be UTF-8");
+  const auto counted =
+      Resource::queue(request.param("queue"), Names::every(), in.group ? in.group : Names::some());
+  if (auto refusal = request.authorize(Action::read, counted)) co_return *refusal;
   // Unlike catch_up(), this waits for the writes in flight on a single node too.
   request.timeout_text = kWriteTimeout;
   auto ready = co_await request.wait(request.broker().queries().barrier());
@@ -289,8 +302,8 @@ struct BusyPartitions {
 BOOST_DESCRIBE_STRUCT(BusyPartitions, (), (partitions, truncated))
 
 Reply<BusyPartitions> busiest(Request& request, Query<BusiestQuery> in) {
-  const auto found = resources(request).busiest(request.tenant, in.queue, in.limit,
-                                                request.settings().partitions_listed_max);
+  const auto found = resources(request).busiest(
+      request.tenant, in.queue, in.limit, request.settings().partitions_listed_max, visible_to(request));
   if (!found) return found.error();
   if (!*found) return not_found(kNoQueue);
   const broker::BusyView& busy = **found;
@@ -326,8 +339,7 @@ std::vector<LabelTotals> totals_by(const Request& request,
                                    std::optional<std::string> store::QueueRow::* label,
                                    Omitted<std::string> LabelTotals::* shown_as) {
   std::map<std::string, LabelTotals> sums;
-  for (const auto& queue :
-       request.broker().admin().queues(request.tenant, broker::QueueDetail::stats).queues) {
+  for (const auto& queue : queues_of(request, broker::QueueDetail::stats).queues) {
     const std::string name = (queue.row.*label).value_or("");
     if (name.empty()) continue;
     LabelTotals& sum = sums[name];
@@ -377,7 +389,7 @@ BOOST_DESCRIBE_STRUCT(Overview, (),
                       (queues, partitions, namespaces, tasks, messages, lag, timestamp, stats_age))
 
 Reply<Overview> overview(Request& request) {
-  const auto all = resources(request).overview(request.tenant);
+  const auto all = resources(request).overview(request.tenant, visible_to(request));
   if (!all) return all.error();
   const auto lagging = static_cast<std::int64_t>(std::max<std::uint64_t>(all->lagging, 1));
   const LagRange time{.avg = all->time_us.sum / lagging / kSecondUs, .max = all->time_us.max / kSecondUs};
@@ -465,11 +477,19 @@ struct QueueSummaries {
 };
 BOOST_DESCRIBE_STRUCT(QueueSummaries, (), (queues))
 
+void hide_groups(const broker::Visibility& visible, broker::QueueSummaryView& queue) {
+  if (queue.counts)
+    std::erase_if(queue.counts->groups,
+                  [&](const auto& one) { return !visible({queue.name, {}, one.first}); });
+  if (queue.size && !visible({queue.name, {}, queue.size->slowest_group})) queue.size->slowest_group.reset();
+}
+
 Reply<QueueSummaries> summary(Request& request, Query<SummaryQuery> in) {
-  const auto queues = resources(request).summaries(request.tenant, in.queue);
+  auto queues = visible_queues(request, resources(request).summaries(request.tenant, in.queue));
   const std::int64_t now_us = request.context->clock.wall_us();
   QueueSummaries out;
-  for (const broker::QueueSummaryView& source : queues) {
+  for (broker::QueueSummaryView& source : queues) {
+    hide_groups(visible_to(request), source);
     QueueSummary& queue = out.queues.emplace_back(source);
     if (const auto& counts = queue.source.counts)
       queue.counts.emplace(QueueCounts{*counts, seconds_between(counts->counted_at, now_us)});
@@ -499,46 +519,46 @@ std::vector<Route> routes() {
   constexpr std::string_view kMissing = "No such queue.";
   constexpr std::string_view kByLabel = "Sums the queues that have each value of the label.";
   return {
-      route<list_queues>(get, "/api/v1/resources/queues", kRead, scan)
+      route<list_queues>(get, "/api/v1/resources/queues", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("listQueues", "List queues", "Returns their options and message counts, newest first."),
-      route<queue_statistics>(get, "/api/v1/status/queues", kRead, scan)
+      route<queue_statistics>(get, "/api/v1/status/queues", kRead, kInVisibleQueues, scan)
           .describe("queueStats", "Get queue statistics",
                     "Lists the queues that this node knows, newest first. Needs no leader."),
-      route<get_queue<QueueDetail>>(get, "/api/v1/resources/queues/:queue", kRead, scan)
+      route<get_queue<QueueDetail>>(get, "/api/v1/resources/queues/:queue", kRead, kMessagesInPath, scan)
           .consistent()
           .describe("getQueue", "Get a queue", "Returns its options and the counts of each partition.")
           .responds(404, kMissing),
-      route<get_queue<QueueStatus>>(get, "/api/v1/status/queues/:queue", kRead, scan)
+      route<get_queue<QueueStatus>>(get, "/api/v1/status/queues/:queue", kRead, kMessagesInPath, scan)
           .describe("queueStatus", "Get the status of a queue",
                     "Returns its options and partitions as this node knows them. Needs no leader.")
           .responds(404, kMissing),
-      route<depth>(get, "/api/v1/resources/queues/:queue/depth", kRead, scan)
+      route<depth>(get, "/api/v1/resources/queues/:queue/depth", kRead, kInInput, scan)
           .consistent()
           .describe("queueDepth", "Count pending messages",
                     "Counts what a group has not completed, in total and by partition.")
           .responds(404, kMissing),
-      route<sizes>(get, "/api/v1/resources/queues/:queue/sizes", kRead, scan)
+      route<sizes>(get, "/api/v1/resources/queues/:queue/sizes", kRead, kMessagesInPath, scan)
           .consistent()
           .describe("queueSizes", "Get partition sizes", "Returns the retained bytes of each partition.")
           .example({}, R"({"queue":"orders","partitions":{"customer-7":20480}})")
           .responds(404, kMissing),
-      route<busiest>(get, "/api/v1/resources/partitions", kRead, scan)
+      route<busiest>(get, "/api/v1/resources/partitions", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("listPartitions", "List the busiest partitions",
                     "Returns those with the most pending messages first.")
           .responds(404, kMissing),
-      route<namespaces>(get, "/api/v1/resources/namespaces", kRead, scan)
+      route<namespaces>(get, "/api/v1/resources/namespaces", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("listNamespaces", "Get statistics by namespace", kByLabel),
-      route<tasks>(get, "/api/v1/resources/tasks", kRead, scan)
+      route<tasks>(get, "/api/v1/resources/tasks", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("listTasks", "Get statistics by task", kByLabel),
-      route<overview>(get, "/api/v1/resources/overview", kRead, scan)
+      route<overview>(get, "/api/v1/resources/overview", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("overview", "Get totals over all queues",
                     "The lag is that of the partitions with unconsumed messages."),
-      route<summary>(get, "/api/v1/resources/summary", kRead, scan)
+      route<summary>(get, "/api/v1/resources/summary", kRead, kInVisibleQueues, scan)
           .describe("summary", "Poll the backlog and rates of queues and groups",
                     "With many partitions, `counts` can be minutes old, and null at first. Needs no leader."),
   };

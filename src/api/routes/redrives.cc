@@ -17,9 +17,23 @@ std::vector<machine::RedriveOutcome> all_of_tenant(const Request& request) {
   return machine::redrives_of(rows_of(request).read(), request.tenant);
 }
 
-RequestResult<machine::RedriveOutcome> named_in_path(const Request& request) {
+Resource resource_of(const machine::RedriveOutcome& redrive) {
+  return Resource::queue(redrive.key.queue, redrive.row.filter.partition, redrive.row.filter.group);
+}
+
+// Whoever may start a redrive may also follow it.
+bool is_allowed(const auth::Rights& rights, Action action, const machine::RedriveOutcome& redrive) {
+  return rights.allows(action, resource_of(redrive)) || rights.allows(Action::manage, resource_of(redrive));
+}
+
+RequestResult<machine::RedriveOutcome> named_in_path(const Request& request, Action action) {
+  const std::string& id = request.param("id");
   for (const machine::RedriveOutcome& one : all_of_tenant(request))
-    if (one.key.id == Uuid::parse(request.param("id"))) return one;
+    if (one.key.id == Uuid::parse(id) && is_allowed(request.rights(), action, one)) return one;
+  const auto unknown = [&](Decision& decision) {
+    decision.require_by_id(action, std::nullopt, "redrive", id);
+  };
+  if (auto refusal = request.authorize(unknown)) return *refusal;
   return RequestError{ErrorCode::not_found,
                       fmt::format("there is no redrive with this id; the last {} are kept", Start::kKeptMax)};
 }
@@ -101,6 +115,9 @@ std::optional<RequestError> check_names(const Request& request, const RedriveReq
 
 Task<Reply<Redrive, RedriveCount>> start_redrive(Request& request, Body<RedriveRequest> in) {
   if (in.from && in.to && in.from->us > in.to->us) co_return bad_request("from must not be after to");
+  if (auto refusal =
+          request.authorize(Action::manage, Resource::queue(in.queue, in.partition, in.consumer_group)))
+    co_return *refusal;
   if (auto error = check_names(request, in)) co_return *std::move(error);
   store::RedriveFilter filter = filter_of(in);
   const auto found = broker::select_for_redrive(rows_of(request), request.tenant, in.queue, filter, 0);
@@ -124,18 +141,20 @@ BOOST_DESCRIBE_STRUCT(Redrives, (), (redrives))
 
 Reply<Redrives> list(Request& request, Query<RedrivesQuery> in) {
   auto all = all_of_tenant(request);
+  std::erase_if(
+      all, [&rights = request.rights()](const auto& one) { return !is_allowed(rights, Action::read, one); });
   if (in.queue) std::erase_if(all, [&in](const auto& one) { return one.key.queue != *in.queue; });
   return Redrives{views_of<Redrive>(all)};
 }
 
 Reply<Redrive> show(Request& request) {
-  const auto found = named_in_path(request);
+  const auto found = named_in_path(request, Action::read);
   if (!found) return found.error();
   return Redrive{*found};
 }
 
 Task<Reply<Redrive>> cancel(Request& request) {
-  const auto found = named_in_path(request);
+  const auto found = named_in_path(request, Action::manage);
   if (!found) co_return found.error();
   const auto outcome = co_await request.submit(machine::RedriveCancelCommand{found->key.id});
   if (!outcome) co_return outcome.error();
@@ -148,7 +167,7 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<start_redrive>(post, "/api/v1/redrives", kConfigure, scan)
+      route<start_redrive>(post, "/api/v1/redrives", kConfigure, kInInput, scan)
           .consistent()
           .unknown_names(UnknownName::reject)
           .describe(
@@ -158,14 +177,14 @@ std::vector<Route> routes() {
           .example(R"({"queue":"orders","consumerGroup":"billing","rate":100})", {})
           .responds(404, "No such queue, partition or consumer group.")
           .responds(409, "Too many redrives are running."),
-      route<list>(get, "/api/v1/redrives", kRead, bounded)
+      route<list>(get, "/api/v1/redrives", kRead, kInResults, bounded)
           .consistent()
           .describe("listRedrives", "List redrives", "Returns the last 100, newest first."),
-      route<show>(get, "/api/v1/redrives/:id", kRead, bounded)
+      route<show>(get, "/api/v1/redrives/:id", kRead, kInInput, bounded)
           .consistent()
           .describe("getRedrive", "Get a redrive", "Returns its filter, state and progress.")
           .responds(404, "No such redrive."),
-      route<cancel>(post, "/api/v1/redrives/:id/cancel", kConfigure, bounded)
+      route<cancel>(post, "/api/v1/redrives/:id/cancel", kConfigure, kInInput, bounded)
           .consistent()
           .describe("cancelRedrive", "Cancel a redrive",
                     "Messages that it has redriven are still delivered. A finished redrive does not change.")

@@ -1,5 +1,6 @@
 // Stream processing: queries, their state, and the cycle, which commits state, sink pushes and the ack of the
 // source in one atomic step. Windows and operators run in the client.
+#include "api/resources.h"
 #include "api/routes/messages.h"
 #include "api/routes/operations.h"
 #include "base/time_units.h"
@@ -29,6 +30,24 @@ BOOST_DESCRIBE_STRUCT(StreamsError, (), (success, denied, query_id, name, error,
 
 http::Response missing(std::string_view error) {
   return json_response(404, StreamsError{.error = error});
+}
+
+// A query and its state belong to whoever may consume its source as this group, which runners use by default.
+std::string group_of_query(std::string_view name) {
+  return fmt::format("streams.{}", name);
+}
+
+// Returns that group. `other_group`, if not empty, is one under which the request takes leases.
+std::string require_query(Decision& decision, const Request& request, const Uuid& id, Names partitions,
+                          std::string_view other_group = {}) {
+  const auto query =
+      store::kStreamsQueries.get(request.broker().queries().state().rows().read(), {request.tenant, id});
+  std::string group = group_of_query(query ? query->name : "");
+  const auto source = query ? std::optional(Resource::queue(query->source, partitions, group)) : std::nullopt;
+  decision.require_by_id(Action::consume, source, "query_id", id.str());
+  if (query && !other_group.empty())
+    decision.require(Action::consume, Resource::queue(query->source, partitions, other_group));
+  return group;
 }
 
 struct StreamsRegistration {
@@ -65,10 +84,22 @@ std::optional<std::uint64_t> queries_max(const Request& request) {
 
 Task<Reply<StreamsQuery>> register_query(Request& request, Body<StreamsRegistration> in) {
   if (in.sink_queue == "") in.sink_queue.reset();
+  const auto former_source = [&] {
+    return broker::streams_query_source(request.broker().queries().state(), request.tenant, in.name);
+  };
+  const auto sources = [&](Decision& decision) {
+    const std::string group = group_of_query(in.name);
+    decision.require(Action::consume, Resource::queue(in.source_queue, Names::every(), group));
+    if (in.sink_queue) decision.require(Action::produce, Resource::messages(*in.sink_queue, Names::some()));
+    if (const auto former = former_source())
+      decision.require_by_id(Action::consume, Resource::queue(*former, Names::every(), group), "query",
+                             in.name);
+  };
+  if (request.restricted())
+    if (const auto current = co_await request.catch_up(); !current) co_return current.error();
+  if (auto refusal = request.authorize(sources)) co_return *refusal;
   if (request.policy() != nullptr) {
-    const bool exists =
-        broker::has_streams_query(request.broker().queries().state(), request.tenant, in.name);
-    RequestSummary summary{.needs_storage = !exists};
+    RequestSummary summary{.needs_storage = !former_source()};
     summary.add_row(in.name.size() + in.source_queue.size() + in.sink_queue.value_or("").size() +
                     in.config_hash.size());
     if (auto rejection = request.check_policy(summary)) co_return *rejection;
@@ -154,6 +185,11 @@ Task<Reply<StreamsState>> state(Request& request, Body<StreamsStateRequest> in) 
 
   const broker::StreamsReads reads(request.broker().queries().state());
   const auto pid = reads.resolve_partition(request.tenant, *query, in.partition_id);
+  const auto owner = [&](Decision& decision) {
+    const std::string group = require_query(decision, request, *query, Names::some());
+    require_partition(decision, request, Action::consume, pid, in.partition_id, group);
+  };
+  if (auto refusal = request.authorize(owner)) co_return *refusal;
   if (!pid) co_return not_found("not found");
   const auto bytes_max =
       std::max(request.settings().responses->large_bytes_left(), ResponseBudget::kSmallBytesMax);
@@ -217,14 +253,17 @@ Task<Reply<StreamsPartitions>> partitions(Request& request, Body<StreamsPartitio
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
   const auto ready = co_await read_barrier(request, Cost::scan, kWriteTimeout);
   if (!ready) co_return ready.error();
+  const auto source = [&](Decision& decision) { require_query(decision, request, *query, Names::every()); };
+  if (auto refusal = request.authorize(source)) co_return *refusal;
 
   const auto page =
       broker::StreamsReads(request.broker().queries().state()).partitions(request.tenant, *query, filter);
   if (!page) co_return missing("query not found");
   StreamsPartitions out;
-  for (const auto& one : page->partitions)
-    out.partitions.push_back({one.pid.value, one.name, one.queue, one.updated_us});
-  if (page->more) out.next = out.partitions.back().partition_id;
+  for (const auto& one : page->partitions)  // a query keeps its state when it gets another source
+    if (request.rights().allows(Action::consume, Resource::messages(one.queue, one.name)))
+      out.partitions.push_back({one.pid.value, one.name, one.queue, one.updated_us});
+  if (page->more) out.next = page->partitions.back().pid.value;
   co_return out;
 }
 
@@ -267,6 +306,11 @@ Task<Reply<StreamsClaim>> claim(Request& request, Body<StreamsClaimRequest> in) 
   const auto query = in.query();
   if (!query) co_return query.error();
   if (!names_fit(request.tenant, {}, {}, in.consumer_group)) co_return name_too_long();
+  const auto source = [&](Decision& decision) {
+    require_query(decision, request, *query, Names::every(), in.consumer_group);
+  };
+  if (request.restricted())
+    if (auto refusal = co_await request.authorize_ids(source)) co_return *refusal;
   if (auto rejection = request.check_policy({.consumes = true})) co_return *rejection;
   machine::StreamsClaimCommand command{*query, {}, in.consumer_group, request.new_id(), in.lease_seconds};
   for (const PartitionId& id : in.partition_ids) command.pids.push_back(*id.pid);
@@ -423,7 +467,6 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
   StringArena arena;
   const auto items = cycle_items(in, request.tenant, arena);
   if (!items) co_return items.error();
-  if (auto rejection = request.check_content(*items, *base)) co_return *rejection;
   auto pid = parse_pid(in.partition_id);
   if (!pid) {
     auto ready = co_await request.catch_up();
@@ -431,8 +474,17 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
     if (!ready) co_return ready.error();
     const broker::StreamsReads reads(request.broker().queries().state());
     pid = reads.resolve_partition(request.tenant, base->query_id, in.partition_id);
-    if (!pid) co_return missing("query or partition not found");
   }
+  const auto parts = [&](Decision& decision) {
+    const std::string group = require_query(decision, request, base->query_id, Names::some());
+    require_partition(decision, request, Action::consume, pid, in.partition_id, group);
+    if (base->ack) require_partition(decision, request, Action::consume, pid, in.partition_id, base->group);
+    require(decision, *items);
+  };
+  if (request.restricted())
+    if (auto refusal = co_await request.authorize_ids(parts)) co_return *refusal;
+  if (auto rejection = request.check_content(*items, *base)) co_return *rejection;
+  if (!pid) co_return missing("query or partition not found");
 
   broker::PushPlaces places;
   const auto prepare = [&] {
@@ -469,27 +521,27 @@ std::vector<Route> routes() {
   constexpr Permission kReadState{Access::read_only, Scope::state_write, Operation::read, Feature::streams};
   constexpr Permission kProcess{Access::read_write, Scope::state_write, Operation::txn, Feature::streams};
   return {
-      route<register_query>(post, "/streams/v1/queries", kRegister, bounded)
+      route<register_query>(post, "/streams/v1/queries", kRegister, kInInput, bounded)
           .checks_quotas()
           .describe(
               "registerStreamsQuery", "Register a query, or find it by its name",
               "Returns the query_id that the other streams routes take. `fresh` is true for a new query.")
           .example(R"({"name":"totals","source_queue":"sales","sink_queue":"sums","config_hash":"v1"})", {})
           .responds<StreamsError>(409, "The query exists with a different config_hash."),
-      route<state>(post, "/streams/v1/state/get", kReadState, bounded)
+      route<state>(post, "/streams/v1/state/get", kReadState, kInInput, bounded)
           .describe("getStreamsState", "Read a query's state of one partition",
                     "Returns the rows that match every filter, by key. It sees all acknowledged cycles.")
           .responds(404, "No such query or partition."),
-      route<partitions>(post, "/streams/v1/state/partitions", kReadState, bounded)
+      route<partitions>(post, "/streams/v1/state/partitions", kReadState, kInInput, bounded)
           .describe(
               "listStreamsPartitions", "List the partitions in which a query has state",
               "Returns one page, by partition id. A runner uses it to find the windows of idle partitions.")
           .responds<StreamsError>(404, "No such query."),
-      route<claim>(post, "/streams/v1/claim", kProcess, bounded)
+      route<claim>(post, "/streams/v1/claim", kProcess, kInInput, bounded)
           .describe("claimStreamsPartitions", "Lease idle partitions to close their windows",
                     "The lease covers no messages. A cycle that names it is rejected once it has ended.")
           .responds<StreamsError>(404, "No such query."),
-      route<cycle>(post, "/streams/v1/cycle", kProcess, bounded)
+      route<cycle>(post, "/streams/v1/cycle", kProcess, kInInput, bounded)
           .unknown_names(UnknownName::reject)  // it may be a part that the ack must not commit without
           .describe("commitStreamsCycle",
                     "Commit state, sink pushes and the ack of the source, all or nothing",

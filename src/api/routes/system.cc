@@ -219,7 +219,7 @@ Task<Reply<QuotaStored>> set_quota(Request& request, Body<QuotaChange> in) {
 }
 
 Route quota_route(std::string_view pattern, std::string_view id) {
-  return route<set_quota>(Method::post, pattern, kAdministerNode, Cost::bounded)
+  return route<set_quota>(Method::post, pattern, kAdministerNode, kNoResource, Cost::bounded)
       .errors(operator_error)
       .describe(id, "Set a tenant's quota", "Replaces the grant and all limits of one kind.")
       .example(R"({"kind":"kv","tenant":"01b7c0de-0001-7aaa-8bbb-00000000000a","maxRows":10000})", {});
@@ -293,34 +293,34 @@ std::vector<Route> routes() {
   using enum Method;
   using enum Cost;
   return {
-      route<get_kv_timers>(get, "/api/v1/system/kv-timers", kAdministerNode, bounded)
+      route<get_kv_timers>(get, "/api/v1/system/kv-timers", kAdministerNode, kNoResource, bounded)
           .consistent()
           .describe("getKvTimersSwitches", "Show the switches of KV and timers",
                     "Also returns the age of the usage counts that quotas are checked against."),
-      route<set_kv_timers>(post, "/api/v1/system/kv-timers", kAdministerNode, bounded)
+      route<set_kv_timers>(post, "/api/v1/system/kv-timers", kAdministerNode, kNoResource, bounded)
           .in_every_group()
           .errors(operator_error)
           .describe("setKvTimersSwitches", "Pause or resume KV and timers",
                     "Sets one or more switches for all tenants, one at a time and not atomically.")
           .example(R"({"timersFire":false})", {}),
-      route<get_ephemeral>(get, "/api/v1/system/ephemeral", kAdministerNode, bounded)
+      route<get_ephemeral>(get, "/api/v1/system/ephemeral", kAdministerNode, kNoResource, bounded)
           .consistent()
           .describe("getEphemeralSwitch", "Show the switch of in-memory queues",
                     "It is on unless an operator has paused them."),
-      route<set_ephemeral>(post, "/api/v1/system/ephemeral", kAdministerNode, bounded)
+      route<set_ephemeral>(post, "/api/v1/system/ephemeral", kAdministerNode, kNoResource, bounded)
           .in_every_group()
           .errors(operator_error)
           .describe("setEphemeralSwitch", "Pause or resume in-memory queues",
                     "Applies to all tenants and nodes."),
-      route<show_settings>(get, "/api/v1/system/settings", kAdministerNode, bounded)
+      route<show_settings>(get, "/api/v1/system/settings", kAdministerNode, kNoResource, bounded)
           .describe("getSettings", "Show the settings of this node",
                     "Returns the values in use by name. Secrets are masked."),
-      route<list_keys>(get, "/api/v1/system/encryption-keys", kAdministerNode, scan)
+      route<list_keys>(get, "/api/v1/system/encryption-keys", kAdministerNode, kNoResource, scan)
           .in_named_group()
           .consistent()
           .describe("getEncryptionKeys", "List encryption keys",
                     "Returns the ids of the recorded keys and of those of this node."),
-      route<set_key_state>(post, "/api/v1/system/encryption-keys", kAdministerNode, scan)
+      route<set_key_state>(post, "/api/v1/system/encryption-keys", kAdministerNode, kNoResource, scan)
           .in_every_group()
           .errors(operator_error)
           .describe("setEncryptionKeyState", "Record an encryption key as retired or lost",
@@ -329,7 +329,7 @@ std::vector<Route> routes() {
       quota_route("/api/v1/system/quota", "setQuota"),
       quota_route("/api/v1/system/quotas", "setQuotas"),
       quota_route("/api/v1/resources/quota", "setResourceQuota"),
-      route<purge_tenant>(del, "/api/v1/resources/tenant", kAdministerNode, bounded)
+      route<purge_tenant>(del, "/api/v1/resources/tenant", kAdministerNode, kNoResource, bounded)
           .optional_body<PurgeTarget>()
           .describe("purgeTenant", "Remove all data of a tenant",
                     "Makes one pass. Repeat it until `found` is false."),

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <set>
 
+#include "api/resources.h"
 #include "base/time_units.h"
 #include "broker/jobs/timer_firing.h"
 #include "broker/query/payload_decryptor.h"
@@ -170,6 +171,8 @@ Task<Reply<TimerResults>> batch(Request& request) {
     co_return reject(invalid("timers_too_many_ops", fmt::format("at most {} operations per call", most)));
   machine::TimersCommand timers;
   if (const auto rejection = read_timers(request, *operations, timers)) co_return reject(*rejection);
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, timers); }))
+    co_return *refusal;
   if (timers.ops.empty()) co_return TimerResults{};
   if (auto rejection = request.check_content(timers)) co_return *rejection;
 
@@ -214,6 +217,8 @@ Task<Reply<TimerResult>> cancel(Request& request, Query<TimerEcho> query) {
   op.queue = request.param("queue");
   op.key = request.param("timerKey");
   op.transaction_id = query.txn;
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, command); }))
+    co_return *refusal;
   const auto outcome = co_await request.submit(command);
   if (!outcome) co_return outcome.error();
   co_return result_of(op, outcome->ops.at(0));
@@ -273,6 +278,7 @@ Task<Reply<PendingTimer, NoTimer>> peek(Request& request) {
   if (!ready) co_return ready.error();
   const broker::StateReads& state = request.broker().queries().state();
   const std::string_view queue = request.param("queue"), key = request.param("timerKey");
+  if (auto refusal = request.authorize(Action::read, Resource::timers(queue, key))) co_return *refusal;
   auto timer = broker::TimerReads(state).peek(request.tenant, queue, key);
   if (!timer) co_return NoTimer{false, queue, key};
 
@@ -346,13 +352,18 @@ Task<Reply<TimerPage, TimerCount>> list(Request& request) {
   if (!counts && !query.prefix.empty()) ignored.add("query", "prefix");
   request.report(ignored);
 
-  const Cost cost = counts ? Cost::scan : Cost::bounded;
+  const std::string& queue = request.param("queue");
+  const Names keys = counts ? Names::starting_with(query.prefix) : Names::some();
+  if (auto refusal = request.authorize(Action::read, Resource::timers(queue, keys))) co_return *refusal;
+  const auto readable = [&](Names key) {
+    return request.rights().allows(Action::read, Resource::timers(queue, key));
+  };
+  const Cost cost = counts || !readable(Names::every()) ? Cost::scan : Cost::bounded;
   const auto ready = co_await read_barrier(request, cost);
   if (!ready) co_return ready.error();
   const broker::TimerReads reads(request.broker().queries().state());
-  const std::string& queue = request.param("queue");
   if (counts) co_return TimerCount{queue, query.prefix, reads.count(request.tenant, queue, query.prefix)};
-  const broker::TimerPage page = reads.page(request.tenant, queue, query.after, query.limit);
+  const broker::TimerPage page = reads.page(request.tenant, queue, query.after, query.limit, readable);
   TimerPage out{.truncated = page.truncated};
   for (const broker::TimerView& timer : page.timers) out.rows.push_back(pending_timer(queue, timer));
   if (page.truncated) out.next_after = page.timers.back().key;
@@ -436,7 +447,7 @@ std::vector<Route> routes() {
   constexpr Permission kSchedule{Access::write_only, Scope::state_write, Operation::push, Feature::timers};
   constexpr Permission kCancel{Access::read_write, Scope::state_write, Operation::txn, Feature::timers};
   std::vector<Route> all{
-      route<batch>(post, "/api/v1/timers", kSchedule, bounded)
+      route<batch>(post, "/api/v1/timers", kSchedule, kInInput, bounded)
           .body<BatchBody<TimerOperation>>()
           .checks_quotas()
           .describe("timers", "Schedule, reschedule and cancel timers, all or nothing",
@@ -445,13 +456,13 @@ std::vector<Route> routes() {
           .example(R"([{"op":"schedule","queue":"reminders","timerKey":"cart-81","delayMs":60000,)"
                    R"("txn":"remind-81","payload":"eyJjYXJ0Ijo4MX0="}])",
                    {}),
-      route<list>(get, "/api/v1/timers/:queue", kInspect, bounded)
+      route<list>(get, "/api/v1/timers/:queue", kInspect, kInResults, bounded)
           .query<TimerQuery>()
           .describe("listTimers", "List or count the pending timers of a queue",
                     "Returns a page in byte order of the keys, without payloads."),
-      route<peek>(get, "/api/v1/timers/:queue/*timerKey", kInspect, bounded)
+      route<peek>(get, "/api/v1/timers/:queue/*timerKey", kInspect, kInInput, bounded)
           .describe("peekTimer", "Get a pending timer", "Returns it with its payload, or `found: false`."),
-      route<cancel>(del, "/api/v1/timers/:queue/*timerKey", kCancel, bounded)
+      route<cancel>(del, "/api/v1/timers/:queue/*timerKey", kCancel, kInInput, bounded)
           .describe("cancelTimer", "Cancel a timer",
                     "Quotas, the timers' rate limit and the operator's switch do not apply."),
   };

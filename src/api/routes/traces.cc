@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "api/resources.h"
 #include "api/routes/views.h"
 #include "store/schema/tables.h"
 #include "wire/client_forms.h"
@@ -82,6 +83,7 @@ Task<Reply<TraceStored>> append(Request& request, Body<NewTrace> in) {
   if (auto rejection = request.check_policy(summary)) co_return *std::move(rejection);
   const Uuid trace_id = row->trace_id;
   machine::TraceCommand command{{}, in.transaction_id, *std::move(row)};
+  const Names group = in.consumer_group ? in.consumer_group : Names::some();
   if (in.partition_id) {
     if (const auto current = co_await request.catch_up(); !current) co_return current.error();
     // A number is looked up, but a UUID is searched among all partitions.
@@ -89,8 +91,13 @@ Task<Reply<TraceStored>> append(Request& request, Body<NewTrace> in) {
       co_await resume_on(request.broker().queries());
     else if (const auto turn = co_await request.scan(); !turn)
       co_return turn.error();
+    if (auto refusal = authorize_partition(request, Action::consume, *in.partition_id, group))
+      co_return *refusal;
     command.pid = request.broker().admin().traces().partition(request.tenant, *in.partition_id);
     if (!command.pid) co_return partition_not_found();
+  } else if (auto refusal =
+                 request.authorize(Action::consume, Resource::queue(Names::every(), Names::every(), group))) {
+    co_return *refusal;
   }
   const auto outcome = co_await request.submit(std::move(command));
   if (!outcome) co_return outcome.error();
@@ -131,6 +138,8 @@ struct TracePage {
 BOOST_DESCRIBE_STRUCT(TracePage, (), (traces, events, total, pagination))
 
 Reply<TracePage> of_message(Request& request, Query<PageQuery<200>> in) {
+  if (auto refusal = authorize_partition(request, Action::read, request.param("partitionId"), Names::some()))
+    return *refusal;
   const broker::Traces& traces = request.broker().admin().traces();
   broker::TracePage page;
   if (const auto pid = traces.partition(request.tenant, request.param("partitionId")))
@@ -173,19 +182,19 @@ std::vector<Route> routes() {
   constexpr Permission kTrace{Access::read_write, Scope::state_write, Operation::txn, Feature::traces};
   constexpr std::string_view kPage = "Returns one page, newest first, as both `traces` and `events`.";
   return {
-      route<append>(post, "/api/v1/traces", kTrace, bounded)
+      route<append>(post, "/api/v1/traces", kTrace, kInInput, bounded)
           .status(201)
           .errors(trace_error)
           .describe("postTrace", "Store a trace event", "Records a step in the processing of a message.")
           .example(R"({"transactionId":"order-7","traceNames":["checkout"],"data":{"step":"paid"}})", {})
           .responds<Failure>(404, "No such partition."),
-      route<list_names>(get, "/api/v1/traces/names", kRead, scan)
+      route<list_names>(get, "/api/v1/traces/names", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("traceNames", "List trace names", "Counts the events and messages of each, by name."),
-      route<by_name>(get, "/api/v1/traces/by-name/:name", kRead, scan)
+      route<by_name>(get, "/api/v1/traces/by-name/:name", kRead, kInVisibleQueues, scan)
           .consistent()
           .describe("tracesByName", "List the trace events of a name", kPage),
-      route<of_message>(get, "/api/v1/traces/:partitionId/:transactionId", kRead, scan)
+      route<of_message>(get, "/api/v1/traces/:partitionId/:transactionId", kRead, kInInput, scan)
           .consistent()
           .describe("tracesOfMessage", "List the trace events of a message", kPage),
   };

@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "api/resources.h"
 #include "api/routes/kv.h"
 #include "api/routes/messages.h"
 #include "api/routes/timers.h"
@@ -427,9 +428,28 @@ http::Response denied_transaction(const Uuid& id, const broker::Denied& denied) 
                           denied.retry_after_s);
 }
 
+void require_parts(Decision& decision, const Request& request, const Transaction& transaction) {
+  const machine::TransactionCommand& command = transaction.command;
+  require(decision, transaction.push.items);
+  for (const machine::AckCommand& ack : command.acks) require(decision, request, ack);
+  for (const machine::Position& at : command.positions) {
+    decision.require(Action::consume, Resource::queue(at.queue, at.partition, at.group));
+    require_registration(decision, request, at.queue, at.group);
+  }
+  require(decision, command.kv);
+  require(decision, command.timers);
+}
+
 Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request) {
   Transaction transaction{request.new_id()};
-  if (auto failure = TransactionReader(request, transaction).read()) co_return *failure;
+  if (auto failure = TransactionReader(request, transaction).read()) {
+    // A rollback has the status 200 and so needs a decision, although this one has touched nothing.
+    std::ignore = request.authorize([](Decision&) {});
+    co_return *failure;
+  }
+  const auto parts = [&](Decision& decision) { require_parts(decision, request, transaction); };
+  if (request.restricted())
+    if (auto refusal = co_await request.authorize_ids(parts)) co_return *refusal;
   // Checked after reading, because a transaction that only acks must be accepted.
   if (auto error = transaction.push.items.empty() ? std::nullopt : request.check_memory()) co_return *error;
   request.size.result_bytes += kv_routes::result_bytes_of(request, transaction.command.kv);
@@ -452,7 +472,8 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
 
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
   const auto command = [&] { return prepare(request, transaction); };
-  const auto outcome = co_await submit_encrypting<machine::TransactionOutcome>(request, command);
+  auto outcome = co_await submit_encrypting<machine::TransactionOutcome>(request, command);
+  if (outcome) kv_routes::withhold_values(request, transaction.command.kv, outcome->kv);
   if (outcome && outcome->reason.empty())
     co_return json_response(200, committed(transaction, *outcome),
                             stored_messages(outcome->push) + scheduled);
@@ -469,7 +490,7 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
 std::vector<Route> routes() {
   constexpr Permission kCommit{Access::read_write, Scope::produce, Operation::txn};
   return {
-      route<commit>(Method::post, "/api/v1/transaction", kCommit.growing(), Cost::bounded)
+      route<commit>(Method::post, "/api/v1/transaction", kCommit.growing(), kInInput, Cost::bounded)
           .body<TransactionRequest>()
           .unknown_names(UnknownName::reject)  // it may be a part that the acks must not commit without
           .checks_quotas()

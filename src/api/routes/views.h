@@ -6,6 +6,7 @@
 
 #include "api/route.h"
 #include "api/routes/queue_options.h"
+#include "api/visibility.h"
 #include "broker/metrics/time_buckets.h"
 #include "broker/query/page_range.h"
 
@@ -54,9 +55,9 @@ struct PageQuery {
                                       field("offset", "Rows to skip.").clamp(0, INT64_MAX / 2)};
   BOOST_DESCRIBE_CLASS(PageQuery, (), (limit, offset), (), ())
 
-  // The page gets no more bytes than the response budget allows.
+  // The page gets only visible rows, and no more bytes than the response budget allows.
   broker::PageRange range(const Request& request) const {
-    broker::PageRange out{limit, offset};
+    broker::PageRange out{.limit = limit, .offset = offset, .visible = visible_to(request)};
     out.bytes_max = std::min<std::size_t>(out.bytes_max, request.settings().responses->allowance());
     return out;
   }

@@ -50,11 +50,12 @@ class FakeResources final : public broker::Resources {
   }
   RequestResult<std::optional<broker::BusyView>> busiest(const std::string&,
                                                          const std::optional<std::string>& queue,
-                                                         std::size_t limit, std::size_t) override {
+                                                         std::size_t limit, std::size_t,
+                                                         const broker::Visibility&) override {
     last_request = queue.value_or("-") + " " + std::to_string(limit);
     return result_or_error(busy_view);
   }
-  RequestResult<broker::OverviewView> overview(const std::string&) override {
+  RequestResult<broker::OverviewView> overview(const std::string&, const broker::Visibility&) override {
     return result_or_error(overview_view);
   }
   std::vector<broker::QueueSummaryView> summaries(const std::string&,

@@ -1,6 +1,7 @@
 #include "broker/pipeline/growth.h"
 
 #include "broker/locks/lock_protocol.h"
+#include "machine/model/access_keys.h"
 #include "machine/model/sink_keys.h"
 
 namespace queen::broker {
@@ -8,7 +9,7 @@ namespace {
 
 // The sink frees its buffers only after it has written its own rows. A lock is renewed by replacing its row.
 bool is_needed_under_pressure(const machine::KvOp& op) {
-  return !op.grows() || op.ns == machine::kSinkNamespace ||
+  return !op.grows() || op.ns == machine::kSinkNamespace || op.ns == machine::kAccessNamespace ||
          (op.ns == kLocksNamespace && op.kind == machine::KvKind::put && op.expect.value_or(0) != 0);
 }
 

@@ -3,6 +3,8 @@
 
 #include <cstddef>
 
+#include "broker/query/visibility.h"
+
 namespace queen::broker {
 
 struct PageRange {
@@ -10,6 +12,7 @@ struct PageRange {
   std::size_t offset = 0;
   // Bounds the memory of a response: a page ends with the row that takes it above this size.
   std::size_t bytes_max = 64ULL << 20;
+  Visibility visible{};  // other rows are neither returned nor counted
 };
 
 }  // namespace queen::broker

@@ -47,11 +47,12 @@ bool has_group(const StateReads& state, std::string_view tenant, std::string_vie
   return reader != nullptr && reader->row;
 }
 
-bool has_streams_query(const StateReads& state, std::string_view tenant, std::string_view name) {
-  bool found = false;
+std::optional<std::string> streams_query_source(const StateReads& state, std::string_view tenant,
+                                                std::string_view name) {
+  std::optional<std::string> found;
   each_row(state.rows(), store::kStreamsQueries, store::kStreamsQueries.prefix(tenant),
            [&](const store::StreamsQueryRow& row) {
-             found = row.name == name;
+             if (row.name == name) found = row.source;
              return !found;
            });
   return found;

@@ -24,6 +24,8 @@ TenantFootprint measure_footprint(const StateReads& state, const std::string& te
 // Both are thread-safe. The default group, kQueueMode, counts as existing if its queue does.
 bool has_group(const StateReads& state, std::string_view tenant, std::string_view queue,
                std::string_view group);
-bool has_streams_query(const StateReads& state, std::string_view tenant, std::string_view name);
+// Returns the source queue of the streams query with this name, if there is one.
+std::optional<std::string> streams_query_source(const StateReads& state, std::string_view tenant,
+                                                std::string_view name);
 
 }  // namespace queen::broker

@@ -61,11 +61,11 @@ TEST(QueueReads, NothingIsLeftAfterExpiryNackAndDeadLetter) {
   node.ack("g", node.pop("q", "g"));
   EXPECT_EQ(text(node.resources().queue(kTenant, "q", kMany)->totals), "2 0 0 0 1 1");
   EXPECT_EQ(depth_text(node.depth("q", "g")), "a:0/0 ");
-  const auto overview = node.resources().overview(kTenant);
+  const auto overview = node.resources().overview(kTenant, {});
   ASSERT_TRUE(overview);
   EXPECT_EQ(text(overview->totals), "2 0 0 0 1 1");
   EXPECT_EQ(overview->lagging, 0U);
-  EXPECT_FALSE((**node.resources().busiest(kTenant, "q", 5, kMany)).partitions[0].oldest_unconsumed_at);
+  EXPECT_FALSE((**node.resources().busiest(kTenant, "q", 5, kMany, {})).partitions[0].oldest_unconsumed_at);
 }
 
 TEST(QueueReads, PartitionsComeByNameAndTotalsCoverThoseThatAreNotListed) {
@@ -148,16 +148,16 @@ TEST(QueueReads, BusiestIsSortedAndReportsTruncation) {
   node.push("q", "three", {"1", "2", "3"});
   node.push("r", "two", {"1", "2"});
   node.shift(100);
-  const auto all = node.resources().busiest(kTenant, std::nullopt, 2, kMany);
+  const auto all = node.resources().busiest(kTenant, std::nullopt, 2, kMany, {});
   ASSERT_TRUE(all && *all);
   ASSERT_EQ((*all)->partitions.size(), 2U);
   EXPECT_EQ((*all)->partitions[0].name + (*all)->partitions[1].name, "threetwo");
   EXPECT_EQ((*all)->partitions[0].pending, 3);
   EXPECT_GE((*all)->now_us - *(*all)->partitions[0].oldest_unconsumed_at, 100 * testing::kSecond);
   EXPECT_FALSE((*all)->truncated);
-  EXPECT_TRUE((**node.resources().busiest(kTenant, std::nullopt, 2, 2)).truncated);
-  EXPECT_EQ((**node.resources().busiest(kTenant, "r", 9, kMany)).partitions.size(), 1U);
-  EXPECT_FALSE(*node.resources().busiest(kTenant, "none", 9, kMany));
+  EXPECT_TRUE((**node.resources().busiest(kTenant, std::nullopt, 2, 2, {})).truncated);
+  EXPECT_EQ((**node.resources().busiest(kTenant, "r", 9, kMany, {})).partitions.size(), 1U);
+  EXPECT_FALSE(*node.resources().busiest(kTenant, "none", 9, kMany, {}));
 }
 
 TEST(QueueReads, OverviewReportsTotalsAndLag) {
@@ -168,7 +168,7 @@ TEST(QueueReads, OverviewReportsTotalsAndLag) {
   node.push("acme.write", "b", {"4"});
   node.shift(50);
   node.ack("g", node.pop("acme.read", "g", 2));
-  const auto view = node.resources().overview(kTenant);
+  const auto view = node.resources().overview(kTenant, {});
   ASSERT_TRUE(view);
   EXPECT_EQ(fmt::format("{} {} {} {}", view->queues, view->partitions, view->namespaces, view->tasks),
             "2 2 1 1");
@@ -192,11 +192,11 @@ TEST(QueueReads, LagIsKnownWithoutRows) {
   node.push("q", "a", {"4"});
   node.run_retention(2'000);
   node.ack("g", node.pop("q", "g", 1));
-  const auto busy = node.resources().busiest(kTenant, "q", 1, kMany);
+  const auto busy = node.resources().busiest(kTenant, "q", 1, kMany, {});
   ASSERT_TRUE(busy && *busy);
   EXPECT_EQ((*busy)->partitions[0].oldest_unconsumed_at, node.timestamp_of("2"));
   const std::int64_t least = node.wall() - node.timestamp_of("2");
-  const std::int64_t age = node.resources().overview(kTenant)->time_us.max;
+  const std::int64_t age = node.resources().overview(kTenant, {})->time_us.max;
   EXPECT_GE(age, least);
   EXPECT_LE(age, node.wall() - node.timestamp_of("2"));
   EXPECT_EQ(depth_text(node.depth("q", "fresh")), "a:1/0 ");
@@ -208,9 +208,9 @@ TEST(QueueReads, NothingOfAnotherTenantIsSeen) {
   EXPECT_FALSE(node.resources().queue(kOther, "q", kMany));
   EXPECT_FALSE(node.resources().sizes(kOther, "q", kMany));
   EXPECT_FALSE(*node.resources().depth(kOther, "q", std::nullopt));
-  EXPECT_FALSE(*node.resources().busiest(kOther, "q", 1, kMany));
-  EXPECT_TRUE((**node.resources().busiest(kOther, std::nullopt, 1, kMany)).partitions.empty());
-  EXPECT_EQ(node.resources().overview(kOther)->queues, 0U);
+  EXPECT_FALSE(*node.resources().busiest(kOther, "q", 1, kMany, {}));
+  EXPECT_TRUE((**node.resources().busiest(kOther, std::nullopt, 1, kMany, {})).partitions.empty());
+  EXPECT_EQ(node.resources().overview(kOther, {})->queues, 0U);
 }
 
 TEST(QueueReads, BarrierSucceedsUntilNodeStops) {

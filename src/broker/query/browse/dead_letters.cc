@@ -91,6 +91,11 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
   each_row(store_, store::kDlq, prefix, [&](const store::View& view, const StoredDeadLetter& stored) {
     const auto head = head_of(stored.value);
     if (!filter.matches(view, head, stored.value)) return;
+    if (!range.visible.everything()) {
+      const auto partition =
+          view.partition(head.pid) ? std::optional(view.partition_name(head.pid)) : std::nullopt;
+      if (!range.visible({stored.key().queue, partition, head.group})) return;
+    }
     ++out.total;
     newest.emplace(head.failed_at, head.pid, head.offset, stored.encoded_key);
     if (newest.size() > range.offset + range.limit) newest.erase(std::prev(newest.end()));

@@ -48,6 +48,7 @@ MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const Me
   const auto take = [&](const std::string& name, store::QueueRow row) {
     if (query.namespace_name && row.namespace_name != query.namespace_name) return;
     if (query.task && row.task != query.task) return;
+    if (!query.visible({.queue = name, .any_partition = true})) return;
     out[name] = std::make_shared<const QueueInfo>(QueueInfo{name, std::move(row)});
   };
   if (query.queue) {
@@ -75,8 +76,11 @@ Task<RequestResult<MessagesView>> MessageReads::messages(const std::string& tena
     add_registered(tenant, queue.first, readers);
     wanted.queues.push_back(queue.first);
   }
-  if (query.status)
+  if (query.status || !query.visible.everything())
     wanted.filter = [&](Pid pid, OffsetRange all) {
+      const auto partition = partition_of(tenant, pid);
+      if (!partition || !query.visible({partition->queue, partition->name})) return OffsetRanges();
+      if (!query.status) return OffsetRanges{all};
       return MessageStatuses(store_, clock_, pid, all.first, all.last).with(*query.status, all);
     };
   const auto newest = co_await reader_.newest(wanted, resume);

@@ -46,10 +46,9 @@ class Traces {
   TraceNamesPage names(const std::string& tenant, const PageRange& range) const;
 
  private:
-  std::optional<TraceEvent> read(BytesView key) const;
   template <class Key, class Row>
   TracePage page(const store::Table<Key, Row>& table, BytesView prefix, const PageRange& range) const;
-  TraceName name_summary(const std::string& tenant, const std::string& name) const;
+  TraceName name_summary(const std::string& tenant, const std::string& name, const Visibility& visible) const;
 
   const store::SharedStore& store_;
 };

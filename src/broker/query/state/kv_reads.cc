@@ -4,6 +4,7 @@
 
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
+#include "machine/model/access_keys.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {
@@ -13,9 +14,11 @@ constexpr std::size_t kPageValueBytesMax = 4ULL << 20;
 
 }  // namespace
 
-std::vector<KvNamespace> KvReads::namespaces(const std::string& tenant) const {
+std::vector<KvNamespace> KvReads::namespaces(
+    const std::string& tenant, const std::function<bool(std::string_view, std::string_view)>& keep) const {
   std::vector<KvNamespace> out;
   each_row(store_, store::kKv, store::kKv.prefix(tenant), [&](store::KvKey name) {
+    if (name.ns == machine::kAccessNamespace || (keep && !keep(name.ns, name.key))) return;
     if (out.empty() || out.back().name != name.ns) out.push_back({std::move(name.ns), 0});
     ++out.back().keys;
   });
@@ -30,6 +33,7 @@ KvListPage KvReads::list(const std::string& tenant, const KvListQuery& query, st
   // The first key above `after` is `after` with a zero byte.
   if (!query.after.empty() && query.after >= query.prefix) scan.start_at(ns + query.after + '\0');
   scan.run([&](const store::Stored<store::KvKey, store::KvRow>& stored) {
+    if (query.keep && !query.keep(stored.encoded_key.substr(ns.size()))) return true;
     auto row = stored.row();
     const bool expired = !row.live_at(now);
     if (expired && !query.include_expired) return true;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,7 @@ struct KvListQuery {
   std::uint32_t limit = 100;  // at least 1
   bool include_expired = false;
   bool values = true;  // if false, values are omitted and not counted in `bytes`
+  std::function<bool(std::string_view key)> keep{};  // if set, the other keys are left out
 };
 struct KvListed {
   std::string key;
@@ -38,8 +40,10 @@ class KvReads {
  public:
   explicit KvReads(const StateReads& state) : store_(state.rows()) {}
 
-  // Returns the namespaces in byte order.
-  std::vector<KvNamespace> namespaces(const std::string& tenant) const;
+  // Returns the namespaces in byte order. If `keep` is set, only the keys that it accepts count.
+  std::vector<KvNamespace> namespaces(
+      const std::string& tenant,
+      const std::function<bool(std::string_view ns, std::string_view key)>& keep = {}) const;
   // Expiry is evaluated at `wall_us` or the last applied timestamp, whichever is later. A page also ends with
   // the row that takes it to 4 MiB.
   KvListPage list(const std::string& tenant, const KvListQuery& query, std::int64_t wall_us) const;

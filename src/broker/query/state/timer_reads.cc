@@ -19,13 +19,13 @@ std::optional<TimerView> TimerReads::peek(std::string_view tenant, std::string_v
 }
 
 TimerPage TimerReads::page(std::string_view tenant, std::string_view queue, std::string_view after,
-                           std::size_t limit) const {
+                           std::size_t limit, const std::function<bool(std::string_view)>& keep) const {
   TimerPage out;
   std::size_t bytes = 0;
   RowScan scan(store_, store::kTimers, store::kTimers.prefix(tenant, queue), kTimersPerStep);
   if (!after.empty()) scan.start_at(store::kTimers.key(tenant, queue, after));
   scan.run([&](store::TimerKey key, store::TimerRow row) {
-    if (!after.empty() && key.timer == after) return true;
+    if ((!after.empty() && key.timer == after) || (keep && !keep(key.timer))) return true;
     out.truncated = out.timers.size() >= limit || bytes > kTimerPageBytesMax;
     if (out.truncated) return false;
     TimerView& timer = out.timers.emplace_back(std::move(key.timer), std::move(row));

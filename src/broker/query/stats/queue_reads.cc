@@ -113,11 +113,12 @@ std::optional<SizesView> QueueReads::sizes(const std::string& tenant, const std:
 
 RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& tenant,
                                                            const std::optional<std::string>& queue,
-                                                           std::size_t limit, std::size_t partitions_max) {
+                                                           std::size_t limit, std::size_t partitions_max,
+                                                           const Visibility& visible) {
   std::vector<QueueInfo> queues;
   if (queue) {
     auto row = row_of(tenant, *queue);
-    if (!row) return std::optional<BusyView>();
+    if (!row || !visible({.queue = queue, .any_partition = true})) return std::optional<BusyView>();
     queues.push_back({*queue, std::move(*row)});
   } else {
     queues = queues_of(tenant);
@@ -126,9 +127,11 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   std::vector<Busy> heap;
   std::size_t scanned = 0;
   for (const QueueInfo& one : queues) {
+    if (!visible({.queue = one.name, .any_partition = true})) continue;
     const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, one.name).value;
     CursorScan scan(store_, clock_, tenant, one.name);
     scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+      if (!visible({one.name, view.partition_name(pid)})) return true;
       out.truncated = scanned == partitions_max;
       if (out.truncated) return false;
       ++scanned;
@@ -204,10 +207,11 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
   return {};
 }
 
-RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
+RequestResult<OverviewView> QueueReads::overview(const std::string& tenant, const Visibility& visible) {
   OverviewView out;
   std::set<std::string> namespaces, tasks;
   for (const QueueInfo& queue : queues_of(tenant)) {
+    if (!visible({queue.name})) continue;
     ++out.queues;
     if (const auto& label = queue.row.namespace_name; label && !label->empty()) namespaces.insert(*label);
     if (const auto& label = queue.row.task; label && !label->empty()) tasks.insert(*label);

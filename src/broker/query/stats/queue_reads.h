@@ -39,8 +39,9 @@ class QueueReads final : public Resources {
                                  std::size_t partitions_max) override;
   RequestResult<std::optional<BusyView>> busiest(const std::string& tenant,
                                                  const std::optional<std::string>& queue, std::size_t limit,
-                                                 std::size_t partitions_max) override;
-  RequestResult<OverviewView> overview(const std::string& tenant) override;
+                                                 std::size_t partitions_max,
+                                                 const Visibility& visible) override;
+  RequestResult<OverviewView> overview(const std::string& tenant, const Visibility& visible) override;
   StatusView queue_status(const std::string& tenant, const QueueFilter& filter) override;
   std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter) override;
   std::vector<QueueSummaryView> summaries(const std::string& tenant,

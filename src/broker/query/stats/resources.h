@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "broker/broker.h"
+#include "broker/query/visibility.h"
 #include "store/schema/rows.h"
 
 namespace queen::broker {
@@ -217,6 +218,7 @@ struct MessageQuery {
   std::int64_t from_us = 0, to_us = 0;  // `to_us` is exclusive
   std::uint64_t limit = 200, offset = 0;
   std::uint64_t payload_bytes_max = 32ULL << 20;  // of the whole page
+  Visibility visible{};
 };
 
 struct QueueInfo {
@@ -291,8 +293,9 @@ class Resources {
   // Returns the `limit` partitions with the largest backlog among the first `partitions_max`.
   virtual RequestResult<std::optional<BusyView>> busiest(const std::string& tenant,
                                                          const std::optional<std::string>& queue,
-                                                         std::size_t limit, std::size_t partitions_max) = 0;
-  virtual RequestResult<OverviewView> overview(const std::string& tenant) = 0;
+                                                         std::size_t limit, std::size_t partitions_max,
+                                                         const Visibility& visible) = 0;
+  virtual RequestResult<OverviewView> overview(const std::string& tenant, const Visibility& visible) = 0;
   // Returns all queues by name, or only `queue`. It takes a bounded time, so the counts of a tenant with many
   // partitions can be minutes old (summary_cache.h).
   virtual std::vector<QueueSummaryView> summaries(const std::string& tenant,

@@ -1,0 +1,211 @@
+#include "api/access_rules.h"
+
+#include "api/request_policy.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "base/text.h"
+#include "broker/query/state/kv_reads.h"
+#include "machine/model/access_keys.h"
+#include "store/schema/tables.h"
+#include "wire/json.h"
+
+namespace queen::api {
+namespace {
+
+// A row that this build cannot read allows nothing.
+SubjectRules rules_of_row(std::string_view subject, std::string_view json, std::uint64_t version) {
+  SubjectRules rules{.subject = std::string(subject), .version = version};
+  if (const auto grants = auth::Grants::parse(json, "rules", AccessRules::kOfSubjectMax))
+    rules.grants = (*grants)->list();
+  return rules;
+}
+
+std::optional<store::KvRow> rules_row(broker::Broker& broker, std::string_view tenant,
+                                      std::string_view subject) {
+  return store::kKv.get(broker.queries().state().rows().read(), {tenant, machine::kAccessNamespace, subject});
+}
+
+std::optional<RequestError> check_rule_subject(const std::string& subject, const http::Principal* sender) {
+  constexpr std::size_t kBytesMax = 300;  // fits `user:` and an email address
+  if (subject.empty() || subject.size() > kBytesMax || !is_utf8(subject))
+    return RequestError{ErrorCode::bad_request,
+                        fmt::format("subject must have 1 to {} bytes of UTF-8", kBytesMax)};
+  // The proxy accepts these names in any case elsewhere, and a rule for another spelling would restrict
+  // nobody.
+  const std::string lower = lower_ascii(subject);
+  if (dynamic_cast<const RequestPolicy*>(sender) != nullptr && lower != subject &&
+      (lower.starts_with("key:") || lower.starts_with("user:")))
+    return RequestError{ErrorCode::bad_request,
+                        "the subject of a key or a user must be in lower case: " + lower};
+  return std::nullopt;
+}
+
+machine::KvCommand put_if_unchanged(const SubjectRules& rules, std::string json) {
+  machine::KvCommand command;
+  machine::KvOp& op = command.ops.emplace_back();
+  op.kind = machine::KvKind::put;
+  op.ns = machine::kAccessNamespace;
+  op.key = rules.subject;
+  op.value = std::move(json);
+  op.expect = rules.version;
+  return command;
+}
+
+// Returns whether the sender could still change rules once `changed` is stored.
+bool keeps_control(broker::Broker& broker, std::string_view tenant, const auth::Principal& sender,
+                   const SubjectRules& changed) {
+  const auto after = [&](std::string_view subject) {
+    return subject == changed.subject ? changed : AccessRules::get(broker, tenant, subject);
+  };
+  const SubjectRules own = after(sender.rule_subject());
+  if (own.version == 0 && own.subject != changed.subject) return true;
+  const auto alters = [](const SubjectRules& rules) {
+    const auth::Rights rights{{auth::Grants::make(rules.grants, "rules", SIZE_MAX).value()}};
+    return rights.allows(auth::Action::alter, auth::Resource::cluster());
+  };
+  return alters(own) || alters(after(AccessRules::kEveryone));
+}
+
+}  // namespace
+
+auth::Rights AccessRules::rights_of(broker::Broker& broker, std::string_view tenant,
+                                    const http::Principal* sender, std::int64_t mono_us) {
+  const auto* principal = dynamic_cast<const auth::Principal*>(sender);
+  if (principal == nullptr) return {};
+  return narrow(principal->rights, *principal, broker, tenant, mono_us);
+}
+
+RequestResult<bool> AccessRules::unchanged(const auth::Rights& before, broker::Broker& broker,
+                                           std::string_view tenant, const http::Principal* sender,
+                                           std::int64_t mono_us) {
+  const auto* principal = dynamic_cast<const auth::Principal*>(sender);
+  if (principal == nullptr) return true;
+  auto own = principal->current_rights();
+  if (!own) return std::move(own).error();
+  return before == narrow(*std::move(own), *principal, broker, tenant, mono_us);
+}
+
+auth::Rights AccessRules::narrow(auth::Rights rights, const auth::Principal& sender, broker::Broker& broker,
+                                 std::string_view tenant, std::int64_t mono_us) {
+  auth::SharedGrants& rules = rights.from(auth::GrantSource::rules);
+  rules = cached(broker, tenant, sender.rule_subject(), mono_us);
+  // A client chooses `allow` itself, so that list cannot stand in for rules.
+  if (!rules && fallback_ == DefaultAccess::nothing && !sender.admin &&
+      !rights.from(auth::GrantSource::credential))
+    rules = nothing_;
+  if (rules) rights.common_rules = cached(broker, tenant, kEveryone, mono_us);
+  if (rights.restricted()) rights.subject = sender.subject;
+  return rights;
+}
+
+// The store is read without the mutex, because that waits while an entry is applied.
+auth::SharedGrants AccessRules::cached(broker::Broker& broker, std::string_view tenant,
+                                       std::string_view subject, std::int64_t mono_us) {
+  Cached entry;
+  {
+    const MutexLock lock(mutex_);
+    if (const auto subjects = cache_.find(tenant); subjects != cache_.end())
+      if (const auto found = subjects->second.find(subject); found != subjects->second.end())
+        entry = found->second;
+    if (std::exchange(entry.invalidations, invalidations_) == invalidations_ && mono_us < entry.expires_us)
+      return std::move(entry.grants);
+  }
+  const auto row = rules_row(broker, tenant, subject);
+  const std::uint64_t version = row ? row->version : 0;
+  const bool is_new = std::exchange(entry.version, version) != version || entry.expires_us == 0;
+  if (is_new)
+    entry.grants = row ? auth::Grants::parse(row->value, "rules", kOfSubjectMax).value_or(nothing_) : nullptr;
+  entry.expires_us = mono_us + kCacheUs;
+  const MutexLock lock(mutex_);
+  if (is_new) make_room(1 + (entry.grants ? entry.grants->list().size() : 0));
+  return (cache_[std::string(tenant)][std::string(subject)] = std::move(entry)).grants;
+}
+
+// A list that a waiting request holds stays: evicting it would free nothing, and it would soon be parsed
+// again.
+void AccessRules::make_room(std::size_t grants) {
+  constexpr std::size_t kGrantsMax = 16'384;  // about 10 MiB
+  if ((added_grants_ += grants) <= kGrantsMax) return;
+  added_grants_ = grants;
+  for (auto& [tenant, subjects] : cache_)
+    std::erase_if(subjects, [](const auto& one) { return one.second.grants.use_count() <= 1; });
+  std::erase_if(cache_, [](const auto& one) { return one.second.empty(); });
+}
+
+void AccessRules::invalidate() {
+  const MutexLock lock(mutex_);
+  ++invalidations_;
+}
+
+SubjectRules AccessRules::get(broker::Broker& broker, std::string_view tenant, std::string_view subject) {
+  const auto row = rules_row(broker, tenant, subject);
+  return row ? rules_of_row(subject, row->value, row->version) : SubjectRules{std::string(subject)};
+}
+
+// Even an empty list takes a row, so only so many are exempt.
+bool AccessRules::grows(broker::Broker& broker, const std::string& tenant, std::string_view subject,
+                        const std::vector<auth::Grant>& grants) {
+  constexpr std::uint32_t kExemptSubjectsMax = 1000;
+  if (const auto row = rules_row(broker, tenant, subject))
+    return wire::to_json(grants).size() > row->value.size();
+  broker::KvListQuery subjects{std::string(machine::kAccessNamespace), "", "", kExemptSubjectsMax};
+  subjects.values = false;
+  return !grants.empty() || broker::KvReads(broker.queries().state()).list(tenant, subjects, 0).truncated;
+}
+
+std::vector<SubjectRules> AccessRules::list(broker::Broker& broker, const std::string& tenant,
+                                            std::string after, std::uint32_t limit) {
+  const broker::KvListQuery query{std::string(machine::kAccessNamespace), "", std::move(after), limit};
+  std::vector<SubjectRules> page;
+  for (const broker::KvListed& one : broker::KvReads(broker.queries().state()).list(tenant, query, 0).rows)
+    page.push_back(rules_of_row(one.key, one.row.value, one.row.version));
+  return page;
+}
+
+Task<RequestResult<SubjectRules>> AccessRules::change(broker::Broker& broker, Change change, Logger log) {
+  constexpr int kAttemptsMax = 32;
+  const std::string& subject = change.subject;
+  if (auto error = check_rule_subject(subject, change.sender)) co_return *std::move(error);
+  if (auto old =
+          broker.queries().state().require_data_version("an access rule", machine::kAccessRulesVersion))
+    co_return *std::move(old);
+  const auto* sender = dynamic_cast<const auth::Principal*>(change.sender);
+
+  SubjectRules rules = get(broker, change.tenant, subject);
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    if (auto edited = change.edit(rules); !edited) co_return std::move(edited).error();
+    if (auto valid = auth::Grants::make(rules.grants, "grants", kOfSubjectMax); !valid)
+      co_return std::move(valid).error();
+    if (sender != nullptr && !keeps_control(broker, change.tenant, *sender, rules))
+      co_return RequestError{
+          ErrorCode::conflict,
+          "after this change you could no longer change rules; grant yourself alter on the "
+          "cluster, or let another administrator make it"};
+    const std::string json = wire::to_json(rules.grants);
+    const broker::NodeGauges node = broker.admin().metrics().gauges();
+    if ((node.memory_pressure || node.storage_full) && grows(broker, change.tenant, subject, rules.grants))
+      co_return RequestError{node.storage_full ? ErrorCode::storage_full : ErrorCode::memory_pressure,
+                             "this node is short of disk space or memory, so rules can only be removed"};
+
+    const auto outcome = co_await change.submit(put_if_unchanged(rules, json));
+    invalidate();
+    const auto* put = outcome ? &std::get<machine::KvOutcome>(outcome->body).ops.at(0) : nullptr;
+    if (put != nullptr && !put->applied) {
+      rules = put->row ? rules_of_row(subject, put->row->value, put->row->version) : SubjectRules{subject};
+      continue;
+    }
+    // A write that has timed out may take effect, so it is logged too.
+    log.with_target("audit").info("rules_changed",
+                                  {{"tenant", change.tenant},
+                                   {"actor", sender != nullptr ? sender->actor() : "anonymous"},
+                                   {"subject", subject},
+                                   {"grants", json},
+                                   {"result", outcome ? "ok" : name_of(outcome.error().code)}});
+    if (!outcome) co_return outcome.error();
+    rules.version = put->row.value().version;
+    co_return rules;
+  }
+  co_return RequestError{ErrorCode::retry, "others keep changing the rules of this subject; retry"};
+}
+
+}  // namespace queen::api

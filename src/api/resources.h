@@ -1,0 +1,34 @@
+// The pairs that ids and commands come down to, for Request::authorize(). A part of a transaction needs what
+// its own route needs, so each is described once.
+#pragma once
+
+#include "api/request.h"
+
+namespace queen::api {
+
+// Resolves a `partitionId`, as the client has sent it, in this node's store. Call it without the store's
+// lock.
+void require_partition(auth::Decision& decision, const Request& request, auth::Action action,
+                       std::string_view partition_id, auth::Names group = auth::Names::every());
+// The same if the caller has resolved what was `sent` to `pid`, or to none.
+void require_partition(auth::Decision& decision, const Request& request, auth::Action action,
+                       std::optional<Pid> pid, std::string_view sent, auth::Names group);
+// For a request that registers `group` if it is new. That decides its start and its conflation in every
+// partition.
+void require_registration(auth::Decision& decision, const Request& request, std::string_view queue,
+                          std::string_view group);
+// Returns those partitions of a lease that the caller may consume, in order.
+std::vector<Pid> allowed_claims(const Request& request, std::string_view lease_id);
+
+// Decides on a request that touches only that partition. It also resolves a UUID, which takes a scan.
+// Errors: scope_denied.
+[[nodiscard]] std::optional<RequestError> authorize_partition(const Request& request, auth::Action action,
+                                                              std::string_view partition_id,
+                                                              auth::Names group = auth::Names::every());
+
+void require(auth::Decision& decision, std::span<const broker::PushItem> items);
+void require(auth::Decision& decision, const Request& request, const machine::AckCommand& ack);
+void require(auth::Decision& decision, const machine::KvCommand& kv);
+void require(auth::Decision& decision, const machine::TimersCommand& timers);
+
+}  // namespace queen::api
